@@ -17,6 +17,7 @@ export const errorOf = (thrown: unknown): Error =>
   thrown instanceof Error ? thrown : new Error('no error was thrown', { cause: thrown });
 
 export class World {
+  readonly seed: bigint;
   /** How often a manager has begun to run the leader's controllers. */
   leaderships = 0;
   readonly random: Random;
@@ -30,6 +31,7 @@ export class World {
 
   /** @param listen hears every line of the trace. */
   constructor(seed: bigint, listen?: Listen, startMs = 0) {
+    this.seed = seed;
     this.random = new Random(seed);
     this.composition = new Random(~seed);
     this.time = new VirtualTime(this.random, startMs);

@@ -279,3 +279,23 @@ test('[CTL25] the entry of a barred certificate ends with the certificate', asyn
   const { cluster } = await bench.call('GetCluster', { clusterId: 'c' });
   assert.equal(millisOf(cluster?.blacklistedCertificates['w']?.expiry), valid.notAfterMs);
 });
+
+test('[CTL27] an awaited node is written as UNKNOWN when a client reads it, and no other node is', async () => {
+  const { READY, UNKNOWN } = NodeStatusState;
+  const ids = ['a', 'b', 'c', 'd'];
+  const bench = await benchWith(...ids.map((id) => ({ id, status: { state: READY } })));
+  const { store } = bench.memory;
+  const before = await bench.call('GetNode', { nodeId: 'c' });
+  const awaited = store.awaitNodes();
+  awaited.returned(['c']);
+  assert.deepEqual(await bench.call('GetNode', { nodeId: 'c' }), before);
+  const { node } = await bench.call('GetNode', { nodeId: 'a' });
+  const { nodes } = await bench.call('ListNodes', { filters: { idPrefixes: ['b'] } });
+  assert.deepEqual(
+    [node, ...nodes].map((each) => each?.status.state),
+    [UNKNOWN, UNKNOWN],
+  );
+  awaited[Symbol.dispose]();
+  const logged = store.view((view) => ids.map((id) => view.nodes.get(id)?.status.state));
+  assert.deepEqual(logged, [UNKNOWN, UNKNOWN, READY, READY]);
+});

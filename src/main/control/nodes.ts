@@ -21,6 +21,7 @@ import {
 } from '../../shared/wire/gen/types.ts';
 import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import type { Handlers } from '../rpc/service.ts';
+import { asLogged, isAwaited, writeAwaited } from '../store/awaited-nodes.ts';
 import { StoreError, type Transaction } from '../store/transaction.ts';
 import type { TaskRow, View } from '../store/view.ts';
 import { handOverRecords, heldBy, heldText } from '../volumes/held.ts';
@@ -36,8 +37,8 @@ type NodeHandlers = Pick<
 
 export function nodeHandlers(context: ControlContext): NodeHandlers {
   return {
-    GetNode: (request) => ({ node: get(context, request) }),
-    ListNodes: (request) => ({ nodes: list(context, request) }),
+    GetNode: async (request) => ({ node: await get(context, request) }),
+    ListNodes: async (request) => ({ nodes: await list(context, request) }),
     UpdateNode: async (request) => ({ node: await update(context, request) }),
     RemoveNode: async (request) => remove(context, request),
   };
@@ -54,23 +55,40 @@ function withManagerStatus({ members }: ControlContext, node: Node): Node {
   return { ...node, managerStatus: members.byNode(node.id) };
 }
 
-function get(context: ControlContext, request: GetNodeRequest): Node {
-  const id = required(request.nodeId, 'the node ID');
-  const node = context.store.view((view) => view.nodes.get(id));
-  return withManagerStatus(context, found(node, 'node', id));
+/**
+ * Nodes for a client, as the log has them. An awaited node is written as UNKNOWN first (CTL27): a client that lists
+ * and then watches would otherwise get no event when the node returns.
+ */
+async function read(
+  context: ControlContext,
+  select: (view: View) => readonly Node[],
+): Promise<readonly Node[]> {
+  const { store } = context;
+  let nodes = store.view(select);
+  if (nodes.some(isAwaited)) {
+    await writeAwaited(store, nodes);
+    nodes = store.view(select);
+  }
+  // A node that is still awaited has a pending write, which watchers will get.
+  return nodes.map((node) => withManagerStatus(context, isAwaited(node) ? node : asLogged(node)));
 }
 
-function list(context: ControlContext, { filters }: ListNodesRequest): readonly Node[] {
-  const nodes = context.store.view((view) => listMatching(view.nodes, filters, FACETS));
-  return nodes
-    .filter(
+async function get(context: ControlContext, request: GetNodeRequest): Promise<Node> {
+  const id = required(request.nodeId, 'the node ID');
+  const [node] = await read(context, (view) => [found(view.nodes.get(id), 'node', id)]);
+  return found(node, 'node', id);
+}
+
+function list(context: ControlContext, { filters }: ListNodesRequest): Promise<readonly Node[]> {
+  return read(context, (view) =>
+    listMatching(view.nodes, filters, FACETS).filter(
       (node) =>
         filters === undefined ||
         (isOneOf(filters.roles, node.role) &&
           isOneOf(filters.memberships, node.spec.membership) &&
           matchesLabels(node.spec.annotations.labels, filters.nodeLabels)),
-    )
-    .map((node) => withManagerStatus(context, node));
+    ),
+  );
 }
 
 function update(context: ControlContext, request: UpdateNodeRequest): Promise<Node> {

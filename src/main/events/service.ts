@@ -10,6 +10,7 @@ import type {
 import { WakeFlag } from '../kit/wake-flag.ts';
 import type { Caller } from '../rpc/authorise.ts';
 import { implement, type Implementation, type Sink } from '../rpc/service.ts';
+import { loggedOnly } from '../store/awaited-nodes.ts';
 import { IGNORE_TASKS } from '../store/interest.ts';
 import type { Commit, Store } from '../store/transaction.ts';
 import { describe } from './describe.ts';
@@ -43,7 +44,10 @@ export class EventsService {
 
   /** Call after the raft log has been replayed: old removals would be recorded with today's time. */
   start(): void {
-    this.#unwatch = this.#options.store.watch((commit) => this.#record(commit), IGNORE_TASKS);
+    this.#unwatch = this.#options.store.watch(
+      loggedOnly((commit) => this.#record(commit)),
+      IGNORE_TASKS,
+    );
   }
 
   /** Ends every stream. None is accepted before `start` or after this. */

@@ -46,8 +46,9 @@ export class Leadership {
   change(leads: boolean): void {
     const { store, served, onChange, onFatal } = this.#options;
     const term = leads ? new TermStore(store) : undefined;
-    this.#term?.end();
+    // First, so that its listeners do not see the awaited nodes turn READY when the term ends.
     served.end();
+    this.#term?.end();
     this.#term = term;
     onChange();
     this.#transition = this.#transition

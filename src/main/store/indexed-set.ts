@@ -9,11 +9,14 @@ import type { Stored, TableSchema } from './schema.ts';
 /** A stored object with its lazily cached encoding. */
 export class Entry<T extends Stored> {
   readonly object: T;
+  /** What readers get: `object`, except for the nodes of `awaited-nodes.ts`. It has the same index keys. */
+  shown: T;
   readonly #encode: (object: T) => Uint8Array;
   #bytes: Uint8Array | undefined;
 
   constructor(object: T, encode: (object: T) => Uint8Array) {
     this.object = object;
+    this.shown = object;
     this.#encode = encode;
   }
 
@@ -51,6 +54,11 @@ export class IndexedSet<T extends Stored> {
   /** A token whose identity changes whenever the set does. */
   get edition(): object {
     return this.#edition;
+  }
+
+  show(entry: Entry<T>, shown: T): void {
+    entry.shown = shown;
+    this.#edition = {};
   }
 
   get(id: string): Entry<T> | undefined {

@@ -17,6 +17,8 @@ import { nextVersion, type Action, type PendingWrite, type WriteContext } from '
 /** The result of an ID's latest pending write; `entry` is undefined after a removal. */
 type Pending<T extends Stored> = { readonly entry: Entry<T> | undefined };
 
+type Shown<T extends Stored> = Pick<Entry<T>, 'shown'>;
+
 export class ObjectCore<T extends Stored> {
   readonly schema: TableSchema<T>;
   readonly committed: IndexedSet<T>;
@@ -137,6 +139,18 @@ export class ObjectCore<T extends Stored> {
     }
   }
 
+  /** Changes what readers get for a committed object, without a write. Undefined if that is the same as before. */
+  show(id: string, shownFor: (object: T) => T): Change | undefined {
+    const entry = this.committed.get(id);
+    if (entry === undefined) return undefined;
+    const before = { shown: entry.shown };
+    const shown = this.#freeze(shownFor(entry.object));
+    if (shown === before.shown) return undefined;
+    this.committed.show(entry, shown);
+    this.#headEdition = {};
+    return this.#change('update', entry, before);
+  }
+
   /** Discards all proposed changes. */
   dropOverlay(): void {
     if (this.#pending.size > 0) this.#headEdition = {};
@@ -200,11 +214,11 @@ export class ObjectCore<T extends Stored> {
     return this.#change(action, entry, old);
   }
 
-  #change(action: Action, entry: Entry<T> | undefined, old: Entry<T> | undefined): Change {
+  #change(action: Action, entry: Shown<T> | undefined, old: Shown<T> | undefined): Change {
     const change =
       action === 'update'
-        ? { kind: this.schema.kind, action, object: entry?.object, old: old?.object }
-        : { kind: this.schema.kind, action, object: entry?.object };
+        ? { kind: this.schema.kind, action, object: entry?.shown, old: old?.shown }
+        : { kind: this.schema.kind, action, object: entry?.shown };
     // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- kind and T come from one schema
     return change as unknown as Change;
   }

@@ -11,12 +11,12 @@ abstract class ObjectReader<T extends Stored> {
   protected abstract query(lookUp: (set: IndexedSet<T>) => Iterable<Entry<T>>): Iterable<Entry<T>>;
 
   get(id: string): T | undefined {
-    return this.entry(id)?.object;
+    return this.entry(id)?.shown;
   }
 
   byName(name: string): T | undefined {
     const wanted = name.toLowerCase();
-    for (const entry of this.query((set) => set.byName(wanted))) return entry.object;
+    for (const entry of this.query((set) => set.byName(wanted))) return entry.shown;
     return undefined;
   }
 
@@ -44,7 +44,7 @@ abstract class ObjectReader<T extends Stored> {
 
 function objects<T extends Stored>(entries: Iterable<Entry<T>>): T[] {
   const found: T[] = [];
-  for (const entry of entries) found.push(entry.object);
+  for (const entry of entries) found.push(entry.shown);
   return found;
 }
 

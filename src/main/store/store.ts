@@ -8,6 +8,7 @@
 import assert from 'node:assert/strict';
 import type { Env } from '../../shared/kit/env.ts';
 import type { Turns } from '../kit/turns.ts';
+import { NodeOverlay } from './awaited-nodes.ts';
 import { runBatch } from './batch.ts';
 import { readEntry } from './entry-codec.ts';
 import { deepFreeze } from './freeze.ts';
@@ -22,7 +23,7 @@ import { noteSnapshot } from './snapshot.ts';
 import { makeTables, type Tables } from './tables.ts';
 import type { TaskUsage } from './task-storage.ts';
 import { hasOnlyTasks, type Interest } from './interest.ts';
-import type { Change, Commit, Store, Transaction } from './transaction.ts';
+import type { AwaitedNodes, Change, Commit, Store, Transaction } from './transaction.ts';
 import type { Kind, View } from './view.ts';
 import { TurnBudget } from './turn-budget.ts';
 import { type Action, timestampOf } from './writes.ts';
@@ -141,6 +142,14 @@ export class ReplicatedStore implements Store, LogFollower {
     return () => this.#listeners.delete(own);
   }
 
+  awaitNodes(): AwaitedNodes {
+    return new NodeOverlay({
+      nodes: () => this.#tables.cores.node,
+      nowMs: () => this.#env.nowMs(),
+      publish: (changes) => this.#publish(this.#appliedIndex, changes, true),
+    });
+  }
+
   committed(index: number, bytes: Uint8Array | undefined): void {
     assert(!this.#restoring, `entry ${index} arrived during a snapshot restore`);
     assert(
@@ -254,9 +263,9 @@ export class ReplicatedStore implements Store, LogFollower {
     return this.#pipeline.add(session.take(), bytesMax);
   }
 
-  #publish(index: number, changes: readonly Change[]): void {
+  #publish(index: number, changes: readonly Change[], isLocal = false): void {
     if (changes.length === 0) return;
-    const commit: Commit = { index, changes };
+    const commit: Commit = isLocal ? { index, changes, isLocal } : { index, changes };
     const isOnlyTasks = hasOnlyTasks(changes);
     for (const { listener, interest } of Array.from(this.#listeners)) {
       if (!isOnlyTasks || interest?.ignoresTasks !== true) listener(commit);

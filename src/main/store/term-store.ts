@@ -5,12 +5,19 @@
  */
 import { refusal } from './refusals.ts';
 import type { Interest } from './interest.ts';
-import type { Commit, Store, Transaction } from './transaction.ts';
+import type { AwaitedNodes, Commit, Store, Transaction } from './transaction.ts';
 import type { View } from './view.ts';
+
+const NONE_AWAITED: AwaitedNodes = {
+  has: () => false,
+  returned: () => undefined,
+  [Symbol.dispose]: () => undefined,
+};
 
 export class TermStore implements Store {
   readonly #store: Store;
   readonly #unwatch = new Set<() => void>();
+  #awaited: AwaitedNodes | undefined;
   #term = new AbortController();
 
   /** The first term starts immediately. */
@@ -36,6 +43,7 @@ export class TermStore implements Store {
     this.#term.abort(refusal('LEADERSHIP_LOST'));
     for (const unwatch of this.#unwatch) unwatch();
     this.#unwatch.clear();
+    this.#awaited?.[Symbol.dispose]();
   }
 
   view<T>(fn: (view: View) => T): T {
@@ -68,6 +76,12 @@ export class TermStore implements Store {
     };
     await this.#store.batch(inTerm(), each, failed);
     if (isCut) throw signal.reason;
+  }
+
+  /** The nodes are awaited until the term ends. */
+  awaitNodes(): AwaitedNodes {
+    if (this.signal.aborted) return NONE_AWAITED;
+    return (this.#awaited = this.#store.awaitNodes());
   }
 
   watch(listener: (commit: Commit) => void, interest?: Interest): () => void {

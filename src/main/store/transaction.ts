@@ -112,6 +112,8 @@ export type Commit = {
   /** Log index of the entry. */
   readonly index: number;
   readonly changes: readonly Change[];
+  /** Set on changes of awaited nodes, which are in no entry. `index` is then that of the last applied entry. */
+  readonly isLocal?: boolean;
 };
 
 /** Why a write was refused. Texts are SwarmKit's. */
@@ -136,6 +138,14 @@ export class StoreError extends Error {
     super(message);
     this.code = code;
   }
+}
+
+/** The nodes that a new leader has not heard from (STO23). Disposing shows all nodes as the log has them. */
+export interface AwaitedNodes extends Disposable {
+  /** Whether the node is awaited, and no write of it is pending. */
+  has(nodeId: string): boolean;
+  /** Shows these nodes as READY again. Their `updatedAt` is now, because grace periods count from a node's return. */
+  returned(nodeIds: readonly string[]): void;
 }
 
 /**
@@ -171,6 +181,8 @@ export interface Store {
   ): Promise<void>;
   /** Calls `listener` for every later commit. Returns a function that unsubscribes. */
   watch(listener: (commit: Commit) => void, interest?: Interest): () => void;
+  /** Shows the READY nodes as UNKNOWN on this manager, without a write. For a new leader's nodes controller. */
+  awaitNodes(): AwaitedNodes;
   /** Index of the last applied log entry. */
   readonly appliedIndex: number;
 }

@@ -1,6 +1,7 @@
 /** Copies the store's commits into the event buffer, but only while someone reads it or may come back to it. */
 import { WakeFlag } from '../kit/wake-flag.ts';
 import type { Cancel, Turns } from '../kit/turns.ts';
+import { loggedOnly } from '../store/awaited-nodes.ts';
 import type { Commit, Store } from '../store/transaction.ts';
 import { EventBuffer } from './event-buffer.ts';
 import { eventOf } from './event.ts';
@@ -62,7 +63,8 @@ export class Recorder {
 
   #record(): { buffer: EventBuffer; stop: () => void } {
     const buffer = new EventBuffer(this.#store.appliedIndex, this.#bufferBytes);
-    return { buffer, stop: this.#store.watch((commit) => this.#onCommit(buffer, commit)) };
+    const stop = this.#store.watch(loggedOnly((commit) => this.#onCommit(buffer, commit)));
+    return { buffer, stop };
   }
 
   #onCommit(buffer: EventBuffer, { index, changes }: Commit): void {

@@ -10,7 +10,6 @@ import type { LeaderClock } from '../../../src/main/leader/clock.ts';
 import type { Leading } from '../../../src/main/store/controller.ts';
 import { controllersOf } from '../../../src/main/leader/leader.ts';
 import { LeaderLoop } from '../../../src/main/leader/loop.ts';
-import { Nodes } from '../../../src/main/leader/nodes/nodes.ts';
 import { inPieces } from '../../../src/main/leader/placement/pieces.ts';
 import { Placement } from '../../../src/main/leader/placement/placement.ts';
 import { NO_VOLUME_WORK } from '../../../src/main/leader/volume-moves/volume-moves.ts';
@@ -28,6 +27,7 @@ import { Turns as PlacementTurns } from '../../../src/workers/placement/turns.ts
 import type { World } from '../world.ts';
 import { logOf } from './log.ts';
 import { SimulatedThreads } from './threads.ts';
+import { WitnessedNodes } from './witnessed-nodes.ts';
 import { storeOf, watchedController } from './writers.ts';
 import { LeaseBoard } from '../../../src/main/volumes/leases/lease-board.ts';
 import { leasedVolumes } from '../../../src/main/volumes/leases/leased-volumes.ts';
@@ -128,9 +128,9 @@ export class SimulatedLeader {
 
   /** Leadership is lost at this very moment. */
   end(): void {
+    this.#served.end();
     this.#granted?.end();
     this.#granted = undefined;
-    this.#served.end();
     this.#threads.clear();
     this.#next(() => this.#end());
   }
@@ -158,11 +158,7 @@ export class SimulatedLeader {
     const partOf = (name: string): Leading => ({ ...leading, store: storeOf(name, store) });
     const allocation = this.#allocation(partOf('allocation'));
     const placement = this.#placement(partOf('placement'));
-    const nodes = new Nodes(partOf('nodes'), {
-      nodeId: this.#host.name,
-      callersWait: () => false,
-      turns,
-    });
+    const nodes = new WitnessedNodes(partOf('nodes'), this.#host.world, this.#host.name);
     const loop = new LeaderLoop({ store, clock: this.#host.clock(), turns, log });
     this.#term = { loop, allocation };
     this.#host.world.leaderships += 1;

@@ -45,6 +45,24 @@ export const OUTAGE_BUGS: Readonly<Record<string, Bug>> = {
     file: `${NODES}/nodes.ts`,
     changes: [{ right: 'if (isRestarting(node))', wrong: 'if (false)' }],
   },
+  'awaited-node-gets-tasks': {
+    what: 'placement ignores that a node is awaited',
+    seed: 2,
+    file: 'src/shared/model/node-status.ts',
+    changes: [
+      {
+        right: 'node.status.state === NodeStatusState.READY &&',
+        wrong:
+          '(node.status.state === READY || node.status.message === NODE_MESSAGE.leaderChange) &&',
+      },
+    ],
+  },
+  'late-node-stays-ready': {
+    what: 'followers never learn that a node has not returned',
+    seed: 2,
+    file: `${NODES}/nodes.ts`,
+    changes: [{ right: 'enqueue(LATE);', wrong: ';' }],
+  },
   'evicted-without-a-replacement': {
     what: 'a task is stopped although its replacement has no node',
     seed: 2,

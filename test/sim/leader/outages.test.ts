@@ -21,6 +21,7 @@ test('many seeds: restarts and partitions evict nothing, and dead nodes lose the
     'a node restarts',
     'another leads',
     'most nodes die',
+    'nodes return without a write',
     'one node is lost',
     'the manager is cut off',
     'waiting tasks are spread',

@@ -16,6 +16,7 @@ import { linesOf } from './print.ts';
 import { Running } from './running.ts';
 import type { RunResult } from './simulation.ts';
 import type { Stage } from './stage.ts';
+import { countsAsLarge } from './witnessed-nodes.ts';
 import { SimulatedWorker } from './worker.ts';
 
 /** The node of the manager that `alone` runs. */
@@ -99,6 +100,34 @@ class Outage {
     this.#happens(name);
     await play();
     await this.#pass(90);
+    this.#expectComplete(this.#replicas + this.#all.length + 1);
+    if (countsAsLarge(this.#world) && this.#all.length > 1) await this.#returnToNewLeader();
+  }
+
+  /** The nodes reach a new leader, one of them late, while a service is created. */
+  async #returnToNewLeader(): Promise<void> {
+    this.#happens('nodes return without a write');
+    const { store } = this.#stage;
+    const written = new Set<string>();
+    store.watch(({ changes, isLocal }) => {
+      for (const { kind, object } of isLocal === true ? [] : changes) {
+        if (kind === 'node') written.add(object.id);
+      }
+    });
+    const late = this.#random.pick(this.#workers);
+    Object.assign(late.cut, { there: true, back: true });
+    this.#stage.begin();
+    await this.#pass(1);
+    this.#assignedTo.clear();
+    await this.#createReplicas('next');
+    await this.#pass(12);
+    this.#expectStatus(late.id, /leadership change/);
+    assert.ok(!this.#assignedTo.has(late.id), `${late.id} got a task before it returned`);
+    assert.deepEqual([...written], [], 'nodes were written in their usual time');
+    await this.#pass(2 + SLACK_S);
+    assert.deepEqual([...written], [late.id], 'not exactly the late node was written');
+    late.heal();
+    await this.#pass(15);
     this.#expectComplete(this.#replicas + this.#all.length + 1);
   }
 

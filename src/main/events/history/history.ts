@@ -14,6 +14,7 @@ import type { Log } from '../../log.ts';
 import { Cipher } from '../../raft/log/cipher.ts';
 import type { Caller } from '../../rpc/authorise.ts';
 import { implement, type Implementation, type Sink } from '../../rpc/service.ts';
+import { loggedOnly } from '../../store/awaited-nodes.ts';
 import type { ReplicatedStore } from '../../store/store.ts';
 import type { Commit } from '../../store/transaction.ts';
 import { clipped, eventsOf } from './changes.ts';
@@ -104,7 +105,7 @@ export class History {
   #watch(): void {
     const { store, isNewCluster, nowMs } = this.#options;
     const { index } = this.#changeLog;
-    this.#unwatch = store.watch((commit) => this.#onCommit(commit));
+    this.#unwatch = store.watch(loggedOnly((commit) => this.#onCommit(commit)));
     if (index === 0 && !isNewCluster) {
       this.#onChanges([gapEvent('this manager started to record events', nowMs())]);
     } else if (index > 0 && index < store.appliedIndex) {

@@ -20,7 +20,8 @@ import {
   TaskState,
 } from '../../../shared/wire/gen/types.ts';
 import type { Turns } from '../../kit/turns.ts';
-import type { Change, Transaction } from '../../store/transaction.ts';
+import { writeAwaited } from '../../store/awaited-nodes.ts';
+import type { AwaitedNodes, Change, Transaction } from '../../store/transaction.ts';
 import type {
   Controller,
   Leading,
@@ -41,6 +42,8 @@ import { Returns } from './returns.ts';
 const TIME = '';
 /** The key for nodes that wait for others to return. */
 const RETURNS = '*';
+/** The key for awaited nodes that are late. */
+const LATE = '?';
 /** Per heartbeat period in a cluster of one node, whose heartbeats need no network. */
 const TICKS_ALONE = 5;
 /** Tasks orphaned per write. */
@@ -60,6 +63,8 @@ export type Reachability = {
   readonly lostLeader?: () => string | undefined;
   /** Also the monotonic clock; `Env`'s jumps when the host resumes or its time is set. */
   readonly turns: Turns;
+  /** Replaces `NODES.largeAbove` for HBT14, because the clusters of simulations are small. */
+  readonly largeAbove?: number;
 };
 
 export class Nodes implements Controller {
@@ -69,6 +74,9 @@ export class Nodes implements Controller {
   readonly #reachability: Reachability;
   readonly #registry = new Registry();
   readonly #responsive = new ResponsiveTime();
+  readonly #awaited: AwaitedNodes;
+  /** When this term began, until its late nodes are written as UNKNOWN. Undefined if they are written at once. */
+  #awaitsSinceMs: number | undefined;
   readonly #registrations: Registrations;
   readonly #holds = new Holds();
   readonly #returns: Returns;
@@ -82,9 +90,16 @@ export class Nodes implements Controller {
   constructor(leading: Leading, reachability: Reachability) {
     this.#leading = leading;
     this.#reachability = reachability;
-    this.#registrations = new Registrations(leading.store, reachability.turns);
+    this.#awaited = leading.store.awaitNodes();
+    this.#registrations = new Registrations(leading.store, this.#awaited, reachability.turns);
     this.#returns = new Returns(leading.store);
     this.#tickedMs = reachability.turns.nowMs();
+    if (this.#isLarge) this.#awaitsSinceMs = this.#responsiveMs();
+  }
+
+  get #isLarge(): boolean {
+    const { largeAbove = NODES.largeAbove } = this.#reachability;
+    return this.#leading.store.view((view) => view.nodes.size) > largeAbove;
   }
 
   onChanges(changes: readonly Change[], enqueue: Enqueue): void {
@@ -109,7 +124,8 @@ export class Nodes implements Controller {
 
   *reconcile(key: string, enqueue: Enqueue): Reconciliation {
     if (key === TIME) return this.#tick(enqueue);
-    if (key !== RETURNS) yield* this.#judge(key);
+    if (key === LATE) yield* this.#writeLate();
+    else if (key !== RETURNS) yield* this.#judge(key);
     else if (this.#returns.isDue(this.#responsiveMs())) yield this.#returns.admit();
     return undefined;
   }
@@ -128,11 +144,24 @@ export class Nodes implements Controller {
     for (const nodeId of this.#registry.due(nowMs)) enqueue(nodeId);
     if (this.#hasUsableNode()) for (const nodeId of this.#holds.due(nowMs)) enqueue(nodeId);
     if (this.#returns.isDue(nowMs)) enqueue(RETURNS);
+    if (nowMs >= (this.#awaitsSinceMs ?? Infinity) + this.#registry.timeoutMs) enqueue(LATE);
     const aloneMs = this.#registry.isAlone(ownId)
       ? Math.min(this.#registry.periodMs, NODES.heartbeatPeriodMs) / TICKS_ALONE
       : 0;
     this.#pauseMs = Math.max(RESPONSIVE_TIME.tickMs, aloneMs);
     return this.#leading.env.nowMs() + this.#pauseMs;
+  }
+
+  /** Writes the nodes that are still awaited as UNKNOWN, so that the other managers see it too. */
+  *#writeLate(): Reconciliation {
+    const { store } = this.#leading;
+    this.flush();
+    yield writeAwaited(
+      store,
+      store.head((view) => view.nodes.all()),
+    );
+    this.#awaitsSinceMs = undefined;
+    return undefined;
   }
 
   #evidence(): Evidence {
@@ -195,7 +224,10 @@ export class Nodes implements Controller {
     else if (status.state === DOWN) this.#noteDown(id, status.message);
     else {
       this.#registry.expect(id, nowMs);
-      if (status.state === UNKNOWN) return;
+      const needsNoWrite = this.#awaited.has(id)
+        ? this.#awaitsSinceMs !== undefined
+        : status.state === UNKNOWN;
+      if (needsNoWrite) return;
       yield (tx) => setStatus(tx, id, UNKNOWN, NODE_MESSAGE.leaderChange);
     }
   }
@@ -258,8 +290,8 @@ export class Nodes implements Controller {
   }
 
   /**
-   * Opens a session, replacing the node's previous one. Resolves when READY is committed. The
-   * session is valid before that write, so no later write treats the node as absent.
+   * Opens a session, replacing the node's previous one. Resolves when the node is READY. The
+   * session is valid before that, so no later write treats the node as absent.
    */
   register(
     nodeId: string,
@@ -350,8 +382,9 @@ export class Nodes implements Controller {
     this.#registrations.flush();
   }
 
-  /** Marks connected nodes DISCONNECTED when this manager steps down. */
+  /** Marks connected nodes DISCONNECTED when this manager steps down. In a large cluster the next leader awaits them instead. */
   disconnect(): Promise<void> {
+    if (this.#isLarge) return Promise.resolve();
     return this.#leading.store.batch(this.#registry.registered(), (tx, nodeId) => {
       const node = tx.nodes.get(nodeId);
       if (node !== undefined && isDownForEngine(node)) return;

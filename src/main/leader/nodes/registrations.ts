@@ -1,8 +1,10 @@
 /** Writes node registrations and descriptions to the store. */
 import { engineOutageOf } from '../../../shared/model/engine-outage.ts';
+import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeDescription } from '../../../shared/wire/gen/types.ts';
 import type { Cancel, Turns } from '../../kit/turns.ts';
-import type { Store, Transaction } from '../../store/transaction.ts';
+import { asLogged } from '../../store/awaited-nodes.ts';
+import type { AwaitedNodes, Store, Transaction } from '../../store/transaction.ts';
 import { describedNode } from './core/engine-status.ts';
 
 /** Minimum interval between writes of registrations. */
@@ -27,17 +29,20 @@ type Registration = NodeInfo & {
   readonly committed: PromiseWithResolvers<void>;
 };
 
-/** Stores the node's address and description, and marks it READY unless its engine is down. */
-function writeReady(
-  tx: Transaction,
-  { nodeId, addr, message, description: given }: Registration,
-): void {
-  const node = tx.nodes.get(nodeId);
-  if (node === undefined) return;
+/** The node with its address and description, READY unless its engine is down. Undefined if it is so already. */
+function registered(node: Node, { addr, message, description: given }: NodeInfo): Node | undefined {
   const { status, description } = describedNode(node, given, message);
   const known = node.status.state === status.state && node.status.message === status.message;
-  if (known && node.status.addr === addr && sameDescription(node.description, description)) return;
-  tx.nodes.update({ ...node, status: { ...status, addr }, description });
+  if (known && node.status.addr === addr && sameDescription(node.description, description)) {
+    return undefined;
+  }
+  return { ...node, status: { ...status, addr }, description };
+}
+
+function writeReady(tx: Transaction, registration: Registration): void {
+  const node = tx.nodes.get(registration.nodeId);
+  const changed = node && registered(node, registration);
+  if (changed !== undefined) tx.nodes.update(changed);
 }
 
 function refuse({ committed }: Registration, error: unknown): void {
@@ -46,12 +51,14 @@ function refuse({ committed }: Registration, error: unknown): void {
 
 export class Registrations {
   readonly #store: Store;
+  readonly #awaited: AwaitedNodes;
   readonly #turns: Turns;
   #gathered: Registration[] = [];
   #timer: Cancel | undefined;
   #writtenMs = -Infinity;
 
-  constructor(store: Store, turns: Turns) {
+  constructor(store: Store, awaited: AwaitedNodes, turns: Turns) {
+    this.#awaited = awaited;
     this.#store = store;
     this.#turns = turns;
   }
@@ -79,7 +86,7 @@ export class Registrations {
   #write(): void {
     this.#timer?.();
     this.#timer = undefined;
-    const gathered = this.#gathered.splice(0);
+    const gathered = this.#admitUnchanged(this.#gathered.splice(0));
     const written = this.#store.batch(gathered, writeReady, refuse);
     // Taken after the batch, so that a slow one does not shorten the next interval.
     this.#writtenMs = this.#turns.nowMs();
@@ -87,6 +94,24 @@ export class Registrations {
       () => gathered.forEach(({ committed }) => committed.resolve()),
       (error: unknown) => gathered.forEach(({ committed }) => committed.reject(error)),
     );
+  }
+
+  /** Completes the registrations of awaited nodes that are as the log has them (HBT14). Returns the others. */
+  #admitUnchanged(gathered: readonly Registration[]): readonly Registration[] {
+    const changedIds = new Set<string>();
+    const { unchanged = [], changed = [] } = Object.groupBy(gathered, (registration) => {
+      const { nodeId } = registration;
+      const node = this.#store.head((view) => view.nodes.get(nodeId));
+      // A later registration of a node must be written after an earlier one.
+      const isCandidate =
+        node !== undefined && this.#awaited.has(nodeId) && !changedIds.has(nodeId);
+      if (isCandidate && registered(asLogged(node), registration) === undefined) return 'unchanged';
+      changedIds.add(nodeId);
+      return 'changed';
+    });
+    this.#awaited.returned(unchanged.map(({ nodeId }) => nodeId));
+    for (const { committed } of unchanged) committed.resolve();
+    return changed;
   }
 
   /** Stores a connected node's new description. */

@@ -28,12 +28,12 @@ export const NODES = {
   orphanAfterMs: 24 * 3600 * 1000,
   rateLimitCount: 3,
   rateLimitPeriodMs: 8000,
+  /** Above this size a cluster is large. A manager finishes this many handshakes at once before any of them times out. */
+  largeAbove: 200,
 } as const;
 
 /** The time over which nodes spread their attempts to reconnect (HBT13). */
 const RECONNECT_WINDOW = {
-  /** A manager finishes this many handshakes at once before any of them times out. */
-  aboveNodes: 200,
   /** About what a handshake and a registration take a slow manager. */
   perNodeMs: 2.5,
   /** Two windows fit into the time for which an older leader awaits a node. */
@@ -98,10 +98,15 @@ export class Registry {
   }
 
   get reconnectWindowMs(): number {
-    const { aboveNodes, perNodeMs, periodsMax } = RECONNECT_WINDOW;
+    const { perNodeMs, periodsMax } = RECONNECT_WINDOW;
     const { size } = this.#nodes;
-    if (size <= aboveNodes) return 0;
+    if (size <= NODES.largeAbove) return 0;
     return Math.ceil(Math.min(size * perNodeMs, this.#periodMs * periodsMax));
+  }
+
+  /** How long a node with a session may be silent. */
+  get timeoutMs(): number {
+    return this.#periodMs * NODES.graceFactor + this.reconnectWindowMs;
   }
 
   /** Awaits a stored node that was not down when this term began. */
