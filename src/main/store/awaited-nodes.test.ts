@@ -11,6 +11,15 @@ import type { Commit } from './transaction.ts';
 
 const { READY, UNKNOWN, DOWN } = NodeStatusState;
 
+const into =
+  (list: unknown[]) =>
+  ({ changes }: Commit): void => {
+    for (const change of changes) {
+      assert(change.kind === 'node' && change.action === 'update');
+      list.push([change.object.id, change.old.status.state, change.object.status.state]);
+    }
+  };
+
 /** A store with the READY nodes a and b and the DOWN node c, and the changes of state that two kinds of listener get. */
 async function open() {
   const clock = { nowMs: 1000 };
@@ -21,14 +30,6 @@ async function open() {
     }
   });
   const seen = { local: [] as unknown[], logged: [] as unknown[] };
-  const into =
-    (list: unknown[]) =>
-    ({ changes }: Commit): void => {
-      for (const change of changes) {
-        assert(change.kind === 'node' && change.action === 'update');
-        list.push([change.object.id, change.old.status.state, change.object.status.state]);
-      }
-    };
   store.watch(into(seen.local));
   store.watch(loggedOnly(into(seen.logged)));
   const node = (id: string): Node => store.view((view) => view.nodes.get(id)) ?? assert.fail();
