@@ -5,6 +5,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Bench, Goal, Session } from './kit/bench.ts';
+import { networkChanges } from './mesh/changes.ts';
 import { connections, exchange, megabytes, open, roundTrips } from './mesh/clients.ts';
 import { virtualIps } from './mesh/virtual-ip.ts';
 import { type Variant, Variants } from './mesh/paths.ts';
@@ -106,14 +107,17 @@ async function publishedPorts(session: Session): Promise<void> {
     report(session, work.things, await samplesOf(variants.all, rounds, work));
 }
 
-/** `ports` or `vip` after the benchmark's name runs only that part. */
+const PARTS = { ports: publishedPorts, vip: virtualIps, changes: networkChanges };
+
+/** The name of a part after the benchmark's name runs only that part. */
 async function run(session: Session): Promise<void> {
-  if (!session.args.includes('vip')) await publishedPorts(session);
-  if (!session.args.includes('ports')) await virtualIps(session);
+  const all = Object.entries(PARTS);
+  const named = all.filter(([name]) => session.args.includes(name));
+  for (const [, part] of named.length > 0 ? named : all) await part(session);
 }
 
 export const bench: Bench = {
   about:
-    'connections, round trips and bytes through published ports and virtual IPs, against direct ones',
+    'connections, round trips and bytes through published ports and virtual IPs, against direct ones; the cost of a network change',
   run,
 };

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { MachineTable } from '../../src/shared/model/machine-table.ts';
 import { attachmentTask } from '../../src/shared/model/virtual-ip-table.ts';
@@ -13,6 +13,7 @@ import { NeighbourTask, NetworkChanges } from '../../src/shared/wire/gen/routes.
 import { kernel } from '../../src/workers/mesh/bridge-device.ts';
 import { Nftables } from '../../src/shared/host/nftables.ts';
 import { VirtualIps } from '../../src/workers/mesh/virtual-ips.ts';
+import { commandsCpuMs } from './commands-cpu.ts';
 import type { Job } from './virtual-ip-client.ts';
 
 export type HostOptions = {
@@ -33,7 +34,6 @@ const DEVICE = 'br-bench';
 const [GATEWAY, CLIENT, TASK, ATTACHMENT] = ['10.0.0.1', '10.0.0.2', '10.0.0.3', '10.0.0.4'];
 /** Each of these hosts has one task of each service. */
 const OTHER_HOSTS = 10;
-const MS_PER_TICK = 10;
 
 const addressOf = (block: number, at: number): string =>
   `10.${block}.${1 + (at >> 7)}.${1 + (at & 127)}`;
@@ -82,9 +82,7 @@ function hostMessage(host: number, services: number, unhealthy = -1): Uint8Array
 
 function cpuMs(): number {
   const { user, system } = process.cpuUsage();
-  const fields = readFileSync('/proc/self/stat', 'utf8').split(') ').at(-1)?.split(' ') ?? [];
-  const childTicks = Number(fields[13]) + Number(fields[14]);
-  return (user + system) / 1000 + childTicks * MS_PER_TICK;
+  return (user + system) / 1000 + commandsCpuMs();
 }
 
 async function serve(services: number) {
@@ -95,8 +93,7 @@ async function serve(services: number) {
     warn: (text, { problem }) => assert.fail(`${text}: ${problem}`),
   });
   const receive = async (message: Uint8Array): Promise<void> => {
-    table.merge(NetworkChanges.decode(message));
-    virtualIps.tableChanged(false);
+    virtualIps.tableChanged(table.merge(NetworkChanges.decode(message)), false);
     await virtualIps.applied();
   };
   const list = Array.from({ length: services }, (_, at) => ({

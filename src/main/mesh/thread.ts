@@ -14,7 +14,12 @@ import {
   STOP_GRACE_MS,
   type ToMesh,
 } from '../../shared/lanes/mesh.ts';
-import type { Bridge, Gate, NamedTask } from '../../shared/model/named-tasks.ts';
+import {
+  type Bridge,
+  type Gate,
+  type NamedTask,
+  namedTask,
+} from '../../shared/model/named-tasks.ts';
 import { type NeighbourTask, NetworkChanges, RouteChanges } from '../../shared/wire/gen/routes.ts';
 import type { NodeIdentity } from '../ca/security-context.ts';
 import type { Log } from '../log.ts';
@@ -44,13 +49,6 @@ export type MeshThreadOptions = MeshThreadData & {
 
 const networksOf = ({ places }: NamedTask): readonly string[] =>
   places.map(({ networkId }) => networkId);
-
-const neighbour = ({ id, healthy, starting, places }: NeighbourTask): NamedTask => ({
-  taskId: id,
-  isHealthy: healthy,
-  ...(starting && { isStarting: true }),
-  places,
-});
 
 export class MeshThread {
   readonly #calls = new Caller<MeshCalls>({ send: (message) => this.#send(message) }, () =>
@@ -206,7 +204,7 @@ export class MeshThread {
   /** All tasks of other nodes that have the same engine. */
   neighbours(tasks: readonly NeighbourTask[]): void {
     this.#tables.setNeighbours(tasks);
-    this.#send({ t: 'neighbours', tasks: tasks.map(neighbour) });
+    this.#send({ t: 'neighbours', tasks: tasks.map(namedTask) });
   }
 
   /** The tasks of other hosts on this engine's networks. */
@@ -252,7 +250,7 @@ export class MeshThread {
     for (const message of this.gateway.restart()) lane.send(message);
     lane.send(this.peers.restart());
     lane.send(this.#namesMessage([...this.#named.values()]));
-    lane.send({ t: 'neighbours', tasks: neighbours.map(neighbour) });
+    lane.send({ t: 'neighbours', tasks: neighbours.map(namedTask) });
     lane.send({ t: 'networks', message: machines.complete(), isRestored: areMachinesRestored });
     const used = new Set([...this.#named.values()].flatMap(networksOf));
     for (const [networkId, bridge] of this.#bridges) {

@@ -9,18 +9,62 @@ const whyNot =
 
 const from = (path: string): string => JSON.stringify(import.meta.resolve(path));
 
+const PLAN = `
+  import { VirtualIpPlan } from ${from('../../workers/mesh/core/virtual-ip-plan.ts')};
+  import { tableChanges, tableContent } from ${from('../../workers/mesh/core/virtual-ip-rules.ts')};
+  const plan = new VirtualIpPlan();
+  const earlier = plan.virtualIps.watch();
+  const serve = (serviceId, address, state = { isHealthy: true }) => {
+    plan.setService({ serviceId, name: serviceId, address: serviceId });
+    plan.setMember(address, { taskId: address, serviceId, names: [], address, ...state });
+  };
+  const rules = () => {
+    plan.commit();
+    const { virtualIps, starting } = plan;
+    return { source: '10.0.0.1', attachments: ['10.0.0.1'], virtualIps: virtualIps.values, starting };
+  };
+  const update = async () => {
+    await runNft(['-f', '-'], tableChanges('ip skein_vip_a', rules(), earlier));
+    earlier.clear();
+  };
+`;
+
+/** Prints how many tasks get no connection in one round, as a service grows past one group and shrinks again. */
+const BALANCE = `
+  import { execSync } from 'node:child_process';
+  import { once } from 'node:events';
+  import { connect, createServer } from 'node:net';
+  import { runNft } from ${from('./nft.ts')};
+  ${PLAN}
+  execSync('ip link set lo up && ip address add 10.0.0.1/8 dev lo');
+  const addressOf = (n) => '10.2.' + (n % 7) + '.' + Math.floor(n / 7);
+  const server = createServer().listen(80, '0.0.0.0');
+  const output = 'chain output { type nat hook output priority -110; ip daddr vmap @services; }';
+  await runNft(['-f', '-'], 'table ip skein_vip_a {\\n' + tableContent('lo', rules()) + '\\n' + output + '\\n}');
+  for (const count of [300, 299, 5]) {
+    for (let n = 0; n < 300; n += 1) serve('10.1.0.1', addressOf(n), { isHealthy: n < count });
+    await update();
+    const missed = new Set(Array.from({ length: count }, (_, n) => addressOf(n)));
+    for (let n = 0; n < count; n += 1) {
+      const client = connect(80, '10.1.0.1');
+      const [socket] = await once(server, 'connection');
+      missed.delete(socket.localAddress);
+      for (const one of [client, socket]) one.destroy();
+    }
+    const groups = (await runNft(['list', 'chains'])).match(/_group/g) ?? [];
+    console.log(missed.size, 'missed,', groups.length, 'groups');
+  }
+  server.close();
+`;
+
 const SCRIPT = `
   import { runNft } from ${from('./nft.ts')};
   import { Nftables } from ${from('./nftables.ts')};
   import { guardTable, sourcesTable } from ${from('../../workers/mesh/core/guard-rules.ts')};
   import { restartTable } from ${from('./peers/core/restart-rules.ts')};
-  import { tableChanges, tableContent } from ${from('../../workers/mesh/core/virtual-ip-rules.ts')};
   import { clampMss } from ${from('../../workers/tasks/executors/docker/mss-clamp.ts')};
-  const rules = (count) => ({
-    source: '10.0.0.1',
-    attachments: ['10.0.0.1'],
-    backends: new Map(Array.from({ length: count }, (_, n) => ['10.1.0.' + n, ['10.2.0.' + n]])),
-  });
+  ${PLAN}
+  for (let n = 0; n < 20; n += 1) serve('10.1.0.' + n, '10.2.0.' + n);
   const nftables = new Nftables();
   const onProblem = (problem) => { throw new Error(problem); };
   const write = (name, content) => nftables.table(name, { content: () => content, onProblem }).write();
@@ -29,11 +73,15 @@ const SCRIPT = `
   await write('inet skein_sources', sourcesTable(['10.0.0.1/32', '10.0.0.0/16', '10.1.0.0/32', '::1/128']));
   await write('inet skein_restart_a', restartTable([{ protocol: 'tcp', address: '0.0.0.0', port: 80 }], false));
   // More than a pipe holds, and text that a shell would expand.
-  await write('ip skein_vip_a', tableContent('lo', rules(20)) + '\\n# $(echo; echo bad)'.repeat(5000));
-  const starting = (address) => ({ ...rules(20), starting: new Map([[address, ['10.3.0.1']]]) });
-  await write('ip skein_vip_a', tableContent('lo', starting('10.1.0.1')));
-  await runNft(['-f', '-'], tableChanges('ip skein_vip_a', starting('10.1.0.1'), starting('10.1.0.2')));
-  await runNft(['-f', '-'], tableChanges('ip skein_vip_a', rules(20), rules(21)));
+  await write('ip skein_vip_a', tableContent('lo', rules()) + '\\n# $(echo; echo bad)'.repeat(5000));
+  serve('10.1.0.1', '10.2.0.1', { isHealthy: false, isStarting: true });
+  await write('ip skein_vip_a', tableContent('lo', rules()));
+  earlier.clear();
+  serve('10.1.0.1', '10.2.0.1');
+  serve('10.1.0.2', '10.2.0.2', { isHealthy: false, isStarting: true });
+  await update();
+  serve('10.1.0.20', '10.2.0.20');
+  await update();
   await clampMss({ id: 'a', ipam: { configs: [{ subnet: '10.0.0.0/24' }] } }, 1400);
   console.log(await runNft(['list', 'ruleset']));
   await nftables.close();
@@ -42,12 +90,20 @@ const SCRIPT = `
 const HOST = { name: 'the host', directory: '/usr/sbin', skip: false };
 
 for (const { name, directory, skip } of [OLD_PROGRAMS, HOST, NEW_PROGRAMS]) {
+  const output = (script: string): string =>
+    execFileSync('unshare', ['--net', process.execPath, '--input-type=module', '-e', script], {
+      encoding: 'utf8',
+      timeout: 120_000,
+      env: { ...process.env, PATH: `${directory}:${process.env['PATH']}` },
+    });
+
+  test(`[VIP30] the nft of ${name} balances across groups`, { skip: whyNot || skip }, () => {
+    const rounds = ['0 missed, 64 groups', '0 missed, 64 groups', '0 missed, 0 groups'];
+    assert.deepEqual(output(BALANCE).trim().split('\n'), rounds);
+  });
+
   test(`[NFT4] the nft of ${name} loads every table`, { skip: whyNot || skip }, () => {
-    const ruleset = execFileSync(
-      'unshare',
-      ['--net', process.execPath, '--input-type=module', '-e', SCRIPT],
-      { encoding: 'utf8', env: { ...process.env, PATH: `${directory}:${process.env['PATH']}` } },
-    );
+    const ruleset = output(SCRIPT);
     assert.deepEqual(ruleset.match(/(?<=^table \w+ skein_)[a-z]+/gm), [
       'guard',
       'sources',

@@ -23,12 +23,13 @@ function listsEqual(a: readonly unknown[], b: readonly unknown[]): boolean {
 }
 
 function recordsEqual(a: object, b: object): boolean {
-  const left = new Map<string, unknown>(
-    Object.entries(a).filter(([, value]) => value !== undefined),
-  );
-  const right = Object.entries(b).filter(([, value]) => value !== undefined);
-  return (
-    left.size === right.length &&
-    right.every(([key, value]) => left.has(key) && deepEqual(left.get(key), value))
-  );
+  let fields = 0;
+  for (const key of Object.keys(a)) {
+    const value: unknown = Reflect.get(a, key);
+    if (value === undefined) continue;
+    if (!Object.hasOwn(b, key) || !deepEqual(value, Reflect.get(b, key))) return false;
+    fields += 1;
+  }
+  for (const value of Object.values(b)) if (value !== undefined) fields -= 1;
+  return fields === 0;
 }

@@ -1,4 +1,5 @@
 /** What is said of the names by which containers find each other: by controller threads, main and the mesh. */
+import type { NeighbourTask } from '../wire/gen/routes.ts';
 
 /** A network of the cluster, and how a task is found in it. */
 export type NamedAttachment = {
@@ -25,6 +26,13 @@ export type NamedTask = {
   /** It has Compose's defaults and is starting, so its service's names may lead to it already (NAM12). */
   readonly isStarting?: boolean;
 };
+
+export const namedTask = ({ id, healthy, starting, places }: NeighbourTask): NamedTask => ({
+  taskId: id,
+  isHealthy: healthy,
+  ...(starting && { isStarting: true }),
+  places,
+});
 
 /** The bridge that stands for a network on this machine's engine. */
 export type Bridge = {

@@ -4,7 +4,6 @@
  */
 import type { Kernel } from './bridge-device.ts';
 import { type Departures, GoneTasks, type Members } from './core/gone-tasks.ts';
-import type { VirtualIpPlan } from './core/virtual-ip-plan.ts';
 
 /** A sweep reads every connection of the bridge, so the tasks of a large update share one. */
 const PAUSE_MS = 1000;
@@ -17,11 +16,11 @@ export class ConnectionResets {
   #isBusy = false;
   #isClosed = false;
 
-  /** @param stored the plan from before this process started */
+  /** @param stored the tasks from before this process started */
   constructor(
     device: string,
     kernel: Kernel,
-    stored: VirtualIpPlan | undefined,
+    stored: Members['tasks'] | undefined,
     onError: (error: unknown) => void,
   ) {
     this.#device = device;

@@ -17,7 +17,7 @@ import {
 import type { Bridge, Gate, NamedTask } from '../../shared/model/named-tasks.ts';
 import { tunnelName } from '../../shared/model/tunnels.ts';
 import type { EdgeNode } from '../../shared/wire/gen/edge.ts';
-import { RouteChanges } from '../../shared/wire/gen/routes.ts';
+import { NetworkChanges, RouteChanges } from '../../shared/wire/gen/routes.ts';
 import { kernel } from './bridge-device.ts';
 import { NameTable } from './core/name-table.ts';
 import { Backends } from '../../shared/host/peers/core/backends.ts';
@@ -82,6 +82,8 @@ export class Mesh {
       const text = 'cannot set up a tunnel; containers on other hosts may be unreachable';
       this.#lane.send(logMessage('warn', text, { tunnel, problem }));
     },
+    onReachable: (entry, isReachable) =>
+      this.#names.setRemote(entry, isReachable, performance.now()),
   });
   readonly #virtualIps = new VirtualIps(
     this.#tunnels.table,
@@ -100,7 +102,6 @@ export class Mesh {
       if (reason !== '') this.#lane.send(logMessage('warn', NO_FILTER, { reason }));
     },
   });
-  #neighbours: readonly NamedTask[] = [];
   readonly #ports: PublishedPorts;
   readonly #rules: HostRules;
   readonly #standby: DnsStandby | undefined;
@@ -229,15 +230,12 @@ export class Mesh {
         });
         break;
       case 'neighbours':
-        this.#neighbours = message.tasks;
         this.#virtualIps.setNeighbours(message.tasks);
-        this.#othersChanged();
+        this.#names.updateOthers(message.tasks, performance.now());
+        this.#nameServer.changed();
         break;
       case 'networks':
-        this.#tunnels.merge(message.message, message.isRestored);
-        this.#filter.update();
-        this.#virtualIps.tableChanged(message.isRestored);
-        this.#othersChanged();
+        this.#mergeNetworks(NetworkChanges.decode(message.message), message.isRestored);
         break;
       case 'call':
         this.#calls.receive(message);
@@ -287,6 +285,13 @@ export class Mesh {
     if (waitMs > 0) await this.#dialler.answered(taskIds, waitMs);
   }
 
+  #mergeNetworks(message: NetworkChanges, isRestored: boolean): void {
+    const changes = this.#tunnels.merge(message, isRestored);
+    if (changes.remote.hasHostChanged) this.#filter.update();
+    this.#virtualIps.tableChanged(changes, isRestored);
+    this.#nameServer.changed();
+  }
+
   #mergeRoutes(changes: RouteChanges): void {
     this.#backends.routes.merge(changes);
     if (changes.sources.length + changes.removedSources.length > 0) this.#filter.update();
@@ -300,7 +305,7 @@ export class Mesh {
     for (const { networkId } of gates) {
       if (devices.has(tunnelName(networkId))) this.#tunnels.join(networkId, tunnelName(networkId));
     }
-    this.#othersChanged();
+    this.#nameServer.changed();
     await this.#virtualIps.problem;
     // After a failure, `#bridge` tries again and reports the cause.
     await Promise.all(gates.map((gate) => this.#nameServer.serve(gate)));
@@ -309,7 +314,7 @@ export class Mesh {
 
   async #bridge(bridge: Bridge): Promise<string> {
     this.#tunnels.join(bridge.networkId, bridge.tunnel);
-    this.#othersChanged();
+    this.#nameServer.changed();
     // Until this is known, DNS would answer with task addresses.
     await this.#virtualIps.problem;
     const problem = bridge.gateway === '' ? '' : await this.#nameServer.serve(bridge);
@@ -333,13 +338,6 @@ export class Mesh {
     );
     const addresses = new Map(nodes.map(({ id, peer }) => [id, peer]));
     return [...meshPaths(addresses), ...this.#virtualIps.paths()];
-  }
-
-  /** DNS also returns the tasks of other nodes that share this engine or are reachable through a tunnel. */
-  #othersChanged(): void {
-    const others = [...this.#neighbours, ...this.#tunnels.tasks()];
-    this.#names.updateOthers(others, performance.now());
-    this.#nameServer.changed();
   }
 
   /** Opens new ports, closes those that are no longer published, and retries waiting connections. */

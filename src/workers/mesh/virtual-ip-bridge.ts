@@ -1,10 +1,13 @@
 /** Keeps the kernel's state for the virtual IPs of one bridge in line with a plan (SPEC.md, rules VIP4 to VIP6). */
+import { deepEqual } from '../../shared/kit/deep-equal.ts';
 import { whyOf } from '../../shared/kit/why.ts';
 import { macOf } from '../../shared/model/tunnels.ts';
 import type { Flow, Kernel } from './bridge-device.ts';
 import { ConnectionResets } from './connection-resets.ts';
-import type { VirtualIpPlan } from './core/virtual-ip-plan.ts';
-import { hasLostBackend, tableChanges, tableContent } from './core/virtual-ip-rules.ts';
+import { hasLost, includes } from './core/backend-pool.ts';
+import { type PlannedTask, type Targets, VirtualIpPlan } from './core/virtual-ip-plan.ts';
+import { type Rules, tableChanges, tableContent } from './core/virtual-ip-rules.ts';
+import type { Earlier } from './core/watched-map.ts';
 import { type Nftables, type NftTable, tableName } from '../../shared/host/nftables.ts';
 
 const RETRY_MS = 3000;
@@ -15,13 +18,20 @@ export type BridgeParts = {
   readonly warn: (text: string, fields: Record<string, string>) => void;
 };
 
-export type Target = {
-  readonly plan: VirtualIpPlan;
+export type Target = Pick<Rules, 'source' | 'attachments'> & {
   /** Set while the plan comes from the state directory: what the kernel is assumed to have already. */
   readonly restored: VirtualIpPlan | undefined;
   /** Whether a task that the plan lacks is known to have ended. */
   readonly isComplete: boolean;
 };
+
+/** What has changed in the plan since one step last ran. */
+type Pending = { readonly tasks: Earlier<PlannedTask>; readonly virtualIps: Earlier<Targets> };
+
+const pendingOf = ({ tasks, virtualIps }: VirtualIpPlan): Pending => ({
+  tasks: tasks.watch(),
+  virtualIps: virtualIps.watch(),
+});
 
 /** Named after the bridge, so that workers of one Docker Engine share it. */
 export const virtualIpTableName = (device: string): string =>
@@ -29,16 +39,23 @@ export const virtualIpTableName = (device: string): string =>
 
 export class VirtualIpBridge {
   readonly device: string;
+  /** Only this class commits it, so its results do not change while they are being applied. */
+  readonly plan = new VirtualIpPlan();
   readonly #parts: BridgeParts;
   readonly #target: () => Target | undefined;
   readonly #resets: ConnectionResets;
   #table: NftTable | undefined;
   /** What the next nft batch is to achieve. */
-  #wanted: VirtualIpPlan | undefined;
-  /** What the table has; undefined if it must be replaced. */
-  #written: VirtualIpPlan | undefined;
-  /** The last plan that was applied completely. */
-  #applied: VirtualIpPlan | undefined;
+  #wanted: Rules | undefined;
+  /** The attachments in the table; undefined if it must be replaced. */
+  #written: Target['attachments'] | undefined;
+  /** The last target that was applied completely. */
+  #applied: Target | undefined;
+  readonly #unwritten = this.plan.virtualIps.watch();
+  readonly #unapplied = pendingOf(this.plan);
+  readonly #unswept = pendingOf(this.plan);
+  /** Whether `#unswept` has all changes since the last update of `#resets`. */
+  #isSwept = false;
   /** The bridge's /32 addresses, as last set. */
   #addresses: ReadonlySet<string> | undefined;
   /** Former attachment addresses stay on the bridge for open connections, until something else gets them. */
@@ -60,7 +77,7 @@ export class VirtualIpBridge {
     target: () => Target | undefined,
     stored?: VirtualIpPlan,
   ) {
-    this.#resets = new ConnectionResets(device, parts.kernel, stored, (error) => {
+    this.#resets = new ConnectionResets(device, parts.kernel, stored?.tasks.values, (error) => {
       if (!isDeviceMissing(error)) this.#report('resets', whyOf(error));
     });
     this.device = device;
@@ -103,7 +120,8 @@ export class VirtualIpBridge {
     this.#isAdopted = false;
     this.#attachments.clear();
     // The host's proxies may still wait for its last task.
-    this.#resets.update({ tasks: new Map(), backends: new Map() });
+    this.#resets.update({ tasks: new Map(), virtualIps: new Map() });
+    this.#isSwept = false;
     try {
       await kernel.changeAddresses(this.device, [], await kernel.addresses(this.device));
     } catch (error) {
@@ -117,7 +135,7 @@ export class VirtualIpBridge {
     this.#isQueued = false;
     clearTimeout(this.#retry);
     const target = this.#isClosed ? undefined : this.#target();
-    if (target === undefined || target.plan === this.#applied) return;
+    if (target === undefined) return;
     try {
       await this.#apply(target);
       this.#report('bridge', '');
@@ -132,76 +150,107 @@ export class VirtualIpBridge {
     }
   }
 
-  async #apply({ plan, restored, isComplete }: Target): Promise<void> {
-    this.#wanted = plan;
-    this.#table ??= await this.#openTable(restored);
+  async #apply(target: Target): Promise<void> {
+    const { plan } = this;
+    const { source, attachments, restored, isComplete } = target;
+    plan.commit();
+    const virtualIps = plan.virtualIps.values;
+    this.#wanted = { source, attachments, virtualIps, starting: plan.starting };
+    this.#table ??= await this.#openTable(target);
     if (this.#isAdopted && restored === undefined) {
       this.#isAdopted = false;
       this.#written = this.#applied = undefined;
     }
-    const before = this.#applied;
-    if (before === undefined || !plan.localTasks.isSubsetOf(before.localTasks)) {
-      await this.#parts.kernel.enableHairpin(this.device);
-    }
+    const isFirst = this.#applied === undefined;
+    const { hasNewLocalTask, hasLostTarget, hasLostTask } = effectsOf(plan, this.#unapplied);
+    const isWritten =
+      this.#unwritten.size === 0 && deepEqual(this.#written, attachments) && !this.isFailing;
+    if (isFirst || hasNewLocalTask) await this.#parts.kernel.enableHairpin(this.device);
     // The rules come first: without them, the host's own ports would answer at a new address.
-    if (!(await this.#table.write())) return;
-    if (!this.#isAdopted) await this.#setAddresses(plan, before);
-    if (before === undefined) await this.#deleteUntranslatedFlows(plan);
-    else if (hasLostBackend(before, plan)) await this.#deleteFlows('udp', plan);
-    // Only when a task is gone or out of reach: one that is draining still answers a SYN.
-    const keepsAll =
-      before?.answering.isSubsetOf(plan.answering) && before.taken.isSubsetOf(plan.taken);
-    if (keepsAll === false) await this.#deleteFlows('tcp', plan);
-    if (isComplete) this.#resets.update(plan);
-    this.#applied = plan;
+    if (!isWritten && !(await this.#table.write())) return;
+    if (!this.#isAdopted) await this.#setAddresses(target);
+    if (isFirst) await this.#deleteUntranslatedFlows();
+    else {
+      if (hasLostTarget) await this.#deleteFlows('udp');
+      if (hasLostTask) await this.#deleteFlows('tcp');
+    }
+    if (isComplete) this.#sweep();
+    this.#applied = target;
+    this.#unapplied.tasks.clear();
+    this.#unapplied.virtualIps.clear();
+  }
+
+  #sweep(): void {
+    const { tasks, virtualIps } = this.#unswept;
+    this.#resets.update({
+      tasks: this.plan.tasks.values,
+      virtualIps: this.plan.virtualIps.values,
+      changed: this.#isSwept ? { tasks: tasks.keys(), virtualIps: virtualIps.keys() } : undefined,
+    });
+    this.#isSwept = true;
+    tasks.clear();
+    virtualIps.clear();
   }
 
   /** The state directory can be older than the kernel, so rules that an earlier process left are kept. */
-  async #openTable(restored: VirtualIpPlan | undefined): Promise<NftTable> {
+  async #openTable(target: Target): Promise<NftTable> {
     const { nftables, kernel } = this.#parts;
+    const { restored } = target;
     this.#isAdopted = restored !== undefined && (await kernel.addresses(this.device)).size > 0;
-    if (this.#isAdopted) this.#written = this.#applied = restored;
+    if (restored !== undefined && this.#isAdopted) {
+      this.#written = target.attachments;
+      this.#applied = target;
+      this.plan.virtualIps.rewind(this.#unwritten, restored.virtualIps.values);
+      this.plan.virtualIps.rewind(this.#unapplied.virtualIps, restored.virtualIps.values);
+      this.plan.tasks.rewind(this.#unapplied.tasks, restored.tasks.values);
+    }
     const name = virtualIpTableName(this.device);
+    const write = (batchOf: (rules: Rules) => string): string => {
+      const batch = this.#wanted === undefined ? '' : batchOf(this.#wanted);
+      this.#written = this.#wanted?.attachments;
+      this.#unwritten.clear();
+      return batch;
+    };
     return nftables.table(name, {
       exists: this.#isAdopted,
-      content: () => {
-        this.#written = this.#wanted;
-        return this.#wanted === undefined ? '' : tableContent(this.device, this.#wanted);
-      },
-      changes: () => {
-        const [before, after] = [this.#written, this.#wanted];
-        this.#written = after;
-        return before && after && tableChanges(name, before, after);
-      },
+      content: () => write((rules) => tableContent(this.device, rules)),
+      changes: () =>
+        deepEqual(this.#written, this.#wanted?.attachments)
+          ? write((rules) => tableChanges(name, rules, this.#unwritten, !this.#isAdopted))
+          : undefined,
       onRepaired: () => {
-        this.#queue = this.#queue.then(() => this.#deleteUntranslatedFlows());
+        this.#queue = this.#queue.then(() => this.#applied && this.#deleteUntranslatedFlows());
       },
       onProblem: (problem) => this.#report('rules', problem),
     });
   }
 
-  async #setAddresses(plan: VirtualIpPlan, before: VirtualIpPlan | undefined): Promise<void> {
+  async #setAddresses({ source, attachments }: Target): Promise<void> {
     const { kernel, warn } = this.#parts;
+    const { tasks, virtualIps } = this.plan;
     // Other hosts derive the MAC address from the IP address, as they do for a task.
     const problem =
-      before?.source === plan.source ? '' : await kernel.setMac(this.device, macOf(plan.source));
-    if (problem !== '' && plan.localTasks.size > 0) {
+      this.#applied?.source === source ? '' : await kernel.setMac(this.device, macOf(source));
+    if (problem !== '' && tasks.values.values().some(isServingHere)) {
       const text = 'cannot set arp_notify; running containers may lose the gateway for a minute';
       warn(text, { bridge: this.device, problem });
     }
-    for (const address of plan.attachments) this.#attachments.add(address);
-    for (const address of this.#attachments) {
-      if (plan.taken.has(address)) this.#attachments.delete(address);
-    }
-    const wanted = new Set([...this.#attachments, ...plan.backends.keys()]);
-    if (this.#addresses?.symmetricDifference(wanted).size === 0) return;
+    const candidates = [...this.#attachments, ...attachments];
+    this.#attachments.clear();
+    for (const one of candidates) if (!this.plan.isTaken(one)) this.#attachments.add(one);
+    const isWanted = (one: string): boolean =>
+      this.#attachments.has(one) || virtualIps.values.has(one);
+    const changed = [...candidates, ...this.#unapplied.virtualIps.keys()];
+    const known = this.#addresses;
+    if (known !== undefined && changed.every((one) => known.has(one) === isWanted(one))) return;
+    const wanted = new Set([...this.#attachments, ...virtualIps.values.keys()]);
     const present = await kernel.addresses(this.device);
     await kernel.changeAddresses(
       this.device,
       wanted.difference(present),
       present.difference(wanted),
     );
-    await this.#blockInput(new Set(plan.backends.keys()));
+    await this.#blockInput(new Set(virtualIps.values.keys()));
     this.#addresses = wanted;
   }
 
@@ -214,27 +263,23 @@ export class VirtualIpBridge {
   }
 
   /** NAT is decided by a flow's first packet, so a flow that began without the rules would never get it. */
-  async #deleteUntranslatedFlows(plan = this.#applied): Promise<void> {
-    if (plan === undefined) return;
-    await this.#deleteFlows('udp', plan, true);
-    await this.#deleteFlows('tcp', plan, true);
+  async #deleteUntranslatedFlows(): Promise<void> {
+    await this.#deleteFlows('udp', true);
+    await this.#deleteFlows('tcp', true);
   }
 
   /** Conntrack would keep sending a UDP flow, or the retries of an unanswered SYN, to a task that has left. */
-  async #deleteFlows(
-    protocol: Flow['protocol'],
-    plan: VirtualIpPlan,
-    withUntranslated = false,
-  ): Promise<void> {
+  async #deleteFlows(protocol: Flow['protocol'], withUntranslated = false): Promise<void> {
     const { kernel } = this.#parts;
     try {
       const flows = await kernel.movableFlows(protocol, withUntranslated);
       const stale = flows.filter(({ virtualIp, task }) => {
-        const backends = plan.backends.get(virtualIp);
-        if (backends === undefined) return this.#applied?.backends.has(virtualIp) === true;
+        const targets = this.plan.virtualIps.values.get(virtualIp);
+        if (targets === undefined)
+          return !!this.#applied && this.#unapplied.virtualIps.get(virtualIp) !== undefined;
         // With adopted rules, a task that the state directory lacks may well be healthy.
-        const isKnown = !this.#isAdopted || plan.taken.has(task) || task === virtualIp;
-        return isKnown && !backends.includes(task);
+        const isKnown = !this.#isAdopted || this.plan.isTaken(task) || task === virtualIp;
+        return isKnown && !(targets.kind === 'healthy' && includes(targets.groups, task));
       });
       const distinct = new Map(stale.map((flow) => [JSON.stringify(flow), flow]));
       for (const flow of distinct.values()) await kernel.deleteFlows(flow);
@@ -249,6 +294,26 @@ export class VirtualIpBridge {
     this.#problems[part] = problem;
     if (problem !== '') this.#parts.warn(PROBLEM_TEXTS[part], { bridge: this.device, problem });
   }
+}
+
+const isServingHere = (task: PlannedTask | undefined): boolean =>
+  task !== undefined && task.isLocal && task.isHealthy;
+
+function effectsOf({ tasks, virtualIps }: VirtualIpPlan, earlier: Pending) {
+  const effects = { hasNewLocalTask: false, hasLostTarget: false, hasLostTask: false };
+  for (const [address, old] of earlier.tasks) {
+    const task = tasks.values.get(address);
+    const wasServing = isServingHere(old) && old?.taskId === task?.taskId;
+    effects.hasNewLocalTask ||= isServingHere(task) && !wasServing;
+    // Only when a task is gone or out of reach: one that is draining still answers a SYN.
+    if (old !== undefined)
+      effects.hasLostTask ||= task === undefined || (old.isAnswering && !task.isAnswering);
+  }
+  for (const [address, old] of earlier.virtualIps) {
+    const groups = virtualIps.values.get(address)?.groups ?? [];
+    effects.hasLostTarget ||= hasLost(old?.groups ?? [], groups);
+  }
+  return effects;
 }
 
 const PROBLEM_TEXTS = {

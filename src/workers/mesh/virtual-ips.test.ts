@@ -131,8 +131,7 @@ function setUp(t: TestContext, kernel = new FakeKernel()) {
     warn: (text, { problem }) => warnings.push(`${text}: ${problem}`),
   });
   const receive = (changes: NetworkChanges, isRestored = false): Promise<void> => {
-    table.merge(changes);
-    virtualIps.tableChanged(isRestored);
+    virtualIps.tableChanged(table.merge(changes), isRestored);
     return virtualIps.applied();
   };
   /** The connections that are left once the message, and all before it, have had their effect. */

@@ -2,12 +2,15 @@
  * Serves the virtual IPs of the networks that have a bridge on this host (SPEC.md, rules VIP1 to VIP7). The
  * kernel balances the connections, so they keep working while this process is not running.
  */
+import { deepEqual } from '../../shared/kit/deep-equal.ts';
 import { whyOf } from '../../shared/kit/why.ts';
 import type { Bridge, NamedTask } from '../../shared/model/named-tasks.ts';
-import type { MachineTable } from '../../shared/model/machine-table.ts';
+import type { HostTask } from '../../shared/model/host-tasks.ts';
+import type { MachineTable, TableChanges } from '../../shared/model/machine-table.ts';
 import type { SilentPath } from '../../shared/wire/gen/routes.ts';
+import { addressesOf, localMember, type LocalSources, remoteMember } from './core/members.ts';
 import { isBehind, type TunnelPath, tunnelPaths } from './core/peer-paths.ts';
-import { isIpv4, type Member, planVirtualIps, type VirtualIpPlan } from './core/virtual-ip-plan.ts';
+import { VirtualIpPlan } from './core/virtual-ip-plan.ts';
 import { tableContent } from './core/virtual-ip-rules.ts';
 import {
   type BridgeParts,
@@ -24,15 +27,19 @@ const SWEEP_PERIOD_MS = 60_000;
 const PROBE = tableContent('lo', {
   source: '192.0.2.1',
   attachments: ['192.0.2.1'],
-  backends: new Map([['192.0.2.2', []]]),
-  starting: new Map([['192.0.2.2', ['192.0.2.3']]]),
+  virtualIps: new Map([
+    ['192.0.2.2', { kind: 'starting', groups: [['192.0.2.3', '192.0.2.4'], ['192.0.2.5']] }],
+  ]),
+  starting: new Set(['192.0.2.2']),
 });
 
 type Network = {
   readonly bridge: VirtualIpBridge;
   hasTunnel: boolean;
-  /** Undefined after a change, until it is needed. */
-  cached: { readonly target: Target | undefined } | undefined;
+  /** The IDs of this node's tasks on the network. */
+  readonly own: Set<string>;
+  /** See `Target`. */
+  restored: VirtualIpPlan | undefined;
 };
 
 export class VirtualIps {
@@ -47,10 +54,11 @@ export class VirtualIps {
   /** By network: the bridges that were joined while no rules could be written. */
   readonly #unserved = new Map<string, Bridge>();
   /** By network: the plans from the state directory, until their bridges are joined. */
-  readonly #stored = new Map<string, VirtualIpPlan | undefined>();
+  readonly #stored = new Map<string, VirtualIpPlan>();
   readonly #waiting = new Set<() => void>();
   readonly #sweeping = setInterval(() => void this.#sweep(), SWEEP_PERIOD_MS).unref();
-  #neighbours: readonly NamedTask[] = [];
+  /** By ID. */
+  #neighbours: ReadonlyMap<string, NamedTask> = new Map();
   #silent: readonly SilentPath[] = [];
   #isRestored = false;
   #hasRoutes = true;
@@ -95,37 +103,39 @@ export class VirtualIps {
       this.#unserved.set(networkId, joined);
       return;
     }
-    const old = this.#networks.get(networkId)?.bridge;
-    if (old !== undefined && old.device !== device) {
-      void old.close();
-      void old.clear();
+    const network = this.#networkOf(joined);
+    if (network.hasTunnel !== (tunnel !== '')) {
+      network.hasTunnel = tunnel !== '';
+      network.restored = undefined;
+      for (const entry of this.#table.entries(networkId)) this.#setRemote(entry, true);
     }
-    const bridge =
-      old?.device === device
-        ? old
-        : new VirtualIpBridge(
-            device,
-            this.#parts,
-            () => this.#target(networkId),
-            this.#stored.get(networkId),
-          );
-    this.#stored.delete(networkId);
-    this.#networks.set(networkId, { bridge, hasTunnel: tunnel !== '', cached: undefined });
     await this.#expect(networkId);
-    await bridge.update();
+    await network.bridge.update();
   }
 
-  tableChanged(isRestored: boolean): void {
-    this.#isRestored = isRestored;
+  tableChanged(changes: TableChanges, isRestored: boolean): void {
+    const { remote, local, services, hasLeaderChanged } = changes;
     const { virtualIps } = this.#table;
+    this.#isRestored = isRestored;
     for (const id of isRestored ? virtualIps.networks() : [])
-      this.#stored.set(id, this.#plan(id, true)?.restored);
-    const local = virtualIps.networks().flatMap((id) => virtualIps.local(id));
-    const listed = new Set(local.map(({ id }) => id));
-    for (const id of this.#stopped) {
-      if (!listed.has(id) && !this.#own.has(id)) this.#stopped.delete(id);
+      this.#stored.set(id, this.#storedPlan(id, true));
+    for (const { networkId, service } of services)
+      this.#networks.get(networkId)?.bridge.plan.setService(service);
+    for (const entry of remote.removed) this.#setRemote(entry, false);
+    for (const entry of remote.added) this.#setRemote(entry, true);
+    for (const [networkId, network] of this.#networks) {
+      network.restored = undefined;
+      if (!hasLeaderChanged) continue;
+      for (const entry of this.#table.entries(networkId)) this.#setRemote(entry, true);
     }
-    this.#changed();
+    const localIds = new Set([...local.removed, ...local.added].map(({ task }) => task.id));
+    const hosts = virtualIps.networks().map((id) => virtualIps.host(id));
+    for (const id of this.#stopped) {
+      if (this.#own.has(id) || hosts.some((host) => host?.task(id) !== undefined)) continue;
+      this.#stopped.delete(id);
+      localIds.add(id);
+    }
+    this.#changed(localIds);
   }
 
   /** False under managers that send no routes, as Docker's. */
@@ -136,8 +146,11 @@ export class VirtualIps {
 
   /** Tasks of other nodes that share this node's Docker Engine. */
   setNeighbours(tasks: readonly NamedTask[]): void {
-    this.#neighbours = tasks;
-    this.#changed();
+    const before = this.#neighbours;
+    this.#neighbours = new Map(tasks.map((task) => [task.taskId, task]));
+    const ids = [...new Set([...before.keys(), ...this.#neighbours.keys()])];
+    for (const network of this.#networks.values()) network.restored = undefined;
+    this.#changed(ids.filter((id) => !deepEqual(before.get(id), this.#neighbours.get(id))));
   }
 
   /** The tunnels that virtual IPs send connections through. */
@@ -153,23 +166,28 @@ export class VirtualIps {
 
   /** The tasks behind these paths are used only by virtual IPs that have no other. */
   setSilent(paths: readonly SilentPath[]): void {
+    const before = this.#silent;
     this.#silent = paths;
+    for (const machine of this.#networks.keys().flatMap((id) => this.#table.hosts(id))) {
+      if (isBehind(before, machine.host) === isBehind(paths, machine.host)) continue;
+      for (const entry of machine.entries()) this.#setRemote(entry, true);
+    }
     this.#changed();
   }
 
   setTasks(tasks: readonly NamedTask[]): void {
     for (const task of tasks) this.#own.set(task.taskId, task);
-    this.#changed();
+    this.#changed(tasks.map(({ taskId }) => taskId));
   }
 
   drain(taskIds: readonly string[]): void {
-    if (this.#stop(taskIds)) this.#changed();
+    if (this.#stop(taskIds)) this.#changed(taskIds);
   }
 
   gone(taskIds: readonly string[]): void {
     this.#stop(taskIds);
     for (const id of taskIds) this.#own.delete(id);
-    this.#changed();
+    this.#changed(taskIds);
   }
 
   /** Resolves when the kernel has all changes so far. */
@@ -182,7 +200,7 @@ export class VirtualIps {
     clearInterval(this.#sweeping);
     await Promise.all([...this.#networks.values()].map(({ bridge }) => bridge.close()));
     for (const [networkId, { bridge }] of isLeaving ? this.#networks : []) {
-      if (membersOn(networkId, this.#neighbours).length === 0) await bridge.clear();
+      if (!this.#neighbours.values().some((task) => isOn(networkId, task))) await bridge.clear();
     }
     await this.#sweep();
   }
@@ -194,11 +212,61 @@ export class VirtualIps {
     return added.length > 0;
   }
 
-  #changed(): void {
+  #networkOf({ networkId, device }: Bridge): Network {
+    const old = this.#networks.get(networkId);
+    if (old?.bridge.device === device) return old;
+    void old?.bridge.close();
+    void old?.bridge.clear();
+    const target = (): Target | undefined => this.#target(networkId);
+    const bridge = new VirtualIpBridge(device, this.#parts, target, this.#stored.get(networkId));
+    const network = { bridge, hasTunnel: false, own: new Set<string>(), restored: undefined };
+    this.#stored.delete(networkId);
+    this.#networks.set(networkId, network);
+    for (const service of this.#table.virtualIps.services(networkId))
+      bridge.plan.setService(service);
+    for (const id of [...this.#listedIds(networkId), ...this.#own.keys()])
+      this.#setLocal(networkId, network, id);
+    return network;
+  }
+
+  /** The tasks of this host that the leader has sent. */
+  #listedIds(networkId: string): readonly string[] {
+    const listed = this.#table.virtualIps.local(networkId).map(({ id }) => id);
+    return [...listed, ...this.#neighbours.keys()];
+  }
+
+  #listedSources(networkId: string, taskId: string): LocalSources {
+    const listed = this.#table.virtualIps.host(networkId)?.task(taskId);
+    return { listed, neighbour: this.#neighbours.get(taskId) };
+  }
+
+  #setLocal(networkId: string, network: Network, taskId: string): void {
+    const own = this.#own.get(taskId);
+    if (own !== undefined && isOn(networkId, own)) network.own.add(taskId);
+    else network.own.delete(taskId);
+    const isStopped = this.#stopped.has(taskId);
+    const sources = { ...this.#listedSources(networkId, taskId), own, isStopped };
+    network.bridge.plan.setMember(taskId, localMember(networkId, sources));
+  }
+
+  #setRemote(entry: HostTask, isPresent: boolean): void {
+    const network = this.#networks.get(entry.host.networkId);
+    if (network === undefined) return;
+    const { isCurrent } = this.#table.virtualIps;
+    const isSilent = isBehind(this.#silent, entry.host);
+    const isReachable = isPresent && network.hasTunnel;
+    const member = isReachable ? remoteMember(entry, { isCurrent, isSilent }) : undefined;
+    network.bridge.plan.setMember(entry, member);
+  }
+
+  /** @param localIds the tasks of this host that may have changed */
+  #changed(localIds: Iterable<string> = []): void {
+    const { virtualIps } = this.#table;
+    for (const id of localIds) {
+      for (const [networkId, network] of this.#networks) this.#setLocal(networkId, network, id);
+    }
     for (const [networkId, network] of this.#networks) {
-      network.cached = undefined;
-      const isListed = this.#table.virtualIps.local(networkId).length > 0;
-      const isUsed = isListed || membersOn(networkId, this.#own.values()).length > 0;
+      const isUsed = virtualIps.host(networkId)?.isEmpty === false || network.own.size > 0;
       void (isUsed ? network.bridge.update() : network.bridge.clear());
     }
     for (const check of this.#waiting) check();
@@ -223,31 +291,27 @@ export class VirtualIps {
   #target(networkId: string): Target | undefined {
     const network = this.#networks.get(networkId);
     if (network === undefined) return undefined;
-    network.cached ??= { target: this.#plan(networkId, network.hasTunnel) };
-    return network.cached.target;
+    const attachments = addressesOf(this.#table.virtualIps.host(networkId)?.attachments);
+    const [source] = attachments;
+    if (source === undefined) return undefined;
+    const { hasTunnel } = network;
+    if (this.#isRestored) network.restored ??= this.#storedPlan(networkId, hasTunnel);
+    const isComplete = !this.#isRestored && (!hasTunnel || this.#table.has(networkId));
+    return { source, attachments, restored: network.restored, isComplete };
   }
 
-  #plan(networkId: string, hasTunnel: boolean): Target | undefined {
+  /** The plan from the table alone, without what this process knows about its own tasks and its peers. */
+  #storedPlan(networkId: string, hasTunnel: boolean): VirtualIpPlan {
     const { virtualIps } = this.#table;
-    const { isCurrent } = virtualIps;
-    const machines = hasTunnel ? this.#table.machines(networkId) : [];
-    const silent = new Set(
-      machines.filter((one) => isBehind(this.#silent, one)).map(({ tasks }) => tasks),
-    );
-    const fromLeader = {
-      services: virtualIps.services(networkId),
-      local: virtualIps.local(networkId),
-      remote: machines.map(({ tasks }) => tasks),
-      neighbours: membersOn(networkId, this.#neighbours),
-      isCurrent,
-    };
-    const own = membersOn(networkId, this.#own.values());
-    const plan = planVirtualIps({ ...fromLeader, own, silent, stopped: this.#stopped });
-    const restored = this.#isRestored
-      ? planVirtualIps({ ...fromLeader, own: [], silent: new Set(), stopped: new Set() })
-      : undefined;
-    const isComplete = !this.#isRestored && (!hasTunnel || this.#table.has(networkId));
-    return plan && { plan, restored, isComplete };
+    const plan = new VirtualIpPlan();
+    const state = { isCurrent: virtualIps.isCurrent, isSilent: false };
+    for (const service of virtualIps.services(networkId)) plan.setService(service);
+    for (const entry of hasTunnel ? this.#table.entries(networkId) : [])
+      plan.setMember(entry, remoteMember(entry, state));
+    for (const id of this.#listedIds(networkId))
+      plan.setMember(id, localMember(networkId, this.#listedSources(networkId, id)));
+    plan.commit();
+    return plan;
   }
 
   /** Names resolve to virtual IPs only once the rules are there. */
@@ -285,13 +349,5 @@ export class VirtualIps {
   }
 }
 
-function membersOn(networkId: string, tasks: Iterable<NamedTask>): Member[] {
-  return [...tasks].flatMap(({ taskId, isHealthy, places }) =>
-    places
-      .filter((place) => place.networkId === networkId)
-      .map(({ serviceId, names, addresses }) => {
-        const address = addresses.find(isIpv4) ?? '';
-        return { taskId, serviceId, names, address, isHealthy };
-      }),
-  );
-}
+const isOn = (networkId: string, { places }: NamedTask): boolean =>
+  places.some((place) => place.networkId === networkId);

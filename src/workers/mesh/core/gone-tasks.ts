@@ -1,5 +1,5 @@
 /** Which TCP connections lead to a task that is gone permanently (SPEC.md, rules VIP9 to VIP12). Pure. */
-import type { PlannedTask, VirtualIpPlan } from './virtual-ip-plan.ts';
+import type { PlannedTask, Targets } from './virtual-ip-plan.ts';
 
 /** After a shorter outage, as in an update, connection attempts keep waiting. */
 const LONG_OUTAGE_MS = 20_000;
@@ -8,7 +8,13 @@ const LATE_RETRY_MS = 3000;
 
 type Connection = { readonly remoteAddress: string; readonly synRetryMs: number | undefined };
 
-export type Members = Pick<VirtualIpPlan, 'tasks' | 'backends'>;
+export type Members = {
+  /** By address. */
+  readonly tasks: ReadonlyMap<string, PlannedTask>;
+  readonly virtualIps: ReadonlyMap<string, Targets>;
+  /** The keys that have changed since the last update. Without them, all are compared. */
+  readonly changed?: Readonly<Record<'tasks' | 'virtualIps', Iterable<string>>> | undefined;
+};
 
 /** What has happened since the last sweep. */
 export type Departures = {
@@ -22,53 +28,52 @@ export type Departures = {
 
 export class GoneTasks {
   /** By address: the tasks that are not gone. */
-  #present: ReadonlyMap<string, PlannedTask> | undefined;
-  #backends: VirtualIpPlan['backends'] | undefined;
-  /** Tasks that became unhealthy behind a silent tunnel, which is then no longer probed. */
-  #unreachable: ReadonlySet<string> = new Set();
+  #present = new Map<string, PlannedTask>();
+  #stored: Members['tasks'] | undefined;
+  #hasStarted = false;
+  /** By address: the IDs of tasks that became unhealthy behind a silent tunnel, which is then no longer probed. */
+  readonly #unreachable = new Map<string, string>();
   /** By virtual IP: since when it has had no task in place of one that has gone. */
   readonly #outages = new Map<string, number>();
   #departures: Departures | undefined;
 
-  /** @param stored the plan from before this process started */
-  constructor(stored: VirtualIpPlan | undefined) {
-    this.#present = stored?.tasks;
+  /** @param stored the tasks from before this process started */
+  constructor(stored: Members['tasks'] | undefined) {
+    this.#stored = stored;
   }
 
-  update({ tasks, backends }: Members, nowMs: number): void {
-    // Tasks may have gone while this process was not running.
-    if (this.#backends === undefined)
-      for (const one of backends.keys()) this.#pending().virtualIps.add(one);
-    const before = this.#present ?? tasks;
-    const present = new Map<string, PlannedTask>();
-    const unreachable = new Set<string>();
-    for (const [address, task] of tasks) {
-      const old = before.get(address);
-      const wasSilent = old?.taskId === task.taskId && old.isHealthy && old.isSilent;
-      if (!task.isHealthy && (wasSilent || this.#unreachable.has(task.taskId)))
-        unreachable.add(task.taskId);
-      // Until another task serves, a client would only wait for that, and an unreachable one may return.
-      const isGone = task.isServiceUp && (task.isAbandoned || unreachable.has(task.taskId));
-      if (!isGone) present.set(address, task);
+  update({ tasks, virtualIps, changed }: Members, nowMs: number): void {
+    if (!this.#hasStarted) {
+      // Tasks may have gone while this process was not running.
+      for (const one of virtualIps.keys()) this.#pending().virtualIps.add(one);
+      this.#present = new Map(this.#stored ?? tasks);
+      this.#stored = undefined;
+      this.#hasStarted = true;
     }
-    for (const [address, { taskId, virtualIp }] of before) {
-      if (present.get(address)?.taskId === taskId) continue;
+    const isDown = (virtualIp: string): boolean =>
+      (virtualIps.get(virtualIp)?.kind ?? 'healthy') !== 'healthy';
+    const addresses =
+      changed?.tasks ??
+      new Set([...this.#present.keys(), ...this.#unreachable.keys(), ...tasks.keys()]);
+    for (const address of addresses) {
+      const old = this.#present.get(address);
+      this.#judge(address, old, tasks.get(address));
+      if (old === undefined || this.#present.get(address)?.taskId === old.taskId) continue;
+      const { taskId, virtualIp } = old;
       this.#pending().tasks.set(address, taskId);
       if (virtualIp === undefined) continue;
       this.#pending().virtualIps.add(virtualIp);
-      if (backends.get(virtualIp)?.length === 0) this.#outages.getOrInsert(virtualIp, nowMs);
+      if (isDown(virtualIp)) this.#outages.getOrInsert(virtualIp, nowMs);
       else this.#pending().serving.add(virtualIp);
     }
-    for (const [virtualIp, sinceMs] of this.#outages) {
-      if (backends.get(virtualIp)?.length === 0) continue;
+    for (const virtualIp of changed?.virtualIps ?? this.#outages.keys()) {
+      const sinceMs = this.#outages.get(virtualIp);
+      if (sinceMs === undefined || isDown(virtualIp)) continue;
       this.#outages.delete(virtualIp);
       if (nowMs - sinceMs < LONG_OUTAGE_MS) continue;
       this.#pending().virtualIps.add(virtualIp);
       this.#pending().serving.add(virtualIp);
     }
-    this.#present = present;
-    this.#unreachable = unreachable;
-    this.#backends = backends;
   }
 
   /** Undefined if no sweep is needed. */
@@ -89,15 +94,26 @@ export class GoneTasks {
   ): boolean {
     if (!departures.virtualIps.has(remoteAddress)) return this.hasLeft(remoteAddress, departures);
     const task = translated() ?? remoteAddress;
-    if (task !== remoteAddress)
-      return this.#present?.has(task) === false || this.hasLeft(task, departures);
+    if (task !== remoteAddress) return !this.#present.has(task) || this.hasLeft(task, departures);
     const isLate = synRetryMs !== undefined && synRetryMs > LATE_RETRY_MS;
     return isLate && departures.serving.has(remoteAddress);
   }
 
   /** Also true if another task has the address now. */
   hasLeft(address: string, { tasks }: Departures): boolean {
-    return tasks.has(address) && this.#present?.get(address)?.taskId !== tasks.get(address);
+    return tasks.has(address) && this.#present.get(address)?.taskId !== tasks.get(address);
+  }
+
+  #judge(address: string, old: PlannedTask | undefined, task: PlannedTask | undefined): void {
+    const wasSilent = old?.taskId === task?.taskId && old?.isHealthy === true && old.isSilent;
+    const isUnreachable =
+      task?.isHealthy === false && (wasSilent || this.#unreachable.get(address) === task.taskId);
+    if (isUnreachable) this.#unreachable.set(address, task.taskId);
+    else this.#unreachable.delete(address);
+    // Until another task serves, a client would only wait for that, and an unreachable one may return.
+    const isGone = task === undefined || (task.isServiceUp && (task.isAbandoned || isUnreachable));
+    if (isGone) this.#present.delete(address);
+    else this.#present.set(address, task);
   }
 
   #pending(): Departures {

@@ -1,6 +1,11 @@
 /** The DNS name table of this node: what a name means to a given container (SPEC.md, NAM rules). Pure. */
-import type { NamedAttachment, NamedTask } from '../../../shared/model/named-tasks.ts';
+import {
+  type NamedAttachment,
+  type NamedTask,
+  namedTask,
+} from '../../../shared/model/named-tasks.ts';
 import { TASKS_PREFIX } from '../../../shared/model/named-places.ts';
+import type { HostTask } from '../../../shared/model/host-tasks.ts';
 
 /** How long a service name stays known after its last task: the replacement may be on its way. */
 export const REMEMBER_MS = 10_000;
@@ -69,8 +74,12 @@ class Index {
 export class NameTable {
   /** This node's tasks, by ID. */
   readonly #own = new Map<string, readonly Endpoint[]>();
-  /** Other nodes' tasks. A place that has not changed is the same object, and is not indexed again. */
+  /** By network: how many of this node's tasks are on it. */
+  readonly #ownCounts = new Map<string, number>();
+  /** The tasks of other nodes of this engine. A place that has not changed is the same object, and is not indexed again. */
   #others = new Map<NamedAttachment, Endpoint>();
+  /** The tasks of other hosts. */
+  readonly #remote = new Map<HostTask, readonly Endpoint[]>();
   readonly #draining = new Set<string>();
   readonly #byService = new Index(serviceNames);
   readonly #byTask = new Index(({ taskNames }) => taskNames);
@@ -89,7 +98,8 @@ export class NameTable {
   snapshot(): NameSnapshot {
     const tasks = new Map<NamedTask, NamedTask>();
     const virtualIps: Record<string, string | undefined> = {};
-    for (const endpoint of [...this.#others.values(), ...[...this.#own.values()].flat()]) {
+    const lists = [...this.#remote.values(), ...this.#own.values()];
+    for (const endpoint of [...this.#others.values(), ...lists.flat()]) {
       const { networkId, serviceId } = endpoint.place;
       tasks.set(endpoint.task, {
         ...endpoint.task,
@@ -109,7 +119,7 @@ export class NameTable {
   update(task: NamedTask): void {
     for (const endpoint of this.#own.get(task.taskId) ?? []) this.#delete(endpoint);
     const endpoints = task.places.map((place) => this.#add(task, place));
-    this.#own.set(task.taskId, endpoints);
+    this.#setOwn(task.taskId, endpoints);
   }
 
   /** The task is about to stop: names no longer resolve to it. */
@@ -119,11 +129,21 @@ export class NameTable {
 
   gone(taskId: string, nowMs: number): void {
     this.#retire(this.#own.get(taskId) ?? [], nowMs);
-    this.#own.delete(taskId);
+    this.#setOwn(taskId, undefined);
     this.#draining.delete(taskId);
   }
 
-  /** Replaces all tasks of other nodes. */
+  /** Adds or removes a task of another host. */
+  setRemote(entry: HostTask, isPresent: boolean, nowMs: number): void {
+    const old = this.#remote.get(entry);
+    if (old !== undefined) this.#retire(old, nowMs);
+    if (!isPresent) return void this.#remote.delete(entry);
+    const task = namedTask(entry.task);
+    const endpoints = task.places.map((place) => this.#add(task, place));
+    this.#remote.set(entry, endpoints);
+  }
+
+  /** Replaces the tasks of the other nodes of this engine. */
   updateOthers(tasks: readonly NamedTask[], nowMs: number): void {
     const before = this.#others;
     this.#others = new Map();
@@ -140,7 +160,7 @@ export class NameTable {
 
   /** The networks on which this node has tasks. */
   networks(): ReadonlySet<string> {
-    return new Set([...this.#own.values()].flat().map(({ place }) => place.networkId));
+    return new Set(this.#ownCounts.keys());
   }
 
   /** Whether the client may resolve outside names through the host's resolver. */
@@ -255,6 +275,18 @@ export class NameTable {
         Number(a.isInternal) - Number(b.isInternal) ||
         Number(a.networkName > b.networkName) - Number(a.networkName < b.networkName),
     );
+  }
+
+  #setOwn(taskId: string, endpoints: readonly Endpoint[] | undefined): void {
+    const count = ({ place: { networkId } }: Endpoint, step: number): void => {
+      const total = (this.#ownCounts.get(networkId) ?? 0) + step;
+      if (total > 0) this.#ownCounts.set(networkId, total);
+      else this.#ownCounts.delete(networkId);
+    };
+    for (const endpoint of endpoints ?? []) count(endpoint, 1);
+    for (const endpoint of this.#own.get(taskId) ?? []) count(endpoint, -1);
+    if (endpoints === undefined) this.#own.delete(taskId);
+    else this.#own.set(taskId, endpoints);
   }
 
   #add(task: NamedTask, place: NamedAttachment): Endpoint {

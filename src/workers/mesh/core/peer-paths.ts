@@ -1,12 +1,15 @@
 /** The paths over which this node sends traffic to others (SPEC.md, rule PEER1). Pure. */
+import type { Host } from '../../../shared/model/host-tasks.ts';
 import type { MachineTable } from '../../../shared/model/machine-table.ts';
 import { TUNNEL_PORT, WIREGUARD_PORT } from '../../../shared/model/tunnels.ts';
-import type { NetworkMachine, SilentPath } from '../../../shared/wire/gen/routes.ts';
+import type { SilentPath } from '../../../shared/wire/gen/routes.ts';
+import { addressesOf, addressOf } from './members.ts';
 import type { Path } from './path-table.ts';
-import { hostOf } from './virtual-ip-plan.ts';
 
 /** With more peers, a connection to each would make the cost grow with the square of the cluster's size. */
 const CONNECTED_PEERS_MAX = 16;
+/** Of one host and network. Each needs only one that answers. */
+const PROBED_CONTAINERS_MAX = 64;
 
 /** A remote container, and this host's address on its network. */
 export type Container = { readonly host: string; readonly localAddress: string };
@@ -25,7 +28,7 @@ export const meshPaths = (addresses: ReadonlyMap<string, string>): readonly Mesh
     return { isTunnel: false, peerId, address, host, port, isPassive };
   });
 
-const portOf = ({ wireguard }: NetworkMachine): number =>
+const portOf = ({ wireguard }: Host): number =>
   wireguard === undefined ? TUNNEL_PORT : WIREGUARD_PORT;
 
 /** One path to each host for its plain networks, and one for its encrypted networks. */
@@ -36,12 +39,16 @@ export function tunnelPaths(
   const paths = new Map<string, TunnelPath>();
   // Under an older leader, other hosts may have no route back to this one.
   for (const networkId of table.virtualIps.isCurrent ? networkIds : []) {
-    const [localAddress] = hostOf(table.virtualIps.local(networkId)).attachments;
+    const [localAddress] = addressesOf(table.virtualIps.host(networkId)?.attachments);
     if (localAddress === undefined) continue;
-    for (const machine of table.machines(networkId)) {
-      const path = { peerId: machine.id, host: machine.address, port: portOf(machine) };
-      const { members } = hostOf(machine.tasks);
-      for (const { address } of members.filter((one) => one.isHealthy && one.address !== '')) {
+    for (const machine of table.hosts(networkId)) {
+      const { host } = machine;
+      const path = { peerId: host.id, host: host.address, port: portOf(host) };
+      const addresses = machine
+        .entries()
+        .map(({ task }) => (task.healthy ? addressOf(task) : ''))
+        .filter((address) => address !== '');
+      for (const address of addresses.take(PROBED_CONTAINERS_MAX)) {
         const empty: TunnelPath = { ...path, isTunnel: true, isPassive: false, containers: [] };
         const { containers } = paths.getOrInsert(`${path.peerId} ${path.port}`, empty);
         containers.push({ host: address, localAddress });
@@ -51,5 +58,5 @@ export function tunnelPaths(
   return [...paths.values()];
 }
 
-export const isBehind = (paths: readonly SilentPath[], machine: NetworkMachine): boolean =>
+export const isBehind = (paths: readonly SilentPath[], machine: Host): boolean =>
   paths.some(({ peerId, port }) => peerId === machine.id && port === portOf(machine));

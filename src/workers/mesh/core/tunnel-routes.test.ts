@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { HostTasks, TaskChanges } from '../../../shared/model/host-tasks.ts';
 import { NetworkMachine } from '../../../shared/wire/gen/routes.ts';
-import { changesOf, routesTo, withMissing } from './tunnel-routes.ts';
+import { TunnelRoutes } from './tunnel-routes.ts';
 
 const machine = (address: string, ...containers: readonly string[][]): NetworkMachine =>
   NetworkMachine.create({
@@ -12,11 +13,22 @@ const machine = (address: string, ...containers: readonly string[][]): NetworkMa
     })),
   });
 
-const NONE = routesTo([]);
+function setUp() {
+  const routes = new TunnelRoutes();
+  const host = new HostTasks(machine(''));
+  const receive = (next: NetworkMachine): void => {
+    const changes = new TaskChanges();
+    host.merge(next, changes);
+    for (const entry of changes.removed) routes.set(entry, false);
+    for (const entry of changes.added) routes.set(entry, true);
+  };
+  return { routes, receive };
+}
 
 test('[TUN2] the kernel is told what is new, what is elsewhere now, and what has gone', () => {
-  const first = routesTo([machine('192.0.2.1', ['10.0.1.5', 'fd00::5'], ['10.0.1.200'])]);
-  assert.deepEqual(changesOf('tun', NONE, first), {
+  const { routes, receive } = setUp();
+  receive(machine('192.0.2.1', ['10.0.1.5', 'fd00::5'], ['10.0.1.200']));
+  assert.deepEqual(routes.takeCommands('tun'), {
     bridge: [
       'fdb replace 02:42:0a:00:01:05 dev tun dst 192.0.2.1 self permanent',
       'fdb replace 02:42:0a:00:01:c8 dev tun dst 192.0.2.1 self permanent',
@@ -27,21 +39,27 @@ test('[TUN2] the kernel is told what is new, what is elsewhere now, and what has
       'neigh replace 10.0.1.200 lladdr 02:42:0a:00:01:c8 dev tun nud permanent',
     ],
   });
-  const next = routesTo([machine('192.0.2.2', ['10.0.1.5', 'fd00::5'])]);
-  assert.deepEqual(changesOf('tun', first, next), {
+  receive(machine('192.0.2.2', ['10.0.1.5', 'fd00::5']));
+  assert.deepEqual(routes.takeCommands('tun'), {
     bridge: [
       'fdb del 02:42:0a:00:01:c8 dev tun dst 192.0.2.1 self',
       'fdb replace 02:42:0a:00:01:05 dev tun dst 192.0.2.2 self permanent',
     ],
     ip: ['neigh del 10.0.1.200 dev tun'],
   });
-  assert.deepEqual(changesOf('tun', next, next), { bridge: [], ip: [] });
+  receive(machine('192.0.2.2', ['10.0.1.5', 'fd00::5']));
+  assert.deepEqual(routes.takeCommands('tun'), { bridge: [], ip: [] });
 });
 
 test('[TUN5] a restored table adds missing entries, and neither replaces nor deletes any', () => {
-  const kernel = routesTo([machine('192.0.2.2', ['10.0.1.5'], ['10.0.1.6'])]);
-  const restored = routesTo([machine('192.0.2.1', ['10.0.1.5'], ['10.0.1.7'])]);
-  assert.deepEqual(changesOf('tun', kernel, withMissing(kernel, restored)), {
+  const { routes, receive } = setUp();
+  receive(machine('192.0.2.1', ['10.0.1.5'], ['10.0.1.7']));
+  const [five, six] = ['02:42:0a:00:01:05', '02:42:0a:00:01:06'];
+  routes.compareWith({
+    machines: new Map([five, six].map((mac) => [mac, '192.0.2.2'])),
+    containers: new Map(Object.entries({ '10.0.1.5': five, '10.0.1.6': six })),
+  });
+  assert.deepEqual(routes.takeCommands('tun', true), {
     bridge: ['fdb replace 02:42:0a:00:01:07 dev tun dst 192.0.2.1 self permanent'],
     ip: ['neigh replace 10.0.1.7 lladdr 02:42:0a:00:01:07 dev tun nud permanent'],
   });

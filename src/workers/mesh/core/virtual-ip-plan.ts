@@ -1,42 +1,12 @@
-/** Which tasks each virtual IP of one network leads to (SPEC.md, rules VIP1 to VIP3). Pure. */
-import { isAttachment } from '../../../shared/model/virtual-ip-table.ts';
-import type { NeighbourTask, VirtualIp } from '../../../shared/wire/gen/routes.ts';
-
-/** A task on the network. */
-export type Member = {
-  readonly taskId: string;
-  /** Empty if only its names are known. */
-  readonly serviceId: string;
-  readonly names: readonly string[];
-  readonly address: string;
-  readonly isHealthy: boolean;
-  /** It is used while its service has no healthy task (VIP15). */
-  readonly isStarting?: boolean;
-  /** Its node or Docker Engine is down, or its tunnel is silent: it is used only if the service has no other healthy task. */
-  readonly isLastResort?: boolean;
-  /** The leader no longer waits for it to stop. */
-  readonly isAbandoned?: boolean;
-  /** Its tunnel is silent. */
-  readonly isSilent?: boolean;
-};
-
-export type PlanInput = {
-  readonly services: readonly VirtualIp[];
-  /** Tasks and attachments of this host, as the leader sent them. */
-  readonly local: readonly NeighbourTask[];
-  /** The same for each other host. */
-  readonly remote: readonly (readonly NeighbourTask[])[];
-  /** The entries of `remote` whose tunnels are silent. */
-  readonly silent: ReadonlySet<readonly NeighbourTask[]>;
-  /** Tasks of other nodes on this host. They count only if `local` lacks them, as under an older leader. */
-  readonly neighbours: readonly Member[];
-  /** Tasks of this node, which knows their health before the leader does. */
-  readonly own: readonly Member[];
-  /** Tasks of this node that are stopping or have stopped. */
-  readonly stopped: ReadonlySet<string>;
-  /** False under a leader of an older version. */
-  readonly isCurrent: boolean;
-};
+/**
+ * Which tasks each virtual IP of one network leads to (SPEC.md, rules VIP1 to VIP3). Changes are collected until
+ * `commit`, which revises only the services and addresses that they affect. Pure.
+ */
+import { TASKS_PREFIX } from '../../../shared/model/named-places.ts';
+import type { VirtualIp } from '../../../shared/wire/gen/routes.ts';
+import { BackendPool, type Groups } from './backend-pool.ts';
+import { isIpv4, type Member } from './members.ts';
+import { Claims, WatchedMap } from './watched-map.ts';
 
 export type PlannedTask = {
   readonly taskId: string;
@@ -45,159 +15,200 @@ export type PlannedTask = {
   readonly isHealthy: boolean;
   readonly isSilent: boolean;
   readonly isAbandoned: boolean;
+  readonly isLocal: boolean;
   /** Whether its service has a healthy task that is not a last resort. */
   readonly isServiceUp: boolean;
+  /** Whether the address is expected to answer a SYN, as that of a draining task is. */
+  readonly isAnswering: boolean;
 };
 
-export type VirtualIpPlan = {
-  /** The source address of balanced connections. */
-  readonly source: string;
-  /** This host's addresses on the network, `source` among them. */
-  readonly attachments: readonly string[];
-  /** By virtual IP: the addresses of its healthy tasks. */
-  readonly backends: ReadonlyMap<string, readonly string[]>;
-  /** By virtual IP, for those without backends: the addresses of its starting tasks, if it has any. */
-  readonly starting: ReadonlyMap<string, readonly string[]>;
-  /** The healthy tasks of this host, by ID. */
-  readonly localTasks: ReadonlySet<string>;
-  /** Addresses of tasks and of other hosts. */
-  readonly taken: ReadonlySet<string>;
-  /** Addresses of tasks that are expected to answer a SYN, which includes those that are draining. */
-  readonly answering: ReadonlySet<string>;
-  /** By address. */
-  readonly tasks: ReadonlyMap<string, PlannedTask>;
+/** Where the connections to a virtual IP go. */
+export type Targets = {
+  readonly groups: Groups;
+  /** Without healthy tasks, the targets are the starting ones, if there are any. */
+  readonly kind: 'healthy' | 'starting' | 'none';
 };
 
-/** Addresses are written into nft and ip commands, so nothing else may pass. */
-export const isIpv4 = (text: string): boolean => /^(?:\d{1,3}\.){3}\d{1,3}$/.test(text);
+class Service {
+  readonly id: string;
+  readonly members = new Set<Member>();
+  readonly healthy = new BackendPool();
+  readonly lastResorts = new BackendPool();
+  readonly starting = new BackendPool();
+  /** Healthy tasks that are not a last resort, also those without an address. */
+  upCount = 0;
+  listed: VirtualIp | undefined;
+  /** As of the last commit. The plans of all its tasks depend on these. */
+  state = { virtualIp: undefined as string | undefined, isUp: false, usesLastResorts: false };
 
-function memberOf({
-  id,
-  healthy,
-  lastResort,
-  abandoned,
-  starting,
-  places: [place],
-}: NeighbourTask): Member {
-  const address = place?.addresses.find(isIpv4) ?? '';
-  const { serviceId = '', names = [] } = place ?? {};
-  return {
-    taskId: id,
-    serviceId,
-    names,
-    address,
-    isHealthy: healthy,
-    isStarting: starting,
-    isLastResort: lastResort,
-    isAbandoned: abandoned,
-  };
+  constructor(id: string) {
+    this.id = id;
+  }
+
+  set(member: Member, isPresent: boolean): void {
+    const { address, isHealthy, isLastResort = false, isStarting = false } = member;
+    if (isPresent) this.members.add(member);
+    else this.members.delete(member);
+    if (isHealthy && !isLastResort) this.upCount += isPresent ? 1 : -1;
+    if (address === '') return;
+    if (isHealthy) (isLastResort ? this.lastResorts : this.healthy).set(member, isPresent);
+    if (isStarting && !isLastResort) this.starting.set(member, isPresent);
+  }
+
+  targets(): Targets {
+    const healthy = this.healthy.size > 0 ? this.healthy : this.lastResorts;
+    if (healthy.size > 0) return { kind: 'healthy', groups: healthy.groups() };
+    return { kind: this.starting.size > 0 ? 'starting' : 'none', groups: this.starting.groups() };
+  }
 }
 
-type Host = { readonly members: readonly Member[]; readonly attachments: readonly string[] };
+/** `service` is undefined for an attachment. */
+type Entry = { readonly member: Member; readonly service: Service | undefined };
 
-/** A message replaces the tasks of one host, so the others need not be read again. */
-const hosts = new WeakMap<readonly NeighbourTask[], Host>();
-
-export const hostOf = (tasks: readonly NeighbourTask[]): Host =>
-  hosts.getOrInsertComputed(tasks, () => ({
-    members: tasks.filter((task) => !isAttachment(task)).map(memberOf),
-    attachments: tasks.filter(isAttachment).flatMap((task) => memberOf(task).address || []),
-  }));
-
-function localMembers({ local, neighbours, own, stopped }: PlanInput): readonly Member[] {
-  const all = [...neighbours, ...hostOf(local).members, ...own];
-  const members = new Map<string, Member>();
-  for (const one of all) members.set(one.taskId, { ...members.get(one.taskId), ...one });
-  return [...members.values()].map((member) =>
-    stopped.has(member.taskId) || member.isAbandoned === true
-      ? { ...member, isHealthy: false, isStarting: false }
-      : member,
-  );
+/** This node may still list a task whose address the leader has given to a task of another host. */
+function isPreferred({ member: a }: Entry, { member: b }: Entry): boolean {
+  if (a.isAttachment === true || b.isAttachment === true) return a.isAttachment !== true;
+  if (a.isLocal !== b.isLocal) return a.isLocal !== true;
+  return a.isHealthy === b.isHealthy ? a.taskId < b.taskId : a.isHealthy;
 }
 
-/** Undefined while this host has no address on the network. */
-export function planVirtualIps(input: PlanInput): VirtualIpPlan | undefined {
-  const { attachments } = hostOf(input.local);
-  const [source] = attachments;
-  if (source === undefined) return undefined;
-  const local = localMembers(input);
-  const remote = input.remote.map((tasks) => ({
-    ...hostOf(tasks),
-    isSilent: input.silent.has(tasks),
-  }));
-  const taken = new Set(remote.flatMap((host) => host.attachments));
-  const members = [...local];
-  for (const host of remote) {
-    // A host that joined under an older leader has no route back to this one.
-    const canReply = input.isCurrent || host.attachments.length > 0;
-    for (const member of host.members) {
-      if (canReply)
-        members.push(host.isSilent ? { ...member, isLastResort: true, isSilent: true } : member);
-      else members.push({ ...member, isHealthy: false, isStarting: false });
+/** Connections that wait for a last resort move when it is replaced. */
+const isAnswering = ({ member, service }: Entry): boolean =>
+  service !== undefined &&
+  (member.isLastResort !== true || (member.isHealthy && service.state.usesLastResorts));
+
+export class VirtualIpPlan {
+  /** By virtual IP, as of the last commit. */
+  readonly virtualIps = new WatchedMap<Targets>();
+  /** By address, as of the last commit. */
+  readonly tasks = new WatchedMap<PlannedTask>();
+  /** The virtual IPs that lead to starting tasks, as of the last commit. */
+  readonly starting = new Set<string>();
+  /** By the caller's key. */
+  readonly #entries = new Map<unknown, Entry>();
+  /** The keys of the members whose service is found by name, as under an older leader. */
+  readonly #withoutServiceId = new Set<unknown>();
+  readonly #byAddress = new Claims<Entry>();
+  readonly #services = new Map<string, Service>();
+  readonly #byVirtualIp = new Claims<Service>();
+  readonly #byName = new Claims<Service>();
+  readonly #changedServices = new Set<Service>();
+  readonly #changedAddresses = new Set<string>();
+  #haveNamesChanged = false;
+
+  /** Undefined removes the member with this key. */
+  setMember(key: unknown, member: Member | undefined): void {
+    const old = this.#entries.get(key);
+    if (old !== undefined) this.#index(old, false);
+    if (member?.serviceId === '' && member.isAttachment !== true) this.#withoutServiceId.add(key);
+    else this.#withoutServiceId.delete(key);
+    if (member === undefined) return void this.#entries.delete(key);
+    const entry = { member, service: this.#serviceOf(member) };
+    this.#entries.set(key, entry);
+    this.#index(entry, true);
+  }
+
+  /** Without an address, the service has no virtual IP. */
+  setService(listed: VirtualIp): void {
+    const service = this.#service(listed.serviceId);
+    this.#list(service, false);
+    service.listed = isIpv4(listed.address) ? listed : undefined;
+    this.#list(service, true);
+    this.#changedServices.add(service);
+    this.#haveNamesChanged = true;
+  }
+
+  /** Whether a task or another host has the address. */
+  isTaken(address: string): boolean {
+    return this.#byAddress.get(address).length > 0;
+  }
+
+  commit(): void {
+    for (const key of this.#haveNamesChanged ? this.#withoutServiceId : [])
+      this.setMember(key, this.#entries.get(key)?.member);
+    this.#haveNamesChanged = false;
+    for (const address of this.#changedAddresses)
+      for (const service of this.#byVirtualIp.get(address)) this.#changedServices.add(service);
+    const virtualIps = new Set<string | undefined>();
+    for (const service of this.#changedServices) {
+      virtualIps.add(service.state.virtualIp);
+      this.#reviseService(service);
+      virtualIps.add(service.state.virtualIp);
     }
+    for (const virtualIp of virtualIps) if (virtualIp !== undefined) this.#reviseTargets(virtualIp);
+    for (const address of this.#changedAddresses) this.tasks.set(address, this.#planned(address));
+    this.#changedServices.clear();
+    this.#changedAddresses.clear();
   }
-  const answering = new Set<string>();
-  for (const { address, isLastResort = false } of members) {
-    taken.add(address);
-    if (!isLastResort) answering.add(address);
-  }
-  // An outdated table can list a virtual IP that now belongs to a task.
-  const services = input.services.filter(({ address }) => isIpv4(address) && !taken.has(address));
-  const localTasks = new Set(local.filter((one) => one.isHealthy).map(({ taskId }) => taskId));
-  const virtualIpOf = virtualIpFinder(services);
-  const backends = backendsOf(services, members, virtualIpOf);
-  // Connections that wait for a last resort move when it is replaced.
-  for (const addresses of backends.values()) for (const one of addresses) answering.add(one);
-  const tasks = tasksOf(members, virtualIpOf);
-  const starting = new Map<string, string[]>();
-  for (const member of members.filter((one) => one.isStarting && !one.isLastResort)) {
-    const virtualIp = virtualIpOf(member) ?? '';
-    if (member.address !== '' && backends.get(virtualIp)?.length === 0)
-      starting.getOrInsert(virtualIp, []).push(member.address);
-  }
-  return { source, attachments, localTasks, taken, answering, tasks, backends, starting };
-}
 
-type VirtualIpOf = (member: Member) => string | undefined;
-
-function virtualIpFinder(services: readonly VirtualIp[]): VirtualIpOf {
-  const byId = new Map(services.map(({ serviceId, address }) => [serviceId, address]));
-  const byName = new Map(services.map(({ name, address }) => [`tasks.${name}`, address]));
-  return ({ serviceId, names }) =>
-    serviceId === ''
-      ? names.map((name) => byName.get(name)).find((found) => found !== undefined)
-      : byId.get(serviceId);
-}
-
-function tasksOf(members: readonly Member[], virtualIpOf: VirtualIpOf): VirtualIpPlan['tasks'] {
-  const serviceOf = (member: Member): string =>
-    virtualIpOf(member) ?? (member.serviceId || member.taskId);
-  const up = new Set(members.filter((one) => one.isHealthy && !one.isLastResort).map(serviceOf));
-  return new Map(
-    members.map((member) => {
-      const { taskId, address, isHealthy, isSilent = false, isAbandoned = false } = member;
-      const virtualIp = virtualIpOf(member);
-      const isServiceUp = up.has(serviceOf(member));
-      return [address, { taskId, virtualIp, isHealthy, isSilent, isAbandoned, isServiceUp }];
-    }),
-  );
-}
-
-function backendsOf(
-  services: readonly VirtualIp[],
-  members: readonly Member[],
-  virtualIpOf: VirtualIpOf,
-): VirtualIpPlan['backends'] {
-  const backends = new Map(services.map(({ address }): [string, string[]] => [address, []]));
-  const spare = new Map<string, string[]>();
-  for (const member of members) {
-    const { address, isHealthy, isLastResort = false } = member;
-    const virtualIp = virtualIpOf(member);
-    if (virtualIp === undefined || address === '' || !isHealthy) continue;
-    (isLastResort ? spare.getOrInsert(virtualIp, []) : backends.get(virtualIp))?.push(address);
+  #service(id: string): Service {
+    return this.#services.getOrInsertComputed(id, () => new Service(id));
   }
-  for (const [virtualIp, addresses] of spare) {
-    if (backends.get(virtualIp)?.length === 0) backends.set(virtualIp, addresses);
+
+  #serviceOf({ isAttachment, serviceId, names, taskId }: Member): Service | undefined {
+    if (isAttachment === true) return undefined;
+    if (serviceId !== '') return this.#service(serviceId);
+    return names.flatMap((name) => this.#byName.get(name)).at(0) ?? this.#service(taskId);
   }
-  return backends;
+
+  #index(entry: Entry, isPresent: boolean): void {
+    const { member, service } = entry;
+    service?.set(member, isPresent);
+    if (service !== undefined) this.#changedServices.add(service);
+    if (member.address === '') return;
+    this.#byAddress.set(member.address, entry, isPresent);
+    this.#changedAddresses.add(member.address);
+  }
+
+  #list(service: Service, isPresent: boolean): void {
+    if (service.listed === undefined) return;
+    const { address, name } = service.listed;
+    this.#byVirtualIp.set(address, service, isPresent);
+    this.#byName.set(`${TASKS_PREFIX}${name}`, service, isPresent);
+    this.#changedAddresses.add(address);
+  }
+
+  /** An outdated table can list a virtual IP that now belongs to a task. */
+  #ownerOf(virtualIp: string): Service | undefined {
+    if (this.isTaken(virtualIp)) return undefined;
+    return this.#byVirtualIp.best(virtualIp, (a, b) => a.id < b.id);
+  }
+
+  #reviseService(service: Service): void {
+    const { listed, state, members } = service;
+    const isOwner = listed !== undefined && this.#ownerOf(listed.address) === service;
+    const virtualIp = isOwner ? listed.address : undefined;
+    const isUp = service.upCount > 0;
+    const usesLastResorts = isOwner && service.healthy.size === 0;
+    const isSame =
+      virtualIp === state.virtualIp &&
+      isUp === state.isUp &&
+      usesLastResorts === state.usesLastResorts;
+    service.state = { virtualIp, isUp, usesLastResorts };
+    if (!isSame) for (const { address } of members) this.#changedAddresses.add(address);
+    if (listed === undefined && members.size === 0) this.#services.delete(service.id);
+  }
+
+  #reviseTargets(virtualIp: string): void {
+    const targets = this.#ownerOf(virtualIp)?.targets();
+    this.virtualIps.set(virtualIp, targets);
+    if (targets?.kind === 'starting') this.starting.add(virtualIp);
+    else this.starting.delete(virtualIp);
+  }
+
+  #planned(address: string): PlannedTask | undefined {
+    const { member, service } = this.#byAddress.best(address, isPreferred) ?? {};
+    if (member === undefined || service === undefined) return undefined;
+    const { taskId, isHealthy, isSilent = false, isAbandoned = false, isLocal = false } = member;
+    return {
+      taskId,
+      virtualIp: service.state.virtualIp,
+      isHealthy,
+      isSilent,
+      isAbandoned,
+      isLocal,
+      isServiceUp: service.state.isUp,
+      isAnswering: this.#byAddress.get(address).some(isAnswering),
+    };
+  }
 }

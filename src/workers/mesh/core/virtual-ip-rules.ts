@@ -1,11 +1,21 @@
-/** The nftables rules for the virtual IPs of one bridge (SPEC.md, rules VIP1, VIP4 and VIP15). Pure. */
+/** The nftables rules for the virtual IPs of one bridge (SPEC.md, rules VIP1, VIP4, VIP15 and VIP30). Pure. */
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
-import type { VirtualIpPlan } from './virtual-ip-plan.ts';
+import type { Groups } from './backend-pool.ts';
+import type { Targets } from './virtual-ip-plan.ts';
+import type { Earlier } from './watched-map.ts';
 
-export type Rules = Pick<VirtualIpPlan, 'source' | 'attachments' | 'backends'> &
-  Partial<Pick<VirtualIpPlan, 'starting'>>;
+export type Rules = {
+  /** The source address of balanced connections. */
+  readonly source: string;
+  /** This host's addresses on the network, `source` among them. */
+  readonly attachments: readonly string[];
+  readonly virtualIps: ReadonlyMap<string, Targets>;
+  /** The virtual IPs whose targets are starting tasks. */
+  readonly starting: ReadonlySet<string>;
+};
 
 const chainOf = (virtualIp: string): string => `vip_${virtualIp.replaceAll('.', '_')}`;
+const groupChainOf = (virtualIp: string, at: number): string => `${chainOf(virtualIp)}_group${at}`;
 
 /** Without a healthy task the first packet is dropped, so the client's kernel sends it again. */
 function balancing(backends: readonly string[]): string {
@@ -14,16 +24,33 @@ function balancing(backends: readonly string[]): string {
   return `dnat to numgen inc mod ${backends.length} map { ${turns.join(', ')} }`;
 }
 
-/** By virtual IP: where its connections go. */
-const targetsOf = ({ backends, starting = new Map() }: Rules): Rules['backends'] =>
-  starting.size === 0 ? backends : new Map([...backends, ...starting]);
+/** Each group gets as many connections in a row as it has tasks, so each task gets one in every round. */
+function mainRule(virtualIp: string, groups: Groups, source: string): string {
+  if (groups.length === 1) return balancing(groups.flat());
+  // A new rule starts at its first group, which should not be the same one on all hosts.
+  const first = Number(source.split('.').at(-1));
+  const ranges: string[] = [];
+  let total = 0;
+  for (let step = 0; step < groups.length; step += 1) {
+    const at = (first + step) % groups.length;
+    const size = groups[at]?.length ?? 0;
+    const range = size === 1 ? total : `${total}-${total + size - 1}`;
+    if (size > 0) ranges.push(`${range} : goto ${groupChainOf(virtualIp, at)}`);
+    total += size;
+  }
+  return `numgen inc mod ${total} vmap { ${ranges.join(', ')} }`;
+}
+
+/** The groups that have chains of their own. An empty group has one too, to which no rule leads. */
+const chained = (targets: Targets | undefined): Groups =>
+  targets === undefined || targets.groups.length === 1 ? [] : targets.groups;
 
 const WAITING_HOOK = 'type filter hook postrouting priority 0;';
 
 /** Hides that a starting task refuses a connection or has no network yet, so the client's kernel tries again. */
-function waitingRules({ starting = new Map() }: Rules): readonly string[] {
+function waitingRules({ starting }: Rules): readonly string[] {
   if (starting.size === 0) return [];
-  const reply = `ct direction reply ct original ip daddr { ${[...starting.keys()].join(', ')} }`;
+  const reply = `ct direction reply ct original ip daddr { ${[...starting].toSorted().join(', ')} }`;
   return [
     'ct status assured accept',
     `${reply} tcp flags & rst == rst drop`,
@@ -40,14 +67,16 @@ const elements = (items: readonly string[]): string =>
  */
 export function tableContent(device: string, rules: Rules): string {
   const { source, attachments } = rules;
-  const backends = targetsOf(rules);
   const waiting = waitingRules(rules);
-  const virtualIps = [...backends.keys()];
+  const virtualIps = [...rules.virtualIps.keys()];
   const verdicts = virtualIps.map((address) => `${address} : goto ${chainOf(address)}`);
   return [
-    ...[...backends].map(
-      ([address, tasks]) => `chain ${chainOf(address)} { ${balancing(tasks)}; }`,
-    ),
+    ...[...rules.virtualIps].flatMap(([address, targets]) => [
+      ...chained(targets).map(
+        (group, at) => `chain ${groupChainOf(address, at)} { ${balancing(group)}; }`,
+      ),
+      `chain ${chainOf(address)} { ${mainRule(address, targets.groups, source)}; }`,
+    ]),
     `map services { type ipv4_addr : verdict; ${elements(verdicts)} }`,
     `set addresses { type ipv4_addr; ${elements([...attachments, ...virtualIps])} }`,
     'chain prerouting { type nat hook prerouting priority -110;',
@@ -63,58 +92,62 @@ export function tableContent(device: string, rules: Rules): string {
   ].join('\n');
 }
 
+const emptying = (chain: string): string[] => [`add chain ${chain}`, `flush chain ${chain}`];
+const replacing = (chain: string, rule: string): string[] => [
+  ...emptying(chain),
+  `add rule ${chain} ${rule}`,
+];
+
 /**
- * The commands that change only the services that differ; undefined if the table must be replaced. Workers that
- * share a Docker Engine share the table, so each command also succeeds if another worker has already run it.
+ * The commands that change the virtual IPs in `earlier`. Workers that share a Docker Engine share the table, so each
+ * command also succeeds if another worker has already run it.
+ *
+ * @param isExact false if the kernel may have other groups than `earlier`: a changed service is then written whole
  */
-export function tableChanges(table: string, before: Rules, after: Rules): string | undefined {
-  if (!deepEqual(before.attachments, after.attachments)) return undefined;
+export function tableChanges(
+  table: string,
+  rules: Rules,
+  earlier: Earlier<Targets>,
+  isExact = true,
+): string {
   const lines: string[] = [];
-  const addElements = (address: string): number =>
-    lines.push(
-      `add element ${table} services { ${address} : goto ${chainOf(address)} }`,
-      `add element ${table} addresses { ${address} }`,
-    );
-  const waiting = waitingRules(after);
-  if (!deepEqual(waitingRules(before), waiting)) {
+  const isStarting = (targets: Targets | undefined): boolean => targets?.kind === 'starting';
+  if (earlier.entries().some(([address, old]) => isStarting(old) !== rules.starting.has(address))) {
     lines.push(
       `add chain ${table} waiting { ${WAITING_HOOK} }`,
       `flush chain ${table} waiting`,
-      ...waiting.map((rule) => `add rule ${table} waiting ${rule}`),
+      ...waitingRules(rules).map((rule) => `add rule ${table} waiting ${rule}`),
     );
   }
-  const oldTargets = targetsOf(before);
-  for (const [address, tasks] of targetsOf(after)) {
-    const old = oldTargets.get(address);
-    if (deepEqual(old, tasks)) continue;
+  for (const [address, old] of earlier) {
+    const targets = rules.virtualIps.get(address);
+    if (deepEqual(old?.groups, targets?.groups)) continue;
     const chain = `${table} ${chainOf(address)}`;
-    lines.push(
-      `add chain ${chain}`,
-      `flush chain ${chain}`,
-      `add rule ${chain} ${balancing(tasks)}`,
-    );
-    if (old === undefined) addElements(address);
-  }
-  for (const address of before.backends.keys()) {
-    if (after.backends.has(address)) continue;
-    const chain = `${table} ${chainOf(address)}`;
-    lines.push(`add chain ${chain}`);
-    addElements(address);
-    lines.push(
-      `delete element ${table} services { ${address} }`,
-      `delete element ${table} addresses { ${address} }`,
-      `flush chain ${chain}`,
-      `delete chain ${chain}`,
-    );
+    const groupChain = (at: number): string => `${table} ${groupChainOf(address, at)}`;
+    const adding = [
+      `add element ${table} services { ${address} : goto ${chainOf(address)} }`,
+      `add element ${table} addresses { ${address} }`,
+    ];
+    const [oldGroups, groups] = [chained(old), chained(targets)];
+    for (const [at, group] of groups.entries()) {
+      if (!isExact || !deepEqual(group, oldGroups[at]))
+        lines.push(...replacing(groupChain(at), balancing(group)));
+    }
+    if (targets !== undefined) {
+      lines.push(...replacing(chain, mainRule(address, targets.groups, rules.source)));
+      if (old === undefined) lines.push(...adding);
+    } else {
+      lines.push(
+        `add chain ${chain}`,
+        ...adding,
+        `delete element ${table} services { ${address} }`,
+        `delete element ${table} addresses { ${address} }`,
+        `flush chain ${chain}`,
+        `delete chain ${chain}`,
+      );
+    }
+    for (let at = groups.length; at < oldGroups.length; at += 1)
+      lines.push(...emptying(groupChain(at)), `delete chain ${groupChain(at)}`);
   }
   return lines.map((line) => `${line}\n`).join('');
-}
-
-/** Whether a task or a virtual IP has been taken out. */
-export function hasLostBackend(before: Rules, after: Rules): boolean {
-  const targets = targetsOf(after);
-  return [...targetsOf(before)].some(([address, tasks]) => {
-    const now = targets.get(address) ?? [];
-    return !deepEqual(tasks, now) && !new Set(tasks).isSubsetOf(new Set(now));
-  });
 }
