@@ -90,6 +90,8 @@ const calls: Caller<MeshCalls> = new Caller(
 const mesh = new Mesh(
   { publish: [], listen: { host: '127.0.0.1', port: 0 } },
   {
+    full: false,
+    ready: () => Promise.resolve(),
     send: (message) => {
       if (message.t === 'reply') calls.receive(message);
       if (message.t === 'log') throw new Error(JSON.stringify(message));

@@ -137,8 +137,8 @@ const step = <Args extends unknown[]>(
 
 const setTask = step(
   'set',
-  [anyHost, fc.boolean(), anyId, anyTask],
-  (world, at, partial, id, rest) =>
+  [fc.tuple(anyHost, anyId), fc.boolean(), anyTask],
+  (world, [at, id], partial, rest) =>
     world.receive(world.leader.change(at, partial, [taskOf(`t${at}.${id}`, ...rest)])),
 );
 

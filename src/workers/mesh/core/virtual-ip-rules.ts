@@ -92,6 +92,8 @@ export function tableContent(device: string, rules: Rules): string {
   ].join('\n');
 }
 
+const isStarting = (targets: Targets | undefined): boolean => targets?.kind === 'starting';
+
 const emptying = (chain: string): string[] => [`add chain ${chain}`, `flush chain ${chain}`];
 const replacing = (chain: string, rule: string): string[] => [
   ...emptying(chain),
@@ -111,7 +113,6 @@ export function tableChanges(
   isExact = true,
 ): string {
   const lines: string[] = [];
-  const isStarting = (targets: Targets | undefined): boolean => targets?.kind === 'starting';
   if (earlier.entries().some(([address, old]) => isStarting(old) !== rules.starting.has(address))) {
     lines.push(
       `add chain ${table} waiting { ${WAITING_HOOK} }`,
