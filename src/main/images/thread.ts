@@ -12,10 +12,9 @@ import type {
 } from '../../shared/lanes/images.ts';
 import type { Log } from '../log.ts';
 import { workerEntry } from '../threads/entry.ts';
+import { OnDemandThread } from '../threads/on-demand-thread.ts';
 import type { Outlet } from '../threads/thread-options.ts';
-import { ThreadPool } from '../threads/thread-pool.ts';
 
-const IDLE_MS = 60_000;
 /** Chunks of a transfer that are sent before the thread reads them. */
 const CHUNKS_AHEAD = 3;
 
@@ -48,18 +47,29 @@ export type ImagesThreadOptions = {
 export class ImagesThread {
   readonly #options: ImagesThreadOptions;
   readonly #calls = new Caller<ImagesCalls>(
-    { send: (message) => this.#pool?.lane(0)?.send(message) ?? false },
+    { send: (message) => this.#thread.send(message) },
     stopped,
   );
   readonly #connections = new Map<number, Socket>();
-  #pool: ThreadPool<ToImages, FromImages> | undefined;
-  #idle: NodeJS.Timeout | undefined;
-  #stopping: Promise<unknown> | undefined;
+  readonly #thread: OnDemandThread<ToImages, FromImages>;
   #lastId = 0;
-  #isStopped = false;
 
   constructor(options: ImagesThreadOptions) {
     this.#options = options;
+    const { log, onIdle } = options;
+    this.#thread = new OnDemandThread({
+      name: 'images',
+      entry: workerEntry('images'),
+      // Dead buffers are freed only by a collection, and this thread allocates little else that would cause one.
+      resourceLimits: { maxYoungGenerationSizeMb: 3 },
+      log,
+      onStart: () => undefined,
+      onMessages: (messages, lane) => messages.forEach((message) => this.#handle(message, lane)),
+      onEnd: () => this.#dropWork(),
+      isBusy: () => this.#calls.size + this.#connections.size > 0,
+      onFailure: (error) => log.error({ error }, 'cannot start the images thread'),
+      onIdle,
+    });
   }
 
   get connections(): number {
@@ -68,9 +78,7 @@ export class ImagesThread {
 
   /** Starts the thread if it is not running, and restarts the idle time. Undefined while it cannot run. */
   wake(): ImagesLane | undefined {
-    if (this.#isStopped) return undefined;
-    this.#restartIdleTime();
-    return (this.#pool ?? this.#start()).lane(0);
+    return this.#thread.wake();
   }
 
   /** Takes over a connection that was accepted paused. */
@@ -89,50 +97,16 @@ export class ImagesThread {
     to: Destination,
     lane = this.wake(),
   ): Promise<void> {
-    if (lane === undefined || lane !== this.#pool?.lane(0)) throw stopped();
+    if (lane === undefined || lane !== this.#thread.lane) throw stopped();
     const options = { input: chunks, inputAhead: CHUNKS_AHEAD, awaitsHandler: true };
     const failure = await this.#calls
       .call('transfer', { blob: { digest, size }, to }, options)
-      .finally(() => this.#restartIdleTime());
+      .finally(() => this.#thread.restartIdleTime());
     if (failure !== undefined) throw new TransferError(failure);
   }
 
-  async stop(): Promise<void> {
-    this.#isStopped = true;
-    clearTimeout(this.#idle);
-    await Promise.all([this.#pool?.stop(), this.#stopping]);
-  }
-
-  #start(): ThreadPool<ToImages, FromImages> {
-    const { log } = this.#options;
-    const pool = new ThreadPool<ToImages, FromImages>({
-      name: 'images',
-      entry: workerEntry('images'),
-      threads: 1,
-      // Dead buffers are freed only by a collection, and this thread allocates little else that would cause one.
-      resourceLimits: { maxYoungGenerationSizeMb: 3 },
-      log,
-      onStart: () => undefined,
-      onMessages: (messages, lane) => messages.forEach((message) => this.#handle(message, lane)),
-      onEnd: () => this.#pool === pool && this.#dropWork(),
-    });
-    this.#pool = pool;
-    pool.start().catch((error: unknown) => {
-      log.error({ error }, 'cannot start the images thread');
-      if (this.#pool === pool) this.#pool = undefined;
-    });
-    return pool;
-  }
-
-  #restartIdleTime(): void {
-    clearTimeout(this.#idle);
-    if (this.#isStopped) return;
-    this.#idle = setTimeout(() => {
-      if (this.#calls.size + this.#connections.size > 0) return this.#restartIdleTime();
-      this.#stopping = Promise.all([this.#stopping, this.#pool?.stop()]);
-      this.#pool = undefined;
-      this.#options.onIdle?.();
-    }, IDLE_MS);
+  stop(): Promise<void> {
+    return this.#thread.stop();
   }
 
   #dropWork(): void {
@@ -146,6 +120,6 @@ export class ImagesThread {
     if (message.t === 'adopted') return void this.#connections.get(message.id)?.destroy();
     if (message.t === 'reply') return this.#calls.receive(message);
     this.#connections.delete(message.id);
-    this.#restartIdleTime();
+    this.#thread.restartIdleTime();
   }
 }

@@ -49,6 +49,8 @@ export type ManagerCalls = {
 export type HttpCalls = {
   /** The node is about to stop. Returns when the thread's clients have finished their polls. */
   drain(): void;
+  /** Whether the thread has a connection, a call in progress, or state that a client may still use. */
+  isBusy(): boolean;
 };
 
 export type ToHttp =
@@ -64,4 +66,9 @@ export type ToHttp =
       readonly mode: ConnectionMode;
     };
 
-export type FromHttp = CallMessage | ReplyMessage | { readonly t: 'adopted'; readonly id: number };
+export type FromHttp =
+  | CallMessage
+  | ReplyMessage
+  | { readonly t: 'adopted'; readonly id: number }
+  /** The thread's last connection has closed. */
+  | { readonly t: 'allClosed' };

@@ -23,6 +23,7 @@ import { Polls } from './docker/polls.ts';
 import { ResponseCache } from './docker/response-cache.ts';
 import { ROUTES } from './docker/routes.ts';
 import { dockerServer } from './docker/server.ts';
+import { isKeptAlive } from './keep-alive.ts';
 import { LaneCalls } from './lane-calls.ts';
 import { clusterOverLane } from './lane-cluster.ts';
 import { WEB_SOCKETS } from './console/routes.ts';
@@ -41,7 +42,10 @@ export class HttpHost {
   constructor({ version, storeIndex }: HttpThreadData, lane: Sender<FromHttp | LogMessage>) {
     this.#lane = lane;
     this.#calls = new LaneCalls(lane);
-    this.#responder = new Responder<HttpCalls>(lane, { drain: () => this.#polls.drain() });
+    this.#responder = new Responder<HttpCalls>(lane, {
+      drain: () => this.#polls.drain(),
+      isBusy: () => this.#sockets.size + this.#calls.size > 0 || isKeptAlive(),
+    });
     const common = {
       routes: ROUTES,
       polls: this.#polls,
@@ -99,7 +103,10 @@ export class HttpHost {
     const socket = adopt(fd);
     if (socket === undefined) return this.#warn('too many open files');
     this.#sockets.add(socket);
-    socket.once('close', () => this.#sockets.delete(socket));
+    socket.once('close', () => {
+      this.#sockets.delete(socket);
+      if (this.#sockets.size === 0) this.#lane.send({ t: 'allClosed' });
+    });
     if (typeof mode === 'string') this.#servers[mode].emit('connection', socket);
     else this.#consoleServer.serve(socket, mode.tls);
   }

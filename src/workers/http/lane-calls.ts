@@ -35,6 +35,11 @@ export class LaneCalls implements Calls {
     this.#caller = new Caller(lane, () => threadStopped('HTTP'));
   }
 
+  /** The number of calls in progress. */
+  get size(): number {
+    return this.#caller.size;
+  }
+
   receive(reply: ReplyMessage): void {
     this.#caller.receive(reply);
   }

@@ -1,4 +1,4 @@
-/** The main side of the HTTP thread: starts it at the first connection, and hands it every connection. */
+/** The main side of the HTTP thread: hands it every connection, and starts it if it is not running. */
 import type { Socket } from 'node:net';
 import manifest from '../../../../package.json' with { type: 'json' };
 import { Caller, ifAnswered, type Responder, threadStopped } from '../../../shared/lanes/calls.ts';
@@ -15,8 +15,8 @@ import { SharedStoreIndex } from '../../../shared/lanes/store-index.ts';
 import type { Component } from '../../kit/components.ts';
 import type { Log } from '../../log.ts';
 import { workerEntry } from '../../threads/entry.ts';
+import { OnDemandThread } from '../../threads/on-demand-thread.ts';
 import type { Outlet } from '../../threads/thread-options.ts';
-import { ThreadPool } from '../../threads/thread-pool.ts';
 import { type LocalManager, threadCalls } from './thread-calls.ts';
 
 export type HttpThreadOptions = {
@@ -24,6 +24,8 @@ export type HttpThreadOptions = {
   readonly manager: () => LocalManager | undefined;
   readonly engineSockets: () => readonly string[];
   readonly log: Log;
+  /** For tests: how long the thread stays without work. */
+  readonly idleMs?: number;
 };
 
 /** Connections that may wait for the thread to take them. */
@@ -42,21 +44,41 @@ export class HttpThread implements Component {
   readonly #options: HttpThreadOptions;
   readonly #waiting = new Map<number, Waiting>();
   readonly #storeIndex = new SharedStoreIndex();
-  readonly #caller = new Caller<HttpCalls>(
-    { send: (message) => this.#pool?.lane(0)?.send(message) ?? false },
-    () => threadStopped('HTTP'),
+  readonly #caller = new Caller<HttpCalls>({ send: (message) => this.#thread.send(message) }, () =>
+    threadStopped('HTTP'),
   );
-  #pool: ThreadPool<ToHttp, FromHttp> | undefined;
+  readonly #thread: OnDemandThread<ToHttp, FromHttp>;
   #responder: Responder<ManagerCalls> | undefined;
   #lastId = 0;
+  #isDraining = false;
   #isStopped = false;
 
   constructor(options: HttpThreadOptions) {
     this.#options = options;
+    const { log, idleMs } = options;
+    const data: HttpThreadData = { version: manifest.version, storeIndex: this.#storeIndex.memory };
+    this.#thread = new OnDemandThread({
+      name: 'http',
+      entry: workerEntry('http'),
+      log,
+      data,
+      idleMs,
+      onStart: (lane) => this.#onStart(lane),
+      onMessages: (messages) => messages.forEach((message) => this.#handle(message)),
+      onEnd: () => {
+        this.#caller.failAll();
+        void this.#responder?.abortAll();
+      },
+      isBusy: () => this.#isBusy(),
+      onFailure: (error) => {
+        log.error({ error }, 'cannot start the HTTP thread; retrying at the next connection');
+        this.#closeWaiting();
+      },
+    });
   }
 
   get isStarted(): boolean {
-    return this.#pool !== undefined;
+    return this.#thread.isStarted;
   }
 
   /** Takes over a connection that was accepted paused. */
@@ -64,28 +86,33 @@ export class HttpThread implements Component {
     if (this.#isStopped || this.#waiting.size >= WAITING_MAX) return void socket.destroy();
     const id = (this.#lastId += 1);
     this.#waiting.set(id, { socket, mode });
-    if (this.#pool === undefined) return void this.#start();
+    const { lane } = this.#thread;
+    this.#thread.wake();
+    // A thread that starts now, or after a crash, is sent all waiting connections.
+    if (lane === undefined) return;
     this.nodeChanged();
-    this.#pool.lane(0)?.send({ t: 'connection', id, fd: descriptorOf(socket), mode });
+    lane.send({ t: 'connection', id, fd: descriptorOf(socket), mode });
   }
 
   nodeChanged(): void {
-    this.#pool?.lane(0)?.send(this.#nodeMessage());
+    this.#thread.lane?.send(this.#nodeMessage());
   }
 
   /** Terminates the thread as a crash would: for tests. */
   async kill(): Promise<void> {
-    await this.#pool?.kill(0);
+    await this.#thread.kill();
   }
 
   /** Resolves when clients have finished the polls that they have begun, within a few seconds. */
   async drain(): Promise<void> {
+    this.#isDraining = true;
+    this.#thread.restartIdleTime();
     await ifAnswered(this.#caller.call('drain', undefined, { timeoutMs: DRAIN_TIMEOUT_MS }));
   }
 
   async stop(): Promise<void> {
     this.#isStopped = true;
-    await this.#pool?.stop();
+    await this.#thread.stop();
     this.#closeWaiting();
   }
 
@@ -93,34 +120,17 @@ export class HttpThread implements Component {
     return { t: 'node', state: this.#options.node(), engineSockets: this.#options.engineSockets() };
   }
 
-  async #start(): Promise<void> {
-    const { log } = this.#options;
-    const data: HttpThreadData = { version: manifest.version, storeIndex: this.#storeIndex.memory };
-    this.#pool = new ThreadPool({
-      name: 'http',
-      entry: workerEntry('http'),
-      threads: 1,
-      log,
-      data,
-      onStart: (lane) => this.#onStart(lane),
-      onMessages: (messages) => messages.forEach((message) => this.#handle(message)),
-      onEnd: () => {
-        this.#caller.failAll();
-        void this.#responder?.abortAll();
-      },
-    });
-    try {
-      await this.#pool.start();
-    } catch (error) {
-      log.error({ error }, 'cannot start the HTTP thread; retrying at the next connection');
-      this.#pool = undefined;
-      this.#closeWaiting();
-    }
+  /** The thread's answer holds until it gets another connection, because nothing else gives it work. */
+  async #isBusy(): Promise<boolean> {
+    return (
+      this.#waiting.size > 0 || ((await ifAnswered(this.#caller.call('isBusy', undefined))) ?? true)
+    );
   }
 
   #onStart(lane: Outlet<ToHttp>): void {
     this.#responder = threadCalls(lane, this.#options.manager, this.#storeIndex);
     lane.send(this.#nodeMessage());
+    if (this.#isDraining) void this.drain();
     for (const [id, { socket, mode }] of this.#waiting) {
       lane.send({ t: 'connection', id, fd: descriptorOf(socket), mode });
     }
@@ -130,6 +140,8 @@ export class HttpThread implements Component {
     if (message.t === 'adopted') {
       this.#waiting.get(message.id)?.socket.destroy();
       this.#waiting.delete(message.id);
+    } else if (message.t === 'allClosed') {
+      this.#thread.restartIdleTime();
     } else if (message.t === 'reply') {
       this.#caller.receive(message);
     } else {

@@ -19,6 +19,7 @@ import type {
 import { ApiError } from '../docker/errors.ts';
 import { reportedFailure } from '../api/errors.ts';
 import type { ConsoleRequest } from '../api/handler.ts';
+import { keepAlive } from '../keep-alive.ts';
 import { frame, type FrameSource } from './event-stream.ts';
 import { clipped } from './rows.ts';
 import { checkedControl } from '../../../shared/client/features.ts';
@@ -95,6 +96,7 @@ export class DeployRun implements FrameSource {
       );
     }
     running += 1;
+    const hold = keepAlive();
     this.#wake = wake;
     void this.#run({ ...cluster, control: checkedControl(cluster) }, planned)
       .catch((error: unknown) => {
@@ -109,6 +111,7 @@ export class DeployRun implements FrameSource {
       })
       .then((last) => {
         running -= 1;
+        hold[Symbol.dispose]();
         this.#hasEnded = true;
         return this.#set('result', last);
       });

@@ -1,7 +1,13 @@
 /** Values that are handed out once, under a random key, for a limited time. */
 import { randomBytes } from 'node:crypto';
+import { keepAlive } from '../keep-alive.ts';
 
-type Entry<T> = { readonly value: T; readonly owner: string; readonly timer: NodeJS.Timeout };
+type Entry<T> = {
+  readonly value: T;
+  readonly owner: string;
+  readonly timer: NodeJS.Timeout;
+  readonly hold: Disposable;
+};
 
 export class SingleUse<T> {
   readonly #entries = new Map<string, Entry<T>>();
@@ -20,7 +26,7 @@ export class SingleUse<T> {
       this.take(key);
     const key = randomBytes(32).toString('hex');
     const timer = setTimeout(() => this.take(key), this.#lifetimeMs).unref();
-    this.#entries.set(key, { value, owner, timer });
+    this.#entries.set(key, { value, owner, timer, hold: keepAlive() });
     return key;
   }
 
@@ -29,6 +35,7 @@ export class SingleUse<T> {
     const entry = this.#entries.get(key);
     if (entry === undefined || (owner !== undefined && entry.owner !== owner)) return undefined;
     clearTimeout(entry.timer);
+    entry.hold[Symbol.dispose]();
     this.#entries.delete(key);
     return entry.value;
   }
