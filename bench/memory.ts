@@ -1,15 +1,17 @@
 /**
- * The memory of idle nodes, as PSS: a manager, a worker and a companion, each beside a Docker Engine of its own. Then
- * the manager runs a service with an HTTPS route, and its console and stored logs are read. Each process runs its own
- * copy of the single file, as on separate hosts, because PSS divides a file's pages among the processes that map it.
+ * The private memory and PSS of idle nodes: a manager, a worker and a companion, each beside a Docker Engine of its own.
+ * Then the manager runs a service with an HTTPS route, and its console and stored logs are read. Each process runs its
+ * own copy of the single file, as on separate hosts, because PSS divides a file's pages among the processes that map it.
  * Last, one node runs the shop in 256 MB (memory/limited.ts).
  *
- *     npm run bench -- memory [FILE]      without FILE, it builds out/skein
+ *     npm run bench -- memory [FILE]                          without FILE, it builds out/skein
+ *     npm run bench -- memory FILE OTHER --subjects manager   beside another single file, in a cluster of its own
  */
 import assert from 'node:assert/strict';
-import { copyFileSync, mkdtempSync, rmSync } from 'node:fs';
+import { copyFileSync, existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { parseArgs } from 'node:util';
 import { createConsoleLogin } from '../src/shared/client/console.ts';
 import { callPath, CODE_PARAMETER } from '../src/shared/console/protocol.ts';
 import { Daemon } from '../test/support/daemon.ts';
@@ -20,7 +22,9 @@ import { Swarm } from '../test/support/swarm.ts';
 import { Undo } from '../test/support/undo.ts';
 import { until } from '../test/support/until.ts';
 import type { Bench, Session } from './kit/bench.ts';
-import { MEMORY_GOALS_MIB } from './kit/goals.ts';
+import { CannotRun } from './kit/cannot-run.ts';
+import { select } from './kit/flags.ts';
+import { GOALS, type MEMORY_GOALS_MIB } from './kit/goals.ts';
 import { measureLimited } from './memory/limited.ts';
 import { onDisk } from './raft/disk.ts';
 import { ProcessStat } from './support/process-stat.ts';
@@ -30,20 +34,52 @@ const WAIT_MS = 180_000;
 const HOST = 'web.test';
 const SERVE = 'echo hello >/index.html; echo serving; exec httpd -f -h /';
 
-type Side = keyof typeof MEMORY_GOALS_MIB;
+/** The manager always runs. */
+const SUBJECTS = ['manager', 'worker', 'companion', 'shop'] as const;
+/** V8 returns unused heap to the system some seconds after a thread's last work. */
+const SETTLE_MS = { tiny: 0, short: 40_000, full: 120_000 } as const;
+/** The HTTP thread exits a minute after its last connection. */
+const HTTP_EXIT_MS = 80_000;
+const CONSOLE_MS = 40_000;
+
+type Side = keyof typeof MEMORY_GOALS_MIB | 'manager with its HTTP thread';
 type Host = Awaited<ReturnType<Lab['startEngine']>>;
 type Run = { readonly session: Session; readonly undo: Undo; readonly directory: string };
+/** One file's cluster. `id` keeps its names apart from the other's. */
+type Setup = {
+  readonly lab: Lab;
+  readonly file: string;
+  readonly id: number;
+  readonly subjects: readonly string[];
+};
+/** In MiB. */
+type Reading = { readonly side: Side; readonly metric: 'pss' | 'private'; readonly value: number };
 
-/** V8 returns unused heap to the system some seconds after a thread's last work. */
-async function measure(session: Session, daemons: ReadonlyMap<Side, Daemon>): Promise<void> {
-  await sleep(session.pick({ tiny: 0, short: 30_000, full: 120_000 }));
-  for (const [side, daemon] of daemons) {
-    assert.ok(daemon.isRunning, daemon.tail());
-    const { anonymous, total } = new ProcessStat(daemon.pid).proportionalBytes();
-    const label = { scenario: 'one node', side, unit: 'MiB', better: 'less' } as const;
-    const goal = session.size === 'tiny' ? undefined : { atMost: MEMORY_GOALS_MIB[side] };
-    session.record({ ...label, metric: 'pss', goal }, [total / 2 ** 20]);
-    session.record({ ...label, metric: 'private' }, [anonymous / 2 ** 20]);
+function read(side: Side, daemon: Daemon): Reading[] {
+  assert.ok(daemon.isRunning, daemon.tail());
+  const { anonymous, total } = new ProcessStat(daemon.pid).proportionalBytes();
+  return [
+    { side, metric: 'private', value: anonymous / 2 ** 20 },
+    { side, metric: 'pss', value: total / 2 ** 20 },
+  ];
+}
+
+/** @param others the same readings of another file */
+function record(
+  session: Session,
+  readings: readonly Reading[],
+  others: readonly Reading[] = [],
+): void {
+  for (const [i, { side, metric, value }] of readings.entries()) {
+    const label = { scenario: 'one node', side, metric, unit: 'MiB', better: 'less' } as const;
+    const row = GOALS.find(
+      (each) => each.bench === 'memory' && each.side === side && each.metric === metric,
+    );
+    session.record({ ...label, goal: session.size === 'tiny' ? undefined : row?.goal }, [value]);
+    const other = others[i]?.value;
+    if (other === undefined) continue;
+    session.record({ ...label, side: `${side}, other file` }, [other]);
+    session.record({ ...label, side: `${side} / other file`, unit: 'x' }, [value / other]);
   }
 }
 
@@ -62,24 +98,32 @@ async function measureFromSource({ session, undo, directory }: Run): Promise<voi
   manager.start();
   using swarm = new Swarm(socket);
   await until('the manager leads', WAIT_MS, () => swarm.leads());
-  await measure(session, new Map([['idle manager', manager]]));
+  record(session, read('idle manager', manager));
   await manager.stop();
 }
 
-function singleFile({ args: [file] }: Session): string {
-  if (file !== undefined) return resolve(file);
-  return runProgram(process.execPath, join(ROOT, 'tools/binary/build.ts')).trim();
+function optionsOf({ args }: Session) {
+  const options = { subjects: { type: 'string', default: SUBJECTS.join(',') } } as const;
+  const { values, positionals } = parseArgs({ args: [...args], options, allowPositionals: true });
+  const files = positionals.map((file) => resolve(file));
+  if (files.length > 2) throw new CannotRun('name at most two single files');
+  const missing = files.find((file) => !existsSync(file));
+  if (missing !== undefined) throw new CannotRun(`${missing} does not exist`);
+  return { files, subjects: select('subjects', values.subjects, SUBJECTS) };
 }
 
+const buildSingleFile = (): string =>
+  runProgram(process.execPath, join(ROOT, 'tools/binary/build.ts')).trim();
+
 /** Runs a routed service on the manager, requests its page, and reads the console and the stored logs. */
-async function useFeatures(lab: Lab, file: string, { namespace }: Host): Promise<void> {
+async function useFeatures(
+  swarm: Swarm,
+  socket: string,
+  file: string,
+  { namespace }: Host,
+): Promise<void> {
   const skein = async (...words: readonly string[]): Promise<string> => {
-    const { code, stdout, stderr } = await tryRun(
-      'env',
-      `SKEIN_SOCKET=${lab.controlSocket}`,
-      file,
-      ...words,
-    );
+    const { code, stdout, stderr } = await tryRun('env', `SKEIN_SOCKET=${socket}`, file, ...words);
     assert.equal(code, 0, `skein ${words.join(' ')}: ${stderr}`);
     return stdout;
   };
@@ -95,7 +139,7 @@ async function useFeatures(lab: Lab, file: string, { namespace }: Host): Promise
     return (await curl('--resolve', `${HOST}:443:127.0.0.1`, `https://${HOST}/`)) === 'hello\n';
   });
   await until('the log is stored', WAIT_MS, async () => /serving/.test(await skein('logs', 'web')));
-  const { origin, hash } = new URL((await createConsoleLogin(lab.swarm.client, 'bench')).url);
+  const { origin, hash } = new URL((await createConsoleLogin(swarm.client, 'bench')).url);
   assert.match(await curl(origin), /<script/);
   const code = new URLSearchParams(hash.slice(1)).get(CODE_PARAMETER);
   const post = (name: 'login' | 'live', body: object, ...words: string[]): Promise<string> =>
@@ -107,46 +151,72 @@ async function useFeatures(lab: Lab, file: string, { namespace }: Host): Promise
   });
 }
 
-async function measureSingleFile({ session, directory }: Run, file: string): Promise<void> {
-  using lab = new Lab();
+async function measureSingleFile(
+  { session, directory }: Run,
+  { lab, file, id, subjects }: Setup,
+): Promise<Reading[]> {
+  const socket = join(lab.folder(`control${id}`), 'control.sock');
+  using swarm = new Swarm(socket);
   using processes = new Undo();
   const start = (name: string, { engine, namespace }: Host, ...flags: string[]): Daemon => {
-    const binary = join(directory, name);
+    const binary = join(directory, `${name}${id}`);
     copyFileSync(file, binary);
-    const own = [`--state-dir=${lab.folder(name)}`, `--engine-addr=unix://${engine.socketPath}`];
+    const own = [
+      `--state-dir=${lab.folder(`${name}${id}`)}`,
+      `--engine-addr=unix://${engine.socketPath}`,
+    ];
     const args = [name, ...own, ...flags];
     const options = { name, args, binary, prefix: namespace.prefix, logFile: `${binary}.log` };
     const daemon = new Daemon({ ...options, undo: processes });
     daemon.start();
     return daemon;
   };
-  const [first, second, third] = await Promise.all([
-    lab.startEngine('first'),
-    lab.startEngine('second'),
-    lab.startEngine('third'),
-  ]);
+  const first = await lab.startEngine(`first${id}`);
   const address = `${first.namespace.address}:2377`;
-  const listen = [`--listen-control-api=${lab.controlSocket}`, `--listen-remote-api=${address}`];
+  const listen = [`--listen-control-api=${socket}`, `--listen-remote-api=${address}`];
   const manager = start('manager', first, '--hostname=manager', ...listen);
-  await lab.swarm.readyNode('manager', WAIT_MS);
-  const { worker: token } = (await lab.swarm.cluster()).rootCa.joinTokens;
-  const joining = [`--join-addr=${address}`, `--join-token=${token}`];
-  const worker = start('worker', second, '--hostname=worker', ...joining);
-  await third.engine.docker('swarm', 'join', `--token=${token}`, address);
-  const companion = start('companion', third);
-  await lab.swarm.readyNode('worker', WAIT_MS);
-  await until('the companion is connected', WAIT_MS, async () => {
-    const list = ['node', 'ls', '--format=json', `--socket=${lab.controlSocket}`];
-    return /"companion":"\d/.test((await tryRun(file, ...list)).stdout);
-  });
-  const idle = new Map<Side, Daemon>([
-    ['idle manager', manager],
-    ['idle worker', worker],
-    ['idle companion', companion],
-  ]);
-  await measure(session, idle);
-  await useFeatures(lab, file, first);
-  await measure(session, new Map([['manager in use', manager]]));
+  const idle = new Map<Side, Daemon>([['idle manager', manager]]);
+  await swarm.readyNode('manager', WAIT_MS);
+  const { worker: token } = (await swarm.cluster()).rootCa.joinTokens;
+  if (subjects.includes('worker')) {
+    const joining = [`--join-addr=${address}`, `--join-token=${token}`];
+    idle.set(
+      'idle worker',
+      start('worker', await lab.startEngine(`second${id}`), '--hostname=worker', ...joining),
+    );
+    await swarm.readyNode('worker', WAIT_MS);
+  }
+  if (subjects.includes('companion')) {
+    const third = await lab.startEngine(`third${id}`);
+    await third.engine.docker('swarm', 'join', `--token=${token}`, address);
+    idle.set('idle companion', start('companion', third));
+    await until('the companion is connected', WAIT_MS, async () => {
+      const list = ['node', 'ls', '--format=json', `--socket=${socket}`];
+      return /"companion":"\d/.test((await tryRun(file, ...list)).stdout);
+    });
+  }
+  const settleMs = session.pick(SETTLE_MS);
+  await sleep(settleMs);
+  const readings = [...idle].flatMap(([side, daemon]) => read(side, daemon));
+  await useFeatures(swarm, socket, file, first);
+  await sleep(CONSOLE_MS);
+  readings.push(...read('manager with its HTTP thread', manager));
+  await sleep(Math.max(settleMs, HTTP_EXIT_MS) - CONSOLE_MS);
+  return [...readings, ...read('manager in use', manager)];
+}
+
+/** Memory does not depend on the host's load, so the files run at once. */
+async function measureSingleFiles(
+  context: Run,
+  files: readonly string[],
+  subjects: readonly string[],
+): Promise<void> {
+  using lab = new Lab();
+  const runs = files.map((file, id) => measureSingleFile(context, { lab, file, id, subjects }));
+  // Each stops its processes before a failure is reported.
+  await Promise.allSettled(runs);
+  const [readings = [], others] = await Promise.all(runs);
+  record(context.session, readings, others);
 }
 
 async function run(session: Session): Promise<void> {
@@ -156,12 +226,13 @@ async function run(session: Session): Promise<void> {
   if (session.size === 'tiny') return await measureFromSource({ session, undo, directory });
   const why = whyNoEngine();
   if (why !== undefined) return session.note(`not measured: ${why}`);
-  const file = singleFile(session);
-  await measureSingleFile({ session, undo, directory }, file);
-  await measureLimited(session, file, directory);
+  const { files, subjects } = optionsOf(session);
+  const [file = buildSingleFile(), ...other] = files;
+  await measureSingleFiles({ session, undo, directory }, [file, ...other], subjects);
+  if (subjects.includes('shop')) await measureLimited(session, file, directory);
 }
 
 export const bench: Bench = {
-  about: 'memory (PSS) of an idle manager, worker and companion, from the single file [FILE]',
+  about: 'private memory and PSS of nodes, idle and in use, from the single file [FILE [OTHER]]',
   run,
 };

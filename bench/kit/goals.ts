@@ -311,14 +311,22 @@ export const MEMORY_GOALS_MIB = {
   'manager in use': 170,
 } as const;
 
+const PRIVATE_GOALS_MIB = { 'idle manager': 80, 'manager in use': 112 } as const;
+
 function memory(): GoalRow[] {
-  const from = { bench: 'memory', scenario: /./, metric: 'pss', unit: 'MiB', command: 'memory' };
-  return Object.entries(MEMORY_GOALS_MIB).map(([side, atMost]) => ({
-    ...from,
-    work: `memory (PSS) of the single file: ${side}`,
-    side,
-    goal: { atMost },
-  }));
+  const from = { bench: 'memory', scenario: /./, unit: 'MiB', command: 'memory' };
+  const rows = (metric: string, what: string, goals: Readonly<Record<string, number>>): GoalRow[] =>
+    Object.entries(goals).map(([side, atMost]) => ({
+      ...from,
+      work: `${what} of the single file: ${side}`,
+      side,
+      metric,
+      goal: { atMost },
+    }));
+  return [
+    ...rows('pss', 'memory (PSS)', MEMORY_GOALS_MIB),
+    ...rows('private', 'private memory', PRIVATE_GOALS_MIB),
+  ];
 }
 
 export const GOALS: readonly GoalRow[] = [

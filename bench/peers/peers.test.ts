@@ -3,7 +3,13 @@ import { test } from 'node:test';
 import { CannotRun } from '../kit/cannot-run.ts';
 import { type Figure, targetLines, timeFigures, usageFigures } from './figures.ts';
 import { planOf, rotated } from './plan.ts';
-import { cpuMsBetween, parsePss, parseStat, wakeUpsBetween, withDescendants } from './processes.ts';
+import {
+  cpuMsBetween,
+  parseMemory,
+  parseStat,
+  wakeUpsBetween,
+  withDescendants,
+} from './processes.ts';
 import { SCENARIOS } from './targets.ts';
 
 const bySide = (figures: readonly Figure[]): Record<string, readonly number[]> =>
@@ -84,8 +90,10 @@ test('a process is counted with all its descendants', () => {
   assert.deepEqual(withDescendants(7, processes), [7, 8, 9]);
 });
 
-test('memory is the PSS, and CPU time includes new threads', () => {
-  assert.equal(parsePss('Rss:  4096 kB\nPss:  2048 kB\nPss_Anon:  1024 kB\nSwapPss:  0 kB\n'), 2);
+test('memory is the PSS and the anonymous pages, and CPU time includes new threads', () => {
+  const rollup =
+    'Rss:  4096 kB\nPss:  2048 kB\nPss_Anon:  512 kB\nAnonymous:  1024 kB\nSwapPss:  0 kB\n';
+  assert.deepEqual(parseMemory(rollup), { pss: 2, private: 1 });
   assert.equal(cpuMsBetween(mapOf({ 1: 5e6, 2: 9e6 }), mapOf({ 1: 7e6, 3: 1e6 })), 3);
 });
 

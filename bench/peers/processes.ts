@@ -41,13 +41,19 @@ export function withDescendants(root: number, processes: readonly Process[]): nu
   return [...found];
 }
 
-/** The proportional set size in /proc/PID/smaps_rollup, in MiB. */
-export function parsePss(rollup: string): number {
-  return Number(/^Pss:\s+(\d+) kB$/m.exec(rollup)?.[1] ?? 0) / 1024;
+/** In MiB: the proportional set size, and the memory that no file backs. */
+export type Memory = { readonly pss: number; readonly private: number };
+
+/** Parses /proc/PID/smaps_rollup. */
+export function parseMemory(rollup: string): Memory {
+  const mebibytes = (pattern: RegExp): number => Number(pattern.exec(rollup)?.[1] ?? 0) / 1024;
+  return { pss: mebibytes(/^Pss:\s+(\d+) kB$/m), private: mebibytes(/^Anonymous:\s+(\d+) kB$/m) };
 }
 
-export function pssMebibytes(pids: readonly number[]): number {
-  return pids.reduce((sum, pid) => sum + parsePss(readProc(`${pid}/smaps_rollup`)), 0);
+export function totalMemory(pids: readonly number[]): Memory {
+  const all = pids.map((pid) => parseMemory(readProc(`${pid}/smaps_rollup`)));
+  const sum = (kind: keyof Memory): number => all.reduce((total, each) => total + each[kind], 0);
+  return { pss: sum('pss'), private: sum('private') };
 }
 
 /** Nanoseconds on a CPU by thread ID. The 10 ms ticks of /proc/PID/stat are too coarse for an idle process. */

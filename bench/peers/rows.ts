@@ -8,8 +8,9 @@ import { rotated, type Row } from './plan.ts';
 import {
   allProcesses,
   cpuMsBetween,
-  pssMebibytes,
+  type Memory,
   threadTimes,
+  totalMemory,
   withDescendants,
 } from './processes.ts';
 import type { Service, Subject } from './subject.ts';
@@ -114,9 +115,23 @@ async function recoveries(setting: Setting): Promise<Rounds<number>> {
   return samples;
 }
 
-function memoryOf(subject: Subject): Usage {
-  const own = subject.pid === undefined ? undefined : pssMebibytes(ownProcesses(subject));
-  return { own, dockerd: pssMebibytes([subject.host.engine.pid]) };
+type MemoryRound = { readonly own: Memory | undefined; readonly dockerd: Memory };
+
+function memoryOf(subject: Subject): MemoryRound {
+  const own = subject.pid === undefined ? undefined : totalMemory(ownProcesses(subject));
+  return { own, dockerd: totalMemory([subject.host.engine.pid]) };
+}
+
+function memoryFigures(scenario: string, rounds: Rounds<MemoryRound>): Figure[] {
+  const figures = (metric: string, kind: keyof Memory): Figure[] => {
+    const usageOf = ({ own, dockerd }: MemoryRound): Usage => ({
+      own: own?.[kind],
+      dockerd: dockerd[kind],
+    });
+    const usages = new Map([...rounds].map(([side, samples]) => [side, samples.map(usageOf)]));
+    return usageFigures({ scenario, metric, unit: 'MiB' }, usages);
+  };
+  return [...figures('memory', 'pss'), ...figures('private', 'private')];
 }
 
 async function idleRound(subject: Subject, windowMs: number): Promise<IdleRound> {
@@ -131,22 +146,19 @@ async function idleRound(subject: Subject, windowMs: number): Promise<IdleRound>
 async function idle({ subjects, rounds, settleMs, windowMs }: Setting): Promise<Figure[]> {
   await sleep(settleMs);
   const activity = new Map(subjects.map(({ name }): [string, IdleRound[]] => [name, []]));
-  const memory = new Map(subjects.map(({ name }): [string, Usage[]] => [name, []]));
+  const memory = new Map(subjects.map(({ name }): [string, MemoryRound[]] => [name, []]));
   for (let round = 0; round < rounds; round += 1) {
     await Promise.all(
       subjects.map(async (each) => activity.get(each.name)?.push(await idleRound(each, windowMs))),
     );
     for (const each of subjects) memory.get(each.name)?.push(memoryOf(each));
   }
-  return [
-    ...usageFigures({ scenario: SCENARIOS.idle, metric: 'memory', unit: 'MiB' }, memory),
-    ...idleFigures(SCENARIOS.idle, activity),
-  ];
+  return [...memoryFigures(SCENARIOS.idle, memory), ...idleFigures(SCENARIOS.idle, activity)];
 }
 
 /** Nothing is timed, so the next subject starts its containers while this one settles. */
 async function hundred({ subjects, rounds, settleMs }: Setting): Promise<Figure[]> {
-  const memory = new Map(subjects.map(({ name }): [string, Usage[]] => [name, []]));
+  const memory = new Map(subjects.map(({ name }): [string, MemoryRound[]] => [name, []]));
   for (let round = 0; round < rounds; round += 1) {
     let previous: Promise<unknown> = Promise.resolve();
     await Promise.all(
@@ -161,7 +173,7 @@ async function hundred({ subjects, rounds, settleMs }: Setting): Promise<Figure[
       }),
     );
   }
-  return usageFigures({ scenario: SCENARIOS.hundred, metric: 'memory', unit: 'MiB' }, memory);
+  return memoryFigures(SCENARIOS.hundred, memory);
 }
 
 export const MEASURE: Readonly<Record<Row, (setting: Setting) => Promise<Figure[]>>> = {
