@@ -2,20 +2,16 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { TUNNEL_PLUGIN, VIRTUAL_IP_PLUGIN } from '../../shared/model/engines.ts';
-import { MachineTable } from '../../shared/model/machine-table.ts';
 import { NODE_MESSAGE } from '../../shared/model/node-status.ts';
 import { HOST_PLUGIN } from '../../shared/model/plugins.ts';
 import { Node, Service, Task } from '../../shared/wire/gen/objects.ts';
-import { NetworkChanges } from '../../shared/wire/gen/routes.ts';
 import { MountType, NodeStatusState, TaskState } from '../../shared/wire/gen/types.ts';
 import { VolumeMode, VolumeRecord } from '../../shared/wire/gen/volume_records.ts';
 import { realEnv } from '../env.ts';
 import { openMemoryStore } from '../store/testing/memory-log.ts';
 import type { Transaction } from '../store/transaction.ts';
 import { placeOf, rehomed, volumeRecords } from '../volumes/stored.ts';
-import { MachineIndex } from './core/machines.ts';
-import { VirtualIpIndex } from './core/virtual-ip-index.ts';
-import { hasFailedOver, withFailedOverTasks } from './failed-over.ts';
+import { NetworkFollower, networkIndexOf } from './testing/networks.ts';
 
 function nodeOf(id: string, addr: string): Node {
   const plugins = [
@@ -71,22 +67,12 @@ async function setUp() {
     tx.tasks.create(Task.create({ ...running, id: 'client', nodeId: 'other' }));
     volumeRecords.create(tx, 'record', RECORD);
   });
-  const machines = store.view((view) => new MachineIndex(view, hasFailedOver));
-  const virtualIps = store.view((view) => new VirtualIpIndex(view, hasFailedOver));
-  store.watch(({ changes }) =>
-    store.view((view) => {
-      for (const index of [machines, virtualIps])
-        index.commit(withFailedOverTasks(changes, view), view);
-    }),
-  );
+  const index = networkIndexOf(store);
   /** Whether the task is abandoned after a change, for another host and for its own. */
   return async (change: (tx: Transaction) => unknown) => {
     await store.update(change);
-    const table = new MachineTable();
-    table.merge(
-      NetworkChanges.decode(machines.newsFor('other', undefined)?.message ?? assert.fail()),
-    );
-    const sites = [table.machines('net'), virtualIps.changesFor('home', undefined).changes.local];
+    const [other, home] = ['other', 'home'].map((id) => new NetworkFollower(index, id).receive());
+    const sites = [other?.machines ?? [], home?.virtualIps?.local ?? []];
     return sites.map(([site]) => site?.tasks[0]?.abandoned);
   };
 }

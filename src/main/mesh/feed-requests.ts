@@ -3,7 +3,7 @@
 export const FEED_REQUESTS = {
   Watch: { takesCounts: true },
   WatchNeighbours: {},
-  WatchNetworks: { virtualIps: true },
+  WatchNetworks: { virtualIps: true, journal: true },
 } as const;
 
 /** The minimum interval between reports. That of probes is shorter, because a deploy waits for their results. */

@@ -3,14 +3,19 @@ import assert from 'node:assert/strict';
 import { PassThrough } from 'node:stream';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { until } from '../../../test/support/until.ts';
 import { VIRTUAL_IP_PLUGIN } from '../../shared/model/engines.ts';
 import { HOST_PLUGIN } from '../../shared/model/plugins.ts';
-import type { Encoded } from '../../shared/rpc/service.ts';
+import { Code, hasCode } from '../../shared/rpc/errors.ts';
+import { Encoded } from '../../shared/rpc/service.ts';
 import { Node, Task } from '../../shared/wire/gen/objects.ts';
 import { NetworkChanges } from '../../shared/wire/gen/routes.ts';
 import { NodeStatusState, TaskState } from '../../shared/wire/gen/types.ts';
 import { realEnv } from '../env.ts';
 import { silentLog } from '../log.ts';
+import { JournalError } from './core/journal-decoder.ts';
+import { FEED_REQUESTS } from './feed-requests.ts';
+import { NetworkFeed } from './network-feed.ts';
 import { MeshService } from './service.ts';
 import { openMemoryStore } from '../store/testing/memory-log.ts';
 import { type NetworkRoutes, NetworkStream } from './network-stream.ts';
@@ -36,7 +41,8 @@ function clientOf({ implementation }: MeshService, nodeId: string): NetworkRoute
   };
 }
 
-test('a task is stopped only after every node on its network has applied its removal', async (t) => {
+/** Two nodes of one host; the first has a task. */
+async function openStore() {
   const { store } = openMemoryStore(realEnv);
   await store.update((tx) => {
     for (const id of ['a', 'b']) {
@@ -51,6 +57,11 @@ test('a task is stopped only after every node on its network has applied its rem
     const networks = [{ network: { id: 'net' }, addresses: ['10.0.0.5/24'] }];
     tx.tasks.create(Task.create({ id: 't', nodeId: 'a', ...running, networks }));
   });
+  return store;
+}
+
+test('a task is stopped only after every node on its network has applied its removal', async (t) => {
+  const store = await openStore();
   const routes = new MeshService(store);
   routes.start();
   t.after(() => routes.stop());
@@ -80,4 +91,52 @@ test('a task is stopped only after every node on its network has applied its rem
   assert.deepEqual([b.health, mayStop], [[true, false], false]);
   kernel.resolve(true);
   await syncing;
+});
+
+test('[JRN6] an invalid message ends the stream, and is not passed on', async (t) => {
+  const first = NetworkChanges.create({ complete: true, journal: { sequence: 1 } });
+  const stream = new PassThrough({ objectMode: true });
+  for (const message of [first, first]) stream.write(message);
+  const networks = t.mock.fn();
+  const thread = { networks, applied: async () => true, networksOf: () => [] };
+  const routes = {
+    ...clientOf(new MeshService(await openStore()), 'a'),
+    WatchNetworks: () => stream,
+  };
+  const following = new NetworkStream(thread, silentLog).follow({ routes, signal: t.signal });
+  await assert.rejects(following, JournalError);
+  assert.deepEqual([networks.mock.callCount(), stream.destroyed], [1, true]);
+});
+
+test('[JRN7] a new leader reads the store in pieces, and answers only when it has read all of it', async (t) => {
+  const pieces: (() => void)[] = [];
+  const soon = (run: () => void) => (pieces.push(run), () => undefined);
+  const feed = new NetworkFeed(await openStore(), () => 0, { soon, turn: () => () => false });
+  const received: NetworkChanges[] = [];
+  const write = async (message: NetworkChanges | Encoded): Promise<void> =>
+    void received.push(message instanceof Encoded ? NetworkChanges.decode(message.bytes) : message);
+  const watch = (): Promise<void> =>
+    assert.rejects(
+      feed.watch('b', FEED_REQUESTS.WatchNetworks, { signal: t.signal, write }),
+      (error) => hasCode(error, Code.UNAVAILABLE),
+    );
+
+  feed.start();
+  const deposed = watch();
+  feed.stop();
+  pieces.shift()?.();
+  await deposed;
+
+  feed.start();
+  const watching = watch();
+  const syncing = feed.sync('a', { networkIds: ['net'], taskId: 't' });
+  await nextTurn();
+  assert.deepEqual([received.length, pieces.length], [0, 1]);
+  pieces.shift()?.();
+  await until('the request for a confirmation', 10_000, () => received.length === 2);
+  assert.equal(received[0]?.virtualIps?.local[0]?.tasks[0]?.id, 't');
+  feed.confirm('b', received[1]?.virtualIps?.confirm ?? 0);
+  assert.deepEqual(await syncing, { lateNodes: [] });
+  feed.stop();
+  await watching;
 });

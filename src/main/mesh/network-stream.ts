@@ -2,6 +2,7 @@
 import { Code, hasCode } from '../../shared/rpc/errors.ts';
 import type { ServiceClient } from '../../shared/rpc/service.ts';
 import type { Log } from '../log.ts';
+import { JournalDecoder, JournalError } from './core/journal-decoder.ts';
 import { FEED_REQUESTS } from './feed-requests.ts';
 import { SYNC_TIMEOUT_MS } from './network-sync.ts';
 import type { MeshThread } from './thread.ts';
@@ -27,14 +28,22 @@ export class NetworkStream {
     this.#log = log;
   }
 
-  /** Passes the leader's messages to the mesh thread until the stream ends. */
+  /** Passes the leader's messages to the mesh thread until the stream ends. An invalid message ends it (JRN6). */
   async follow(session: Session): Promise<void> {
     const { routes, signal } = session;
     this.#session = session;
-    for await (const changes of routes.WatchNetworks(FEED_REQUESTS.WatchNetworks, { signal })) {
-      this.#thread.networks(changes);
-      const token = changes.virtualIps?.confirm ?? 0;
-      if (token > 0) void this.#confirm(session, token);
+    const decoder = new JournalDecoder();
+    try {
+      for await (const message of routes.WatchNetworks(FEED_REQUESTS.WatchNetworks, { signal })) {
+        const changes = decoder.decode(message);
+        this.#thread.networks(changes);
+        const token = changes.virtualIps?.confirm ?? 0;
+        if (token > 0) void this.#confirm(session, token);
+      }
+    } catch (error) {
+      if (error instanceof JournalError)
+        this.#log.warn({ error }, 'cannot apply a network update; requesting a snapshot');
+      throw error;
     }
   }
 

@@ -2,12 +2,7 @@
  * The leader's `Routes` service: sends Skein's nodes the backends of published ports and the tasks on their networks,
  * and keeps their reports of the ports that they serve and the peers that they cannot reach.
  */
-import { isUnresponsive } from '../../shared/model/node-status.ts';
-import {
-  NetworkChanges,
-  type PortState,
-  type ReportPortsRequest,
-} from '../../shared/wire/gen/routes.ts';
+import type { PortState, ReportPortsRequest } from '../../shared/wire/gen/routes.ts';
 import { NodeStatusState } from '../../shared/wire/gen/types.ts';
 import { Feed, notLeader } from '../link/feed.ts';
 import type { Caller } from '../rpc/authorise.ts';
@@ -15,16 +10,12 @@ import { Encoded } from '../../shared/rpc/service.ts';
 import { implement, type Implementation, type Sink } from '../rpc/service.ts';
 import type { Neighbours, RouteChanges } from '../../shared/wire/gen/routes.ts';
 import type { Store } from '../store/transaction.ts';
-import type { View } from '../store/view.ts';
 import { PathReports } from './core/path-reports.ts';
 import { PortIndex } from './core/port-index.ts';
 import { ProbeReports } from './core/probe-reports.ts';
-import { type Known, MachineIndex } from './core/machines.ts';
 import { NeighbourIndex } from './core/neighbours.ts';
 import { SidelinedTasks } from './core/sidelined.ts';
-import { VirtualIpIndex } from './core/virtual-ip-index.ts';
-import { hasFailedOver, withFailedOverTasks } from './failed-over.ts';
-import { NetworkSync, type SyncedStream } from './network-sync.ts';
+import { NetworkFeed } from './network-feed.ts';
 
 /** Changes are gathered for this long, and for a millisecond per node in a large cluster: at most a twentieth of a core. */
 const GATHER_MS = 100;
@@ -34,8 +25,6 @@ const gatherMs = (streams: number): number => Math.max(GATHER_MS, streams);
 type Indexes = {
   readonly routes: PortIndex;
   readonly neighbours: NeighbourIndex;
-  readonly machines: MachineIndex;
-  readonly virtualIps: VirtualIpIndex;
 };
 
 export class MeshService {
@@ -46,24 +35,20 @@ export class MeshService {
   readonly #probes = new ProbeReports();
   readonly #routes = new Feed<RouteChanges>(gatherMs);
   readonly #neighbours = new Feed<Neighbours>(() => GATHER_MS);
-  readonly #networks = new Feed<NetworkChanges>(gatherMs);
-  readonly #sync = new NetworkSync();
+  readonly #networks: NetworkFeed;
   /** Set while this manager leads. */
   #indexes: Indexes | undefined;
 
   constructor(store: Store) {
     this.#store = store;
+    this.#networks = new NetworkFeed(store, gatherMs);
     this.implementation = implement('Routes', {
       Watch: ({ takesCounts }, _caller, sink) => this.#watch(takesCounts, sink),
       WatchNeighbours: (_request, { nodeId }, sink) => this.#watchNeighbours(nodeId, sink),
-      WatchNetworks: ({ virtualIps }, { nodeId }, sink) =>
-        this.#watchNetworks(nodeId, virtualIps, sink),
-      SyncNetworks: ({ networkIds, taskId }, { nodeId }) => {
-        this.#editMachines((machines, view) => machines.withdraw(nodeId, taskId, view));
-        return this.#syncNetworks(networkIds);
-      },
+      WatchNetworks: (request, { nodeId }, sink) => this.#networks.watch(nodeId, request, sink),
+      SyncNetworks: (request, { nodeId }) => this.#networks.sync(nodeId, request),
       ConfirmNetworks: ({ token }, { nodeId }) => {
-        this.#sync.confirm(nodeId, token);
+        this.#networks.confirm(nodeId, token);
         return {};
       },
       Report: (request, caller) => this.#report(caller, request),
@@ -88,11 +73,9 @@ export class MeshService {
   start(): void {
     const store = this.#store;
     const sidelined = store.view((view) => new SidelinedTasks(view));
-    const { routes, neighbours, machines, virtualIps } = (this.#indexes = store.view((view) => ({
+    const { routes, neighbours } = (this.#indexes = store.view((view) => ({
       routes: new PortIndex(view, sidelined.tasks),
       neighbours: new NeighbourIndex(view),
-      machines: new MachineIndex(view, hasFailedOver),
-      virtualIps: new VirtualIpIndex(view, hasFailedOver),
     })));
     const unwatch = store.watch(({ changes }) =>
       store.view((view) => {
@@ -100,9 +83,7 @@ export class MeshService {
         const withSidelined = sidelined.commit(changes, view);
         if (routes.setSidelined(sidelined.tasks, view)) this.#routes.wakeAll();
         if (neighbours.commit(withSidelined)) this.#neighbours.wakeAll();
-        const all = withFailedOverTasks(withSidelined, view);
-        if (machines.commit(all, view)) this.#networks.wakeAll();
-        if (virtualIps.commit(all, view)) this.#networks.wakeAll();
+        this.#networks.commit(withSidelined, view);
       }),
     );
     this.#routes.start(unwatch);
@@ -156,52 +137,6 @@ export class MeshService {
       return [new Encoded((sent = tasks))];
     };
     return this.#neighbours.serve(sink, { next });
-  }
-
-  #watchNetworks(
-    nodeId: string,
-    wantsVirtualIps: boolean,
-    sink: Sink<NetworkChanges>,
-  ): Promise<void> {
-    let served: Known | undefined;
-    let known: Known | undefined;
-    const stream: SyncedStream = {
-      nodeId,
-      hasNetwork: (id) => served?.has(id) === true,
-      wake: () => this.#networks.wake(stream),
-    };
-    const next = (): Encoded[] => {
-      const indexes = this.#requireIndexes();
-      const virtual = wantsVirtualIps ? indexes.virtualIps.changesFor(nodeId, served) : undefined;
-      const confirm = this.#sync.takeToken(stream);
-      const news = indexes.machines.newsFor(nodeId, known, confirm > 0 || virtual?.hasChanged);
-      served = virtual?.known;
-      if (news === undefined) return [];
-      known = news.known;
-      // Protobuf merges messages that follow each other.
-      const virtualIps = virtual && { ...virtual.changes, confirm };
-      const rest = NetworkChanges.encode({ ...NetworkChanges.create({}), virtualIps });
-      return [new Encoded(Buffer.concat([news.message, rest]))];
-    };
-    this.#editMachines((machines, view) => machines.reinstate(nodeId, view));
-    this.#sync.add(stream);
-    return this.#networks
-      .serve(sink, { key: stream, next })
-      .finally(() => this.#sync.remove(stream));
-  }
-
-  #editMachines(edit: (machines: MachineIndex, view: View) => boolean): void {
-    const machines = this.#indexes?.machines;
-    if (machines && this.#store.view((view) => edit(machines, view))) this.#networks.wakeAll();
-  }
-
-  async #syncNetworks(networkIds: readonly string[]): Promise<{ lateNodes: readonly string[] }> {
-    this.#routes.requireLeader();
-    const isResponsive = (nodeId: string): boolean => {
-      const node = this.#store.view((view) => view.nodes.get(nodeId));
-      return node !== undefined && !isUnresponsive(node);
-    };
-    return { lateNodes: await this.#sync.wait(networkIds, isResponsive) };
   }
 
   #report({ nodeId }: Caller, { ports, silentPaths }: ReportPortsRequest): Record<string, never> {

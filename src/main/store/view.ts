@@ -15,6 +15,7 @@ import type {
   Endpoint,
   Extension,
   Network,
+  NetworkAttachment,
   Node,
   Resource,
   Secret,
@@ -123,6 +124,12 @@ export interface TaskRow {
   status(): TaskStatus;
   /** Its copy of the service's endpoint, decoded. */
   endpoint(): Endpoint | undefined;
+  /** `annotations.name`, decoded. */
+  name(): string;
+  /** The ID of its container, decoded; empty if it has none. */
+  containerId(): string;
+  /** Its `networks`, decoded. Tasks that are read close together share equal `Network` objects. */
+  attachments(): readonly NetworkAttachment[];
   /** The fields shared by all tasks of a service version, decoded only once. */
   shared(): TaskShared;
   /** The whole task, decoded. */

@@ -3,7 +3,7 @@ import type { Gate, NamedAttachment } from './named-tasks.ts';
 import { TemplateError } from '../template/error.ts';
 import type { NetworkAttachment, Node, Task } from '../wire/gen/objects.ts';
 import { hasComposeDefaults } from './compose-defaults.ts';
-import { taskName } from './names.ts';
+import { type NamedTask, taskName } from './names.ts';
 import { serviceKey, STACK_LABEL } from './stack-names.ts';
 import { expandTemplate, templateContext } from './templates.ts';
 
@@ -52,12 +52,22 @@ export type ContainerIdentity = { readonly hostname: string; readonly containerI
 export const reportedContainerId = ({ status: { runtimeStatus } }: Task): string =>
   runtimeStatus?.case === 'container' ? runtimeStatus.value.containerId : '';
 
+export const shortContainerId = (containerId: string): string =>
+  containerId.slice(0, SHORT_ID_LENGTH);
+
+/** The hostname that all tasks with this spec have; undefined if it is a template. */
+export function commonHostname({ runtime }: Task['spec']): string | undefined {
+  const hostname = runtime?.case === 'container' ? runtime.value.hostname : '';
+  return hostname.includes('{{') ? undefined : hostname;
+}
+
 /** The identity of a task's container as a manager knows it. */
 export function reportedIdentity(task: Task, node: Node | undefined): ContainerIdentity {
   const containerId = reportedContainerId(task);
+  const common = commonHostname(task.spec);
+  if (common !== undefined) return { hostname: common, containerId };
   const { runtime } = task.spec;
   const template = runtime?.case === 'container' ? runtime.value.hostname : '';
-  if (!template.includes('{{')) return { hostname: template, containerId };
   const { hostname = '', platform } = node?.description ?? {};
   try {
     const context = templateContext(task, { hostname, platform });
@@ -69,33 +79,58 @@ export function reportedIdentity(task: Task, node: Node | undefined): ContainerI
   }
 }
 
-/** What Compose would call the task's container: `shop-db-1`. A task without a slot counts as the first. */
-function composeName({ serviceAnnotations, spec, slot }: Task): string {
+type ServiceTask = Pick<Task, 'serviceId' | 'serviceAnnotations' | 'spec' | 'networks'>;
+
+/** What Compose would call the task's container, without the slot: `shop-db-`. Empty for other services. */
+export function composePrefix({ serviceAnnotations, spec }: ServiceTask): string {
   const stack = serviceAnnotations.labels[STACK_LABEL];
   if (stack === undefined || !hasComposeDefaults(serviceAnnotations)) return '';
-  return `${stack}-${serviceKey(serviceAnnotations, spec.networks)}-${Math.max(slot, 1)}`;
+  return `${stack}-${serviceKey(serviceAnnotations, spec.networks)}-`;
 }
 
-export function namedAttachments(task: Task, identity: ContainerIdentity): NamedAttachment[] {
-  const usable = task.networks.filter(({ network }) => network?.spec.ingress === false);
+/** The names of one task alone. For Compose's name, a task without a slot counts as the first. */
+export function taskNamesOf(
+  task: NamedTask,
+  { hostname, containerId }: ContainerIdentity,
+  prefix: string,
+): readonly string[] {
+  const composeName = prefix === '' ? '' : prefix + String(Math.max(task.slot, 1));
+  const others = [hostname, shortContainerId(containerId), composeName].filter(
+    (name, at, all) => name !== '' && name.length <= MAX_NAME_LENGTH && all.indexOf(name) === at,
+  );
+  return [taskName(task), ...others];
+}
+
+/** The attachments on which a task has names. */
+export function usableAttachments({ networks }: ServiceTask): readonly NetworkAttachment[] {
+  const usable = networks.filter(({ network }) => network?.spec.ingress === false);
   // The engine's own networks cannot be combined with others.
-  if (usable.some(isPredefined)) return [];
-  const { hostname, containerId } = identity;
-  const otherNames = [
-    ...new Set([hostname, containerId.slice(0, SHORT_ID_LENGTH), composeName(task)]),
-  ].filter((name) => name !== '' && name.length <= MAX_NAME_LENGTH);
+  return usable.some(isPredefined) ? [] : usable;
+}
+
+/** The part of a place that the tasks of a service version have in common. */
+export function commonPlace(
+  task: ServiceTask,
+  attachment: NetworkAttachment,
+): Omit<NamedAttachment, 'addresses' | 'taskNames'> {
   const { runtime } = task.spec;
   const ownServers = runtime?.case === 'container' ? runtime.value.dnsConfig?.nameservers : [];
-  const usesHostDns = (ownServers ?? []).length === 0 && !usable.every(isInternal);
-  return usable.map((attachment) => ({
+  return {
     networkId: attachment.network?.id ?? '',
-    addresses: addressesIn(attachment),
     names: namesIn(task, attachment),
     serviceId: task.serviceId,
     networkName: attachment.network?.spec.annotations.name ?? '',
     isInternal: isInternal(attachment),
-    taskNames: [taskName(task), ...otherNames],
-    usesHostDns,
+    usesHostDns: (ownServers ?? []).length === 0 && !usableAttachments(task).every(isInternal),
+  };
+}
+
+export function namedAttachments(task: Task, identity: ContainerIdentity): NamedAttachment[] {
+  const taskNames = taskNamesOf(task, identity, composePrefix(task));
+  return usableAttachments(task).map((attachment) => ({
+    ...commonPlace(task, attachment),
+    addresses: addressesIn(attachment),
+    taskNames,
   }));
 }
 

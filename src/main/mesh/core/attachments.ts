@@ -4,9 +4,7 @@
  */
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
 import { addressesIn } from '../../../shared/model/named-places.ts';
-import { attachmentTask } from '../../../shared/model/virtual-ip-table.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
-import type { NeighbourTask } from '../../../shared/wire/gen/routes.ts';
 
 type Attachment = { readonly networkId: string; readonly host: string; readonly address: string };
 
@@ -43,8 +41,7 @@ export class HostAttachments {
     return [...removed, ...added];
   }
 
-  tasks(networkId: string, host: string): readonly NeighbourTask[] {
-    const addresses = [...(this.#addresses.get(keyOf(networkId, host)) ?? [])];
-    return addresses.map((address) => attachmentTask(networkId, address));
+  addresses(networkId: string, host: string): readonly string[] {
+    return [...(this.#addresses.get(keyOf(networkId, host)) ?? [])];
   }
 }

@@ -9,6 +9,7 @@ import {
   NetworkChanges,
   RouteChanges,
 } from '../../../shared/wire/gen/routes.ts';
+import { JournalDecoder } from '../core/journal-decoder.ts';
 import { FEED_REQUESTS } from '../feed-requests.ts';
 import type { MeshService } from '../service.ts';
 
@@ -19,10 +20,13 @@ export class FollowingNode {
   sidelined: readonly string[] = [];
 
   constructor({ implementation }: MeshService, nodeId: string, signal: AbortSignal) {
-    const watch = (name: string, receive: (bytes: Uint8Array) => void): void => {
+    const watch = (
+      name: keyof typeof FEED_REQUESTS,
+      receive: (bytes: Uint8Array) => void,
+    ): void => {
       const found = implementation.methods.find(({ method }) => method.path.endsWith(`/${name}`));
       const sink = { signal, write: async ({ bytes }: Encoded) => receive(bytes) };
-      const args = [{ ...FEED_REQUESTS.Watch, virtualIps: true }, { nodeId }, sink];
+      const args = [FEED_REQUESTS[name], { nodeId }, sink];
       const served: unknown = Reflect.apply(found?.handler ?? assert.fail(name), undefined, args);
       // The stream ends with an error when the test stops the service.
       Promise.resolve(served).catch(() => undefined);
@@ -32,7 +36,10 @@ export class FollowingNode {
       this.routes.merge(changes);
       this.sidelined = changes.sidelined?.taskIds ?? this.sidelined;
     });
-    watch('WatchNetworks', (bytes) => this.machines.merge(NetworkChanges.decode(bytes)));
+    const decoder = new JournalDecoder();
+    watch('WatchNetworks', (bytes) =>
+      this.machines.merge(decoder.decode(NetworkChanges.decode(bytes))),
+    );
     watch('WatchNeighbours', (bytes) => (this.neighbours = Neighbours.decode(bytes).tasks));
   }
 }

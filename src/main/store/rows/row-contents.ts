@@ -16,6 +16,7 @@ import {
   patchBody,
   type BodyPatch,
 } from './own-parts.ts';
+import { AttachmentReader } from './part-fields.ts';
 import { FLAG, FLOAT, RowPages, WORD } from './row-pages.ts';
 import { SharedParts } from './shared-parts.ts';
 import { Slab } from './slab.ts';
@@ -36,6 +37,7 @@ export class RowContents {
   readonly services = new Interner();
   readonly nodes = new Interner();
   readonly texts = new Interner();
+  readonly attachments = new AttachmentReader();
   readonly parts: SharedParts;
   /** The last shared part, which consecutive tasks often have in common. */
   #lastShared = 0;

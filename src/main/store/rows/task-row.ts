@@ -1,9 +1,10 @@
 /** A handle to a row. Using it fails once the row's content is replaced or freed. */
 import assert from 'node:assert/strict';
-import type { Endpoint, Task } from '../../../shared/wire/gen/objects.ts';
+import type { Endpoint, NetworkAttachment, Task } from '../../../shared/wire/gen/objects.ts';
 import type { TaskState, TaskStatus } from '../../../shared/wire/gen/types.ts';
 import type { Writer } from '../../../shared/wire/runtime.ts';
 import type { TaskRow, TaskShared } from '../view.ts';
+import { containerIdIn, nameIn } from './part-fields.ts';
 import type { RowContents } from './row-contents.ts';
 import { rowBytes, writeRow } from './row-encoding.ts';
 import { FLAG, FLOAT, WORD, type RowPage } from './row-pages.ts';
@@ -122,6 +123,18 @@ export class Row implements TaskRow {
 
   endpoint(): Endpoint | undefined {
     return this.allocated ? this.#contents.endpoint(this.#valid()) : undefined;
+  }
+
+  name(): string {
+    return nameIn(this.#contents.slab.get(this.#word(WORD.body)));
+  }
+
+  containerId(): string {
+    return containerIdIn(this.#contents.slab.get(this.#word(WORD.runtime)));
+  }
+
+  attachments(): readonly NetworkAttachment[] {
+    return this.#contents.attachments.read(this.#contents.slab.get(this.#word(WORD.body)));
   }
 
   shared(): TaskShared {

@@ -129,6 +129,10 @@ export function comparePlaces({ tasks }: View, state: SlowState): void {
 }
 
 function compareRow(row: TaskRow, task: Task): void {
+  assert.deepEqual(
+    [row.name(), row.containerId(), row.attachments()],
+    [task.annotations.name, task.status.runtimeStatus?.value.containerId ?? '', task.networks],
+  );
   assert.deepEqual(Task.decode(row.toBytes()), task);
   assert.deepEqual(row.status(), task.status);
   assert.deepEqual(

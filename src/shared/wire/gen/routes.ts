@@ -1833,19 +1833,25 @@ export const NeighbourPlace: Codec<NeighbourPlace> = {
 
 export type WatchNetworksRequest = {
   readonly virtualIps: boolean;
+  readonly journal: boolean;
 };
 
-const KNOWN_WatchNetworksRequest: ReadonlySet<number> = new Set([10]);
+const KNOWN_WatchNetworksRequest: ReadonlySet<number> = new Set([10, 130]);
 export const WatchNetworksRequest: Codec<WatchNetworksRequest> = {
   name: 'skein.v1.WatchNetworksRequest',
   create(init: Init<WatchNetworksRequest> = {}): WatchNetworksRequest {
     return {
       virtualIps: init.virtualIps ?? false,
+      journal: init.journal ?? false,
     };
   },
   encode: (message) => encodeWith(WatchNetworksRequest.write, message),
   decode: (bytes) => decodeWith('skein.v1.WatchNetworksRequest', WatchNetworksRequest.read, bytes),
   write(w: Writer, m: WatchNetworksRequest): void {
+    if (m.journal !== false) {
+      w.bool(m.journal);
+      w.varint(1040);
+    }
     if (m.virtualIps !== false) {
       w.bool(m.virtualIps);
       w.varint(80);
@@ -1853,11 +1859,15 @@ export const WatchNetworksRequest: Codec<WatchNetworksRequest> = {
   },
   read(r: Reader, end: number): WatchNetworksRequest {
     let _virtualIps: boolean = false;
+    let _journal: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
         case 80:
           _virtualIps = r.bool();
+          break;
+        case 1040:
+          _journal = r.bool();
           break;
         default:
           r.skip(tag, KNOWN_WatchNetworksRequest);
@@ -1865,6 +1875,7 @@ export const WatchNetworksRequest: Codec<WatchNetworksRequest> = {
     }
     return {
       virtualIps: _virtualIps,
+      journal: _journal,
     };
   },
 };
@@ -1875,9 +1886,11 @@ export type NetworkChanges = {
   readonly machines: readonly NetworkMachine[];
   readonly own: WireGuardPeer | undefined;
   readonly virtualIps: VirtualIpChanges | undefined;
+  readonly journal: JournalHeader | undefined;
+  readonly entries: readonly JournalEntry[];
 };
 
-const KNOWN_NetworkChanges: ReadonlySet<number> = new Set([1, 2, 3, 10, 11]);
+const KNOWN_NetworkChanges: ReadonlySet<number> = new Set([1, 2, 3, 10, 11, 130, 131]);
 export const NetworkChanges: Codec<NetworkChanges> = {
   name: 'skein.v1.NetworkChanges',
   create(init: Init<NetworkChanges> = {}): NetworkChanges {
@@ -1888,12 +1901,26 @@ export const NetworkChanges: Codec<NetworkChanges> = {
       own: init.own === undefined ? undefined : WireGuardPeer.create(init.own),
       virtualIps:
         init.virtualIps === undefined ? undefined : VirtualIpChanges.create(init.virtualIps),
+      journal: init.journal === undefined ? undefined : JournalHeader.create(init.journal),
+      entries: (init.entries ?? []).map((v) => JournalEntry.create(v)),
     };
   },
   encode: (message) => encodeWith(NetworkChanges.write, message),
   decode: (bytes) => decodeWith('skein.v1.NetworkChanges', NetworkChanges.read, bytes),
   write(w: Writer, m: NetworkChanges): void {
     let mark = 0;
+    for (let i = m.entries.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      JournalEntry.write(w, m.entries[i]!);
+      w.close(mark);
+      w.varint(1050);
+    }
+    if (m.journal !== undefined) {
+      mark = w.length;
+      JournalHeader.write(w, m.journal);
+      w.close(mark);
+      w.varint(1042);
+    }
     if (m.virtualIps !== undefined) {
       mark = w.length;
       VirtualIpChanges.write(w, m.virtualIps);
@@ -1928,6 +1955,8 @@ export const NetworkChanges: Codec<NetworkChanges> = {
     const _machines: NetworkMachine[] = [];
     let _own: WireGuardPeer | undefined;
     let _virtualIps: VirtualIpChanges | undefined;
+    let _journal: JournalHeader | undefined;
+    const _entries: JournalEntry[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1949,6 +1978,14 @@ export const NetworkChanges: Codec<NetworkChanges> = {
           _virtualIps = VirtualIpChanges.read(r, (inner = r.nested(end)));
           r.leave(inner);
           break;
+        case 1042:
+          _journal = JournalHeader.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
+        case 1050:
+          _entries.push(JournalEntry.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_NetworkChanges);
       }
@@ -1959,6 +1996,663 @@ export const NetworkChanges: Codec<NetworkChanges> = {
       machines: _machines,
       own: _own,
       virtualIps: _virtualIps,
+      journal: _journal,
+      entries: _entries,
+    };
+  },
+};
+
+export type JournalHeader = {
+  readonly sequence: number;
+  readonly hostId: string;
+  readonly leftNetworks: readonly string[];
+  readonly leftLocalNetworks: readonly string[];
+  readonly sameOwn: boolean;
+};
+
+const KNOWN_JournalHeader: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
+export const JournalHeader: Codec<JournalHeader> = {
+  name: 'skein.v1.JournalHeader',
+  create(init: Init<JournalHeader> = {}): JournalHeader {
+    return {
+      sequence: init.sequence ?? 0,
+      hostId: init.hostId ?? '',
+      leftNetworks: [...(init.leftNetworks ?? [])],
+      leftLocalNetworks: [...(init.leftLocalNetworks ?? [])],
+      sameOwn: init.sameOwn ?? false,
+    };
+  },
+  encode: (message) => encodeWith(JournalHeader.write, message),
+  decode: (bytes) => decodeWith('skein.v1.JournalHeader', JournalHeader.read, bytes),
+  write(w: Writer, m: JournalHeader): void {
+    if (m.sameOwn !== false) {
+      w.bool(m.sameOwn);
+      w.varint(40);
+    }
+    for (let i = m.leftLocalNetworks.length - 1; i >= 0; i -= 1) {
+      w.string(m.leftLocalNetworks[i]!);
+      w.varint(34);
+    }
+    for (let i = m.leftNetworks.length - 1; i >= 0; i -= 1) {
+      w.string(m.leftNetworks[i]!);
+      w.varint(26);
+    }
+    if (m.hostId !== '') {
+      w.string(m.hostId);
+      w.varint(18);
+    }
+    if (m.sequence !== 0) {
+      w.varint(m.sequence);
+      w.varint(8);
+    }
+  },
+  read(r: Reader, end: number): JournalHeader {
+    let _sequence: number = 0;
+    let _hostId: string = '';
+    const _leftNetworks: string[] = [];
+    const _leftLocalNetworks: string[] = [];
+    let _sameOwn: boolean = false;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 8:
+          _sequence = r.varint();
+          break;
+        case 18:
+          _hostId = r.string();
+          break;
+        case 26:
+          _leftNetworks.push(r.string());
+          break;
+        case 34:
+          _leftLocalNetworks.push(r.string());
+          break;
+        case 40:
+          _sameOwn = r.bool();
+          break;
+        default:
+          r.skip(tag, KNOWN_JournalHeader);
+      }
+    }
+    return {
+      sequence: _sequence,
+      hostId: _hostId,
+      leftNetworks: _leftNetworks,
+      leftLocalNetworks: _leftLocalNetworks,
+      sameOwn: _sameOwn,
+    };
+  },
+};
+
+export type JournalEntry = {
+  readonly networkId: string;
+  readonly sequence: number;
+  readonly snapshot: boolean;
+  readonly removedTasks: readonly number[];
+  readonly removedHosts: readonly number[];
+  readonly removedTemplates: readonly number[];
+  readonly templates: readonly JournalTemplate[];
+  readonly hosts: readonly JournalHost[];
+  readonly addedTasks: readonly JournalTask[];
+  readonly changedTasks: readonly JournalTask[];
+  readonly taskCount: number;
+};
+
+const KNOWN_JournalEntry: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11]);
+export const JournalEntry: Codec<JournalEntry> = {
+  name: 'skein.v1.JournalEntry',
+  create(init: Init<JournalEntry> = {}): JournalEntry {
+    return {
+      networkId: init.networkId ?? '',
+      sequence: init.sequence ?? 0,
+      snapshot: init.snapshot ?? false,
+      removedTasks: [...(init.removedTasks ?? [])],
+      removedHosts: [...(init.removedHosts ?? [])],
+      removedTemplates: [...(init.removedTemplates ?? [])],
+      templates: (init.templates ?? []).map((v) => JournalTemplate.create(v)),
+      hosts: (init.hosts ?? []).map((v) => JournalHost.create(v)),
+      addedTasks: (init.addedTasks ?? []).map((v) => JournalTask.create(v)),
+      changedTasks: (init.changedTasks ?? []).map((v) => JournalTask.create(v)),
+      taskCount: init.taskCount ?? 0,
+    };
+  },
+  encode: (message) => encodeWith(JournalEntry.write, message),
+  decode: (bytes) => decodeWith('skein.v1.JournalEntry', JournalEntry.read, bytes),
+  write(w: Writer, m: JournalEntry): void {
+    let mark = 0;
+    if (m.taskCount !== 0) {
+      w.varint(m.taskCount);
+      w.varint(88);
+    }
+    for (let i = m.changedTasks.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      JournalTask.write(w, m.changedTasks[i]!);
+      w.close(mark);
+      w.varint(82);
+    }
+    for (let i = m.addedTasks.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      JournalTask.write(w, m.addedTasks[i]!);
+      w.close(mark);
+      w.varint(74);
+    }
+    for (let i = m.hosts.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      JournalHost.write(w, m.hosts[i]!);
+      w.close(mark);
+      w.varint(66);
+    }
+    for (let i = m.templates.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      JournalTemplate.write(w, m.templates[i]!);
+      w.close(mark);
+      w.varint(58);
+    }
+    for (let i = m.removedTemplates.length - 1; i >= 0; i -= 1) {
+      w.varint(m.removedTemplates[i]!);
+      w.varint(48);
+    }
+    for (let i = m.removedHosts.length - 1; i >= 0; i -= 1) {
+      w.varint(m.removedHosts[i]!);
+      w.varint(40);
+    }
+    for (let i = m.removedTasks.length - 1; i >= 0; i -= 1) {
+      w.varint(m.removedTasks[i]!);
+      w.varint(32);
+    }
+    if (m.snapshot !== false) {
+      w.bool(m.snapshot);
+      w.varint(24);
+    }
+    if (m.sequence !== 0) {
+      w.varint(m.sequence);
+      w.varint(16);
+    }
+    if (m.networkId !== '') {
+      w.string(m.networkId);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): JournalEntry {
+    let inner = 0;
+    let _networkId: string = '';
+    let _sequence: number = 0;
+    let _snapshot: boolean = false;
+    const _removedTasks: number[] = [];
+    const _removedHosts: number[] = [];
+    const _removedTemplates: number[] = [];
+    const _templates: JournalTemplate[] = [];
+    const _hosts: JournalHost[] = [];
+    const _addedTasks: JournalTask[] = [];
+    const _changedTasks: JournalTask[] = [];
+    let _taskCount: number = 0;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _networkId = r.string();
+          break;
+        case 16:
+          _sequence = r.varint();
+          break;
+        case 24:
+          _snapshot = r.bool();
+          break;
+        case 32:
+          _removedTasks.push(r.varint());
+          break;
+        case 34:
+          inner = r.nested(end);
+          while (r.position < inner) _removedTasks.push(r.varint());
+          r.leave(inner);
+          break;
+        case 40:
+          _removedHosts.push(r.varint());
+          break;
+        case 42:
+          inner = r.nested(end);
+          while (r.position < inner) _removedHosts.push(r.varint());
+          r.leave(inner);
+          break;
+        case 48:
+          _removedTemplates.push(r.varint());
+          break;
+        case 50:
+          inner = r.nested(end);
+          while (r.position < inner) _removedTemplates.push(r.varint());
+          r.leave(inner);
+          break;
+        case 58:
+          _templates.push(JournalTemplate.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        case 66:
+          _hosts.push(JournalHost.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        case 74:
+          _addedTasks.push(JournalTask.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        case 82:
+          _changedTasks.push(JournalTask.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        case 88:
+          _taskCount = r.varint();
+          break;
+        default:
+          r.skip(tag, KNOWN_JournalEntry);
+      }
+    }
+    return {
+      networkId: _networkId,
+      sequence: _sequence,
+      snapshot: _snapshot,
+      removedTasks: _removedTasks,
+      removedHosts: _removedHosts,
+      removedTemplates: _removedTemplates,
+      templates: _templates,
+      hosts: _hosts,
+      addedTasks: _addedTasks,
+      changedTasks: _changedTasks,
+      taskCount: _taskCount,
+    };
+  },
+};
+
+export type JournalTemplate = {
+  readonly number: number;
+  readonly serviceId: string;
+  readonly serviceName: string;
+  readonly names: readonly string[];
+  readonly networkName: string;
+  readonly isInternal: boolean;
+  readonly usesHostDns: boolean;
+  readonly hostname: string;
+  readonly composePrefix: string;
+};
+
+const KNOWN_JournalTemplate: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9]);
+export const JournalTemplate: Codec<JournalTemplate> = {
+  name: 'skein.v1.JournalTemplate',
+  create(init: Init<JournalTemplate> = {}): JournalTemplate {
+    return {
+      number: init.number ?? 0,
+      serviceId: init.serviceId ?? '',
+      serviceName: init.serviceName ?? '',
+      names: [...(init.names ?? [])],
+      networkName: init.networkName ?? '',
+      isInternal: init.isInternal ?? false,
+      usesHostDns: init.usesHostDns ?? false,
+      hostname: init.hostname ?? '',
+      composePrefix: init.composePrefix ?? '',
+    };
+  },
+  encode: (message) => encodeWith(JournalTemplate.write, message),
+  decode: (bytes) => decodeWith('skein.v1.JournalTemplate', JournalTemplate.read, bytes),
+  write(w: Writer, m: JournalTemplate): void {
+    if (m.composePrefix !== '') {
+      w.string(m.composePrefix);
+      w.varint(74);
+    }
+    if (m.hostname !== '') {
+      w.string(m.hostname);
+      w.varint(66);
+    }
+    if (m.usesHostDns !== false) {
+      w.bool(m.usesHostDns);
+      w.varint(56);
+    }
+    if (m.isInternal !== false) {
+      w.bool(m.isInternal);
+      w.varint(48);
+    }
+    if (m.networkName !== '') {
+      w.string(m.networkName);
+      w.varint(42);
+    }
+    for (let i = m.names.length - 1; i >= 0; i -= 1) {
+      w.string(m.names[i]!);
+      w.varint(34);
+    }
+    if (m.serviceName !== '') {
+      w.string(m.serviceName);
+      w.varint(26);
+    }
+    if (m.serviceId !== '') {
+      w.string(m.serviceId);
+      w.varint(18);
+    }
+    if (m.number !== 0) {
+      w.varint(m.number);
+      w.varint(8);
+    }
+  },
+  read(r: Reader, end: number): JournalTemplate {
+    let _number: number = 0;
+    let _serviceId: string = '';
+    let _serviceName: string = '';
+    const _names: string[] = [];
+    let _networkName: string = '';
+    let _isInternal: boolean = false;
+    let _usesHostDns: boolean = false;
+    let _hostname: string = '';
+    let _composePrefix: string = '';
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 8:
+          _number = r.varint();
+          break;
+        case 18:
+          _serviceId = r.string();
+          break;
+        case 26:
+          _serviceName = r.string();
+          break;
+        case 34:
+          _names.push(r.string());
+          break;
+        case 42:
+          _networkName = r.string();
+          break;
+        case 48:
+          _isInternal = r.bool();
+          break;
+        case 56:
+          _usesHostDns = r.bool();
+          break;
+        case 66:
+          _hostname = r.string();
+          break;
+        case 74:
+          _composePrefix = r.string();
+          break;
+        default:
+          r.skip(tag, KNOWN_JournalTemplate);
+      }
+    }
+    return {
+      number: _number,
+      serviceId: _serviceId,
+      serviceName: _serviceName,
+      names: _names,
+      networkName: _networkName,
+      isInternal: _isInternal,
+      usesHostDns: _usesHostDns,
+      hostname: _hostname,
+      composePrefix: _composePrefix,
+    };
+  },
+};
+
+export type JournalHost = {
+  readonly number: number;
+  readonly id: string;
+  readonly address: string;
+  readonly wireguard: WireGuardPeer | undefined;
+  readonly attachments: readonly string[];
+};
+
+const KNOWN_JournalHost: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
+export const JournalHost: Codec<JournalHost> = {
+  name: 'skein.v1.JournalHost',
+  create(init: Init<JournalHost> = {}): JournalHost {
+    return {
+      number: init.number ?? 0,
+      id: init.id ?? '',
+      address: init.address ?? '',
+      wireguard: init.wireguard === undefined ? undefined : WireGuardPeer.create(init.wireguard),
+      attachments: [...(init.attachments ?? [])],
+    };
+  },
+  encode: (message) => encodeWith(JournalHost.write, message),
+  decode: (bytes) => decodeWith('skein.v1.JournalHost', JournalHost.read, bytes),
+  write(w: Writer, m: JournalHost): void {
+    let mark = 0;
+    for (let i = m.attachments.length - 1; i >= 0; i -= 1) {
+      w.string(m.attachments[i]!);
+      w.varint(42);
+    }
+    if (m.wireguard !== undefined) {
+      mark = w.length;
+      WireGuardPeer.write(w, m.wireguard);
+      w.close(mark);
+      w.varint(34);
+    }
+    if (m.address !== '') {
+      w.string(m.address);
+      w.varint(26);
+    }
+    if (m.id !== '') {
+      w.string(m.id);
+      w.varint(18);
+    }
+    if (m.number !== 0) {
+      w.varint(m.number);
+      w.varint(8);
+    }
+  },
+  read(r: Reader, end: number): JournalHost {
+    let inner = 0;
+    let _number: number = 0;
+    let _id: string = '';
+    let _address: string = '';
+    let _wireguard: WireGuardPeer | undefined;
+    const _attachments: string[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 8:
+          _number = r.varint();
+          break;
+        case 18:
+          _id = r.string();
+          break;
+        case 26:
+          _address = r.string();
+          break;
+        case 34:
+          _wireguard = WireGuardPeer.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
+        case 42:
+          _attachments.push(r.string());
+          break;
+        default:
+          r.skip(tag, KNOWN_JournalHost);
+      }
+    }
+    return {
+      number: _number,
+      id: _id,
+      address: _address,
+      wireguard: _wireguard,
+      attachments: _attachments,
+    };
+  },
+};
+
+export type JournalTask = {
+  readonly number: number;
+  readonly healthy: boolean;
+  readonly lastResort: boolean;
+  readonly abandoned: boolean;
+  readonly starting: boolean;
+  readonly containerId: string;
+  readonly id: string;
+  readonly template: number;
+  readonly host: number;
+  readonly slot: number;
+  readonly addresses: readonly string[];
+  readonly nodeId: string;
+  readonly name: string;
+  readonly hostname: string;
+};
+
+const KNOWN_JournalTask: ReadonlySet<number> = new Set([
+  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14,
+]);
+export const JournalTask: Codec<JournalTask> = {
+  name: 'skein.v1.JournalTask',
+  create(init: Init<JournalTask> = {}): JournalTask {
+    return {
+      number: init.number ?? 0,
+      healthy: init.healthy ?? false,
+      lastResort: init.lastResort ?? false,
+      abandoned: init.abandoned ?? false,
+      starting: init.starting ?? false,
+      containerId: init.containerId ?? '',
+      id: init.id ?? '',
+      template: init.template ?? 0,
+      host: init.host ?? 0,
+      slot: init.slot ?? 0,
+      addresses: [...(init.addresses ?? [])],
+      nodeId: init.nodeId ?? '',
+      name: init.name ?? '',
+      hostname: init.hostname ?? '',
+    };
+  },
+  encode: (message) => encodeWith(JournalTask.write, message),
+  decode: (bytes) => decodeWith('skein.v1.JournalTask', JournalTask.read, bytes),
+  write(w: Writer, m: JournalTask): void {
+    if (m.hostname !== '') {
+      w.string(m.hostname);
+      w.varint(114);
+    }
+    if (m.name !== '') {
+      w.string(m.name);
+      w.varint(106);
+    }
+    if (m.nodeId !== '') {
+      w.string(m.nodeId);
+      w.varint(98);
+    }
+    for (let i = m.addresses.length - 1; i >= 0; i -= 1) {
+      w.string(m.addresses[i]!);
+      w.varint(90);
+    }
+    if (m.slot !== 0) {
+      w.varint(m.slot);
+      w.varint(80);
+    }
+    if (m.host !== 0) {
+      w.varint(m.host);
+      w.varint(72);
+    }
+    if (m.template !== 0) {
+      w.varint(m.template);
+      w.varint(64);
+    }
+    if (m.id !== '') {
+      w.string(m.id);
+      w.varint(58);
+    }
+    if (m.containerId !== '') {
+      w.string(m.containerId);
+      w.varint(50);
+    }
+    if (m.starting !== false) {
+      w.bool(m.starting);
+      w.varint(40);
+    }
+    if (m.abandoned !== false) {
+      w.bool(m.abandoned);
+      w.varint(32);
+    }
+    if (m.lastResort !== false) {
+      w.bool(m.lastResort);
+      w.varint(24);
+    }
+    if (m.healthy !== false) {
+      w.bool(m.healthy);
+      w.varint(16);
+    }
+    if (m.number !== 0) {
+      w.varint(m.number);
+      w.varint(8);
+    }
+  },
+  read(r: Reader, end: number): JournalTask {
+    let _number: number = 0;
+    let _healthy: boolean = false;
+    let _lastResort: boolean = false;
+    let _abandoned: boolean = false;
+    let _starting: boolean = false;
+    let _containerId: string = '';
+    let _id: string = '';
+    let _template: number = 0;
+    let _host: number = 0;
+    let _slot: number = 0;
+    const _addresses: string[] = [];
+    let _nodeId: string = '';
+    let _name: string = '';
+    let _hostname: string = '';
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 8:
+          _number = r.varint();
+          break;
+        case 16:
+          _healthy = r.bool();
+          break;
+        case 24:
+          _lastResort = r.bool();
+          break;
+        case 32:
+          _abandoned = r.bool();
+          break;
+        case 40:
+          _starting = r.bool();
+          break;
+        case 50:
+          _containerId = r.string();
+          break;
+        case 58:
+          _id = r.string();
+          break;
+        case 64:
+          _template = r.varint();
+          break;
+        case 72:
+          _host = r.varint();
+          break;
+        case 80:
+          _slot = r.varint();
+          break;
+        case 90:
+          _addresses.push(r.string());
+          break;
+        case 98:
+          _nodeId = r.string();
+          break;
+        case 106:
+          _name = r.string();
+          break;
+        case 114:
+          _hostname = r.string();
+          break;
+        default:
+          r.skip(tag, KNOWN_JournalTask);
+      }
+    }
+    return {
+      number: _number,
+      healthy: _healthy,
+      lastResort: _lastResort,
+      abandoned: _abandoned,
+      starting: _starting,
+      containerId: _containerId,
+      id: _id,
+      template: _template,
+      host: _host,
+      slot: _slot,
+      addresses: _addresses,
+      nodeId: _nodeId,
+      name: _name,
+      hostname: _hostname,
     };
   },
 };

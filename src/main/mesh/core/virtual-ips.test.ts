@@ -3,14 +3,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { HOST_PLUGIN } from '../../../shared/model/plugins.ts';
 import { TUNNEL_PLUGIN, VIRTUAL_IP_PLUGIN } from '../../../shared/model/engines.ts';
-import { VirtualIpTable } from '../../../shared/model/virtual-ip-table.ts';
 import { Node, Service, Task } from '../../../shared/wire/gen/objects.ts';
-import { type NeighbourTask, NetworkChanges } from '../../../shared/wire/gen/routes.ts';
+import type { NeighbourTask } from '../../../shared/wire/gen/routes.ts';
 import { NodeStatusState, TaskState } from '../../../shared/wire/gen/types.ts';
 import { realEnv } from '../../env.ts';
 import { openMemoryStore } from '../../store/testing/memory-log.ts';
-import { type Known, MachineIndex } from './machines.ts';
-import { VirtualIpIndex } from './virtual-ip-index.ts';
+import { NetworkFollower, networkIndexOf } from '../testing/networks.ts';
 
 const on = (address: string) => [{ network: { id: 'net' }, addresses: [`${address}/16`] }];
 
@@ -57,17 +55,10 @@ async function setUp() {
     tx.services.create(serviceOf('web', '10.0.0.2'));
     tx.services.create(serviceOf('elsewhere', '10.1.0.2', 'other'));
   });
-  const index = store.view((view) => new VirtualIpIndex(view));
-  store.watch(({ changes }) => store.view((view) => void index.commit(changes, view)));
-  const table = new VirtualIpTable();
-  let known: Known | undefined;
-  const receive = () => {
-    const { changes, hasChanged, known: now } = index.changesFor('a', known);
-    const message = NetworkChanges.create({ complete: known === undefined, virtualIps: changes });
-    known = now;
-    if (hasChanged) table.merge(message);
-    return hasChanged ? changes : undefined;
-  };
+  const index = networkIndexOf(store);
+  const follower = new NetworkFollower(index, 'a');
+  const table = follower.table.virtualIps;
+  const receive = () => follower.receive()?.virtualIps;
   const addresses = (): string[] => table.services('net').map(({ address }) => address);
   return { store, table, receive, addresses };
 }
@@ -87,8 +78,8 @@ test('a host receives its own tasks and attachment and the virtual IPs of its ne
   });
   receive();
   assert.deepEqual(
-    [lines(table.local('net'))[0], addresses()],
-    ['t1 10.0.0.11 false', ['10.0.0.3']],
+    [lines(table.local('net')).toSorted(), addresses()],
+    [['attachment 10.0.0.101 false', 't1 10.0.0.11 false'], ['10.0.0.3']],
   );
   await store.update((tx) => tx.tasks.patch('t1', { state: TaskState.SHUTDOWN }));
   receive();
@@ -117,13 +108,12 @@ test("other hosts receive a host's attachment as a task, while it has tasks on t
     tx.tasks.create(taskOf('t1', 'a', '10.0.0.11'));
     tx.tasks.create(taskOf('t2', 'b', '10.0.0.12'));
   });
-  const index = store.view((view) => new MachineIndex(view));
-  store.watch(({ changes }) => store.view((view) => void index.commit(changes, view)));
-  let known = index.newsFor('a', undefined)?.known;
+  const index = networkIndexOf(store);
+  const follower = new NetworkFollower(index, 'a');
+  follower.receive();
   const receive = (): string[] => {
-    const news = index.newsFor('a', known) ?? assert.fail('nothing was sent');
-    known = news.known;
-    return NetworkChanges.decode(news.message).machines.flatMap(({ tasks }) => lines(tasks));
+    assert.ok(follower.receive(), 'nothing was sent');
+    return follower.table.machines('net').flatMap(({ tasks }) => lines(tasks));
   };
   await store.update((tx) => {
     const { attachments } = nodeOf('b', '192.0.2.2', '10.0.0.102');

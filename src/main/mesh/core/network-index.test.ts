@@ -1,4 +1,4 @@
-/** What nodes hear of the tasks of other machines, over a store in memory. */
+/** What nodes receive about the tasks of other hosts, over a store in memory. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fc } from '../../../../test/support/fast-check.ts';
@@ -13,7 +13,7 @@ import { Annotations, NodeStatusState, TaskState } from '../../../shared/wire/ge
 import { realEnv } from '../../env.ts';
 import { openMemoryStore } from '../../store/testing/memory-log.ts';
 import type { Store, Transaction } from '../../store/transaction.ts';
-import { type Known, MachineIndex } from './machines.ts';
+import { NetworkFollower, networkIndexOf } from '../testing/networks.ts';
 
 const NETWORKS = ['a', 'b', 'sealed'] as const;
 /** Two workers share the first machine; the last can carry nothing. */
@@ -51,24 +51,6 @@ function taskOn(number: number, nodeId: string, networks: readonly string[]): Ta
     serviceAnnotations: Annotations.create({ name: 'web' }),
     networks: networks.map(attachment),
   };
-}
-
-/** What a node knows that heard of every change. */
-class Follower {
-  readonly table = new MachineTable();
-  readonly #nodeId: string;
-  #known: Known | undefined;
-
-  constructor(nodeId: string) {
-    this.#nodeId = nodeId;
-  }
-
-  receive(index: MachineIndex): void {
-    const news = index.newsFor(this.#nodeId, this.#known);
-    if (news === undefined) return;
-    this.#known = news.known;
-    this.table.merge(NetworkChanges.decode(news.message));
-  }
 }
 
 const isOn = (task: Task, id: string): boolean =>
@@ -150,18 +132,17 @@ test('each node knows the tasks of other machines on its own networks, whenever 
     await store.update((tx) => {
       for (const id of NODE_IDS) tx.nodes.create(nodeOf(id));
     });
-    const index = store.view((view) => new MachineIndex(view));
-    store.watch(({ changes }) => store.view((view) => void index.commit(changes, view)));
-    const followers = new Map(NODE_IDS.map((id) => [id, new Follower(id)]));
+    const index = networkIndexOf(store);
+    const followers = new Map(NODE_IDS.map((id) => [id, new NetworkFollower(index, id)]));
     for (const [number, one] of steps.entries()) {
-      if (one.do === 'hear') followers.get(one.node)?.receive(index);
+      if (one.do === 'hear') followers.get(one.node)?.receive();
       else await store.update((tx) => play(tx, one, number));
     }
     await store.update((tx) => {
       for (const id of NODE_IDS) if (tx.nodes.get(id) === undefined) tx.nodes.create(nodeOf(id));
     });
     for (const [id, follower] of followers) {
-      follower.receive(index);
+      follower.receive();
       const wanted = expected(store, id);
       assert.deepEqual(received(follower.table, Object.keys(wanted)), wanted, id);
       const fresh = new MachineTable();
@@ -188,8 +169,7 @@ test('[LIVE9] a task that is kept on a node that timed out is not healthy until 
     tx.tasks.create(taskOn(3, 'n3', ['a']));
   });
   await store.update((tx) => tx.tasks.patch('t3', { state: TaskState.RUNNING }));
-  const index = store.view((view) => new MachineIndex(view));
-  store.watch(({ changes }) => store.view((view) => void index.commit(changes, view)));
+  const index = networkIndexOf(store);
   const { DOWN, READY } = NodeStatusState;
   for (const [state, message, isHealthy] of [
     [DOWN, NODE_MESSAGE.heldWithMost, true],
@@ -201,9 +181,7 @@ test('[LIVE9] a task that is kept on a node that timed out is not healthy until 
       const node = tx.nodes.get('n3') ?? assert.fail();
       tx.nodes.update({ ...node, status: { ...node.status, state, message } });
     });
-    const { machines } = NetworkChanges.decode(
-      index.newsFor('n1', undefined)?.message ?? assert.fail(),
-    );
+    const { machines } = new NetworkFollower(index, 'n1').receive() ?? assert.fail();
     assert.deepEqual(
       machines.flatMap(({ tasks }) =>
         tasks.map(({ healthy, lastResort }) => [healthy, lastResort]),
@@ -218,18 +196,17 @@ const keyOf = (byte: number): string => Buffer.alloc(32, byte).toString('base64'
 /** Nodes with these keys, each with one task on the encrypted network. */
 async function encryptedCluster(keys: Readonly<Record<string, string>>) {
   const { store } = openMemoryStore(realEnv);
-  const index = store.view((view) => new MachineIndex(view));
-  store.watch(({ changes }) => store.view((view) => void index.commit(changes, view)));
+  const index = networkIndexOf(store);
   await store.update((tx) => {
     for (const [id, key] of Object.entries(keys)) {
       tx.nodes.create(nodeOf(id, key));
       tx.tasks.create(taskOn(Number(id.slice(1)), id, ['sealed', 'a']));
     }
   });
-  const followers = new Map(Object.keys(keys).map((id) => [id, new Follower(id)]));
+  const followers = new Map(Object.keys(keys).map((id) => [id, new NetworkFollower(index, id)]));
   const seenBy = (id: string): { own: string | undefined; peers: string[] } => {
     const follower = followers.get(id) ?? assert.fail(id);
-    follower.receive(index);
+    follower.receive();
     const peers = follower.table.peers().map(({ address, publicKey }) => `${address} ${publicKey}`);
     return { own: follower.table.own?.publicKey, peers: peers.toSorted() };
   };
@@ -280,23 +257,24 @@ test('a task that its own node withdraws is unhealthy for other hosts until that
     tx.tasks.create(taskOn(2, 'n3', ['a']));
   });
   await store.update((tx) => tx.tasks.patch('t2', { state: TaskState.RUNNING }));
-  const index = store.view((view) => new MachineIndex(view));
-  store.watch(({ changes }) => store.view((view) => index.commit(changes, view)));
-  const follower = new Follower('n1');
+  const index = networkIndexOf(store);
+  const follower = new NetworkFollower(index, 'n1');
   const seen = (): string[] | undefined => {
-    follower.receive(index);
+    follower.receive();
     return received(follower.table, ['a'])['a'];
   };
-  const withdraw = (nodeId: string): boolean =>
+  const withdraw = (nodeId: string): void =>
     store.view((view) => index.withdraw(nodeId, 't2', view));
 
-  assert.equal(withdraw('n1'), false);
   assert.deepEqual(seen(), ['t2 true']);
-  assert.equal(withdraw('n3'), true);
+  withdraw('n1');
+  assert.equal(follower.isAwake, false);
+  assert.deepEqual(seen(), ['t2 true']);
+  withdraw('n3');
   assert.deepEqual(seen(), ['t2 false']);
   await store.update((tx) => tx.tasks.patch('t2', { state: TaskState.RUNNING }));
   assert.deepEqual(seen(), ['t2 false']);
-  assert.ok(store.view((view) => index.reinstate('n3', view)));
+  store.view((view) => index.reinstate('n3', view));
   assert.deepEqual(seen(), ['t2 true']);
 });
 
@@ -308,16 +286,15 @@ test('tasks are a last resort while their Docker Engine is down', async () => {
     tx.tasks.create(taskOn(2, 'n3', ['a']));
   });
   await store.update((tx) => tx.tasks.patch('t2', { state: TaskState.RUNNING }));
-  const index = store.view((view) => new MachineIndex(view));
-  store.watch(({ changes }) => store.view((view) => void index.commit(changes, view)));
-  const follower = new Follower('n1');
+  const index = networkIndexOf(store);
+  const follower = new NetworkFollower(index, 'n1');
   const up = nodeOf('n3').description ?? assert.fail();
   const down = withEngineOutage(up, { reason: 'no socket', isLost: false });
   for (const description of [up, down, up]) {
     await store.update((tx) =>
       tx.nodes.update({ ...(tx.nodes.get('n3') ?? assert.fail()), description }),
     );
-    follower.receive(index);
+    follower.receive();
     const tasks = follower.table.machines('a').flatMap((machine) => machine.tasks);
     assert.deepEqual(
       tasks.map(({ healthy, lastResort }) => ({ healthy, lastResort })),

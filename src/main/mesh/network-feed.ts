@@ -1,0 +1,112 @@
+/** The leader's end of `WatchNetworks`, `SyncNetworks` and `ConfirmNetworks`. */
+import { isUnresponsive } from '../../shared/model/node-status.ts';
+import { Encoded } from '../../shared/rpc/service.ts';
+import type {
+  NetworkChanges,
+  SyncNetworksRequest,
+  SyncNetworksResponse,
+  WatchNetworksRequest,
+} from '../../shared/wire/gen/routes.ts';
+import { REAL_TURNS, type Turns } from '../kit/turns.ts';
+import { Feed, notLeader } from '../link/feed.ts';
+import type { Sink } from '../rpc/service.ts';
+import type { Change, Store } from '../store/transaction.ts';
+import type { View } from '../store/view.ts';
+import { NetworkIndex } from './core/network-index.ts';
+import { NetworkReader } from './core/network-reader.ts';
+import { hasFailedOver, withFailedOverTasks } from './failed-over.ts';
+import { NetworkSync, type SyncedStream } from './network-sync.ts';
+
+export class NetworkFeed {
+  readonly #store: Store;
+  readonly #turns: Pick<Turns, 'soon' | 'turn'>;
+  readonly #feed: Feed<NetworkChanges>;
+  readonly #sync = new NetworkSync();
+  /** Set while this manager leads. */
+  #index: NetworkIndex | undefined;
+  /** Set while a new leader reads the store. Calls wait for it, because a node would drop the tasks not yet read (JRN7). */
+  #loading: Promise<void> | undefined;
+
+  constructor(
+    store: Store,
+    gatherMs: (streams: number) => number,
+    turns: Pick<Turns, 'soon' | 'turn'> = REAL_TURNS,
+  ) {
+    this.#store = store;
+    this.#turns = turns;
+    this.#feed = new Feed(gatherMs);
+  }
+
+  /** The caller passes each later commit to `commit`. */
+  start(): void {
+    const index = (this.#index = this.#store.view((view) => new NetworkIndex(view, hasFailedOver)));
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const load = (): void => {
+      if (
+        this.#index === index &&
+        !this.#store.view((view) => index.load(view, this.#turns.turn()))
+      ) {
+        this.#turns.soon(load);
+        return;
+      }
+      if (this.#loading === promise) this.#loading = undefined;
+      resolve();
+    };
+    this.#loading = promise;
+    this.#feed.start();
+    load();
+  }
+
+  stop(): void {
+    this.#feed.stop();
+    this.#index = undefined;
+    this.#loading = undefined;
+  }
+
+  commit(changes: readonly Change[], view: View): void {
+    this.#index?.commit(withFailedOverTasks(changes, view), view);
+  }
+
+  watch(nodeId: string, request: WatchNetworksRequest, sink: Sink<NetworkChanges>): Promise<void> {
+    return this.#whenLoaded(async (index) => {
+      const wake = (): void => this.#feed.wake(stream);
+      const stream: SyncedStream = { nodeId, hasNetwork: (id) => reader.servesNetwork(id), wake };
+      const reader = new NetworkReader(index, nodeId, request, wake);
+      const next = (): Encoded[] => {
+        const message = reader.next(this.#sync.takeToken(stream));
+        return message === undefined ? [] : [new Encoded(message)];
+      };
+      try {
+        this.#store.view((view) => index.reinstate(nodeId, view));
+        this.#sync.add(stream);
+        await this.#feed.serve(sink, { key: stream, next });
+      } finally {
+        reader.close();
+        this.#sync.remove(stream);
+      }
+    });
+  }
+
+  sync(nodeId: string, { networkIds, taskId }: SyncNetworksRequest): Promise<SyncNetworksResponse> {
+    const isResponsive = (id: string): boolean => {
+      const node = this.#store.view((view) => view.nodes.get(id));
+      return node !== undefined && !isUnresponsive(node);
+    };
+    return this.#whenLoaded(async (index) => {
+      this.#store.view((view) => index.withdraw(nodeId, taskId, view));
+      return { lateNodes: await this.#sync.wait(networkIds, isResponsive) };
+    });
+  }
+
+  confirm(nodeId: string, token: number): void {
+    this.#sync.confirm(nodeId, token);
+  }
+
+  /** Calls that have waited run in the order of their arrival. */
+  async #whenLoaded<T>(run: (index: NetworkIndex) => Promise<T>): Promise<T> {
+    const index = this.#index;
+    if (this.#loading !== undefined) await this.#loading;
+    if (index === undefined || index !== this.#index) throw notLeader();
+    return run(index);
+  }
+}
