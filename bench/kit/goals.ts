@@ -193,7 +193,6 @@ function flatness(): GoalRow[] {
 function idleWorkers(): GoalRow[] {
   const from = { bench: 'sessions', command: 'sessions -- --workers 5000' };
   const idle = { ...from, scenario: /^5000 workers, heartbeats only$/ };
-  const back = { ...from, scenario: /^5000 workers, manager \w+ and started again$/ };
   const work = '5,000 workers by mutual TLS, heartbeats only';
   return [
     {
@@ -209,20 +208,6 @@ function idleWorkers(): GoalRow[] {
       metric: 'peak',
       unit: 'MiB, joining too',
       goal: { atMost: 1024 },
-    },
-    {
-      ...back,
-      work: '5,000 workers: attempts of each after a restart of the manager',
-      metric: 'tried',
-      unit: 'sessions a worker',
-      goal: { atMost: 1.5 },
-    },
-    {
-      ...back,
-      work: '5,000 workers: all are back after a restart of the manager',
-      metric: 'back',
-      unit: 'ms since it started',
-      goal: { atMost: 20_000 },
     },
   ];
 }

@@ -9,6 +9,7 @@ export const BENCHES: Readonly<Record<string, () => Promise<{ readonly bench: Be
   raft: () => import('../raft.ts'),
   placement: () => import('../placement.ts'),
   tasks: () => import('../tasks.ts'),
+  plot: () => import('../plot.ts'),
   cluster: () => import('../cluster.ts'),
   sessions: () => import('../sessions.ts'),
   compare: () => import('../compare.ts'),

@@ -2,6 +2,7 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { foundCluster } from '../../src/main/ca/bootstrap.ts';
+import type { SecurityContext } from '../../src/main/ca/security-context.ts';
 import type { Credentials } from '../../src/main/rpc/listener.ts';
 import { realEnv } from '../../src/main/env.ts';
 import type { Undo } from '../../test/support/undo.ts';
@@ -23,6 +24,10 @@ const forget = {
   save: async () => undefined,
 };
 
+/** The identity of a new cluster's manager, kept in memory. */
+export const newIdentity = async (): Promise<SecurityContext> =>
+  (await foundCluster(forget, realEnv)).security;
+
 /** It has no store: its tasks run when it has acknowledged the last report. */
 export class FloorManager implements Subject {
   readonly name = 'floor';
@@ -40,8 +45,7 @@ export class FloorManager implements Subject {
   }
 
   static async start(host: string, undo: Undo): Promise<FloorManager> {
-    const { security } = await foundCluster(forget, realEnv);
-    const { credentials } = security;
+    const { credentials } = await newIdentity();
     const child = fork(MAIN, [], { execArgv: [] });
     undo.add('end the empty manager', () => child.kill('SIGKILL'));
     const listens = new Promise<FloorAnswer>((resolve, reject) => {

@@ -12,10 +12,13 @@ const SHARE_MIN = 0.005;
 const bytesOf = ({ bytes }: Traffic, streams: readonly Stream[]): number =>
   sum(streams.map((stream) => bytes[stream] ?? 0));
 
-export const sentBytes = ({ traffic }: Measured, streams: readonly Stream[] = STREAMS): number =>
-  sum(traffic.map((worker) => bytesOf(worker, streams)));
+export const sentBytes = (
+  { traffic }: Pick<Measured, 'traffic'>,
+  streams: readonly Stream[] = STREAMS,
+): number => sum(traffic.map((worker) => bytesOf(worker, streams)));
 
-export const mainMs = ({ threadsMs }: Measured): number => threadsMs.get('main') ?? 0;
+export const mainMs = ({ threadsMs }: Pick<Measured, 'threadsMs'>): number =>
+  threadsMs.get('main') ?? 0;
 
 type Figure = readonly [metric: string, unit: string, of: (measured: Measured) => number];
 
@@ -102,14 +105,6 @@ const OF_NEW_TASKS: readonly Figure[] = [
   ['store', 'bytes a task', inside((r) => r.storeBytesPerTask)],
 ];
 
-export function record(
-  session: Pick<Session, 'record'>,
-  label: Omit<Label, 'goal'>,
-  samples: readonly number[],
-): void {
-  session.record({ ...label, goal: goalOf(label) }, samples);
-}
-
 export function reportFigures(
   session: Pick<Session, 'record'>,
   { scenario, side }: Pick<Label, 'scenario' | 'side'>,
@@ -129,6 +124,7 @@ export function reportFigures(
   ];
   for (const [metric, unit, of] of figures) {
     const better = unit === 'tasks/s' ? 'more' : 'less';
-    record(session, { scenario, side, metric, unit, better }, rounds.map(of));
+    const label = { scenario, side, metric, unit, better } as const;
+    session.record({ ...label, goal: goalOf(label) }, rounds.map(of));
   }
 }

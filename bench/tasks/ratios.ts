@@ -1,14 +1,20 @@
 /** Compares managers, and sizes, round by round. */
 import type { Session } from '../kit/bench.ts';
+import { goalOf } from '../kit/goals.ts';
 import { ratios } from '../kit/stats.ts';
-import { mainMs, record, sentBytes } from './figures.ts';
+import { mainMs, sentBytes } from './figures.ts';
 import type { Measured } from './measure.ts';
 
+export type Costs = Pick<Measured, 'wallMs' | 'cpuMs' | 'threadsMs' | 'traffic'>;
+
+/** Skein's time and CPU as a multiple of another checkout's. */
+const BASE_GOAL = { atMost: 1.1 } as const;
+
 const METRICS = {
-  wall: (m: Measured) => m.wallMs,
-  cpu: (m: Measured) => m.cpuMs,
+  wall: (m: Costs) => m.wallMs,
+  cpu: (m: Costs) => m.cpuMs,
   main: mainMs,
-  sent: (m: Measured) => sentBytes(m),
+  sent: (m: Costs) => sentBytes(m),
 } as const;
 
 type Metric = keyof typeof METRICS;
@@ -24,7 +30,7 @@ const PAIRS: readonly (readonly [over: string, under: string, metrics: readonly 
 export function reportRatios(
   session: Pick<Session, 'record'>,
   scenario: string,
-  sides: ReadonlyMap<string, readonly Measured[]>,
+  sides: ReadonlyMap<string, readonly Costs[]>,
 ): void {
   for (const [over, under, metrics] of PAIRS) {
     const [above, below] = [sides.get(over), sides.get(under)];
@@ -32,7 +38,9 @@ export function reportRatios(
     const [side, better] = [`${over} / ${under}`, over === 'docker' ? 'more' : 'less'] as const;
     for (const metric of metrics) {
       const samples = ratios(above.map(METRICS[metric]), below.map(METRICS[metric]));
-      record(session, { scenario, side, metric, unit: 'x', better }, samples);
+      const label = { scenario, side, metric, unit: 'x', better };
+      const isCost = under === 'base' && (metric === 'wall' || metric === 'cpu');
+      session.record({ ...label, goal: isCost ? BASE_GOAL : goalOf(label) }, samples);
     }
   }
 }
