@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { createSecureServer } from 'node:http2';
+import { createSecureServer, type ServerHttp2Stream } from 'node:http2';
 import { test } from 'node:test';
 import { Remotes } from '../../src/main/agent/core/remotes.ts';
 import { Pace } from '../../src/main/dispatcher/pace.ts';
@@ -29,7 +29,7 @@ const ANSWERS = new Map<string, object>([
 ]);
 
 /** Each message on these is an order, which a worker would carry out. */
-const ORDERS = new Set([LogBroker.ListenSubscriptions.path, NodeVolumes.WatchOrders.path]);
+const ORDERS = new Set<string>([LogBroker.ListenSubscriptions.path, NodeVolumes.WatchOrders.path]);
 
 const security = await newIdentity();
 const { credentials } = security;
@@ -46,7 +46,7 @@ async function recordingManager(stack: AsyncDisposableStack) {
       seen.add(`${socket.alpnProtocol} ${JSON.stringify(hello)} ${services.toSorted().join()}`),
     );
   });
-  server.on('stream', (stream, { ':path': path = '' }) => {
+  server.on('stream', (stream: ServerHttp2Stream, { ':path': path = '' }) => {
     const method = METHODS.find((each) => each.path === path) ?? assert.fail(path);
     const { request, response, responseStream } = method;
     const reader = new FrameReader();

@@ -107,6 +107,19 @@ function besideDocker(): GoalRow[] {
   ];
 }
 
+function aLargeCluster(): GoalRow {
+  return {
+    work: "100,000 tasks on 1,000 workers: the main thread's CPU over that of c30df389",
+    goal: { atMost: 0.8 },
+    bench: 'cluster',
+    scenario: exactly('one service: 100000 tasks, 1000 Docker-like workers, no network'),
+    side: 'skein / base',
+    metric: 'main',
+    unit: 'x',
+    command: 'cluster -- --tasks 100000 --workers 1000 --report last --shapes one --base c30df389',
+  };
+}
+
 function aMillion(): GoalRow[] {
   const from = {
     bench: 'cluster',
@@ -319,6 +332,7 @@ export const GOALS: readonly GoalRow[] = [
   ...networked(),
   ...besideDocker(),
   ...PEER_TARGETS,
+  aLargeCluster(),
   ...aMillion(),
   ...flatness(),
   ...idleWorkers(),

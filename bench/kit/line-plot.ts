@@ -18,8 +18,8 @@ const INK = '#7b838c';
 const COLOURS = ['#d9730d', '#2f81f7', '#1f9d6b'] as const;
 const DASHES = ['none', 'none', '6 4'] as const;
 
-const text = (x: number, y: number, anchor: string, words: string, fill: string = INK): string =>
-  `<text x="${x}" y="${y}" text-anchor="${anchor}" fill="${fill}">${words}</text>`;
+const text = (x: number, y: number, anchor: string, words: string): string =>
+  `<text x="${x}" y="${y}" text-anchor="${anchor}">${words}</text>`;
 
 /** Maps the range of `values` to pixels. */
 function scale(values: readonly number[], from: number, to: number): (value: number) => number {
@@ -62,11 +62,11 @@ export function linePlot({ title, xLabel, yText, lines }: LinePlot): string {
       text(legendX + 30, 46, 'start', label),
       `<path d="M${points.map((point) => `${x(point.x)} ${y(point.y)}`).join('L')}" ${stroke}/>`,
       ...points.map((p) => `<circle cx="${x(p.x)}" cy="${y(p.y)}" r="3.5" fill="${colour}"/>`),
-      text(right + 10, endY, 'start', yText(last), colour),
+      `<g fill="${colour}">${text(right + 10, endY, 'start', yText(last))}</g>`,
     ];
   });
   return [
-    `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${SIZE.width} ${SIZE.height}" font-family="sans-serif" font-size="13">`,
+    `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${SIZE.width} ${SIZE.height}" font-family="sans-serif" font-size="13" fill="${INK}">`,
     `<title>${title}</title>`,
     `<g font-size="15" font-weight="bold">${text(8, 18, 'start', title)}</g>`,
     ...axes,
