@@ -5,40 +5,29 @@
  *
  *     npm run bench -- sessions --full
  *     npm run bench -- sessions -- --workers 5000 --processes 2 --endings kill
+ *     SKEIN_BASE=DIR npm run bench -- sessions -- --returns 5 --processes 1
  *
  * Each worker has an identity and a connection of its own and comes back as Skein's agent does, or with
  * `--engines` as a Docker Engine does. Each runs one task, which must be the same after a restart. A worker is back when the manager's own store
  * has it READY.
  */
 import assert from 'node:assert/strict';
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { parseArgs } from 'node:util';
 import { Undo } from '../test/support/undo.ts';
-import { until } from '../test/support/until.ts';
-import { Crowd } from './crowd/crowd.ts';
 import { clockMs } from './crowd/messages.ts';
-import type { Bench, Goal, Session } from './kit/bench.ts';
-import { onDisk } from './raft/disk.ts';
-import { SkeinManager } from './support/skein-manager.ts';
-
-type Ending = 'kill' | 'stop';
-
-type Plan = {
-  readonly workers: number;
-  /** Processes of the workers. */
-  readonly processes: number;
-  /** How long the idle manager is watched. */
-  readonly watchMs: number;
-  readonly endings: readonly Ending[];
-  readonly engines?: boolean;
-  readonly heartbeatMs?: number;
-  /** Another checkout, whose manager runs instead of this one's. */
-  readonly checkout?: string;
-  /** Folder for CPU profiles of the managers' threads. */
-  readonly profile?: string | undefined;
-};
+import type { Bench, Session } from './kit/bench.ts';
+import { count, parseFlags } from './kit/flags.ts';
+import {
+  checkTasks,
+  type Cluster,
+  type Ending,
+  type Plan,
+  report,
+  startCluster,
+  untilAllReady,
+} from './sessions/cluster.ts';
+import { measureReturns } from './sessions/returns.ts';
+import type { SkeinManager } from './support/skein-manager.ts';
 
 const TINY: readonly Plan[] = [
   { workers: 10, processes: 2, watchMs: 2500, endings: ['kill', 'stop'], heartbeatMs: 2000 },
@@ -54,9 +43,11 @@ const FULL: readonly Plan[] = [500, 5000].map((workers) => ({
 }));
 
 /** A plan of the command line; undefined without one. */
-function planned(args: readonly string[]): Plan | undefined {
+function planned(
+  args: readonly string[],
+): (Plan & { readonly rounds: number | undefined }) | undefined {
   if (args.length === 0) return undefined;
-  const { values } = parseArgs({
+  const values = parseFlags({
     args: [...args],
     options: {
       workers: { type: 'string', default: '500' },
@@ -65,6 +56,8 @@ function planned(args: readonly string[]): Plan | undefined {
       endings: { type: 'string', default: 'kill,stop' },
       engines: { type: 'boolean', default: false },
       profile: { type: 'string' },
+      returns: { type: 'string' },
+      network: { type: 'boolean', default: false },
     },
   });
   return {
@@ -74,6 +67,8 @@ function planned(args: readonly string[]): Plan | undefined {
     endings: values.endings.split(',').flatMap((e) => (e === 'kill' || e === 'stop' ? [e] : [])),
     engines: values.engines,
     profile: values.profile,
+    hasNetwork: values.network,
+    rounds: count('returns', values.returns),
   };
 }
 
@@ -86,53 +81,9 @@ const GOALS = {
   attempts: { atMost: 1.5 },
 } as const;
 
-const TIMEOUT_MS = 300_000;
 /** What joining left behind is done by then. */
 const SETTLE_MS = 3000;
 const MIB = 2 ** 20;
-
-type Cluster = {
-  readonly plan: Plan;
-  readonly session: Pick<Session, 'record'>;
-  readonly crowd: Crowd;
-  /** Starts a manager on the data; the first one makes it. */
-  readonly start: () => Promise<SkeinManager>;
-};
-
-type Figure = readonly [metric: string, unit: string, value: number, goal?: Goal | undefined];
-
-function report({ session }: Cluster, scenario: string, figures: readonly Figure[]): void {
-  for (const [metric, unit, value, goal] of figures) {
-    session.record({ scenario, side: 'skein', metric, unit, better: 'less', goal }, [value]);
-  }
-}
-
-/** All workers have a session, and the store says so of them and of the manager's own node. */
-async function untilAllReady(manager: SkeinManager, crowd: Crowd, workers: number): Promise<void> {
-  await crowd.until('all have sessions', TIMEOUT_MS, ({ opened, sessions }) => {
-    return opened >= workers && sessions === workers;
-  });
-  await until('all are READY', TIMEOUT_MS, async () => {
-    assert.equal((await manager.read()).readyNodes, workers + 1, 'READY nodes');
-    return true;
-  });
-}
-
-/** The workers hold what they held, and it runs. */
-async function checkTasks(manager: SkeinManager, { plan, crowd }: Cluster): Promise<void> {
-  const { workers: tasks } = plan;
-  await until('all tasks run', TIMEOUT_MS / 5, async () => {
-    const { running, stored } = (await manager.read()).tasks;
-    // More are stored when a node was given up and its task has run elsewhere.
-    assert.deepEqual({ running, stored }, { running: tasks, stored: tasks });
-    return true;
-  });
-  const { held, assigned, removed, ended } = crowd.counts;
-  assert.deepEqual(
-    { held, assigned, removed, ended },
-    { held: tasks, assigned: 0, removed: 0, ended: 0 },
-  );
-}
 
 async function idle(cluster: Cluster, manager: SkeinManager, emptyBytes: number): Promise<void> {
   const { crowd, plan } = cluster;
@@ -197,48 +148,6 @@ export async function restart(
   return next;
 }
 
-/** Resolves when each worker runs its task. */
-export async function startCluster(
-  session: Cluster['session'],
-  plan: Plan,
-  { undo, stack }: { readonly undo: Undo; readonly stack: AsyncDisposableStack },
-): Promise<{
-  readonly cluster: Cluster;
-  readonly first: SkeinManager;
-  readonly emptyBytes: number;
-}> {
-  const { workers, processes, profile, heartbeatMs } = plan;
-  const directory = mkdtempSync(join(onDisk(), 'skein-bench-sessions-'));
-  undo.add('remove the files', () => rmSync(directory, { recursive: true }));
-  if (profile !== undefined) mkdirSync(profile, { recursive: true });
-  const common = { directory, host: '127.0.0.1', undo, profile, checkout: plan.checkout };
-  const manager = await SkeinManager.start({ ...common, port: 0, heartbeatMs });
-  const { address, membership } = manager;
-  const port = Number(address.slice(address.lastIndexOf(':') + 1));
-  const start = (): Promise<SkeinManager> => SkeinManager.start({ ...common, port });
-  const emptyBytes = manager.stat.residentBytes();
-  const options = {
-    address,
-    membership,
-    workers,
-    processes,
-    report: 'last',
-    returns: plan.engines === true ? 'engine' : 'skein',
-  } as const;
-  const before = { ms: clockMs(), cpu: manager.stat.cpuSeconds() };
-  const crowd = stack.use(await Crowd.join(options));
-  const cluster = { plan, session, crowd, start };
-  report(cluster, `${workers} workers join`, [
-    ['joined', 'ms', clockMs() - before.ms],
-    ['manager', 's of CPU', manager.stat.cpuSeconds() - before.cpu],
-    ['crowd', 's of CPU', crowd.cpuSeconds()],
-  ]);
-  await manager.create({ name: 'bench', replicas: workers });
-  await crowd.until('all tasks run', TIMEOUT_MS, ({ running }) => running === workers);
-  await untilAllReady(manager, crowd, workers);
-  return { cluster, first: manager, emptyBytes };
-}
-
 async function play(session: Session, plan: Plan): Promise<void> {
   const undo = new Undo();
   try {
@@ -255,6 +164,7 @@ async function play(session: Session, plan: Plan): Promise<void> {
 
 async function run(session: Session): Promise<void> {
   const own = planned(session.args);
+  if (own?.rounds !== undefined) return await measureReturns(session, own, own.rounds);
   const plans = own ? [own] : session.pick({ tiny: TINY, short: SHORT, full: FULL });
   for (const plan of plans) await play(session, plan);
 }

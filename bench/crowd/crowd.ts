@@ -168,6 +168,16 @@ export class Crowd implements AsyncDisposable {
     return answers.flatMap((answer) => (answer.t === 'holdings' ? answer.workers : []));
   }
 
+  /** Keeps the workers from running during `work`. */
+  async suspended<T>(work: () => Promise<T>): Promise<T> {
+    for (const { process } of this.#parts) process.kill('SIGSTOP');
+    try {
+      return await work();
+    } finally {
+      for (const { process } of this.#parts) process.kill('SIGCONT');
+    }
+  }
+
   /** Cuts off so many workers, of all processes alike. */
   async lose(count: number): Promise<void> {
     const all = this.#parts.length;

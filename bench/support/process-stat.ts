@@ -84,6 +84,11 @@ export class ProcessStat {
     return { threads, cpuMs: this.cpuSeconds() * 1000, writtenBytes: Number(written) };
   }
 
+  /** Open files and sockets. */
+  descriptors(): number {
+    return readdirSync(`${this.#folder}/fd`).length;
+  }
+
   threads(): number {
     return readdirSync(`${this.#folder}/task`).length;
   }

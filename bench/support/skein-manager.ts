@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve as resolvePath } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { NetworkSpec } from '../../src/shared/wire/gen/specs.ts';
+import { NodeRole } from '../../src/shared/wire/gen/types.ts';
 import { isAlive } from '../../test/support/run.ts';
 import { Swarm } from '../../test/support/swarm.ts';
 import type { Undo } from '../../test/support/undo.ts';
@@ -106,7 +107,8 @@ export class SkeinManager implements Subject {
     if (heartbeatMs !== undefined) await manager.#setHeartbeat(heartbeatMs);
     const { worker: token } = (await swarm.cluster()).rootCa.joinTokens;
     manager.#membership = { by: 'token', token };
-    const { nodes } = await swarm.control.ListNodes({});
+    // A leader writes the awaited nodes that a client reads, so the workers are left out.
+    const { nodes } = await swarm.control.ListNodes({ filters: { roles: [NodeRole.MANAGER] } });
     manager.#address = nodes[0]?.managerStatus?.addr ?? '';
     return manager;
   }
