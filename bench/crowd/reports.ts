@@ -25,6 +25,8 @@ export type HeldTask = {
   /** The encoded task, if it has addresses to check. */
   readonly bytes: Uint8Array | undefined;
   state: TaskState;
+  /** When it reached that state. A repeated report has the same time, as a real agent's does. */
+  atMs: number;
   desired: TaskState;
   queued: boolean;
   /** The session that stands has not heard of the state yet, an earlier one has. */
@@ -80,6 +82,7 @@ export class Reports {
       service,
       bytes: service.networkIds.length > 0 ? Buffer.from(bytes) : undefined,
       state: TaskState.ASSIGNED,
+      atMs: 0,
       desired,
       queued: false,
       again: false,
@@ -142,11 +145,13 @@ export class Reports {
 
   async #sendSome(session: ReportSession): Promise<void> {
     const tasks = this.#take();
+    const nowMs = Date.now();
     const reported: { readonly task: HeldTask; readonly report: Report }[] = [];
     for (const task of tasks) {
       task.queued = false;
       const state = this.#next(task);
-      if (state !== undefined) reported.push({ task, report: { id: task.id, state } });
+      const atMs = task.again ? task.atMs : nowMs;
+      if (state !== undefined) reported.push({ task, report: { id: task.id, state, atMs } });
     }
     if (reported.length === 0) return;
     const reports = reported.map(({ report }) => report);
@@ -154,6 +159,7 @@ export class Reports {
     this.#options.onCall();
     for (const { task, report } of reported) {
       task.state = report.state;
+      task.atMs = report.atMs;
       task.again = false;
       this.#options.onState(report.state);
       this.#enqueue(task);

@@ -124,20 +124,19 @@ const MESSAGES: ReadonlyMap<TaskState, string> = new Map([
   [TaskState.FAILED, 'started'],
 ]);
 
-export type Report = { readonly id: string; readonly state: TaskState };
+export type Report = { readonly id: string; readonly state: TaskState; readonly atMs: number };
 
 const writer = new Writer();
 
 /** An `UpdateTaskStatusRequest`. */
 export function writeReports(sessionId: string, reports: readonly Report[]): Uint8Array {
-  const seconds = Math.floor(Date.now() / 1000);
-  for (let i = reports.length - 1; i >= 0; i -= 1) writeReport(reports[i]!, seconds, i);
+  for (let i = reports.length - 1; i >= 0; i -= 1) writeReport(reports[i]!);
   writer.string(sessionId);
   writer.varint(field(1));
   return writer.finish();
 }
 
-function writeReport({ id, state }: Report, seconds: number, nanos: number): void {
+function writeReport({ id, state, atMs }: Report): void {
   const update = writer.length;
   const status = writer.length;
   if (state >= TaskState.STARTING) writeContainer(id, state);
@@ -150,9 +149,9 @@ function writeReport({ id, state }: Report, seconds: number, nanos: number): voi
   writer.varint(state);
   writer.varint(16);
   const timestamp = writer.length;
-  writer.varint(1 + nanos);
+  writer.varint(1 + (atMs % 1000) * 1e6);
   writer.varint(16);
-  writer.varint(seconds);
+  writer.varint(Math.floor(atMs / 1000));
   writer.varint(8);
   writer.close(timestamp);
   writer.varint(field(1));

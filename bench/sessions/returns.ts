@@ -79,8 +79,6 @@ export async function measureReturns(session: Session, given: Plan, rounds: numb
   for (const [side, own] of plans) {
     sides.push({ side, measure: await open(own, { undo, stack }), results: new Array<Round>() });
   }
-  // A worker learns the reconnect window from a heartbeat, so the first to join have none in the first round.
-  for (const { measure } of sides) await measure();
   for (let round = 0; round < rounds; round += 1) {
     for (const { measure, results } of round % 2 === 0 ? sides : sides.toReversed()) {
       results.push(await measure());
