@@ -16,6 +16,7 @@ import { type Bound, failure, type RawCall } from './calls.ts';
 import type { LiveCall } from './live-calls.ts';
 
 type Listener = Parameters<ServerInterceptingCallInterface['start']>[0];
+type AuthContext = ReturnType<ServerInterceptingCallInterface['getAuthContext']>;
 
 const OK = { code: GrpcStatus.OK, details: 'OK' } as const;
 
@@ -26,6 +27,7 @@ export abstract class OneRequestCall extends ServerInterceptingCall implements L
   /** The underlying gRPC call, which skips the interceptor checks that are not needed here. */
   protected readonly base: ServerInterceptingCallInterface;
   #metadata: Metadata | undefined;
+  #authContext: AuthContext | undefined;
   #request: Buffer | undefined;
   #live: LiveCall | undefined;
 
@@ -45,6 +47,11 @@ export abstract class OneRequestCall extends ServerInterceptingCall implements L
 
   get metadata(): Metadata {
     return (this.#metadata ??= new Metadata());
+  }
+
+  /** Cached, because each check of the caller needs it, and gRPC reads it through several proxies of the socket. */
+  override getAuthContext(): AuthContext {
+    return (this.#authContext ??= this.base.getAuthContext());
   }
 
   onReceiveMetadata(metadata: Metadata): void {

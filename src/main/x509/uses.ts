@@ -72,6 +72,9 @@ function betweenMax(extensions: readonly Extension[]): number {
   return limit === undefined ? Infinity : Number(`0x${Buffer.from(limit.content).toString('hex')}`);
 }
 
+/** `betweenMax` by authority, so that the root is not parsed again for each connection. */
+const limits = new WeakMap<X509Certificate, number>();
+
 /** Whether an authority's certificate counts for a leaf with so many others between them. */
 export function mayVouch(
   authority: X509Certificate,
@@ -79,5 +82,7 @@ export function mayVouch(
   purpose: Purpose | undefined,
 ): boolean {
   if (purpose !== undefined && !isFor(authority, purpose)) return false;
-  return between <= betweenMax(extensionsOf(authority));
+  return (
+    between <= limits.getOrInsertComputed(authority, () => betweenMax(extensionsOf(authority)))
+  );
 }
