@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fc } from '../../../../test/support/fast-check.ts';
+import { RUNS_LONG } from '../../../../test/support/long.ts';
 import { withEngineOutage } from '../../../shared/model/engine-outage.ts';
 import {
   TUNNEL_PLUGIN,
@@ -37,7 +38,7 @@ const nodeId = oneOf(...NODE_IDS);
 const networks = fc.subarray([...NETWORK_IDS], { minLength: 1 });
 const usually = oneOf(true, true, true, false);
 /** Selects some of the existing tasks. */
-const pick = fc.record({ from: fc.nat(30), count: oneOf(1, 1, 2, 200) });
+const pick = fc.record({ from: fc.nat(30), count: oneOf(1, 1, 1, 2, 3, 200) });
 
 const nodeTraits = fc.record({
   host: oneOf('own', 'own', 'x', 'y'),
@@ -65,7 +66,7 @@ const start = fc.record({
   do: oneOf('start'),
   nodeId,
   networks,
-  count: oneOf(1, 1, 1, 1, 2, 3, 40),
+  count: oneOf(1, 1, 2, 3),
   state: oneOf(PENDING, ASSIGNED, RUNNING, RUNNING),
   service: oneOf('web', 'shop_db'),
   hostname: oneOf('', 'fixed', '{{.Node.Hostname}}-{{.Task.Slot}}'),
@@ -113,9 +114,14 @@ const step = fc.oneof(
     weight: 2,
   },
   fc.record({ do: oneOf('withdraw'), pick }),
+  fc.record({ do: oneOf('churn'), how: start, meanwhile: change }),
   fc.record({ do: oneOf('elect'), isOld: oneOf(false, false, true), meanwhile: change }),
 );
 type Step = typeof step extends fc.Arbitrary<infer T> ? T : never;
+
+/** The leader keeps no withdrawals of a node that neither has tunnels nor serves virtual IPs. */
+const isIndexed = (traits: Traits | undefined): boolean =>
+  traits !== undefined && (traits.servesVirtualIps || !traits.address.startsWith('127'));
 
 function nodeOf(id: string, traits: Traits): Node {
   const number = Number(id.slice(1)) + 1;
@@ -184,11 +190,28 @@ class Cluster {
     );
   }
 
-  async start(): Promise<void> {
+  /** Gives each node a task and a stream. */
+  async start(
+    first: readonly Extract<Change, { do: 'start' }>[],
+    hasOldNodes: boolean,
+  ): Promise<void> {
     await this.#store.update((tx) =>
       this.#traits.forEach((one, id) => tx.nodes.create(nodeOf(id, one))),
     );
-    for (const id of NODE_IDS) this.#connect(id, false);
+    await this.#store.update((tx) =>
+      first.forEach((how, at) =>
+        this.#change(tx, {
+          ...how,
+          nodeId: NODE_IDS[at] ?? 'n0',
+          networks: ['a', 'c'],
+          state: ASSIGNED,
+        }),
+      ),
+    );
+    for (const id of NODE_IDS) {
+      this.#connect(id, hasOldNodes && id < 'n2');
+      this.check(id);
+    }
   }
 
   async play(one: Step): Promise<void> {
@@ -197,6 +220,10 @@ class Cluster {
       case 'commit':
         // Transactions of one turn share a commit.
         await Promise.all(one.changes.map((each) => store.update((tx) => this.#change(tx, each))));
+        break;
+      case 'churn':
+        await store.update((tx) => this.#change(tx, one.meanwhile));
+        await this.#churn(one.how);
         break;
       case 'read':
         for (const id of one.nodeIds) this.check(id);
@@ -209,7 +236,7 @@ class Cluster {
           for (const id of this.#picked(one.pick)) {
             const row = view.tasks.get(id) ?? assert.fail(id);
             this.#index.withdraw(row.nodeId, id, view);
-            this.#withdrawn.add(id);
+            if (isIndexed(this.#traits.get(row.nodeId))) this.#withdrawn.add(id);
           }
         });
         break;
@@ -235,6 +262,14 @@ class Cluster {
 
   checkSnapshot(id: string): void {
     this.check(id, new NetworkFollower(this.#index, id));
+  }
+
+  /** Makes so many changes that the journals drop their entries. */
+  async #churn(how: Extract<Change, { do: 'start' }>): Promise<void> {
+    const all = { ...how, networks: [...NETWORK_IDS], state: RUNNING };
+    const tasks = Array.from({ length: 120 }, () => taskOf((this.#started += 1), all));
+    await this.#store.update((tx) => tasks.forEach((task) => tx.tasks.create(task)));
+    await this.#store.update((tx) => tasks.forEach(({ id }) => tx.tasks.remove(id)));
   }
 
   #connect(id: string, isOld: boolean): void {
@@ -306,9 +341,7 @@ class Cluster {
     const meta = tx.nodes.get(id)?.meta;
     if (meta === undefined) tx.nodes.create(nodeOf(id, now));
     else tx.nodes.update({ ...nodeOf(id, now), meta });
-    // A node that neither has tunnels nor serves virtual IPs is not indexed.
-    if (now.address.startsWith('127') && !now.servesVirtualIps)
-      for (const row of tx.tasks.byNode(id)) this.#withdrawn.delete(row.id);
+    if (!isIndexed(now)) for (const row of tx.tasks.byNode(id)) this.#withdrawn.delete(row.id);
   }
 
   #changeTask(tx: Transaction, id: string, one: Extract<Change, { pick: unknown }>): void {
@@ -333,15 +366,22 @@ class Cluster {
 
 test('[JRN2] after any changes, reconnections and leaders, a node has the tables of a snapshot and of the store', async () => {
   const nodes = fc.array(nodeTraits, { minLength: NODE_IDS.length, maxLength: NODE_IDS.length });
-  const steps = fc.array(step, { maxLength: 60, size: 'max' });
-  const property = fc.asyncProperty(nodes, steps, async (traits, played) => {
-    const cluster = new Cluster(traits);
-    await cluster.start();
-    for (const one of played) await cluster.play(one);
-    for (const id of NODE_IDS) {
-      cluster.check(id);
-      cluster.checkSnapshot(id);
-    }
-  });
-  await fc.assert(property, { numRuns: 60 });
+  const first = fc.array(start, { minLength: NODE_IDS.length, maxLength: NODE_IDS.length });
+  const steps = fc.array(step, { maxLength: 40, size: 'max' });
+  const property = fc.asyncProperty(
+    nodes,
+    first,
+    fc.boolean(),
+    steps,
+    async (traits, tasks, hasOldNodes, played) => {
+      const cluster = new Cluster(traits);
+      await cluster.start(tasks, hasOldNodes);
+      for (const one of played) await cluster.play(one);
+      for (const id of NODE_IDS) {
+        cluster.check(id);
+        cluster.checkSnapshot(id);
+      }
+    },
+  );
+  await fc.assert(property, { numRuns: RUNS_LONG ? 400 : 30 });
 });
