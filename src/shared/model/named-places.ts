@@ -40,10 +40,15 @@ export function namesIn(
   return names.flatMap((one) => [one, TASKS_PREFIX + one]);
 }
 
+function withoutPrefixLength(cidr: string): string {
+  const slash = cidr.indexOf('/');
+  return slash < 0 ? cidr : cidr.slice(0, slash);
+}
+
 /** The allocator gives a task an address in every subnet, but its container gets IPv6 only if the network enables it. */
 export const addressesIn = ({ network, addresses }: NetworkAttachment): readonly string[] =>
   addresses
-    .map((address) => address.split('/')[0] ?? '')
+    .map(withoutPrefixLength)
     .filter((address) => network?.spec.ipv6Enabled === true || !address.includes(':'));
 
 /** What identifies a task's container. A field is empty if it is not set or not known yet. */

@@ -76,6 +76,9 @@ type Use = {
 const NO_PEER = WireGuardPeer.create();
 const NONE: ReadonlyMap<string, never> = new Map<string, never>();
 
+const isListed = (row: TaskRow): boolean =>
+  row.attached && row.state >= TaskState.ASSIGNED && row.state <= TaskState.RUNNING;
+
 /** Whether the records of a worker's tasks stay valid, apart from their health. */
 const hasSameRecords = (a: Worker, b: Worker): boolean =>
   a.hostId === b.hostId &&
@@ -134,7 +137,7 @@ export class NetworkIndex {
         continue;
       }
       const row = change.object;
-      if (change.action === 'update' && change.old.attached && !row.sameBody(change.old))
+      if (change.action === 'update' && isListed(change.old) && !row.sameBody(change.old))
         this.#removeTask(this.#members.get(change.old.nodeId), change.old.id);
       if (row.attached) this.#setTask(row, view, change.action === 'remove');
     }
@@ -265,10 +268,10 @@ export class NetworkIndex {
   #setTask(row: TaskRow, view: View, isRemoved = false): void {
     const member = this.#members.get(row.nodeId);
     if (member === undefined) return;
-    const { id, state } = row;
+    const { id } = row;
     const { nodeId, node, isUnresponsive, isEngineDown } = member.worker;
     const withdrawn = this.#withdrawn.get(nodeId);
-    if (isRemoved || state < TaskState.ASSIGNED || state > TaskState.RUNNING) {
+    if (isRemoved || !isListed(row)) {
       withdrawn?.delete(id);
       this.#removeTask(member, id);
       return;
