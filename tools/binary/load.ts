@@ -57,10 +57,16 @@ function addon(name: string): unknown {
   return module.exports;
 }
 
+/** Scripts shrink to about a quarter. */
+const COMPRESSION_MAX = 8;
+
 function textOf(script: string): string {
   if (CACHED.includes(script)) return asset(`${script}.cjs`).toString('latin1');
   const { zstdDecompressSync } = process.getBuiltinModule('node:zlib');
-  return zstdDecompressSync(asset(`${script}.zst`)).toString('latin1');
+  const compressed = asset(`${script}.zst`);
+  // One chunk for all of it. Many small ones would leave holes in the C heap, which later allocations keep resident.
+  const chunkSize = COMPRESSION_MAX * compressed.length;
+  return zstdDecompressSync(compressed, { chunkSize }).toString('latin1');
 }
 
 const modules = new Map<string, { exports: unknown }>();

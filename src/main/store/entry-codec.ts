@@ -21,7 +21,7 @@ const KIND_OF_SNAPSHOT_FIELD = new Map(KINDS.map((kind) => [WIRE_FIELDS[kind].sn
 const ACTIONS: readonly (Action | undefined)[] = [undefined, 'create', 'update', 'remove'];
 const NO_FIELDS: ReadonlySet<number> = new Set<number>();
 
-const entryWriter = new Writer(1 << 21);
+const entryWriter = new Writer();
 
 /** The bytes of an `InternalRaftRequest` with these writes, in order. */
 export function encodeEntry(requestId: bigint, transactions: readonly (readonly PendingWrite[])[]) {

@@ -18,7 +18,7 @@ const TASK_TAG = WIRE_FIELDS.task.snapshot * 8 + 2;
 
 export class RowSnapshot {
   readonly #contents: RowContents;
-  readonly #writer = new Writer(1 << 20);
+  readonly #writer = new Writer();
   /** The running snapshot's number; 0 if there is none. */
   #running = 0;
   #count = 0;
