@@ -15,6 +15,7 @@ export const hasFailedOver = (row: TaskRow, view: View): boolean =>
 
 /** Adds the tasks for which `hasFailedOver` may have changed with a volume's record. */
 export function withFailedOverTasks(changes: readonly Change[], view: View): readonly Change[] {
+  if (!changes.some(({ kind }) => kind === 'resource')) return changes;
   const rows = changes
     .flatMap((change) => volumeRecords.of(change)?.value.formerHomes[0] ?? [])
     .flatMap(({ nodeId }) => view.tasks.byNode(nodeId))

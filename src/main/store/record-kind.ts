@@ -35,8 +35,9 @@ export class RecordKind<T> {
 
   /** The records with this key, ordered by id so that every manager sees the same order. */
   find(view: View, key: string): Stored<T>[] {
-    return view.resources
-      .byCustom(this.#kind, key)
+    const resources = view.resources.byCustom(this.#kind, key);
+    if (resources.length === 0) return [];
+    return resources
       .filter(({ kind }) => kind === this.#kind)
       .map((resource) => this.#decode(resource))
       .filter(({ value }) => this.#keyOf(value) === key)

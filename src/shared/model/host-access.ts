@@ -87,11 +87,14 @@ export const hasAccessConstraint = ({ placement }: TaskSpec): boolean =>
 export const hostSetting = (labels: Labels, name: HostSetting): string =>
   labels[HOST_LABEL_PREFIX + name] ?? '';
 
-export const joinsOf = (labels: Labels): readonly Join[] =>
-  NAMESPACES.flatMap((namespace) => {
+export function joinsOf(labels: Labels): readonly Join[] {
+  // Placement asks this of every task, and few have such labels.
+  if (!usesHostAccess(labels)) return [];
+  return NAMESPACES.flatMap((namespace) => {
     const [, service] = /^service:(.+)$/.exec(hostSetting(labels, namespace)) ?? [];
     return service === undefined ? [] : { namespace, service };
   });
+}
 
 export const joinsNetwork = (labels: Labels): boolean =>
   hostSetting(labels, 'network').startsWith(JOIN_PREFIX);
