@@ -41,9 +41,15 @@ function plainTunnels(view: View, addresses: Addresses): readonly Found[] {
   const isOpen = clusterSources(cluster.spec).includes(ANY_SOURCE);
   const exposed = [...view.networks.all()].filter(({ id, spec }) => {
     if (!isPlainByOmission(spec)) return false;
-    const tasks = view.tasks.byReference('network', id).filter((row) => !hasEnded(row));
-    const hosts = new Set(tasks.flatMap(({ nodeId }) => addresses.get(nodeId) ?? []));
-    return (isOpen || hosts.size > 1) && hosts.values().some((host) => isPublicIpv4(host));
+    const hosts = new Set<string>();
+    let hasPublic = false;
+    return view.tasks.byReference('network', id).some((row) => {
+      const host = hasEnded(row) ? undefined : addresses.get(row.nodeId);
+      if (host === undefined || hosts.has(host)) return false;
+      hosts.add(host);
+      hasPublic ||= isPublicIpv4(host);
+      return hasPublic && (isOpen || hosts.size > 1);
+    });
   });
   if (exposed.length === 0) return [];
   const flags = [

@@ -20,7 +20,16 @@ import {
   describeUpdate,
   rolledBackUntilMs,
 } from './describe.ts';
-import { type Finding, judgeSlot, type Verdict } from './slot.ts';
+import { type Finding, judgeSlot, type SlotState, type Verdict } from './slot.ts';
+
+/** The same for all slots of a service. */
+type Traits = Pick<SlotState, 'isServer' | 'hasDefaultRestart' | 'hasHealthCheck'>;
+
+const traitsOf = ({ spec }: Service): Traits => ({
+  isServer: isServer(spec),
+  hasDefaultRestart: hasDefaultRestart(spec),
+  hasHealthCheck: hasHealthCheck(spec),
+});
 
 export class ServiceRecord {
   found: readonly Found[] = [];
@@ -30,10 +39,12 @@ export class ServiceRecord {
   readonly slots = new Map<SlotKey, Verdict>();
   #service: Service;
   #rules: Rules;
+  #traits: Traits;
 
   constructor(service: Service) {
     this.#service = service;
     this.#rules = rulesOf(service);
+    this.#traits = traitsOf(service);
   }
 
   get isIdle(): boolean {
@@ -41,14 +52,15 @@ export class ServiceRecord {
   }
 
   use(service: Service): void {
-    if (service !== this.#service) [this.#service, this.#rules] = [service, rulesOf(service)];
+    if (service === this.#service) return;
+    [this.#service, this.#rules, this.#traits] = [service, rulesOf(service), traitsOf(service)];
   }
 
   judge(slot: SlotKey, view: View, nowMs: number): void {
     const verdict = judgeSlot({
-      isServer: isServer(this.#service.spec),
-      hasDefaultRestart: hasDefaultRestart(this.#service.spec),
-      hasHealthCheck: hasHealthCheck(this.#service.spec),
+      isServer: this.#traits.isServer,
+      hasDefaultRestart: this.#traits.hasDefaultRestart,
+      hasHealthCheck: this.#traits.hasHealthCheck,
       rows: this.#rowsOf(slot, view),
       rules: this.#rules,
       nodeOf: ({ nodeId }) => view.nodes.get(nodeId),
