@@ -28,7 +28,9 @@ export class ProbeReports {
     const byService = Map.groupBy(known, ({ serviceId }) => serviceId);
     if (byService.size === 0) return;
     for (const [serviceId, own] of byService)
-      this.#reports.getOrInsertComputed(serviceId, () => new Map()).set(nodeId, { groups: own, atMs });
+      this.#reports
+        .getOrInsertComputed(serviceId, () => new Map())
+        .set(nodeId, { groups: own, atMs });
     const closed = known.filter(hasLastingClosed).map(({ serviceId }) => serviceId);
     this.#nodes.set(nodeId, { all: [...byService.keys()], closed });
   }
