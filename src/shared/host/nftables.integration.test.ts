@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
 import { test } from 'node:test';
+import { RUNS_LONG } from '../../../test/support/long.ts';
 import { NEW_PROGRAMS, OLD_PROGRAMS } from '../../../test/support/program-versions.ts';
 
 const whyNot =
@@ -97,10 +98,12 @@ for (const { name, directory, skip } of [OLD_PROGRAMS, HOST, NEW_PROGRAMS]) {
       env: { ...process.env, PATH: `${directory}:${process.env['PATH']}` },
     });
 
-  test(`[VIP30] the nft of ${name} balances across groups`, { skip: whyNot || skip }, () => {
-    const rounds = ['0 missed, 64 groups', '0 missed, 64 groups', '0 missed, 0 groups'];
-    assert.deepEqual(output(BALANCE).trim().split('\n'), rounds);
-  });
+  if (RUNS_LONG || name === HOST.name) {
+    test(`[VIP30] the nft of ${name} balances across groups`, { skip: whyNot || skip }, () => {
+      const rounds = ['0 missed, 64 groups', '0 missed, 64 groups', '0 missed, 0 groups'];
+      assert.deepEqual(output(BALANCE).trim().split('\n'), rounds);
+    });
+  }
 
   test(`[NFT4] the nft of ${name} loads every table`, { skip: whyNot || skip }, () => {
     const ruleset = output(SCRIPT);
