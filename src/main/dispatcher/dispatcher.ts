@@ -94,6 +94,8 @@ const mustDisconnect = (): RpcError => new RpcError(Code.ABORTED, 'node must dis
 const notRegistered = (): RpcError => new RpcError(Code.NOT_FOUND, 'node not registered');
 const sessionInvalid = (): RpcError => new RpcError(Code.INVALID_ARGUMENT, 'session invalid');
 
+const taskCount = ({ tasks }: View): number => tasks.size;
+
 /** The address without its port: `10.0.0.1:5000`, `[::1]:5000`. */
 function hostOf(address: string): string {
   const host = address.replace(/:\d+$/, '').replace(/^\[(.*)\]$/, '$1');
@@ -116,7 +118,10 @@ export class Dispatcher {
   constructor(options: DispatcherOptions) {
     this.#options = options;
     const { turns = REAL_TURNS } = options;
-    this.#pace = new Pace(ASSIGNMENT_WINDOW_MS, turns, options.callsWait);
+    this.#pace = new Pace(ASSIGNMENT_WINDOW_MS, turns, {
+      callsWait: options.callsWait,
+      tasksFollow: () => options.store.head(taskCount) > options.store.view(taskCount),
+    });
     this.#traffic = new Traffic(turns.nowMs);
     this.#statuses = new StatusWriter({
       store: options.store,
@@ -188,6 +193,7 @@ export class Dispatcher {
       this.#streams.end(nodeId, notRegistered);
       this.#registeredMs.delete(nodeId);
     }
+    if (this.#streams.assigned > 0) this.#pace.assigned(this.#streams.assigned);
   }
 
   /** @throws RpcError for an invalid session, or `whenStopped`. */

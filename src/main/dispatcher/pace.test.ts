@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { Random } from '../../shared/kit/random.ts';
 import { type Cancel, REAL_TURNS } from '../kit/turns.ts';
-import { Pace } from './pace.ts';
+import { VirtualTime } from '../leader/testing/virtual-time.ts';
+import { BURST, Pace } from './pace.ts';
 
 test('loops go on in the order in which they came, a few in each turn', async () => {
   const pace = new Pace(1, REAL_TURNS);
@@ -46,7 +48,7 @@ test('[DSP18] while calls wait one loop goes on in a turn, and more as soon as n
     return () => undefined;
   };
   let callsWait = true;
-  const pace = new Pace(0, { ...REAL_TURNS, soon }, () => callsWait);
+  const pace = new Pace(0, { ...REAL_TURNS, soon }, { callsWait: () => callsWait });
   const went: number[] = [];
   for (const loop of [1, 2, 3, 4, 5]) void pace.turn().then(() => went.push(loop));
   const turn = async (): Promise<number[]> => {
@@ -57,4 +59,28 @@ test('[DSP18] while calls wait one loop goes on in a turn, and more as soon as n
   assert.deepEqual([await turn(), await turn()], [[1], [2]]);
   callsWait = false;
   assert.deepEqual(await turn(), [3, 4, 5]);
+});
+
+/** How long ten streams wait while `tasks` more are assigned every 5 ms, `commits` times. */
+async function waitedMs(tasks: number, commits: number, followsMs = 0): Promise<number> {
+  const time = new VirtualTime(new Random(1n), 0);
+  const pace = new Pace(10, time.turns, { tasksFollow: () => time.nowMs() < followsMs });
+  const all = Promise.all(Array.from({ length: 10 }, () => pace.turn())).then(() => time.nowMs());
+  for (let i = 0; i < commits; i += 1) {
+    pace.assigned(tasks);
+    await time.pass(5);
+  }
+  await time.pass(1000);
+  return await all;
+}
+
+const between = (ms: number, from: number): boolean => ms >= from && ms < from + 10;
+
+test('[DSP22] streams wait for the rest of a burst, until their messages are large or time is up', async () => {
+  assert.ok(between(await waitedMs(100, 1), 10), 'one commit');
+  assert.ok(between(await waitedMs(2, 100), 10), 'a trickle');
+  assert.ok(between(await waitedMs(30, 6), 35), 'until it ends');
+  assert.ok(between(await waitedMs(30, 100), 50), 'until each has 32 tasks');
+  assert.ok(between(await waitedMs(100, 1, 80), 80), 'until the uncommitted tasks have come');
+  assert.ok(between(await waitedMs(100, 1, Infinity), 10 + BURST.holdMs), 'not forever');
 });

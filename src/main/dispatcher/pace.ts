@@ -14,20 +14,49 @@ import type { Turns } from '../kit/turns.ts';
 /** Streams resumed per turn; never 0, so that a flood of calls cannot starve assignments. */
 const LOOPS_PER_TURN = { usually: 8, whileCallsWait: 1 } as const;
 
+/** When streams wait beyond their window for the rest of a burst of new tasks (DSP22). */
+export const BURST = {
+  /** Fewer tasks are no burst. */
+  tasks: 50,
+  /** A message with this many tasks amortizes its own cost, and that of the node's report. */
+  tasksPerStream: 32,
+  holdMs: 200,
+} as const;
+
+const HOLD_POLL_MS = 3;
+
+export type Load = {
+  /** Whether nodes' calls are queued. */
+  readonly callsWait?: (() => boolean) | undefined;
+  /** Whether new tasks are about to be committed. */
+  readonly tasksFollow?: () => boolean;
+};
+
+type Waiting = { readonly dueMs: number; readonly gathers: boolean; readonly go: () => void };
+
 export class Pace {
   readonly #windowMs: number;
   readonly #turns: Turns;
-  readonly #callsWait: () => boolean;
+  readonly #load: Load;
   /** In arrival order. */
-  #waiting: { readonly dueMs: number; readonly go: () => void }[] = [];
+  #waiting: Waiting[] = [];
   #next = 0;
   #isScheduled = false;
+  /** Tasks assigned since all due streams were last resumed. */
+  #assigned = 0;
+  #assignedAtMs = 0;
 
   /** `windowMs` is how long a loop waits for more changes. */
-  constructor(windowMs: number, turns: Turns, callsWait: () => boolean = () => false) {
+  constructor(windowMs: number, turns: Turns, load: Load = {}) {
     this.#windowMs = windowMs;
     this.#turns = turns;
-    this.#callsWait = callsWait;
+    this.#load = load;
+  }
+
+  /** Called for a commit that gives this many tasks to nodes with a stream. */
+  assigned(tasks: number): void {
+    this.#assigned += tasks;
+    this.#assignedAtMs = this.#turns.nowMs();
   }
 
   /** Resolves after the batching window, in call order. Without `gathers`, it skips the window. */
@@ -35,6 +64,7 @@ export class Pace {
     const { promise, resolve } = Promise.withResolvers<void>();
     this.#waiting.push({
       dueMs: this.#turns.nowMs() + (gathers ? this.#windowMs : 0),
+      gathers,
       go: resolve,
     });
     this.#schedule();
@@ -51,16 +81,29 @@ export class Pace {
     else this.#turns.soon(run);
   }
 
+  #isHeld(nowMs: number): boolean {
+    const first = this.#waiting[this.#next];
+    if (first?.gathers !== true || nowMs >= first.dueMs + BURST.holdMs) return false;
+    const streams = this.#waiting.length - this.#next;
+    if (this.#assigned < BURST.tasks || this.#assigned >= streams * BURST.tasksPerStream)
+      return false;
+    return nowMs - this.#assignedAtMs < this.#windowMs || this.#load.tasksFollow?.() === true;
+  }
+
   #run(): void {
-    this.#isScheduled = false;
     const nowMs = this.#turns.nowMs();
-    const loops = this.#callsWait() ? LOOPS_PER_TURN.whileCallsWait : LOOPS_PER_TURN.usually;
+    if (this.#isHeld(nowMs)) return void this.#turns.after(HOLD_POLL_MS, () => this.#run());
+    this.#isScheduled = false;
+    const loops =
+      this.#load.callsWait?.() === true ? LOOPS_PER_TURN.whileCallsWait : LOOPS_PER_TURN.usually;
     for (let went = 0; went < loops; went += 1) {
       const first = this.#waiting[this.#next];
       if (first === undefined || first.dueMs > nowMs) break;
       this.#next += 1;
       first.go();
     }
+    if (this.#next === this.#waiting.length || nowMs < (this.#waiting[this.#next]?.dueMs ?? 0))
+      this.#assigned = 0;
     // Compact the queue even if it never empties.
     if (this.#next * 2 >= this.#waiting.length) {
       this.#waiting = this.#waiting.slice(this.#next);

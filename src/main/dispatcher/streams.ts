@@ -42,12 +42,15 @@ class ByNode<S extends Stream> {
 }
 
 export class Streams {
+  /** How many tasks the last commit gave to nodes with a stream. */
+  assigned = 0;
   readonly sessions = new ByNode<Stream>();
   readonly assignments = new ByNode<AssignmentStream>();
 
   /** Marks the streams that a commit affects. Returns the IDs of changed or removed nodes. */
   commit(commit: Commit): string[] {
     const changed: string[] = [];
+    this.assigned = 0;
     for (const change of commit.changes) {
       if (change.kind === 'task') this.#task(change);
       else if (change.kind === 'cluster') this.markSessions();
@@ -66,6 +69,7 @@ export class Streams {
       if (change.action === 'remove') stream.assignments.remove(row.id);
       else if (change.action === 'create' || change.old.state < TaskState.ASSIGNED) {
         stream.assignments.add(row.id);
+        this.assigned += 1;
       } else if (mustSend(change.old, row)) stream.assignments.change(row.id);
       else if (row.state > TaskState.RUNNING && change.old.state <= TaskState.RUNNING) {
         stream.assignments.end(row.id);
