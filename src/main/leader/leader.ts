@@ -14,6 +14,7 @@ import { Placement } from './placement/placement.ts';
 import { AutoRebalance } from './rebalance/auto.ts';
 import { type RoleGroup, Roles } from './roles/roles.ts';
 import { schedule } from './schedule/schedule.ts';
+import type { EarlyOptions } from './services/early-placement.ts';
 import type { Puller } from './services/slot-pulls.ts';
 import { Services } from './services/services.ts';
 import { ThreadSharing } from './thread-sharing.ts';
@@ -29,9 +30,10 @@ export const controllersOf = (
   leading: Leading,
   work: VolumeWork = NO_VOLUME_WORK,
   puller?: Puller,
+  early?: EarlyOptions,
 ): readonly Controller[] => [
   constraints(leading),
-  new Services(leading, puller),
+  new Services(leading, puller, early),
   schedule(leading),
   runs(leading),
   releases(leading),
@@ -68,8 +70,9 @@ export function managerControllers(leading: Leading, outside: Outside): ManagerC
   const allocation = new Allocation(leading, sharing.openAllocator);
   const placement = new Placement(leading, sharing.openPlacement, outside.inventory);
   const nodes = new Nodes(leading, outside.reachability);
+  const early = { placement, allocation: allocation.drafts };
   const all = [
-    ...controllersOf(leading, outside.volumeWork, outside.puller),
+    ...controllersOf(leading, outside.volumeWork, outside.puller, early),
     new Certificates(leading, outside.signer),
     new RootRotations(leading),
     new ShorterLives(leading),

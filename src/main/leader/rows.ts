@@ -8,7 +8,7 @@ import type { SlotKey } from './services/core/ledger.ts';
 const ROWS_AT_ONCE = 500;
 
 /** A step of a reconcile, called with `yield*`. */
-export type Part<T = void> = Generator<Write | undefined, T, void>;
+export type Part<T = void> = Generator<Write | Promise<unknown> | undefined, T, void>;
 
 export function rowsOf(view: View, serviceId: string, slot: SlotKey): readonly TaskRow[] {
   if (typeof slot === 'number') return view.tasks.bySlot(serviceId, slot);

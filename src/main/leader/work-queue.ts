@@ -46,6 +46,8 @@ export class WorkQueue {
   readonly #again = new Map<string, Appointment>();
   /** Consecutive failures per key. */
   readonly #failures = new Map<string, number>();
+  /** Reconciles in progress that wait for a promise, and do not count toward `OPEN_MAX`. */
+  readonly #exempt = new Set<OpenReconciliation>();
   #isStopped = false;
 
   constructor(controller: Controller, context: LoopContext) {
@@ -96,7 +98,7 @@ export class WorkQueue {
 
   /** Starts a reconcile for the oldest enqueued key, unless `OPEN_MAX` are in progress. */
   #begin(): void {
-    if (this.#marked.size === 0 || this.#open.size >= OPEN_MAX) return;
+    if (this.#marked.size === 0 || this.#open.size - this.#exempt.size >= OPEN_MAX) return;
     const keys = this.#take();
     const [first, ...more] = keys;
     if (first === undefined) return;
@@ -174,11 +176,13 @@ export class WorkQueue {
   }
 
   async #await(open: OpenReconciliation, promise: Promise<unknown>): Promise<void> {
+    if (this.#controller.hasUnlimitedWaits === true) this.#exempt.add(open);
     try {
       await promise;
     } catch (error) {
       this.#fail(open, error);
     }
+    this.#exempt.delete(open);
     if (open.isOver) return;
     this.#ready.push(open);
     this.#context.wake();
@@ -220,6 +224,7 @@ export class WorkQueue {
     if (open.isOver) return;
     open.isOver = true;
     this.#open.delete(open);
+    this.#exempt.delete(open);
     for (const key of open.keys) this.#openKeys.delete(key);
     if (!open.isRunning) open.reconcile.return(undefined);
     // One of these keys may have been enqueued again while it was being reconciled.

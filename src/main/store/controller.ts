@@ -38,6 +38,8 @@ export type Controller = Interest & {
    * Without this function, keys are never batched.
    */
   readonly canBatch?: (key: string, other: string) => boolean;
+  /** Whether reconciles that wait for a promise are exempt from the limit on reconciles in progress. */
+  readonly hasUnlimitedWaits?: boolean;
   /**
    * Starts the controller's thread, if it has one; disposing of the result stops it. `enqueue` is for keys
    * that the thread's messages affect. Nodes are served once all controllers are open.

@@ -42,7 +42,7 @@ export interface WritableTaskTable extends TaskTable {
   /** @throws EXISTS */
   create(task: Task): void;
   /**
-   * Adds tasks that differ from `template` only in id, slot, node and name: the template's shared
+   * Adds tasks that differ from `template` only in id, slot, node, name and addresses: the template's shared
    * part is encoded once for all of them.
    */
   createMany(template: Init<Task>, rows: readonly NewTask[]): void;
@@ -65,6 +65,8 @@ export type NewTask = {
   readonly nodeId: string;
   /** `annotations.name`. */
   readonly name: string;
+  /** For each network of the template, addresses in addition to the template's. */
+  readonly addresses?: readonly (readonly string[])[];
 };
 
 /** The head, writable. Valid until the function it was given to returns. */

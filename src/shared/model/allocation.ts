@@ -14,6 +14,9 @@ import {
 /** The message of a PENDING task, which has all it wants of the allocator. */
 export const PENDING_MESSAGE = 'pending task scheduling';
 
+/** The message of an ASSIGNED task whose node was chosen for it. */
+export const ASSIGNED_MESSAGE = 'scheduler assigned task to node';
+
 /** The networks that a task is attached to; those of old services stand in the service's spec. */
 export function networkRefs(
   spec: TaskSpec,

@@ -10,7 +10,8 @@ type Holding = { readonly what: string; readonly holder: string };
 
 /** Whether a change may give somebody an address or a port. */
 export function concernsAddresses(change: Change): boolean {
-  if (change.action !== 'update') return change.action === 'create' && change.kind !== 'task';
+  if (change.action !== 'update')
+    return change.action === 'create' && (change.kind !== 'task' || change.object.attached);
   if (change.kind === 'task') return change.object.attached && !change.old.attached;
   if (change.kind === 'node') return change.object.attachments !== change.old.attachments;
   if (change.kind === 'service') return change.object.endpoint !== change.old.endpoint;

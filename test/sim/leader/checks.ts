@@ -193,8 +193,8 @@ function checkSuccessorIsPrepared(
 const placeOf = ({ serviceId, slot }: TaskRow): string => `${serviceId}.${slot}`;
 
 const isAssignment = (change: TaskChange): boolean =>
-  change.action === 'update' &&
-  change.old.state < TaskState.ASSIGNED &&
+  (change.action === 'create' ||
+    (change.action === 'update' && change.old.state < TaskState.ASSIGNED)) &&
   change.object.state === TaskState.ASSIGNED;
 
 /** An update tells no more failures than it had slots: each fails once. */

@@ -12,6 +12,7 @@ import { controllersOf } from '../../../src/main/leader/leader.ts';
 import { LeaderLoop } from '../../../src/main/leader/loop.ts';
 import { inPieces } from '../../../src/main/leader/placement/pieces.ts';
 import { Placement } from '../../../src/main/leader/placement/placement.ts';
+import { DRAFTS } from '../../../src/main/leader/services/early-placement.ts';
 import { NO_VOLUME_WORK } from '../../../src/main/leader/volume-moves/volume-moves.ts';
 import type { Log } from '../../../src/main/log.ts';
 import { secretDrivers } from '../../../src/main/plugins/secret-drivers.ts';
@@ -34,6 +35,9 @@ import { leasedVolumes } from '../../../src/main/volumes/leases/leased-volumes.t
 
 /** Into pieces so small that the answers for a few tasks are cut too. */
 const cut: Cut<FromPlacement> = (messages) => inPieces(messages, 2);
+
+/** So small that a service of a few tasks needs several waves, and two services reach the maximum. */
+const FEW_DRAFTS = { ...DRAFTS, atOnce: 2, perWave: 4, max: 7 };
 
 /** The manager's process. */
 export type Host = {
@@ -165,9 +169,9 @@ export class SimulatedLeader {
     this.#served.begin();
     this.leases.start();
     const work = { ...NO_VOLUME_WORK, reports: this.#jobBoard, leases: this.leases };
-    loop.start(
-      [...controllersOf(leading, work), allocation, placement, nodes].map(watchedController),
-    );
+    const early = { placement, allocation: allocation.drafts, limits: FEW_DRAFTS };
+    const controllers = controllersOf(leading, work, undefined, early);
+    loop.start([...controllers, allocation, placement, nodes].map(watchedController));
     await loop.open();
     // Leadership may have been lost meanwhile.
     if (store.signal.aborted) return;

@@ -80,6 +80,7 @@ export function watchedController(controller: Controller): Controller {
     ...(controller.open && { open: (enqueue) => controller.open?.(enqueue) ?? assert.fail() }),
     ...(controller.canBatch && { canBatch: controller.canBatch }),
     name,
+    hasUnlimitedWaits: controller.hasUnlimitedWaits === true,
     get ignoresTasks() {
       return controller.ignoresTasks;
     },

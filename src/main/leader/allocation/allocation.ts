@@ -11,6 +11,8 @@ import type { OpenThreads, Outlet, Threads } from '../../threads/thread-options.
 import { ThreadPool } from '../../threads/thread-pool.ts';
 import { workerEntry } from '../../threads/entry.ts';
 import type { Controller, Leading, Reconciliation, Enqueue } from '../../store/controller.ts';
+import { AllocationDrafts } from './drafts.ts';
+import { addressesIn } from './facts.ts';
 import { AllocationMirror } from './mirror.ts';
 import { AllocationWriter, type Write } from './writer.ts';
 
@@ -30,6 +32,7 @@ type Knows = 'nothing' | 'some' | 'all';
 
 export class Allocation implements Controller {
   readonly name = 'allocation';
+  readonly drafts: AllocationDrafts;
   readonly #leading: Leading;
   readonly #threads: Threads<ToAllocator>;
   readonly #mirror: AllocationMirror;
@@ -59,6 +62,11 @@ export class Allocation implements Controller {
       send: (message) => void this.#lane?.send(message),
       write: (write) => this.#writer.add(write),
     });
+    this.drafts = new AllocationDrafts({
+      mirror: this.#mirror,
+      writer: this.#writer,
+      enqueue: () => this.#enqueue(),
+    });
     this.#threads = open({
       name: 'allocator',
       entry: workerEntry('allocator'),
@@ -68,6 +76,7 @@ export class Allocation implements Controller {
       onStart: (lane) => {
         this.#lane = lane;
         this.#knows = 'nothing';
+        this.drafts.waits.threadReplaced();
         this.#enqueue();
       },
       onMessages: (messages) => {
@@ -101,6 +110,11 @@ export class Allocation implements Controller {
     return this.#threads.stats();
   }
 
+  /** For tests: the number of tasks and drafts that wait for addresses or hold them. */
+  get mirrored(): number {
+    return this.#mirror.tasks.size;
+  }
+
   /** Address usage by network ID. Omits networks that have no addresses yet. */
   usage(): Promise<ReadonlyMap<string, Usage>> {
     const { promise, resolve } = Promise.withResolvers<ReadonlyMap<string, Usage>>();
@@ -119,7 +133,8 @@ export class Allocation implements Controller {
     const { store } = this.#leading;
     const isOver = (): boolean => lane !== this.#lane || lane?.dropped !== false;
     if (this.#knows === 'nothing') {
-      yield this.#writer.idle(); // the previous thread's results
+      // The previous thread's results must be in the store first.
+      yield Promise.all([this.#writer.idle(), this.#mirror.draftsSettled()]);
       if (isOver()) return undefined; // the next thread enqueues this again
       store.view((view) => this.#mirror.begin(view));
       this.#knows = 'some';
@@ -131,7 +146,7 @@ export class Allocation implements Controller {
       const isFirst = this.#knows === 'some' && !this.#mirror.hasNews;
       if (isFirst) this.#knows = 'all';
       if (this.#knows === 'all' && (isFirst || hasResults || this.#measuring.length > 0)) {
-        this.#mirror.endTurn(this.#measuring.length > 0);
+        this.drafts.waits.sent(this.#mirror.endTurn(this.#measuring.length > 0));
       }
       if (!this.#mirror.hasNews) return undefined;
       yield undefined;
@@ -173,6 +188,7 @@ export class Allocation implements Controller {
         return;
       }
       case 'tasks':
+        this.drafts.take(message);
         for (const write of taskWrites(message, this.#mirror)) this.#writer.add(write);
         return;
       case 'waiting':
@@ -189,6 +205,7 @@ export class Allocation implements Controller {
           ),
         );
       case 'turned':
+        this.drafts.turned(message.turn);
         return this.#mirror.turned(message.turn);
     }
   }
@@ -217,6 +234,7 @@ export class Allocation implements Controller {
     if (error instanceof StoreError && isLeadershipError(error)) return;
     log.warn({}, 'restarting the allocator');
     this.#lane = undefined;
+    this.drafts.waits.threadReplaced();
     void this.kill();
   }
 }
@@ -225,7 +243,7 @@ function isLeadershipError(error: StoreError): boolean {
   return error.code === 'NOT_LEADER' || error.code === 'LEADERSHIP_LOST';
 }
 
-/** One write for each task in the message, except tasks that have ended since. */
+/** One write for each task in the message, except drafts and tasks that have ended since. */
 function taskWrites(
   message: Extract<FromAllocator, { t: 'tasks' }>,
   { networks, tasks }: AllocationMirror,
@@ -234,10 +252,10 @@ function taskWrites(
   const writes: Write[] = [];
   for (const [i, number] of message.tasks.entries()) {
     const id = tasks.idOf(number);
-    if (id === '') continue;
+    if (id === '' || tasks.draftAt(number) !== undefined) continue;
     const addresses = ids.map((networkId, j) => {
       const text = message.addresses[i * ids.length + j] ?? '';
-      return { networkId, addresses: text === '' ? [] : text.split(',') };
+      return { networkId, addresses: addressesIn(text) };
     });
     writes.push({ op: 'task', id, addresses });
   }

@@ -111,6 +111,10 @@ export function portsOf(ports: readonly PortConfig[]): PublishedPort[] {
   }));
 }
 
+/** The addresses in one entry of the allocator's answer. */
+export const addressesIn = (text: string): readonly string[] =>
+  text === '' ? [] : text.includes(',') ? text.split(',') : [text];
+
 /** A network attachment with the aliases and driver options from the task's spec. */
 export function attachmentTo(
   network: Network,

@@ -17,15 +17,16 @@ import { isIngressNetwork } from '../../../shared/model/networks.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import type { ToAllocator } from '../../../shared/lanes/allocation.ts';
 import type { Network, Node, Service } from '../../../shared/wire/gen/objects.ts';
-import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
+import type { ServiceSpec, TaskSpec } from '../../../shared/wire/gen/specs.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
 import type { Change, TaskChange } from '../../store/transaction.ts';
 import type { TaskRow, View } from '../../store/view.ts';
+import type { Draft, Grant } from '../mirror/drafts.ts';
 import { type Mirrored, MirroredObjects } from '../mirror/objects.ts';
 import { MirroredTasks, NOBODY } from '../mirror/tasks.ts';
 import { askedOf, grantedOf, isOurs, portsOf, wantsVips } from './facts.ts';
 import { hostSubnets } from './host-subnets.ts';
-import { TaskGroups } from './task-groups.ts';
+import { type Shape, TaskGroups } from './task-groups.ts';
 import type { Write } from './writer.ts';
 
 type KnownService = Mirrored & {
@@ -41,11 +42,13 @@ export type MirrorOutlets = {
   readonly write: (write: Write) => void;
 };
 
+/** Drafts that want addresses for this spec of their service. */
+export type DraftRequest = { readonly service: Service; readonly drafts: readonly Draft[] };
+
 /** The lowest number; 0 means none. */
 const FIRST = 1;
 
-/** How the tasks of one service version are attached. */
-type TaskPlan = { readonly networks: readonly number[]; readonly wanted: readonly string[] };
+const NO_ADDRESSES: Grant = { networkIds: [], addresses: [] };
 
 const isIngress = (network: Network): boolean => isIngressNetwork(network.spec);
 
@@ -70,6 +73,9 @@ export class AllocationMirror {
   readonly nodes = new MirroredObjects<Mirrored>(FIRST);
   /** Only tasks that have or need an allocation. */
   readonly tasks = new MirroredTasks(FIRST);
+  /** Not sent yet. */
+  readonly draftRequests = new Set<DraftRequest>();
+  #onNoDrafts: (() => void) | undefined;
   /** By task number: 1 if the thread knows the task's node. */
   #isPlaced = new Uint8Array(0);
   readonly #outlets: MirrorOutlets;
@@ -87,7 +93,7 @@ export class AllocationMirror {
   /** Whether the hosts' subnets were sent since `sync` was called. */
   #hasSentHosts = false;
   /** By service and spec version; valid for one `sync`. */
-  readonly #plans = new Map<string, TaskPlan>();
+  readonly #shapes = new Map<string, Shape | undefined>();
 
   constructor(outlets: MirrorOutlets) {
     this.#outlets = outlets;
@@ -96,7 +102,27 @@ export class AllocationMirror {
   /** Whether `sync` has work to do. */
   get hasNews(): boolean {
     const { network, service, node, task } = this.#noted;
-    return task.size + service.size + node.size + network.size > 0 || this.#groups.hasGone;
+    const noted = task.size + service.size + node.size + network.size;
+    return noted + this.draftRequests.size > 0 || this.#groups.hasGone;
+  }
+
+  /** Resolves when each draft that was sent has been committed as a task, or dropped. */
+  draftsSettled(): Promise<void> {
+    if (this.tasks.drafts === 0) return Promise.resolve();
+    return new Promise((resolve) => (this.#onNoDrafts = resolve));
+  }
+
+  /** Releases a draft's addresses. */
+  dropDraft(id: string): void {
+    const number = this.tasks.endDraft(id);
+    if (number !== NOBODY) this.#taskGone(number);
+    this.#checkDrafts();
+  }
+
+  #checkDrafts(): void {
+    if (this.#onNoDrafts === undefined || this.tasks.drafts > 0) return;
+    this.#onNoDrafts();
+    this.#onNoDrafts = undefined;
   }
 
   /** Initializes a new thread: sends the address pools and marks everything as dirty. */
@@ -127,11 +153,12 @@ export class AllocationMirror {
     inOrder(node, byAge(view.nodes.all()));
   }
 
-  /** Ends a batch, which makes the thread allocate. */
-  endTurn(measures: boolean): void {
+  /** Ends a batch, which makes the thread allocate. Returns the turn's number. */
+  endTurn(measures: boolean): number {
     this.#turn += 1;
     if (measures) this.#send({ t: 'measure' });
     this.#send({ t: 'turn', turn: this.#turn });
+    return this.#turn;
   }
 
   /** Called when the thread has acknowledged a turn. */
@@ -154,6 +181,8 @@ export class AllocationMirror {
 
   /** Most status changes do not affect allocation. */
   #noteTask({ action, object: row }: TaskChange): void {
+    this.tasks.adopt(row);
+    this.#checkDrafts();
     const known = this.tasks.numberOf(row);
     const isNew = action === 'create' && row.attached && row.state <= TaskState.RUNNING;
     if (action === 'remove') {
@@ -173,7 +202,7 @@ export class AllocationMirror {
    * @returns whether anything was sent
    */
   sync(view: View, limit: number): boolean {
-    this.#plans.clear();
+    this.#shapes.clear();
     this.#hasResults = false;
     this.#hasSentHosts = false;
     const kinds = [
@@ -190,6 +219,12 @@ export class AllocationMirror {
         this.#noted[kind].delete(id);
         reconcile(id);
       }
+    }
+    for (const request of this.draftRequests) {
+      if (left <= 0) break;
+      left -= request.drafts.length;
+      this.draftRequests.delete(request);
+      this.#requestDrafts(view, request);
     }
     for (const message of this.#groups.take()) this.#send(message);
     return this.#hasResults;
@@ -356,14 +391,27 @@ export class AllocationMirror {
     const service = view.services.get(row.serviceId);
     // The services controller stops a task whose service was removed.
     if (row.serviceId !== '' && service === undefined) return;
-    const plan = this.#planOf(row, service);
-    const knownService = this.services.get(row.serviceId);
-    if (plan.networks.length === 0 && knownService === undefined) {
-      this.#outlets.write({ op: 'task', id: row.id, addresses: [] });
+    const key = row.serviceId === '' ? row.id : `${row.serviceId} ${row.specVersion}`;
+    const shape = this.#shapes.getOrInsertComputed(key, () =>
+      this.#shapeOf(row.shared().spec, service),
+    );
+    if (shape === undefined) this.#outlets.write({ op: 'task', id: row.id, addresses: [] });
+    else this.#groups.request(shape, this.#addTask(row), this.#nodeOf(row));
+  }
+
+  #requestDrafts(view: View, { service, drafts }: DraftRequest): void {
+    // The drafts wait for the end of a turn, even if nothing is sent for them.
+    this.#hasResults = true;
+    // The thread knows only committed specs.
+    if (view.services.get(service.id)?.spec !== service.spec) return;
+    const shape = this.#shapeOf(service.spec.task, service);
+    if (shape === undefined) {
+      const run = (): void => drafts.forEach((draft) => (draft.grant = NO_ADDRESSES));
+      this.#outlets.write({ op: 'call', run });
       return;
     }
-    const shape = { ...plan, service: knownService?.number ?? 0 };
-    this.#groups.request(shape, this.#addTask(row), this.#nodeOf(row));
+    for (const draft of drafts)
+      this.#groups.request(shape, this.#setPlaced(this.tasks.enterDraft(draft), false), 0);
   }
 
   /** Restores a task that an earlier leader or thread allocated. */
@@ -383,9 +431,12 @@ export class AllocationMirror {
   }
 
   #addTask(row: TaskRow): number {
-    const number = this.tasks.enter(row);
+    return this.#setPlaced(this.tasks.enter(row), row.nodeId !== '');
+  }
+
+  #setPlaced(number: number, isPlaced: boolean): number {
     this.#isPlaced = grownUint8(this.#isPlaced, number);
-    this.#isPlaced[number] = row.nodeId === '' ? 0 : 1;
+    this.#isPlaced[number] = isPlaced ? 1 : 0;
     return number;
   }
 
@@ -393,19 +444,17 @@ export class AllocationMirror {
     return this.nodes.get(row.nodeId)?.number ?? 0;
   }
 
-  #planOf(row: TaskRow, service: Service | undefined): TaskPlan {
-    const key = row.serviceId === '' ? row.id : `${row.serviceId} ${row.specVersion}`;
-    let plan = this.#plans.get(key);
-    if (plan === undefined) {
-      const refs = networkRefs(row.shared().spec, service);
-      const ours = refs.filter(({ target }) => this.networks.get(target) !== undefined);
-      plan = {
-        networks: ours.flatMap(({ target }) => this.networks.get(target)?.number ?? []),
-        wanted: ours.map(({ addresses }) => addresses.join(',')),
-      };
-      this.#plans.set(key, plan);
-    }
-    return plan;
+  /** What a task asks of the thread; undefined if nothing. */
+  #shapeOf(spec: TaskSpec, service: Service | undefined): Shape | undefined {
+    const known = service && this.services.get(service.id);
+    const refs = networkRefs(spec, service);
+    const ours = refs.filter(({ target }) => this.networks.get(target) !== undefined);
+    if (ours.length === 0 && known === undefined) return undefined;
+    return {
+      service: known?.number ?? 0,
+      networks: ours.flatMap(({ target }) => this.networks.get(target)?.number ?? []),
+      wanted: ours.map(({ addresses }) => addresses.join(',')),
+    };
   }
 }
 

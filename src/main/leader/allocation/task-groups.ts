@@ -1,7 +1,8 @@
 /** Batches task updates into one message per group of tasks with the same networks. */
 import type { ToAllocator } from '../../../shared/lanes/allocation.ts';
 
-type Shape = {
+/** How the tasks of one service version are attached. */
+export type Shape = {
   readonly service: number;
   readonly networks: readonly number[];
   readonly wanted: readonly string[];

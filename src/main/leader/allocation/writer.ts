@@ -20,7 +20,7 @@ import type { NetworkAttachment } from '../../../shared/wire/gen/objects.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { TaskState, TaskStatus } from '../../../shared/wire/gen/types.ts';
 import type { Store, Transaction } from '../../store/transaction.ts';
-import type { TaskRow } from '../../store/view.ts';
+import type { TaskRow, View } from '../../store/view.ts';
 import { asNodeLocal, attachmentTo, withGrant } from './facts.ts';
 
 /** The next batch starts when this one commits. A batch may span many event-loop iterations. */
@@ -46,7 +46,9 @@ export type Write =
   /** The task cannot be allocated yet; `text` is the reason. */
   | { readonly op: 'waits'; readonly id: string; readonly text: string }
   /** The task was never placed and is no longer wanted. */
-  | { readonly op: 'unwanted'; readonly id: string };
+  | { readonly op: 'unwanted'; readonly id: string }
+  /** Writes nothing, and runs once all earlier writes are on the head. */
+  | { readonly op: 'call'; readonly run: () => void };
 
 export type AllocationWriterOptions = {
   readonly store: Store;
@@ -128,6 +130,8 @@ export class AllocationWriter {
       }
       case 'task':
         return this.#allocate(tx, write);
+      case 'call':
+        return write.run();
       case 'waits': {
         const row = newTask(tx, write.id);
         if (row !== undefined && row.err !== write.text) {
@@ -165,8 +169,8 @@ export class AllocationWriter {
 }
 
 /** Builds a task's attachments from its allocated addresses and the networks in its spec. */
-function attachmentsOf(
-  tx: Transaction,
+export function attachmentsOf(
+  tx: View,
   addresses: readonly AddressIn[],
   refs: ReturnType<typeof networkRefs>,
 ): readonly NetworkAttachment[] {

@@ -68,5 +68,6 @@ const staysWithData = (view: View, row: TaskRow, node: Node): boolean =>
   bindingsOf(view, claimantOf(row)).some(({ record }) => isSticky(record?.value.mode)) &&
   constraintTest(row.shared().spec.placement?.constraints ?? [])(node);
 
-const concernsPlacement = (old: Node, node: Node): boolean =>
+/** Whether a change of a node can make tasks unfit for it. */
+export const concernsPlacement = (old: Node, node: Node): boolean =>
   old.spec !== node.spec || old.description !== node.description || old.role !== node.role;

@@ -15,6 +15,7 @@ import { claimsOf } from './facts.ts';
 import { FailedStarts, nodesThatFailed } from './failed-starts.ts';
 import { AS, meaning, type As } from './meaning.ts';
 import { PlacementNodes } from './nodes.ts';
+import type { Draft, TaskModel } from '../mirror/drafts.ts';
 import { MirroredTasks, NOBODY } from '../mirror/tasks.ts';
 import { NO_PIN, type Pin } from '../volumes/pin.ts';
 import { PlacementShapes } from './shapes.ts';
@@ -101,6 +102,7 @@ export class PlacementMirror {
 
   /** Records a created or updated task. */
   task(row: TaskRow): void {
+    this.#tasks.adopt(row);
     const as = this.#meaning(row);
     if (as === AS.none) this.#failedStarts.note(row);
     const known = this.#tasks.numberOf(row);
@@ -115,6 +117,36 @@ export class PlacementMirror {
     if (isOver && this.#sent[known] === AS.held && !wasInterrupted(row)) this.#failed.push(known);
     const node = as === AS.none || as === AS.waiting ? '' : row.nodeId;
     this.#setWant(known, as, node);
+  }
+
+  /** Adds drafts, which wait for a node like pending tasks. */
+  addDrafts(model: TaskModel, rules: NetworkRules, drafts: readonly Draft[]): void {
+    const shape = this.shapes.take(model, NO_PIN, rules, drafts.length);
+    for (const draft of drafts) {
+      const number = this.#tasks.enterDraft(draft);
+      this.#reset(number, shape);
+      this.#setWant(number, AS.waiting, '');
+    }
+  }
+
+  /** Releases a draft's node. @returns false if there is no such draft */
+  dropDraft(id: string): boolean {
+    const number = this.#tasks.endDraft(id);
+    if (number !== NOBODY) this.#forget(number);
+    return number !== NOBODY;
+  }
+
+  draftAt(number: number): Draft | undefined {
+    return this.#tasks.draftAt(number);
+  }
+
+  isUnsentDraft(id: string): boolean {
+    return this.#sent[this.#tasks.numberOfDraft(id)] === AS.none;
+  }
+
+  /** Whether new tasks of the service may have to avoid nodes (PL18). */
+  hasFailedStarts(serviceId: string): boolean {
+    return this.#failedStarts.has(serviceId);
   }
 
   /** Called when a running task begins or ceases to be leaving. */
@@ -135,9 +167,12 @@ export class PlacementMirror {
   taskGone(row: TaskRow): void {
     this.#failedStarts.forget(row);
     const known = this.#tasks.numberOf(row);
-    if (known === NOBODY) return;
-    this.#settle(known);
-    this.#setWant(known, AS.none, '');
+    if (known !== NOBODY) this.#forget(known);
+  }
+
+  #forget(number: number): void {
+    this.#settle(number);
+    this.#setWant(number, AS.none, '');
   }
 
   /** Called when a waiting task's pin or network rules have changed. */
@@ -250,16 +285,20 @@ export class PlacementMirror {
   /** @returns the task's new number */
   #enter(row: TaskRow, as: As): number {
     const number = this.#tasks.enter(row);
-    this.#grow(number);
     const pin = as === AS.waiting ? this.#pinOf(row) : NO_PIN;
-    this.#shape[number] = this.shapes.take(row, pin, this.#rulesOf(row));
+    this.#reset(number, this.shapes.take(row, pin, this.#rulesOf(row)));
+    this.#setWant(number, as, as === AS.waiting ? '' : row.nodeId);
+    return number;
+  }
+
+  #reset(number: number, shape: number): void {
+    this.#grow(number);
+    this.#shape[number] = shape;
     this.#want[number] = AS.none;
     this.#wantNode[number] = NOWHERE;
     this.#sent[number] = AS.none;
     this.#sentNode[number] = NOWHERE;
     this.#flags[number] = 0;
-    this.#setWant(number, as, as === AS.waiting ? '' : row.nodeId);
-    return number;
   }
 
   #grow(number: number): void {

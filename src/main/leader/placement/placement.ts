@@ -13,6 +13,7 @@ import type {
   GenericClaim,
   ToPlacement,
 } from '../../../shared/lanes/placement.ts';
+import { ASSIGNED_MESSAGE } from '../../../shared/model/allocation.ts';
 import { timestampOf } from '../../../shared/model/time.ts';
 import { TaskState, TaskStatus } from '../../../shared/wire/gen/types.ts';
 import type { Change, TaskPatch, Transaction } from '../../store/transaction.ts';
@@ -27,6 +28,8 @@ import { VolumeClaims } from '../volumes/claim.ts';
 import type { Pin } from '../volumes/pin.ts';
 import { claimOwnNode } from '../volumes/source-pin.ts';
 import { WaitingTasks } from '../volumes/waiting-tasks.ts';
+import type { NodeReservation, TaskModel } from '../mirror/drafts.ts';
+import { PlacementDrafts } from './drafts.ts';
 import { genericResources, isOffered } from './facts.ts';
 import { isAvailable, isOnlyDrained } from '../../../shared/model/node-status.ts';
 import { LeavingTasks } from './leaving-tasks.ts';
@@ -48,8 +51,7 @@ const PROPOSED_MAX = 50_000;
 /** Time for the thread to exit; its results are no longer needed. */
 const STOP_DEADLINE_MS = 250;
 
-/** Status messages for a chosen node and for a preassigned node. */
-const CHOSEN = 'scheduler assigned task to node';
+/** The status message for a preassigned node. */
 const CONFIRMED = 'scheduler confirmed task can run on preassigned node';
 
 const NO_CLAIMS: readonly GenericClaim[] = [];
@@ -67,6 +69,7 @@ export class Placement implements Controller {
   readonly #withVolumes: WaitingTasks;
   readonly #claims: VolumeClaims;
   readonly #verdicts = new PlacementVerdicts();
+  readonly #drafts: PlacementDrafts;
   readonly #threads: Threads<ToPlacement>;
   /** IDs of pending tasks that are no longer meant to run. */
   readonly #obsolete: string[] = [];
@@ -95,6 +98,14 @@ export class Placement implements Controller {
     inventory.watchContainers?.(repin);
     if (inventory.paths) inventory.paths.onChange = repin;
     this.#claims = new VolumeClaims(leading.env, inventory);
+    this.#drafts = new PlacementDrafts({
+      store: leading.store,
+      mirror: this.#mirror,
+      networks: this.#networks,
+      withVolumes: this.#withVolumes,
+      verdicts: this.#verdicts,
+      enqueue: () => this.#enqueue(),
+    });
     this.#threads = open({
       name: 'placement',
       entry: workerEntry('placement'),
@@ -132,6 +143,15 @@ export class Placement implements Controller {
     return { ...thread, tasks: this.#mirror.size };
   }
 
+  /** For tests: the number of tasks and drafts that wait for a node or hold one. */
+  get mirrored(): number {
+    return this.#mirror.size;
+  }
+
+  reserve(model: TaskModel): NodeReservation | undefined {
+    return this.#drafts.reserve(model);
+  }
+
   onChanges(changes: readonly Change[], enqueue: Enqueue): void {
     for (const change of changes) this.#note(change);
     this.#withVolumes.refresh(changes, (row) => this.#mirror.repin(row));
@@ -158,6 +178,7 @@ export class Placement implements Controller {
         if (isObsolete(change.object)) this.#obsolete.push(change.object.id);
         return this.#mirror.task(change.object);
       case 'node':
+        if (change.action === 'update') this.#drafts.noteNode(change.old, change.object);
         return this.#mirror.nodes.changed(change.object.id);
       case 'service':
         return this.#mirror.shapes.serviceChanged(change.object.id);
@@ -176,6 +197,7 @@ export class Placement implements Controller {
   #resync(): void {
     this.#isRestoring = true;
     this.#mirror.forgetSent();
+    this.#drafts.waits.threadReplaced();
     this.#enqueue();
   }
 
@@ -204,7 +226,11 @@ export class Placement implements Controller {
     const isBehind = this.#mirror.proposed > 0 || this.#mirror.pending > SYNC_BATCH;
     if (this.#isRestoring && !isBehind) this.#isRestoring = false;
     const how = { nowMs: env.nowMs(), limit: SYNC_BATCH, decide: !this.#isRestoring };
-    store.view((view) => this.#mirror.sync(view, how, (message) => void lane.send(message)));
+    const send = (message: ToPlacement): void => {
+      lane.send(message);
+      if (message.t === 'turn') this.#drafts.waits.sent(message.turn);
+    };
+    store.view((view) => this.#mirror.sync(view, how, send));
   }
 
   /** Handles the thread's messages. */
@@ -222,6 +248,7 @@ export class Placement implements Controller {
           break;
         case 'turned':
           this.#mirror.turned(message.turn);
+          this.#drafts.waits.turned(message.turn);
           break;
       }
     }
@@ -241,7 +268,10 @@ export class Placement implements Controller {
       const task = tasks[i] ?? -1;
       const claims = claimsOf.size === 0 ? NO_CLAIMS : (claimsOf.get(task) ?? NO_CLAIMS);
       const decision = this.#mirror.decided(task, nodes[i] ?? -1, claims);
-      if (decision !== undefined) decisions.push(decision);
+      if (decision === undefined) continue;
+      const draft = this.#mirror.draftAt(task);
+      if (draft === undefined) decisions.push(decision);
+      else draft.nodeId = decision.nodeId;
     }
   }
 
@@ -249,7 +279,7 @@ export class Placement implements Controller {
     const { store, env } = this.#leading;
     const timestamp = timestampOf(env.nowMs());
     const state = TaskState.ASSIGNED;
-    const chosen = TaskStatus.create({ state, timestamp, message: CHOSEN });
+    const chosen = TaskStatus.create({ state, timestamp, message: ASSIGNED_MESSAGE });
     const confirmed = TaskStatus.create({ state, timestamp, message: CONFIRMED });
     const written = store.batch(decisions, (tx, decision) => {
       const answer = this.#check(tx, decision);

@@ -6,9 +6,10 @@
 import { Int32List } from '../../../shared/kit/columns.ts';
 import { WeakCache } from '../../../shared/kit/weak-cache.ts';
 import type { Profile, ToPlacement } from '../../../shared/lanes/placement.ts';
-import type { TaskRow, TaskShared, View } from '../../store/view.ts';
+import type { TaskShared, View } from '../../store/view.ts';
 import { hostPortsOf, profileOf } from './facts.ts';
 import { NO_PIN, type Pin } from '../volumes/pin.ts';
+import type { TaskModel } from '../mirror/drafts.ts';
 import { Numbers } from '../mirror/numbers.ts';
 import { type NetworkRules, NO_RULES } from './task-networks.ts';
 
@@ -66,8 +67,8 @@ export class PlacementShapes {
     };
   }
 
-  /** Returns the task's shape and takes a reference to it, until `release`. */
-  take(row: TaskRow, pin: Pin = NO_PIN, rules: NetworkRules = NO_RULES): number {
+  /** Returns the task's shape and takes a reference to it for each of `tasks`, until `release`. */
+  take(row: TaskModel, pin: Pin = NO_PIN, rules: NetworkRules = NO_RULES, tasks = 1): number {
     const version = row.specVersion;
     // A task has the ports that its service had when it was allocated, which may be those of a later version.
     const ports = row.allocated ? hostPortsOf(row.endpoint()).join() : '';
@@ -78,7 +79,7 @@ export class PlacementShapes {
     const key = version < 0 ? '' : this.#keyOf(row.serviceId, version, own + rules.key);
     const shape =
       (version < 0 ? undefined : this.#byKey.get(key)) ?? this.#add(key, row, pin, rules);
-    shape.tasks++;
+    shape.tasks += tasks;
     this.#idle.delete(shape);
     return shape.number;
   }
@@ -192,7 +193,7 @@ export class PlacementShapes {
     this.#unsentProfiles = [];
   }
 
-  #add(key: string, row: TaskRow, pin: Pin, rules: NetworkRules): KnownShape {
+  #add(key: string, row: TaskModel, pin: Pin, rules: NetworkRules): KnownShape {
     const service = this.#takeService(row.serviceId);
     const profile =
       pin === NO_PIN && rules === NO_RULES
@@ -240,7 +241,7 @@ export class PlacementShapes {
     this.#serviceNumbers.release(service, turn);
   }
 
-  #profileFor(row: TaskRow): KnownProfile {
+  #profileFor(row: TaskModel): KnownProfile {
     // Tasks without their own networks or ports share the profile of their spec version.
     const shared = row.allocated ? undefined : row.shared();
     const found = shared === undefined ? undefined : this.#profileOfShared.get(shared);
@@ -250,7 +251,7 @@ export class PlacementShapes {
     return profile;
   }
 
-  #profileOfTask(row: TaskRow, pin: Pin, rules: NetworkRules): KnownProfile {
+  #profileOfTask(row: TaskModel, pin: Pin, rules: NetworkRules): KnownProfile {
     const facts = pinned(limited(profileOf(row.toTask()), rules), pin);
     const key = JSON.stringify(facts);
     const profile = this.#profiles.get(key) ?? {

@@ -31,7 +31,7 @@ export const NO_RULES: NetworkRules = { key: '', limits: [], avoided: [] };
 /** Each avoided node costs a level of preferences. */
 const AVOIDED_MAX = 16;
 
-type Needs = {
+export type Needs = {
   readonly key: string;
   readonly networks: readonly UsedNetwork[];
   /** The service has chosen its runtime, and may use either kind of node. */
@@ -64,7 +64,7 @@ export class TaskNetworks {
     return [...this.#groups.values()].flatMap((group) => {
       if (changed !== 'all' && !group.needs.networks.some(({ id }) => changed.has(id))) return [];
       const before = group.rules.key;
-      group.rules = this.#rules(group.needs);
+      group.rules = this.rulesFor(group.needs);
       return group.rules.key === before ? [] : [...group.taskIds];
     });
   }
@@ -76,7 +76,27 @@ export class TaskNetworks {
   /** Whether a waiting task may go to the node, after all decisions so far. */
   allows(taskId: string, nodeId: string): boolean {
     const needs = this.#tracked(taskId)?.needs;
-    if (needs === undefined) return true;
+    return needs === undefined || this.#allows(needs, nodeId);
+  }
+
+  /** Like `allows` and `propose`, for a task that is created with this node. */
+  claimDraft(taskId: string, needs: Needs, nodeId: string): boolean {
+    if (needs.networks.length === 0) return true;
+    if (!this.#allows(needs, nodeId)) return false;
+    const task = { needs, group: undefined, use: undefined };
+    this.#tasks.set(taskId, task);
+    this.#setUse(task, { nodeId, as: 'active' });
+    return true;
+  }
+
+  /** Withdraws the claim of a task that was not created. */
+  dropDraft(taskId: string): void {
+    const task = this.#tracked(taskId);
+    if (task !== undefined) this.#setUse(task, undefined);
+    this.#tasks.delete(taskId);
+  }
+
+  #allows(needs: Needs, nodeId: string): boolean {
     const node = this.#usage.node(nodeId);
     return !this.#limits(needs).some((limit) => isRefusedBy(limit, node));
   }
@@ -102,7 +122,7 @@ export class TaskNetworks {
       task.group ??= this.#groups.getOrInsertComputed(needs.key, () => ({
         needs,
         taskIds: new Set(),
-        rules: this.#rules(needs),
+        rules: this.rulesFor(needs),
       }));
       task.group.taskIds.add(id);
       return;
@@ -144,7 +164,7 @@ export class TaskNetworks {
       .filter(({ rule }) => rule !== 'kind' || !isExempt);
   }
 
-  #rules(needs: Needs): NetworkRules {
+  rulesFor(needs: Needs): NetworkRules {
     const limits = this.#limits(needs);
     // A first task on a worker without WireGuard would confine an encrypted network to that host.
     const isFirst =
@@ -158,7 +178,7 @@ export class TaskNetworks {
   }
 }
 
-function needsOf(row: TaskRow): Needs {
+export function needsOf(row: Pick<TaskRow, 'toTask'>): Needs {
   const { networks: attachments, serviceAnnotations } = row.toTask();
   const networks = attachments.flatMap(({ network }) => {
     if (network === undefined) return [];

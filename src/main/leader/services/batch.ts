@@ -24,6 +24,9 @@ const BYTES_BESIDE_SPEC = 1024;
 export const tasksPerWrite = (specBytes: number): number =>
   Math.min(CHANGES_MAX, Math.max(1, Math.floor(BYTES_MAX / (specBytes + BYTES_BESIDE_SPEC))));
 
+export const taskName = ({ spec }: Service, slot: SlotKey, id: string): string =>
+  `${spec.annotations.name}.${slot}.${id}`;
+
 export class Batch {
   readonly #env: Leading['env'];
   readonly #service: Service;
@@ -121,7 +124,7 @@ export class Batch {
     const now = timestampOf(this.#env.nowMs());
     const rows = slots.map((slot): NewTask => {
       const id = this.#env.newId();
-      const name = `${service.spec.annotations.name}.${slot}.${id}`;
+      const name = taskName(service, slot, id);
       return typeof slot === 'number'
         ? { id, slot, nodeId: '', name }
         : { id, slot: 0, nodeId: slot, name };

@@ -29,6 +29,9 @@ export const backKey = (nodeId: string): string => `${BACK}${nodeId}`;
 /** A service's dependencies. */
 export const waitKey = (serviceId: string): string => `${WAIT}${serviceId}`;
 
+/** The timeouts of early placement. */
+export const DRAFTS_KEY = 'drafts ';
+
 export function subjectOf(key: string): Subject {
   if (key.startsWith(ROLLOUT)) return { kind: 'rollout', serviceId: key.slice(ROLLOUT.length) };
   if (key.startsWith(NODE)) return { kind: 'node', nodeId: key.slice(NODE.length), isBack: false };

@@ -18,9 +18,11 @@ import type { SlotKey } from './core/ledger.ts';
 import { isGlobal } from './core/rules.ts';
 import { slotOf } from './core/survey.ts';
 import { endedByItself, hasEnded, isDead, isLost, isWanted } from './core/tasks.ts';
+import { type EarlyOptions, EarlyPlacement } from './early-placement.ts';
 import {
   canBatchSlots,
   backKey,
+  DRAFTS_KEY,
   nodeKey,
   rolloutKey,
   serviceKey,
@@ -42,16 +44,23 @@ const REMOVED_AT_ONCE = 100;
 
 export class Services implements Controller {
   readonly name = 'services';
+  readonly hasUnlimitedWaits = true;
   readonly #leading: Leading;
   readonly #slots: Slots;
   readonly #waits: Waits;
   /** IDs of global services; may include removed ones. */
   readonly #global = new Set<string>();
 
-  constructor(leading: Leading, puller?: Puller) {
+  /** @param early without it, every task is created before it is placed */
+  constructor(leading: Leading, puller?: Puller, early?: EarlyOptions) {
     this.#leading = leading;
     this.#waits = new Waits(leading);
-    this.#slots = new Slots(leading, this.#waits, puller);
+    this.#slots = new Slots(
+      leading,
+      this.#waits,
+      puller,
+      early && new EarlyPlacement(leading, early),
+    );
   }
 
   onChanges(changes: readonly Change[], enqueue: Enqueue): void {
@@ -145,6 +154,7 @@ export class Services implements Controller {
   readonly canBatch = canBatchSlots;
 
   *reconcile(key: string, enqueue: Enqueue, more: readonly string[]): Reconciliation {
+    if (key === DRAFTS_KEY) return this.#slots.early?.expire();
     const subject = subjectOf(key);
     if (subject.kind === 'node') {
       yield* this.#reconcileNode(subject.nodeId, subject.isBack, enqueue);

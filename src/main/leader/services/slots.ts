@@ -8,6 +8,7 @@ import type { TaskRow } from '../../store/view.ts';
 import type { Leading, Enqueue } from '../../store/controller.ts';
 import { StartGate } from '../volumes/start-gate.ts';
 import { Batch } from './batch.ts';
+import type { EarlyPlacement } from './early-placement.ts';
 import { ProbeSlots } from './probe-slots.ts';
 import type { SlotKey } from './core/ledger.ts';
 import { type Gate, planSlot, type SlotPlan } from './core/plan-slot.ts';
@@ -56,11 +57,13 @@ export class Slots {
   readonly probeSlots = new ProbeSlots();
   readonly startGate: StartGate;
   readonly pulls: SlotPulls;
+  readonly early: EarlyPlacement | undefined;
   readonly #rules = new WeakCache<Service, Rules>();
   readonly #waits: Waits;
   #ledSinceMs: number | undefined;
 
-  constructor(leading: Leading, waits: Waits, puller?: Puller) {
+  constructor(leading: Leading, waits: Waits, puller?: Puller, early?: EarlyPlacement) {
+    this.early = early;
     this.pulls = new SlotPulls(puller);
     this.leading = leading;
     this.#waits = waits;
@@ -128,12 +131,29 @@ export class Slots {
     if (this.records.has(id)) enqueue(rolloutKey(id));
   }
 
+  /** The desired state of a slot's first task. */
+  #firstDesired(service: Service): TaskState {
+    const isHeld = (this.#waits.obstacle(service) ?? '') !== '';
+    const { goal, writesData } = this.rulesOf(service);
+    return isHeld || writesData ? TaskState.READY : goal;
+  }
+
+  /** Like `fill`, but places the tasks first where that is possible. Only the survey may wait for that. */
+  *fillPlaced(service: Service, slots: Iterable<number>, enqueue: Enqueue): Part {
+    if (this.rulesOf(service).isHalted) return;
+    const desired = (): TaskState => this.#firstDesired(service);
+    const isCurrent = (): boolean => this.current(service) !== undefined;
+    const fill = { service, desired, isCurrent, enqueue };
+    yield* this.fill(
+      service,
+      this.early === undefined ? slots : yield* this.early.place(fill, slots),
+    );
+  }
+
   /** Creates a task in each of these empty slots. */
   *fill(service: Service, slots: Iterable<SlotKey>): Part {
-    const isHeld = (this.#waits.obstacle(service) ?? '') !== '';
-    const { goal, writesData, isHalted } = this.rulesOf(service);
-    if (isHalted) return;
-    const desired = isHeld || writesData ? TaskState.READY : goal;
+    if (this.rulesOf(service).isHalted) return;
+    const desired = this.#firstDesired(service);
     const batch = new Batch(this.leading, service);
     for (const slot of slots) {
       batch.add(slot, [{ kind: 'create', desired }]);

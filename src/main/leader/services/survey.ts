@@ -46,7 +46,7 @@ export function* surveyService(slots: Slots, service: Service, enqueue: Enqueue)
   if (slots.current(service) === undefined) return;
   // Validation accepts no larger number; a stored service that has one keeps its slots.
   if (wanted !== undefined && wanted <= REPLICAS_MAX) {
-    yield* slots.fill(service, survey.held.free(wanted - survey.held.size));
+    yield* slots.fillPlaced(service, survey.held.free(wanted - survey.held.size), enqueue);
   }
   records.endSurvey(service);
 }

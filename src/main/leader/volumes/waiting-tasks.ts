@@ -22,6 +22,8 @@ import { withKeptFiles } from './file-pin.ts';
 import { claimSources, withSources } from './source-pin.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 
+type Model = Pick<TaskRow, 'serviceId' | 'shared'>;
+
 type Waiting = {
   readonly serviceId: string;
   /** The names of its volumes, expanded and as written. */
@@ -45,24 +47,28 @@ export class WaitingTasks {
 
   /** Starts to track a task that waits for a node, if it has data on one. */
   add(row: TaskRow): Pin {
+    if (!this.mayBePinned(row)) return NO_PIN;
     const { spec } = row.shared();
     const mounts = localVolumesOf(spec);
     const files = keptVersionsOf(spec);
     const hasBinds = dataBindsOf(spec).length + files.length > 0;
     const followsTasks = this.#followsTasks(row) || files.some(({ isState }) => isState);
-    if (
-      !followsTasks &&
-      mounts.length === 0 &&
-      !hasBinds &&
-      !writesSharableData(spec) &&
-      !this.#hasAnonymousVolumes(row)
-    )
-      return NO_PIN;
     const claimant = claimantOf(row);
     const names = mounts.flatMap(({ source }) => [source, volumeNameOf(source, claimant).name]);
     const pin = this.#store.view((view) => this.#pinOf(view, row));
     this.#tasks.set(row.id, { serviceId: row.serviceId, names, hasBinds, followsTasks, pin });
     return pin;
+  }
+
+  /** Whether data or other tasks can decide the task's node. */
+  mayBePinned(task: Model): boolean {
+    const { spec } = task.shared();
+    return (
+      localVolumesOf(spec).length + keptVersionsOf(spec).length + dataBindsOf(spec).length > 0 ||
+      this.#followsTasks(task) ||
+      writesSharableData(spec) ||
+      this.#hasAnonymousVolumes(task)
+    );
   }
 
   #pinOf(view: View, row: TaskRow): Pin {
@@ -79,7 +85,7 @@ export class WaitingTasks {
   }
 
   /** A task may be older than its service's group. */
-  #followsTasks(row: TaskRow): boolean {
+  #followsTasks(row: Model): boolean {
     const service = this.#store.view((view) => view.services.get(row.serviceId));
     return (
       (service !== undefined && needsOneHost(service.spec)) ||
@@ -87,7 +93,7 @@ export class WaitingTasks {
     );
   }
 
-  #hasAnonymousVolumes({ serviceId }: TaskRow): boolean {
+  #hasAnonymousVolumes({ serviceId }: Model): boolean {
     if (serviceId === '') return false;
     return this.#store.view((view) => {
       const service = view.services.get(serviceId);

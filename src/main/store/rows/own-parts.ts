@@ -13,6 +13,7 @@ import {
   VolumeAttachment,
 } from '../../../shared/wire/gen/types.ts';
 import { EMPTY_BYTES, Reader, Writer } from '../../../shared/wire/runtime.ts';
+import type { NewTask } from '../transaction.ts';
 import { FLAG } from './row-pages.ts';
 
 export type Body = Pick<
@@ -34,6 +35,7 @@ export const BODY_TAG = {
 export const RUNTIME_TAG = { container: 42, ports: 50 } as const;
 
 const ANNOTATIONS_NAME_TAG = 10;
+const ATTACHMENT_ADDRESS_TAG = 18;
 const NO_FIELDS: ReadonlySet<number> = new Set<number>();
 const writer = new Writer(16_384);
 
@@ -90,13 +92,32 @@ function writeAllocated(w: Writer, patch: BodyPatch): void {
   }
 }
 
-/** Returns an encoder for bodies that differ only in their name. */
-export function bodyTemplate(body: Body): (name: string) => Uint8Array {
-  const rest = new Uint8Array(written((w) => writeAfterName(w, body)));
+/** Returns an encoder for bodies that differ only in their name and addresses. */
+export function bodyTemplate(
+  body: Body,
+): (name: string, addresses?: NewTask['addresses']) => Uint8Array {
+  const rest = new Uint8Array(written((w) => writeAfterName(w, { ...body, networks: [] })));
+  // The addresses go between these parts, where a plain encoding has them.
+  const networks = body.networks.map(({ network, addresses, ...after }) => ({
+    before: NetworkAttachment.encode(NetworkAttachment.create({ network, addresses })),
+    after: NetworkAttachment.encode(NetworkAttachment.create(after)),
+  }));
   const annotations = Annotations.encode({ ...body.annotations, name: '' });
-  return (name) =>
+  return (name, addresses) =>
     written((w) => {
       w.raw(rest);
+      for (let i = networks.length - 1; i >= 0; i -= 1) {
+        const end = w.length;
+        w.raw(networks[i]!.after);
+        const own = addresses?.[i] ?? [];
+        for (let j = own.length - 1; j >= 0; j -= 1) {
+          w.string(own[j]!);
+          w.varint(ATTACHMENT_ADDRESS_TAG);
+        }
+        w.raw(networks[i]!.before);
+        w.close(end);
+        w.varint(BODY_TAG.networks);
+      }
       const mark = w.length;
       w.raw(annotations);
       if (name !== '') {

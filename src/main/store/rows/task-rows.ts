@@ -113,8 +113,8 @@ export class TaskRows implements TaskStorage {
     const bodyOf = bodyTemplate(whole);
     const model = this.#contents.fromTask(whole);
     this.#contents.setCreated(model, context.now);
-    for (const [index, { id, slot, nodeId, name }] of tasks.entries()) {
-      const row = this.#contents.copyAs(model, { id, slot, nodeId, body: bodyOf(name) });
+    for (const [index, { id, slot, nodeId, name, addresses }] of tasks.entries()) {
+      const row = this.#contents.copyAs(model, { id, slot, nodeId, body: bodyOf(name, addresses) });
       this.#write('create', row, bases[index]!, context);
     }
     this.#contents.free(model);
