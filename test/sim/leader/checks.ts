@@ -11,6 +11,7 @@ import {
   UpdateConfigUpdateOrder,
 } from '../../../src/shared/wire/gen/types.ts';
 import { checkAddresses, concernsAddresses } from './addresses.ts';
+import { checkPlacedEarly } from './drafts.ts';
 import { UpdatePace } from './pace.ts';
 import { checkRoom } from './room.ts';
 import {
@@ -82,6 +83,8 @@ export class Checks {
       this.#stopped.delete(row.id);
       return;
     }
+    if (action === 'create' && isAssignment(change))
+      checkPlacedEarly(row, nodeAt(row, changes, view));
     checkProgress(change);
     checkSlot(row, view);
     const isStopped = !isWanted(row) && !hasEnded(row);

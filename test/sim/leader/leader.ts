@@ -10,31 +10,27 @@ import type { LeaderClock } from '../../../src/main/leader/clock.ts';
 import type { Leading } from '../../../src/main/store/controller.ts';
 import { controllersOf } from '../../../src/main/leader/leader.ts';
 import { LeaderLoop } from '../../../src/main/leader/loop.ts';
-import { inPieces } from '../../../src/main/leader/placement/pieces.ts';
 import { Placement } from '../../../src/main/leader/placement/placement.ts';
 import { DRAFTS } from '../../../src/main/leader/services/early-placement.ts';
 import { NO_VOLUME_WORK } from '../../../src/main/leader/volume-moves/volume-moves.ts';
 import type { Log } from '../../../src/main/log.ts';
 import { secretDrivers } from '../../../src/main/plugins/secret-drivers.ts';
 import { implement } from '../../../src/main/rpc/service.ts';
+import { refusal } from '../../../src/main/store/refusals.ts';
 import { TermStore } from '../../../src/main/store/term-store.ts';
 import type { Store } from '../../../src/main/store/transaction.ts';
 import { JobBoard } from '../../../src/main/volumes/moves/job-board.ts';
 import type { Env } from '../../../src/shared/kit/env.ts';
-import type { Cut } from '../../../src/shared/lanes/listen.ts';
-import type { FromPlacement } from '../../../src/shared/lanes/placement.ts';
-import { Allocator } from '../../../src/workers/allocator/core/allocator.ts';
-import { Turns as PlacementTurns } from '../../../src/workers/placement/turns.ts';
+import type { Task } from '../../../src/shared/wire/gen/objects.ts';
+import { TaskState } from '../../../src/shared/wire/gen/types.ts';
+import type { Init } from '../../../src/shared/wire/runtime.ts';
 import type { World } from '../world.ts';
+import { type Breakable, openAllocator, openPlacement, type Thread } from './cores.ts';
 import { logOf } from './log.ts';
-import { SimulatedThreads } from './threads.ts';
 import { WitnessedNodes } from './witnessed-nodes.ts';
 import { storeOf, watchedController } from './writers.ts';
 import { LeaseBoard } from '../../../src/main/volumes/leases/lease-board.ts';
 import { leasedVolumes } from '../../../src/main/volumes/leases/leased-volumes.ts';
-
-/** Into pieces so small that the answers for a few tasks are cut too. */
-const cut: Cut<FromPlacement> = (messages) => inPieces(messages, 2);
 
 /** So small that a service of a few tasks needs several waves, and two services reach the maximum. */
 const FEW_DRAFTS = { ...DRAFTS, atOnce: 2, perWave: 4, max: 7 };
@@ -50,12 +46,11 @@ export type Host = {
   readonly clockErrorMs: () => number;
 };
 
-export type Thread = 'allocator' | 'placement';
-
 /** What runs while this manager leads. */
 type Term = {
   readonly loop: LeaderLoop;
   readonly allocation: Allocation;
+  readonly placement: Placement;
 };
 
 export class SimulatedLeader {
@@ -74,7 +69,8 @@ export class SimulatedLeader {
   readonly #jobBoard: JobBoard;
   /** What serves term after term. */
   readonly #served: TermStore;
-  readonly #threads = new Map<Thread, { breakNext: boolean }>();
+  readonly #threads = new Map<Thread, Breakable>();
+  #failsNextCreation = false;
   /** From the moment in which leadership was gained until it is lost. */
   #granted: TermStore | undefined;
   /** The last one that began. */
@@ -150,6 +146,27 @@ export class SimulatedLeader {
     if (threads !== undefined) threads.breakNext = true;
   }
 
+  hangThread(which: Thread, ms: number): void {
+    this.#threads.get(which)?.hang(ms);
+  }
+
+  /** The next write that creates placed tasks is rejected. */
+  failNextCreation(): void {
+    this.#failsNextCreation = true;
+  }
+
+  /** The tasks and drafts that have a number in one of the threads. */
+  mirroredIds(): readonly string[] {
+    const term = this.#term;
+    return [...(term?.placement.mirroredIds() ?? []), ...(term?.allocation.mirroredIds() ?? [])];
+  }
+
+  readonly #onCreate = ({ status }: Init<Task>): void => {
+    if (!this.#failsNextCreation || status?.state !== TaskState.ASSIGNED) return;
+    this.#failsNextCreation = false;
+    throw refusal('TOO_LARGE');
+  };
+
   #next(change: () => Promise<void>): void {
     this.#transition = this.#transition.then(change).catch(this.#host.world.fail);
   }
@@ -160,18 +177,23 @@ export class SimulatedLeader {
     const log = this.#log;
     const leading = { store, env: this.#env, log };
     const partOf = (name: string): Leading => ({ ...leading, store: storeOf(name, store) });
-    const allocation = this.#allocation(partOf('allocation'));
-    const placement = this.#placement(partOf('placement'));
-    const nodes = new WitnessedNodes(partOf('nodes'), this.#host.world, this.#host.name);
+    const { world, clockErrorMs } = this.#host;
+    const allocation = new Allocation(partOf('allocation'), openAllocator(world, this.#threads));
+    const placement = new Placement(
+      partOf('placement'),
+      openPlacement(world, this.#threads, clockErrorMs),
+    );
+    const nodes = new WitnessedNodes(partOf('nodes'), world, this.#host.name);
     const loop = new LeaderLoop({ store, clock: this.#host.clock(), turns, log });
-    this.#term = { loop, allocation };
+    this.#term = { loop, allocation, placement };
     this.#host.world.leaderships += 1;
     this.#served.begin();
     this.leases.start();
     const work = { ...NO_VOLUME_WORK, reports: this.#jobBoard, leases: this.leases };
     const early = { placement, allocation: allocation.drafts, limits: FEW_DRAFTS };
     const controllers = controllersOf(leading, work, undefined, early);
-    loop.start([...controllers, allocation, placement, nodes].map(watchedController));
+    const all = [...controllers, allocation, placement, nodes];
+    loop.start(all.map((controller) => watchedController(controller, this.#onCreate)));
     await loop.open();
     // Leadership may have been lost meanwhile.
     if (store.signal.aborted) return;
@@ -186,40 +208,6 @@ export class SimulatedLeader {
     this.leases.stop();
     await this.#dispatcher.stop(false);
     await term?.loop.close();
-  }
-
-  #allocation(leading: Leading): Allocation {
-    return new Allocation(leading, (options) => {
-      const threads = new SimulatedThreads(options, this.#host.world, (lane) => {
-        const core = new Allocator();
-        return {
-          handle: (messages) => {
-            for (const answer of core.step(messages)) lane.send(answer);
-            return undefined;
-          },
-        };
-      });
-      this.#threads.set('allocator', threads);
-      return threads;
-    });
-  }
-
-  #placement(leading: Leading): Placement {
-    const { world, clockErrorMs } = this.#host;
-    return new Placement(leading, (options) => {
-      const threads = new SimulatedThreads({ ...options, cut }, world, (lane) => {
-        const core = new PlacementTurns();
-        return {
-          handle: (messages) => {
-            const errorMs = clockErrorMs();
-            const againMs = core.handle(messages, lane, world.time.nowMs() + errorMs);
-            return againMs === undefined ? undefined : againMs - errorMs;
-          },
-        };
-      });
-      this.#threads.set('placement', threads);
-      return threads;
-    });
   }
 
   #controlContext(): ControlContext {

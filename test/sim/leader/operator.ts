@@ -12,7 +12,7 @@ import type { World } from '../world.ts';
 import type { SimulatedLeader } from './leader.ts';
 import { type Choices, nameIn } from './choices.ts';
 import { isAlive } from './model.ts';
-import { calmSpec, type Mode, modeOf, randomSlots, randomSpec } from './specs.ts';
+import { calmSpec, type Mode, modeOf, randomSlots, randomSpec, REPLICAS_MAX } from './specs.ts';
 import type { Stage } from './stage.ts';
 
 const SERVICES_MAX = 6;
@@ -63,6 +63,30 @@ export class Operator {
       () => (random.chance(30) ? this.#remove(service) : this.#scale(service)),
     ];
     await random.pick(acts)();
+  }
+
+  /** Begins to create a replicated service, or to scale one up. Returns its name. */
+  grow(random: Choices, run: (work: Promise<void>) => void): string {
+    const replicated = this.#services.filter((each) => modeCase(each) === 'replicated');
+    const isFull = this.#services.length >= SERVICES_MAX;
+    if (replicated.length > 0 && (isFull || random.chance(50))) {
+      const service = random.pick(replicated);
+      run(this.#scale(service, REPLICAS_MAX));
+      return service.spec.annotations.name;
+    }
+    const name = `s${(this.#names += 1)}`;
+    if (!isFull) run(this.#createWith(randomSpec(random, name, 'replicated'), 'replicated'));
+    return name;
+  }
+
+  async changeNode(random: Choices): Promise<void> {
+    await this.#setNode(random.pick([ACTIVE, PAUSE, DRAIN]), 'hdd', random.pick(this.#nodes));
+  }
+
+  async changeService(random: Choices, name: string): Promise<void> {
+    const service = this.#services.find(({ spec }) => spec.annotations.name === name);
+    if (service === undefined) return;
+    await (random.chance(50) ? this.#remove(service) : this.#scale(service, randomSlots(random)));
   }
 
   /** Wants only what can be, so that the cluster can come to rest. */
@@ -187,8 +211,11 @@ export class Operator {
       'globalJob',
     ]);
     const name = `s${(this.#names += 1)}`;
-    const spec = randomSpec(this.#random, name, mode);
-    await this.#ask(`create ${mode} ${name}`, (control) =>
+    await this.#createWith(randomSpec(this.#random, name, mode), mode);
+  }
+
+  async #createWith(spec: Init<ServiceSpec>, mode: Mode): Promise<void> {
+    await this.#ask(`create ${mode} ${spec.annotations?.name}`, (control) =>
       control.ask('operator', 'CreateService', { spec }),
     );
   }
@@ -204,9 +231,8 @@ export class Operator {
     );
   }
 
-  async #scale(service: Service): Promise<void> {
+  async #scale(service: Service, slots = randomSlots(this.#random)): Promise<void> {
     const { id: serviceId, meta } = service;
-    const slots = randomSlots(this.#random);
     const spec = { ...service.spec, mode: modeOf(modeCase(service), slots) };
     await this.#ask(`scale ${service.spec.annotations.name} to ${slots}`, (control) =>
       control.ask('operator', 'UpdateService', { serviceId, serviceVersion: meta.version, spec }),

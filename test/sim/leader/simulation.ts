@@ -12,6 +12,7 @@ import type { Listen } from '../trace.ts';
 import { EPOCH_MS, errorOf, World } from '../world.ts';
 import { alone } from './alone.ts';
 import { Checks } from './checks.ts';
+import { type Around, checkDraftsEnd, disturbDrafts } from './drafts.ts';
 import { GroupStage } from './group.ts';
 import { Choices, nameIn } from './choices.ts';
 import { Operator } from './operator.ts';
@@ -28,6 +29,8 @@ const GROUP_EVERY = 10n;
 /** The share of runs that end with an update that cannot proceed. */
 const STALL_PERCENT = 30;
 const DELETION_PERCENT = 10;
+/** The share of events that are followed by a fault during early placement. */
+const DRAFTS_PERCENT = 15;
 const NODES_MAX = 4;
 const EVENTS = 25;
 /** Between two events. */
@@ -117,6 +120,7 @@ class Simulation {
   readonly #random: Choices;
   /** A stream of its own, so that restarts and partitions do not shift the other draws. */
   readonly #outageChoices: Choices;
+  readonly #draftChoices: Choices;
   readonly #workers: readonly SimulatedWorker[];
   readonly #operator: Operator;
   readonly #checks: Checks;
@@ -128,6 +132,7 @@ class Simulation {
   constructor(world: World, stage: Stage, seed: bigint, scenario: NewScenario | undefined) {
     const choices = new Choices(~seed);
     this.#outageChoices = new Choices(seed << 32n);
+    this.#draftChoices = new Choices((seed << 32n) + 1n);
     this.#world = world;
     this.#stage = stage;
     this.#random = choices;
@@ -163,6 +168,8 @@ class Simulation {
       this.#recover();
       this.#happen();
       if (this.#outageChoices.chance(8)) this.#beginOutage();
+      if (this.#scenario === undefined && this.#draftChoices.chance(DRAFTS_PERCENT))
+        this.#count(await disturbDrafts(this.#around, this.#draftChoices));
       if (this.#random.chance(this.#stage.lossPercent)) await this.#interrupt();
     }
     await this.#calm();
@@ -247,6 +254,10 @@ class Simulation {
     happen();
   }
 
+  get #around(): Around {
+    return { world: this.#world, stage: this.#stage, operator: this.#operator };
+  }
+
   async #interrupt(): Promise<void> {
     if (!this.#stage.leader().isLeading) return;
     await this.#world.pass(this.#world.upTo(this.#random.pick(MIDST_MS)));
@@ -257,6 +268,8 @@ class Simulation {
 
   async #calm(): Promise<void> {
     this.#world.note('no more faults');
+    // A new leader would forget the reservations that have leaked under this one.
+    await checkDraftsEnd(this.#around);
     this.#stage.begin();
     this.#stage.delayCommits(0);
     for (const worker of this.#workers) {
@@ -284,6 +297,7 @@ class Simulation {
     assert.equal(stage.store.appliedIndex, index, 'somebody writes at rest');
     await this.#during(this.#operator.fill());
     await this.#settle('when all is filled');
+    await checkDraftsEnd(this.#around);
     const usage = await this.#during(stage.leader().usage());
     this.#isAtRest = true;
     stage.begin();
@@ -384,6 +398,8 @@ class Simulation {
           ? `${object.slot} on ${object.nodeId} ${nameIn(TaskState, object.state)} of ${nameIn(TaskState, object.desiredState)}`
           : '';
       this.#world.note(`${action} ${kind} ${object.id} ${what}`);
+      if (kind === 'task' && action === 'create' && object.state === TaskState.ASSIGNED)
+        this.#count('a task is created with its node');
     }
   }
 }

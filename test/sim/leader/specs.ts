@@ -17,7 +17,7 @@ const { STOP_FIRST, START_FIRST } = UpdateConfigUpdateOrder;
 const { INGRESS, HOST } = PortConfigPublishMode;
 
 /** Slots of one service. */
-const REPLICAS_MAX = 6;
+export const REPLICAS_MAX = 6;
 
 const ONE_GPU = {
   resource: { case: 'discreteResourceSpec', value: { kind: 'gpu', value: 1 } },

@@ -123,6 +123,12 @@ export class SimulatedThreads<Out, In> implements Threads<Out> {
 
   /** The thread dies in the midst of its next answers. */
   breakNext = false;
+  #hangsUntilMs = 0;
+
+  /** The thread handles no message for this long. */
+  hang(ms: number): void {
+    this.#hangsUntilMs = this.#world.time.nowMs() + ms;
+  }
 
   #begin(): void {
     if (this.#isStopped || this.#life !== undefined) return;
@@ -167,6 +173,8 @@ export class SimulatedThreads<Out, In> implements Threads<Out> {
     life.isPlanned = false;
     if (life.core === undefined) return;
     const { time, random } = this.#world;
+    if (time.nowMs() < this.#hangsUntilMs)
+      return this.#plan(life, this.#hangsUntilMs - time.nowMs() + 1);
     const againMs = life.core.handle(life.lane.take(1 + random.below(2 * FULL)));
     if (this.breakNext && life.answers.length > 0) {
       this.breakNext = false;

@@ -10,7 +10,9 @@ import type {
   Transaction,
   WritableTable,
 } from '../../../src/main/store/transaction.ts';
+import type { Task } from '../../../src/shared/wire/gen/objects.ts';
 import { TaskState } from '../../../src/shared/wire/gen/types.ts';
+import type { Init } from '../../../src/shared/wire/runtime.ts';
 import { nameIn } from './choices.ts';
 
 /** Changes in one write of a controller. */
@@ -73,8 +75,11 @@ export function storeOf(writer: string, store: Store): Store {
   });
 }
 
+/** Called after tasks were created from a template. If it throws, the write fails. */
+type OnCreate = (template: Init<Task>) => void;
+
 /** The controller, whose writes are watched. */
-export function watchedController(controller: Controller): Controller {
+export function watchedController(controller: Controller, onCreate?: OnCreate): Controller {
   const { name } = controller;
   return {
     ...(controller.open && { open: (enqueue) => controller.open?.(enqueue) ?? assert.fail() }),
@@ -91,7 +96,7 @@ export function watchedController(controller: Controller): Controller {
         for (;;) {
           const { done, value } = reconcile.next();
           if (done === true) return value;
-          yield typeof value === 'function' ? (tx) => value(watched(name, tx)) : value;
+          yield typeof value === 'function' ? (tx) => value(watched(name, tx, onCreate)) : value;
         }
       } finally {
         reconcile.return(undefined);
@@ -100,7 +105,7 @@ export function watchedController(controller: Controller): Controller {
   };
 }
 
-function watched(writer: string, tx: Transaction): Transaction {
+function watched(writer: string, tx: Transaction, onCreate?: OnCreate): Transaction {
   const rights = RIGHTS[writer];
   assert(rights !== undefined, `${writer} writes`);
   const { tasks } = tx;
@@ -115,6 +120,7 @@ function watched(writer: string, tx: Transaction): Transaction {
         assert.ok(rights.creates, `${writer} creates tasks`);
         count(rows.length);
         tasks.createMany(template, rows);
+        onCreate?.(template);
       },
       patch: (id, patch, place) => {
         count();

@@ -110,9 +110,9 @@ export class Allocation implements Controller {
     return this.#threads.stats();
   }
 
-  /** For tests: the number of tasks and drafts that wait for addresses or hold them. */
-  get mirrored(): number {
-    return this.#mirror.tasks.size;
+  /** For tests: the tasks and drafts that wait for addresses or hold them. */
+  mirroredIds(): readonly string[] {
+    return this.#mirror.tasks.ids();
   }
 
   /** Address usage by network ID. Omits networks that have no addresses yet. */

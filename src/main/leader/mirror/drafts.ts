@@ -28,7 +28,10 @@ export type Draft = {
 
 /** What one thread holds for some drafts of one service. */
 export type Reservation = {
-  /** Whether the thread has been replaced, which invalidates its answers. */
+  /**
+   * Whether the thread has been replaced. Its answers stay valid, because the next thread decides
+   * nothing until their drafts are committed or released.
+   */
   readonly isLost: () => boolean;
   readonly add: (drafts: readonly Draft[]) => void;
   /**

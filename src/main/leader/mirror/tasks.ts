@@ -114,6 +114,10 @@ export class MirroredTasks {
     this.#numbers.passed(turn);
   }
 
+  ids(): readonly string[] {
+    return Array.from(this.all(), (number) => this.idOf(number));
+  }
+
   /** The numbers of all tasks. */
   *all(): Generator<number, void> {
     for (let number = 0; number < this.#numbers.size; number++) {

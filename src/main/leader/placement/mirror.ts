@@ -90,6 +90,10 @@ export class PlacementMirror {
     return this.#tasks.size;
   }
 
+  ids(): readonly string[] {
+    return this.#tasks.ids();
+  }
+
   /** The number of unsynced tasks or nodes, whichever is larger. */
   get pending(): number {
     return Math.max(this.#dirty.length, this.nodes.pending);

@@ -143,9 +143,9 @@ export class Placement implements Controller {
     return { ...thread, tasks: this.#mirror.size };
   }
 
-  /** For tests: the number of tasks and drafts that wait for a node or hold one. */
-  get mirrored(): number {
-    return this.#mirror.size;
+  /** For tests: the tasks and drafts that wait for a node or hold one. */
+  mirroredIds(): readonly string[] {
+    return this.#mirror.ids();
   }
 
   reserve(model: TaskModel): NodeReservation | undefined {

@@ -160,14 +160,14 @@ export class EarlyPlacement {
     try {
       for (let at = 0; at < slots.length; at += atOnce) {
         if (at > 0) yield undefined;
-        if (!isValid(wave)) break;
+        if (isLost(wave) || !wave.isCurrent()) break;
         const drafts = slots
           .slice(at, at + atOnce)
           .map((slot): Draft => ({ id: env.newId(), slot, nodeId: '', grant: undefined }));
         wave.drafts.push(...drafts);
         for (const reservation of wave.reservations) reservation.add(drafts);
       }
-      if (isValid(wave)) yield* this.#await(wave, deadlineMs);
+      if (wave.isCurrent()) yield* this.#await(wave, deadlineMs);
       yield* this.#write(wave);
     } finally {
       // Also after a failed write, and at the end of the term.
@@ -188,11 +188,8 @@ export class EarlyPlacement {
       resolve(undefined);
     };
     const deadline = { atMs, expire };
-    const answers = reservations.map(async ({ answered, isLost: isThreadLost }) => {
-      await answered();
-      if (isThreadLost()) resolve(undefined);
-    });
-    void Promise.all(answers).then(resolve);
+    const asked = reservations.filter((reservation) => !reservation.isLost());
+    void Promise.all(asked.map((reservation) => reservation.answered())).then(resolve);
     this.#deadlines.add(deadline);
     enqueue(DRAFTS_KEY, atMs);
     try {
@@ -217,7 +214,7 @@ export class EarlyPlacement {
         ...addresses?.fieldsOf(head, networkIds ?? []),
       });
     let perWrite: number | undefined;
-    for (let at = 0; at < ordered.length && isValid(wave); at += perWrite ?? 1) {
+    for (let at = 0; at < ordered.length && wave.isCurrent(); at += perWrite ?? 1) {
       yield (tx) => {
         const template = templateOf(tx);
         perWrite ??= ordered.length === 1 ? 1 : tasksPerWrite(Task.encode(template).length);
@@ -238,8 +235,6 @@ export class EarlyPlacement {
 }
 
 const isLost = ({ reservations }: Wave): boolean => reservations.some((one) => one.isLost());
-
-const isValid = (wave: Wave): boolean => wave.isCurrent() && !isLost(wave);
 
 function create(tx: Transaction, wave: Wave, template: Task, piece: readonly Draft[]): void {
   const drafts = wave.nodes.claim(tx, piece);

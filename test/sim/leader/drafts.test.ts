@@ -1,0 +1,272 @@
+/** Early placement in chosen situations: the real controllers and cores, in virtual time. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Allocation } from '../../../src/main/leader/allocation/allocation.ts';
+import { Placement } from '../../../src/main/leader/placement/placement.ts';
+import { DRAFTS } from '../../../src/main/leader/services/early-placement.ts';
+import { Services } from '../../../src/main/leader/services/services.ts';
+import { LeaderLab } from '../../../src/main/leader/testing/lab.ts';
+import {
+  Cluster,
+  Network,
+  Node,
+  Service,
+  type Task,
+} from '../../../src/shared/wire/gen/objects.ts';
+import { NodeSpecAvailability, type ServiceSpec } from '../../../src/shared/wire/gen/specs.ts';
+import { MountType, NodeStatusState, TaskState } from '../../../src/shared/wire/gen/types.ts';
+import type { Init } from '../../../src/shared/wire/runtime.ts';
+import { checkAddresses } from './addresses.ts';
+import { type Breakable, openAllocator, openPlacement, type Thread } from './cores.ts';
+import { createSharedObjects } from './stock.ts';
+
+const { NEW, PENDING, ASSIGNED } = TaskState;
+const NODES = ['n1', 'n2', 'n3'];
+const GPU = {
+  resource: { case: 'discreteResourceSpec', value: { kind: 'gpu', value: 1 } },
+} as const;
+const WIDE = { networks: [{ target: 'wide' }] };
+const ONE_CPU = { resources: { reservations: { nanoCpus: 1e9 } } };
+
+type TaskInit = NonNullable<Init<ServiceSpec>['task']>;
+
+/** Three nodes with two CPUs each. */
+class Lab extends LeaderLab {
+  readonly threads = new Map<Thread, Breakable>();
+  /** Every task as it was created. */
+  readonly created: Task[] = [];
+  placement: Placement | undefined;
+  allocation: Allocation | undefined;
+
+  static async start(isEarly = true): Promise<Lab> {
+    const lab = new Lab();
+    lab.store.watch(({ changes }) => {
+      for (const { kind, action, object } of changes)
+        if (kind === 'task' && action === 'create') lab.created.push(object.toTask());
+      lab.store.view(checkAddresses);
+    });
+    await lab.write((tx) => {
+      tx.clusters.create(Cluster.create({ id: 'cluster' }));
+      createSharedObjects(tx);
+      const spec = { annotations: { name: 'local' }, driverConfig: { name: 'bridge' } };
+      tx.networks.create(Network.create({ id: 'local', spec }));
+      const description = { resources: { nanoCpus: 2e9, generic: [GPU] } };
+      const status = { state: NodeStatusState.READY };
+      for (const id of NODES) tx.nodes.create(Node.create({ id, status, description }));
+    });
+    lab.lead((leading) => {
+      const allocation = (lab.allocation = new Allocation(
+        leading,
+        openAllocator(lab, lab.threads),
+      ));
+      const placement = (lab.placement = new Placement(leading, openPlacement(lab, lab.threads)));
+      const early = isEarly ? { placement, allocation: allocation.drafts } : undefined;
+      return [new Services(leading, undefined, early), allocation, placement];
+    });
+    await lab.open();
+    await lab.pass(100);
+    return lab;
+  }
+
+  async service(
+    id: string,
+    replicas: number,
+    task: TaskInit,
+    endpoint?: Init<ServiceSpec>['endpoint'],
+  ): Promise<void> {
+    const mode = { case: 'replicated', value: { replicas: BigInt(replicas) } } as const;
+    const runtime = { case: 'container', value: { image: 'web' } } as const;
+    const spec = { annotations: { name: id }, mode, task: { runtime, ...task }, endpoint };
+    await this.write((tx) =>
+      tx.services.create(Service.create({ id, spec, specVersion: { index: 1 } })),
+    );
+  }
+
+  tasks(serviceId: string): Task[] {
+    const tasks = this.store.view((view) =>
+      view.tasks.byService(serviceId).map((row) => row.toTask()),
+    );
+    return tasks.toSorted((a, b) => a.slot - b.slot);
+  }
+
+  /** The states in which the service's tasks were created. */
+  createdAs(serviceId: string): TaskState[] {
+    return this.created
+      .filter((task) => task.serviceId === serviceId)
+      .map(({ status }) => status.state);
+  }
+
+  /** No thread holds anything for a task that does not exist. */
+  assertNoLeak(): void {
+    const ids = [this.placement, this.allocation].flatMap((each) => each?.mirroredIds() ?? []);
+    assert.deepEqual(
+      this.store.view((view) => ids.filter((id) => view.tasks.get(id) === undefined)),
+      [],
+    );
+  }
+}
+
+const times = <T>(count: number, value: T): T[] => Array.from({ length: count }, () => value);
+
+test('[SVC82] a task that is created with its node equals one that was allocated and placed afterwards', async () => {
+  const outcomes = [];
+  for (const isEarly of [true, false]) {
+    const lab = await Lab.start(isEarly);
+    const networks = [
+      { target: 'wide', aliases: ['www'] },
+      { target: 'local' },
+      { target: 'narrow' },
+    ];
+    await lab.service('web', 6, { networks, ...ONE_CPU }, { ports: [{ targetPort: 80 }] });
+    await lab.pass(100);
+    await lab.service('bare', 3, {});
+    await lab.service('local', 3, { networks: [{ target: 'local' }] });
+    await lab.pass(100);
+    assert.deepEqual(lab.createdAs('web'), times(6, isEarly ? ASSIGNED : NEW));
+    assert.deepEqual(lab.createdAs('bare'), times(3, isEarly ? ASSIGNED : PENDING));
+    assert.deepEqual(lab.createdAs('local'), times(3, isEarly ? ASSIGNED : NEW));
+    const tasks = ['web', 'bare', 'local']
+      .flatMap((id) => lab.tasks(id))
+      .map((task) => {
+        const { id, annotations, status } = task;
+        const name = annotations.name.replace(id, 'ID');
+        const attached = task.networks.map((one) => ({ ...one, network: one.network?.id }));
+        return {
+          ...task,
+          id: '',
+          meta: '',
+          annotations: name,
+          networks: attached,
+          status: { ...status, timestamp: 0 },
+        };
+      });
+    const attached = lab.store.view((view) =>
+      NODES.map((id) => view.nodes.get(id)?.attachments.map(({ network }) => network?.id)),
+    );
+    assert.deepEqual(attached, times(3, ['ingress', 'wide', 'narrow']));
+    outcomes.push(tasks);
+  }
+  assert.deepEqual(outcomes[0], outcomes[1]);
+});
+
+test('[SVC82] tasks are created node by node, also when a service is scaled up', async () => {
+  const lab = await Lab.start();
+  await lab.service('web', 3, WIDE);
+  await lab.pass(100);
+  await lab.write((tx) => {
+    const service = tx.services.get('web') ?? assert.fail();
+    const mode = { case: 'replicated', value: { replicas: 12n } } as const;
+    tx.services.update({ ...service, spec: { ...service.spec, mode } });
+  });
+  await lab.pass(100);
+  assert.deepEqual(lab.createdAs('web'), times(12, ASSIGNED));
+  const nodes = lab.created.slice(3).map(({ nodeId }) => nodeId);
+  assert.deepEqual(
+    nodes,
+    [...new Set(nodes)].flatMap((id) => times(3, id)),
+  );
+});
+
+test('[SVC83] tasks with data or generic resources are created before they are placed', async () => {
+  const lab = await Lab.start();
+  const mounts = [{ type: MountType.VOLUME, source: 'data', target: '/data' }];
+  await lab.service('db', 1, { runtime: { case: 'container', value: { image: 'db', mounts } } });
+  await lab.service('gpu', 1, { resources: { reservations: { generic: [GPU] } } });
+  await lab.pass(100);
+  assert.deepEqual([...lab.createdAs('db'), ...lab.createdAs('gpu')], [PENDING, PENDING]);
+});
+
+test('[SVC83] [SVC85] a slot without a node or an address gets a task that reports why', async () => {
+  const lab = await Lab.start();
+  await lab.service('big', 8, { ...WIDE, ...ONE_CPU });
+  await lab.service('many', 14, { networks: [{ target: 'narrow' }] });
+  await lab.pass(5000);
+  assert.deepEqual(lab.createdAs('big'), [...times(6, ASSIGNED), NEW, NEW]);
+  for (const { status } of lab.tasks('big').slice(6)) assert.match(status.err, /^no suitable node/);
+  assert.deepEqual(lab.createdAs('many'), [...times(12, ASSIGNED), NEW, NEW]);
+  for (const { status } of lab.tasks('many').slice(12)) assert.match(status.err, /no free address/);
+  lab.assertNoLeak();
+});
+
+test('[SVC84] no task is created on a node that has changed since it was chosen', async () => {
+  const changes: ((node: Node) => Node | undefined)[] = [
+    (node) => ({ ...node, status: { ...node.status, state: NodeStatusState.DOWN } }),
+    (node) => ({ ...node, spec: { ...node.spec, availability: NodeSpecAvailability.PAUSE } }),
+    (node) => ({ ...node, description: Node.create({ description: {} }).description }),
+    () => undefined,
+  ];
+  for (const change of changes) {
+    const lab = await Lab.start();
+    lab.threads.get('allocator')?.hang(500);
+    await lab.service('web', 3, { ...WIDE, ...ONE_CPU });
+    await lab.pass(100);
+    await lab.write((tx) => {
+      const node = change(tx.nodes.get('n1') ?? assert.fail());
+      if (node === undefined) tx.nodes.remove('n1');
+      else tx.nodes.update(node);
+    });
+    await lab.pass(1000);
+    assert.deepEqual(
+      lab.tasks('web').map(({ nodeId }) => ['n2', 'n3'].includes(nodeId)),
+      times(3, true),
+    );
+    lab.assertNoLeak();
+  }
+});
+
+test('[SVC85] the drafts of a removed service release their nodes and addresses', async () => {
+  const lab = await Lab.start();
+  const all = { networks: [{ target: 'narrow' }], ...ONE_CPU };
+  lab.threads.get('placement')?.hang(500);
+  await lab.service('first', 6, all);
+  await lab.pass(100);
+  await lab.write((tx) => tx.services.remove('first'));
+  await lab.pass(1000);
+  await lab.service('second', 6, all);
+  await lab.pass(100);
+  assert.deepEqual(
+    lab.created.map(({ serviceId }) => serviceId),
+    times(6, 'second'),
+  );
+  assert.deepEqual(lab.createdAs('second'), times(6, ASSIGNED));
+  lab.assertNoLeak();
+});
+
+for (const thread of ['placement', 'allocator'] as const) {
+  test(`[SVC85] after a crash of the ${thread} thread, its successor is asked`, async () => {
+    const lab = await Lab.start();
+    (lab.threads.get(thread) ?? assert.fail()).breakNext = true;
+    await lab.service('web', 6, { ...WIDE, ...ONE_CPU });
+    await lab.pass(200);
+    assert.deepEqual(lab.createdAs('web'), times(6, ASSIGNED));
+    lab.assertNoLeak();
+  });
+
+  test(`[SVC86] [LEAD3] a hanging ${thread} thread delays tasks once, and no other work`, async () => {
+    const lab = await Lab.start();
+    await lab.service('old', 1, {});
+    await lab.pass(100);
+    lab.threads.get(thread)?.hang(5000);
+    const ids = Array.from({ length: 20 }, (_, i) => `s${i}`);
+    for (const id of ids) await lab.service(id, 1, WIDE);
+    await lab.write((tx) => tx.services.remove('old'));
+    await lab.pass(100);
+    assert.equal(lab.tasks('old')[0]?.desiredState, TaskState.REMOVE);
+    await lab.pass(DRAFTS.timeoutMs);
+    await lab.service('late', 1, WIDE);
+    await lab.pass(100);
+    assert.deepEqual(
+      [...ids, 'late'].flatMap((id) => lab.createdAs(id)),
+      times(21, NEW),
+    );
+    await lab.pass(DRAFTS.pauseMs);
+    assert.deepEqual(
+      ids.map((id) => lab.tasks(id)[0]?.status.state),
+      times(20, ASSIGNED),
+    );
+    await lab.service('again', 1, WIDE);
+    await lab.pass(100);
+    assert.deepEqual(lab.createdAs('again'), [ASSIGNED]);
+    lab.assertNoLeak();
+  });
+}
