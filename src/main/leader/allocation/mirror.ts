@@ -103,7 +103,7 @@ export class AllocationMirror {
   get hasNews(): boolean {
     const { network, service, node, task } = this.#noted;
     const noted = task.size + service.size + node.size + network.size;
-    return noted + this.draftRequests.size > 0 || this.#groups.hasGone;
+    return noted + this.draftRequests.size > 0 || this.#groups.hasUpdates;
   }
 
   /** Resolves when each draft that was sent has been committed as a task, or dropped. */
@@ -187,12 +187,12 @@ export class AllocationMirror {
     const isNew = action === 'create' && row.attached && row.state <= TaskState.RUNNING;
     if (action === 'remove') {
       if (known !== NOBODY) this.#taskGone(known);
-    } else if (
-      known === NOBODY
-        ? isNew || row.state === TaskState.NEW
-        : isOver(row) || (this.#isPlaced[known] === 0 && row.nodeId !== '')
-    ) {
+    } else if (known === NOBODY ? isNew || row.state === TaskState.NEW : isOver(row)) {
       this.#noted.task.add(row.id);
+    } else if (known !== NOBODY && this.#isPlaced[known] === 0 && row.nodeId !== '') {
+      // Unless its node must be sent first, the task need not be read again.
+      if (this.nodes.get(row.nodeId) === undefined) this.#noted.task.add(row.id);
+      else this.#place(known, row);
     }
   }
 
@@ -372,14 +372,17 @@ export class AllocationMirror {
       if (known !== NOBODY) this.#taskGone(known);
       if (row.state === TaskState.NEW) this.#outlets.write({ op: 'unwanted', id });
     } else if (known !== NOBODY) {
-      if (this.#isPlaced[known] === 1 || row.nodeId === '') return;
-      this.#isPlaced[known] = 1;
-      this.#groups.placed(known, this.#nodeOf(row));
+      if (this.#isPlaced[known] === 0 && row.nodeId !== '') this.#place(known, row);
     } else if (row.state === TaskState.NEW) {
       this.#newTask(view, row);
     } else {
       this.#oldTask(row);
     }
+  }
+
+  #place(number: number, row: TaskRow): void {
+    this.#isPlaced[number] = 1;
+    this.#groups.placed(number, this.#nodeOf(row));
   }
 
   #taskGone(number: number): void {

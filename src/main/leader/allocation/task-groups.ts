@@ -17,11 +17,11 @@ export class TaskGroups {
     string,
     Columns & { readonly networks: readonly number[]; readonly addresses: string[] }
   >();
-  readonly #requests = new Map<string, Columns & { readonly shape: Shape }>();
+  readonly #requests = new Map<Shape, Columns>();
 
-  /** Whether any removals are waiting to be sent. */
-  get hasGone(): boolean {
-    return this.#gone.length > 0;
+  /** Whether any removals or nodes of tasks are waiting to be sent. */
+  get hasUpdates(): boolean {
+    return this.#gone.length + this.#placed.tasks.length > 0;
   }
 
   gone(task: number): void {
@@ -48,12 +48,12 @@ export class TaskGroups {
     group.addresses.push(...one.addresses);
   }
 
+  /** Tasks share a message if they pass the same `shape` object. */
   request(shape: Shape, task: number, node: number): void {
-    const key = `${shape.service} ${shape.networks.join(' ')} ${shape.wanted.join(' ')}`;
-    let group = this.#requests.get(key);
+    let group = this.#requests.get(shape);
     if (group === undefined) {
-      group = { shape, tasks: [], nodes: [] };
-      this.#requests.set(key, group);
+      group = { tasks: [], nodes: [] };
+      this.#requests.set(shape, group);
     }
     group.tasks.push(task);
     group.nodes.push(node);
@@ -65,7 +65,7 @@ export class TaskGroups {
     for (const { networks, addresses, ...columns } of this.#holds.values()) {
       messages.push({ t: 'hold', networks, addresses, ...typed(columns) });
     }
-    for (const { shape, ...columns } of this.#requests.values()) {
+    for (const [shape, columns] of this.#requests) {
       messages.push({ t: 'request', ...shape, ...typed(columns) });
     }
     if (this.#placed.tasks.length > 0) messages.push({ t: 'placed', ...typed(this.#placed) });
