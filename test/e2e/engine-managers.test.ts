@@ -6,6 +6,8 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import Docker from 'dockerode';
 import { dockerSocketBeside } from '../../src/main/cli/places.ts';
+import { Channel } from '../../src/main/rpc/client.ts';
+import { TaskState } from '../../src/shared/wire/gen/types.ts';
 import { dockerClient } from '../support/docker-api.ts';
 import { assertSameAnswers } from '../support/docker-parity.ts';
 import { DockerEngine, whyNoEngine } from '../support/dockerd.ts';
@@ -62,6 +64,66 @@ async function statusIs(at: ManagerProcess, pattern: RegExp): Promise<void> {
     });
   } catch (cause) {
     throw new Error(`no ${pattern} in ${last?.stdout}${last?.stderr}`, { cause });
+  }
+}
+
+/** The engine is a follower, and the only node that runs tasks. */
+async function checkPlacedEarly(
+  undo: Undo,
+  engine: DockerEngine,
+  manager: ManagerProcess,
+): Promise<void> {
+  const { control } = manager;
+  const { network } = await control.CreateNetwork({ spec: { annotations: { name: 'inner' } } });
+  const script = 'mkdir /www; echo placed > /www/index.html; httpd -f -p 80 -h /www';
+  const container = { image: 'busybox', command: ['sh', '-c', script], stopGracePeriod: {} };
+  const channel = new Channel({ to: 'socket', path: manager.socketPath });
+  undo.add('close the watch', () => channel.close());
+  const watch = channel.service('Watch').Watch({ entries: [{ kind: 'task', action: 1 }] });
+  const creations = watch[Symbol.asyncIterator]();
+  await creations.next();
+  const { service } = await control.CreateService({
+    spec: {
+      annotations: { name: 'early' },
+      mode: { case: 'replicated', value: { replicas: 2n } },
+      task: {
+        runtime: { case: 'container', value: container },
+        networks: [{ target: network?.id ?? '' }],
+      },
+      endpoint: { ports: [{ targetPort: 80, publishedPort: 8080 }] },
+    },
+  });
+  const created = await creations.next();
+  const object = created.done === true ? undefined : created.value.events[0]?.object?.object;
+  assert.equal(object?.case === 'task' && object.value.status.state, TaskState.ASSIGNED);
+  await creations.return?.();
+  const filters = { serviceIds: [service?.id ?? ''] };
+  const tasks = await until('both tasks run', TIMEOUT_MS, async () => {
+    const { tasks: all } = await control.ListTasks({ filters });
+    return all.filter(({ status }) => status.state === TaskState.RUNNING).length === 2 && all;
+  });
+  assert.equal(tasks.length, 2, 'no task has failed');
+  for (const { id, networks, status } of tasks) {
+    const [ingress, inner] = networks.map(({ addresses }) => addresses.join());
+    const format =
+      '--format={{range .NetworksAttachments}}{{.Network.Spec.Name}} {{.Addresses}} {{end}}';
+    assert.equal(
+      await engine.docker('inspect', '--type=task', format, id),
+      `ingress [${ingress}] inner [${inner}]`,
+    );
+    const inside = status.runtimeStatus?.value.containerId ?? '';
+    const actual = await engine.inside(inside, 'ip', '-o', '-4', 'addr');
+    for (const address of [ingress, inner]) assert.ok(actual.includes(`inet ${address}`), actual);
+    const page = await until('the first task answers', TIMEOUT_MS, () =>
+      engine.inside(
+        inside,
+        'wget',
+        '-qO-',
+        '-T2',
+        `http://${tasks[0]?.networks[1]?.addresses[0]?.split('/')[0]}/`,
+      ),
+    );
+    assert.equal(page, 'placed');
   }
 }
 
@@ -130,5 +192,8 @@ test(
       /kept +replicated +2\/2/.test(await engine.docker('service', 'ls')),
     );
     assert.equal(await containers(engine), before);
+    await t.test('[SVC82] an engine follows and runs tasks that are created with their node', () =>
+      checkPlacedEarly(undo, engine, first),
+    );
   },
 );

@@ -306,4 +306,48 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
     file: PLAN,
     changes: [{ right: '[...drained, ...reportPause(', wrong: '[...reportPause(' }],
   },
+  'draft-keeps-its-node': {
+    what: 'an unused draft keeps its place on a node',
+    seed: 1,
+    file: 'src/main/leader/placement/drafts.ts',
+    changes: [
+      {
+        right: 'if (mirror.dropDraft(id)) networks.dropDraft(id);',
+        wrong: 'networks.dropDraft(id);',
+      },
+    ],
+  },
+  'draft-keeps-its-addresses': {
+    what: 'an unused draft keeps its addresses',
+    seed: 1,
+    file: 'src/main/leader/allocation/mirror.ts',
+    changes: [{ right: 'if (number !== NOBODY) this.#taskGone(number);', wrong: '' }],
+  },
+  'failed-write-keeps-drafts': {
+    what: 'the drafts of a write that fails are not released',
+    seed: 1,
+    file: 'src/main/leader/services/early-placement.ts',
+    changes: [
+      {
+        right: '      for (const reservation of wave.reservations) reservation.end(unused);\n    }',
+        wrong: '    }\n    for (const reservation of wave.reservations) reservation.end(unused);',
+      },
+    ],
+  },
+  'draft-on-a-changed-node': {
+    what: 'a task is created on a node that has changed since it was chosen',
+    seed: 1,
+    file: 'src/main/leader/placement/drafts.ts',
+    changes: [
+      { right: '!changedNodes.has(nodeId) && this.#isAsKnown(head, nodeId)', wrong: 'true' },
+    ],
+  },
+  'new-allocator-forgets-drafts': {
+    what: 'a new allocator thread starts before the drafts of its predecessor are committed',
+    seed: 1,
+    file: 'src/main/leader/allocation/allocation.ts',
+    changes: [
+      { right: 'this.#writer.idle(), this.#mirror.draftsSettled()', wrong: 'this.#writer.idle()' },
+    ],
+  },
 };
