@@ -180,7 +180,7 @@ test('[SVC83] [SVC85] a slot without a node or an address gets a task that repor
   const lab = await Lab.start();
   await lab.service('big', 8, { ...WIDE, ...ONE_CPU });
   await lab.service('many', 14, { networks: [{ target: 'narrow' }] });
-  await lab.pass(5000);
+  await lab.pass(200);
   assert.deepEqual(lab.createdAs('big'), [...times(6, ASSIGNED), NEW, NEW]);
   for (const { status } of lab.tasks('big').slice(6)) assert.match(status.err, /^no suitable node/);
   assert.deepEqual(lab.createdAs('many'), [...times(12, ASSIGNED), NEW, NEW]);
@@ -229,6 +229,20 @@ test('[SVC85] the drafts of a removed service release their nodes and addresses'
     times(6, 'second'),
   );
   assert.deepEqual(lab.createdAs('second'), times(6, ASSIGNED));
+  lab.assertNoLeak();
+});
+
+test('[SVC85] a new allocator thread does not reuse the addresses of drafts', async () => {
+  const lab = await Lab.start();
+  lab.threads.get('placement')?.hang(500);
+  await lab.service('web', 3, WIDE);
+  await lab.pass(100);
+  (lab.threads.get('allocator') ?? assert.fail()).breakNext = true;
+  await lab.service('gpu', 3, { ...WIDE, resources: { reservations: { generic: [GPU] } } });
+  await lab.pass(1000);
+  assert.deepEqual(lab.createdAs('web'), times(3, ASSIGNED));
+  const tasks = [...lab.tasks('web'), ...lab.tasks('gpu')];
+  assert.equal(new Set(tasks.flatMap(({ networks }) => networks[0]?.addresses ?? [])).size, 6);
   lab.assertNoLeak();
 });
 
