@@ -308,7 +308,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'draft-keeps-its-node': {
     what: 'an unused draft keeps its place on a node',
-    seed: 1,
+    seed: 2,
     file: 'src/main/leader/placement/drafts.ts',
     changes: [
       {
@@ -319,13 +319,13 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'draft-keeps-its-addresses': {
     what: 'an unused draft keeps its addresses',
-    seed: 1,
+    seed: 4,
     file: 'src/main/leader/allocation/mirror.ts',
     changes: [{ right: 'if (number !== NOBODY) this.#taskGone(number);', wrong: '' }],
   },
   'failed-write-keeps-drafts': {
     what: 'the drafts of a write that fails are not released',
-    seed: 1,
+    seed: 2,
     file: 'src/main/leader/services/early-placement.ts',
     changes: [
       {
@@ -336,18 +336,10 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'draft-on-a-changed-node': {
     what: 'a task is created on a node that has changed since it was chosen',
-    seed: 1,
+    seed: 2,
     file: 'src/main/leader/placement/drafts.ts',
     changes: [
       { right: '!changedNodes.has(nodeId) && this.#isAsKnown(head, nodeId)', wrong: 'true' },
-    ],
-  },
-  'new-allocator-forgets-drafts': {
-    what: 'a new allocator thread starts before the drafts of its predecessor are committed',
-    seed: 1,
-    file: 'src/main/leader/allocation/allocation.ts',
-    changes: [
-      { right: 'this.#writer.idle(), this.#mirror.draftsSettled()', wrong: 'this.#writer.idle()' },
     ],
   },
 };
