@@ -237,7 +237,7 @@ test('[SVC85] a new allocator thread does not reuse the addresses of drafts', as
   lab.threads.get('placement')?.hang(500);
   await lab.service('web', 3, WIDE);
   await lab.pass(100);
-  (lab.threads.get('allocator') ?? assert.fail()).breakNext = true;
+  await lab.allocation?.kill();
   await lab.service('gpu', 3, { ...WIDE, resources: { reservations: { generic: [GPU] } } });
   await lab.pass(1000);
   assert.deepEqual(lab.createdAs('web'), times(3, ASSIGNED));
