@@ -4,7 +4,9 @@ import { test } from 'node:test';
 import { AssignmentsMessageType } from '../../shared/wire/gen/dispatcher.ts';
 import { Task } from '../../shared/wire/gen/objects.ts';
 import { TaskState, TaskStatus } from '../../shared/wire/gen/types.ts';
+import { BURST } from './pace.ts';
 import { Bench, changesOf, needing } from './testing/bench.ts';
+import { LIGHT_TRAFFIC } from './traffic.ts';
 
 const { COMPLETE, INCREMENTAL } = AssignmentsMessageType;
 
@@ -69,6 +71,23 @@ test('[DSP7] 12,000 tasks come in pieces, but for the first message, which has t
   assert.equal(new Set(reported).size, count);
   const { first } = await open(bench);
   assert.deepEqual([first.type, first.changes.length], [COMPLETE, count]);
+});
+
+test('[DSP22] a large message does not wait for the batching window', async () => {
+  await using bench = await Bench.open();
+  const { inbox } = await open(bench);
+  for (let i = 0; i < LIGHT_TRAFFIC.events; i += 1) {
+    await bench.createTask(`light${i}`);
+    await inbox.next();
+  }
+  // No time passes, so a window would never end.
+  await bench.write((tx) => {
+    for (let i = 0; i < BURST.tasksPerStream; i += 1) {
+      const status = { state: TaskState.ASSIGNED };
+      tx.tasks.create(Task.create({ id: `t${i}`, nodeId: 'n1', serviceId: 's', status }));
+    }
+  });
+  assert.equal((await inbox.next()).changes.length, BURST.tasksPerStream);
 });
 
 test('[DSP9] a task is sent whole, with what the store says', async () => {

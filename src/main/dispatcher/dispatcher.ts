@@ -47,7 +47,7 @@ import { WakeFlag } from '../kit/wake-flag.ts';
 import { REAL_TURNS, type Turns } from '../kit/turns.ts';
 import type { Nodes } from '../leader/nodes/nodes.ts';
 import { withValidHostname } from './hostname.ts';
-import { Pace } from './pace.ts';
+import { BURST, Pace } from './pace.ts';
 import { sessionMessage } from './session-message.ts';
 import { type Report, StatusWriter } from './status-writer.ts';
 import { Streams, type AssignmentStream, type Stream } from './streams.ts';
@@ -340,8 +340,10 @@ export class Dispatcher {
   }
 
   /** Counts a message, and decides whether it waits for others. */
-  #batching(): { readonly gathers: boolean } {
-    return { gathers: !this.#traffic.count() || this.#options.alwaysGathers === true };
+  #batching({ assignments }: AssignmentStream): { readonly gathers: boolean } {
+    const isLight = this.#traffic.count();
+    const isLarge = assignments.size >= BURST.tasksPerStream;
+    return { gathers: !(isLight || isLarge) || this.#options.alwaysGathers === true };
   }
 
   /** Runs `send` once at the start and once for each batch of changes, until the stream ends. */
@@ -356,7 +358,7 @@ export class Dispatcher {
     try {
       for (let first = true; ; first = false) {
         await stream.flag.next(signal);
-        if (!first) await this.#pace.turn(this.#batching());
+        if (!first) await this.#pace.turn(this.#batching(stream));
         this.#check(caller, sessionId, mustDisconnect);
         await send(stream);
       }

@@ -99,6 +99,11 @@ export class NodeAssignments {
     if (this.#needs.has(taskId) && !this.#changed.has(taskId)) this.#changed.set(taskId, 'check');
   }
 
+  /** The number of marked tasks. */
+  get size(): number {
+    return this.#changed.size + this.#removed.size;
+  }
+
   get pending(): boolean {
     return this.#complete || this.#changed.size > 0 || this.#removed.size > 0;
   }
