@@ -57,7 +57,8 @@ function unrestOf(service: Service, view: View): string | undefined {
       : 'reports a stall that is over';
   }
   // What waits for their room may run yet.
-  if (view.tasks.byService(service.id).some(isToEnd)) return 'has a task that is yet to end';
+  if (view.tasks.byService(service.id).some((row) => isToEnd(row) && !lacksDevice(row, view)))
+    return 'has a task that is yet to end';
   const slots = Map.groupBy(
     view.tasks.byService(service.id).filter((row) => row.desiredState < TaskState.REMOVE),
     (row) => slotOf(row, service),
