@@ -119,7 +119,7 @@ async function checkPlacedEarly(
         inside,
         'wget',
         '-qO-',
-        '-T2',
+
         `http://${tasks[0]?.networks[1]?.addresses[0]?.split('/')[0]}/`,
       ),
     );
