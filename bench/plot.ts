@@ -13,14 +13,15 @@ import { median } from './kit/stats.ts';
 import { HEADLINE, type Plan, planOf } from './tasks/plan.ts';
 import { play, type Result } from './tasks/play.ts';
 
-const SHORT: Plan = { ...HEADLINE, tasks: [500, 1000, 2000, 5000, 10_000], rounds: 1 };
+/** The first size also warms the managers up, so it is not the smallest. */
+const SHORT: Plan = { ...HEADLINE, tasks: [2000, 500, 1000, 5000, 10_000], rounds: 1 };
 
 function lineOf(label: string, side: string, results: readonly Result[]): Line {
   const points = results.flatMap(({ tasks, isFirst, sides }) => {
     const times = sides.get(side)?.map(({ deliveredMs }) => deliveredMs);
     return isFirst || times === undefined ? [] : { x: tasks, y: median(times) };
   });
-  return { label, points };
+  return { label, points: points.toSorted((a, b) => a.x - b.x) };
 }
 
 async function run(session: Session): Promise<void> {
