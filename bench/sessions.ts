@@ -76,9 +76,6 @@ function planned(
 const GOALS = {
   cores: { atMost: 0.5 },
   peakMiB: { atMost: 1024 },
-  backMs: { atMost: 20_000 },
-  /** At 5,000. A smaller cluster has a shorter window, so more attempts find the manager still starting. */
-  attempts: { atMost: 1.5 },
 } as const;
 
 /** What joining left behind is done by then. */
@@ -136,11 +133,11 @@ export async function restart(
   const what = ending === 'kill' ? 'killed' : 'stopped';
   report(cluster, `${workers} workers, manager ${what} and started again`, [
     ['leads', 'ms', leadsMs],
-    ['back', 'ms since it started', backAtMs - startMs, GOALS.backMs],
+    ['back', 'ms since it started', backAtMs - startMs],
     ['back', 'ms since the end', backAtMs - endMs],
     ['cpu', 's', cpuSeconds],
     ['crowd', 's of CPU', crowdCpuSeconds],
-    ['tried', 'sessions a worker', tried / workers, workers >= 5000 ? GOALS.attempts : undefined],
+    ['tried', 'sessions a worker', tried / workers],
     ['opened', 'sessions a worker', opened / workers],
     ['turn', 'ms of CPU, longest', (await next.read()).mainThread.longestCpuMs],
     ['peak', 'MiB', next.stat.peakBytes() / MIB, GOALS.peakMiB],

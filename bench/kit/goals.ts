@@ -203,7 +203,7 @@ function flatness(): GoalRow[] {
   ];
 }
 
-function idleWorkers(): GoalRow[] {
+function sessions(): GoalRow[] {
   const from = { bench: 'sessions', command: 'sessions -- --workers 5000' };
   const idle = { ...from, scenario: /^5000 workers, heartbeats only$/ };
   const work = '5,000 workers by mutual TLS, heartbeats only';
@@ -221,6 +221,16 @@ function idleWorkers(): GoalRow[] {
       metric: 'peak',
       unit: 'MiB, joining too',
       goal: { atMost: 1024 },
+    },
+    {
+      bench: 'sessions',
+      work: "a returning worker: the manager's CPU over that of c30df389, named in SKEIN_BASE",
+      scenario: /^\d+ workers like skein return$/,
+      side: 'skein / base',
+      metric: 'cpu',
+      unit: 'x',
+      goal: { atMost: 0.7 },
+      command: 'sessions -- --returns 5 --workers 500 --processes 1',
     },
   ];
 }
@@ -335,7 +345,7 @@ export const GOALS: readonly GoalRow[] = [
   aLargeCluster(),
   ...aMillion(),
   ...flatness(),
-  ...idleWorkers(),
+  ...sessions(),
   ...commits(),
   ...commands(),
   ...dockerApi(),

@@ -34,7 +34,6 @@ export type ProbeReading = {
   readonly runningAfter: Spread;
   readonly log: { readonly entries: number; readonly bytes: number; readonly writes: number };
   readonly mainThread: TurnsReading;
-  readonly memory: { readonly rssBytes: number; readonly heapBytes: number };
   /** Bytes of the task tables for each task in the store. */
   readonly storeBytesPerTask: number;
 };

@@ -136,7 +136,6 @@ class Probe {
   }
 
   read(): ProbeReading {
-    const { rss, heapUsed, external } = process.memoryUsage();
     const usage = this.#store?.taskUsage;
     const tasks = this.counts();
     for (const turn of this.#turns.longest) this.longestTurns.set(turn.fromMs, turn);
@@ -150,7 +149,6 @@ class Probe {
       runningAfter: this.#runningAfter.spread(),
       log: this.#log,
       mainThread: this.#turns.read(),
-      memory: { rssBytes: rss, heapBytes: heapUsed + external },
       storeBytesPerTask: (usage?.allocatedBytes ?? 0) / Math.max(1, tasks.stored),
     };
   }
