@@ -59,12 +59,6 @@ export class ProcessStat {
     return seconds(readFileSync(`${this.#folder}/stat`, 'utf8'));
   }
 
-  /** CPU seconds of the main thread alone. */
-  mainCpuSeconds(): number {
-    const [, , pid] = this.#folder.split('/');
-    return seconds(readFileSync(`${this.#folder}/task/${pid}/stat`, 'utf8'));
-  }
-
   /** Exact CPU time by thread, and the bytes written to files and sockets so far. */
   usage(): Usage {
     const threads = new Map<string, ThreadUsage>();
@@ -87,10 +81,6 @@ export class ProcessStat {
   /** Open files and sockets. */
   descriptors(): number {
     return readdirSync(`${this.#folder}/fd`).length;
-  }
-
-  threads(): number {
-    return readdirSync(`${this.#folder}/task`).length;
   }
 
   /** Resident size now, in bytes. */
