@@ -1,5 +1,8 @@
 /** Figures of a few samples. */
 
+export const sum = (values: Iterable<number>): number =>
+  Iterator.from(values).reduce((all, value) => all + value, 0);
+
 export function sorted(samples: readonly number[]): number[] {
   return samples.toSorted((a, b) => a - b);
 }

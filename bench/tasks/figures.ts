@@ -2,8 +2,9 @@
 import { type Stream, STREAMS, type Traffic } from '../crowd/messages.ts';
 import type { Label, Session } from '../kit/bench.ts';
 import { goalOf } from '../kit/goals.ts';
+import { sum } from '../kit/stats.ts';
 import type { ProbeReading, Spread } from '../support/probe-messages.ts';
-import { type Measured, sum } from './measure.ts';
+import type { Measured } from './measure.ts';
 
 const FEEDS = STREAMS.slice(STREAMS.indexOf('networks'));
 /** Threads and streams with less of the total are not listed. */

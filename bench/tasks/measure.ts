@@ -2,10 +2,12 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { until } from '../../test/support/until.ts';
-import { clockMs, type Holdings, type Traffic } from '../crowd/messages.ts';
+import { clockMs, type Traffic } from '../crowd/messages.ts';
+import { sum } from '../kit/stats.ts';
 import type { ProbeReading } from '../support/probe-messages.ts';
 import { cpuByThread, untilAtRest } from '../support/process-stat.ts';
 import { SkeinManager } from '../support/skein-manager.ts';
+import { check, type Expected } from './check.ts';
 import type { Side } from './sides.ts';
 
 export const TIMEOUT_MS = 900_000;
@@ -22,12 +24,6 @@ export type Timed = {
   /** Whether a task's latency counts from the creation of its service. */
   readonly sinceService?: boolean;
   readonly expected: Expected;
-};
-
-export type Expected = {
-  readonly running: number;
-  /** Whether each service must be spread evenly. */
-  readonly isEven?: boolean;
 };
 
 export type Measured = Pick<Required<Timed>, 'shape' | 'tasks' | 'times'> & {
@@ -61,37 +57,6 @@ export async function poll(what: string, ask: () => Promise<boolean>): Promise<v
     const nowMs = clockMs();
     assert(nowMs < deadlineMs, `not in time: ${what}`);
     await sleep(Math.max(ASK_PERIOD_MS, nowMs - askedMs));
-  }
-}
-
-export const sum = (values: Iterable<number>): number =>
-  Iterator.from(values).reduce((all, value) => all + value, 0);
-
-/** @throws AssertionError unless the workers run what is expected, and the network feed has all of it. */
-export function check(
-  workers: readonly Holdings[],
-  { running, isEven = false }: Expected,
-  hasNetwork: boolean,
-): void {
-  const counts = workers.flatMap((worker) => [...worker.counts]);
-  assert.equal(sum(counts.map(([, count]) => count)), running, 'running tasks');
-  for (const [id, own] of isEven ? Map.groupBy(counts, ([service]) => service) : []) {
-    const most = Math.ceil(sum(own.map(([, count]) => count)) / workers.length);
-    assert(
-      own.every(([, count]) => count <= most),
-      `service ${id} is not spread evenly`,
-    );
-  }
-  const all = workers.flatMap(({ addresses }) => addresses);
-  const unique = new Set(all.map(({ address }) => address)).size;
-  // One on the stack's network, and one on the ingress network.
-  const wanted = hasNetwork ? 2 * running : 0;
-  assert.deepEqual([all.length, unique], [wanted, wanted], 'addresses, and unique ones');
-  const inStack = all.flatMap(({ address, isIngress }) => (isIngress ? [] : address.split('/', 1)));
-  for (const { known, counts: own } of workers) {
-    if (known === undefined || own.size === 0) continue;
-    const wrong = new Set(known).symmetricDifference(new Set(inStack)).size;
-    assert.equal(wrong, 0, 'addresses that the network feed lacks, or should not have');
   }
 }
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Holdings } from '../crowd/messages.ts';
-import { check } from './measure.ts';
+import { check } from './check.ts';
 
 const worker = (hosts: readonly number[], known?: readonly number[]): Holdings => ({
   counts: new Map([['web', hosts.length]]),
