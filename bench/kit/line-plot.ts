@@ -53,7 +53,7 @@ export function linePlot({ title, xLabel, yText, lines }: LinePlot): string {
   const drawn = lines.flatMap(({ label, points }, i) => {
     const colour = COLOURS[i % COLOURS.length];
     const stroke = `fill="none" stroke="${colour}" stroke-width="2.5" stroke-dasharray="${DASHES[i % DASHES.length]}"`;
-    const legendX = 8 + (i * SIZE.width) / lines.length;
+    const legendX = lines.slice(0, i).reduce((at, line) => at + 56 + 7 * line.label.length, 8);
     const last = points.at(-1)?.y ?? 0;
     // Close lines must not print their last values over each other.
     endY = Math.abs(y(last) + 4 - endY) < 14 ? endY + 14 : y(last) + 4;
