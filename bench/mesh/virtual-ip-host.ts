@@ -89,7 +89,8 @@ async function serve(services: number) {
   const table = new MachineTable();
   const virtualIps = new VirtualIps(table, {
     nftables: new Nftables(),
-    kernel,
+    // The containers' namespaces are not mounted, so their sockets cannot be read. No task ends in this benchmark.
+    kernel: { ...kernel, resetSockets: () => Promise.resolve() },
     warn: (text, { problem }) => assert.fail(`${text}: ${problem}`),
   });
   const receive = async (message: Uint8Array): Promise<void> => {
