@@ -17,7 +17,7 @@ import {
   type EdgeService,
   EdgeUpdate,
 } from '../../../shared/wire/gen/edge.ts';
-import { NodeStatusState, TaskState } from '../../../shared/wire/gen/types.ts';
+import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import type { Change } from '../../store/transaction.ts';
 import type { TaskRow, View } from '../../store/view.ts';
 import { oldPortsOf } from './old-ports.ts';
@@ -62,8 +62,8 @@ export class BackendIndex {
   readonly #routed = new Map<string, Routed>();
   readonly #companionPorts = new Map<string, number>();
   readonly #stale = new Set<Routed>();
-  /** The services whose backends or old ports can change with the state of a node. */
-  readonly #dependOnNodes = new Set<Routed>();
+  /** The services whose backends or old ports can change although their counts do not, as with the state of a node. */
+  readonly #volatile = new Set<Routed>();
 
   get edition(): number {
     return this.#editions.current;
@@ -84,7 +84,7 @@ export class BackendIndex {
       if (ids.has(id)) continue;
       this.#routed.delete(id);
       this.#stale.delete(routed);
-      this.#dependOnNodes.delete(routed);
+      this.#volatile.delete(routed);
       this.#table.removeService(id);
     }
     for (const service of services) {
@@ -104,7 +104,7 @@ export class BackendIndex {
         this.#count(change.object, change.action === 'remove' ? -1 : 1);
       } else if (change.kind === 'node') {
         if (this.#table.nodeChanged(change.object.id)) hasNodeChanged = true;
-        for (const routed of this.#dependOnNodes) this.#stale.add(routed);
+        for (const routed of this.#volatile) this.#stale.add(routed);
       }
     }
     return hasNodeChanged || this.#stale.size > 0;
@@ -179,11 +179,11 @@ export class BackendIndex {
   }
 
   #count(row: TaskRow, by: 1 | -1): void {
-    const routed = row.state === TaskState.RUNNING ? this.#routed.get(row.serviceId) : undefined;
+    const routed = this.#routed.get(row.serviceId);
     if (routed === undefined) return;
     const kind = trafficClass(row);
     if (kind !== 'none') addCount(routed.tasks[kind], row.nodeId, by);
-    this.#stale.add(routed);
+    if (kind !== 'none' || this.#volatile.has(routed)) this.#stale.add(routed);
   }
 
   #derive(routed: Routed, view: View): void {
@@ -197,7 +197,7 @@ export class BackendIndex {
     for (const id of taskIds) oldTasks.set(id, true);
     const isFallback =
       tasks.paused.size > 0 || (tasks.serving.size === 0 && tasks.stopping.size > 0);
-    if (isFallback || moved.length > 0) this.#dependOnNodes.add(routed);
-    else this.#dependOnNodes.delete(routed);
+    if (isFallback || moved.length > 0) this.#volatile.add(routed);
+    else this.#volatile.delete(routed);
   }
 }
