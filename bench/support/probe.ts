@@ -1,16 +1,23 @@
 /**
  * Loaded before a real `skein manager`, this watches it from inside: what the store commits and when,
  * what goes into the log, and how long the main thread's turns are. It answers over the process's IPC
- * channel and changes nothing.
+ * channel and changes nothing. A manager of another checkout gets this probe too, so that both pay the same for it.
  */
+import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { isMainThread } from 'node:worker_threads';
-import { LmdbLog } from '../../src/main/raft/log/lmdb-log.ts';
-import { ReplicatedStore } from '../../src/main/store/store.ts';
+import type { LmdbLog } from '../../src/main/raft/log/lmdb-log.ts';
+import type { ReplicatedStore } from '../../src/main/store/store.ts';
 import type { Change, Commit } from '../../src/main/store/transaction.ts';
+import type { TaskRow } from '../../src/main/store/view.ts';
 import { NodeStatusState, TaskState } from '../../src/shared/wire/gen/types.ts';
 import type { ProbeReading, Spread, TaskCounts, ToProbe } from './probe-messages.ts';
 import { type Turn, Turns } from './turns.ts';
+
+/** Whether turns and the stages of tasks are timed. */
+const IS_DETAILED = process.env['SKEIN_BENCH_WATCH_TURNS'] !== 'no';
 
 /** Times, each with how many tasks it was the time of. */
 class Times {
@@ -80,25 +87,26 @@ class Probe {
   }
 
   #task(change: Extract<Change, { kind: 'task' }>, nowMs: number): void {
-    const { state } = change.object;
-    const before = change.action === 'update' ? change.old.state : TaskState.NEW;
-    if (change.action === 'remove') {
+    const { action, object: row } = change;
+    const { state } = row;
+    if (action === 'remove') {
       if (state === TaskState.RUNNING) this.#runningNow -= 1;
       return;
     }
-    const ms = (): number => nowMs - this.#startMs(change.object.serviceId);
-    const ageMs = (): number => nowMs - change.object.createdAtMs;
-    if (change.action === 'create') this.#created.add(ms());
-    if (before < TaskState.ASSIGNED && state >= TaskState.ASSIGNED) {
-      this.#assigned.add(ms());
-      this.#assignedAfter.add(ageMs());
-    }
-    if (before !== TaskState.RUNNING && state === TaskState.RUNNING) {
-      this.#running.add(ms());
-      this.#runningAfter.add(ageMs());
+    const before = change.action === 'update' ? change.old.state : TaskState.NEW;
+    const hasStarted = before !== TaskState.RUNNING && state === TaskState.RUNNING;
+    if (hasStarted) {
+      this.#running.add(nowMs - this.#startMs(row));
       this.#runningNow += 1;
     }
     if (before === TaskState.RUNNING && state !== TaskState.RUNNING) this.#runningNow -= 1;
+    if (!IS_DETAILED) return;
+    if (action === 'create') this.#created.add(nowMs - this.#startMs(row));
+    if (before < TaskState.ASSIGNED && state >= TaskState.ASSIGNED) {
+      this.#assigned.add(nowMs - this.#startMs(row));
+      this.#assignedAfter.add(nowMs - row.createdAtMs);
+    }
+    if (hasStarted) this.#runningAfter.add(nowMs - row.createdAtMs);
   }
 
   #readyNodes(): number {
@@ -110,9 +118,9 @@ class Probe {
     return ready;
   }
 
-  #startMs(serviceId: string): number {
+  #startMs(row: TaskRow): number {
     if (!this.#sinceService) return this.#sinceMs;
-    const service = this.#store?.view((view) => view.services.get(serviceId));
+    const service = this.#store?.view((view) => view.services.get(row.serviceId));
     const at = service?.meta.createdAt;
     return at === undefined ? this.#sinceMs : at.seconds * 1000 + at.nanos / 1e6;
   }
@@ -163,29 +171,41 @@ function replace<K extends string, F>(
   Object.defineProperty(prototype, method, { value: by(prototype[method]) });
 }
 
-function install(): void {
+function urlInManager(path: string): string {
+  const checkout = process.env['SKEIN_BENCH_CHECKOUT'];
+  assert(checkout !== undefined, 'SKEIN_BENCH_CHECKOUT is not set');
+  return pathToFileURL(join(checkout, path)).href;
+}
+
+async function install(): Promise<void> {
+  const stores: { ReplicatedStore: typeof ReplicatedStore } = await import(
+    urlInManager('src/main/store/store.ts')
+  );
+  const logs: { LmdbLog: typeof LmdbLog } = await import(
+    urlInManager('src/main/raft/log/lmdb-log.ts')
+  );
   const probe = new Probe();
-  if (process.env['SKEIN_BENCH_WATCH_TURNS'] !== 'no') probe.watchTurns();
+  if (IS_DETAILED) probe.watchTurns();
   const watched = new WeakSet<ReplicatedStore>();
   // Whoever first watches the store brings it here.
   type Watch = ReplicatedStore['watch'];
   const watchToo = (original: Watch): Watch =>
-    function watch(this: ReplicatedStore, listener): () => void {
+    function watch(this: ReplicatedStore, listener, interest): () => void {
       if (!watched.has(this)) {
         watched.add(this);
         original.call(this, (commit) => probe.commit(commit));
         probe.watch(this);
       }
-      return original.call(this, listener);
+      return original.call(this, listener, interest);
     };
-  replace(ReplicatedStore.prototype, 'watch', watchToo);
+  replace(stores.ReplicatedStore.prototype, 'watch', watchToo);
   type Save = LmdbLog['save'];
   const saveToo = (original: Save): Save =>
     function save(this: LmdbLog, ready, received): Promise<void> {
       probe.saved(ready.entries);
       return original.call(this, ready, received);
     };
-  replace(LmdbLog.prototype, 'save', saveToo);
+  replace(logs.LmdbLog.prototype, 'save', saveToo);
   process.on('message', (message: ToProbe) => {
     if (message.t === 'reset') probe.reset(message.since);
     process.send?.(message.t === 'read' ? probe.read() : probe.counts());
@@ -196,4 +216,4 @@ function install(): void {
   process.on('exit', () => writeFileSync(file, JSON.stringify([...probe.longestTurns.values()])));
 }
 
-if (isMainThread) install();
+if (isMainThread) await install();

@@ -36,7 +36,7 @@ export type SkeinOptions = {
   readonly prefix?: readonly string[] | undefined;
   /** Writes CPU profiles of its threads into this folder when it ends. */
   readonly profile?: string | undefined;
-  /** Whether its turns are timed, which costs it some 3 % of its main thread; yes unless given. */
+  /** Whether its turns and the stages of its tasks are timed, which costs it some 3 % of its main thread; yes unless given. */
   readonly watchTurns?: boolean;
   /** Workers are asked for a heartbeat this often. */
   readonly heartbeatMs?: number | undefined;
@@ -66,7 +66,7 @@ export class SkeinManager implements Subject {
       ...prefix,
       process.execPath,
       ...profiling,
-      `--import=${pathToFileURL(join(checkout, 'bench/support/probe.ts')).href}`,
+      `--import=${pathToFileURL(join(CHECKOUT, 'bench/support/probe.ts')).href}`,
       resolvePath(checkout, 'bin/skein.ts'),
       'manager',
       `--state-dir=${join(directory, 'state')}`,
@@ -88,6 +88,7 @@ export class SkeinManager implements Subject {
     // What the probe loads, before the command can say where the compile cache is, is none of its cost.
     const cached = {
       NODE_COMPILE_CACHE: join(tmpdir(), 'node-compile-cache'),
+      SKEIN_BENCH_CHECKOUT: resolvePath(checkout),
       SKEIN_BENCH_WATCH_TURNS: watchTurns ? 'yes' : 'no',
       SKEIN_HOLD_ON_RESTART: '0',
       ...process.env,
