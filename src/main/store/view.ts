@@ -126,6 +126,8 @@ export interface TaskRow {
   endpoint(): Endpoint | undefined;
   /** `annotations.name`, decoded. */
   name(): string;
+  /** One of `annotations.labels`, decoded. */
+  label(key: string): string | undefined;
   /** The ID of its container, decoded; empty if it has none. */
   containerId(): string;
   /** Its `networks`, decoded. Tasks that are read close together share equal `Network` objects. */

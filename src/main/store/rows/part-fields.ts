@@ -1,5 +1,6 @@
 /** Reads single fields of a row's body and runtime, for code that cannot afford to decode each task. */
 import { Network, type NetworkAttachment } from '../../../shared/wire/gen/objects.ts';
+import { Annotations } from '../../../shared/wire/gen/types.ts';
 import { Reader, setEntry } from '../../../shared/wire/runtime.ts';
 import { BODY_TAG, RUNTIME_TAG } from './own-parts.ts';
 
@@ -43,6 +44,12 @@ function firstFieldOf(part: Uint8Array, tag: number): string {
 }
 
 export const nameIn = (body: Uint8Array): string => firstFieldOf(body, BODY_TAG.annotations);
+
+export function labelIn(body: Uint8Array, key: string): string | undefined {
+  const reader = new Reader(body);
+  if (!seek(reader, BODY_TAG.annotations, reader.end)) return undefined;
+  return Annotations.decode(reader.view()).labels[key];
+}
 
 export const containerIdIn = (runtime: Uint8Array): string =>
   firstFieldOf(runtime, RUNTIME_TAG.container);

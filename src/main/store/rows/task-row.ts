@@ -4,7 +4,7 @@ import type { Endpoint, NetworkAttachment, Task } from '../../../shared/wire/gen
 import type { TaskState, TaskStatus } from '../../../shared/wire/gen/types.ts';
 import type { Writer } from '../../../shared/wire/runtime.ts';
 import type { TaskRow, TaskShared } from '../view.ts';
-import { containerIdIn, nameIn } from './part-fields.ts';
+import { containerIdIn, labelIn, nameIn } from './part-fields.ts';
 import type { RowContents } from './row-contents.ts';
 import { rowBytes, writeRow } from './row-encoding.ts';
 import { FLAG, FLOAT, WORD, type RowPage } from './row-pages.ts';
@@ -127,6 +127,10 @@ export class Row implements TaskRow {
 
   name(): string {
     return nameIn(this.#contents.slab.get(this.#word(WORD.body)));
+  }
+
+  label(key: string): string | undefined {
+    return labelIn(this.#contents.slab.get(this.#word(WORD.body)), key);
   }
 
   containerId(): string {

@@ -133,6 +133,8 @@ function compareRow(row: TaskRow, task: Task): void {
     [row.name(), row.containerId(), row.attachments()],
     [task.annotations.name, task.status.runtimeStatus?.value.containerId ?? '', task.networks],
   );
+  const { labels } = task.annotations;
+  for (const key of [...Object.keys(labels), 'absent']) assert.equal(row.label(key), labels[key]);
   assert.deepEqual(Task.decode(row.toBytes()), task);
   assert.deepEqual(row.status(), task.status);
   assert.deepEqual(

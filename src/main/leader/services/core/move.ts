@@ -24,10 +24,9 @@ export type Move = {
 export const isPreassigned = (row: TaskRow): boolean =>
   row.slot > 0 && row.state < TaskState.ASSIGNED && row.nodeId !== '';
 
-export const movedFromOf = (row: TaskRow): string | undefined =>
-  row.toTask().annotations.labels[MOVED_FROM_LABEL];
+export const movedFromOf = (row: TaskRow): string | undefined => row.label(MOVED_FROM_LABEL);
 
-/** The move in progress in a slot of a replicated service. Tasks are decoded only if there may be one. */
+/** The move in progress in a slot of a replicated service. Labels are decoded only if there may be one. */
 export function moveIn(rows: readonly TaskRow[]): Move | undefined {
   const wanted = rows.filter(isWanted);
   if (wanted.length < 2 && !wanted.some(isPreassigned)) return undefined;
