@@ -8,6 +8,7 @@ import { type FeedScope, report } from '../../src/main/link/feed.ts';
 import { ManagerLinks } from '../../src/main/link/manager-links.ts';
 import { silentLog as log } from '../../src/main/log.ts';
 import { FEED_REQUESTS, REPORT_PAUSES_MS } from '../../src/main/mesh/feed-requests.ts';
+import { SyncBatcher } from '../../src/main/mesh/sync-batcher.ts';
 import { implement } from '../../src/main/rpc/service.ts';
 import { edgeRequest } from '../../src/shared/model/edge-backends.ts';
 import { deepEqual } from '../../src/shared/kit/deep-equal.ts';
@@ -19,7 +20,7 @@ import { MESH_PORT } from './description.ts';
 import type { Stream } from './messages.ts';
 import type { HeldTask } from './reports.ts';
 import type { CrowdSession } from './session.ts';
-import { readConfirmToken } from './wire.ts';
+import { isJournal, readConfirmToken } from './wire.ts';
 import { Witness } from './witness.ts';
 
 const { Routes, Edge, NodeVolumes, VolumeJobs } = SERVICES;
@@ -73,6 +74,7 @@ export class Feeds {
   readonly #session: CrowdSession;
   readonly #tasks: ReadonlyMap<string, HeldTask>;
   readonly #onChanged: { ports?: () => void; probes?: () => void } = {};
+  readonly #syncs = new SyncBatcher((request) => this.#ask(Routes.SyncNetworks, request));
 
   /** Only a witness keeps the messages of the network feed. */
   constructor(session: CrowdSession, tasks: ReadonlyMap<string, HeldTask>, isWitness: boolean) {
@@ -119,13 +121,13 @@ export class Feeds {
   }
 
   /** Resolves when the other nodes have taken a task out of its virtual IPs, or the session has ended. */
-  async withdraw({ id: taskId, service }: HeldTask): Promise<void> {
-    const request = { taskId, networkIds: service.networkIds };
-    await this.#ask(Routes.SyncNetworks, request).catch(() => undefined);
+  async withdraw({ id, service }: HeldTask): Promise<void> {
+    await this.#syncs.sync(id, service.networkIds).catch(() => undefined);
   }
 
   #onNetworks(bytes: Buffer): void {
     this.witness?.keep(bytes);
+    this.#syncs.canBatch ||= isJournal(bytes);
     const token = readConfirmToken(bytes);
     if (token > 0) this.#send(Routes.ConfirmNetworks, { token });
   }

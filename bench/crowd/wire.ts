@@ -96,18 +96,24 @@ function readTask(bytes: Uint8Array): TaskAssignment {
   return { id, desired, service: factsOf(serviceId, bytes), bytes };
 }
 
-/** `virtual_ips.confirm` of a `NetworkChanges`, which may consist of several merged parts. */
-export function readConfirmToken(bytes: Uint8Array, path = [field(11), 32]): number {
+/** `virtual_ips.confirm` of a `NetworkChanges`. */
+export const readConfirmToken = (bytes: Uint8Array): number => readNumber(bytes, [field(11), 32]);
+
+/** Whether a `NetworkChanges` has a `journal.sequence`. */
+export const isJournal = (bytes: Uint8Array): boolean => readNumber(bytes, [field(130), 8]) > 0;
+
+/** The number at a path of tags, in a message that may consist of several merged parts. */
+function readNumber(bytes: Uint8Array, path: readonly number[]): number {
   const [wanted, ...rest] = path;
   const reader = new Reader(bytes);
-  let token = 0;
+  let value = 0;
   while (reader.position < reader.end) {
     const tag = reader.tag();
     if (tag !== wanted) reader.skip(tag, NO_FIELDS);
-    else if (rest.length === 0) token = reader.int32();
-    else token = readConfirmToken(reader.view(), rest) || token;
+    else if (rest.length === 0) value = reader.int32();
+    else value = readNumber(reader.view(), rest) || value;
   }
-  return token;
+  return value;
 }
 
 /** 64 hexadecimal digits, like a container's ID. */

@@ -87,13 +87,16 @@ export class NetworkFeed {
     });
   }
 
-  sync(nodeId: string, { networkIds, taskId }: SyncNetworksRequest): Promise<SyncNetworksResponse> {
+  sync(nodeId: string, request: SyncNetworksRequest): Promise<SyncNetworksResponse> {
+    const { networkIds, taskId, moreTaskIds } = request;
     const isResponsive = (id: string): boolean => {
       const node = this.#store.view((view) => view.nodes.get(id));
       return node !== undefined && !isUnresponsive(node);
     };
     return this.#whenLoaded(async (index) => {
-      this.#store.view((view) => index.withdraw(nodeId, taskId, view));
+      this.#store.view((view) => {
+        for (const id of [taskId, ...moreTaskIds]) index.withdraw(nodeId, id, view);
+      });
       return { lateNodes: await this.#sync.wait(networkIds, isResponsive) };
     });
   }

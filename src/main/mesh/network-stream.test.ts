@@ -14,6 +14,7 @@ import { NodeStatusState, TaskState } from '../../shared/wire/gen/types.ts';
 import { realEnv } from '../env.ts';
 import { silentLog } from '../log.ts';
 import { JournalError } from './core/journal-decoder.ts';
+import { NetworkIndex } from './core/network-index.ts';
 import { FEED_REQUESTS } from './feed-requests.ts';
 import { NetworkFeed } from './network-feed.ts';
 import { MeshService } from './service.ts';
@@ -41,8 +42,8 @@ function clientOf({ implementation }: MeshService, nodeId: string): NetworkRoute
   };
 }
 
-/** Two nodes of one host; the first has a task. */
-async function openStore() {
+/** Two nodes of one host; the first has the tasks. */
+async function openStore(taskIds = ['t']) {
   const { store } = openMemoryStore(realEnv);
   await store.update((tx) => {
     for (const id of ['a', 'b']) {
@@ -54,8 +55,10 @@ async function openStore() {
       tx.nodes.create(Node.create({ id, status, description: { engine: { plugins } } }));
     }
     const running = { status: { state: TaskState.RUNNING }, desiredState: TaskState.RUNNING };
-    const networks = [{ network: { id: 'net' }, addresses: ['10.0.0.5/24'] }];
-    tx.tasks.create(Task.create({ id: 't', nodeId: 'a', ...running, networks }));
+    for (const [index, id] of taskIds.entries()) {
+      const networks = [{ network: { id: 'net' }, addresses: [`10.0.0.${5 + index}/24`] }];
+      tx.tasks.create(Task.create({ id, nodeId: 'a', ...running, networks }));
+    }
   });
   return store;
 }
@@ -93,6 +96,44 @@ test('a task is stopped only after every node on its network has applied its rem
   await syncing;
 });
 
+for (const [leader, journal, calls] of [
+  ['a current leader', true, 1],
+  ['an older leader', false, 20],
+] as const) {
+  test(`[JRN8] 20 tasks that stop together are all withdrawn, in ${calls} calls to ${leader}`, async (t) => {
+    const taskIds = Array.from({ length: 20 }, (_, index) => `t${index}`);
+    const withdraw = t.mock.method(NetworkIndex.prototype, 'withdraw');
+    const service = new MeshService(await openStore(taskIds));
+    service.start();
+    t.after(() => service.stop());
+    const client = clientOf(service, 'a');
+    const routes = {
+      ...client,
+      WatchNetworks: (request, options) => client.WatchNetworks({ ...request, journal }, options),
+    } satisfies NetworkRoutes;
+    const syncNetworks = t.mock.method(routes, 'SyncNetworks');
+    const [asked, kernel] = [Promise.withResolvers<void>(), Promise.withResolvers<boolean>()];
+    const applied = (): Promise<boolean> => (asked.resolve(), kernel.promise);
+    const thread = { networks: () => undefined, applied, networksOf: () => ['net'] };
+    const stream = new NetworkStream(thread, silentLog);
+    void stream.follow({ routes, signal: t.signal });
+    await nextTurn();
+
+    let stopped = 0;
+    const syncing = taskIds.map((id) => stream.sync(id).then(() => (stopped += 1)));
+    await asked.promise;
+    await nextTurn();
+    assert.deepEqual(
+      withdraw.mock.calls.map((call) => call.arguments[1]),
+      taskIds,
+    );
+    assert.equal(stopped, 0);
+    kernel.resolve(true);
+    await Promise.all(syncing);
+    assert.equal(syncNetworks.mock.callCount(), calls);
+  });
+}
+
 test('[JRN6] an invalid message ends the stream, and is not passed on', async (t) => {
   const first = NetworkChanges.create({ complete: true, journal: { sequence: 1 } });
   const stream = new PassThrough({ objectMode: true });
@@ -129,7 +170,7 @@ test('[JRN7] a new leader reads the store in pieces, and answers only when it ha
 
   feed.start();
   const watching = watch();
-  const syncing = feed.sync('a', { networkIds: ['net'], taskId: 't' });
+  const syncing = feed.sync('a', { networkIds: ['net'], taskId: 't', moreTaskIds: [] });
   await nextTurn();
   assert.deepEqual([received.length, pieces.length], [0, 1]);
   pieces.shift()?.();

@@ -1,10 +1,12 @@
 /** A node's end of `WatchNetworks`, and of the confirmations that keep stopping tasks out of all virtual IPs. */
 import { Code, hasCode } from '../../shared/rpc/errors.ts';
 import type { ServiceClient } from '../../shared/rpc/service.ts';
+import type { SyncNetworksResponse } from '../../shared/wire/gen/routes.ts';
 import type { Log } from '../log.ts';
 import { JournalDecoder, JournalError } from './core/journal-decoder.ts';
 import { FEED_REQUESTS } from './feed-requests.ts';
 import { SYNC_TIMEOUT_MS } from './network-sync.ts';
+import { SyncBatcher } from './sync-batcher.ts';
 import type { MeshThread } from './thread.ts';
 
 const CALL_TIMEOUT_MS = SYNC_TIMEOUT_MS + 1000;
@@ -21,7 +23,9 @@ type Session = { readonly routes: NetworkRoutes; readonly signal: AbortSignal };
 export class NetworkStream {
   readonly #thread: Thread;
   readonly #log: Log;
-  #session: Session | undefined;
+  #session:
+    | { readonly syncs: SyncBatcher<SyncNetworksResponse>; readonly signal: AbortSignal }
+    | undefined;
 
   constructor(thread: Thread, log: Log) {
     this.#thread = thread;
@@ -31,11 +35,15 @@ export class NetworkStream {
   /** Passes the leader's messages to the mesh thread until the stream ends. An invalid message ends it (JRN6). */
   async follow(session: Session): Promise<void> {
     const { routes, signal } = session;
-    this.#session = session;
+    const syncs = new SyncBatcher((request) =>
+      routes.SyncNetworks(request, { signal, timeoutMs: CALL_TIMEOUT_MS }),
+    );
+    this.#session = { syncs, signal };
     const decoder = new JournalDecoder();
     try {
       for await (const message of routes.WatchNetworks(FEED_REQUESTS.WatchNetworks, { signal })) {
         const changes = decoder.decode(message);
+        syncs.canBatch = message.journal !== undefined;
         this.#thread.networks(changes);
         const token = changes.virtualIps?.confirm ?? 0;
         if (token > 0) void this.#confirm(session, token);
@@ -44,6 +52,9 @@ export class NetworkStream {
       if (error instanceof JournalError)
         this.#log.warn({ error }, 'cannot apply a network update; requesting a snapshot');
       throw error;
+    } finally {
+      // The next leader may be older.
+      syncs.canBatch = false;
     }
   }
 
@@ -54,10 +65,9 @@ export class NetworkStream {
   async sync(taskId: string): Promise<void> {
     const networkIds = this.#thread.networksOf(taskId);
     if (this.#session === undefined || networkIds.length === 0) return;
-    const { routes, signal } = this.#session;
+    const { syncs, signal } = this.#session;
     try {
-      const options = { signal, timeoutMs: CALL_TIMEOUT_MS };
-      const { lateNodes } = await routes.SyncNetworks({ networkIds, taskId }, options);
+      const { lateNodes } = await syncs.sync(taskId, networkIds);
       if (lateNodes.length === 0) return;
       const text = 'stopping a task that some nodes may still have in its virtual IP';
       this.#log.warn({ taskId, nodes: lateNodes }, text);

@@ -3141,6 +3141,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
   'skein.v1.SyncNetworksRequest': [
     ['network_ids', 'networkIds', 1, 'string', 'repeated'],
     ['task_id', 'taskId', 2, 'string', 'optional'],
+    ['more_task_ids', 'moreTaskIds', 130, 'string', 'repeated'],
   ],
   'skein.v1.SyncNetworksResponse': [['late_nodes', 'lateNodes', 1, 'string', 'repeated']],
   'skein.v1.ConfirmNetworksRequest': [['token', 'token', 1, 'uint64', 'optional']],

@@ -2875,20 +2875,26 @@ export const VirtualIp: Codec<VirtualIp> = {
 export type SyncNetworksRequest = {
   readonly networkIds: readonly string[];
   readonly taskId: string;
+  readonly moreTaskIds: readonly string[];
 };
 
-const KNOWN_SyncNetworksRequest: ReadonlySet<number> = new Set([1, 2]);
+const KNOWN_SyncNetworksRequest: ReadonlySet<number> = new Set([1, 2, 130]);
 export const SyncNetworksRequest: Codec<SyncNetworksRequest> = {
   name: 'skein.v1.SyncNetworksRequest',
   create(init: Init<SyncNetworksRequest> = {}): SyncNetworksRequest {
     return {
       networkIds: [...(init.networkIds ?? [])],
       taskId: init.taskId ?? '',
+      moreTaskIds: [...(init.moreTaskIds ?? [])],
     };
   },
   encode: (message) => encodeWith(SyncNetworksRequest.write, message),
   decode: (bytes) => decodeWith('skein.v1.SyncNetworksRequest', SyncNetworksRequest.read, bytes),
   write(w: Writer, m: SyncNetworksRequest): void {
+    for (let i = m.moreTaskIds.length - 1; i >= 0; i -= 1) {
+      w.string(m.moreTaskIds[i]!);
+      w.varint(1042);
+    }
     if (m.taskId !== '') {
       w.string(m.taskId);
       w.varint(18);
@@ -2901,6 +2907,7 @@ export const SyncNetworksRequest: Codec<SyncNetworksRequest> = {
   read(r: Reader, end: number): SyncNetworksRequest {
     const _networkIds: string[] = [];
     let _taskId: string = '';
+    const _moreTaskIds: string[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -2910,6 +2917,9 @@ export const SyncNetworksRequest: Codec<SyncNetworksRequest> = {
         case 18:
           _taskId = r.string();
           break;
+        case 1042:
+          _moreTaskIds.push(r.string());
+          break;
         default:
           r.skip(tag, KNOWN_SyncNetworksRequest);
       }
@@ -2917,6 +2927,7 @@ export const SyncNetworksRequest: Codec<SyncNetworksRequest> = {
     return {
       networkIds: _networkIds,
       taskId: _taskId,
+      moreTaskIds: _moreTaskIds,
     };
   },
 };
