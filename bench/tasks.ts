@@ -20,7 +20,7 @@ const MANY: Plan = { ...HEADLINE, shapes: ['many'] };
 const PLANS = {
   tiny: [{ ...ONE, tasks: [20], workers: 4, shapes: ['many', ...CHANGES], replicas: 5, rounds: 1 }],
   short: [
-    { ...ONE, once: CHANGES },
+    { ...HEADLINE, shapes: ['one', 'update'], once: ['update'] },
     { ...MANY, rounds: 2 },
   ],
   full: [

@@ -1,5 +1,7 @@
 /** The work that a cluster does. A shape leaves the cluster empty again. */
 import assert from 'node:assert/strict';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { RESTART } from '../../src/main/leader/services/core/restart.ts';
 import { SkeinManager } from '../support/skein-manager.ts';
 import type { ServiceShape } from '../support/specs.ts';
 import { measure, type Measured, poll, TIMEOUT_MS } from './measure.ts';
@@ -134,7 +136,9 @@ const zero = changing((side, { id, service }) => {
 
 /** Lets `partOf` the tasks exit, `times` in a row. */
 const exits = (shape: string, times: number, partOf: (tasks: number) => number): Shape =>
-  changing((side, { service: { replicas } }) => {
+  changing(async (side, { service: { replicas } }) => {
+    // A younger task would get the minimum delay of a crash loop.
+    await sleep(RESTART.steadyMs);
     const part = partOf(replicas);
     const timed = { shape, tasks: part * times, expected: { running: replicas } };
     return measure(side, timed, async () => {
