@@ -62,7 +62,7 @@ export async function poll(what: string, ask: () => Promise<boolean>): Promise<v
 
 /** Runs `act`, which resolves when the workers are done, and waits for the store and then for rest. */
 export async function measure(
-  { manager, crowd, plan }: Side,
+  { name, manager, crowd, plan }: Side,
   { shape, tasks, times = 1, sinceService = false, expected }: Timed,
   act: () => Promise<unknown>,
   isStored = async () => (await manager.running()) === expected.running,
@@ -77,7 +77,7 @@ export async function measure(
   await poll(shape, isStored);
   const wallMs = clockMs() - fromMs;
   const reading = plan.detail ? await skein?.read() : undefined;
-  return until(`the result of "${shape}" is right`, CHECK_MS + wallMs, async () => {
+  return until(`${name}'s result of "${shape}" is right`, CHECK_MS + wallMs, async () => {
     await untilAtRest(stat);
     const [after, toMs, traffic] = [stat.usage(), clockMs(), await crowd.traffic()];
     const crowdCpuMs = (crowd.cpuSeconds() - crowdCpu) * 1000;
