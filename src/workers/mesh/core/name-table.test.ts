@@ -139,6 +139,19 @@ test('[NAM7] of several networks the first by name answers, and internal ones co
   assert.deepEqual(find('first'), ['10.0.2.4'], 'the service itself has moved to another network');
 });
 
+test('[NAM7] a service that gains a network keeps its virtual IP until a task on the new one is healthy', () => {
+  const { table, find } = setUp(['back', 'front']);
+  table.setVirtualIps((networkId) => (networkId === 'back-id' ? '10.0.1.200' : '10.0.2.200'));
+  const next = task(2, 'web', { networks: ['back', 'front'], isHealthy: false });
+  table.update(task(1, 'web', { networks: ['front'] }));
+  for (const isStarting of [false, true]) {
+    table.update({ ...next, isStarting });
+    assert.deepEqual(find('web'), ['10.0.2.200']);
+  }
+  table.update({ ...next, isHealthy: true });
+  assert.deepEqual(find('web'), ['10.0.1.200']);
+});
+
 test('[NAM8] a task resolves by its own names and in reverse, also before it is healthy', () => {
   const { table, client, find } = setUp();
   table.updateOthers([task(1, 'web', { isHealthy: false })], 0);

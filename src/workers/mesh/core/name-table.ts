@@ -37,7 +37,12 @@ type ClientNetwork = Pick<NamedAttachment, 'networkId' | 'networkName' | 'isInte
 type Lookup = { readonly nowMs: number; readonly asker: string | undefined };
 
 /** What one network knows of a name. */
-type Match = { readonly serviceIds: readonly string[]; readonly addresses: readonly string[] };
+type Match = {
+  readonly serviceIds: readonly string[];
+  readonly addresses: readonly string[];
+  /** The name is that of a service without a healthy task on this network. */
+  readonly isDown?: boolean;
+};
 
 /** Endpoints by network and key. Keys are case-insensitive. */
 class Index {
@@ -183,11 +188,12 @@ export class NameTable {
     const [first] = matches;
     if (first === undefined) return undefined;
     // A later network may supply the same service, but never another service with the same name.
-    const usable = matches.find(
+    const usable = matches.filter(
       ({ serviceIds, addresses }) =>
         addresses.length > 0 && serviceIds.every((id) => first.serviceIds.includes(id)),
     );
-    return [...new Set(usable?.addresses)];
+    const best = usable.find(({ isDown }) => isDown !== true) ?? usable[0];
+    return [...new Set(best?.addresses)];
   }
 
   /** The name of the task with this address, as `CONTAINER.NETWORK`. */
@@ -248,7 +254,7 @@ export class NameTable {
       if (virtualIp !== undefined) return [virtualIp];
       return usable.length > 0 ? tasks.flatMap(({ place }) => place.addresses) : [];
     });
-    return { serviceIds: [...services.keys()], addresses };
+    return { serviceIds: [...services.keys()], addresses, isDown: healthy.length === 0 };
   }
 
   #isHealthy({ task }: Endpoint): boolean {
