@@ -1,8 +1,9 @@
 /**
  * Where one volume is captured. It is filled beforehand, and the pause updates only the files that have changed since:
- * as clones where the file system has reflinks (XFS, btrfs), and otherwise as a mirror that rsync copies.
+ * as clones where the file system has reflinks (XFS, btrfs), and otherwise as a mirror.
  */
 import { whyOf } from '../../shared/kit/why.ts';
+import { ChangedBlocks } from './changed-blocks.ts';
 import { canClone, cloneAll, cloneChanges, cloneLive } from './clones.ts';
 import { CopyReader, stampOf } from './copy-reader.ts';
 import type { Directory } from './directories.ts';
@@ -42,6 +43,7 @@ export class MirrorLostError extends Error {
 
 export class CaptureDirectory {
   readonly directory: Directory;
+  readonly #blocks: ChangedBlocks;
   #isClone: boolean;
   /** Of the last pass that was verified, or of the clone. */
   #baseline: Baseline | undefined;
@@ -56,6 +58,7 @@ export class CaptureDirectory {
 
   private constructor(directory: Directory, isClone: boolean) {
     this.directory = directory;
+    this.#blocks = new ChangedBlocks(directory.path);
     this.#isClone = isClone;
   }
 
@@ -79,7 +82,7 @@ export class CaptureDirectory {
     return Math.max(0, this.#bytes - this.#linkedBytes);
   }
 
-  /** The size of the files that were written to a mirror since the last call. */
+  /** The bytes that were written to a mirror since the last call. */
   takeWrittenBytes(): number {
     const bytes = this.#writtenBytes;
     this.#writtenBytes = 0;
@@ -99,8 +102,8 @@ export class CaptureDirectory {
   }
 
   /**
-   * Starts as hard links to the files of a verified mirror, which stays as it is: a pass replaces the files of a
-   * directory with hard links, and never writes into them. rsync does set the owner of a symbolic link or device in
+   * Starts as hard links to the files of a verified mirror, which stays as it is: a pass replaces a file that has
+   * hard links, and never writes into it. rsync does set the owner of a symbolic link or device in
    * place, so those are left to the next pass.
    */
   async linkTo(other: CaptureDirectory, signal: AbortSignal): Promise<void> {
@@ -182,7 +185,7 @@ export class CaptureDirectory {
       await cloneAll(source, path, signal);
       return undefined;
     }
-    const reader = await CopyReader.open(path, clonedMs);
+    const reader = await CopyReader.open(path, clonedMs, true);
     await this.#whileSpaceLasts(signal, (limited) => settle(pass, limited));
     return reader;
   }
@@ -203,7 +206,7 @@ export class CaptureDirectory {
       );
     }
     const pass = this.#pass(source, found, true);
-    const reader = await CopyReader.open(path, pass.changes && this.#verifiedMs);
+    const reader = await CopyReader.open(path, pass.changes && this.#verifiedMs, true);
     await this.#update(pass, signal);
     await this.#accept(verifyLive(pass, reader, signal), reader, signal);
   }
@@ -213,23 +216,32 @@ export class CaptureDirectory {
     verification: DeferredVerification,
     signal: AbortSignal,
   ): Promise<CopyReader> {
-    const reader = await CopyReader.open(this.directory.path, pass.changes && this.#verifiedMs);
-    // The source is hashed while rsync copies it.
-    const results = await Promise.allSettled([
-      this.#update(pass, signal),
-      verification.readSource(signal),
-    ]);
-    for (const result of results) if (result.status === 'rejected') throw result.reason;
+    const { path } = this.directory;
+    const reader = await CopyReader.open(path, pass.changes && this.#verifiedMs, true);
+    await this.#update(pass, signal, verification);
     return reader;
   }
 
-  async #update(pass: Pass, signal: AbortSignal): Promise<void> {
+  async #update(
+    pass: Pass,
+    signal: AbortSignal,
+    verification?: DeferredVerification,
+  ): Promise<void> {
     this.#bytes = pass.survey.bytes;
-    const written = Math.min(pass.changes?.length ?? Infinity, this.#bytes);
-    this.#writtenBytes += written;
-    this.#linkedBytes = Math.max(0, this.#linkedBytes - written);
     try {
-      await this.#whileSpaceLasts(signal, (limited) => runPass(pass, limited));
+      await this.#whileSpaceLasts(signal, async (limited) => {
+        const { changes, hashed, writtenBytes } = await this.#blocks.update(pass, limited);
+        verification?.add(hashed);
+        const copiedBytes = Math.min(changes?.length ?? Infinity, this.#bytes);
+        this.#writtenBytes += writtenBytes + copiedBytes;
+        this.#linkedBytes = Math.max(0, this.#linkedBytes - copiedBytes);
+        // The other files are hashed while rsync copies them.
+        const results = await Promise.allSettled([
+          runPass({ ...pass, changes }, limited),
+          verification?.readSource(limited),
+        ]);
+        for (const result of results) if (result.status === 'rejected') throw result.reason;
+      });
     } catch (error) {
       throw whyOf(error) === NO_SPACE ? new MirrorLostError() : error;
     }

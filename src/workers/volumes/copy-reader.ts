@@ -24,12 +24,14 @@ type Found = {
 };
 
 export class CopyReader implements Copy {
+  readonly isLocal: boolean;
   readonly #root: string;
   readonly #sinceMs: number;
   readonly #began = markNow();
   #found: Promise<Found> | undefined;
 
-  private constructor(root: string, sinceMs: number) {
+  private constructor(root: string, sinceMs: number, isLocal: boolean) {
+    this.isLocal = isLocal;
     this.#root = root;
     this.#sinceMs = sinceMs;
   }
@@ -38,10 +40,15 @@ export class CopyReader implements Copy {
    * Call it before the pass writes anything.
    *
    * @param verifiedMs the stamp of the last verified pass; undefined if every file will be compared anyway
+   * @param isLocal whether this thread reads the source too
    */
-  static async open(root: string, verifiedMs: number | undefined): Promise<CopyReader> {
+  static async open(
+    root: string,
+    verifiedMs: number | undefined,
+    isLocal = false,
+  ): Promise<CopyReader> {
     const sinceMs = verifiedMs === undefined ? Infinity : Math.min(verifiedMs, await stampOf(root));
-    return new CopyReader(root, sinceMs);
+    return new CopyReader(root, sinceMs, isLocal);
   }
 
   /** Nothing may be written after the first call. */
@@ -66,7 +73,7 @@ export class CopyReader implements Copy {
       survey.directories.has(parentOf(path)) ? path : '.',
       index,
     ]);
-    return hashPieces(this.#root, inside, signal);
+    return hashPieces(this.#root, inside, signal, this.isLocal);
   }
 
   async written(signal: AbortSignal): Promise<{ paths: string[]; listing: string }> {

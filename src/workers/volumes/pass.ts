@@ -90,8 +90,25 @@ function remoteRuns({ changes, survey, to }: Pass): readonly Run[] {
 export const pathList = (paths: readonly string[]): Buffer =>
   Buffer.from(`${paths.join('\0')}\0`, 'latin1');
 
+const listedPaths = ({ isLive }: Pass): string[] => [
+  '--from0',
+  '--files-from=-',
+  ...(isLive ? ['--ignore-missing-args'] : []),
+];
+
+/** For files that have the right content already. One with another size is replaced. */
+export async function copyAttributes(
+  pass: Pass,
+  paths: readonly string[],
+  signal: AbortSignal,
+): Promise<void> {
+  if (paths.length === 0) return;
+  const args = ['--size-only', '--sparse', ...listedPaths(pass)];
+  await rsync(pass, args, { input: pathList(paths), signal });
+}
+
 export async function runPass(pass: Pass, signal: AbortSignal): Promise<void> {
-  const { changes, survey, to, isLive, onProgress } = pass;
+  const { changes, survey, to, onProgress } = pass;
   const total = changes?.length ?? survey.length;
   const runs = ('path' in to ? localRuns : remoteRuns)(pass).filter(
     ({ paths }) => paths?.length !== 0,
@@ -102,9 +119,7 @@ export async function runPass(pass: Pass, signal: AbortSignal): Promise<void> {
     const before = done;
     const report = (bytes: number): void =>
       onProgress?.(Math.min((done = before + bytes), total), total);
-    const scope = paths
-      ? ['--from0', '--files-from=-', ...(isLive ? ['--ignore-missing-args'] : [])]
-      : ['--delete'];
+    const scope = paths ? listedPaths(pass) : ['--delete'];
     const input = paths && pathList(paths);
     await rsync(pass, ['--ignore-times', ...args, ...scope], { input, report, signal });
   }

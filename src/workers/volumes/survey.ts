@@ -10,6 +10,8 @@ import { syncFileSystem } from './programs.ts';
 
 /** Some file systems store whole seconds, and the kernel's file clock lags by a tick. */
 const CTIME_SLACK_MS = 1100;
+/** A threshold varies by this much between two calls. No file may be too new for one pass and too old for the next. */
+const JITTER_MS = 50;
 const ENTRIES_PER_TURN = 500;
 /** A survey lists the files from this size on, whether or not they have changed. */
 export const LARGE_BYTES = 8 << 20;
@@ -80,6 +82,12 @@ export async function markAndFlush(path: string, signal: AbortSignal): Promise<M
 /** A file with an earlier ctime has not changed since the mark. */
 export const thresholdOf = (mark: Mark, now: Mark = markNow()): number =>
   mark.atMs - CTIME_SLACK_MS + Math.min(0, now.clockOffsetMs - mark.clockOffsetMs);
+
+/** If not, the next pass finds the file changed, or gone. */
+export const isSettledSince = (
+  mark: Mark,
+  stats: { readonly ctimeMs: number | bigint } | undefined,
+): boolean => stats !== undefined && stats.ctimeMs < thresholdOf(mark) + JITTER_MS;
 
 export const baselineOf = ({ mark, directories }: Survey): Baseline => ({ mark, directories });
 

@@ -3,20 +3,22 @@
  * the last verified pass. All other files were equal then, and neither end has touched them.
  */
 import { lstatSync, readdirSync, type Stats } from 'node:fs';
-import { batchesOf, hashPieces, type Piece } from './hashes.ts';
+import { batchesOf, type Hashed, hashPieces, type Piece } from './hashes.ts';
 import {
   ancestorsOf,
   type Baseline,
   type Changes,
+  isSettledSince,
   isWithin,
   parentOf,
   pathsIn,
   type Survey,
-  thresholdOf,
   unlessGone,
 } from './survey.ts';
 
 export type Copy = {
+  /** It is read in this thread, and returns local hashes. */
+  readonly isLocal?: boolean;
   hash(pieces: readonly Piece[], signal: AbortSignal): Promise<readonly string[]>;
   /** The next files that were written and have not been hashed, until there are none; and the survey's `listing`. */
   written(signal: AbortSignal): Promise<{ paths: readonly string[]; listing: string }>;
@@ -29,9 +31,6 @@ export type Copied = {
   /** Undefined for every file. */
   readonly changes: Changes | undefined;
 };
-
-/** A threshold varies by this much between two calls. No file may be too new for this pass and too old for the next. */
-const JITTER_MS = 50;
 
 export class MismatchError extends Error {
   /** @param path undefined if the listings differ */
@@ -85,7 +84,7 @@ async function areEqual(
 ): Promise<readonly boolean[]> {
   const [theirs, ours] = await Promise.all([
     pieces.length === 0 ? [] : copy.hash(pieces, signal),
-    hashPieces(source, pieces, signal),
+    hashPieces(source, pieces, signal, copy.isLocal),
   ]);
   return ours.map((hash, at) => hash !== '' && hash === theirs[at]);
 }
@@ -110,13 +109,18 @@ async function verifyRest(
 export const verifyExact = (copied: Copied, copy: Copy, signal: AbortSignal): Promise<void> =>
   verifyRest(copied, changedPaths(copied), copy, signal);
 
-/** The same in two steps, so that a pause need not last until the copy is read. */
+/** The same in two steps, so that a pause need not last until the copy is read. The copy must be local. */
 export class DeferredVerification {
   readonly #copied: Copied;
-  readonly #batches: { readonly pieces: Piece[]; readonly hashes: readonly string[] }[] = [];
+  readonly #batches: Hashed[] = [];
 
   constructor(copied: Copied) {
     this.#copied = copied;
+  }
+
+  /** For files that were hashed in the pause already. */
+  add(hashed: readonly Hashed[]): void {
+    for (const batch of hashed) this.#batches.push(batch);
   }
 
   /** In the pause. Without paths, it reads the changed files. */
@@ -125,7 +129,7 @@ export class DeferredVerification {
     const known = new Set(this.#batches.flatMap(({ pieces }) => pieces.map(([path]) => path)));
     const wanted = paths ?? changedPaths(this.#copied);
     for (const pieces of batchesOf(source, wanted, (path) => !known.has(path))) {
-      this.#batches.push({ pieces, hashes: await hashPieces(source, pieces, signal) });
+      this.#batches.push({ pieces, hashes: await hashPieces(source, pieces, signal, true) });
     }
   }
 
@@ -155,8 +159,7 @@ export async function verifyLive(
   const absolute = pathsIn(source);
   const directories = new Map(survey.directories);
   const statsOf = (path: string): Stats | undefined => unlessGone(() => lstatSync(absolute(path)));
-  const isOld = (stats: Stats | undefined): boolean =>
-    stats !== undefined && stats.ctimeMs < thresholdOf(survey.mark) + JITTER_MS;
+  const isOld = (stats: Stats | undefined): boolean => isSettledSince(survey.mark, stats);
   const isInPlace = (directory: string): boolean => {
     const inode = unlessGone(() => lstatSync(absolute(directory), { bigint: true }))?.ino;
     if (inode !== directories.get(directory)) directories.delete(directory);
