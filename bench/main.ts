@@ -1,16 +1,4 @@
-/**
- * The bench suite:
- *
- *     npm run bench                          the headline, which is the benchmark `tasks`
- *     npm run bench -- all                   all, short, with a report
- *     npm run bench -- all --full            all, in full, with a report; `all` may be left out
- *     npm run bench -- NAME [ARGS] [--full]  one; `--tiny` only checks that it runs
- *     npm run bench -- list
- *     npm run bench -- report FILE           a Markdown page with all goals and plots from JSON lines
- *
- * `--json FILE` appends what was measured as JSON lines; `--out DIR` is where a report goes. Each
- * benchmark runs in a process of its own, so none finds another's memory.
- */
+/** The benchmarks' command line. Each benchmark runs in a process of its own, so none finds another's memory. */
 import { spawnSync } from 'node:child_process';
 import { appendFileSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -23,7 +11,23 @@ import { BENCHES } from './kit/list.ts';
 import { report } from './kit/report.ts';
 import { openSession } from './kit/session.ts';
 
+const USAGE = `Usage:
+  npm run bench                            the headline, which is the benchmark "tasks"
+  npm run bench -- list                    the benchmarks and what each measures
+  npm run bench -- NAME [ARGS] [-- FLAGS]  one benchmark; its own flags follow a second "--"
+  npm run bench -- all                     all of them, with a report
+  npm run bench -- report FILE             a Markdown report from JSON lines
+
+  --full       all sizes
+  --tiny       only checks that a benchmark runs
+  --json FILE  appends the results as JSON lines
+  --out DIR    the report's directory
+
+docs/contributing/benchmarks.md explains the flags and the figures.
+`;
+
 const OPTIONS = {
+  help: { type: 'boolean', short: 'h', default: false },
   full: { type: 'boolean', default: false },
   tiny: { type: 'boolean', default: false },
   json: { type: 'string' },
@@ -130,8 +134,13 @@ function writeReport(json: string): number {
 
 async function main(): Promise<number> {
   if (mistake !== undefined) {
-    process.stderr.write(`${mistake}\n`);
+    // The rest of Node's message is about positional arguments.
+    process.stderr.write(`${mistake.split('. To specify')[0]}\n\n${USAGE}`);
     return 2;
+  }
+  if (values.help) {
+    process.stdout.write(USAGE);
+    return 0;
   }
   if (name === 'all') return runAll();
   if (values.here) return runHere(name);

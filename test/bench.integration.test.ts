@@ -67,6 +67,13 @@ test('list names every benchmark; an unknown one is refused', () => {
   assert.match(unknown.out, /no such benchmark: no-such-thing; see "npm run bench -- list"/);
 });
 
+test('--help prints the usage, and so does an unknown flag', () => {
+  const [help, wrong] = [bench('--help'), bench('--bogus')];
+  assert.deepEqual([help.status, wrong.status], [0, 2]);
+  assert.match(help.out, /^Usage:\n {2}npm run bench /);
+  assert.equal(wrong.out, `Unknown option '--bogus'\n\n${help.out}`);
+});
+
 test('a benchmark that cannot run says why, without a stack', () => {
   const { status, out } = bench('peers', '--rounds=0');
   assert.equal(status, 2);

@@ -35,7 +35,8 @@ export function openSession({ bench, size, args, json }: SessionOptions): Sessio
     const goal = line.goal === undefined ? '' : `  goal ${goalText(line.goal, short)}`;
     const missed = keeps(line) === false ? ' MISSED' : '';
     const noise = line.othersCores === null ? '' : `  others ${line.othersCores.toFixed(2)} cores`;
-    const range = `${short(line.median)} (${short(line.min)} to ${short(line.max)}) ${label.unit}`;
+    const spread = samples.length > 1 ? ` (${short(line.min)} to ${short(line.max)})` : '';
+    const range = `${short(line.median)}${spread} ${label.unit}`;
     process.stdout.write(
       `  ${label.side.padEnd(18)} ${label.metric.padEnd(9)} ${range}${noise}${goal}${missed}\n`,
     );
