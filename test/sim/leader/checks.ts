@@ -13,7 +13,7 @@ import {
 import { checkAddresses, concernsAddresses } from './addresses.ts';
 import { checkPlacedEarly } from './drafts.ts';
 import { UpdatePace } from './pace.ts';
-import { checkRoom } from './room.ts';
+import { checkRoom, overtaking } from './room.ts';
 import {
   DEFAULT_RESTART_DELAY_MS,
   endedByItself,
@@ -59,8 +59,12 @@ export class Checks {
     const assigned = changes.flatMap((change) =>
       change.kind === 'task' && isAssignment(change) ? [change.object] : [],
     );
+    const created = new Set(
+      changes.flatMap((one) => (one.action === 'create' ? one.object.id : [])),
+    );
     assigned.forEach((row, at) => {
       const later = new Set(assigned.slice(at + 1).map(({ id }) => id));
+      if (created.has(row.id)) for (const { id } of overtaking(row, view)) later.add(id);
       checkRoom(row, nodeAt(row, changes, view), view, later);
     });
     if (changes.some(concernsAddresses)) checkAddresses(view);
