@@ -26,7 +26,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'global-start-first-loops': {
     what: 'a node’s new task is repeatedly stopped as surplus',
-    seed: 9,
+    seed: 12,
     file: PLAN,
     changes: [
       {
@@ -49,7 +49,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'old-task-ends-with-a-failed-one': {
     what: 'with start-first, a healthy task is stopped when its replacement fails',
-    seed: 22,
+    seed: 25,
     file: PLAN,
     changes: [
       {
@@ -72,7 +72,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'rollback-tries-for-ever': {
     what: 'a rollback to a spec that also fails restarts its slots forever',
-    seed: 75,
+    seed: 78,
     file: `${SERVICES}/core/rules.ts`,
     changes: [
       {
@@ -84,7 +84,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'tasks-without-room-hold-an-update-up': {
     what: 'when some tasks of a service fit on no node, the others keep the old version',
-    seed: 74,
+    seed: 79,
     file: LEDGER,
     changes: [
       {
@@ -95,7 +95,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'update-waits-for-restarts': {
     what: 'a slot whose new task fails holds its permit until one runs',
-    seed: 13,
+    seed: 15,
     file: LEDGER,
     changes: [
       {
@@ -118,7 +118,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'update-without-delay': {
     what: 'the second slot of an update does not wait for its delay',
-    seed: 142,
+    seed: 144,
     file: LEDGER,
     changes: [
       {
@@ -193,7 +193,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'followers-forget-when-they-heard': {
     what: 'a manager that got a task from the raft log does not know when its status was last reported',
-    seed: 100,
+    seed: 120,
     file: 'src/main/store/rows/task-parts.ts',
     changes: [{ right: 'status.appliedAt = nested(', wrong: 'nested(' }],
   },
@@ -273,7 +273,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'delay-ends-with-deleted-task': {
     what: 'deleting a new task ends the delay before the next slot',
-    seed: 21,
+    seed: 24,
     file: LEDGER,
     changes: [
       {
