@@ -109,7 +109,8 @@ for (const [leader, journal, calls] of [
     const client = clientOf(service, 'a');
     const routes = {
       ...client,
-      WatchNetworks: (request, options) => client.WatchNetworks({ ...request, journal }, options),
+      WatchNetworks: (_, options) =>
+        client.WatchNetworks({ ...FEED_REQUESTS.WatchNetworks, journal }, options),
     } satisfies NetworkRoutes;
     const syncNetworks = t.mock.method(routes, 'SyncNetworks');
     const [asked, kernel] = [Promise.withResolvers<void>(), Promise.withResolvers<boolean>()];
