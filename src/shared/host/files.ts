@@ -1,5 +1,5 @@
 /** Reads of files that may be missing, and writes that survive a crash or a power failure. */
-import { type FileHandle, link, open, readFile, rename, rm } from 'node:fs/promises';
+import { type FileHandle, link, open, opendir, readFile, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { codeOf } from '../kit/why.ts';
 
@@ -12,6 +12,12 @@ export const ifExists = <T>(read: Promise<T>): Promise<T | undefined> =>
 
 export const readText = (path: string): Promise<string | undefined> =>
   ifExists(readFile(path, 'utf8'));
+
+/** Also true if the directory does not exist. */
+export async function isEmpty(path: string): Promise<boolean> {
+  await using directory = await ifExists(opendir(path));
+  return directory === undefined || (await directory.read()) === null;
+}
 
 /** Makes the creations, renames and removals in a directory durable. */
 export async function syncDirectory(path: string): Promise<void> {

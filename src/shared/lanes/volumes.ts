@@ -6,8 +6,9 @@ export const REPORTED_VOLUMES_MAX = 1000;
 
 export type NodeVolume = {
   readonly name: string;
-  /** False for another driver, or driver options. */
+  /** False for another driver, or driver options other than the pool's. */
   readonly isLocal: boolean;
+  readonly isPooled?: true;
   /** Unless it is local: the key of the data behind it. */
   readonly key?: string;
   /** The stack that created it; empty if none did. */

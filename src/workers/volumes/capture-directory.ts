@@ -2,12 +2,12 @@
  * Where one volume is captured. It is filled beforehand, and the pause updates only the files that have changed since:
  * as clones where the file system has reflinks (XFS, btrfs), and otherwise as a mirror.
  */
+import { isEmpty } from '../../shared/host/files.ts';
 import { whyOf } from '../../shared/kit/why.ts';
 import { ChangedBlocks } from './changed-blocks.ts';
 import { canClone, cloneAll, cloneChanges, cloneLive } from './clones.ts';
 import { CopyReader, stampOf } from './copy-reader.ts';
 import type { Directory } from './directories.ts';
-import { isEmpty } from './files.ts';
 import { type Pass, runPass, settle } from './pass.ts';
 import { run, runChecked } from './programs.ts';
 import { NO_SPACE, shortageText, spaceOf, whileSpaceLasts } from './space.ts';

@@ -6,9 +6,11 @@ import { mkdir, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import * as v from 'valibot';
 import { readText, writeFileAtomic } from '../../shared/host/files.ts';
+import { createSubvolume, deleteSubvolumes } from '../../shared/host/pool/btrfs.ts';
+import type { VolumePlace } from '../../shared/model/pool.ts';
 import { DIRECTORY_LABEL } from '../../shared/model/volume-marker.ts';
 import { directoryVolumeName } from '../../shared/model/volumes.ts';
-import type { VolumeEngine } from './engine.ts';
+import type { EngineVolume, VolumeEngine } from './engine.ts';
 import { clear } from './files.ts';
 
 const STATE_FILE = 'skein-copy.json';
@@ -26,7 +28,7 @@ const State = v.object({
   seal: v.optional(v.string()),
   /** Of the original volume. */
   labels: v.optional(v.record(v.string(), v.string())),
-  /** The inode of `_data`, noted before a swap renames it. */
+  /** The inode of `_data`, or its UUID in the pool, noted before a swap renames it. */
   inode: v.optional(v.string()),
 });
 
@@ -41,11 +43,13 @@ export class Directory {
   readonly name: string;
   /** Its `_data` directory. */
   readonly path: string;
+  readonly isPooled: boolean;
   readonly #stateFile: string;
 
-  private constructor(name: string, path: string) {
+  private constructor(name: string, { path, isPooled }: EngineVolume) {
     this.name = name;
     this.path = path;
+    this.isPooled = isPooled;
     this.#stateFile = join(dirname(path), STATE_FILE);
   }
 
@@ -56,15 +60,20 @@ export class Directory {
   ): Promise<Directory | undefined> {
     const name = directoryName(volume, id);
     const found = await engine.find(name);
-    return found && new Directory(name, found.path);
+    return found && new Directory(name, found);
   }
 
-  /** Creates it if necessary. */
-  static async open(engine: VolumeEngine, volume: string, id: string): Promise<Directory> {
+  /** Creates it if necessary, in that place. An existing one stays where it is. */
+  static async open(
+    engine: VolumeEngine,
+    volume: string,
+    id: string,
+    place?: VolumePlace,
+  ): Promise<Directory> {
     const name = directoryName(volume, id);
-    const { path } = await engine.create(name, { [DIRECTORY_LABEL]: volume });
-    await mkdir(path, { recursive: true });
-    return new Directory(name, path);
+    const created = await engine.create(name, { [DIRECTORY_LABEL]: volume }, place);
+    await ensureData(engine, name, created);
+    return new Directory(name, created);
   }
 
   /** A missing or damaged file says that nothing is known about the content. */
@@ -78,11 +87,23 @@ export class Directory {
     return writeFileAtomic(this.#stateFile, `${JSON.stringify(state)}\n`, { mode: 0o644 });
   }
 
-  /** Works on a full disk. */
+  /** Works on a full disk. In the pool, it also deletes the snapshots beside `_data`. */
   async clear(): Promise<void> {
     await rm(this.#stateFile, { force: true });
-    await clear(this.path);
+    if (!this.isPooled) return clear(this.path);
+    await deleteSubvolumes(dirname(this.path));
+    await createSubvolume(this.path);
   }
+}
+
+/** Gives a volume an empty `_data`, unless it has one. */
+export async function ensureData(
+  engine: VolumeEngine,
+  name: string,
+  { path, isPooled }: Pick<EngineVolume, 'path' | 'isPooled'>,
+): Promise<void> {
+  if (isPooled) await (await engine.pool())?.createData(name);
+  else await mkdir(path, { recursive: true });
 }
 
 /** @throws if a container refers to the directory */

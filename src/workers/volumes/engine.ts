@@ -1,10 +1,18 @@
 /** What the volumes thread asks of the Docker Engine. */
 import type Docker from 'dockerode';
-import { call, callOptional, EngineError, ignoring } from '../../shared/host/docker/calls.ts';
+import { call, EngineError, ignoring } from '../../shared/host/docker/calls.ts';
 import { removeEndedTasks } from '../../shared/host/docker/ended-tasks.ts';
 import { failureOfCommand } from '../../shared/host/docker/exec.ts';
 import { listRunning } from '../../shared/host/docker/list-running.ts';
+import { Pool } from '../../shared/host/pool/pool.ts';
+import {
+  configuredPool,
+  createPooledVolume,
+  inspectVolume,
+  removeVolume,
+} from '../../shared/host/pool/volumes.ts';
 import { TASK_ID_LABEL } from '../../shared/model/names.ts';
+import { localDataOf, type VolumePlace } from '../../shared/model/pool.ts';
 import { Locks } from './locks.ts';
 
 const CALL_TIMEOUT_MS = 60_000;
@@ -12,8 +20,9 @@ const CALL_TIMEOUT_MS = 60_000;
 export type Labels = Readonly<Record<string, string>>;
 
 export type EngineVolume = {
-  /** Its `_data` directory. */
+  /** Its `_data` directory. In the pool, that is a writable subvolume. */
   readonly path: string;
+  readonly isPooled: boolean;
   readonly labels: Labels;
 };
 
@@ -29,13 +38,19 @@ export type VolumeUser = {
 };
 
 export type VolumeEngine = {
-  /** @throws if the volume has another driver or driver options */
+  /** Undefined if the node has none. It may not be mounted. */
+  pool(): Promise<Pool | undefined>;
+  /** @throws if the volume has another driver or driver options, or is in a pool that is not mounted */
   find(name: string): Promise<EngineVolume | undefined>;
-  /** Returns the existing volume, if there is one. */
-  create(name: string, labels: Labels): Promise<EngineVolume>;
+  /** Returns the existing volume, wherever it is. A new one is in Docker's directory by default. */
+  create(name: string, labels: Labels, place?: VolumePlace): Promise<EngineVolume>;
   /** Also removes the containers of ended tasks that refer to it. False if another container does. */
   remove(name: string): Promise<boolean>;
   users(names: readonly string[]): Promise<readonly VolumeUser[]>;
+  /** The names of the containers, also stopped ones, that refer to the volume and are not tasks. */
+  holders(name: string): Promise<readonly string[]>;
+  /** Removes the containers of the tasks that refer to the volume and have not started. Their services replace them. */
+  removeUnstarted(name: string): Promise<void>;
   stop(containerId: string): Promise<void>;
   /** @throws unless the command exits with code 0 */
   exec(containerId: string, command: readonly string[], signal: AbortSignal): Promise<void>;
@@ -54,20 +69,32 @@ export class DockerVolumes implements VolumeEngine {
     this.#docker = docker;
   }
 
-  async find(name: string): Promise<EngineVolume | undefined> {
-    const volume = this.#docker.getVolume(encodeURIComponent(name));
-    const found = await callOptional(() => volume.inspect(deadline()));
-    if (found === undefined) return undefined;
-    if (found.Driver !== 'local' || Object.keys(found.Options ?? {}).length > 0) {
-      throw new Error(`volume ${name} has another driver or driver options on this node`);
-    }
-    return { path: found.Mountpoint, labels: found.Labels ?? {} };
+  pool(): Promise<Pool | undefined> {
+    return configuredPool(this.#docker);
   }
 
-  async create(name: string, labels: Labels): Promise<EngineVolume> {
+  async find(name: string): Promise<EngineVolume | undefined> {
+    const found = await inspectVolume({ docker: this.#docker, name, ...deadline() });
+    if (found === undefined) return undefined;
+    const data = localDataOf(found);
+    if (data === undefined) {
+      throw new Error(`volume ${name} has another driver or driver options on this node`);
+    }
+    const { path, poolRoot } = data;
+    if (poolRoot !== undefined) await new Pool(poolRoot).requireMounted();
+    return { path, isPooled: poolRoot !== undefined, labels: found.Labels ?? {} };
+  }
+
+  async create(name: string, labels: Labels, place?: VolumePlace): Promise<EngineVolume> {
     const existing = await this.find(name);
     if (existing !== undefined) return existing;
-    await call(() => this.#docker.createVolume({ Name: name, Labels: labels, ...deadline() }));
+    if (place === 'pool') {
+      const pool = await this.pool();
+      if (pool === undefined) throw new Error('the node has no volume pool');
+      await createPooledVolume(pool, { docker: this.#docker, name, ...deadline() }, labels);
+    } else {
+      await call(() => this.#docker.createVolume({ Name: name, Labels: labels, ...deadline() }));
+    }
     const created = await this.find(name);
     if (created === undefined) throw new Error(`volume ${name} was removed while it was in use`);
     return created;
@@ -76,7 +103,7 @@ export class DockerVolumes implements VolumeEngine {
   async remove(name: string): Promise<boolean> {
     await this.#removeEnded(name);
     try {
-      await callOptional(() => this.#docker.getVolume(encodeURIComponent(name)).remove());
+      await removeVolume({ docker: this.#docker, name, ...deadline() });
       return true;
     } catch (error) {
       if (error instanceof EngineError && error.statusCode === 409) return false;
@@ -100,6 +127,18 @@ export class DockerVolumes implements VolumeEngine {
       isTask: TASK_ID_LABEL in labels,
       service: labels['com.docker.swarm.service.name'],
     }));
+  }
+
+  async holders(name: string): Promise<readonly string[]> {
+    const options = { all: true, filters: { volume: [name] }, ...deadline() };
+    const listed = await call(() => this.#docker.listContainers(options));
+    return listed
+      .filter(({ Labels: labels }) => !(TASK_ID_LABEL in labels))
+      .map(({ Id, Names }) => Names[0]?.replace(/^\//, '') ?? Id);
+  }
+
+  async removeUnstarted(name: string): Promise<void> {
+    await removeEndedTasks(this.#docker, name, deadline().abortSignal, ['created']);
   }
 
   async stop(containerId: string): Promise<void> {

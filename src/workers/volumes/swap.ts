@@ -1,37 +1,45 @@
 /** Replaces a volume's data and sets data aside, by renaming. Both can be repeated after a crash at any point. */
-import { mkdir, rename, rm, stat } from 'node:fs/promises';
+import { rename, rm, rmdir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { ifExists, syncDirectory, writeFileAtomic } from '../../shared/host/files.ts';
+import { ifExists, isEmpty, syncDirectory, writeFileAtomic } from '../../shared/host/files.ts';
+import { showSubvolume } from '../../shared/host/pool/btrfs.ts';
 import { MARKER_FILE, markerText } from '../../shared/model/volume-marker.ts';
 import { readMarker } from '../../shared/host/docker/volume-files.ts';
-import { Directory, directoryName } from './directories.ts';
-import type { EngineVolume, VolumeEngine } from './engine.ts';
-import { isEmpty } from './files.ts';
+import { Directory, directoryName, ensureData } from './directories.ts';
+import type { EngineVolume, Labels, VolumeEngine } from './engine.ts';
 import { markNow, survey } from './survey.ts';
 import type { VolumeRef } from './tools.ts';
 
 const WRITERS_POLL_MS = 500;
 
-const inodeOf = async (path: string): Promise<string | undefined> =>
-  (await ifExists(stat(path, { bigint: true })))?.ino.toString();
+type Data = Pick<EngineVolume, 'path' | 'isPooled'>;
 
-async function renameDurably(from: string, to: string): Promise<void> {
+/** It stays the same when the directory is renamed. All subvolumes have the same inode. */
+const identityOf = async ({ path, isPooled }: Data): Promise<string | undefined> =>
+  isPooled
+    ? (await showSubvolume(path))?.uuid
+    : (await ifExists(stat(path, { bigint: true })))?.ino.toString();
+
+/** Fails rather than replace a directory that has anything in it. */
+async function renameDurably(from: string, { path: to, isPooled }: Data): Promise<void> {
+  // A rename cannot replace a subvolume, even an empty one.
+  if (isPooled) await ifExists(rmdir(to));
   await rename(from, to);
   await Promise.all([from, to].map((path) => syncDirectory(dirname(path))));
 }
 
-/** The rename fails rather than replace a directory that has anything in it. */
+/** The data stays on its side: in the pool, or in Docker's directory. */
 async function moveAside(
   engine: VolumeEngine,
   name: string,
-  { path, labels }: EngineVolume,
+  { path, isPooled, labels }: EngineVolume,
   id: string,
 ): Promise<void> {
   if (await isEmpty(path)) return;
-  const aside = await Directory.open(engine, name, id);
+  const aside = await Directory.open(engine, name, id, isPooled ? 'pool' : 'docker');
   if (await isEmpty(aside.path)) await aside.setState({ completedBy: 'set-aside', labels });
-  await renameDurably(path, aside.path);
+  await renameDurably(path, aside);
 }
 
 /** Undefined if nothing was set aside. */
@@ -70,23 +78,73 @@ async function replaceData(engine: VolumeEngine, order: Swap): Promise<void> {
       `the copy in volume ${directoryName(name, directory)} is missing or incomplete`,
     );
   }
-  const inode = state.inode ?? (await inodeOf(copy.path));
+  const inode = state.inode ?? (await identityOf(copy));
   if (state.inode === undefined) await copy.setState({ ...state, inode });
-  const volume = await engine.create(name, state.labels ?? {});
-  if (inode === undefined || (await inodeOf(volume.path)) !== inode) {
-    if (inode === undefined || (await inodeOf(copy.path)) !== inode) {
+  let volume = await engine.find(name);
+  if (inode === undefined || volume === undefined || (await identityOf(volume)) !== inode) {
+    if (inode === undefined || (await identityOf(copy)) !== inode) {
       throw new Error(`the data in volume ${copy.name} is missing`);
     }
+    await requireSwappable(engine, name, copy.isPooled);
+    volume = await volumeBeside(engine, order, copy, state.labels ?? {});
     await moveAside(engine, name, volume, asideDirectory);
-    await renameDurably(copy.path, volume.path);
+    await renameDurably(copy.path, volume);
   }
-  await mkdir(copy.path, { recursive: true });
-  // A running container keeps the old directory. Its service replaces it.
-  const tasks = (await engine.users([name])).filter(({ isTask }) => isTask);
-  await Promise.all(tasks.map(({ id }) => engine.stop(id)));
+  await ensureData(engine, copy.name, copy);
+  await stopTasks(engine, name);
   await writeFileAtomic(join(dirname(volume.path), MARKER_FILE), markerText({ record, epoch }), {
     mode: 0o644,
   });
+}
+
+/** A running container keeps the old directory. Its service replaces it. */
+async function stopTasks(engine: VolumeEngine, name: string): Promise<void> {
+  const tasks = (await engine.users([name])).filter(({ isTask }) => isTask);
+  await Promise.all(tasks.map(({ id }) => engine.stop(id)));
+}
+
+/**
+ * Docker cannot change the options of a volume to which any container refers. And while one runs on a volume in
+ * the pool, Docker gives each new container the directory that the first has mounted.
+ * @throws if such a container is not a task, or the volume has another driver or driver options
+ */
+export async function requireSwappable(
+  engine: VolumeEngine,
+  name: string,
+  toPool: boolean,
+): Promise<void> {
+  const volume = await engine.find(name);
+  if (volume === undefined) return;
+  if (volume.isPooled !== toPool) {
+    const [holder] = await engine.holders(name);
+    if (holder === undefined) return;
+    throw new Error(
+      `container ${holder} refers to volume ${name}, so the volume cannot ${toPool ? 'enter' : 'leave'} the pool; remove the container`,
+    );
+  }
+  const user = toPool ? (await engine.users([name])).find(({ isTask }) => !isTask) : undefined;
+  if (user !== undefined) throw new Error(`container ${user.name} uses volume ${name}; stop it`);
+}
+
+/** The volume, on the copy's side. One on the other side is created again, after its data is set aside. */
+async function volumeBeside(
+  engine: VolumeEngine,
+  { name, asideDirectory }: Swap,
+  { isPooled }: Directory,
+  labels: Labels,
+): Promise<EngineVolume> {
+  const old = await engine.find(name);
+  if (old !== undefined && old.isPooled !== isPooled) {
+    await stopTasks(engine, name);
+    await moveAside(engine, name, old, asideDirectory);
+    // Without its directory no container can start on it, so the removal deletes no data.
+    await ifExists(rmdir(old.path));
+    await engine.removeUnstarted(name);
+    await engine.remove(name);
+  }
+  const volume = await engine.create(name, labels, isPooled ? 'pool' : 'docker');
+  if (volume.isPooled !== isPooled) throw new Error(`a container uses volume ${name}`);
+  return volume;
 }
 
 /** On a former home: moves the volume's data to the directory. Returns its size. */
@@ -106,7 +164,7 @@ export async function setAside(
       continue;
     }
     await moveAside(engine, name, volume, directory);
-    await mkdir(volume.path, { recursive: true });
+    await ensureData(engine, name, volume);
     await rm(join(dirname(volume.path), MARKER_FILE), { force: true });
     // If another container refers to the volume, it stays, empty.
     await engine.remove(name);

@@ -83,6 +83,7 @@ export class VolumeAgent {
     );
     const volumes = all.slice(0, REPORTED_VOLUMES_MAX).map(({ bytes, ...volume }) => ({
       key: '',
+      isPooled: false,
       ...volume,
       size: bytes < 0 ? undefined : { bytes },
     }));

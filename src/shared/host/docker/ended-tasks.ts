@@ -12,8 +12,8 @@ export async function removeEndedTasks(
   docker: Docker,
   volume: string,
   abortSignal: AbortSignal,
+  status = ['exited', 'dead', 'removing'],
 ): Promise<void> {
-  const status = ['exited', 'dead', 'removing'];
   const filters = { volume: [volume], status, label: [TASK_ID_LABEL] };
   const ended = await call(() => docker.listContainers({ all: true, filters, abortSignal }));
   for (const { Id } of ended) await remove(docker.getContainer(Id), abortSignal);

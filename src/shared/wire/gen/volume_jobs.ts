@@ -1343,9 +1343,10 @@ export type VolumeAbilities = {
   readonly programs: readonly ProgramStatus[];
   readonly verifiesCopies: boolean;
   readonly keepsLeases: boolean;
+  readonly pool: VolumePool | undefined;
 };
 
-const KNOWN_VolumeAbilities: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 20]);
+const KNOWN_VolumeAbilities: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 20, 50]);
 export const VolumeAbilities: Codec<VolumeAbilities> = {
   name: 'skein.v1.VolumeAbilities',
   create(init: Init<VolumeAbilities> = {}): VolumeAbilities {
@@ -1360,12 +1361,19 @@ export const VolumeAbilities: Codec<VolumeAbilities> = {
       programs: (init.programs ?? []).map((v) => ProgramStatus.create(v)),
       verifiesCopies: init.verifiesCopies ?? false,
       keepsLeases: init.keepsLeases ?? false,
+      pool: init.pool === undefined ? undefined : VolumePool.create(init.pool),
     };
   },
   encode: (message) => encodeWith(VolumeAbilities.write, message),
   decode: (bytes) => decodeWith('skein.v1.VolumeAbilities', VolumeAbilities.read, bytes),
   write(w: Writer, m: VolumeAbilities): void {
     let mark = 0;
+    if (m.pool !== undefined) {
+      mark = w.length;
+      VolumePool.write(w, m.pool);
+      w.close(mark);
+      w.varint(402);
+    }
     if (m.keepsLeases !== false) {
       w.bool(m.keepsLeases);
       w.varint(160);
@@ -1421,6 +1429,7 @@ export const VolumeAbilities: Codec<VolumeAbilities> = {
     const _programs: ProgramStatus[] = [];
     let _verifiesCopies: boolean = false;
     let _keepsLeases: boolean = false;
+    let _pool: VolumePool | undefined;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1455,6 +1464,10 @@ export const VolumeAbilities: Codec<VolumeAbilities> = {
         case 160:
           _keepsLeases = r.bool();
           break;
+        case 402:
+          _pool = VolumePool.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_VolumeAbilities);
       }
@@ -1470,6 +1483,166 @@ export const VolumeAbilities: Codec<VolumeAbilities> = {
       programs: _programs,
       verifiesCopies: _verifiesCopies,
       keepsLeases: _keepsLeases,
+      pool: _pool,
+    };
+  },
+};
+
+export type VolumePool = {
+  readonly kind: string;
+  readonly source: string;
+  readonly path: string;
+  readonly fault: string;
+  readonly sizeBytes: number;
+  readonly dataBytes: number;
+  readonly freeBytes: number;
+  readonly metadataBytes: number;
+  readonly metadataFreeBytes: number;
+  readonly unreservedBytes: number;
+  readonly hasDirectIo: boolean;
+  readonly orphans: readonly string[];
+};
+
+const KNOWN_VolumePool: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12]);
+export const VolumePool: Codec<VolumePool> = {
+  name: 'skein.v1.VolumePool',
+  create(init: Init<VolumePool> = {}): VolumePool {
+    return {
+      kind: init.kind ?? '',
+      source: init.source ?? '',
+      path: init.path ?? '',
+      fault: init.fault ?? '',
+      sizeBytes: init.sizeBytes ?? 0,
+      dataBytes: init.dataBytes ?? 0,
+      freeBytes: init.freeBytes ?? 0,
+      metadataBytes: init.metadataBytes ?? 0,
+      metadataFreeBytes: init.metadataFreeBytes ?? 0,
+      unreservedBytes: init.unreservedBytes ?? 0,
+      hasDirectIo: init.hasDirectIo ?? false,
+      orphans: [...(init.orphans ?? [])],
+    };
+  },
+  encode: (message) => encodeWith(VolumePool.write, message),
+  decode: (bytes) => decodeWith('skein.v1.VolumePool', VolumePool.read, bytes),
+  write(w: Writer, m: VolumePool): void {
+    for (let i = m.orphans.length - 1; i >= 0; i -= 1) {
+      w.string(m.orphans[i]!);
+      w.varint(98);
+    }
+    if (m.hasDirectIo !== false) {
+      w.bool(m.hasDirectIo);
+      w.varint(88);
+    }
+    if (m.unreservedBytes !== 0) {
+      w.varint(m.unreservedBytes);
+      w.varint(80);
+    }
+    if (m.metadataFreeBytes !== 0) {
+      w.varint(m.metadataFreeBytes);
+      w.varint(72);
+    }
+    if (m.metadataBytes !== 0) {
+      w.varint(m.metadataBytes);
+      w.varint(64);
+    }
+    if (m.freeBytes !== 0) {
+      w.varint(m.freeBytes);
+      w.varint(56);
+    }
+    if (m.dataBytes !== 0) {
+      w.varint(m.dataBytes);
+      w.varint(48);
+    }
+    if (m.sizeBytes !== 0) {
+      w.varint(m.sizeBytes);
+      w.varint(40);
+    }
+    if (m.fault !== '') {
+      w.string(m.fault);
+      w.varint(34);
+    }
+    if (m.path !== '') {
+      w.string(m.path);
+      w.varint(26);
+    }
+    if (m.source !== '') {
+      w.string(m.source);
+      w.varint(18);
+    }
+    if (m.kind !== '') {
+      w.string(m.kind);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): VolumePool {
+    let _kind: string = '';
+    let _source: string = '';
+    let _path: string = '';
+    let _fault: string = '';
+    let _sizeBytes: number = 0;
+    let _dataBytes: number = 0;
+    let _freeBytes: number = 0;
+    let _metadataBytes: number = 0;
+    let _metadataFreeBytes: number = 0;
+    let _unreservedBytes: number = 0;
+    let _hasDirectIo: boolean = false;
+    const _orphans: string[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _kind = r.string();
+          break;
+        case 18:
+          _source = r.string();
+          break;
+        case 26:
+          _path = r.string();
+          break;
+        case 34:
+          _fault = r.string();
+          break;
+        case 40:
+          _sizeBytes = r.varint();
+          break;
+        case 48:
+          _dataBytes = r.varint();
+          break;
+        case 56:
+          _freeBytes = r.varint();
+          break;
+        case 64:
+          _metadataBytes = r.varint();
+          break;
+        case 72:
+          _metadataFreeBytes = r.varint();
+          break;
+        case 80:
+          _unreservedBytes = r.varint();
+          break;
+        case 88:
+          _hasDirectIo = r.bool();
+          break;
+        case 98:
+          _orphans.push(r.string());
+          break;
+        default:
+          r.skip(tag, KNOWN_VolumePool);
+      }
+    }
+    return {
+      kind: _kind,
+      source: _source,
+      path: _path,
+      fault: _fault,
+      sizeBytes: _sizeBytes,
+      dataBytes: _dataBytes,
+      freeBytes: _freeBytes,
+      metadataBytes: _metadataBytes,
+      metadataFreeBytes: _metadataFreeBytes,
+      unreservedBytes: _unreservedBytes,
+      hasDirectIo: _hasDirectIo,
+      orphans: _orphans,
     };
   },
 };

@@ -1985,9 +1985,10 @@ export type ReportedVolume = {
   readonly size: VolumeSize | undefined;
   readonly stack: string;
   readonly key: string;
+  readonly isPooled: boolean;
 };
 
-const KNOWN_ReportedVolume: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7]);
+const KNOWN_ReportedVolume: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 50]);
 export const ReportedVolume: Codec<ReportedVolume> = {
   name: 'skein.v1.ReportedVolume',
   create(init: Init<ReportedVolume> = {}): ReportedVolume {
@@ -1999,12 +2000,17 @@ export const ReportedVolume: Codec<ReportedVolume> = {
       size: init.size === undefined ? undefined : VolumeSize.create(init.size),
       stack: init.stack ?? '',
       key: init.key ?? '',
+      isPooled: init.isPooled ?? false,
     };
   },
   encode: (message) => encodeWith(ReportedVolume.write, message),
   decode: (bytes) => decodeWith('skein.v1.ReportedVolume', ReportedVolume.read, bytes),
   write(w: Writer, m: ReportedVolume): void {
     let mark = 0;
+    if (m.isPooled !== false) {
+      w.bool(m.isPooled);
+      w.varint(400);
+    }
     if (m.key !== '') {
       w.string(m.key);
       w.varint(58);
@@ -2045,6 +2051,7 @@ export const ReportedVolume: Codec<ReportedVolume> = {
     let _size: VolumeSize | undefined;
     let _stack: string = '';
     let _key: string = '';
+    let _isPooled: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -2070,6 +2077,9 @@ export const ReportedVolume: Codec<ReportedVolume> = {
         case 58:
           _key = r.string();
           break;
+        case 400:
+          _isPooled = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_ReportedVolume);
       }
@@ -2082,6 +2092,7 @@ export const ReportedVolume: Codec<ReportedVolume> = {
       size: _size,
       stack: _stack,
       key: _key,
+      isPooled: _isPooled,
     };
   },
 };

@@ -5,7 +5,10 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs
 import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import type { Pool } from '../../../shared/host/pool/pool.ts';
+import type { VolumePlace } from '../../../shared/model/pool.ts';
 import type { EngineVolume, Labels, VolumeEngine, VolumeUser } from '../engine.ts';
+import { type TestPool, testPool } from './pool.ts';
 
 type Container = Omit<VolumeUser, 'id' | 'name' | 'isPaused'> & {
   volume: string;
@@ -43,6 +46,8 @@ export class FakeEngine implements VolumeEngine, Disposable {
   readonly #server = createServer(({ url = '' }, response) => {
     void this.#pause(url).then((status) => response.writeHead(status).end());
   });
+  readonly #pooled = new Set<string>();
+  #pool: TestPool | undefined;
   #isMounted = false;
 
   /** @param disk holds the volumes */
@@ -61,12 +66,27 @@ export class FakeEngine implements VolumeEngine, Disposable {
 
   [Symbol.dispose](): void {
     this.#server.close().closeAllConnections();
+    this.#pool?.[Symbol.dispose]();
     if (this.#isMounted) execFileSync('umount', ['--lazy', this.root]);
     rmSync(this.directory, { recursive: true });
   }
 
+  /** Needs what `whyNoDisk('btrfs')` checks. */
+  async addPool(bytes?: number): Promise<Pool> {
+    this.#pool = await testPool(this.directory, bytes);
+    return this.#pool.pool;
+  }
+
+  async pool(): Promise<Pool | undefined> {
+    return this.#pool?.pool;
+  }
+
+  #poolOf(name: string): Pool | undefined {
+    return this.#pooled.has(name) ? this.#pool?.pool : undefined;
+  }
+
   pathOf(name: string): string {
-    return join(this.root, name, '_data');
+    return join(this.#poolOf(name)?.volumesPath ?? this.root, name, '_data');
   }
 
   get names(): readonly string[] {
@@ -79,27 +99,44 @@ export class FakeEngine implements VolumeEngine, Disposable {
 
   async find(name: string): Promise<EngineVolume | undefined> {
     if (!existsSync(join(this.root, name))) return undefined;
-    return { path: this.pathOf(name), labels: this.#labels.get(name) ?? {} };
+    await this.#poolOf(name)?.requireMounted();
+    const isPooled = this.#pooled.has(name);
+    return { path: this.pathOf(name), isPooled, labels: this.#labels.get(name) ?? {} };
   }
 
-  async create(name: string, labels: Labels = {}): Promise<EngineVolume> {
+  async create(name: string, labels: Labels = {}, place?: VolumePlace): Promise<EngineVolume> {
     const found = await this.find(name);
     if (found !== undefined) return found;
-    mkdirSync(this.pathOf(name), { recursive: true });
+    const isPooled = place === 'pool';
+    if (isPooled) {
+      if (this.#pool === undefined) throw new Error('the node has no volume pool');
+      await this.#pool.pool.createDirectory(name);
+      this.#pooled.add(name);
+    }
+    mkdirSync(join(this.root, name, '_data'), { recursive: true });
     this.#labels.set(name, labels);
-    return { path: this.pathOf(name), labels };
+    return { path: this.pathOf(name), isPooled, labels };
   }
 
   async remove(name: string): Promise<boolean> {
     if ((await this.users([name])).length > 0) return false;
     rmSync(join(this.root, name), { recursive: true, force: true });
+    if (this.#pooled.delete(name)) await this.#pool?.pool.deleteDirectory(name);
     return true;
+  }
+
+  async holders(name: string): Promise<readonly string[]> {
+    return (await this.users([name])).filter(({ isTask }) => !isTask).map(({ id }) => id);
   }
 
   async users(names: readonly string[]): Promise<readonly VolumeUser[]> {
     return [...this.containers]
       .filter(([, { volume }]) => names.includes(volume))
       .map(([id, user]) => ({ id, name: id, ...user }));
+  }
+
+  removeUnstarted(): Promise<void> {
+    return Promise.resolve();
   }
 
   async stop(id: string): Promise<void> {

@@ -8,6 +8,7 @@ import { type DataUse, dataUses } from '../../../../shared/model/data.ts';
 import { REPORTED_CONTAINERS_MAX, sharesWrites } from '../../../../shared/stack/foreign-data.ts';
 import { TASK_ID_LABEL } from '../../../../shared/model/names.ts';
 import { MOUNT_REPORT_LIMITS } from '../../../../shared/model/node-data.ts';
+import { type InspectedVolume, localDataOf } from '../../../../shared/model/pool.ts';
 import { Task } from '../../../../shared/wire/gen/objects.ts';
 import { type Annotations, type Mount, MountType } from '../../../../shared/wire/gen/types.ts';
 import type { ForeignContainer, ForeignMount } from '../../../../shared/wire/gen/volumes.ts';
@@ -25,9 +26,10 @@ export const usesOfMounts = (mounts: readonly Init<Mount>[]): readonly DataUse[]
 /** The data behind one of the engine's volumes. */
 export function useOfVolume(
   source: string,
-  found: Pick<Docker.VolumeInspectInfo, 'Driver' | 'Options'> | undefined,
+  found: InspectedVolume | undefined,
 ): DataUse | undefined {
-  const driverConfig = { name: found?.Driver ?? '', options: found?.Options ?? {} };
+  const isLocal = found === undefined || localDataOf(found) !== undefined;
+  const driverConfig = { name: found?.Driver ?? '', options: isLocal ? {} : (found.Options ?? {}) };
   return usesOfMounts([{ type: MountType.VOLUME, source, volumeOptions: { driverConfig } }])[0];
 }
 

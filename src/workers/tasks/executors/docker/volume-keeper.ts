@@ -11,7 +11,7 @@ import {
 import { DIRECTORY_LABEL, type VolumeMarker } from '../../../../shared/model/volume-marker.ts';
 import { UNPACKED_VOLUME_PREFIX } from '../../../../shared/model/sent-archives.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
-import { call, callOptional, EngineError, ignoring } from '../../../../shared/host/docker/calls.ts';
+import { call, EngineError, ignoring } from '../../../../shared/host/docker/calls.ts';
 import type { EngineClient } from '../../../../shared/host/docker/client.ts';
 import { removeEndedTasks } from '../../../../shared/host/docker/ended-tasks.ts';
 import {
@@ -19,7 +19,9 @@ import {
   readMarker,
   rememberedMarker,
 } from '../../../../shared/host/docker/volume-files.ts';
+import { removeVolume } from '../../../../shared/host/pool/volumes.ts';
 import { TASK_ID_LABEL } from '../../../../shared/model/names.ts';
+import { localDataOf } from '../../../../shared/model/pool.ts';
 import { ANONYMOUS } from './anonymous-volumes.ts';
 import { eventOf } from './events.ts';
 import { listForeignContainers, useOfVolume } from './foreign-containers.ts';
@@ -34,6 +36,7 @@ const IN_USE = { attempts: 60, pauseMs: 500 } as const;
 type Volume = {
   readonly name: string;
   readonly isLocal: boolean;
+  readonly isPooled: boolean;
   readonly key: string | undefined;
   readonly stack: string;
   /** Its `_data` directory, in the engine's view of the file system. */
@@ -98,7 +101,7 @@ export class VolumeKeeper {
     if (!this.#isWatching) void this.#watch();
     const listed: NodeVolume[] = [];
     const volumes = (await this.#volumes()).slice(0, REPORTED_VOLUMES_MAX + 1);
-    for (const { name, isLocal, key, stack, path, marker } of volumes) {
+    for (const { name, isLocal, isPooled, key, stack, path, marker } of volumes) {
       const isMeasured = withSizes && (marker !== undefined || (isLocal && stack !== ''));
       // A move or a failover creates an empty volume, and fills it a moment later.
       const isKnown = this.#sizes.has(name) && this.#sizes.get(name) !== 0;
@@ -107,6 +110,7 @@ export class VolumeKeeper {
       listed.push({
         name,
         isLocal,
+        ...(isPooled && { isPooled }),
         ...(key !== undefined && { key }),
         stack,
         recordId: marker?.record ?? '',
@@ -159,15 +163,18 @@ export class VolumeKeeper {
   async #volumes(): Promise<Volume[]> {
     const listed = await call(() => this.#docker.listVolumes({ abortSignal: this.#deadline() }));
     const volumes: Volume[] = [];
-    for (const { Name: name, Driver, Mountpoint: path, Options, Labels } of listed.Volumes ?? []) {
+    for (const found of listed.Volumes ?? []) {
+      const { Name: name, Labels } = found;
       if (ANONYMOUS.test(name) || DIRECTORY_LABEL in (Labels ?? {})) continue;
       if (name.startsWith(UNPACKED_VOLUME_PREFIX)) continue;
-      const isLocal = Driver === 'local' && Object.keys(Options ?? {}).length === 0;
+      const data = localDataOf(found);
+      const [isLocal, path] = [data !== undefined, data?.path ?? found.Mountpoint];
       const stack = stackOf({ spec: { annotations: { labels: Labels ?? {} } } }) ?? '';
       volumes.push({
         name,
         isLocal,
-        key: isLocal ? undefined : useOfVolume(name, { Driver, Options })?.key,
+        isPooled: data?.poolRoot !== undefined,
+        key: isLocal ? undefined : useOfVolume(name, found)?.key,
         stack,
         path,
         marker: isLocal ? await readMarker(path) : undefined,
@@ -215,6 +222,6 @@ export class VolumeKeeper {
     const docker = this.#docker;
     const abortSignal = this.#deadline();
     await removeEndedTasks(docker, name, abortSignal);
-    await callOptional(() => docker.getVolume(name).remove({ abortSignal }));
+    await removeVolume({ docker, name, abortSignal });
   }
 }

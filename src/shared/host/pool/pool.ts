@@ -1,0 +1,83 @@
+/** The directories of volumes in a mounted pool. */
+import { chown, lstat, mkdir, rename, rm } from 'node:fs/promises';
+import { basename, dirname, join } from 'node:path';
+import { locks } from 'node:worker_threads';
+import { poolPathOf } from '../../model/pool.ts';
+import { ifExists, isEmpty, syncDirectory } from '../files.ts';
+import { TemporaryError } from '../tasks/errors.ts';
+import { createSubvolume, deleteSubvolumes, isOnBtrfs } from './btrfs.ts';
+
+export class Pool {
+  readonly dockerRoot: string;
+  /** Its mount point. */
+  readonly path: string;
+  readonly volumesPath: string;
+  /** Has the data of volumes that were removed from Docker by hand, and whose name was then used again. */
+  readonly removedPath: string;
+
+  constructor(dockerRoot: string) {
+    this.dockerRoot = dockerRoot;
+    this.path = poolPathOf(dockerRoot);
+    this.volumesPath = join(this.path, 'volumes');
+    this.removedPath = join(this.path, 'removed');
+  }
+
+  /** Nothing creates `volumes` in the bare mount point. */
+  isMounted(): Promise<boolean> {
+    return isOnBtrfs(this.volumesPath);
+  }
+
+  /** @throws TemporaryError, so that nothing takes a volume of the pool for missing or empty */
+  async requireMounted(): Promise<void> {
+    if (!(await this.isMounted()))
+      throw new TemporaryError(`the volume pool ${this.path} is not mounted`);
+  }
+
+  /** It has `_data`, the marker, and the volume's snapshots. */
+  directoryOf(name: string): string {
+    if (!/^[a-z\d][\w.-]*$/i.test(name))
+      throw new Error(`invalid volume name ${JSON.stringify(name)}`);
+    return join(this.volumesPath, name);
+  }
+
+  /** Makes changes to Docker's volume and to its directory one step for the other threads of this process. */
+  exclusively<T>(name: string, work: () => Promise<T>): Promise<T> {
+    return locks.request(join(this.volumesPath, name), work);
+  }
+
+  /** For a volume that Docker does not have. Data that an earlier volume has left is kept under `removed` (POOL3). */
+  async createDirectory(name: string): Promise<void> {
+    await this.requireMounted();
+    const directory = this.directoryOf(name);
+    if (await isEmpty(join(directory, '_data'))) {
+      await this.deleteDirectory(name);
+    } else {
+      await mkdir(this.removedPath, { recursive: true });
+      const time = new Date().toISOString().replaceAll(/[-:.]/g, '');
+      await rename(directory, join(this.removedPath, `${name}.${time}`));
+    }
+    await this.createData(name);
+  }
+
+  /** Creates an empty `_data`, unless there is one. */
+  async createData(name: string): Promise<void> {
+    await this.requireMounted();
+    const path = join(this.directoryOf(name), '_data');
+    if ((await ifExists(lstat(path))) !== undefined) return;
+    await mkdir(dirname(path), { recursive: true });
+    await createSubvolume(path);
+    // With userns-remap, Docker's data root is named after the owner that a container's root has.
+    const [, uid = 0, gid = 0] = /^(\d+)\.(\d+)$/.exec(basename(this.dockerRoot)) ?? [];
+    await chown(path, Number(uid), Number(gid));
+    await Promise.all([path, dirname(path), this.volumesPath].map(syncDirectory));
+  }
+
+  /** The data goes first, so that what a crash leaves does not count as a removed volume's data. */
+  async deleteDirectory(name: string): Promise<void> {
+    await this.requireMounted();
+    const directory = this.directoryOf(name);
+    await deleteSubvolumes(join(directory, '_data'));
+    await deleteSubvolumes(directory);
+    await rm(directory, { recursive: true, force: true });
+  }
+}

@@ -1,0 +1,218 @@
+/** Makes, grows and removes a host's pool. Errors give only the cause and the fix. */
+import { randomUUID } from 'node:crypto';
+import {
+  link,
+  lstat,
+  mkdir,
+  readFile,
+  realpath,
+  rm,
+  rmdir,
+  stat,
+  statfs,
+  writeFile,
+} from 'node:fs/promises';
+import { join } from 'node:path';
+import { locks } from 'node:worker_threads';
+import { sizeText } from '../../kit/size-text.ts';
+import { whyOf } from '../../kit/why.ts';
+import { ifExists, isEmpty, syncDirectory } from '../files.ts';
+import { RunError } from '../run.ts';
+import { btrfs, isOnBtrfs, runTool } from './btrfs.ts';
+import { configFileOf, type PoolConfig, readConfig, writeConfig } from './config.ts';
+import { requireEmptyDevice } from './device.ts';
+import { mountPool, scriptFileOf, writeScript } from './mount.ts';
+import { Pool } from './pool.ts';
+
+export const POOL_BYTES_MIN = 256 << 20;
+/** A file must leave this much of the host's disk for images, logs and other volumes. */
+const HOST_RESERVE = { share: 0.1, bytesMax: 5 * 2 ** 30 } as const;
+const MIB = 2 ** 20;
+
+export type PoolSource =
+  | { readonly kind: 'file'; readonly bytes: number }
+  | { readonly kind: 'device' | 'directory'; readonly path: string };
+
+/** Changes to one pool, and the node's checks of it, run one after another. */
+export const changingPool = <T>(dockerRoot: string, work: () => Promise<T>): Promise<T> =>
+  locks.request(configFileOf(dockerRoot), work);
+
+/** @param table lists the kernel's file systems */
+export async function requireBtrfs(table = '/proc/filesystems'): Promise<void> {
+  const isLoaded = async (): Promise<boolean> => /\bbtrfs$/m.test(await readFile(table, 'utf8'));
+  if (!(await isLoaded())) {
+    const failure = await runTool('modprobe', ['btrfs']).then(() => 'it is not listed', whyOf);
+    if (!(await isLoaded())) {
+      throw new Error(
+        `its kernel has no btrfs (${failure}); boot a kernel that has, such as Debian's or Ubuntu's`,
+      );
+    }
+  }
+  await runTool('mkfs.btrfs', ['--version']).catch((error: unknown) => {
+    if (!(error instanceof RunError) || error.failure !== 'missing') throw error;
+    throw new Error('btrfs-progs is not installed; run "apt install btrfs-progs" there');
+  });
+}
+
+/** The bytes of a pool's file for which the host's disk has no space reserved. */
+export async function unreservedBytes(file: string): Promise<number> {
+  const { size, blocks } = await stat(file);
+  return Math.max(0, size - blocks * 512);
+}
+
+/** Extends the file, and fills its holes. It changes no content, so it is safe while the pool is mounted. */
+export async function reserve(file: string, bytes: number): Promise<void> {
+  const needed = bytes - (await stat(file)).blocks * 512;
+  const { bavail, blocks, bsize } = await statfs(file);
+  const kept = Math.min(HOST_RESERVE.bytesMax, blocks * bsize * HOST_RESERVE.share);
+  if (needed > 0 && needed + kept > bavail * bsize) {
+    throw new Error(
+      `its disk has ${sizeText(bavail * bsize)} free, but the pool needs ${sizeText(needed)} and must leave ${sizeText(kept)}`,
+    );
+  }
+  await runTool('fallocate', ['--length', String(bytes), file]);
+  await runTool('sync', [file]);
+  if ((await unreservedBytes(file)) > 0)
+    throw new Error('its file system cannot reserve space for a file; use --device');
+}
+
+/** The loop device of a pool's file; undefined if it has none. */
+export async function loopOf(
+  file: string,
+): Promise<{ readonly device: string; readonly hasDirectIo: boolean } | undefined> {
+  const args = ['--list', '--noheadings', '--output', 'NAME,DIO', '--associated', file];
+  const [, device, dio] = /^(\S+)\s+(\d)/.exec(await runTool('losetup', args)) ?? [];
+  return device === undefined ? undefined : { device, hasDirectIo: dio === '1' };
+}
+
+const wholeMib = (bytes: number): number => Math.ceil(bytes / MIB) * MIB;
+
+async function formatFile(pool: Pool, bytes: number): Promise<PoolConfig> {
+  if (bytes < POOL_BYTES_MIN) throw new Error(`a pool needs at least ${sizeText(POOL_BYTES_MIN)}`);
+  // Copy-on-write under the file would void the reservation.
+  if (await isOnBtrfs(pool.dockerRoot))
+    throw new Error("Docker's data is on btrfs already; use --directory with a directory there");
+  const source = `${pool.path}.img`;
+  if ((await ifExists(lstat(source))) !== undefined)
+    throw new Error(`${source} exists and may hold data; move or delete it`);
+  const temporary = `${source}.new`;
+  try {
+    await writeFile(temporary, '', { mode: 0o600 });
+    await reserve(temporary, wholeMib(bytes));
+    await runTool('mkfs.btrfs', ['--quiet', '--nodiscard', '--label', 'skein-pool', temporary]);
+    await link(temporary, source);
+  } finally {
+    await rm(temporary, { force: true });
+  }
+  return { kind: 'file', source };
+}
+
+async function formatDevice(source: string): Promise<PoolConfig> {
+  const device = await requireEmptyDevice(source, POOL_BYTES_MIN);
+  const uuid = randomUUID();
+  await runTool('mkfs.btrfs', ['--quiet', '--label', 'skein-pool', '--uuid', uuid, device]);
+  return { kind: 'device', source, uuid };
+}
+
+async function useDirectory(pool: Pool, path: string): Promise<PoolConfig> {
+  const source = await ifExists(realpath(path));
+  if (source === undefined || !(await stat(source)).isDirectory())
+    throw new Error(`${path} is not a directory`);
+  if (!(await isOnBtrfs(source))) throw new Error(`${path} is not on btrfs; use --size`);
+  if (!(await isEmpty(source))) throw new Error(`${path} is not empty; use a new directory in it`);
+  if (`${source}/`.startsWith(`${pool.dockerRoot}/`))
+    throw new Error(`${path} is in Docker's data directory; use a directory outside it`);
+  await mkdir(join(source, 'volumes'), { mode: 0o700 });
+  await syncDirectory(source);
+  return { kind: 'directory', source };
+}
+
+/** Leaves a device as empty as it was, so that the command can be repeated. The pool must have no data. */
+async function dismantle(pool: Pool, { kind, source, uuid }: PoolConfig): Promise<void> {
+  await forget(pool);
+  if (kind === 'file') await rm(source);
+  else if (kind === 'directory') await rmdir(join(source, 'volumes'));
+  else await runTool('wipefs', ['--all', (await runTool('findfs', [`UUID=${uuid}`])).trim()]);
+}
+
+async function forget({ dockerRoot, path }: Pool): Promise<void> {
+  await ifExists(rmdir(path));
+  await rm(configFileOf(dockerRoot), { force: true });
+  await rm(scriptFileOf(dockerRoot), { force: true });
+  await syncDirectory(dockerRoot);
+}
+
+/** Formats and mounts it (POOL5). */
+export const createPool = (dockerRoot: string, wanted: PoolSource): Promise<void> =>
+  changingPool(dockerRoot, async () => {
+    const pool = new Pool(dockerRoot);
+    const existing = await readConfig(dockerRoot);
+    if (existing !== undefined) throw new Error(`it has a pool already, on ${existing.source}`);
+    if (!(await isEmpty(pool.path))) throw new Error(`${pool.path} is not empty`);
+    if (wanted.kind !== 'file' && !/^\/\P{Cc}*$/u.test(wanted.path))
+      throw new Error(`${JSON.stringify(wanted.path)} is not an absolute path`);
+    await requireBtrfs();
+    let config: PoolConfig;
+    if (wanted.kind === 'file') config = await formatFile(pool, wanted.bytes);
+    else if (wanted.kind === 'device') config = await formatDevice(wanted.path);
+    else config = await useDirectory(pool, wanted.path);
+    try {
+      await writeScript(dockerRoot, config);
+      await writeConfig(dockerRoot, config);
+      await mountPool(dockerRoot);
+    } catch (error) {
+      await dismantle(pool, config);
+      throw error;
+    }
+  });
+
+/** Can be repeated after a crash. @param bytes the new size of a file; undefined for a device, which was enlarged */
+export const growPool = (dockerRoot: string, bytes: number | undefined): Promise<void> =>
+  changingPool(dockerRoot, async () => {
+    const pool = new Pool(dockerRoot);
+    const { kind, source } = await requireConfig(dockerRoot);
+    if (kind === 'directory')
+      throw new Error(`it has the size of the file system of ${source}; enlarge that`);
+    await pool.requireMounted();
+    if (kind === 'file') await growFile(source, bytes);
+    else if (bytes !== undefined)
+      throw new Error(`it has the size of ${source}; enlarge the device, and leave out --size`);
+    await btrfs(['filesystem', 'resize', 'max', pool.path]);
+  });
+
+async function growFile(file: string, bytes: number | undefined): Promise<void> {
+  const { size } = await stat(file);
+  if (bytes === undefined) throw new Error(`it is a file of ${sizeText(size)}; specify --size`);
+  if (wholeMib(bytes) < size) throw new Error(`it has ${sizeText(size)}, and cannot shrink`);
+  const loop = await loopOf(file);
+  if (loop === undefined) throw new Error(`${file} is not the file that is mounted`);
+  await reserve(file, wholeMib(bytes));
+  await runTool('losetup', ['--set-capacity', loop.device]);
+}
+
+async function requireConfig(dockerRoot: string): Promise<PoolConfig> {
+  const config = await readConfig(dockerRoot);
+  if (config === undefined) throw new Error('it has no pool');
+  return config;
+}
+
+/**
+ * Removes an empty pool. One that cannot be mounted is only forgotten, since it may have data.
+ * The caller checks that Docker has no volume in it.
+ * @returns the file, device or directory if it was left as it is
+ */
+export const removePool = (dockerRoot: string): Promise<string | undefined> =>
+  changingPool(dockerRoot, async () => {
+    const pool = new Pool(dockerRoot);
+    const config = await requireConfig(dockerRoot);
+    if (!(await pool.isMounted())) {
+      await forget(pool);
+      return config.source;
+    }
+    for (const path of [pool.volumesPath, pool.removedPath])
+      if (!(await isEmpty(path))) throw new Error(`${path} still has data; delete that first`);
+    await ifExists(rmdir(pool.removedPath));
+    await runTool('umount', [pool.path]);
+    await dismantle(pool, config);
+    return undefined;
+  });

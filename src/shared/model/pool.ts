@@ -1,0 +1,44 @@
+/** A node's volume pool: where it is, and how a volume in it looks to Docker. */
+
+/** Where a volume's data is: in the node's pool, or in Docker's own directory. */
+export type VolumePlace = 'pool' | 'docker';
+
+/** The pool is mounted in Docker's data root, so it belongs to the engine as the volumes do. */
+export const poolPathOf = (dockerRoot: string): string => `${dockerRoot}/skein-pool`;
+
+export const pooledDataPath = (dockerRoot: string, name: string): string =>
+  `${poolPathOf(dockerRoot)}/volumes/${name}/_data`;
+
+/** Docker cannot start a container on such a volume while the path is missing, as it is without the pool. */
+export const pooledOptions = (dockerRoot: string, name: string): Record<string, string> => ({
+  type: 'none',
+  o: 'bind',
+  device: pooledDataPath(dockerRoot, name),
+});
+
+export type InspectedVolume = {
+  readonly Name: string;
+  readonly Driver: string;
+  readonly Mountpoint: string;
+  readonly Options?: Readonly<Record<string, string>> | null | undefined;
+};
+
+export type LocalData = {
+  /** Its `_data` directory. The marker is beside it. */
+  readonly path: string;
+  /** Docker's data root, if the volume is in the pool there. */
+  readonly poolRoot: string | undefined;
+};
+
+/** Undefined for a volume with another driver, or with driver options other than the pool's (POOL1). */
+export function localDataOf(volume: InspectedVolume): LocalData | undefined {
+  const { Name: name, Driver, Mountpoint: path } = volume;
+  const options = volume.Options ?? {};
+  if (Driver !== 'local') return undefined;
+  if (Object.keys(options).length === 0) return { path, poolRoot: undefined };
+  const poolRoot = path.slice(0, -`/volumes/${name}/_data`.length);
+  const isPooled = Object.entries(pooledOptions(poolRoot, name)).every(
+    ([key, value]) => options[key] === value,
+  );
+  return isPooled ? { path: pooledDataPath(poolRoot, name), poolRoot } : undefined;
+}
