@@ -506,6 +506,7 @@ export class ManagerComponents {
         },
         inventory: this.#nodeVolumes,
         volumeWork: {
+          storageOf: this.#nodeVolumes.storageOf,
           leases: this.#leases,
           reports: this.#volumeJobs,
           sizeOf: (nodeId, name) =>

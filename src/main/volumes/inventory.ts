@@ -1,6 +1,10 @@
 /** What the leader knows of the volumes that nodes have. Docker Engines do not report theirs. */
+import type { VolumeStorage } from '../../shared/wire/gen/volume_records.ts';
 import type { ForeignContainer } from '../../shared/wire/gen/volumes.ts';
 import type { PathSurvey } from './node-data/path-survey.ts';
+
+/** Where a node has reported a volume; UNCHANGED if it has not. */
+export type StorageOf = (nodeId: string, name: string) => VolumeStorage;
 
 export type VolumeHolder = {
   readonly nodeId: string;

@@ -103,6 +103,7 @@ function tracked(
     protectionWarnings: [],
     split: undefined,
     captures: undefined,
+    isPooled: false,
   };
 }
 

@@ -20,7 +20,8 @@ import { implement, type Implementation } from '../rpc/service.ts';
 import { IGNORE_TASKS } from '../store/interest.ts';
 import type { Change, Store } from '../store/transaction.ts';
 import { heldBy } from './held.ts';
-import type { VolumeHolder, VolumeInventory } from './inventory.ts';
+import { VolumeStorage } from '../../shared/wire/gen/volume_records.ts';
+import type { StorageOf, VolumeHolder, VolumeInventory } from './inventory.ts';
 import { believeMarkers, isGone } from './markers.ts';
 import { volumeRecords } from './stored.ts';
 import { noteReport } from './unconfirmed.ts';
@@ -120,6 +121,12 @@ export class NodeVolumes implements VolumeInventory {
   volumeOn(nodeId: string, name: string): ReportedVolume | undefined {
     return this.#reports.get(nodeId)?.volumes.get(name);
   }
+
+  readonly storageOf: StorageOf = (nodeId, name) => {
+    const volume = this.volumeOn(nodeId, name);
+    if (volume === undefined) return VolumeStorage.UNCHANGED;
+    return volume.isPooled ? VolumeStorage.POOL : VolumeStorage.DOCKER;
+  };
 
   /** Whether the node is connected, has reported all its volumes, and has none of this name. */
   lacks(nodeId: string, name: string): boolean {

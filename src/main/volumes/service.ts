@@ -5,6 +5,7 @@ import { volumeNameProblem } from '../../shared/model/volume-names.ts';
 import { modeName, VOLUME_MODES } from '../../shared/model/volumes.ts';
 import type { Node } from '../../shared/wire/gen/objects.ts';
 import { NodeStatusState } from '../../shared/wire/gen/types.ts';
+import { VolumeStorage } from '../../shared/wire/gen/volume_records.ts';
 import {
   type AdoptVolumeRequest,
   type NamedVolume,
@@ -44,6 +45,8 @@ import { confirmPlace } from './unconfirmed.ts';
 import { refuseAutomaticFailover } from './leases/refusals.ts';
 import { foreignWriters } from './foreign/writers.ts';
 
+const { UNCHANGED, POOL } = VolumeStorage;
+
 export type VolumesContext = {
   readonly store: Store;
   readonly env: Env;
@@ -60,7 +63,8 @@ export type VolumesContext = {
       | 'backup-guards'
       | 'auto-failover'
       | 'live-copies'
-      | 'drills',
+      | 'drills'
+      | 'volume-pools',
   ) => Promise<void>;
 };
 
@@ -87,6 +91,7 @@ export function volumesService(context: VolumesContext): Implementation {
           ...volume,
           progress: progressOf(reports, volume),
           captures: volume.nodeIds.flatMap((id) => reports.capturesOf(id, volume.id) ?? [])[0],
+          isPooled: volume.nodeIds.some((id) => nodes.storageOf(id, volume.name) === POOL),
           protectionWarnings: warningsOf?.(volume) ?? [],
         }));
       }),
@@ -94,7 +99,10 @@ export function volumesService(context: VolumesContext): Implementation {
     ListForeignWriters: () => ({ writers: store.view((view) => foreignWriters(view, nodes)) }),
     SetMode: (request) => changeMode(context, request),
     SetSettings: (request) => changeSettings(context, request),
-    Move: (request) => write((tx) => beginMove(tx, env, request)),
+    Move: async (request) => {
+      if (request.storage !== UNCHANGED) await requireSupport('volume-pools');
+      return await write((tx) => beginMove(tx, env, request, nodes.storageOf));
+    },
     Cancel: async ({ id }) => {
       await store.update((tx) => cancelOperation(tx, env, id));
       return {};

@@ -8,7 +8,9 @@ import {
   VolumeOperationStep,
   type VolumePlace,
   type VolumeRecord,
+  VolumeRecordState,
   type VolumeStandby,
+  VolumeStorage,
 } from '../wire/gen/volume_records.ts';
 import { durationMs, durationText, millisOf } from './time.ts';
 import { isFailoverReady, leaseOf, secondText } from './volume-failover.ts';
@@ -32,6 +34,14 @@ export const MOVED_KEEP_MS = 7 * 86_400_000;
 export const isHalted = ({ operation, unswapped, home }: VolumeRecord): boolean =>
   unswapped !== undefined ||
   (operation !== undefined && (operation.step >= STOPPING || home === undefined));
+
+/** Whether a move only takes its volumes into or out of the pool of their node. */
+export const isWithinNode = ({
+  kind,
+  from,
+  target,
+}: Pick<VolumeOperation, 'kind' | 'from' | 'target'>): boolean =>
+  kind === VolumeOperationKind.MOVE && target !== undefined && from?.nodeId === target.nodeId;
 
 /** The standbys that have a complete copy, the newest first. */
 export const completeCopiesOf = ({ standbys }: VolumeRecord): readonly VolumeStandby[] =>
@@ -60,7 +70,12 @@ export function fallbacksOf(record: VolumeRecord): readonly Fallback[] {
     at: copy.capturedAt,
     isUnverified: !copy.verified,
   }));
-  const moved = record.setAside.filter(({ reason }) => reason === SetAsideDataReason.MOVED);
+  // What a move has left on the home helps only if the home is up without the volume.
+  const moved = record.setAside.filter(
+    ({ reason, place }) =>
+      reason === SetAsideDataReason.MOVED &&
+      (place?.nodeId !== record.home?.nodeId || record.state === VolumeRecordState.MISSING),
+  );
   return [...copies, ...moved.map((data) => ({ ...data, isUnverified: false }))]
     .flatMap(({ place, directory, at, bytes, epoch, isUnverified }) =>
       place === undefined
@@ -119,6 +134,9 @@ export const operationVerb = (of: {
   readonly isRevert?: boolean;
 }): string => (of.isRevert === true ? 'revert' : VERBS[of.kind]);
 
+export const poolDirection = ({ storage }: Pick<VolumeOperation, 'storage'>): string =>
+  storage === VolumeStorage.POOL ? 'into the pool' : 'out of the pool';
+
 /** Such as `moving from a to b`. */
 export function operationTitle(operation: VolumeOperation): string {
   const { kind, from, target, isRevert, undoes } = operation;
@@ -126,7 +144,9 @@ export function operationTitle(operation: VolumeOperation): string {
   if (kind === VolumeOperationKind.RESTORE) return `being restored${to('on')}`;
   if (isRevert) return `being reverted${to('on')}`;
   if (kind === VolumeOperationKind.FAILOVER) return `failing over${to('to')}`;
-  return `moving ${undoes === undefined ? '' : 'back '}from ${from?.hostname ?? ''}${to('to')}`;
+  const moving = undoes === undefined ? 'moving' : 'moving back';
+  if (!isWithinNode(operation)) return `${moving} from ${from?.hostname ?? ''}${to('to')}`;
+  return `${moving} ${poolDirection(operation)}${to('on')}`;
 }
 
 const STEPS = {

@@ -6,6 +6,7 @@ import {
   type FilledDirectory,
   type JobVolume,
   type ReceiveVolumes,
+  type RelocateVolumes,
   type SendVolumes,
   TransferKind,
   type VolumeJob,
@@ -16,10 +17,11 @@ import { Locks } from './locks.ts';
 import { syncFileSystem } from './programs.ts';
 import { completed, Receiver } from './receiver.ts';
 import { checkDirectories } from './seal.ts';
-import { send, type SenderParts } from './sender.ts';
+import { send, type SenderParts, type Transfer } from './sender.ts';
 import { requireSpace, whileSpaceLasts } from './space.ts';
 import { markNow, survey } from './survey.ts';
 import { setAside, swap } from './swap.ts';
+import { openTarget } from './target.ts';
 import type { OnProgress } from './tools.ts';
 import type { TransferServer } from './transfer-server.ts';
 
@@ -40,7 +42,7 @@ function namesOf({ work, volumes }: VolumeJob): readonly string[] {
     const named = (...ids: string[]): string[] => ids.map((id) => directoryName(name, id));
     if (work?.case === 'pull') return [];
     if (work?.case === 'swap') return [name, ...named(directory, asideDirectory)];
-    if (work?.case === 'setAside') return [name, ...named(directory)];
+    if (work?.case === 'setAside' || work?.case === 'relocate') return [name, ...named(directory)];
     if (work?.case !== 'send') return named(directory);
     return work.value.kind === TransferKind.DIRECTORY ? named(sourceDirectory) : [name];
   });
@@ -72,6 +74,8 @@ export class JobWork {
         return await this.#send(running, work.value);
       case 'receive':
         return await this.#receive(running, work.value);
+      case 'relocate':
+        return await this.#relocate(running, work.value);
       case 'restore':
         return await this.#restore(running);
       case 'swap':
@@ -99,6 +103,7 @@ export class JobWork {
   async #send(
     { job, signal, onProgress }: RunningJob,
     { kind, to, maxPause }: SendVolumes,
+    connect?: Transfer['connect'],
   ): Promise<JobResult> {
     if (to === undefined) throw new Error('the job names no receiver');
     await send(
@@ -107,6 +112,7 @@ export class JobWork {
         jobId: job.id,
         kind,
         to,
+        connect,
         volumes: job.volumes,
         maxPauseMs: durationMs(maxPause) || undefined,
         onProgress: ({ lastPassMs, ...progress }) => {
@@ -135,12 +141,24 @@ export class JobWork {
     return resultOf(volumes, await receiver.finished());
   }
 
+  /** Each end stops the other if it fails, and the job ends only when both have. */
+  async #relocate(running: RunningJob, { kind, node }: RelocateVolumes): Promise<JobResult> {
+    const failed = new AbortController();
+    const both = { ...running, signal: AbortSignal.any([running.signal, failed.signal]) };
+    const connect = () => this.#parts.server.connect(node?.nodeId ?? '');
+    const received = this.#receive(both, { kind, from: node });
+    const sent = this.#send(both, { kind, to: node, maxPause: undefined }, connect);
+    await Promise.all([received, sent].map((end) => end.catch((why: unknown) => failed.abort(why))));
+    failed.signal.throwIfAborted();
+    return received;
+  }
+
   async #restore({ job, signal, onProgress }: RunningJob): Promise<JobResult> {
     const { engine, restore } = this.#parts;
     const states: DirectoryState[] = [];
     for (const volume of job.volumes) {
       const labels = (await engine.find(volume.name))?.labels;
-      const directory = await Directory.open(engine, volume.name, volume.directory);
+      const directory = await openTarget(engine, volume);
       const { path } = directory;
       if ((await directory.state()).completedBy !== job.id) {
         await directory.clear();

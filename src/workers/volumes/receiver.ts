@@ -15,6 +15,7 @@ import { run, syncFileSystem } from './programs.ts';
 import { sealOf } from './seal.ts';
 import { isNearlyFull, requireSpace, whileSpaceLasts } from './space.ts';
 import { markNow, survey } from './survey.ts';
+import { openTarget } from './target.ts';
 import { lineOf, type TransferRequest, type TransferResponse } from './transfer-protocol.ts';
 
 type Request<Op> = Extract<TransferRequest, { op: Op }>;
@@ -153,9 +154,7 @@ export class Receiver {
     if (volume === undefined) throw new Error('the job has no such volume');
     this.#committed.delete(recordId);
     this.#serverError = undefined;
-    // A swap could not replace a volume with driver options, and would find that out too late.
-    await engine.find(volume.name);
-    const directory = await Directory.open(engine, volume.name, volume.directory);
+    const directory = await openTarget(engine, volume);
     const present = await survey(directory.path, markNow(), [], this.#signal);
     await requireSpace(directory.path, bytes - present.bytes);
     const state = await directory.state();

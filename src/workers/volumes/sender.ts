@@ -17,6 +17,7 @@ import type { Baselines } from './baselines.ts';
 import type { Captures } from './captures.ts';
 import { Directory, directoryName } from './directories.ts';
 import type { Labels } from './engine.ts';
+import type { Connection } from './local-connection.ts';
 import { type Home, ownData } from './own-data.ts';
 import { hasLz4, runPass } from './pass.ts';
 import { PeerConnection } from './peer-connection.ts';
@@ -59,6 +60,8 @@ export type Transfer = {
   readonly maxPauseMs: number | undefined;
   readonly onProgress: (progress: SendProgress) => void;
   readonly connectMs?: number;
+  /** Replaces the connection to the receiver's mesh port. */
+  readonly connect?: (() => Connection) | undefined;
 };
 
 type Tree = {
@@ -82,12 +85,12 @@ export async function send(
 
 async function reach(
   { identity }: SenderParts,
-  { jobId: job, to, connectMs = CONNECT.ms }: Transfer,
+  { jobId: job, to, connectMs = CONNECT.ms, connect }: Transfer,
   signal: AbortSignal,
-): Promise<{ connection: PeerConnection; isDone: boolean }> {
+): Promise<{ connection: Connection; isDone: boolean }> {
   const endMs = performance.now() + connectMs;
   for (let retries = 0; ; retries += 1) {
-    const connection = new PeerConnection(to, identity());
+    const connection = connect?.() ?? new PeerConnection(to, identity());
     let cause = 'it does not accept the transfer';
     try {
       const { isUnknown, isDone = false } = await connection.ask({ op: 'status', job }, signal);
@@ -107,7 +110,7 @@ async function reach(
 class Sender {
   readonly #parts: SenderParts;
   readonly #transfer: Transfer;
-  readonly #connection: PeerConnection;
+  readonly #connection: Connection;
   readonly #signal: AbortSignal;
   readonly #stopped = new AbortController();
   #progress: SendProgress = { pass: 1, bytes: 0, totalBytes: 0, lastPassMs: undefined };
@@ -115,7 +118,7 @@ class Sender {
   constructor(
     parts: SenderParts,
     transfer: Transfer,
-    connection: PeerConnection,
+    connection: Connection,
     signal: AbortSignal,
   ) {
     this.#parts = parts;

@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { rm } from 'node:fs/promises';
 import { createServer, type Socket } from 'node:net';
 import * as v from 'valibot';
+import { LocalConnection } from './local-connection.ts';
 import type { Receiver } from './receiver.ts';
 import { lineOf, readLine, PeerRequest } from './transfer-protocol.ts';
 import type { LeaseRequest } from '../../shared/model/volume-failover.ts';
@@ -38,6 +39,11 @@ export class TransferServer {
   async serveLeases(grant: Grant): Promise<void> {
     this.#grant = grant;
     await (this.#listening ??= this.#listen());
+  }
+
+  /** For a transfer within this node. */
+  connect(nodeId: string): LocalConnection {
+    return new LocalConnection(this.#path, nodeId);
   }
 
   close(): void {

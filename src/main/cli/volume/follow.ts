@@ -18,6 +18,8 @@ import { boundServices } from '../../../shared/client/consequences/facts.ts';
 
 /** Between two lines about the same step, where lines are not redrawn. */
 const LINE_MS = 10_000;
+/** How long a node may take to report a volume, also to a new leader. */
+const REPORT_MS = 30_000;
 const WIDTH_DEFAULT = 80;
 const AFTERWARDS = 'the work continues in the cluster; "skein volume ls" shows it';
 
@@ -122,6 +124,21 @@ export class VolumeWatch {
     );
   }
 
+  /** @throws CommandError unless the volume's node reports it there. An older leader or node ignores the request. */
+  async requirePlace({ id, name }: NamedVolume, isPooled: boolean): Promise<void> {
+    const { clock } = this.#cluster;
+    const endMs = clock.nowMs() + REPORT_MS;
+    await this.until(async () => {
+      const { volumes } = await this.#cluster.volumes.ListNamedVolumes({});
+      if (volumes.find((each) => each.id === id)?.isPooled === isPooled) return true;
+      if (clock.nowMs() < endMs) return false;
+      throw new CommandError(
+        `volume ${name} has moved, but its node does not report it ${isPooled ? 'in' : 'outside'} a pool; ` +
+          'upgrade all managers and the node, and run the command again',
+      );
+    });
+  }
+
   #show(volumes: readonly NamedVolume[]): void {
     const terminal = this.#terminal;
     if (terminal.live) {
@@ -157,6 +174,8 @@ export type Followed = WaitFlags & {
   readonly operationId: string;
   /** False where the tasks cannot start yet, as when another of their volumes is lost. */
   readonly waitsForServices?: boolean;
+  /** Where a user has asked a move to put the volume. */
+  readonly isPooled?: boolean | undefined;
 };
 
 /**
@@ -169,7 +188,7 @@ export async function followOperation(
   terminal: Terminal,
   followed: Followed,
 ): Promise<NamedVolume> {
-  const { volumeId, operationId, waitsForServices = true } = followed;
+  const { volumeId, operationId, waitsForServices = true, isPooled } = followed;
   const watch = new VolumeWatch(cluster, terminal, followed);
   const [volume] = await watch.volumes([volumeId], ({ record }) => {
     const { operation, outcome, trial } = record ?? {};
@@ -187,6 +206,7 @@ export async function followOperation(
     throw new CommandError(
       `cannot ${operationVerb(outcome)} volume ${volume.name}: ${outcome.error}`,
     );
+  if (isPooled !== undefined) await watch.requirePlace(volume, isPooled);
   if (waitsForServices) {
     await watch.services([volume]);
     await watch.requireSameData(volume);

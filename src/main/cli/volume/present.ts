@@ -152,6 +152,11 @@ function drillText(volume: VolumeRow): string {
 /** The last restore that a drill has proven. */
 export const DRILL_COLUMN: Column<VolumeRow> = { title: 'drill', cell: drillText };
 
+export const POOL_COLUMN: Column<VolumeRow> = {
+  title: 'pool',
+  cell: ({ isPooled }) => (isPooled ? 'yes' : ''),
+};
+
 /** With `--all`: why data was set aside. */
 export const REASON_COLUMN: Column<VolumeRow> = {
   title: 'reason',
@@ -227,6 +232,7 @@ export function volumeJson(volume: VolumeRow): Json {
     ...(volume.kept && { reason: volume.kept.reason }),
     sizeBytes: size?.bytes ?? null,
     usedBy,
+    pool: volume.isPooled,
     epoch: record?.epoch ?? 0,
     since: record?.since === undefined ? null : timeText(record.since),
     formerNodes: record?.formerHomes.map((place) => place.hostname) ?? [],

@@ -11,6 +11,7 @@ import { placeNotes, workNotes } from '../../cli/volume/notes.ts';
 import {
   DRILL_COLUMN,
   keptRows,
+  POOL_COLUMN,
   REASON_COLUMN,
   separateRows,
   stateText,
@@ -66,6 +67,7 @@ export class VolumeLsCommand extends ClientCommand {
         ...VOLUME_COLUMNS,
         ...(flags.all ? [REASON_COLUMN] : []),
         ...(volumes.some(hasDrills) || flags.format.includes('.Drill') ? [DRILL_COLUMN] : []),
+        ...(volumes.some(({ isPooled }) => isPooled) || flags.format.includes('.Pool') ? [POOL_COLUMN] : []),
       ],
       json: volumeJson,
     });

@@ -1,7 +1,8 @@
 /** `skein volume move`. */
-import { Args } from '@oclif/core';
+import { Args, Flags } from '@oclif/core';
 import { requireFeature } from '../../../shared/client/features.ts';
 import { findLiveNode } from '../../../shared/client/lookup.ts';
+import { VolumeStorage } from '../../../shared/wire/gen/volume_records.ts';
 import { argument } from '../../cli/arguments.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
@@ -12,38 +13,53 @@ import { timeoutMsOf } from '../../cli/wait.ts';
 import { warnOf } from '../../../shared/client/service-writes.ts';
 import { warnOn } from '../../cli/present/plan.ts';
 
+function storageOf(pool: boolean | undefined): VolumeStorage {
+  if (pool === undefined) return VolumeStorage.UNCHANGED;
+  return pool ? VolumeStorage.POOL : VolumeStorage.DOCKER;
+}
+
 export class VolumeMoveCommand extends ClientCommand {
-  static override summary = 'Move a volume and its tasks to another node';
+  static override summary = 'Move a volume to another node, or into or out of a pool';
   static override description =
     'Copies the data while the tasks run, stops them, sends the last changes, and starts them on the new ' +
     'node. Other volumes of the same tasks move too. If the move fails, the tasks stay where they are. If they ' +
     'cannot start on the new node, the volume moves back.';
 
-  static override examples = ['<%= config.bin %> <%= command.id %> shop_data worker-2'];
+  static override examples = ['<%= config.bin %> <%= command.id %> shop_data worker-2', '<%= config.bin %> <%= command.id %> --pool shop_data'];
   static override names = { volume: 'volume' } as const;
   static override args = {
     volume: argument('Volume name, or NAME@NODE if several volumes have the name'),
     node: Args.string({
-      description: 'Host name or ID of the new node; by default the one that placement prefers',
+      description: 'Host name or ID of the new node; by default the one that placement prefers, or with --[no-]pool its own',
       ignoreStdin: true,
     }),
   };
 
-  static override flags = volumeWaitFlags;
+  static override flags = {
+    pool: Flags.boolean({
+      allowNo: true,
+      description: "Put the data into the node's pool, or with --no-pool into Docker's directory",
+    }),
+    ...volumeWaitFlags,
+  };
 
   async run(): Promise<void> {
     const { args, flags } = await this.parse(VolumeMoveCommand);
     const timeoutMs = timeoutMsOf(flags.timeout);
     await withCluster(flags.socket, async (cluster) => {
-      await requireFeature(cluster, 'volume-moves');
+      const { pool } = flags;
+      await requireFeature(cluster, pool === undefined ? 'volume-moves' : 'volume-pools');
       const { id, name, nodeIds } = await findTrackedVolume(cluster, args.volume, 'move');
       const nodeId =
         args.node === undefined ? '' : (await findLiveNode(cluster.control, args.node)).id;
-      if (!nodeIds.includes(nodeId))
+      const staysOnNode = nodeId === '' ? pool !== undefined : nodeIds.includes(nodeId);
+      if (!staysOnNode)
         await warnOf(cluster, { movedVolumeId: id }, warnOn(this.terminal));
-      const { operationId, names } = await cluster.volumes.Move({ id, nodeId });
+      const { operationId, names } = await cluster.volumes.Move({ id, nodeId, storage: storageOf(pool) });
       const others = names.filter((each) => each !== name);
-      if (operationId === '')
+      if (operationId === '' && pool !== undefined)
+        this.terminal.err(`Volume ${name} is ${pool ? 'already' : 'not'} in a pool\n`);
+      else if (operationId === '')
         this.terminal.err(`Node ${args.node ?? ''} already has the data of volume ${name}\n`);
       else if (others.length > 0)
         this.terminal.err(`Also moving ${others.join(', ')}, which the same tasks use\n`);
@@ -51,6 +67,7 @@ export class VolumeMoveCommand extends ClientCommand {
         await followOperation(cluster, this.terminal, {
           volumeId: id,
           operationId,
+          isPooled: pool,
           timeoutMs,
           quiet: flags.quiet,
         });

@@ -1,7 +1,7 @@
 /** Starts an operation: chooses its source and target, and when it may begin (VMOV5, VMOV6). */
 import { reportedVersion, restoresHoles } from '../../../shared/model/programs.ts';
 import { millisOf, timestampOf } from '../../../shared/model/time.ts';
-import { MOVE_ATTEMPTS } from '../../../shared/model/volume-moves.ts';
+import { isWithinNode, MOVE_ATTEMPTS } from '../../../shared/model/volume-moves.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import {
   StartCheckState,
@@ -30,6 +30,7 @@ import { whyTiedElsewhere } from '../../volumes/moves/bind-ties.ts';
 import { volumeRecords } from '../../volumes/stored.ts';
 import type { Write } from '../../store/controller.ts';
 import { type Action, after, type Context, NOTHING } from './context.ts';
+import { storageAtHome, storageOn } from './storage.ts';
 import {
   bytesOf,
   type End,
@@ -54,7 +55,7 @@ const RETRY_MS = 5000;
 export type Route = { readonly source: End | undefined; readonly target: End };
 
 type Request = Pick<VolumeOperation, 'kind' | 'source' | 'target'> &
-  Partial<Pick<VolumeOperation, 'isRevert' | 'undoes'>> & {
+  Partial<Pick<VolumeOperation, 'isRevert' | 'undoes' | 'from' | 'storage'>> & {
     /** Replaces the nodes that the operation would choose from. */
     readonly candidates?: readonly Node[];
     readonly excludes?: Search['excludes'];
@@ -81,8 +82,10 @@ function siblingNodeIds(view: View, first: Volume, volumes: readonly Volume[]): 
 function sourceOf(
   context: Context,
   first: Volume,
-  { kind, source }: Request,
+  { kind, source, from, target }: Request,
 ): End | Refusal | undefined {
+  const own = isWithinNode({ kind, from, target }) && context.view.nodes.get(from?.nodeId ?? '');
+  if (own) return endOn(context, own, 'rsync');
   if (kind === MOVE) return senderOf(context, first);
   if (kind !== FAILOVER) return undefined;
   const node = context.view.nodes.get(source?.nodeId ?? '');
@@ -150,11 +153,11 @@ export function routeOf(
     candidates: request.candidates ?? candidatesOf(view, first, request),
     isReturn: request.undoes !== undefined,
     excludes: (node) =>
-      kind === MOVE && request.undoes === undefined
+      kind === MOVE && request.undoes === undefined && node.id !== sourceId
         ? whyTiedElsewhere(view, volumes, node.id)
         : request.excludes?.(node),
     needs: ({ id }) => {
-      if (id === sourceId) return { program: undefined, bytes: 0 };
+      if (id === sourceId && kind !== MOVE) return { program: undefined, bytes: 0 };
       const sizes = volumes.map(
         (each) =>
           expectedBytes(context, each, kind, id) -
@@ -163,6 +166,7 @@ export function routeOf(
       return {
         program: source === undefined ? 'restic' : 'rsync',
         bytes: sizes.reduce((a, b) => a + b),
+        storage: request.storage || storageOn(context, volumes, id),
       };
     },
     penalty: (node) =>
@@ -182,7 +186,9 @@ export function beginCopying(
   route: Route,
 ): void {
   const { source, target } = route;
-  for (const member of membersOf(tx, operationId)) {
+  const members = membersOf(tx, operationId);
+  const storage = storageOn({ ...context, view: tx }, members, target.place.nodeId);
+  for (const member of members) {
     const { operation: chosen, standbys } = member.value;
     const spare = chosen.kind === MOVE ? spareOn(member, target.place.nodeId) : undefined;
     const routed = {
@@ -193,6 +199,8 @@ export function beginCopying(
       sourceAddress: source?.address ?? '',
       target: target.place,
       targetAddress: target.address,
+      storage: chosen.storage || storage,
+      fromStorage: chosen.fromStorage || storageAtHome(context, member),
       bytes: expectedBytes({ ...context, view: tx }, member, chosen.kind, target.place.nodeId),
     };
     const directory = isInPlace(routed)
@@ -204,7 +212,7 @@ export function beginCopying(
       standbys: standbys.map((each) => (each === spare ? { ...each, spareDirectory: '' } : each)),
     });
   }
-  const names = membersOf(tx, operationId).map(({ value }) => value.name);
+  const names = members.map(({ value }) => value.name);
   context.log.info(
     { volumes: names, to: target.place.hostname },
     'began to bring volumes to a node',

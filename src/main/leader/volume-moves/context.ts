@@ -3,6 +3,7 @@ import type { Env } from '../../../shared/kit/env.ts';
 import type { VolumePlace } from '../../../shared/wire/gen/volume_records.ts';
 import type { Log } from '../../log.ts';
 import type { View } from '../../store/view.ts';
+import type { StorageOf } from '../../volumes/inventory.ts';
 import type { JobReports } from '../../volumes/moves/job-board.ts';
 import { isUp } from '../../volumes/moves/wishes.ts';
 import type { Write } from '../../store/controller.ts';
@@ -15,6 +16,7 @@ export type VolumeWork = {
   readonly leases?: Pick<LeaseBoard, 'ledger' | 'onNews'>;
   /** As the node has last measured it; undefined if it has not. */
   readonly sizeOf: (nodeId: string, name: string) => number | undefined;
+  readonly storageOf?: StorageOf;
   /** Rejects unless every manager could continue a move after an election. */
   readonly requireSupport: () => Promise<void>;
 };

@@ -40,6 +40,7 @@ import {
   otherNodes,
   senderOf,
 } from './targets.ts';
+import { storageOn } from './storage.ts';
 import { currentCopiesOf } from './lease-terms.ts';
 
 /** Polling interval for silent nodes, standbys due for replacement, and free space. */
@@ -207,6 +208,7 @@ function beginRun(context: Context, volumes: readonly Volume[], source: End, tar
     sourceAddress: source.address,
     target: target.place,
     targetAddress: target.address,
+    storage: storageOn(context, volumes, target.place.nodeId),
   };
   return writeAll(context, volumes, (volume) => {
     const next = withStandby(volume.value, target.place, ({ spareDirectory }) => ({
@@ -230,7 +232,7 @@ function findStandby(context: Context, { first, volumes, isReplacing }: Schedule
     sourceId: source.place.nodeId,
     candidates: otherNodes(view, first).filter(({ id }) => !isStandby(id)),
     ...(isReplacing && { excludes: unlessPassed(context, first) }),
-    needs: () => ({ program: 'rsync', bytes }),
+    needs: ({ id }) => ({ program: 'rsync', bytes, storage: storageOn(context, volumes, id) }),
     penalty: ({ id }) =>
       2 * Number(isUnable(context, first, id)) +
       Number(isAutomatic && reports.abilitiesOf(id)?.keepsLeases !== true),

@@ -1,9 +1,9 @@
 /** Gathers the facts about an operation, and writes the step that follows from them. */
 import { timestampOf } from '../../../shared/model/time.ts';
-import { operationVerb } from '../../../shared/model/volume-moves.ts';
+import { isWithinNode, operationVerb } from '../../../shared/model/volume-moves.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
+import { VolumeJobStatusState } from '../../../shared/wire/gen/volume_jobs.ts';
 import {
-  VolumeMode,
   type VolumeOperation,
   VolumeOperationCause,
   VolumeOperationKind,
@@ -13,6 +13,7 @@ import {
 import type { Stored } from '../../store/record-kind.ts';
 import type { TaskRow, View } from '../../store/view.ts';
 import { isSameMachine } from '../../volumes/machines.ts';
+import { allowsMove } from '../../volumes/moves/begin.ts';
 import { isBoundTo, membersOf, slotsOfAll, writersOn } from '../../volumes/moves/groups.ts';
 import type { KnownStatus } from '../../volumes/moves/job-board.ts';
 import { checkJobId, pullJobId, stepJobId } from '../../volumes/moves/jobs.ts';
@@ -31,7 +32,7 @@ import { writeTransition } from '../../volumes/moves/write.ts';
 import { hasEnded, isDead, isDrained, isWanted } from '../services/core/tasks.ts';
 import { beginCopying, isSending, POLL_MS, routeOf } from './choose.ts';
 import { type Action, after, type Context, NOTHING, partyOf } from './context.ts';
-import { type Decision, type Facts, nextStep } from './core/next-step.ts';
+import { type Decision, type Facts, type JobState, nextStep } from './core/next-step.ts';
 import { damageOf } from './damaged-copies.ts';
 import { servicesOnTrial } from './trial.ts';
 import { failoverOf } from '../../volumes/stored.ts';
@@ -42,6 +43,8 @@ const { COPYING, STOPPING, SWAPPING } = VolumeOperationStep;
 /** No event announces that a node has been silent for too long. */
 const CHECK_MS = 5000;
 
+const NOTHING_TO_PULL: JobState = { state: VolumeJobStatusState.DONE, error: '', sinceMs: 0 };
+
 type Members = readonly Stored<Operated>[];
 
 function whyVoid(view: View, { value }: Stored<Operated>): string | undefined {
@@ -50,7 +53,7 @@ function whyVoid(view: View, { value }: Stored<Operated>): string | undefined {
   const isMoved = expected !== undefined && !isSame(view, expected, home);
   if (epoch !== operation.epoch || isMoved) return 'other data was declared to be the volume';
   const isMove = operation.kind === MOVE && operation.step !== SWAPPING;
-  return isMove && mode !== VolumeMode.FOLLOW ? 'its mode was changed' : undefined;
+  return isMove && !allowsMove(mode, isWithinNode(operation)) ? 'its mode was changed' : undefined;
 }
 
 const isSame = (view: View, a: VolumePlace | undefined, b: VolumePlace | undefined): boolean =>
@@ -115,8 +118,8 @@ function factsOf(context: Context, members: Members, operation: VolumeOperation)
       source === undefined || isInPlace(operation) ? undefined : partyOf(context, source, jobId),
     target: partyOf(context, target, jobId),
     isTargetDrained:
-      operation.undoes === undefined && isDrained(view.nodes.get(target?.nodeId ?? '')),
-    pull: reports.statusOf(target?.nodeId ?? '', pullJobId(operation)),
+      operation.undoes === undefined && !isWithinNode(operation) && isDrained(view.nodes.get(target?.nodeId ?? '')),
+    pull: isWithinNode(operation) ? NOTHING_TO_PULL : reports.statusOf(target?.nodeId ?? '', pullJobId(operation)),
     check: checkOf(context, operation),
     damage: damageOf(members, checkOf(context, operation))?.error,
     haveTasksStopped: () => haveTasksStopped(view, members),

@@ -11,7 +11,7 @@ import { CANNOT_VERIFY } from '../../../shared/model/volume-moves.ts';
 import { type Node, Task } from '../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
-import type { VolumePlace } from '../../../shared/wire/gen/volume_records.ts';
+import { type VolumePlace, VolumeStorage } from '../../../shared/wire/gen/volume_records.ts';
 import type { View } from '../../store/view.ts';
 import { isSameMachine } from '../../volumes/machines.ts';
 import { whyTiedElsewhere } from '../../volumes/moves/bind-ties.ts';
@@ -93,8 +93,8 @@ export type Search = {
   readonly volumes: readonly Volume[];
   /** The node that sends the data, if one does. */
   readonly sourceId: string | undefined;
-  /** What a candidate needs: the program, and this many free bytes. */
-  readonly needs: (node: Node) => { readonly program: Program; readonly bytes: number };
+  /** What a candidate needs: the program, and this many free bytes, by default in Docker's directory. */
+  readonly needs: (node: Node) => { readonly program: Program; readonly bytes: number; readonly storage?: VolumeStorage };
   readonly candidates: readonly Node[];
   /** The volumes go back to the node that they have just left, which may be drained. */
   readonly isReturn?: boolean;
@@ -133,13 +133,19 @@ function whyOccupied(view: View, node: Node, { id, value }: Volume): Refusal | u
 
 function asTarget(context: Context, search: Search, node: Node): End | Refusal {
   const { view, reports } = context;
-  const { program, bytes } = search.needs(node);
+  const { program, bytes, storage } = search.needs(node);
   const end = endOn(context, node, program);
   if (isRefusal(end)) return end;
-  const { freeBytes = 0, rootOwner } = reports.abilitiesOf(node.id) ?? {};
+  const { freeBytes: dockerBytes = 0, pool, rootOwner } = reports.abilitiesOf(node.id) ?? {};
+  const usesPool = storage === VolumeStorage.POOL;
+  if (usesPool && pool === undefined) return refusal(node, 'has no pool');
+  if (usesPool && pool?.fault) return refusal(node, `cannot use its pool: ${printable(pool.fault)}`);
+  const freeBytes = usesPool ? (pool?.freeBytes ?? 0) : dockerBytes;
   const needed = Math.ceil(bytes * ROOM_FACTOR);
-  if (needed > freeBytes)
-    return noSpace(node, `has ${sizeText(freeBytes)} free, and needs ${sizeText(needed)}`);
+  if (needed > freeBytes) {
+    const free = `${sizeText(freeBytes)} free${usesPool ? ' in its pool' : ''}`;
+    return noSpace(node, `has ${free}, and needs ${sizeText(needed)}`);
+  }
   const sourceOwner = reports.abilitiesOf(search.sourceId ?? '')?.rootOwner ?? rootOwner;
   if (sourceOwner !== rootOwner) return refusal(node, 'has another userns-remap setting');
   return search.volumes.map((each) => whyOccupied(view, node, each)).find(Boolean) ?? end;

@@ -8,6 +8,7 @@ import {
   VolumeOperationCause,
   VolumeOperationKind,
   type VolumeOutcome,
+  VolumeStorage,
 } from '../../../shared/wire/gen/volume_records.ts';
 import type { TaskRow, View } from '../../store/view.ts';
 import { startOperation, whyImmovable } from '../../volumes/moves/begin.ts';
@@ -99,14 +100,19 @@ function goBack(
     ...(trial?.failedNodeIds ?? []),
     home?.nodeId ?? '',
   ]);
-  const problem = whyImmovable(view, members);
+  const problem = whyImmovable(view, members, trial?.from?.nodeId === home?.nodeId);
   return {
     write: (tx) => {
       const volumes = members.map(({ value }) => value.name);
       log.warn({ volumes, reason: outcome.error }, 'a task cannot start after a move');
       // It is a whole move, because the task or another one may have written on the new node.
       if (problem === undefined)
-        startOperation(tx, env, members, () => ({ kind: MOVE, target: trial?.from, undoes }));
+        startOperation(tx, env, members, ({ value }) => ({
+          kind: MOVE,
+          target: trial?.from,
+          storage: value.trial?.storage ?? VolumeStorage.UNCHANGED,
+          undoes,
+        }));
       else {
         const end = { trial: undefined, outcome: stranded(undoes, problem, env.nowMs()) };
         for (const { id, value } of members) volumeRecords.update(tx, id, { ...value, ...end });

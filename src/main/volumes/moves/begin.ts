@@ -8,7 +8,7 @@ import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { failedPrecondition, found } from '../../../shared/rpc/refusals.ts';
 import { timestampOf } from '../../../shared/model/time.ts';
 import { CANCELED, operationTitle, operationVerb } from '../../../shared/model/volume-moves.ts';
-import { modeName } from '../../../shared/model/volumes.ts';
+import { isSticky, modeName } from '../../../shared/model/volumes.ts';
 import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
 import { RestartPolicyRestartCondition, TaskState } from '../../../shared/wire/gen/types.ts';
 import {
@@ -21,10 +21,12 @@ import {
   VolumeRecord,
   VolumeRecordState,
   type VolumeSnapshot,
+  VolumeStorage,
 } from '../../../shared/wire/gen/volume_records.ts';
-import type { MoveVolumeResponse } from '../../../shared/wire/gen/volumes.ts';
+import type { MoveVolumeRequest, MoveVolumeResponse } from '../../../shared/wire/gen/volumes.ts';
 import type { Transaction } from '../../store/transaction.ts';
 import type { View } from '../../store/view.ts';
+import type { StorageOf } from '../inventory.ts';
 import { isSameMachine } from '../machines.ts';
 import { whyTiedDown } from './bind-ties.ts';
 import { placeOf, volumeRecords } from '../stored.ts';
@@ -73,12 +75,20 @@ export function callOff(tx: Transaction, env: Env, operationId: string, why: str
 const busyText = (name: string, operation: VolumeOperation): string =>
   `volume ${name} is ${operationTitle(operation)}`;
 
-/** Why these volumes, which must stay together, cannot leave their home; undefined if they can. */
-export function whyImmovable(view: View, group: readonly Volume[]): string | undefined {
+/** A pinned volume stays on its node, where it can still enter or leave the pool. */
+export const allowsMove = (mode: VolumeMode, staysOnNode: boolean): boolean =>
+  staysOnNode ? isSticky(mode) : mode === VolumeMode.FOLLOW;
+
+/** Why these volumes, which must stay together, cannot move; undefined if they can. */
+export function whyImmovable(
+  view: View,
+  group: readonly Volume[],
+  staysOnNode = false,
+): string | undefined {
   for (const { id, value: record } of group) {
     const { name, home, mode, state } = record;
     const it = group.length === 1 ? 'it' : `volume ${name}, which the same tasks use,`;
-    if (mode !== VolumeMode.FOLLOW) {
+    if (!allowsMove(mode, staysOnNode)) {
       return `${it} has mode ${modeName(mode)}; change that with "skein volume update --mode follow ${name}"`;
     }
     if (home === undefined || state === VolumeRecordState.NEW) return `${it} has no data yet`;
@@ -95,7 +105,7 @@ export function whyImmovable(view: View, group: readonly Volume[]): string | und
       return `service ${service} also writes to volume ${name} on node ${home.hostname}, and would not follow it; stop that service first`;
     }
   }
-  return whyTiedDown(view, group);
+  return staysOnNode ? undefined : whyTiedDown(view, group);
 }
 
 /** A task with this restart condition is not replaced once it was stopped. */
@@ -113,27 +123,33 @@ function whyNotRestarted(view: View, group: readonly Volume[]): string | undefin
 }
 
 /** For a move that can wait, unlike that of a drain. */
-export const whyNotMoveNow = (view: View, group: readonly Volume[]): string | undefined =>
-  whyImmovable(view, group) ?? runUsing(view, group) ?? whyNotRestarted(view, group);
+export const whyNotMoveNow = (view: View, group: readonly Volume[], staysOnNode = false): string | undefined =>
+  whyImmovable(view, group, staysOnNode) ?? runUsing(view, group) ?? whyNotRestarted(view, group);
 
 export function beginMove(
   tx: Transaction,
   env: Env,
-  { id, nodeId }: { readonly id: string; readonly nodeId: string },
+  request: Omit<MoveVolumeRequest, 'storage'> & Partial<MoveVolumeRequest>,
+  storageOf: StorageOf = () => VolumeStorage.UNCHANGED,
 ): MoveVolumeResponse {
+  const { id, nodeId, storage = VolumeStorage.UNCHANGED } = request;
   const volume = volumeOf(tx, id);
-  const target = targetOf(tx, nodeId);
+  const choosesStorage = storage !== VolumeStorage.UNCHANGED;
+  const target = targetOf(tx, nodeId) ?? (choosesStorage ? volume.value.home : undefined);
   const group = groupOf(tx, volume);
+  const isThere = ({ value }: Volume): boolean =>
+    target !== undefined && isSameMachine(tx, target.nodeId, value.home?.nodeId ?? '');
+  const staysOnNode = choosesStorage && isThere(volume);
   const names = group.map(({ value }) => value.name);
   const [busy] = group.flatMap(({ value: { name, operation } }) =>
     operation === undefined ? [] : [busyText(name, operation)],
   );
-  const problem = busy ?? whyNotMoveNow(tx, group);
+  const problem = busy ?? whyNotMoveNow(tx, group, staysOnNode);
   if (problem !== undefined)
     throw failedPrecondition(`cannot move volume ${volume.value.name}: ${problem}`);
-  const isThere = ({ value }: Volume): boolean =>
-    isSameMachine(tx, nodeId, value.home?.nodeId ?? '');
-  const away = group.filter((each) => target === undefined || !isThere(each));
+  if (staysOnNode && target !== undefined)
+    return moveWithinNode(tx, env, group.filter(isThere), { target, storage, storageOf });
+  const away = group.filter((each) => !isThere(each));
   // A task whose volumes are apart gets them together one home at a time.
   const [first] = away.some((each) => each.id === id) ? [volume] : away;
   if (first === undefined) {
@@ -143,7 +159,42 @@ export function beginMove(
   const moved = away.filter(({ value }) =>
     isSameMachine(tx, first.value.home?.nodeId ?? '', value.home?.nodeId ?? ''),
   );
-  const operationId = startOperation(tx, env, moved, () => ({ kind: MOVE, target }));
+  const operationId = startOperation(tx, env, moved, () => ({ kind: MOVE, target, storage }));
+  return { operationId, names: moved.map(({ value }) => value.name) };
+}
+
+type Relocation = {
+  readonly target: VolumePlace;
+  readonly storage: VolumeStorage;
+  readonly storageOf: StorageOf;
+};
+
+/** Moves those volumes of a group that are not yet where the user wants them (VMOV30). */
+function moveWithinNode(
+  tx: Transaction,
+  env: Env,
+  group: readonly Volume[],
+  { target, storage, storageOf }: Relocation,
+): MoveVolumeResponse {
+  const storageNow = ({ value: { name } }: Volume): VolumeStorage => {
+    const reported = storageOf(target.nodeId, name);
+    if (reported !== VolumeStorage.UNCHANGED) return reported;
+    throw failedPrecondition(
+      `cannot move volume ${name}: node ${target.hostname} has not reported it yet, or is a Docker Engine`,
+    );
+  };
+  const moved = group.filter((each) => storageNow(each) !== storage);
+  if (moved.length === 0) return { operationId: '', names: group.map(({ value }) => value.name) };
+  // A standby copy must not continue for only some volumes of a task.
+  for (const { id, value } of group)
+    if (value.copyRun !== undefined) volumeRecords.update(tx, id, { ...value, copyRun: undefined });
+  const operationId = startOperation(tx, env, moved, (each) => ({
+    kind: MOVE,
+    from: target,
+    fromStorage: storageNow(each),
+    target,
+    storage,
+  }));
   return { operationId, names: moved.map(({ value }) => value.name) };
 }
 

@@ -2,6 +2,7 @@
 import { durationMs, durationOf } from '../../../shared/model/time.ts';
 import { PULL_LABEL } from '../../../shared/model/pull-policy.ts';
 import { leaseOf } from '../../../shared/model/volume-failover.ts';
+import { isWithinNode } from '../../../shared/model/volume-moves.ts';
 import { DEFAULT_MAX_PAUSE_MS } from '../../../shared/model/volumes.ts';
 import type { DrillScratch } from '../../../shared/wire/gen/backups.ts';
 import type { Task } from '../../../shared/wire/gen/objects.ts';
@@ -21,6 +22,7 @@ import {
   VolumeOperationStep,
   type VolumePlace,
   type VolumeSnapshot,
+  VolumeStorage,
 } from '../../../shared/wire/gen/volume_records.ts';
 import type { Stored } from '../../store/record-kind.ts';
 import type { View } from '../../store/view.ts';
@@ -127,16 +129,20 @@ function operationJobs(
   const { kind, step, error } = operation;
   const nodeId = operation.target?.nodeId ?? '';
   const volumes = members.map((member) => {
-    const { directory, sourceDirectory, bytes } = member.value.operation;
+    const { directory, sourceDirectory, bytes, storage } = member.value.operation;
     const asideDirectory = step === SWAPPING ? replacedDirectoryOf(operation) : '';
-    return jobVolume(member, { directory, sourceDirectory, asideDirectory, bytes });
+    return jobVolume(member, { directory, sourceDirectory, asideDirectory, bytes, storage });
   });
   const job = { id: stepJobId(operation), operationId: operation.id, volumes };
   if (step === SWAPPING) return [{ nodeId, job: { ...job, work: { case: 'swap', value: {} } } }];
   if (error !== '') return [];
   if (isInPlace(operation)) return step === COPYING ? [checkJob(operation, members)] : [];
+  if (step !== COPYING && step !== FINAL) return [];
+  if (isWithinNode(operation)) {
+    const value = { kind: step === FINAL ? TransferKind.FINAL : TransferKind.LIVE, node: peerOf(operation.target, '') };
+    return [{ nodeId, job: { ...job, work: { case: 'relocate', value } } }];
+  }
   if (step === FINAL) return transfer(job, operation, TransferKind.FINAL);
-  if (step !== COPYING) return [];
   const snapshots = members.map(({ value }) => value.operation.snapshot);
   if (kind === RESTORE) return [{ nodeId, ...restoreJob(view, job, snapshots, secrets) }];
   if (kind !== MOVE)
@@ -229,6 +235,8 @@ function drillJobs(
       name,
       directory: drillDirectory(scratch),
       bytes: bytes - holeBytes,
+      // A whole second copy could fill the pool under the live volume.
+      storage: VolumeStorage.DOCKER,
     }),
   );
   return [
@@ -268,6 +276,7 @@ function copyJobs(view: View, copied: readonly Volume[]): readonly NodeJob[] {
       return jobVolume(member, {
         directory: standby?.spareDirectory ?? '',
         bytes: copyRun?.bytes ?? 0,
+        storage: run.storage,
         noPause: settingsOf(view, member.value)?.copies?.noPause === true,
       });
     });

@@ -1,6 +1,6 @@
 /** How a record changes when its operation ends or commits. These functions only compute. */
 import { timestampOf } from '../../../shared/model/time.ts';
-import { MOVE_ATTEMPTS, newestCopyOf } from '../../../shared/model/volume-moves.ts';
+import { isWithinNode, MOVE_ATTEMPTS, newestCopyOf, poolDirection } from '../../../shared/model/volume-moves.ts';
 import {
   SetAsideData,
   SetAsideDataReason,
@@ -218,12 +218,15 @@ export function finished(record: Operated, { replacedBytes, wasHome, nowMs }: Sw
     epoch: wasHome ? record.epoch - 1 : 0,
   });
   const setAside = [...record.setAside, ...(replacedBytes === undefined ? [] : [replaced])];
-  const { undoes, services, from, target } = operation;
+  const { undoes, services, from, fromStorage: storage, target } = operation;
   const done = outcomeOf(operation, nowMs);
-  const back = `The volume went back to node ${target?.hostname ?? ''}`;
+  const where = isWithinNode(operation)
+    ? poolDirection(operation)
+    : `to node ${target?.hostname ?? ''}`;
+  const back = `The volume went back ${where}`;
   const outcome = undoes ? { ...undoes, at: done.at, error: `${undoes.error}. ${back}` } : done;
   const failedNodeIds = record.outcome?.failedNodeIds ?? [];
-  const trial = services.length === 0 ? undefined : { from, services, failedNodeIds };
+  const trial = services.length === 0 ? undefined : { from, storage, services, failedNodeIds };
   return { record: { ...record, operation: undefined, outcome, setAside, trial } };
 }
 

@@ -3414,6 +3414,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['discard', 'discard', 9, 'skein.v1.DiscardDirectories', 'oneof:work'],
     ['pull', 'pull', 10, 'skein.v1.PullTaskImages', 'oneof:work'],
     ['check', 'check', 11, 'skein.v1.CheckDirectories', 'oneof:work'],
+    ['relocate', 'relocate', 140, 'skein.v1.RelocateVolumes', 'oneof:work'],
   ],
   'skein.v1.JobVolume': [
     ['record_id', 'recordId', 1, 'string', 'optional'],
@@ -3426,6 +3427,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['bytes', 'bytes', 8, 'uint64', 'optional'],
     ['spare_directory', 'spareDirectory', 45, 'string', 'optional'],
     ['no_pause', 'noPause', 35, 'bool', 'optional'],
+    ['storage', 'storage', 140, 'skein.v1.VolumeStorage', 'optional'],
   ],
   'skein.v1.VolumePeer': [
     ['node_id', 'nodeId', 1, 'string', 'optional'],
@@ -3441,6 +3443,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['kind', 'kind', 1, 'skein.v1.TransferKind', 'optional'],
     ['from', 'from', 2, 'skein.v1.VolumePeer', 'optional'],
   ],
+  'skein.v1.RelocateVolumes': [['kind', 'kind', 1, 'skein.v1.TransferKind', 'optional']],
   'skein.v1.RestoreVolumes': [],
   'skein.v1.SwapVolumes': [],
   'skein.v1.SetVolumesAside': [],
@@ -3655,6 +3658,8 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['services', 'services', 21, 'skein.v1.MovedService', 'repeated'],
     ['undoes', 'undoes', 22, 'skein.v1.VolumeOutcome', 'optional'],
     ['takeover_id', 'takeoverId', 30, 'string', 'optional'],
+    ['storage', 'storage', 140, 'skein.v1.VolumeStorage', 'optional'],
+    ['from_storage', 'fromStorage', 141, 'skein.v1.VolumeStorage', 'optional'],
   ],
   'skein.v1.UnconfirmedPlace': [
     ['since', 'since', 1, 'google.protobuf.Timestamp', 'optional'],
@@ -3665,6 +3670,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['from', 'from', 1, 'skein.v1.VolumePlace', 'optional'],
     ['services', 'services', 2, 'skein.v1.MovedService', 'repeated'],
     ['failed_node_ids', 'failedNodeIds', 3, 'string', 'repeated'],
+    ['storage', 'storage', 140, 'skein.v1.VolumeStorage', 'optional'],
   ],
   'skein.v1.MovedService': [
     ['id', 'id', 1, 'string', 'optional'],
@@ -3713,6 +3719,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['target_address', 'targetAddress', 5, 'string', 'optional'],
     ['epoch', 'epoch', 6, 'uint64', 'optional'],
     ['bytes', 'bytes', 7, 'uint64', 'optional'],
+    ['storage', 'storage', 140, 'skein.v1.VolumeStorage', 'optional'],
   ],
   'skein.v1.VolumeFailure': [
     ['error', 'error', 1, 'string', 'optional'],
@@ -3818,6 +3825,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['drill_error', 'drillError', 31, 'string', 'optional'],
     ['split', 'split', 32, 'skein.v1.VolumeSplit', 'optional'],
     ['captures', 'captures', 35, 'skein.v1.VolumeCaptures', 'optional'],
+    ['is_pooled', 'isPooled', 140, 'bool', 'optional'],
   ],
   'skein.v1.VolumeSplit': [
     ['volumes', 'volumes', 1, 'skein.v1.SeparateVolume', 'repeated'],
@@ -3883,6 +3891,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
   'skein.v1.MoveVolumeRequest': [
     ['id', 'id', 1, 'string', 'optional'],
     ['node_id', 'nodeId', 2, 'string', 'optional'],
+    ['storage', 'storage', 140, 'skein.v1.VolumeStorage', 'optional'],
   ],
   'skein.v1.MoveVolumeResponse': [
     ['operation_id', 'operationId', 1, 'string', 'optional'],
@@ -4139,6 +4148,7 @@ export const ENUMS: Readonly<Record<string, Readonly<Record<string, number>>>> =
   'skein.v1.TransferKind': { LIVE: 0, FINAL: 1, CAPTURE: 2, DIRECTORY: 3 },
   'skein.v1.VolumeJobStatus.State': { RUNNING: 0, DONE: 1, FAILED: 2 },
   'skein.v1.VolumeMode': { UNSET: 0, FOLLOW: 1, PINNED: 2, LOOSE: 3, PER_NODE: 4 },
+  'skein.v1.VolumeStorage': { UNCHANGED: 0, POOL: 1, DOCKER: 2 },
   'skein.v1.VolumeRecord.State': { NEW: 0, BOUND: 1, MISSING: 2 },
   'skein.v1.StartCheck.State': { CHECKING: 0, PASSED: 1, FAILED: 2 },
   'skein.v1.VolumeOperation.Kind': { MOVE: 0, FAILOVER: 1, RESTORE: 2 },

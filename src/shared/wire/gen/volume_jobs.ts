@@ -10,6 +10,7 @@ import {
 } from '../runtime.ts';
 import { Task } from './objects.ts';
 import { Duration, Timestamp } from './well-known.ts';
+import { VolumeStorage } from './volume_records.ts';
 
 export const TransferKind = {
   LIVE: 0,
@@ -39,10 +40,11 @@ export type VolumeJob = {
     | { readonly case: 'discard'; readonly value: DiscardDirectories }
     | { readonly case: 'pull'; readonly value: PullTaskImages }
     | { readonly case: 'check'; readonly value: CheckDirectories }
+    | { readonly case: 'relocate'; readonly value: RelocateVolumes }
     | undefined;
 };
 
-const KNOWN_VolumeJob: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11]);
+const KNOWN_VolumeJob: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 140]);
 export const VolumeJob: Codec<VolumeJob> = {
   name: 'skein.v1.VolumeJob',
   create(init: Init<VolumeJob> = {}): VolumeJob {
@@ -67,13 +69,21 @@ export const VolumeJob: Codec<VolumeJob> = {
                       ? { case: 'pull', value: PullTaskImages.create(init.work.value) }
                       : init.work?.case === 'check'
                         ? { case: 'check', value: CheckDirectories.create(init.work.value) }
-                        : undefined,
+                        : init.work?.case === 'relocate'
+                          ? { case: 'relocate', value: RelocateVolumes.create(init.work.value) }
+                          : undefined,
     };
   },
   encode: (message) => encodeWith(VolumeJob.write, message),
   decode: (bytes) => decodeWith('skein.v1.VolumeJob', VolumeJob.read, bytes),
   write(w: Writer, m: VolumeJob): void {
     let mark = 0;
+    if (m.work?.case === 'relocate') {
+      mark = w.length;
+      RelocateVolumes.write(w, m.work.value);
+      w.close(mark);
+      w.varint(1122);
+    }
     if (m.work?.case === 'check') {
       mark = w.length;
       CheckDirectories.write(w, m.work.value);
@@ -188,6 +198,10 @@ export const VolumeJob: Codec<VolumeJob> = {
           _work = { case: 'check', value: CheckDirectories.read(r, (inner = r.nested(end))) };
           r.leave(inner);
           break;
+        case 1122:
+          _work = { case: 'relocate', value: RelocateVolumes.read(r, (inner = r.nested(end))) };
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_VolumeJob);
       }
@@ -212,9 +226,10 @@ export type JobVolume = {
   readonly bytes: number;
   readonly spareDirectory: string;
   readonly noPause: boolean;
+  readonly storage: VolumeStorage;
 };
 
-const KNOWN_JobVolume: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 45, 35]);
+const KNOWN_JobVolume: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 45, 35, 140]);
 export const JobVolume: Codec<JobVolume> = {
   name: 'skein.v1.JobVolume',
   create(init: Init<JobVolume> = {}): JobVolume {
@@ -229,11 +244,16 @@ export const JobVolume: Codec<JobVolume> = {
       bytes: init.bytes ?? 0,
       spareDirectory: init.spareDirectory ?? '',
       noPause: init.noPause ?? false,
+      storage: init.storage ?? 0,
     };
   },
   encode: (message) => encodeWith(JobVolume.write, message),
   decode: (bytes) => decodeWith('skein.v1.JobVolume', JobVolume.read, bytes),
   write(w: Writer, m: JobVolume): void {
+    if (m.storage !== 0) {
+      w.signed(m.storage);
+      w.varint(1120);
+    }
     if (m.spareDirectory !== '') {
       w.string(m.spareDirectory);
       w.varint(362);
@@ -286,6 +306,7 @@ export const JobVolume: Codec<JobVolume> = {
     let _bytes: number = 0;
     let _spareDirectory: string = '';
     let _noPause: boolean = false;
+    let _storage: VolumeStorage = 0;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -319,6 +340,9 @@ export const JobVolume: Codec<JobVolume> = {
         case 280:
           _noPause = r.bool();
           break;
+        case 1120:
+          _storage = r.int32() as VolumeStorage;
+          break;
         default:
           r.skip(tag, KNOWN_JobVolume);
       }
@@ -334,6 +358,7 @@ export const JobVolume: Codec<JobVolume> = {
       bytes: _bytes,
       spareDirectory: _spareDirectory,
       noPause: _noPause,
+      storage: _storage,
     };
   },
 };
@@ -516,6 +541,44 @@ export const ReceiveVolumes: Codec<ReceiveVolumes> = {
     return {
       kind: _kind,
       from: _from,
+    };
+  },
+};
+
+export type RelocateVolumes = {
+  readonly kind: TransferKind;
+};
+
+const KNOWN_RelocateVolumes: ReadonlySet<number> = new Set([1]);
+export const RelocateVolumes: Codec<RelocateVolumes> = {
+  name: 'skein.v1.RelocateVolumes',
+  create(init: Init<RelocateVolumes> = {}): RelocateVolumes {
+    return {
+      kind: init.kind ?? 0,
+    };
+  },
+  encode: (message) => encodeWith(RelocateVolumes.write, message),
+  decode: (bytes) => decodeWith('skein.v1.RelocateVolumes', RelocateVolumes.read, bytes),
+  write(w: Writer, m: RelocateVolumes): void {
+    if (m.kind !== 0) {
+      w.signed(m.kind);
+      w.varint(8);
+    }
+  },
+  read(r: Reader, end: number): RelocateVolumes {
+    let _kind: TransferKind = 0;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 8:
+          _kind = r.int32() as TransferKind;
+          break;
+        default:
+          r.skip(tag, KNOWN_RelocateVolumes);
+      }
+    }
+    return {
+      kind: _kind,
     };
   },
 };

@@ -18,6 +18,13 @@ export const VolumeMode = {
 } as const;
 export type VolumeMode = (typeof VolumeMode)[keyof typeof VolumeMode];
 
+export const VolumeStorage = {
+  UNCHANGED: 0,
+  POOL: 1,
+  DOCKER: 2,
+} as const;
+export type VolumeStorage = (typeof VolumeStorage)[keyof typeof VolumeStorage];
+
 export const VolumeRecordState = {
   NEW: 0,
   BOUND: 1,
@@ -858,10 +865,12 @@ export type VolumeOperation = {
   readonly services: readonly MovedService[];
   readonly undoes: VolumeOutcome | undefined;
   readonly takeoverId: string;
+  readonly storage: VolumeStorage;
+  readonly fromStorage: VolumeStorage;
 };
 
 const KNOWN_VolumeOperation: ReadonlySet<number> = new Set([
-  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 30,
+  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 30, 140, 141,
 ]);
 export const VolumeOperation: Codec<VolumeOperation> = {
   name: 'skein.v1.VolumeOperation',
@@ -890,12 +899,22 @@ export const VolumeOperation: Codec<VolumeOperation> = {
       services: (init.services ?? []).map((v) => MovedService.create(v)),
       undoes: init.undoes === undefined ? undefined : VolumeOutcome.create(init.undoes),
       takeoverId: init.takeoverId ?? '',
+      storage: init.storage ?? 0,
+      fromStorage: init.fromStorage ?? 0,
     };
   },
   encode: (message) => encodeWith(VolumeOperation.write, message),
   decode: (bytes) => decodeWith('skein.v1.VolumeOperation', VolumeOperation.read, bytes),
   write(w: Writer, m: VolumeOperation): void {
     let mark = 0;
+    if (m.fromStorage !== 0) {
+      w.signed(m.fromStorage);
+      w.varint(1128);
+    }
+    if (m.storage !== 0) {
+      w.signed(m.storage);
+      w.varint(1120);
+    }
     if (m.takeoverId !== '') {
       w.string(m.takeoverId);
       w.varint(242);
@@ -1032,6 +1051,8 @@ export const VolumeOperation: Codec<VolumeOperation> = {
     const _services: MovedService[] = [];
     let _undoes: VolumeOutcome | undefined;
     let _takeoverId: string = '';
+    let _storage: VolumeStorage = 0;
+    let _fromStorage: VolumeStorage = 0;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1113,6 +1134,12 @@ export const VolumeOperation: Codec<VolumeOperation> = {
         case 242:
           _takeoverId = r.string();
           break;
+        case 1120:
+          _storage = r.int32() as VolumeStorage;
+          break;
+        case 1128:
+          _fromStorage = r.int32() as VolumeStorage;
+          break;
         default:
           r.skip(tag, KNOWN_VolumeOperation);
       }
@@ -1141,6 +1168,8 @@ export const VolumeOperation: Codec<VolumeOperation> = {
       services: _services,
       undoes: _undoes,
       takeoverId: _takeoverId,
+      storage: _storage,
+      fromStorage: _fromStorage,
     };
   },
 };
@@ -1220,9 +1249,10 @@ export type MoveTrial = {
   readonly from: VolumePlace | undefined;
   readonly services: readonly MovedService[];
   readonly failedNodeIds: readonly string[];
+  readonly storage: VolumeStorage;
 };
 
-const KNOWN_MoveTrial: ReadonlySet<number> = new Set([1, 2, 3]);
+const KNOWN_MoveTrial: ReadonlySet<number> = new Set([1, 2, 3, 140]);
 export const MoveTrial: Codec<MoveTrial> = {
   name: 'skein.v1.MoveTrial',
   create(init: Init<MoveTrial> = {}): MoveTrial {
@@ -1230,12 +1260,17 @@ export const MoveTrial: Codec<MoveTrial> = {
       from: init.from === undefined ? undefined : VolumePlace.create(init.from),
       services: (init.services ?? []).map((v) => MovedService.create(v)),
       failedNodeIds: [...(init.failedNodeIds ?? [])],
+      storage: init.storage ?? 0,
     };
   },
   encode: (message) => encodeWith(MoveTrial.write, message),
   decode: (bytes) => decodeWith('skein.v1.MoveTrial', MoveTrial.read, bytes),
   write(w: Writer, m: MoveTrial): void {
     let mark = 0;
+    if (m.storage !== 0) {
+      w.signed(m.storage);
+      w.varint(1120);
+    }
     for (let i = m.failedNodeIds.length - 1; i >= 0; i -= 1) {
       w.string(m.failedNodeIds[i]!);
       w.varint(26);
@@ -1258,6 +1293,7 @@ export const MoveTrial: Codec<MoveTrial> = {
     let _from: VolumePlace | undefined;
     const _services: MovedService[] = [];
     const _failedNodeIds: string[] = [];
+    let _storage: VolumeStorage = 0;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1272,6 +1308,9 @@ export const MoveTrial: Codec<MoveTrial> = {
         case 26:
           _failedNodeIds.push(r.string());
           break;
+        case 1120:
+          _storage = r.int32() as VolumeStorage;
+          break;
         default:
           r.skip(tag, KNOWN_MoveTrial);
       }
@@ -1280,6 +1319,7 @@ export const MoveTrial: Codec<MoveTrial> = {
       from: _from,
       services: _services,
       failedNodeIds: _failedNodeIds,
+      storage: _storage,
     };
   },
 };
@@ -1774,9 +1814,10 @@ export type VolumeCopyRun = {
   readonly targetAddress: string;
   readonly epoch: number;
   readonly bytes: number;
+  readonly storage: VolumeStorage;
 };
 
-const KNOWN_VolumeCopyRun: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7]);
+const KNOWN_VolumeCopyRun: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 140]);
 export const VolumeCopyRun: Codec<VolumeCopyRun> = {
   name: 'skein.v1.VolumeCopyRun',
   create(init: Init<VolumeCopyRun> = {}): VolumeCopyRun {
@@ -1788,12 +1829,17 @@ export const VolumeCopyRun: Codec<VolumeCopyRun> = {
       targetAddress: init.targetAddress ?? '',
       epoch: init.epoch ?? 0,
       bytes: init.bytes ?? 0,
+      storage: init.storage ?? 0,
     };
   },
   encode: (message) => encodeWith(VolumeCopyRun.write, message),
   decode: (bytes) => decodeWith('skein.v1.VolumeCopyRun', VolumeCopyRun.read, bytes),
   write(w: Writer, m: VolumeCopyRun): void {
     let mark = 0;
+    if (m.storage !== 0) {
+      w.signed(m.storage);
+      w.varint(1120);
+    }
     if (m.bytes !== 0) {
       w.varint(m.bytes);
       w.varint(56);
@@ -1836,6 +1882,7 @@ export const VolumeCopyRun: Codec<VolumeCopyRun> = {
     let _targetAddress: string = '';
     let _epoch: number = 0;
     let _bytes: number = 0;
+    let _storage: VolumeStorage = 0;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1862,6 +1909,9 @@ export const VolumeCopyRun: Codec<VolumeCopyRun> = {
         case 56:
           _bytes = r.varint();
           break;
+        case 1120:
+          _storage = r.int32() as VolumeStorage;
+          break;
         default:
           r.skip(tag, KNOWN_VolumeCopyRun);
       }
@@ -1874,6 +1924,7 @@ export const VolumeCopyRun: Codec<VolumeCopyRun> = {
       targetAddress: _targetAddress,
       epoch: _epoch,
       bytes: _bytes,
+      storage: _storage,
     };
   },
 };

@@ -17,6 +17,7 @@ import {
   VolumePlace,
   VolumeRecord,
   VolumeSettings,
+  VolumeStorage,
 } from './volume_records.ts';
 
 export const NamedVolumeStatus = {
@@ -51,10 +52,11 @@ export type NamedVolume = {
   readonly drillError: string;
   readonly split: VolumeSplit | undefined;
   readonly captures: VolumeCaptures | undefined;
+  readonly isPooled: boolean;
 };
 
 const KNOWN_NamedVolume: ReadonlySet<number> = new Set([
-  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 20, 30, 31, 32, 35,
+  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 20, 30, 31, 32, 35, 140,
 ]);
 export const NamedVolume: Codec<NamedVolume> = {
   name: 'skein.v1.NamedVolume',
@@ -80,12 +82,17 @@ export const NamedVolume: Codec<NamedVolume> = {
       drillError: init.drillError ?? '',
       split: init.split === undefined ? undefined : VolumeSplit.create(init.split),
       captures: init.captures === undefined ? undefined : VolumeCaptures.create(init.captures),
+      isPooled: init.isPooled ?? false,
     };
   },
   encode: (message) => encodeWith(NamedVolume.write, message),
   decode: (bytes) => decodeWith('skein.v1.NamedVolume', NamedVolume.read, bytes),
   write(w: Writer, m: NamedVolume): void {
     let mark = 0;
+    if (m.isPooled !== false) {
+      w.bool(m.isPooled);
+      w.varint(1120);
+    }
     if (m.captures !== undefined) {
       mark = w.length;
       VolumeCaptures.write(w, m.captures);
@@ -200,6 +207,7 @@ export const NamedVolume: Codec<NamedVolume> = {
     let _drillError: string = '';
     let _split: VolumeSplit | undefined;
     let _captures: VolumeCaptures | undefined;
+    let _isPooled: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -268,6 +276,9 @@ export const NamedVolume: Codec<NamedVolume> = {
           _captures = VolumeCaptures.read(r, (inner = r.nested(end)));
           r.leave(inner);
           break;
+        case 1120:
+          _isPooled = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_NamedVolume);
       }
@@ -292,6 +303,7 @@ export const NamedVolume: Codec<NamedVolume> = {
       drillError: _drillError,
       split: _split,
       captures: _captures,
+      isPooled: _isPooled,
     };
   },
 };
@@ -1162,20 +1174,26 @@ export const SetVolumeSettingsResponse: Codec<SetVolumeSettingsResponse> = {
 export type MoveVolumeRequest = {
   readonly id: string;
   readonly nodeId: string;
+  readonly storage: VolumeStorage;
 };
 
-const KNOWN_MoveVolumeRequest: ReadonlySet<number> = new Set([1, 2]);
+const KNOWN_MoveVolumeRequest: ReadonlySet<number> = new Set([1, 2, 140]);
 export const MoveVolumeRequest: Codec<MoveVolumeRequest> = {
   name: 'skein.v1.MoveVolumeRequest',
   create(init: Init<MoveVolumeRequest> = {}): MoveVolumeRequest {
     return {
       id: init.id ?? '',
       nodeId: init.nodeId ?? '',
+      storage: init.storage ?? 0,
     };
   },
   encode: (message) => encodeWith(MoveVolumeRequest.write, message),
   decode: (bytes) => decodeWith('skein.v1.MoveVolumeRequest', MoveVolumeRequest.read, bytes),
   write(w: Writer, m: MoveVolumeRequest): void {
+    if (m.storage !== 0) {
+      w.signed(m.storage);
+      w.varint(1120);
+    }
     if (m.nodeId !== '') {
       w.string(m.nodeId);
       w.varint(18);
@@ -1188,6 +1206,7 @@ export const MoveVolumeRequest: Codec<MoveVolumeRequest> = {
   read(r: Reader, end: number): MoveVolumeRequest {
     let _id: string = '';
     let _nodeId: string = '';
+    let _storage: VolumeStorage = 0;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1197,6 +1216,9 @@ export const MoveVolumeRequest: Codec<MoveVolumeRequest> = {
         case 18:
           _nodeId = r.string();
           break;
+        case 1120:
+          _storage = r.int32() as VolumeStorage;
+          break;
         default:
           r.skip(tag, KNOWN_MoveVolumeRequest);
       }
@@ -1204,6 +1226,7 @@ export const MoveVolumeRequest: Codec<MoveVolumeRequest> = {
     return {
       id: _id,
       nodeId: _nodeId,
+      storage: _storage,
     };
   },
 };
