@@ -29,6 +29,8 @@ import { type Breakable, openAllocator, openPlacement, type Thread } from './cor
 import { logOf } from './log.ts';
 import { WitnessedNodes } from './witnessed-nodes.ts';
 import { storeOf, watchedController } from './writers.ts';
+import type { StorageOf } from '../../../src/main/volumes/inventory.ts';
+import { VolumeStorage } from '../../../src/shared/wire/gen/volume_records.ts';
 import { LeaseBoard } from '../../../src/main/volumes/leases/lease-board.ts';
 import { leasedVolumes } from '../../../src/main/volumes/leases/leased-volumes.ts';
 
@@ -60,6 +62,8 @@ export class SimulatedLeader {
   readonly control: Calls<'Control'>;
   readonly operator: Calls<'Operator'>;
   readonly leases: LeaseBoard;
+  /** For each node that has reported: where it keeps a volume. */
+  readonly inventories = new Map<string, (name: string) => VolumeStorage>();
   /** For writes that no client could make. */
   readonly store: Store;
   readonly #host: Host;
@@ -115,6 +119,9 @@ export class SimulatedLeader {
     this.control = new Calls('Control', [implement('Control', controlHandlers(context))]);
     this.operator = new Calls('Operator', [implement('Operator', operatorHandlers(context))]);
   }
+
+  readonly storageOf: StorageOf = (nodeId, name) =>
+    this.inventories.get(nodeId)?.(name) ?? VolumeStorage.UNCHANGED;
 
   get isLeading(): boolean {
     return this.#granted !== undefined;
@@ -189,7 +196,7 @@ export class SimulatedLeader {
     this.#host.world.leaderships += 1;
     this.#served.begin();
     this.leases.start();
-    const work = { ...NO_VOLUME_WORK, reports: this.#jobBoard, leases: this.leases };
+    const work = { ...NO_VOLUME_WORK, reports: this.#jobBoard, leases: this.leases, storageOf: this.storageOf };
     const early = { placement, allocation: allocation.drafts, limits: FEW_DRAFTS };
     const controllers = controllersOf(leading, work, undefined, early);
     const all = [...controllers, allocation, placement, nodes];

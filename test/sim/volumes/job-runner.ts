@@ -15,11 +15,15 @@ import {
   type VolumeJob,
   VolumeJobStatus,
   VolumeJobStatusState,
+  VolumePool,
 } from '../../../src/shared/wire/gen/volume_jobs.ts';
+import { VolumeStorage } from '../../../src/shared/wire/gen/volume_records.ts';
 import type { VolumeCluster } from './cluster.ts';
 import { type Container, mountsOf, type SimulatedEngine } from './engine.ts';
 
 const { RUNNING, DONE, FAILED } = VolumeJobStatusState;
+
+const { UNCHANGED, POOL, DOCKER } = VolumeStorage;
 
 export const TORN = 'torn';
 /** What a copy holds after someone has changed its files. */
@@ -44,6 +48,8 @@ const keyOf = (name: string, directory: string): string => `${name}.skein-${dire
 export class JobRunner {
   readonly engine: SimulatedEngine;
   readonly directories = new Map<string, Directory>();
+  /** The names of the volumes and directories in its pool. */
+  readonly pooled = new Set<string>();
   abilities = VolumeAbilities.create({
     hasRsync: true,
     hasRestic: true,
@@ -90,6 +96,24 @@ export class JobRunner {
     this.#tick();
   }
 
+  /** The leader learns of it with the node's next report. */
+  setPool(fields: Partial<VolumePool> = {}): void {
+    const pool = VolumePool.create({ freeBytes: 2 ** 40, ...fields });
+    this.abilities = { ...this.abilities, pool };
+    this.#report();
+  }
+
+  storageOf(name: string): VolumeStorage {
+    if (!this.engine.volumes.has(name)) return UNCHANGED;
+    return this.pooled.has(name) ? POOL : DOCKER;
+  }
+
+  #place(name: string, isPooled: boolean): void {
+    assert.ok(!isPooled || this.abilities.pool, `${this.engine.id} has no pool for ${name}`);
+    if (isPooled) this.pooled.add(name);
+    else this.pooled.delete(name);
+  }
+
   /** The host loses its power. With `isSilent` the leader does not see the connection close. */
   kill(isSilent: boolean): void {
     this.engine.isCutOff = true;
@@ -129,7 +153,8 @@ export class JobRunner {
 
   async #session(): Promise<void> {
     const { id } = this.engine;
-    const calls = this.#cluster.stage.leader().volumeJobs;
+    const { volumeJobs: calls, inventories } = this.#cluster.stage.leader();
+    inventories.set(id, (name) => this.storageOf(name));
     const lists = calls.open(id, 'WatchJobs', {});
     const broken = Promise.withResolvers<void>();
     this.#hangUp = broken.resolve;
@@ -197,7 +222,8 @@ export class JobRunner {
 
   /** A node sends only data that it has (VND4). */
   #whyNotSent({ work, volumes }: VolumeJob): string | undefined {
-    if (work?.case !== 'send' || work.value.kind === TransferKind.DIRECTORY) return undefined;
+    if (work?.case !== 'send' && work?.case !== 'relocate') return undefined;
+    if (work.value.kind === TransferKind.DIRECTORY) return undefined;
     if (this.#isStillWritten(work.value.kind, volumes))
       return 'a container still writes to the volume';
     const missing = volumes.find(({ name }) => !this.engine.volumes.has(name));
@@ -210,7 +236,7 @@ export class JobRunner {
     if (error !== undefined) return end(running, { state: FAILED, error });
     const kind = job.work?.case;
     if (kind === 'send') return;
-    if (kind === 'receive' || kind === 'restore') return this.#fill(running);
+    if (kind === 'receive' || kind === 'restore' || kind === 'relocate') return this.#fill(running);
     running.ticks += 1;
     if (job.work?.case === 'pull') return this.#pull(running, job.work.value.tasks);
     if (running.ticks < this.jobTicks) return;
@@ -270,6 +296,7 @@ export class JobRunner {
     if (data === undefined) return;
     assert.ok(!this.directories.has(keyOf(name, directory)), `${directory} would be overwritten`);
     this.directories.set(keyOf(name, directory), { data });
+    this.#place(keyOf(name, directory), this.pooled.delete(name));
     this.engine.volumes.delete(name);
   }
 
@@ -282,15 +309,16 @@ export class JobRunner {
     assert.ok(!this.isWriting(name), `${this.engine.id} swaps under a writer`);
     this.#setAside(name, asideDirectory);
     this.engine.volumes.set(name, data);
+    this.#place(name, this.pooled.delete(keyOf(name, directory)));
     this.directories.delete(keyOf(name, directory));
     this.#epochs.set(name, epoch);
   }
 
   /** What the sender has for this job now; undefined if it is dead or does not have the job. */
   #offer({ id, work, volumes }: VolumeJob): readonly string[] | undefined {
-    if (work?.case !== 'receive')
+    if (work?.case !== 'receive' && work?.case !== 'relocate')
       return volumes.map(({ restore }) => Buffer.from(restore).toString());
-    const sender = this.#peers.get(work.value.from?.nodeId ?? '');
+    const sender = work.case === 'relocate' ? this : this.#peers.get(work.value.from?.nodeId ?? '');
     if (sender === undefined || sender.#jobs.get(id)?.status.state !== RUNNING) return undefined;
     if (sender.engine.hasDiskFailed) return undefined;
     if (sender.#isStillWritten(work.value.kind, volumes)) return undefined;
@@ -321,7 +349,8 @@ export class JobRunner {
         state: DONE,
         filled: job.volumes.map(({ recordId }) => ({ recordId, bytes: 1 })),
       });
-    for (const [at, { name, directory }] of job.volumes.entries()) {
+    for (const [at, { name, directory, storage }] of job.volumes.entries()) {
+      this.#place(keyOf(name, directory), (storage || this.storageOf(name)) === POOL);
       const content = isDone
         ? { data: payload[at] ?? TORN, sealed: running.status }
         : { data: TORN };

@@ -6,7 +6,7 @@ import { beginFailover } from '../../../src/main/volumes/moves/failover.ts';
 import { updatePolicy } from '../../../src/main/volumes/stored.ts';
 import type { Env } from '../../../src/shared/kit/env.ts';
 import { durationOf, millisOf } from '../../../src/shared/model/time.ts';
-import { VolumeSettings } from '../../../src/shared/wire/gen/volume_records.ts';
+import { VolumeSettings, VolumeStorage } from '../../../src/shared/wire/gen/volume_records.ts';
 import { FailOverVolumeRequest } from '../../../src/shared/wire/gen/volumes.ts';
 import { alone } from '../leader/alone.ts';
 import { EPOCH_MS, World } from '../world.ts';
@@ -87,9 +87,10 @@ export class MovingCluster extends VolumeCluster {
     });
   }
 
-  move(nodeId = '', name = 'data'): Promise<void> {
+  move(nodeId = '', name = 'data', storage: VolumeStorage = VolumeStorage.UNCHANGED): Promise<void> {
     const { id } = this.record(name);
-    return this.write((tx) => void beginMove(tx, this.env, { id, nodeId }));
+    const { storageOf } = this.stage.leader();
+    return this.write((tx) => void beginMove(tx, this.env, { id, nodeId, storage }, storageOf));
   }
 
   setCopies(count: number, name = 'data', everyMs = 20_000): Promise<void> {

@@ -11,6 +11,7 @@ import {
   VolumeRecordState,
   VolumeSettings,
   VolumeSnapshot,
+  VolumeStorage,
 } from '../../../src/shared/wire/gen/volume_records.ts';
 import { FailOverVolumeRequest } from '../../../src/shared/wire/gen/volumes.ts';
 import type { VolumeCluster } from './cluster.ts';
@@ -61,6 +62,16 @@ export class Operator {
 
   move(name: string, nodeId: string): Promise<void> {
     return this.#act('move', name, (tx, id) => beginMove(tx, this.#env, { id, nodeId }));
+  }
+
+  /** Into the pool of its node, or out of it. */
+  relocate(name: string): Promise<void> {
+    const { storageOf } = this.#cluster.stage.leader();
+    const isPooled = storageOf(this.#cluster.records(name)[0]?.home?.nodeId ?? '', name) === VolumeStorage.POOL;
+    const storage = isPooled ? VolumeStorage.DOCKER : VolumeStorage.POOL;
+    return this.#act(isPooled ? 'leave a pool' : 'enter a pool', name, (tx, id) =>
+      beginMove(tx, this.#env, { id, nodeId: '', storage }, storageOf),
+    );
   }
 
   cancel(name: string): Promise<void> {

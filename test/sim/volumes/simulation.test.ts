@@ -12,6 +12,8 @@ const EXPECTED = [
   'a task waits for its volume',
   'a volume is missing',
   'move',
+  'enter a pool',
+  'leave a pool',
   'failover',
   'restore',
   'revert',

@@ -76,6 +76,8 @@ class Run {
   readonly #random: Choices;
   /** Faults of standbys come on top of the events, and do not make those rarer. */
   readonly #standbyFaults: Choices;
+  /** So do moves into and out of pools, which the nodes of even seeds have. */
+  readonly #pools: Choices | undefined;
 
   readonly #operator: Operator;
   readonly #application: Application | undefined;
@@ -91,6 +93,8 @@ class Run {
     this.#operator = new Operator(cluster, lastWrites, count);
     for (const engine of seed % PLAIN_EVERY === 0n ? [] : cluster.engines)
       this.#runners.set(engine.id, new JobRunner(cluster, engine, this.#runners));
+    this.#pools = seed % 2n === 0n && this.#runners.size > 0 ? new Choices(seed << 21n) : undefined;
+    for (const runner of this.#runners.values()) if (this.#pools?.chance(75)) runner.setPool();
     cluster.onStart = (engine, container) => {
       this.#count('a container starts');
       if (this.#application) return this.#application.onStart(engine, container);
@@ -109,13 +113,22 @@ class Run {
       if (!cluster.stage.leader().isLeading) cluster.stage.begin();
       for (const engine of cluster.engines) if (random.chance(20)) this.#reconnect(engine);
       this.#disturbStandbys();
-      await this.#happen().catch((error: unknown) => {
-        if (!(error instanceof RpcError) && !(error instanceof StoreError)) throw error;
-        cluster.world.note(`refused: ${error.message}`);
-      });
+      if (this.#pools?.chance(15)) {
+        const names = this.#application ? ['files', 'index'] : TRACKED;
+        await this.#unlessRefused(this.#operator.relocate(this.#pools.pick(names)));
+        await cluster.world.pass(this.#pools.pick(PAUSES_MS));
+      }
+      await this.#unlessRefused(this.#happen());
     }
     await this.#checkReasons();
     await this.#checkRest();
+  }
+
+  #unlessRefused(action: Promise<void>): Promise<void> {
+    return action.catch((error: unknown) => {
+      if (!(error instanceof RpcError) && !(error instanceof StoreError)) throw error;
+      this.#cluster.world.note(`refused: ${error.message}`);
+    });
   }
 
   #reconnect(engine: SimulatedEngine): void {

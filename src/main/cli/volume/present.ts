@@ -232,7 +232,7 @@ export function volumeJson(volume: VolumeRow): Json {
     ...(volume.kept && { reason: volume.kept.reason }),
     sizeBytes: size?.bytes ?? null,
     usedBy,
-    pool: volume.isPooled,
+    inPool: volume.isPooled,
     epoch: record?.epoch ?? 0,
     since: record?.since === undefined ? null : timeText(record.since),
     formerNodes: record?.formerHomes.map((place) => place.hostname) ?? [],
