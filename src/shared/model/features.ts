@@ -120,6 +120,10 @@ const TABLE = {
     title: 'standby copies without a pause',
     without: 'every copy pauses the tasks, and needs a mirror of the volume',
   },
+  'volume-pools': {
+    title: 'volume pools',
+    without: 'volumes stay in their pools, but none enters one',
+  },
   'bind-mounts': {
     title: 'pinned bind mounts',
     without:

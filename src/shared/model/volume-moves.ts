@@ -27,6 +27,9 @@ export const CANCELED = 'it was canceled';
 export const CANNOT_VERIFY =
   'runs an older version of Skein, which cannot verify a copy; upgrade it';
 
+/** In the error of a copy or backup whose pause was too long. */
+export const PAUSE_EXCEEDED = '(max_pause)';
+
 /** How long the source of a move is kept. */
 export const MOVED_KEEP_MS = 7 * 86_400_000;
 

@@ -3,6 +3,7 @@ import { addAbortListener } from 'node:events';
 import { dirname } from 'node:path';
 import { whyOf } from '../../shared/kit/why.ts';
 import { DEFAULT_MAX_PAUSE_MS } from '../../shared/model/volumes.ts';
+import { PAUSE_EXCEEDED } from '../../shared/model/volume-moves.ts';
 import type { VolumeCaptures } from '../../shared/wire/gen/volume_jobs.ts';
 import { type CaptureDirectory, MirrorLostError } from './capture-directory.ts';
 import { CaptureHistory } from './capture-history.ts';
@@ -27,9 +28,9 @@ type Result = Omit<SurveyedCapture, typeof Symbol.asyncDispose>;
 type Part = { readonly source: string; readonly into: CaptureDirectory };
 
 const tooLongText = ({ maxMs }: PauseTooLongError, { purpose }: CaptureRequest): string =>
-  `the capture needs a longer pause than ${maxMs / 1000}s (max_pause). ` +
+  `the capture needs a longer pause than ${maxMs / 1000}s ${PAUSE_EXCEEDED}. ` +
   `For plain files, set "pause: false" under "${purpose === 'copy' ? 'copies' : 'backup'}". ` +
-  "For a database, put Docker's data on XFS or btrfs, or raise max_pause if it may stop for that long";
+  'For a database, move the volume into a pool, as "skein doctor --production" shows, or raise max_pause if it may stop for that long';
 
 export class Captures {
   readonly #options: CapturesOptions;

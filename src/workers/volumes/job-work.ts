@@ -20,7 +20,7 @@ import { checkDirectories } from './seal.ts';
 import { send, type SenderParts, type Transfer } from './sender.ts';
 import { requireSpace, whileSpaceLasts } from './space.ts';
 import { markNow, survey } from './survey.ts';
-import { setAside, swap } from './swap.ts';
+import { requireSwappable, setAside, swap } from './swap.ts';
 import { openTarget } from './target.ts';
 import type { OnProgress } from './tools.ts';
 import type { TransferServer } from './transfer-server.ts';
@@ -86,6 +86,10 @@ export class JobWork {
         for (const { name, directory } of volumes) await discard(engine, name, directory);
         return {};
       case 'check':
+        for (const { name, directory, asideDirectory } of volumes) {
+          const found = asideDirectory && (await Directory.find(engine, name, directory));
+          if (found) await requireSwappable(engine, name, found.isPooled);
+        }
         return await checkDirectories(engine, volumes, work.value.acceptsChanges, signal);
       case 'pull':
         for (const task of work.value.tasks) await pull(task, signal);
@@ -148,7 +152,9 @@ export class JobWork {
     const connect = () => this.#parts.server.connect(node?.nodeId ?? '');
     const received = this.#receive(both, { kind, from: node });
     const sent = this.#send(both, { kind, to: node, maxPause: undefined }, connect);
-    await Promise.all([received, sent].map((end) => end.catch((why: unknown) => failed.abort(why))));
+    await Promise.all(
+      [received, sent].map((end) => end.catch((why: unknown) => failed.abort(why))),
+    );
     failed.signal.throwIfAborted();
     return received;
   }

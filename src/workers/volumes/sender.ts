@@ -115,12 +115,7 @@ class Sender {
   readonly #stopped = new AbortController();
   #progress: SendProgress = { pass: 1, bytes: 0, totalBytes: 0, lastPassMs: undefined };
 
-  constructor(
-    parts: SenderParts,
-    transfer: Transfer,
-    connection: Connection,
-    signal: AbortSignal,
-  ) {
+  constructor(parts: SenderParts, transfer: Transfer, connection: Connection, signal: AbortSignal) {
     this.#parts = parts;
     this.#transfer = transfer;
     this.#connection = connection;

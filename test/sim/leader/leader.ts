@@ -196,7 +196,12 @@ export class SimulatedLeader {
     this.#host.world.leaderships += 1;
     this.#served.begin();
     this.leases.start();
-    const work = { ...NO_VOLUME_WORK, reports: this.#jobBoard, leases: this.leases, storageOf: this.storageOf };
+    const work = {
+      ...NO_VOLUME_WORK,
+      reports: this.#jobBoard,
+      leases: this.leases,
+      storageOf: this.storageOf,
+    };
     const early = { placement, allocation: allocation.drafts, limits: FEW_DRAFTS };
     const controllers = controllersOf(leading, work, undefined, early);
     const all = [...controllers, allocation, placement, nodes];

@@ -87,7 +87,11 @@ export class MovingCluster extends VolumeCluster {
     });
   }
 
-  move(nodeId = '', name = 'data', storage: VolumeStorage = VolumeStorage.UNCHANGED): Promise<void> {
+  move(
+    nodeId = '',
+    name = 'data',
+    storage: VolumeStorage = VolumeStorage.UNCHANGED,
+  ): Promise<void> {
     const { id } = this.record(name);
     const { storageOf } = this.stage.leader();
     return this.write((tx) => void beginMove(tx, this.env, { id, nodeId, storage }, storageOf));

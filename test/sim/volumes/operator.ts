@@ -67,7 +67,8 @@ export class Operator {
   /** Into the pool of its node, or out of it. */
   relocate(name: string): Promise<void> {
     const { storageOf } = this.#cluster.stage.leader();
-    const isPooled = storageOf(this.#cluster.records(name)[0]?.home?.nodeId ?? '', name) === VolumeStorage.POOL;
+    const isPooled =
+      storageOf(this.#cluster.records(name)[0]?.home?.nodeId ?? '', name) === VolumeStorage.POOL;
     const storage = isPooled ? VolumeStorage.DOCKER : VolumeStorage.POOL;
     return this.#act(isPooled ? 'leave a pool' : 'enter a pool', name, (tx, id) =>
       beginMove(tx, this.#env, { id, nodeId: '', storage }, storageOf),

@@ -26,9 +26,16 @@ async function oneServer(options?: Options): Promise<MovingCluster> {
 }
 
 /** Returns the error of the move. */
-async function moved(cluster: MovingCluster, storage?: VolumeStorage, nodeId = ''): Promise<string | undefined> {
+async function moved(
+  cluster: MovingCluster,
+  storage?: VolumeStorage,
+  nodeId = '',
+): Promise<string | undefined> {
   await cluster.move(nodeId, 'data', storage);
-  await cluster.until('the move has ended', () => !cluster.record().operation && !cluster.record().trial);
+  await cluster.until(
+    'the move has ended',
+    () => !cluster.record().operation && !cluster.record().trial,
+  );
   await cluster.settle();
   return cluster.record().outcome?.error;
 }
@@ -50,7 +57,10 @@ test('[VMOV30] the pinned volumes of a task enter and leave the pool of a single
   assert.equal(await moved(cluster, DOCKER), '');
   assert.deepEqual([storageOf(cluster), storageOf(cluster, 'logs')], [DOCKER, DOCKER]);
   const { MOVED } = SetAsideDataReason;
-  assert.deepEqual(cluster.record().setAside.map(({ reason }) => reason), [MOVED, MOVED]);
+  assert.deepEqual(
+    cluster.record().setAside.map(({ reason }) => reason),
+    [MOVED, MOVED],
+  );
   assert.deepEqual(fallbacksOf(cluster.record()), [], 'data on the home is no copy');
 });
 
@@ -72,14 +82,21 @@ test('[VMOV13] [VMOV30] a revert returns to the data outside the pool', async ()
   const directory = setAside[0]?.directory ?? '';
   const old = cluster.home().directories.get(`data.skein-${directory}`)?.data;
   cluster.accept('data', (data) => data === old);
-  await cluster.write((tx) => void revert(tx, cluster.env, { id, directory, nodeId: '', dryRun: false }));
+  await cluster.write(
+    (tx) => void revert(tx, cluster.env, { id, directory, nodeId: '', dryRun: false }),
+  );
   await cluster.settle();
   assert.equal(storageOf(cluster), DOCKER);
 });
 
 for (const [name, step] of Object.entries({ COPYING, STOPPING, FINAL, SWAPPING })) {
   test(`[VMOV1] [VMOV30] the node or the leader dies in ${name} of a move into the pool`, async () => {
-    for (const [victim, seconds] of [['node', 2], ['node', 70], ['leader', 2], ['leader', 70]] as const) {
+    for (const [victim, seconds] of [
+      ['node', 2],
+      ['node', 70],
+      ['leader', 2],
+      ['leader', 70],
+    ] as const) {
       const cluster = await oneServer();
       const node = cluster.home();
       await cluster.move('', 'data', POOL);
@@ -113,7 +130,10 @@ test('[VMOV12] [VMOV30] a volume whose task cannot start in the pool goes back',
   node.engine.rejection = '';
   await cluster.settle();
   assert.equal(storageOf(cluster), DOCKER);
-  assert.match(cluster.record().outcome?.error ?? '', /no way. The volume went back out of the pool$/);
+  assert.match(
+    cluster.record().outcome?.error ?? '',
+    /no way. The volume went back out of the pool$/,
+  );
 });
 
 test('[VMOV31] a move into a pool that is absent, faulty or full fails before any task stops', async () => {

@@ -67,7 +67,9 @@ export class VolumeLsCommand extends ClientCommand {
         ...VOLUME_COLUMNS,
         ...(flags.all ? [REASON_COLUMN] : []),
         ...(volumes.some(hasDrills) || flags.format.includes('.Drill') ? [DRILL_COLUMN] : []),
-        ...(volumes.some(({ isPooled }) => isPooled) || flags.format.includes('.Pool') ? [POOL_COLUMN] : []),
+        ...(volumes.some(({ isPooled }) => isPooled) || flags.format.includes('.Pool')
+          ? [POOL_COLUMN]
+          : []),
       ],
       json: volumeJson,
     });

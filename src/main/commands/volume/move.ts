@@ -25,12 +25,16 @@ export class VolumeMoveCommand extends ClientCommand {
     'node. Other volumes of the same tasks move too. If the move fails, the tasks stay where they are. If they ' +
     'cannot start on the new node, the volume moves back.';
 
-  static override examples = ['<%= config.bin %> <%= command.id %> shop_data worker-2', '<%= config.bin %> <%= command.id %> --pool shop_data'];
+  static override examples = [
+    '<%= config.bin %> <%= command.id %> shop_data worker-2',
+    '<%= config.bin %> <%= command.id %> --pool shop_data',
+  ];
   static override names = { volume: 'volume' } as const;
   static override args = {
     volume: argument('Volume name, or NAME@NODE if several volumes have the name'),
     node: Args.string({
-      description: 'Host name or ID of the new node; by default the one that placement prefers, or with --[no-]pool its own',
+      description:
+        'Host name or ID of the new node; by default the one that placement prefers, or with --[no-]pool its own',
       ignoreStdin: true,
     }),
   };
@@ -53,9 +57,12 @@ export class VolumeMoveCommand extends ClientCommand {
       const nodeId =
         args.node === undefined ? '' : (await findLiveNode(cluster.control, args.node)).id;
       const staysOnNode = nodeId === '' ? pool !== undefined : nodeIds.includes(nodeId);
-      if (!staysOnNode)
-        await warnOf(cluster, { movedVolumeId: id }, warnOn(this.terminal));
-      const { operationId, names } = await cluster.volumes.Move({ id, nodeId, storage: storageOf(pool) });
+      if (!staysOnNode) await warnOf(cluster, { movedVolumeId: id }, warnOn(this.terminal));
+      const { operationId, names } = await cluster.volumes.Move({
+        id,
+        nodeId,
+        storage: storageOf(pool),
+      });
       const others = names.filter((each) => each !== name);
       if (operationId === '' && pool !== undefined)
         this.terminal.err(`Volume ${name} is ${pool ? 'already' : 'not'} in a pool\n`);

@@ -118,8 +118,12 @@ function factsOf(context: Context, members: Members, operation: VolumeOperation)
       source === undefined || isInPlace(operation) ? undefined : partyOf(context, source, jobId),
     target: partyOf(context, target, jobId),
     isTargetDrained:
-      operation.undoes === undefined && !isWithinNode(operation) && isDrained(view.nodes.get(target?.nodeId ?? '')),
-    pull: isWithinNode(operation) ? NOTHING_TO_PULL : reports.statusOf(target?.nodeId ?? '', pullJobId(operation)),
+      operation.undoes === undefined &&
+      !isWithinNode(operation) &&
+      isDrained(view.nodes.get(target?.nodeId ?? '')),
+    pull: isWithinNode(operation)
+      ? NOTHING_TO_PULL
+      : reports.statusOf(target?.nodeId ?? '', pullJobId(operation)),
     check: checkOf(context, operation),
     damage: damageOf(members, checkOf(context, operation))?.error,
     haveTasksStopped: () => haveTasksStopped(view, members),

@@ -94,7 +94,11 @@ export type Search = {
   /** The node that sends the data, if one does. */
   readonly sourceId: string | undefined;
   /** What a candidate needs: the program, and this many free bytes, by default in Docker's directory. */
-  readonly needs: (node: Node) => { readonly program: Program; readonly bytes: number; readonly storage?: VolumeStorage };
+  readonly needs: (node: Node) => {
+    readonly program: Program;
+    readonly bytes: number;
+    readonly storage?: VolumeStorage;
+  };
   readonly candidates: readonly Node[];
   /** The volumes go back to the node that they have just left, which may be drained. */
   readonly isReturn?: boolean;
@@ -139,7 +143,8 @@ function asTarget(context: Context, search: Search, node: Node): End | Refusal {
   const { freeBytes: dockerBytes = 0, pool, rootOwner } = reports.abilitiesOf(node.id) ?? {};
   const usesPool = storage === VolumeStorage.POOL;
   if (usesPool && pool === undefined) return refusal(node, 'has no pool');
-  if (usesPool && pool?.fault) return refusal(node, `cannot use its pool: ${printable(pool.fault)}`);
+  if (usesPool && pool?.fault)
+    return refusal(node, `cannot use its pool: ${printable(pool.fault)}`);
   const freeBytes = usesPool ? (pool?.freeBytes ?? 0) : dockerBytes;
   const needed = Math.ceil(bytes * ROOM_FACTOR);
   if (needed > freeBytes) {

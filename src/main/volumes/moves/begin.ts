@@ -123,7 +123,11 @@ function whyNotRestarted(view: View, group: readonly Volume[]): string | undefin
 }
 
 /** For a move that can wait, unlike that of a drain. */
-export const whyNotMoveNow = (view: View, group: readonly Volume[], staysOnNode = false): string | undefined =>
+export const whyNotMoveNow = (
+  view: View,
+  group: readonly Volume[],
+  staysOnNode = false,
+): string | undefined =>
   whyImmovable(view, group, staysOnNode) ?? runUsing(view, group) ?? whyNotRestarted(view, group);
 
 export function beginMove(

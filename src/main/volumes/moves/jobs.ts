@@ -130,7 +130,7 @@ function operationJobs(
   const nodeId = operation.target?.nodeId ?? '';
   const volumes = members.map((member) => {
     const { directory, sourceDirectory, bytes, storage } = member.value.operation;
-    const asideDirectory = step === SWAPPING ? replacedDirectoryOf(operation) : '';
+    const asideDirectory = replacedDirectoryOf(operation);
     return jobVolume(member, { directory, sourceDirectory, asideDirectory, bytes, storage });
   });
   const job = { id: stepJobId(operation), operationId: operation.id, volumes };
@@ -139,7 +139,10 @@ function operationJobs(
   if (isInPlace(operation)) return step === COPYING ? [checkJob(operation, members)] : [];
   if (step !== COPYING && step !== FINAL) return [];
   if (isWithinNode(operation)) {
-    const value = { kind: step === FINAL ? TransferKind.FINAL : TransferKind.LIVE, node: peerOf(operation.target, '') };
+    const value = {
+      kind: step === FINAL ? TransferKind.FINAL : TransferKind.LIVE,
+      node: peerOf(operation.target, ''),
+    };
     return [{ nodeId, job: { ...job, work: { case: 'relocate', value } } }];
   }
   if (step === FINAL) return transfer(job, operation, TransferKind.FINAL);
@@ -162,7 +165,8 @@ function checkJob(operation: VolumeOperation, members: readonly Stored<Operated>
   const volumes = members.map((member) => {
     const { sourceDirectory: directory, bytes } = member.value.operation;
     const spareDirectory = sourceStandbyOf(member.value)?.spareDirectory ?? '';
-    return jobVolume(member, { directory, spareDirectory, bytes });
+    const asideDirectory = isInPlace(operation) ? replacedDirectoryOf(operation) : '';
+    return jobVolume(member, { directory, spareDirectory, asideDirectory, bytes });
   });
   const work = { case: 'check', value: { acceptsChanges: operation.isRevert } } as const;
   const job = { id: checkJobId(operation), operationId: operation.id, volumes, work };

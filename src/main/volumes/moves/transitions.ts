@@ -1,6 +1,11 @@
 /** How a record changes when its operation ends or commits. These functions only compute. */
 import { timestampOf } from '../../../shared/model/time.ts';
-import { isWithinNode, MOVE_ATTEMPTS, newestCopyOf, poolDirection } from '../../../shared/model/volume-moves.ts';
+import {
+  isWithinNode,
+  MOVE_ATTEMPTS,
+  newestCopyOf,
+  poolDirection,
+} from '../../../shared/model/volume-moves.ts';
 import {
   SetAsideData,
   SetAsideDataReason,

@@ -3443,7 +3443,10 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['kind', 'kind', 1, 'skein.v1.TransferKind', 'optional'],
     ['from', 'from', 2, 'skein.v1.VolumePeer', 'optional'],
   ],
-  'skein.v1.RelocateVolumes': [['kind', 'kind', 1, 'skein.v1.TransferKind', 'optional']],
+  'skein.v1.RelocateVolumes': [
+    ['kind', 'kind', 1, 'skein.v1.TransferKind', 'optional'],
+    ['node', 'node', 2, 'skein.v1.VolumePeer', 'optional'],
+  ],
   'skein.v1.RestoreVolumes': [],
   'skein.v1.SwapVolumes': [],
   'skein.v1.SetVolumesAside': [],

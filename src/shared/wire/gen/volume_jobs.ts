@@ -547,31 +547,46 @@ export const ReceiveVolumes: Codec<ReceiveVolumes> = {
 
 export type RelocateVolumes = {
   readonly kind: TransferKind;
+  readonly node: VolumePeer | undefined;
 };
 
-const KNOWN_RelocateVolumes: ReadonlySet<number> = new Set([1]);
+const KNOWN_RelocateVolumes: ReadonlySet<number> = new Set([1, 2]);
 export const RelocateVolumes: Codec<RelocateVolumes> = {
   name: 'skein.v1.RelocateVolumes',
   create(init: Init<RelocateVolumes> = {}): RelocateVolumes {
     return {
       kind: init.kind ?? 0,
+      node: init.node === undefined ? undefined : VolumePeer.create(init.node),
     };
   },
   encode: (message) => encodeWith(RelocateVolumes.write, message),
   decode: (bytes) => decodeWith('skein.v1.RelocateVolumes', RelocateVolumes.read, bytes),
   write(w: Writer, m: RelocateVolumes): void {
+    let mark = 0;
+    if (m.node !== undefined) {
+      mark = w.length;
+      VolumePeer.write(w, m.node);
+      w.close(mark);
+      w.varint(18);
+    }
     if (m.kind !== 0) {
       w.signed(m.kind);
       w.varint(8);
     }
   },
   read(r: Reader, end: number): RelocateVolumes {
+    let inner = 0;
     let _kind: TransferKind = 0;
+    let _node: VolumePeer | undefined;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
         case 8:
           _kind = r.int32() as TransferKind;
+          break;
+        case 18:
+          _node = VolumePeer.read(r, (inner = r.nested(end)));
+          r.leave(inner);
           break;
         default:
           r.skip(tag, KNOWN_RelocateVolumes);
@@ -579,6 +594,7 @@ export const RelocateVolumes: Codec<RelocateVolumes> = {
     }
     return {
       kind: _kind,
+      node: _node,
     };
   },
 };

@@ -2,9 +2,13 @@
 import { skeinCommand } from '../../../../shared/client/diagnosis.ts';
 import { sizeText } from '../../../../shared/kit/size-text.ts';
 import { durationMs } from '../../../../shared/model/time.ts';
+import { isEngineNode } from '../../../../shared/model/engines.ts';
+import { PAUSE_EXCEEDED } from '../../../../shared/model/volume-moves.ts';
 import type { CaptureCost } from '../../../../shared/wire/gen/volume_jobs.ts';
 import type { NamedVolume } from '../../../../shared/wire/gen/volumes.ts';
-import type { Verdict } from './finding.ts';
+import { referenceOf } from '../../volume/lookup.ts';
+import type { Facts } from './facts.ts';
+import type { Fix, Verdict } from './finding.ts';
 
 /** Users notice a pause from this length on. It is a finding if the pauses of a minute add up to as much. */
 const NOTICED_MS = 1000;
@@ -14,7 +18,34 @@ const seconds = (ms: number): string => `${Number((ms / 1000).toFixed(1))}s`;
 const costText = (subject: string, { pause, dailyBytes }: CaptureCost): string =>
   `${subject} pause its writers for ${seconds(durationMs(pause))} each, and write ${sizeText(dailyBytes, 'spaced')} a day to its disk`;
 
-export function ofCaptures({ name, settings, captures }: NamedVolume): Verdict | undefined {
+/** Undefined if the volume is in a pool, or its node cannot have one. */
+function poolFix({ hosts, abilities, volumes }: Facts, volume: NamedVolume): Fix | undefined {
+  const node = hosts.nodes.find(({ id }) => id === volume.record?.home?.nodeId);
+  if (volume.isPooled || node === undefined || isEngineNode(node)) return undefined;
+  const hasPool = abilities.some((each) => each.nodeId === node.id && each.abilities.pool);
+  // Snapshots keep overwritten blocks, and the volume grows.
+  const size = volume.size && `${Math.max(1, Math.ceil((2 * volume.size.bytes) / 2 ** 30))}G`;
+  const create = skeinCommand('node', 'pool', 'create', volume.hostname, '--size', size ?? 'SIZE');
+  return {
+    advice:
+      'For a database, move the volume into a pool, where snapshots replace the long pause. The move restarts its tasks',
+    commands: [
+      ...(hasPool ? [] : [create]),
+      skeinCommand('volume', 'move', '--pool', referenceOf(volume, volumes)),
+    ],
+  };
+}
+
+export function ofCaptures(facts: Facts, volume: NamedVolume): Verdict | undefined {
+  const { name, settings, captures, record, backupError } = volume;
+  const pool = poolFix(facts, volume);
+  const exceeded = Object.entries({ copies: record?.copyFailure?.error, backups: backupError })
+    .filter(([, error]) => error?.includes(PAUSE_EXCEEDED))
+    .map(([kind]) => kind);
+  if (pool !== undefined && exceeded.length > 0) {
+    const text = `${exceeded.join(' and ')} of volume ${name} fail, because they need a longer pause than max_pause`;
+    return { code: 'long-pause', severity: 'outage', text, ...pool };
+  }
   const { count = 0, every, noPause = false, failover } = settings?.copies ?? {};
   const copies = count > 0 && !noPause ? captures?.copies : undefined;
   const backups = settings?.backup?.noPause === false ? captures?.backups : undefined;
@@ -27,19 +58,28 @@ export function ofCaptures({ name, settings, captures }: NamedVolume): Verdict |
   const pauseMs = durationMs(copies?.pause);
   // Each standby gets a capture of its own.
   const minutes = (count * pauseMs) / NOTICED_MS;
+  const isNoticed = Math.max(pauseMs, durationMs(backups?.pause)) >= NOTICED_MS;
   if (pauseMs < NOTICED_MS || durationMs(every) > minutes * 60_000)
-    return { code: 'capture-cost', severity: 'note', text };
+    return { code: 'capture-cost', severity: 'note', text, ...(isNoticed && pool) };
   const rarer = Math.ceil(2 * minutes);
   const needsLoss = failover && durationMs(failover.maxLoss) < 2 * rarer * 60_000;
   const forDatabase = `every: ${rarer}m${needsLoss ? `, max_loss: ${2 * rarer}m` : ''}`;
-  return {
+  const noPauseCommand = skeinCommand('volume', 'update', '--no-copy-pause', name);
+  const verdict = {
     code: 'long-pause',
     severity: 'outage',
     text: `${text}. That is ${seconds((count * pauseMs * 60_000) / durationMs(every))} in every minute`,
+  } as const;
+  if (pool !== undefined) {
+    const others = `Or copy less often with "${forDatabase}", or, only for plain files, run "${noPauseCommand}"`;
+    return { ...verdict, ...pool, advice: `${pool.advice}. ${others}` };
+  }
+  return {
+    ...verdict,
     advice:
-      `For a database, put Docker's data on XFS or btrfs, or copy less often with "${forDatabase}". ` +
+      `For a database, copy less often with "${forDatabase}". ` +
       'Only for plain files, such as uploads, turn the pause off',
-    commands: [skeinCommand('volume', 'update', '--no-copy-pause', name)],
+    commands: [noPauseCommand],
     compose: 'x-skein: { copies: { pause: false } }',
   };
 }

@@ -197,7 +197,7 @@ export function* ofVolumes(facts: Facts): Iterable<Finding> {
     );
     for (const verdict of ofVolume(facts, { ...volume, record, host, services }))
       for (const stack of stacks) yield { ...verdict, kind: 'volume', name, stack, hosts: [host] };
-    const cost = ofCaptures(volume);
+    const cost = ofCaptures(facts, volume);
     if (cost !== undefined)
       for (const stack of stacks) yield { ...cost, kind: 'volume', name, stack, hosts: [] };
   }
