@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { Config } from '@oclif/core';
 import type { Plugin } from '../../shared/model/plugins.ts';
 import { timestampOf } from '../../shared/model/time.ts';
+import { PAUSE_EXCEEDED } from '../../shared/model/volume-moves.ts';
 import { shellWords } from '../../shared/spec/syntax/words.ts';
 import { ListAlertsResponse } from '../../shared/wire/gen/alerts.ts';
 import {
@@ -15,7 +16,7 @@ import { ListDnsHostsResponse, ListDnsProvidersResponse } from '../../shared/wir
 import { ListEntryNodesResponse } from '../../shared/wire/gen/edge.ts';
 import { Cluster, Node, Task } from '../../shared/wire/gen/objects.ts';
 import { NodeRole, NodeStatusState, TaskState } from '../../shared/wire/gen/types.ts';
-import { VolumeCaptures } from '../../shared/wire/gen/volume_jobs.ts';
+import { VolumeAbilities, VolumeCaptures } from '../../shared/wire/gen/volume_jobs.ts';
 import {
   VolumeMode,
   VolumeRecord,
@@ -42,6 +43,8 @@ type Outside = {
   entryNodes: string[];
   dnsStatus: string;
   captures?: Init<VolumeCaptures>;
+  abilities?: Init<VolumeAbilities>;
+  bytes?: number;
 };
 
 /** The hosts a, b and c. */
@@ -62,7 +65,11 @@ async function openCluster(managers = 3, plugins?: readonly Plugin[]) {
         status: { state: NodeStatusState.READY },
       }),
     ),
-    reports: { capturesOf: () => outside.captures && VolumeCaptures.create(outside.captures) },
+    reports: {
+      capturesOf: () => outside.captures && VolumeCaptures.create(outside.captures),
+      abilitiesOf: () => outside.abilities && VolumeAbilities.create(outside.abilities),
+      sizeOf: () => outside.bytes,
+    },
     services: [
       implement('Backups', {
         ListTargets: () => ListBackupTargetsResponse.create({ targets: outside.targets }),
@@ -331,8 +338,28 @@ test('[VND15] the cost of copies is shown, and a pause of seconds in every minut
   await cluster.type('skein volume update --copy-every 1m data');
   const finding = await cluster.find('long-pause');
   assert.match(`${finding.text} ${finding.advice}`, /4s in every minute .* "every: 8m"/);
-  await cluster.type(finding.commands?.[0]);
+  await cluster.type(/"(skein .*)"/.exec(finding.advice ?? '')?.[1]);
   assert.doesNotMatch((await cluster.codes()).join(), /long-pause|capture-cost/);
+});
+
+test('[VND15] a long or exceeded pause has the commands that move the volume into a pool', async () => {
+  await using cluster = await openCluster();
+  await cluster.service('db', MOUNT, 'a');
+  await cluster.volume(copyOn('b'));
+  await cluster.type('skein volume update --copy-every 5m data');
+  const commands = ['skein node pool create a --size 6G', 'skein volume move --pool data'];
+  cluster.outside.bytes = 3 * 2 ** 30;
+  cluster.outside.captures = { copies: { pause: { nanos: 2e8 } } };
+  assert.equal((await cluster.find('capture-cost')).commands, undefined);
+  cluster.outside.captures = { copies: { pause: { seconds: 4 } } };
+  assert.deepEqual((await cluster.find('capture-cost')).commands, commands);
+  await cluster.type('skein volume update --copy-every 1m data');
+  assert.deepEqual((await cluster.find('long-pause')).commands, commands);
+
+  delete cluster.outside.captures;
+  cluster.outside.abilities = { pool: {} };
+  await cluster.volume({ copyFailure: { error: `a longer pause than 10s ${PAUSE_EXCEEDED}` } });
+  assert.deepEqual((await cluster.find('long-pause')).commands, commands.slice(1));
 });
 
 test("[MNG18] a stack's service is named if Swarm's defaults harm it", async () => {

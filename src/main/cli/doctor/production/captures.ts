@@ -18,14 +18,22 @@ const seconds = (ms: number): string => `${Number((ms / 1000).toFixed(1))}s`;
 const costText = (subject: string, { pause, dailyBytes }: CaptureCost): string =>
   `${subject} pause its writers for ${seconds(durationMs(pause))} each, and write ${sizeText(dailyBytes, 'spaced')} a day to its disk`;
 
+/** Twice what the pool may get: the node's volumes with copies or backups, and both directories of each standby copy. */
+function poolSize(volumes: readonly NamedVolume[], nodeId: string): string {
+  const bytes = volumes.flatMap(({ record, settings, size, nodeIds }) => [
+    nodeIds.includes(nodeId) && (settings?.copies ?? settings?.backup) ? (size?.bytes ?? 0) : 0,
+    2 * (record?.standbys.find(({ place }) => place?.nodeId === nodeId)?.bytes ?? 0),
+  ]);
+  return `${Math.max(1, Math.ceil((2 * bytes.reduce((a, b) => a + b)) / 2 ** 30))}G`;
+}
+
 /** Undefined if the volume is in a pool, or its node cannot have one. */
 function poolFix({ hosts, abilities, volumes }: Facts, volume: NamedVolume): Fix | undefined {
   const node = hosts.nodes.find(({ id }) => id === volume.record?.home?.nodeId);
   if (volume.isPooled || node === undefined || isEngineNode(node)) return undefined;
   const hasPool = abilities.some((each) => each.nodeId === node.id && each.abilities.pool);
-  // Snapshots keep overwritten blocks, and the volume grows.
-  const size = volume.size && `${Math.max(1, Math.ceil((2 * volume.size.bytes) / 2 ** 30))}G`;
-  const create = skeinCommand('node', 'pool', 'create', volume.hostname, '--size', size ?? 'SIZE');
+  const size = volume.size === undefined ? 'SIZE' : poolSize(volumes, node.id);
+  const create = skeinCommand('node', 'pool', 'create', volume.hostname, '--size', size);
   return {
     advice:
       'For a database, move the volume into a pool, where snapshots replace the long pause. The move restarts its tasks',
