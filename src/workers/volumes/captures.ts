@@ -8,24 +8,32 @@ import type { VolumeCaptures } from '../../shared/wire/gen/volume_jobs.ts';
 import { type CaptureDirectory, MirrorLostError } from './capture-directory.ts';
 import { CaptureHistory } from './capture-history.ts';
 import { CaptureStore, type CaptureStoreOptions, type Turn } from './capture-store.ts';
+import type { EngineVolume } from './engine.ts';
 import { Locks } from './locks.ts';
 import { type Home, ownData } from './own-data.ts';
 import { type Pauses, PauseTooLongError } from './pause.ts';
+import { syncFileSystem } from './programs.ts';
+import { Audits } from './snapshots/audits.ts';
+import { VolumeSnapshot } from './snapshots/capture.ts';
+import { SnapshotStore } from './snapshots/store.ts';
 import type { Baseline, Survey } from './survey.ts';
 import type { Capture, CaptureRequest, HookPlace, VolumeRef } from './tools.ts';
 
 const HOOK_MS_MAX = 3_600_000;
 const NEVER = new AbortController().signal;
 
-/** With a pause, it has a survey of each volume at that instant. */
-export type SurveyedCapture = Capture & { readonly surveys: readonly Survey[] };
+/** Unless it has `pause: false`, it has the snapshot of each pooled volume, and a survey of each other at that instant. */
+export type SurveyedCapture = Capture & { readonly taken: readonly (VolumeSnapshot | Survey)[] };
 
 export type CapturesOptions = Home & CaptureStoreOptions & { readonly pauses: Pauses };
 
 /** For each volume, those that its survey will be compared with. */
 type Baselines = readonly (readonly Baseline[])[];
 type Result = Omit<SurveyedCapture, typeof Symbol.asyncDispose>;
-type Part = { readonly source: string; readonly into: CaptureDirectory };
+type Copied = { readonly source: string; readonly into: CaptureDirectory };
+type Part = Copied | VolumeSnapshot;
+
+const isSnapshot = (part: Part): part is VolumeSnapshot => part instanceof VolumeSnapshot;
 
 const tooLongText = ({ maxMs }: PauseTooLongError, { purpose }: CaptureRequest): string =>
   `the capture needs a longer pause than ${maxMs / 1000}s ${PAUSE_EXCEEDED}. ` +
@@ -33,6 +41,8 @@ const tooLongText = ({ maxMs }: PauseTooLongError, { purpose }: CaptureRequest):
   'For a database, move the volume into a pool, as "skein doctor --production" shows, or raise max_pause if it may stop for that long';
 
 export class Captures {
+  readonly snapshots: SnapshotStore;
+  readonly audits: Audits;
   readonly #options: CapturesOptions;
   readonly #store: CaptureStore;
   readonly #history = new CaptureHistory();
@@ -42,6 +52,8 @@ export class Captures {
   constructor(options: CapturesOptions) {
     this.#options = options;
     this.#store = new CaptureStore(options);
+    this.snapshots = new SnapshotStore(options);
+    this.audits = new Audits(this.snapshots, options.log);
   }
 
   get report(): VolumeCaptures[] {
@@ -54,18 +66,23 @@ export class Captures {
     }));
   }
 
-  recover(signal: AbortSignal): Promise<void> {
-    return this.#store.recover(signal);
+  async recover(signal: AbortSignal): Promise<void> {
+    await this.snapshots.recover();
+    await this.#store.recover(signal);
   }
 
   /** For a volume that has left the node, or whose data was replaced. */
-  forget(volume: VolumeRef): void {
+  async forget(volume: VolumeRef): Promise<void> {
     this.#history.forget(volume.recordId);
     this.#store.forget(volume);
+    await this.audits.forget(volume.recordId);
+    await this.snapshots.forget(volume.name);
   }
 
-  close(): void {
+  async close(): Promise<void> {
     this.#store.close();
+    await this.audits.close();
+    await this.snapshots.close();
   }
 
   /** False if no container that mounts the volume runs. Prefers a task that writes to it. */
@@ -96,8 +113,8 @@ export class Captures {
       const recordIds = volumes.map(({ recordId }) => recordId);
       held.use(await this.#locks.take(recordIds, signal));
     }
-    const sources: string[] = [];
-    for (const volume of volumes) sources.push((await ownData(this.#options, volume)).path);
+    const sources: EngineVolume[] = [];
+    for (const volume of volumes) sources.push(await ownData(this.#options, volume));
     const result = await (request.pause
       ? this.#withPause(request, sources, { held, baselines }, signal)
       : this.#withoutPause(request, sources, held, signal));
@@ -107,7 +124,7 @@ export class Captures {
 
   async #withoutPause(
     request: CaptureRequest,
-    sources: readonly string[],
+    sources: readonly EngineVolume[],
     held: AsyncDisposableStack,
     signal: AbortSignal,
   ): Promise<Result> {
@@ -121,47 +138,59 @@ export class Captures {
     for (const { recordId } of request.volumes)
       this.#history.add(recordId, request.purpose, { pausedMs: undefined, bytes: 0 });
     this.#options.onChange();
-    const directories = sources.map((source) => dirname(source));
-    return { directories, atMs: Date.now(), surveys: [], lost: NEVER };
+    const directories = sources.map(({ path }) => dirname(path));
+    return { directories, atMs: Date.now(), taken: [], lost: NEVER };
   }
 
   /** No directory is held while a hook runs, so that copies continue however long it takes. */
   async #withPause(
     request: CaptureRequest,
-    sources: readonly string[],
+    sources: readonly EngineVolume[],
     { held, baselines }: { readonly held: AsyncDisposableStack; readonly baselines: Baselines },
     signal: AbortSignal,
   ): Promise<Result> {
     const { volumes, before, purpose } = request;
     if (request.isRequested !== true) this.#history.requireDue(request);
-    const take = async (): Promise<Turn> => await this.#store.take(volumes, signal);
+    const unpooled = volumes.filter((_, index) => sources[index]?.isPooled !== true);
+    const take = async (): Promise<Turn> => await this.#store.take(unpooled, signal);
     let isAfterDue = false;
     let after: Promise<void> | undefined;
     try {
       // The pause should follow `before` soon, so the long first pass precedes it.
       if (before.length > 0) {
         await using early = await take();
-        await inTurn(early, sources, signal, prepare);
+        const parts = copiedIn(early, sources);
+        await unlessLost(early.lost, signal, (limited) => prepare(parts, limited));
         early.keepClones();
       }
       isAfterDue = true;
       await this.#hook(request, 'before', signal);
       await using own = new AsyncDisposableStack();
       const turn = own.use(await take());
-      const filled = await inTurn(turn, sources, signal, async (parts, limited) => {
-        if (before.length === 0) await prepare(parts, limited);
-        await prepare(parts, limited);
+      const copied = copiedIn(turn, sources);
+      const parts: Part[] = [];
+      for (const { path } of sources) {
+        parts.push(
+          copied.find(({ source }) => source === path) ??
+            own.use(await VolumeSnapshot.prepare(this.snapshots, path, purpose, signal)),
+        );
+      }
+      const snapshots = parts.filter(isSnapshot);
+      const lost = AbortSignal.any([turn, ...snapshots].map((each) => each.lost));
+      const filled = await unlessLost(lost, signal, async (limited) => {
+        if (before.length === 0) await prepare(copied, limited);
+        await prepare(copied, limited);
         const result = await this.#pause(request, parts, baselines, limited);
         after = this.#after(request);
         // Its error is thrown below.
         after.catch(() => undefined);
-        for (const { into } of parts) await into.verify(limited);
+        for (const { into } of copied) await into.verify(limited);
+        for (const snapshot of snapshots) await snapshot.finish(limited);
         // A restore may have replaced a volume meanwhile.
         for (const volume of volumes) await ownData(this.#options, volume);
         return result;
       });
       if (purpose === 'backup') await turn.freeze();
-      const { lost } = turn;
       const ended = Promise.withResolvers<void>();
       using _ = addAbortListener(lost, () => ended.reject(lost.reason));
       await Promise.race([after, ended.promise]);
@@ -170,7 +199,9 @@ export class Captures {
         if (lost.aborted) this.#history.failed(request, whyOf(lost.reason));
         else this.#history.succeeded(request);
       });
-      const directories = turn.directories.map(({ directory }) => dirname(directory.path));
+      const directories = parts.map((part) =>
+        dirname(isSnapshot(part) ? part.path : part.into.directory.path),
+      );
       return { ...filled, directories, lost };
     } catch (error) {
       for (const volume of volumes) this.#store.forget(volume, 'clone');
@@ -184,31 +215,48 @@ export class Captures {
     parts: readonly Part[],
     baselines: Baselines,
     signal: AbortSignal,
-  ): Promise<Pick<Result, 'atMs' | 'surveys'>> {
+  ): Promise<Pick<Result, 'atMs' | 'taken'>> {
     const volumes = request.volumes.map(({ name }) => name);
     const maxMs = request.maxPauseMs ?? DEFAULT_MAX_PAUSE_MS;
-    const surveys: Survey[] = [];
+    const taken: (VolumeSnapshot | Survey)[] = [];
     const record = (pausedMs: number): void => {
       for (const [index, { recordId }] of request.volumes.entries()) {
-        const bytes = parts[index]?.into.takeWrittenBytes() ?? 0;
+        const part = parts[index];
+        const bytes = part === undefined || isSnapshot(part) ? 0 : part.into.takeWrittenBytes();
         this.#history.add(recordId, request.purpose, { pausedMs, bytes });
       }
       this.#options.onChange();
     };
+    const snapshots = parts.filter(isSnapshot);
+    const work = async (inPause: AbortSignal): Promise<void> => {
+      // Together they can share one commit of the file system.
+      for (const result of await Promise.allSettled(snapshots.map((each) => each.take())))
+        if (result.status === 'rejected') throw result.reason;
+      for (const [index, part] of parts.entries()) {
+        taken.push(
+          isSnapshot(part)
+            ? part
+            : await part.into.finish(part.source, baselines[index] ?? [], inPause),
+        );
+      }
+    };
+    const [snapshot] = snapshots;
+    // One snapshot is of one instant by itself.
+    const needsPause = snapshot === undefined || parts.length > 1;
+    // Otherwise the snapshots would write the volumes' pages in the pause.
+    if (snapshot !== undefined && needsPause) await syncFileSystem(snapshot.source, signal);
     const atMs = Date.now();
     try {
       record(
-        await this.#options.pauses.during({ volumes, maxMs }, signal, async (inPause) => {
-          for (const [index, { source, into }] of parts.entries()) {
-            surveys.push(await into.finish(source, baselines[index] ?? [], inPause));
-          }
-        }),
+        needsPause
+          ? await this.#options.pauses.during({ volumes, maxMs }, signal, work)
+          : await work(signal).then(() => 0),
       );
     } catch (error) {
       if (error instanceof PauseTooLongError) record(maxMs);
       throw error;
     }
-    return { atMs, surveys };
+    return { atMs, taken };
   }
 
   /** These failures have stopped the tasks or filled the disk for nothing, and would do so again. */
@@ -247,20 +295,24 @@ export class Captures {
   }
 }
 
-async function prepare(parts: readonly Part[], signal: AbortSignal): Promise<void> {
+async function prepare(parts: readonly Copied[], signal: AbortSignal): Promise<void> {
   for (const { source, into } of parts) await into.prepare(source, signal);
 }
 
-/** Runs the work on the turn's directories, and stops it if one is given up. */
-async function inTurn<T>(
-  { directories, lost }: Turn,
-  sources: readonly string[],
+/** The turn has a directory for each volume outside the pool. */
+function copiedIn({ directories }: Turn, sources: readonly EngineVolume[]): Copied[] {
+  const unpooled = sources.filter(({ isPooled }) => !isPooled);
+  return directories.map((into, index) => ({ source: unpooled[index]?.path ?? '', into }));
+}
+
+/** Stops the work if a directory or snapshot is given up. */
+async function unlessLost<T>(
+  lost: AbortSignal,
   signal: AbortSignal,
-  work: (parts: readonly Part[], signal: AbortSignal) => Promise<T>,
+  work: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
-  const parts = directories.map((into, index) => ({ source: sources[index] ?? '', into }));
   try {
-    return await work(parts, AbortSignal.any([signal, lost]));
+    return await work(AbortSignal.any([signal, lost]));
   } catch (error) {
     lost.throwIfAborted();
     throw error;

@@ -137,7 +137,7 @@ export class VolumeHost {
     this.#closing.abort(reason);
     await Promise.all([this.#calls.abortAll(reason), this.#jobs.close(), this.#recovering]);
     this.#server.close();
-    this.#captures.close();
+    await this.#captures.close();
   }
 
   async #askStandby(

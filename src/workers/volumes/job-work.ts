@@ -16,7 +16,7 @@ import type { JobResult, RunningJob } from './jobs.ts';
 import { Locks } from './locks.ts';
 import { syncFileSystem } from './programs.ts';
 import { completed, Receiver } from './receiver.ts';
-import { checkDirectories } from './seal.ts';
+import { checkDirectories, requireCopy } from './seal.ts';
 import { send, type SenderParts, type Transfer } from './sender.ts';
 import { requireSpace, whileSpaceLasts } from './space.ts';
 import { markNow, survey } from './survey.ts';
@@ -65,7 +65,7 @@ export class JobWork {
   }
 
   async run(running: RunningJob): Promise<JobResult> {
-    const { engine, pull } = this.#parts;
+    const { engine, captures, pull } = this.#parts;
     const { job, signal } = running;
     const { work, volumes } = job;
     using _ = await this.#locks.take(namesOf(job), signal);
@@ -90,12 +90,11 @@ export class JobWork {
           const found = asideDirectory && (await Directory.find(engine, name, directory));
           if (found) await requireSwappable(engine, name, found.isPooled);
         }
-        return await checkDirectories(engine, volumes, work.value.acceptsChanges, signal);
+        return await checkDirectories({ engine, snapshots: captures.snapshots }, volumes, work.value.acceptsChanges, signal);
       case 'pull':
         for (const task of work.value.tasks) await pull(task, signal);
         for (const { name, directory } of volumes) {
-          if (directory !== '' && (await Directory.find(engine, name, directory)) === undefined)
-            throw new Error(`its copy of volume ${name} was deleted; the next copy replaces it`);
+          if (directory !== '') await requireCopy(engine, name, directory);
         }
         return {};
       case undefined:
@@ -131,7 +130,7 @@ export class JobWork {
 
   async #receive({ job, signal }: RunningJob, { kind, from }: ReceiveVolumes): Promise<JobResult> {
     if (from === undefined) throw new Error('the job names no sender');
-    const { engine, server } = this.#parts;
+    const { engine, server, captures } = this.#parts;
     const { id: jobId, volumes } = job;
     const { nodeId } = from;
     const states = await completed(engine, jobId, volumes);
@@ -140,7 +139,9 @@ export class JobWork {
       return resultOf(volumes, states);
     }
     const lowPriority = kind === TransferKind.LIVE || kind === TransferKind.CAPTURE;
-    const receiver = new Receiver({ engine, jobId, volumes, lowPriority }, signal);
+    const { snapshots, audits } = captures;
+    const options = { engine, snapshots, audits, jobId, nodeId, volumes, lowPriority };
+    const receiver = new Receiver(options, signal);
     await server.expect(jobId, { nodeId, receiver }, signal);
     return resultOf(volumes, await receiver.finished());
   }
@@ -193,7 +194,7 @@ export class JobWork {
       const bytes = await work(volume);
       if (bytes !== undefined) filled.push({ recordId: volume.recordId, bytes });
       this.#parts.baselines.forget(volume.recordId);
-      this.#parts.captures.forget(volume);
+      await this.#parts.captures.forget(volume);
     }
     return { filled };
   }

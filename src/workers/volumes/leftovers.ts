@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { ifExists } from '../../shared/host/files.ts';
 import { LEFTOVERS_DIRECTORY } from '../../shared/lanes/volume-thread.ts';
 
-/** A paused container by its id, or a capture's engine volume by its name. */
-type Kind = 'paused' | 'capture';
+/** A paused container by its id; or by its name, a capture's engine volume or one that has snapshots. */
+type Kind = 'paused' | 'capture' | 'snapshots';
 
 export class Leftovers {
   readonly #directory: string;

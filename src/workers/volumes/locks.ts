@@ -9,6 +9,10 @@ export class Locks {
     setMaxListeners(0, this.#events);
   }
 
+  isHeld(name: string): boolean {
+    return this.#held.has(name);
+  }
+
   /** Takes all the names at once. @throws when the signal aborts */
   async take(names: readonly string[], signal: AbortSignal): Promise<Disposable> {
     while (names.some((name) => this.#held.has(name))) {

@@ -13,18 +13,17 @@ import { Locks } from './locks.ts';
 import { hasLz4, MODULE, splice, STALL_MS } from './pass.ts';
 import { run, syncFileSystem } from './programs.ts';
 import { sealOf } from './seal.ts';
+import { inboxBeside } from './snapshots/bases.ts';
+import { SnapshotReceiver, type SnapshotReceiverOptions } from './snapshots/receive.ts';
+import { removeTree } from './snapshots/store.ts';
 import { isNearlyFull, requireSpace, whileSpaceLasts } from './space.ts';
 import { markNow, survey } from './survey.ts';
 import { openTarget } from './target.ts';
-import { lineOf, type TransferRequest, type TransferResponse } from './transfer-protocol.ts';
+import { lineOf, type RequestOf, type TransferRequest, type TransferResponse } from './transfer-protocol.ts';
 
-type Request<Op> = Extract<TransferRequest, { op: Op }>;
-
-export type ReceiverOptions = {
-  readonly engine: VolumeEngine;
+export type ReceiverOptions = SnapshotReceiverOptions & {
   readonly jobId: string;
   readonly volumes: readonly JobVolume[];
-  readonly lowPriority: boolean;
 };
 
 type Pass = {
@@ -80,7 +79,9 @@ export class Receiver {
   readonly #finished = Promise.withResolvers<readonly DirectoryState[]>();
   /** By record id, from the beginning of a pass. */
   readonly #passes = new Map<string, Pass>();
-  readonly #committed = new Set<string>();
+  /** The same for passes between two pools. */
+  readonly #snapshots = new Map<string, SnapshotReceiver>();
+  readonly #committed = new Map<string, Directory>();
   #server: AbortController | undefined;
   #serverError: string | undefined;
   #isDone = false;
@@ -99,25 +100,36 @@ export class Receiver {
       return await this.#finished.promise;
     } finally {
       using _ = await this.#locks.take(['request'], new AbortController().signal);
+      for (const each of this.#snapshots.values()) await each[Symbol.asyncDispose]();
     }
   }
 
   /** Responds on the stream, and ends it. Never rejects. */
   async serve(request: TransferRequest, stream: Duplex): Promise<void> {
     // After a restart of the sender, the server of its last pass may still be waiting.
-    if (request.op === 'begin' || request.op === 'abort') this.#server?.abort();
+    if (['begin', 'bases', 'abort'].includes(request.op)) this.#server?.abort();
     try {
       using _ = await this.#locks.take(['request'], this.#signal);
       if (this.#isDone) stream.end(lineOf({ isDone: true }));
       else if (request.op === 'rsync') await this.#rsync(request, stream);
+      else if (request.op === 'stream') await this.#stream(request, stream);
       else stream.end(lineOf(await this.#answer(request)));
     } catch (error) {
       stream.end(lineOf({ error: whyOf(error) }));
     }
   }
 
-  async #answer(request: Exclude<TransferRequest, { op: 'rsync' }>): Promise<TransferResponse> {
-    if (request.op === 'status') return {};
+  async #answer(request: Exclude<TransferRequest, { op: 'rsync' | 'stream' }>): Promise<TransferResponse> {
+    if (request.op === 'status') return { takesSnapshots: true };
+    if (request.op === 'bases') return this.#bases(request);
+    if (request.op === 'received') return this.#snapshot(request).received(request);
+    if (request.op === 'audit') return this.#snapshot(request).audit(request);
+    if (request.op === 'audited') return this.#snapshot(request).audited();
+    if (request.op === 'condemn') return this.#snapshot(request).condemn(request);
+    if (request.op === 'adopt') {
+      this.#committed.set(request.recordId, await this.#snapshot(request).adopt(request));
+      return {};
+    }
     if (request.op === 'begin') return this.#begin(request);
     if (request.op === 'finish') return this.#finish(request);
     if (request.op === 'commit') return this.#commit(request);
@@ -127,6 +139,7 @@ export class Receiver {
     }
     const { directory } = this.#pass(request);
     this.#passes.delete(request.recordId);
+    this.#committed.delete(request.recordId);
     if (await isNearlyFull(directory.path)) await this.#undo(directory);
     return { error: this.#serverError };
   }
@@ -137,7 +150,38 @@ export class Receiver {
     return pass;
   }
 
-  #reader(request: Request<'hash' | 'written'>): CopyReader {
+  #snapshot({ recordId }: { readonly recordId: string }): SnapshotReceiver {
+    const receiver = this.#snapshots.get(recordId);
+    if (receiver === undefined) throw new Error('the transfer was interrupted');
+    return receiver;
+  }
+
+  /** Ends the volume's last pass. */
+  async #open(recordId: string): Promise<{ volume: JobVolume; directory: Directory }> {
+    const { engine, volumes } = this.#options;
+    const volume = volumes.find((each) => each.recordId === recordId);
+    if (volume === undefined) throw new Error('the job has no such volume');
+    await this.#snapshots.get(recordId)?.[Symbol.asyncDispose]();
+    for (const passes of [this.#committed, this.#passes, this.#snapshots]) passes.delete(recordId);
+    this.#serverError = undefined;
+    return { volume, directory: await openTarget(engine, volume) };
+  }
+
+  async #bases({ recordId }: RequestOf<'bases'>): Promise<TransferResponse> {
+    const { volume, directory } = await this.#open(recordId);
+    if (!directory.isPooled) return {};
+    const receiver = new SnapshotReceiver(this.#options, volume, directory, this.#signal);
+    this.#snapshots.set(recordId, receiver);
+    return receiver.bases();
+  }
+
+  #stream(request: RequestOf<'stream'>, stream: Duplex): Promise<void> {
+    const server = (this.#server = new AbortController());
+    const signal = AbortSignal.any([this.#signal, server.signal]);
+    return this.#snapshot(request).stream(request, stream, signal);
+  }
+
+  #reader(request: RequestOf<'hash' | 'written'>): CopyReader {
     if (this.#serverError !== undefined) throw new Error(this.#serverError);
     const pass = this.#pass(request);
     pass.synced ??= syncFileSystem(pass.directory.path, this.#signal);
@@ -146,15 +190,12 @@ export class Receiver {
     return pass.reader;
   }
 
-  async #begin(request: Request<'begin'>): Promise<TransferResponse> {
+  async #begin(request: RequestOf<'begin'>): Promise<TransferResponse> {
     const { recordId, bytes, token, labels, verifies } = request;
     if (verifies !== true) throw new Error(`the sending node ${CANNOT_VERIFY}`);
-    const { engine, volumes } = this.#options;
-    const volume = volumes.find((each) => each.recordId === recordId);
-    if (volume === undefined) throw new Error('the job has no such volume');
-    this.#committed.delete(recordId);
-    this.#serverError = undefined;
-    const directory = await openTarget(engine, volume);
+    const { directory } = await this.#open(recordId);
+    // Its base would keep what rsync overwrites.
+    if (directory.isPooled) await removeTree(inboxBeside(directory.path).path);
     const present = await survey(directory.path, markNow(), [], this.#signal);
     await requireSpace(directory.path, bytes - present.bytes);
     const state = await directory.state();
@@ -173,7 +214,7 @@ export class Receiver {
   }
 
   /** The sender's rsync learns the result from the server. */
-  async #rsync(request: Request<'rsync'>, stream: Duplex): Promise<void> {
+  async #rsync(request: RequestOf<'rsync'>, stream: Duplex): Promise<void> {
     const { directory, synced } = this.#pass(request);
     if (synced !== undefined) throw new Error('the pass is already being verified');
     const { path } = directory;
@@ -213,7 +254,7 @@ export class Receiver {
     await directory.clear();
   }
 
-  async #commit(request: Request<'commit'>): Promise<TransferResponse> {
+  async #commit(request: RequestOf<'commit'>): Promise<TransferResponse> {
     if (this.#serverError !== undefined) return { error: this.#serverError };
     const { recordId, bytes, token } = request;
     const { directory, reader, synced } = this.#pass(request);
@@ -224,16 +265,16 @@ export class Receiver {
     const { stampMs: verifiedMs, survey: found } = await reader.inspect(this.#signal);
     await synced;
     await directory.setState({ ...state, bytes, token, verifiedMs, seal: sealOf(found) });
-    this.#committed.add(recordId);
+    this.#committed.set(recordId, directory);
     return {};
   }
 
-  async #finish({ capturedAtMs }: Request<'finish'>): Promise<TransferResponse> {
+  async #finish({ capturedAtMs }: RequestOf<'finish'>): Promise<TransferResponse> {
     const { jobId: completedBy, volumes } = this.#options;
-    if (this.#committed.size < volumes.length) throw new Error('the transfer was interrupted');
+    const directories = volumes.flatMap(({ recordId }) => this.#committed.get(recordId) ?? []);
+    if (directories.length < volumes.length) throw new Error('the transfer was interrupted');
     const states: DirectoryState[] = [];
-    for (const volume of volumes) {
-      const { directory } = this.#pass(volume);
+    for (const directory of directories) {
       const state = { ...(await directory.state()), completedBy, capturedAtMs };
       if (state.bytes === undefined) throw new Error(`volume ${directory.name} was removed`);
       await directory.setState(state);

@@ -1,9 +1,11 @@
-/** Notices changes to a copy since it was verified, from its metadata alone (VND20). */
+/** Notices changes to a copy since it was verified, from its metadata (VND20) and, in a pool, its checksums (VND34). */
 import type { FilledDirectory, JobVolume, SpareCopy } from '../../shared/wire/gen/volume_jobs.ts';
 import { timestampOf } from '../../shared/model/time.ts';
 import { Directory, type DirectoryState } from './directories.ts';
 import type { VolumeEngine } from './engine.ts';
 import type { JobResult } from './jobs.ts';
+import { CONDEMNED, hasDamagedBlock, isSnapshotSeal, isUntouched } from './snapshots/seal.ts';
+import type { SnapshotStore } from './snapshots/store.ts';
 import { markNow, type Survey, surveySince } from './survey.ts';
 
 /** Every write, rename, `chmod` or `chown` changes a ctime. The listing also covers a repair of the file system. */
@@ -15,16 +17,25 @@ async function hasChanged(
   { seal, verifiedMs }: DirectoryState,
   signal: AbortSignal,
 ): Promise<boolean> {
-  if (seal !== undefined)
+  if (seal !== undefined && !isSnapshotSeal(seal))
     return seal !== sealOf(await surveySince(path, markNow(), Infinity, signal));
-  if (verifiedMs === undefined) return false;
+  if (verifiedMs === undefined || (seal !== undefined && (await isUntouched(path, seal))))
+    return false;
   const { recent, directoriesCtimeMs } = await surveySince(path, markNow(), verifiedMs + 1, signal);
   return recent.length > 0 || directoriesCtimeMs > verifiedMs;
 }
 
+/** For a standby's regular check, so it reads no file. */
+export async function requireCopy(engine: VolumeEngine, name: string, id: string): Promise<void> {
+  const directory = await Directory.find(engine, name, id);
+  if (directory !== undefined && (await directory.state()).seal !== CONDEMNED) return;
+  const what = directory === undefined ? 'was deleted' : 'differs from the original';
+  throw new Error(`its copy of volume ${name} ${what}; the next copy replaces it`);
+}
+
 /** The job `CheckDirectories`. */
 export async function checkDirectories(
-  engine: VolumeEngine,
+  { engine, snapshots }: { readonly engine: VolumeEngine; readonly snapshots: SnapshotStore },
   volumes: readonly JobVolume[],
   acceptsChanges: boolean,
   signal: AbortSignal,
@@ -36,7 +47,11 @@ export async function checkDirectories(
     const directory = id === '' ? undefined : await Directory.find(engine, name, id);
     const state = await directory?.state();
     if (directory === undefined || state?.completedBy === undefined) return 'gone';
-    return !acceptsChanges && (await hasChanged(directory, state, signal)) ? 'changed' : state;
+    if (acceptsChanges) return state;
+    const isDamaged =
+      (await hasChanged(directory, state, signal)) ||
+      (directory.isPooled && (await hasDamagedBlock(snapshots, directory.path, signal)));
+    return isDamaged ? 'changed' : state;
   };
   const filled: FilledDirectory[] = [];
   const changedIds: string[] = [];

@@ -21,15 +21,21 @@ import type { Connection } from './local-connection.ts';
 import { type Home, ownData } from './own-data.ts';
 import { hasLz4, runPass } from './pass.ts';
 import { PeerConnection } from './peer-connection.ts';
+import { syncFileSystem } from './programs.ts';
+import { VolumeSnapshot } from './snapshots/capture.ts';
+import { SnapshotSender } from './snapshots/send.ts';
+import { NoSnapshotError } from './snapshots/space.ts';
 import {
   type Baseline,
   baselineOf,
   changesSince,
+  type Mark,
   markAndFlush,
   markNow,
   type Survey,
   survey,
 } from './survey.ts';
+import type { OnProgress } from './tools.ts';
 import { type TransferRequest, type TransferResponse } from './transfer-protocol.ts';
 import { type Copied, type Copy, MismatchError, verifyExact, verifyLive } from './verify.ts';
 
@@ -71,6 +77,9 @@ type Tree = {
   /** It is being written to. */
   readonly isLive: boolean;
 };
+
+/** A volume that is ready to be sent: with rsync, or as a stream to another pool. */
+type Source = Tree | ((onProgress: OnProgress) => Promise<void>);
 
 /** Resolves when the receiver has stored that the transfer is complete. */
 export async function send(
@@ -159,16 +168,60 @@ class Sender {
   }
 
   async #sendVolumes(isLive: boolean): Promise<void> {
-    const trees: Tree[] = [];
-    for (const volume of this.#transfer.volumes) trees.push(await this.#read(volume, isLive));
-    await this.#pass(trees);
+    await using held = new AsyncDisposableStack();
+    const sources: Source[] = [];
+    for (const volume of this.#transfer.volumes)
+      sources.push(await this.#read(volume, isLive, held));
+    await this.#pass(sources);
   }
 
-  async #read(volume: JobVolume, isLive: boolean): Promise<Tree> {
-    const { path, labels } = await ownData(this.#parts, volume);
+  /** rsync can read a volume that allows no snapshot, so such a volume can still leave its pool. */
+  async #read(volume: JobVolume, isLive: boolean, held: AsyncDisposableStack): Promise<Source> {
+    const { path, labels, isPooled } = await ownData(this.#parts, volume);
+    const sender = isPooled ? await this.#snapshotSender(volume) : undefined;
+    const snapshot = sender && (await this.#snapshotOf(path, isLive, held));
+    if (sender !== undefined && snapshot !== undefined)
+      return (onProgress) => sender.send(snapshot, labels, onProgress, this.#signal);
     const mark = isLive ? await markAndFlush(path, this.#signal) : markNow();
-    const found = await survey(path, mark, this.#baselinesOf(volume), this.#signal);
-    return { path, labels, survey: found, isLive };
+    return { path, labels, survey: await this.#survey(volume, path, mark), isLive };
+  }
+
+  async #snapshotOf(
+    path: string,
+    isLive: boolean,
+    held: AsyncDisposableStack,
+  ): Promise<VolumeSnapshot | undefined> {
+    const { snapshots } = this.#parts.captures;
+    try {
+      await using own = new AsyncDisposableStack();
+      const snapshot = own.use(await VolumeSnapshot.prepare(snapshots, path, 'copy', this.#signal));
+      if (!isLive) await syncFileSystem(path, this.#signal);
+      await snapshot.take();
+      await snapshot.finish(this.#signal);
+      held.use(own.move());
+      return snapshot;
+    } catch (error) {
+      if (error instanceof NoSnapshotError) return undefined;
+      throw error;
+    }
+  }
+
+  async #readSnapshot(volume: JobVolume, snapshot: VolumeSnapshot, labels: Labels): Promise<Source> {
+    const sender = await this.#snapshotSender(volume);
+    if (sender !== undefined)
+      return (onProgress) => sender.send(snapshot, labels, onProgress, this.#signal);
+    const { path, mark } = snapshot;
+    return { path, labels, survey: await this.#survey(volume, path, mark), isLive: false };
+  }
+
+  #snapshotSender(volume: JobVolume): Promise<SnapshotSender | undefined> {
+    const { jobId: job, kind, to } = this.#transfer;
+    const peer = { ...to, job, kind, ask: this.#ask.bind(this), open: this.#open.bind(this) };
+    return SnapshotSender.open(this.#parts.captures, peer, volume, this.#signal);
+  }
+
+  #survey(volume: JobVolume, path: string, mark: Mark): Promise<Survey> {
+    return survey(path, mark, this.#baselinesOf(volume), this.#signal);
   }
 
   /** Volumes without a pause are read after it, so that they have the files that a database refers to. */
@@ -193,18 +246,23 @@ class Sender {
     );
     const { atMs, lost } = capture ?? reading;
     using _ = addAbortListener(lost, () => this.#stopped.abort(lost.reason));
-    const trees: Tree[] = [];
+    await using held = new AsyncDisposableStack();
+    const sources: Source[] = [];
     for (const volume of volumes) {
       const index = paused.indexOf(volume);
-      const [directory, found] = [capture?.directories[index], capture?.surveys[index]];
-      if (directory === undefined || found === undefined) {
-        trees.push(await this.#read(volume, true));
-      } else {
-        const labels = (await engine.find(volume.name))?.labels ?? {};
-        trees.push({ path: join(directory, '_data'), labels, survey: found, isLive: false });
+      const [directory, taken] = [capture?.directories[index], capture?.taken[index]];
+      if (directory === undefined || taken === undefined) {
+        sources.push(await this.#read(volume, true, held));
+        continue;
       }
+      const labels = (await engine.find(volume.name))?.labels ?? {};
+      sources.push(
+        taken instanceof VolumeSnapshot
+          ? await this.#readSnapshot(volume, taken, labels)
+          : { path: join(directory, '_data'), labels, survey: taken, isLive: false },
+      );
     }
-    await this.#pass(trees).catch((error: unknown) => {
+    await this.#pass(sources).catch((error: unknown) => {
       throw lost.aborted ? lost.reason : error;
     });
     // A live pass would take the removal of the volume for that of its files.
@@ -245,24 +303,26 @@ class Sender {
     return sent === undefined ? [] : [sent.baseline];
   }
 
-  /** One tree for each volume. */
-  async #pass(trees: readonly Tree[]): Promise<void> {
-    const done = trees.map(() => 0);
-    const totals = trees.map(() => 0);
+  /** One source for each volume. */
+  async #pass(sources: readonly Source[]): Promise<void> {
+    const done = sources.map(() => 0);
+    const totals = sources.map(() => 0);
     for (const [index, volume] of this.#transfer.volumes.entries()) {
-      const tree = trees[index];
-      if (tree === undefined) throw new Error(`volume ${volume.name} was not read`);
-      await this.#sendTree(volume, tree, (bytes, totalBytes) => {
+      const source = sources[index];
+      if (source === undefined) throw new Error(`volume ${volume.name} was not read`);
+      const onProgress: OnProgress = (bytes, totalBytes) => {
         [done[index], totals[index]] = [bytes, totalBytes];
         this.#report({ bytes: sum(done), totalBytes: sum(totals) });
-      });
+      };
+      if (typeof source === 'function') await source(onProgress);
+      else await this.#sendTree(volume, source, onProgress);
     }
   }
 
   async #sendTree(
     volume: JobVolume,
     { path: source, labels, survey: found, isLive }: Tree,
-    onProgress: (bytes: number, totalBytes: number) => void,
+    onProgress: OnProgress,
   ): Promise<void> {
     const { baselines } = this.#parts;
     const { kind, jobId: job } = this.#transfer;
@@ -286,7 +346,7 @@ class Sender {
     const to = {
       hasHardLinks: begun.hasHardLinks !== false,
       compress: begun.hasLz4 === true && (await hasLz4()),
-      connect: () => this.#connect(recordId),
+      connect: () => this.#open({ op: 'rsync', job, recordId }, this.#signal),
     };
     const lowPriority = isLive || kind === TransferKind.CAPTURE;
     const pass = { source, survey: found, changes, to, isLive, lowPriority, onProgress };
@@ -338,9 +398,8 @@ class Sender {
     }
   }
 
-  async #connect(recordId: string): Promise<Duplex> {
-    const request = { op: 'rsync', job: this.#transfer.jobId, recordId } as const;
-    const { stream, response } = await this.#connection.open(request, this.#signal);
+  async #open(request: TransferRequest, signal: AbortSignal): Promise<Duplex> {
+    const { stream, response } = await this.#connection.open(request, signal);
     const refusal = refusalOf(response);
     if (refusal === undefined) return stream;
     stream.destroy();

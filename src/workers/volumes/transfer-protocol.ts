@@ -1,7 +1,7 @@
 /**
  * What the two ends of a transfer say. Each request is an HTTP/2 stream to the receiver's mesh port, which
  * relays it to the volumes thread after a line with the caller's node id. A request and its response are one line
- * of JSON each. After `rsync`, the stream carries rsync's protocol.
+ * of JSON each. After `rsync`, the stream carries rsync's protocol, and after `stream` the output of `btrfs send`.
  */
 import type { Duplex } from 'node:stream';
 import * as v from 'valibot';
@@ -33,10 +33,36 @@ const JobRequest = v.variant('op', [
   v.object({ op: v.literal('commit'), ...volume, bytes: v.number(), token: v.string() }),
   /** Ends a pass that has failed. The response has the receiver's own error, if it had one. */
   v.object({ op: v.literal('abort'), ...volume }),
+  /** Begins a pass between two pools instead. Only a node that `takesSnapshots` knows the requests up to `condemn`. */
+  v.object({ op: v.literal('bases'), ...volume }),
+  /** `parent` is one of the bases. Without it, `bytes` is the size of the snapshot. */
+  v.object({
+    op: v.literal('stream'),
+    ...volume,
+    parent: v.optional(v.string()),
+    bytes: v.number(),
+  }),
+  /** Follows each `stream`. The hash is empty if the sender has failed. */
+  v.object({ op: v.literal('received'), ...volume, uuid: v.string(), hash: v.string() }),
+  /** Starts to compute the digest of what was received. */
+  v.object({ op: v.literal('audit'), ...volume, isIdle: v.boolean() }),
+  /** Waits a while for that digest. */
+  v.object({ op: v.literal('audited'), ...volume }),
+  /** Ends the pass, like `commit`. `origin` is the UUID of the volume's subvolume. */
+  v.object({
+    op: v.literal('adopt'),
+    ...volume,
+    bytes: v.number(),
+    labels: v.record(v.string(), v.string()),
+    origin: v.string(),
+  }),
+  /** The digests differ. With `origin`, the earlier copies of that subvolume are unusable too. */
+  v.object({ op: v.literal('condemn'), ...volume, origin: v.optional(v.string()) }),
   v.object({ op: v.literal('finish'), job: v.string(), capturedAtMs: v.optional(v.number()) }),
   v.object({ op: v.literal('status'), job: v.string() }),
 ]);
 export type TransferRequest = v.InferOutput<typeof JobRequest>;
+export type RequestOf<Op> = Extract<TransferRequest, { op: Op }>;
 
 /** A volume's home asks a standby for a lease in the same way. */
 export const PeerRequest = v.variant('op', [
@@ -62,6 +88,16 @@ export const TransferResponse = v.object({
   /** To `written`. */
   paths: v.optional(v.array(v.string())),
   listing: v.optional(v.string()),
+  /** To `status`. */
+  takesSnapshots: v.optional(v.boolean()),
+  /** To `bases`: the UUIDs of the sender's snapshots that the receiver has. Absent if the directory is not in a pool. */
+  bases: v.optional(v.array(v.string())),
+  /** To `bases` and `audited`. It is still running if it has neither a digest nor an error. */
+  audit: v.optional(
+    v.object({ uuid: v.string(), digest: v.optional(v.string()), error: v.optional(v.string()) }),
+  ),
+  /** To `received`: why the snapshot and its base were deleted. */
+  rejection: v.optional(v.string()),
 });
 export type TransferResponse = v.InferOutput<typeof TransferResponse>;
 

@@ -1,0 +1,48 @@
+/** Reads all of a snapshot, in other processes. btrfs checks each block that it reads against its checksum. */
+import { createHash } from 'node:crypto';
+import { stat } from 'node:fs/promises';
+import { failureOf, run, type RunOptions } from '../programs.ts';
+
+/** The digest of a snapshot with a block that is damaged. */
+export const UNREADABLE = 'unreadable';
+
+/** Both ends of a transfer must print the same for equal trees. A directory's size depends on its history. */
+const DESCRIBE = String.raw`
+find . -type d -printf '%p\t%m %U %G\0' -o -printf '%p\t%y %m %U %G %s %n %T@ %l\0' | sort -z
+find . -type f -print0 | sort -z | xargs -0r b2sum -z --`;
+const READ = 'find . -type f -print0 | xargs -0r cat -- >/dev/null';
+const IDLE = ['chrt', '--idle', '0', 'ionice', '--class', '3'];
+
+export type Priority = 'normal' | 'low' | 'idle';
+
+/** False if a block is damaged. */
+async function read(
+  path: string,
+  script: string,
+  priority: Priority,
+  options: RunOptions,
+): Promise<boolean> {
+  const shell = ['bash', '-e', '-o', 'pipefail', '-c', `cd "$1"\n${script}`, 'bash', path];
+  const [program = '', ...args] = [...(priority === 'idle' ? IDLE : []), ...shell];
+  const exit = await run(program, args, { ...options, lowPriority: priority === 'low' });
+  // A snapshot that was deleted meanwhile may have seemed empty.
+  await stat(path);
+  if (exit.code === 0) return true;
+  if (/: Input\/output error$/m.test(exit.errors)) return false;
+  throw failureOf(program, exit);
+}
+
+/** Of all names, types, owners, modes, link targets and contents, and of the files' times and numbers of links. */
+export async function digestOf(
+  path: string,
+  priority: Priority,
+  signal: AbortSignal,
+): Promise<string> {
+  const hash = createHash('sha256');
+  const onOutput = (text: string): void => void hash.update(text, 'latin1');
+  const isRead = await read(path, DESCRIBE, priority, { signal, onOutput });
+  return isRead ? hash.digest('base64') : UNREADABLE;
+}
+
+export const isReadable = (path: string, signal: AbortSignal): Promise<boolean> =>
+  read(path, READ, 'normal', { signal });

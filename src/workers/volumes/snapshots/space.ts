@@ -1,0 +1,54 @@
+/** How much of a pool is kept free for its volumes. In a full pool, even overwriting a file fails (VND35). */
+import { statfs } from 'node:fs/promises';
+import { usageOf } from '../../../shared/host/pool/btrfs.ts';
+
+/** btrfs takes some seconds to free a deleted snapshot's space, and the tasks keep writing meanwhile. */
+const DATA_RESERVE = { share: 0.1, bytesMax: 2 ** 31 } as const;
+const METADATA_RESERVE = { share: 0.02, bytesMax: 256 << 20 } as const;
+/** A new snapshot must leave this multiple of the reserves, so that it is not deleted again at once. */
+export const NEW_SNAPSHOT_RESERVES = 1.5;
+
+export type Need = {
+  /** How many times the reserves must remain. */
+  readonly reserves: number;
+  /** What is about to be written. */
+  readonly bytes?: number;
+  /** Reading the metadata's use runs a program. */
+  readonly skipsMetadata?: boolean;
+};
+
+const mib = (bytes: number): string => `${Math.ceil(bytes / 2 ** 20)} MiB`;
+
+/** Undefined if the pool that has the path has enough room. */
+export async function shortageOf(
+  path: string,
+  { reserves, bytes = 0, skipsMetadata = false }: Need,
+): Promise<string | undefined> {
+  const { bavail, blocks, bsize } = await statfs(path);
+  const reserveOf = ({ share, bytesMax }: { share: number; bytesMax: number }): number =>
+    reserves * Math.min(bytesMax, blocks * bsize * share);
+  const [free, needed] = [bavail * bsize, bytes + reserveOf(DATA_RESERVE)];
+  if (free < needed) return `${mib(free)} free, ${mib(needed)} needed`;
+  if (skipsMetadata) return undefined;
+  const { metadataFreeBytes } = await usageOf(path);
+  return metadataFreeBytes < reserveOf(METADATA_RESERVE)
+    ? `${mib(metadataFreeBytes)} free for metadata, ${mib(reserveOf(METADATA_RESERVE))} needed`
+    : undefined;
+}
+
+/** The volume itself can still be read. */
+export class NoSnapshotError extends Error {}
+
+export class PoolFullError extends NoSnapshotError {
+  constructor(shortage: string) {
+    super(
+      `the pool is too full for snapshots: ${shortage}. Delete data in it, or run "skein node pool grow"`,
+    );
+  }
+}
+
+/** @throws PoolFullError */
+export async function requirePoolSpace(path: string, bytes = 0): Promise<void> {
+  const shortage = await shortageOf(path, { reserves: NEW_SNAPSHOT_RESERVES, bytes });
+  if (shortage !== undefined) throw new PoolFullError(shortage);
+}
