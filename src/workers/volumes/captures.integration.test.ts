@@ -37,8 +37,8 @@ async function setUp(t: TestContext, disk?: Disk) {
     onChange: () => undefined,
   };
   const captures = new Captures(options);
-  t.after(() => {
-    captures.close();
+  t.after(async () => {
+    await captures.close();
     engine[Symbol.dispose]();
   });
   const { path } = await engine.create('data');

@@ -57,6 +57,8 @@ export type Subvolume = {
   /** Of the snapshot that was sent. It is set only when `btrfs receive` has finished. */
   readonly receivedUuid: string | undefined;
   readonly isReadOnly: boolean;
+  /** The last committed transaction that has changed it. */
+  readonly generation: number;
 };
 
 /** Undefined if the path is missing, or is no subvolume. */
@@ -72,6 +74,7 @@ export async function showSubvolume(path: string): Promise<Subvolume | undefined
     parentUuid: uuidAt('Parent UUID'),
     receivedUuid: uuidAt('Received UUID'),
     isReadOnly: /^\tFlags:.*\breadonly\b/m.test(text),
+    generation: Number(/^\tGeneration:\s+(\d+)$/m.exec(text)?.[1]),
   };
 }
 
