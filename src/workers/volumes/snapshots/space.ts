@@ -3,8 +3,9 @@ import { statfs } from 'node:fs/promises';
 import { usageOf } from '../../../shared/host/pool/btrfs.ts';
 
 /** btrfs takes some seconds to free a deleted snapshot's space, and the tasks keep writing meanwhile. */
-const DATA_RESERVE = { share: 0.1, bytesMax: 2 ** 31 } as const;
-const METADATA_RESERVE = { share: 0.02, bytesMax: 256 << 20 } as const;
+const DATA_RESERVE = { share: 0.1, bytesMin: 0, bytesMax: 2 ** 31 };
+/** Small, because a pool whose space is all assigned to data or metadata may have little more. */
+const METADATA_RESERVE = { share: 0.0025, bytesMin: 10 << 20, bytesMax: 128 << 20 };
 /** A new snapshot must leave this multiple of the reserves, so that it is not deleted again at once. */
 export const NEW_SNAPSHOT_RESERVES = 1.5;
 
@@ -25,8 +26,8 @@ export async function shortageOf(
   { reserves, bytes = 0, skipsMetadata = false }: Need,
 ): Promise<string | undefined> {
   const { bavail, blocks, bsize } = await statfs(path);
-  const reserveOf = ({ share, bytesMax }: { share: number; bytesMax: number }): number =>
-    reserves * Math.min(bytesMax, blocks * bsize * share);
+  const reserveOf = ({ share, bytesMin, bytesMax }: typeof DATA_RESERVE): number =>
+    reserves * Math.max(bytesMin, Math.min(bytesMax, blocks * bsize * share));
   const [free, needed] = [bavail * bsize, bytes + reserveOf(DATA_RESERVE)];
   if (free < needed) return `${mib(free)} free, ${mib(needed)} needed`;
   if (skipsMetadata) return undefined;

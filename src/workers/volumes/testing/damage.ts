@@ -1,7 +1,7 @@
 /** Damages the streams of `btrfs send`, and the blocks of a pool. As a program, it copies its input with one flipped byte. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { closeSync, fsyncSync, openSync, writeSync } from 'node:fs';
+import { closeSync, fsyncSync, openSync, readSync, writeSync } from 'node:fs';
 import { buffer } from 'node:stream/consumers';
 
 /** The damage hits this text, wherever a file has it. */
@@ -22,7 +22,7 @@ export function flipInStream(stream: Buffer, isForged: boolean): Buffer {
   const at = stream.indexOf(VICTIM);
   assert.ok(at > 0, 'the stream has the victim');
   stream.write('A', at);
-  for (let start = HEADER.stream, end = start; isForged && start < at; start = end) {
+  for (let start: number = HEADER.stream, end = start; isForged && start < at; start = end) {
     end = start + HEADER.command + stream.readUInt32LE(start);
     if (end <= at) continue;
     stream.writeUInt32LE(0, start + HEADER.checksumAt);
@@ -39,15 +39,15 @@ export function truncateStream(stream: Buffer): Buffer {
   return stream.subarray(0, starts.at(-2));
 }
 
-/** Writes to the pool's file, beneath the file system. */
+/** Writes to the pool's file, beneath the file system. The victim must be at the start of a block. */
 export function flipOnDisk(poolPath: string): void {
   execFileSync('sync', ['-f', poolPath]);
-  const found = execFileSync('grep', ['-obUaFz', VICTIM, `${poolPath}.img`], {
-    encoding: 'latin1',
-    env: { PATH: process.env['PATH'], LC_ALL: 'C' },
-  });
   const file = openSync(`${poolPath}.img`, 'r+');
-  for (const [at] of found.matchAll(/\d+/g)) writeSync(file, 'A', Number(at));
+  const chunk = Buffer.allocUnsafe(1 << 20);
+  for (let start = 0; readSync(file, chunk, 0, chunk.length, start) > 0; start += chunk.length) {
+    for (let at = chunk.indexOf(VICTIM); at >= 0; at = chunk.indexOf(VICTIM, at + 1))
+      writeSync(file, 'A', start + at);
+  }
   fsyncSync(file);
   closeSync(file);
 }
