@@ -90,7 +90,12 @@ export class JobWork {
           const found = asideDirectory && (await Directory.find(engine, name, directory));
           if (found) await requireSwappable(engine, name, found.isPooled);
         }
-        return await checkDirectories({ engine, snapshots: captures.snapshots }, volumes, work.value.acceptsChanges, signal);
+        return await checkDirectories(
+          { engine, snapshots: captures.snapshots },
+          volumes,
+          work.value.acceptsChanges,
+          signal,
+        );
       case 'pull':
         for (const task of work.value.tasks) await pull(task, signal);
         for (const { name, directory } of volumes) {

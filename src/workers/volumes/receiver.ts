@@ -19,7 +19,12 @@ import { removeTree } from './snapshots/store.ts';
 import { isNearlyFull, requireSpace, whileSpaceLasts } from './space.ts';
 import { markNow, survey } from './survey.ts';
 import { openTarget } from './target.ts';
-import { lineOf, type RequestOf, type TransferRequest, type TransferResponse } from './transfer-protocol.ts';
+import {
+  lineOf,
+  type RequestOf,
+  type TransferRequest,
+  type TransferResponse,
+} from './transfer-protocol.ts';
 
 export type ReceiverOptions = SnapshotReceiverOptions & {
   readonly jobId: string;
@@ -119,7 +124,9 @@ export class Receiver {
     }
   }
 
-  async #answer(request: Exclude<TransferRequest, { op: 'rsync' | 'stream' }>): Promise<TransferResponse> {
+  async #answer(
+    request: Exclude<TransferRequest, { op: 'rsync' | 'stream' }>,
+  ): Promise<TransferResponse> {
     if (request.op === 'status') return { takesSnapshots: true };
     if (request.op === 'bases') return this.#bases(request);
     if (request.op === 'received') return this.#snapshot(request).received(request);

@@ -206,7 +206,11 @@ class Sender {
     }
   }
 
-  async #readSnapshot(volume: JobVolume, snapshot: VolumeSnapshot, labels: Labels): Promise<Source> {
+  async #readSnapshot(
+    volume: JobVolume,
+    snapshot: VolumeSnapshot,
+    labels: Labels,
+  ): Promise<Source> {
     const sender = await this.#snapshotSender(volume);
     if (sender !== undefined)
       return (onProgress) => sender.send(snapshot, labels, onProgress, this.#signal);

@@ -6,11 +6,7 @@ import { readdir, rename } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { Duplex } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
-import {
-  createSubvolume,
-  showSubvolume,
-  snapshot,
-} from '../../../shared/host/pool/btrfs.ts';
+import { createSubvolume, showSubvolume, snapshot } from '../../../shared/host/pool/btrfs.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
 import { directoryVolumeName } from '../../../shared/model/volumes.ts';
 import type { JobVolume } from '../../../shared/wire/gen/volume_jobs.ts';
@@ -217,7 +213,9 @@ export class SnapshotReceiver implements AsyncDisposable {
   ): Promise<string | undefined> {
     if (hash !== sent) return 'it has not arrived as it was sent; check the memory of both nodes';
     const found = await showSubvolume(this.#inbox.incoming);
-    const isAlone = (await readdir(this.#inbox.path)).every((name) => /^(?:base|_data)$/.test(name));
+    const isAlone = (await readdir(this.#inbox.path)).every((name) =>
+      /^(?:base|_data)$/.test(name),
+    );
     return isAlone && found?.receivedUuid === uuid && found.isReadOnly
       ? undefined
       : 'the stream did not contain exactly the announced snapshot';

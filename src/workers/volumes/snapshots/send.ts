@@ -138,7 +138,9 @@ export class SnapshotSender {
     signal.throwIfAborted();
     const failure: unknown = sent.status === 'rejected' ? sent.reason : undefined;
     const hash = sent.status === 'fulfilled' ? sent.value : '';
-    const limit = AbortSignal.any(hash === '' ? [signal, AbortSignal.timeout(EXPLAIN_MS)] : [signal]);
+    const limit = AbortSignal.any(
+      hash === '' ? [signal, AbortSignal.timeout(EXPLAIN_MS)] : [signal],
+    );
     // The base stays if this fails: the connection has broken, or the receiver has no room.
     const { rejection } = await ask({ op: 'received', ...this.#about, uuid, hash }, limit).catch(
       (error: unknown) => {
@@ -166,7 +168,8 @@ export class SnapshotSender {
       const { audit } = await ask({ op: 'audited', ...this.#about }, signal);
       if (audit === undefined || audit.error !== undefined)
         throw new Error(`node ${hostname}: ${audit?.error ?? 'the transfer was interrupted'}`);
-      if (audit.digest !== undefined) return this.#judge(data, [ours, audit.digest], origin, signal);
+      if (audit.digest !== undefined)
+        return this.#judge(data, [ours, audit.digest], origin, signal);
       await sleep(POLL_MS, undefined, { signal });
     }
   }

@@ -97,7 +97,11 @@ export class SnapshotStore {
     const { lost } = held.use(await this.#hold(data, directory, signal));
     await mkdir(directory, { recursive: true, mode: 0o700 });
     const kept = held.move();
-    return { path: join(directory, '_data'), lost, [Symbol.asyncDispose]: () => kept.disposeAsync() };
+    return {
+      path: join(directory, '_data'),
+      lost,
+      [Symbol.asyncDispose]: () => kept.disposeAsync(),
+    };
   }
 
   /** A writable snapshot of `source`. Reading it reads the disk, because it shares no cached pages. */
@@ -143,7 +147,9 @@ export class SnapshotStore {
     await this.#options.leftovers.add('snapshots', basename(dirname(data)));
     await removeTree(path);
     // The next sweep tries again.
-    held.defer(() => removeTree(path).catch((error: unknown) => this.#warn(CANNOT_DELETE, whyOf(error))));
+    held.defer(() =>
+      removeTree(path).catch((error: unknown) => this.#warn(CANNOT_DELETE, whyOf(error))),
+    );
     const kept = held.move();
     return { path, lost: this.#holders.signal, [Symbol.asyncDispose]: () => kept.disposeAsync() };
   }
@@ -152,7 +158,8 @@ export class SnapshotStore {
     this.#owners.set(data, (this.#owners.get(data) ?? 0) + change);
     if (this.#isClosed) return;
     this.#watch ??= setInterval(() => {
-      if (this.#checking === undefined) void this.#check((this.#checks += 1) % CHECKS_PER_SWEEP === 0);
+      if (this.#checking === undefined)
+        void this.#check((this.#checks += 1) % CHECKS_PER_SWEEP === 0);
     }, CHECK_EVERY_MS).unref();
   }
 

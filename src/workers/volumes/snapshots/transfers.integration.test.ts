@@ -72,7 +72,8 @@ const besides = (data: string, directory = 'snapshots'): string[] => {
   const path = join(dirname(data), directory);
   return fs.existsSync(path) ? fs.readdirSync(path).toSorted() : [];
 };
-const kindsBeside = (data: string): string[] => besides(data).map((name) => name.split('+')[0] ?? '');
+const kindsBeside = (data: string): string[] =>
+  besides(data).map((name) => name.split('+')[0] ?? '');
 
 /** Moves the time of the last comparison in the name of the home's base. */
 function makeAuditDue(data: string): void {
@@ -82,12 +83,17 @@ function makeAuditDue(data: string): void {
 }
 
 /** Passes the node's streams through `change`, after the sender has hashed them. Without a result, the connection stalls. */
-async function intercept(t: TestContext, node: Node, change: (stream: Buffer) => Buffer | undefined) {
+async function intercept(
+  t: TestContext,
+  node: Node,
+  change: (stream: Buffer) => Buffer | undefined,
+) {
   const path = join(node.engine.directory, 'volumes.sock');
   fs.renameSync(path, `${path}.real`);
   const server = createServer({ allowHalfOpen: true }, (outer) => {
     const inner = connect({ path: `${path}.real`, allowHalfOpen: true });
-    for (const end of [inner, outer]) end.on('error', () => [inner, outer].map((each) => each.destroy()));
+    for (const end of [inner, outer])
+      end.on('error', () => [inner, outer].map((each) => each.destroy()));
     inner.pipe(outer);
     const relay = async (): Promise<void> => {
       const lines = [await readLine(outer), await readLine(outer), ''].join('\n');
@@ -140,7 +146,10 @@ describe('transfers between pools', { skip: whyNoCopies() || whyNoDisk('btrfs') 
     assert.ok((await copy('x')) < MIB / 8);
     assert.deepEqual([a.engine.calls, a.engine.names], [[], ['data']]);
     assert.deepEqual(kindsBeside(path), ['base']);
-    assert.deepEqual([besides(copyOf('x'), 'received'), besides(copyOf('y'), 'received')], [['base'], []]);
+    assert.deepEqual(
+      [besides(copyOf('x'), 'received'), besides(copyOf('y'), 'received')],
+      [['base'], []],
+    );
 
     assert.equal(await check('x'), 'sound');
     const swap = jobOf({ case: 'swap', value: {} }, { epoch: 2, asideDirectory: 'old' });
@@ -184,21 +193,24 @@ describe('transfers between pools', { skip: whyNoCopies() || whyNoDisk('btrfs') 
     assert.equal(await check('y'), 'damaged');
   });
 
-  longTest('[VND32] everything is sent if either end lacks the base, or the data was replaced', async (t) => {
-    const { path, copy, copyOf } = await twoPools(t);
-    shell(path, 'head -c 1M /dev/urandom >table');
-    await copy('x');
-    for (const loss of [
-      'btrfs subvolume delete snapshots/base*/_data',
-      `btrfs subvolume delete ${dirname(copyOf('x'))}/received/base`,
-      'mv _data old; btrfs subvolume snapshot old _data',
-    ]) {
-      shell(dirname(path), loss);
-      assert.ok((await copy('x')) > MIB, loss);
-      assert.ok((await copy('x')) < MIB / 8, loss);
-      assert.deepEqual(kindsBeside(path), ['base']);
-    }
-  });
+  longTest(
+    '[VND32] everything is sent if either end lacks the base, or the data was replaced',
+    async (t) => {
+      const { path, copy, copyOf } = await twoPools(t);
+      shell(path, 'head -c 1M /dev/urandom >table');
+      await copy('x');
+      for (const loss of [
+        'btrfs subvolume delete snapshots/base*/_data',
+        `btrfs subvolume delete ${dirname(copyOf('x'))}/received/base`,
+        'mv _data old; btrfs subvolume snapshot old _data',
+      ]) {
+        shell(dirname(path), loss);
+        assert.ok((await copy('x')) > MIB, loss);
+        assert.ok((await copy('x')) < MIB / 8, loss);
+        assert.deepEqual(kindsBeside(path), ['base']);
+      }
+    },
+  );
 
   longTest('[VND32] [VND36] an interrupted stream leaves both copies and the base', async (t) => {
     const { a, b, path, copy, copyOf, check } = await twoPools(t);
@@ -262,41 +274,44 @@ describe('transfers between pools', { skip: whyNoCopies() || whyNoDisk('btrfs') 
     assert.equal(await check('x'), 'sound');
   });
 
-  longTest('[VND33] copies continue during the daily comparison, and a difference makes them unusable', async (t) => {
-    const { a, b, path, home, standby, copy, copyOf, attempt, check } = await twoPools(t);
-    /** Returns the error of the copy after the comparison. */
-    const audit = async (): Promise<string> => {
-      makeAuditDue(path);
-      assert.equal(await attempt({ directory: 'y' }), '');
-      await until('both ends have read their snapshot', WAIT_MS, () =>
-        [path, copyOf('y')].every((each) => !kindsBeside(each).includes('audit')),
-      );
-      return await attempt({ directory: 'x' });
-    };
-    shell(path, 'head -c 1M /dev/urandom >table');
-    await copy('x');
-    const startMs = Date.now();
-    assert.equal(await audit(), '');
-    assert.ok(Number(besides(path)[0]?.split('+')[3]) >= startMs);
+  longTest(
+    '[VND33] copies continue during the daily comparison, and a difference makes them unusable',
+    async (t) => {
+      const { a, b, path, home, standby, copy, copyOf, attempt, check } = await twoPools(t);
+      /** Returns the error of the copy after the comparison. */
+      const audit = async (): Promise<string> => {
+        makeAuditDue(path);
+        assert.equal(await attempt({ directory: 'y' }), '');
+        await until('both ends have read their snapshot', WAIT_MS, () =>
+          [path, copyOf('y')].every((each) => !kindsBeside(each).includes('audit')),
+        );
+        return await attempt({ directory: 'x' });
+      };
+      shell(path, 'head -c 1M /dev/urandom >table');
+      await copy('x');
+      const startMs = Date.now();
+      assert.equal(await audit(), '');
+      assert.ok(Number(besides(path)[0]?.split('+')[3]) >= startMs);
 
-    shell(path, WRITE_VICTIM);
-    {
-      using _ = faultySend(a.engine.directory);
-      assert.equal(await attempt({ directory: 'x' }), '');
-    }
-    assert.match(await audit(), /differs from the original/);
-    assert.deepEqual([await check('x'), await check('y')], ['damaged', 'damaged']);
-    const regular = await b.run(jobOf({ case: 'pull', value: { tasks: [] } }));
-    assert.match(regular.error, /its copy of volume data differs from the original/);
-    assert.ok((await copy('x')) > MIB);
+      shell(path, WRITE_VICTIM);
+      {
+        using _ = faultySend(a.engine.directory);
+        assert.equal(await attempt({ directory: 'x' }), '');
+      }
+      assert.match(await audit(), /differs from the original/);
+      assert.deepEqual([await check('x'), await check('y')], ['damaged', 'damaged']);
+      const regular = await b.run(jobOf({ case: 'pull', value: { tasks: [] } }));
+      assert.match(regular.error, /its copy of volume data differs from the original/);
+      assert.ok((await copy('x')) > MIB);
 
-    flipOnDisk(standby.path);
-    assert.match(await audit(), /^the copy on node b has a damaged block/);
-    await copy('x');
-    flipOnDisk(home.path);
-    assert.match(await audit(), /has a damaged block on its own node/);
-    assert.equal(await check('y'), 'sound');
-  });
+      flipOnDisk(standby.path);
+      assert.match(await audit(), /^the copy on node b has a damaged block/);
+      await copy('x');
+      flipOnDisk(home.path);
+      assert.match(await audit(), /has a damaged block on its own node/);
+      assert.equal(await check('y'), 'sound');
+    },
+  );
 
   longTest('[VND32] a copy and the final pass of a move list no directory', async (t) => {
     const { a, b, path, copy } = await twoPools(t);
@@ -306,68 +321,96 @@ describe('transfers between pools', { skip: whyNoCopies() || whyNoDisk('btrfs') 
     const lstat = t.mock.method(fs, 'lstatSync');
     syncBuiltinESMExports();
     t.after(() => (lstat.mock.restore(), syncBuiltinESMExports()));
-    for (const [kind, directory] of [[FINAL, 'y'], [CAPTURE, 'x']] as const) {
+    for (const [kind, directory] of [
+      [FINAL, 'y'],
+      [CAPTURE, 'x'],
+    ] as const) {
       const { received } = await transfer(a, b, kind, { directory, bytes: 123 });
       assert.deepEqual([lstat.mock.callCount(), received.filled[0]?.bytes], [0, 123]);
     }
   });
 
-  longTest('[VND30] [VND37] rsync sends from a snapshot to a node without a pool, and into a pool from such a node', async (t) => {
-    const { a, b, path, copy, copyOf, check } = await twoPools(t);
-    const c = await startNode(t, 'c');
-    fill(path);
-    a.engine.run('db', 'data');
-    await settle();
-    await transfer(a, c, CAPTURE);
-    shell(path, 'echo 111 1<>page; touch -t 202001010000 page');
-    const { sent } = await transfer(a, c, CAPTURE);
-    assert.equal(describeTree(c.engine.pathOf('data.skein-x')), describeTree(path));
-    assert.deepEqual([sent.progress?.totalBytes, a.engine.calls, besides(path)], [4, [], []]);
+  longTest(
+    '[VND30] [VND37] rsync sends from a snapshot to a node without a pool, and into a pool from such a node',
+    async (t) => {
+      const { a, b, path, copy, copyOf, check } = await twoPools(t);
+      const c = await startNode(t, 'c');
+      fill(path);
+      a.engine.run('db', 'data');
+      await settle();
+      await transfer(a, c, CAPTURE);
+      shell(path, 'echo 111 1<>page; touch -t 202001010000 page');
+      const { sent } = await transfer(a, c, CAPTURE);
+      assert.equal(describeTree(c.engine.pathOf('data.skein-x')), describeTree(path));
+      assert.deepEqual([sent.progress?.totalBytes, a.engine.calls, besides(path)], [4, [], []]);
 
-    await copy('x');
-    const { path: plain } = await c.engine.create('data');
-    shell(plain, WRITE_VICTIM);
-    await transfer(c, b, CAPTURE);
-    assert.deepEqual([describeTree(copyOf('x')), await check('x')], [describeTree(plain), 'sound']);
-    await copy('x');
-    await transfer(b, c, DIRECTORY, { sourceDirectory: 'x', directory: 'z' });
-    assert.equal(describeTree(c.engine.pathOf('data.skein-z')), describeTree(path));
-  });
+      await copy('x');
+      const { path: plain } = await c.engine.create('data');
+      shell(plain, WRITE_VICTIM);
+      await transfer(c, b, CAPTURE);
+      assert.deepEqual(
+        [describeTree(copyOf('x')), await check('x')],
+        [describeTree(plain), 'sound'],
+      );
+      await copy('x');
+      await transfer(b, c, DIRECTORY, { sourceDirectory: 'x', directory: 'z' });
+      assert.equal(describeTree(c.engine.pathOf('data.skein-z')), describeTree(path));
+    },
+  );
 
   longTest('[VND37] a node that knows no snapshots gets rsync', async (t) => {
     const { b, path, copy, copyOf } = await twoPools(t);
     const { serve } = Receiver.prototype;
-    t.mock.method(Receiver.prototype, 'serve', function (this: Receiver, ...[request, stream]: Parameters<typeof serve>) {
-      assert.notEqual(request.op, 'bases');
-      return request.op === 'status' ? stream.end('{}\n') : serve.call(this, request, stream);
-    });
+    t.mock.method(
+      Receiver.prototype,
+      'serve',
+      function (this: Receiver, ...[request, stream]: Parameters<typeof serve>) {
+        assert.notEqual(request.op, 'bases');
+        return request.op === 'status' ? stream.end('{}\n') : serve.call(this, request, stream);
+      },
+    );
     fill(path);
     await copy('x');
-    assert.deepEqual([besides(path), besides(copyOf('x'), 'received'), b.engine.calls], [[], [], []]);
+    assert.deepEqual(
+      [besides(path), besides(copyOf('x'), 'received'), b.engine.calls],
+      [[], [], []],
+    );
   });
 
-  longTest('[VND31] [VND37] a nested subvolume fails a copy, and a move takes its files along', async (t) => {
-    const { a, b, path, copyOf, attempt } = await twoPools(t);
-    shell(path, 'mkdir deep; btrfs subvolume create deep/inner; echo row >deep/inner/file');
-    assert.match(await attempt({}), /contains the btrfs subvolume "deep\/inner", which a snapshot would omit/);
-    for (const kind of [LIVE, FINAL]) await transfer(a, b, kind);
-    assert.equal(fs.readFileSync(join(copyOf('x'), 'deep/inner/file'), 'utf8'), 'row\n');
-    assert.deepEqual(besides(path), []);
-  });
+  longTest(
+    '[VND31] [VND37] a nested subvolume fails a copy, and a move takes its files along',
+    async (t) => {
+      const { a, b, path, copyOf, attempt } = await twoPools(t);
+      shell(path, 'mkdir deep; btrfs subvolume create deep/inner; echo row >deep/inner/file');
+      assert.match(
+        await attempt({}),
+        /contains the btrfs subvolume "deep\/inner", which a snapshot would omit/,
+      );
+      for (const kind of [LIVE, FINAL]) await transfer(a, b, kind);
+      assert.equal(fs.readFileSync(join(copyOf('x'), 'deep/inner/file'), 'utf8'), 'row\n');
+      assert.deepEqual(besides(path), []);
+    },
+  );
 
-  longTest('[VND35] a full standby refuses a snapshot, and keeps its copy and the base', async (t) => {
-    const { path, standby, copy, copyOf, attempt, check } = await twoPools(t, 512 * MIB);
-    shell(path, 'head -c 1M /dev/urandom >table');
-    await copy('x');
-    const before = describeTree(path);
-    const { bavail, bsize } = fs.statfsSync(standby.path);
-    shell(standby.path, `fallocate -l ${bavail * bsize - 90 * MIB} filler`);
-    shell(path, 'head -c 150M /dev/urandom >large');
-    assert.match(await attempt({ directory: 'y' }), /^node b: (?:the pool is too full|no space left)/);
-    assert.deepEqual([await check('x'), describeTree(copyOf('x'))], ['sound', before]);
-    shell(standby.path, 'rm filler; btrfs subvolume sync .; sync -f .');
-    fs.rmSync(join(path, 'large'));
-    assert.ok((await copy('y')) < MIB / 8);
-    assert.equal((await showSubvolume(copyOf('y')))?.isReadOnly, false);
-  });
+  longTest(
+    '[VND35] a full standby refuses a snapshot, and keeps its copy and the base',
+    async (t) => {
+      const { path, standby, copy, copyOf, attempt, check } = await twoPools(t, 512 * MIB);
+      shell(path, 'head -c 1M /dev/urandom >table');
+      await copy('x');
+      const before = describeTree(path);
+      const { bavail, bsize } = fs.statfsSync(standby.path);
+      shell(standby.path, `fallocate -l ${bavail * bsize - 90 * MIB} filler`);
+      shell(path, 'head -c 150M /dev/urandom >large');
+      assert.match(
+        await attempt({ directory: 'y' }),
+        /^node b: (?:the pool is too full|no space left)/,
+      );
+      assert.deepEqual([await check('x'), describeTree(copyOf('x'))], ['sound', before]);
+      shell(standby.path, 'rm filler; btrfs subvolume sync .; sync -f .');
+      fs.rmSync(join(path, 'large'));
+      assert.ok((await copy('y')) < MIB / 8);
+      assert.equal((await showSubvolume(copyOf('y')))?.isReadOnly, false);
+    },
+  );
 });
