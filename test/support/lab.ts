@@ -172,6 +172,18 @@ export class Lab implements Disposable {
     return tryRun('env', socket, ...skeinCommand(), ...args);
   }
 
+  /** Gives a worker with Docker a volume pool in a file. It is unmounted with the worker's engine. */
+  async addPool(hostname: string, size = '1G'): Promise<void> {
+    let last = '';
+    // The node's link opens a moment after it is ready.
+    await until(`node ${hostname} has a pool`, 60_000, async () => {
+      const { code, stderr } = await this.skein('node', 'pool', 'create', hostname, '--size', size);
+      last = stderr;
+      return code === 0 || !stderr.includes('is not connected');
+    });
+    if (last.includes('cannot ')) throw new Error(last);
+  }
+
   /** Starts a Skein worker of this name; `flags` say where its tasks run. */
   startWorker(hostname: string, ...flags: readonly string[]): Promise<Daemon> {
     // Published ports are another worker's, in a namespace of its own.

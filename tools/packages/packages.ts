@@ -109,7 +109,7 @@ function debianPackage(out: string, arch: string, common: Files): void {
     Depends:
       'libc6 (>= 2.34), libstdc++6, libgcc-s1, libatomic1, iproute2, nftables, conntrack, wireguard-tools',
     // For moves, standby copies and backups of volumes.
-    Recommends: 'rsync, restic',
+    Recommends: 'rsync, restic, btrfs-progs',
     'Installed-Size': Math.ceil(readFileSync(skein.from).length / 1024),
     Description: manifest.description,
   };

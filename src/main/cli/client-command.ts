@@ -110,12 +110,13 @@ export abstract class OutputCommand extends Command {
     flags: { readonly format: string },
     codec: Codec<T>,
     object: T,
+    more?: Readonly<Record<string, Json>>,
   ): Promise<void> {
     const format = forFlag('format', () => formatOf(flags.format));
     if (format.kind === 'template') {
       const { dockerFields } = await import('./present/docker-fields.ts');
       this.print(format.template.expand(dockerFields(codec, object)));
-    } else await this.showJson(flags, messageJson(codec, object));
+    } else await this.showJson(flags, { ...messageJson(codec, object), ...more });
   }
 
   protected async showJson(flags: { readonly format: string }, json: Json): Promise<void> {

@@ -17,6 +17,7 @@ const TOPICS = {
   image: { description: 'Manage the images that the cluster stores' },
   network: { description: 'Manage networks' },
   node: { description: 'Manage the nodes of the cluster' },
+  'node:pool': { description: "Manage a node's btrfs pool for large volumes" },
   registry: { description: 'Manage the credentials with which nodes pull images' },
   route: { description: 'List HTTP routes and split their requests between services' },
   secret: { description: 'Manage secrets for services' },

@@ -271,6 +271,10 @@ export class ManagerComponents {
       env,
       nodes: this.#nodeVolumes,
       reports: this.#volumeJobs,
+      pools: {
+        client: (id) => this.links.client(id, 'NodePools'),
+        onChange: this.#volumeJobs.setPool,
+      },
       warningsIn: (view) => {
         const gaps = new Gaps(view, this.#volumeJobs.abilitiesOf);
         return (volume) => gaps.warnings(volume, env.nowMs());

@@ -20,6 +20,8 @@ import { nodeNames } from './node-names.ts';
 import { addHost, addResponses, addTasks } from './node-series.ts';
 import { isReporter } from './reporter.ts';
 import type { MetricsSources } from './sources.ts';
+import { reportedPools } from '../problems/pools.ts';
+import { addPools } from './pool-series.ts';
 import { addVolumes } from './volume-series.ts';
 
 /** Both are well below Prometheus' default timeout of 10 s. */
@@ -117,12 +119,15 @@ export class Collector implements Disposable {
     await addServices(samples, store, stack);
     if (stack === '') await addNodes(samples, store);
     if (stack === '') store.view((view) => addRouteCertificates(samples, view));
-    const [list, judged, volumes] = await Promise.all([
+    const hasLeader = group().report().leader !== 0n;
+    const [list, judged, volumes, pools] = await Promise.all([
       this.#inTime('problems', this.#sources.problems.list()),
       this.#inTime('conditions', this.#sources.problems.conditions({ stack })),
-      group().report().leader === 0n ? [] : capturedVolumes(this.#sources),
+      hasLeader ? capturedVolumes(this.#sources) : [],
+      hasLeader && stack === '' ? this.#inTime('pools', reportedPools(this.#sources)) : [],
     ]);
     store.view((view) => addVolumes(samples, view, stack, volumes));
+    store.view((view) => addPools(samples, view, pools ?? []));
     addConditions(samples, judged?.conditions ?? []);
     if (list === undefined) return;
     const { problems } = list;

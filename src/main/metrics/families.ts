@@ -81,6 +81,14 @@ export const FAMILIES = {
     'kind',
   ],
   skein_volume_mirror_bytes: ["Disk space of a volume's local mirror.", ...VOLUME],
+  skein_pool_up: ["1 if a node's volume pool is mounted and can be used.", 'node'],
+  skein_pool_size_bytes: ["Size of a node's volume pool.", 'node'],
+  skein_pool_used_bytes: ['Space that data or metadata takes in a volume pool.', 'node', 'kind'],
+  skein_pool_free_bytes: [
+    'Space that data or metadata can still take in a volume pool.',
+    'node',
+    'kind',
+  ],
 
   // A manager.
   skein_build_info: [

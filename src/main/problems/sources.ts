@@ -16,6 +16,7 @@ import { nodeFaults } from './node-faults.ts';
 import { DownNodes } from './nodes.ts';
 import { oomKills } from './oom-kills.ts';
 import { brokenPaths } from './paths.ts';
+import { poolProblems } from './pools.ts';
 import { Ports } from './ports.ts';
 import { failingNftables, unusablePrograms } from './programs.ts';
 import { unreachableManagers } from './quorum.ts';
@@ -51,6 +52,7 @@ const sourcesOf = (context: ProblemsContext, hosts: Hosts): readonly ProblemSour
   networkRoutes(context),
   tunnelProblems(context),
   unusablePrograms(context),
+  poolProblems(context),
   new VolumeProblems(context),
   leftAnonymousVolumes(context),
   replacedFiles(context),

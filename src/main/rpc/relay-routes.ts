@@ -66,6 +66,7 @@ const PLACES: Readonly<Record<ServiceName, Places>> = {
   Alerts: { tcp: 'leader', socket: 'leader' },
   Backups: { tcp: 'leader', socket: 'leader' },
   NodeBackups: { tcp: 'here', socket: 'here' },
+  NodePools: { tcp: 'here', socket: 'here' },
   Tokens: { tcp: 'leader', socket: 'leader' },
   TokenSockets: { tcp: 'here', socket: 'here' },
   Volumes: { tcp: 'leader', socket: 'leader' },
@@ -106,6 +107,7 @@ const READ_AT_LEADER: ReadonlySet<string> = new Set([
   SERVICES.Control.GetNode.path,
   SERVICES.Control.ListNodes.path,
   SERVICES.Volumes.ListNamedVolumes.path,
+  SERVICES.Volumes.ListPools.path,
   SERVICES.Consequences.ListConsequences.path,
 ]);
 

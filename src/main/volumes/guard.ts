@@ -6,6 +6,7 @@ import {
   missingVolumeText,
   RECORD_LABEL,
 } from '../../shared/model/volume-guard.ts';
+import { POOL_LABEL } from '../../shared/model/pool.ts';
 import { isLocalVolume, isSticky } from '../../shared/model/volumes.ts';
 import type { Task } from '../../shared/wire/gen/objects.ts';
 import {
@@ -25,6 +26,7 @@ import { mountsOf } from '../../shared/model/docker-socket.ts';
 import { hasMountLabel } from '../../shared/model/mount-labels.ts';
 import { isSameMachine } from './machines.ts';
 import { guardedDirectories, mountsRecordOf } from './node-data/stored.ts';
+import { settingsOf } from './stored.ts';
 
 /** The task's directories that have held data on its host. */
 function recordedDirectoriesOf(view: View, row: TaskRow): readonly DataUse[] {
@@ -77,17 +79,20 @@ export function guardedTask(view: View, row: TaskRow): Task | undefined {
         bindOptions: MountBindOptions.create({ ...mount.bindOptions, createmountpoint: true }),
       };
     const record = isLocalVolume(mount) ? records.get(mount.source) : undefined;
-    return record === undefined ? mount : guarded(mount, record);
+    return record === undefined ? mount : guarded(view, mount, record);
   });
   const value = { ...runtime.value, mounts };
   return { ...task, spec: { ...task.spec, runtime: { case: 'container', value } } };
 }
 
-function guarded(mount: Mount, { id, value: record }: Stored<VolumeRecord>): Mount {
+function guarded(view: View, mount: Mount, { id, value: record }: Stored<VolumeRecord>): Mount {
   const options = mount.volumeOptions ?? MountVolumeOptions.create();
   // Without an epoch the node writes no marker. A loose volume changes nodes without a new one.
   const epoch = isSticky(record.mode) && { [EPOCH_LABEL]: String(record.epoch) };
-  const labels = { ...options.labels, [RECORD_LABEL]: id, ...epoch };
+  const { copies, backup } =
+    (record.state === VolumeRecordState.NEW && settingsOf(view, record)) || {};
+  const pool = ((copies?.count ?? 0) > 0 || backup !== undefined) && { [POOL_LABEL]: 'true' };
+  const labels = { ...options.labels, [RECORD_LABEL]: id, ...epoch, ...pool };
   const driverConfig =
     record.state === VolumeRecordState.NEW
       ? options.driverConfig

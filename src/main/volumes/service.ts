@@ -39,6 +39,7 @@ import {
   reset,
   setMode,
 } from './operations.ts';
+import { changePool, listPools, type PoolNodes } from './pools.ts';
 import { splitOf } from './split.ts';
 import { placeOf, updatePolicy, volumeRecords } from './stored.ts';
 import { confirmPlace } from './unconfirmed.ts';
@@ -52,6 +53,7 @@ export type VolumesContext = {
   readonly env: Env;
   readonly nodes: NodeVolumes;
   readonly reports: JobReports;
+  readonly pools: PoolNodes;
   /** The `protectionWarnings` of volumes. */
   readonly warningsIn?: (view: View) => (volume: NamedVolume) => readonly string[];
   /** Rejects unless every manager has the feature. */
@@ -97,6 +99,8 @@ export function volumesService(context: VolumesContext): Implementation {
       }),
     }),
     ListForeignWriters: () => ({ writers: store.view((view) => foreignWriters(view, nodes)) }),
+    ListPools: () => ({ pools: store.view((view) => listPools(view, reports)) }),
+    ChangePool: (request, _caller, { signal }) => changePool(context, request, signal),
     SetMode: (request) => changeMode(context, request),
     SetSettings: (request) => changeSettings(context, request),
     Move: async (request) => {

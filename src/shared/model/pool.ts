@@ -6,6 +6,9 @@ export type VolumePlace = 'pool' | 'docker';
 /** The pool is mounted in Docker's data root, so it belongs to the engine as the volumes do. */
 export const poolPathOf = (dockerRoot: string): string => `${dockerRoot}/skein-pool`;
 
+/** It exists if the host has a pool. */
+export const configFileOf = (dockerRoot: string): string => `${poolPathOf(dockerRoot)}.json`;
+
 export const pooledDataPath = (dockerRoot: string, name: string): string =>
   `${poolPathOf(dockerRoot)}/volumes/${name}/_data`;
 
@@ -42,3 +45,15 @@ export function localDataOf(volume: InspectedVolume): LocalData | undefined {
   );
   return isPooled ? { path: pooledDataPath(poolRoot, name), poolRoot } : undefined;
 }
+
+/** A volume label of a task's mount, from the leader: a new volume goes into the node's pool, if it has one. */
+export const POOL_LABEL = 'com.skein.volume.pool';
+
+/**
+ * What snapshots must leave for the volumes. btrfs takes some seconds to free a deleted snapshot's space, and
+ * the tasks keep writing meanwhile.
+ */
+export const poolReserves = (sizeBytes: number): { data: number; metadata: number } => ({
+  data: Math.min(2 ** 31, sizeBytes * 0.1),
+  metadata: Math.min(256 << 20, sizeBytes * 0.02),
+});

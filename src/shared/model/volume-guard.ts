@@ -27,6 +27,11 @@ export const missingVolumeText = (name: string, hostname: string): string =>
   `there and run "skein volume adopt ${name} ${hostname}", or start with an empty volume: ` +
   `skein volume reset ${name}`;
 
+/** The same for a volume whose pool cannot be used. It counts as missing, so that it can fail over. */
+export const unusablePoolText = (name: string, hostname: string, cause: string): string =>
+  `volume ${name}${CAUSE_WORDS.volumeMissing}${hostname}, so the task was not started: ${cause}. ` +
+  `Repair the pool, or use a copy: skein volume failover ${name}`;
+
 /** The same for a recorded directory. */
 export const missingDirectoryText = (path: string, hostname: string): string =>
   `directory ${path}${CAUSE_WORDS.volumeMissing}${hostname}, so the task was not started. Restore the data ` +

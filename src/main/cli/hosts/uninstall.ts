@@ -1,5 +1,6 @@
 /** What `node retire` does on the host. Each script can be repeated. */
 import { shellQuote } from '../../../shared/kit/shell-quote.ts';
+import { poolPathOf } from '../../../shared/model/pool.ts';
 import { SSH_ADDRESS_FILE } from '../../../shared/model/tokens.ts';
 import type { SshAddress } from '../../ssh/address.ts';
 import { runScript } from '../../ssh/script.ts';
@@ -55,25 +56,39 @@ echo "$said" >&2; exit 1`;
   await runScript(address, script, { action: 'leave the cluster', asRoot: true });
 }
 
+export const LIST_VOLUMES = `all=$(engine volume ls -f driver=local --format '{{.Name}}|{{.Mountpoint}}|{{.Label "com.skein.data-of"}}{{.Label "com.docker.stack.namespace"}}')
+echo "$all" | while IFS='|' read -r name path label; do
+  pooled=${poolPathOf('${path%/volumes/*}')}/volumes/$name
+  if [ -n "$label" ] || [ -f "\${path%/_data}/skein.json" ] || [ -f "$pooled/skein.json" ]; then echo "volume=$name"; fi
+done`;
+
 /** The Docker volumes that Skein has tracked or copied there, or that a stack has created. */
 export async function volumesOnHost(address: SshAddress): Promise<readonly string[]> {
-  const script = `${ENGINE}
-all=$(engine volume ls -f driver=local --format '{{.Name}}|{{.Mountpoint}}|{{.Label "com.skein.data-of"}}{{.Label "com.docker.stack.namespace"}}')
-echo "$all" | while IFS='|' read -r name path label; do
-  if [ -n "$label" ] || [ -f "\${path%/_data}/skein.json" ]; then echo "volume=$name"; fi
-done`;
+  const script = `${ENGINE}\n${LIST_VOLUMES}`;
   return valuesOf(
     await runScript(address, script, { action: 'list volumes', asRoot: true }),
     'volume',
   );
 }
 
+/** Docker does not delete the data of a volume in the pool. The pool itself stays (POOL10). */
+export const deleteVolumesScript = (names: readonly string[]): string =>
+  `pool=${poolPathOf("$(engine info --format '{{.DockerRootDir}}')")}
+[ ! -f "$pool.json" ] || sh "$pool.sh"
+for volume in ${names.map(shellQuote).join(' ')}; do
+  engine volume rm "$volume"
+  if [ -d "$pool/volumes/$volume" ]; then
+    find "$pool/volumes/$volume" -depth -type d -inum 256 -exec btrfs subvolume delete {} \\;
+    rm -rf "$pool/volumes/$volume"
+  fi
+done`;
+
 /** @param deletedVolumes undefined to keep all data */
 export async function uninstall(
   address: SshAddress,
   deletedVolumes: readonly string[] | undefined,
 ): Promise<void> {
-  const deletion = `for volume in ${deletedVolumes?.map(shellQuote).join(' ')}; do engine volume rm "$volume"; done
+  const deletion = `${deleteVolumesScript(deletedVolumes ?? [])}
 if [ -d ${STATE_DIR} ]; then find ${STATE_DIR}/ -xdev -mindepth 1 -delete; fi`;
   const script = `${ENGINE}
 for unit in ${UNITS}; do

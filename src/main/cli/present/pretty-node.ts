@@ -4,6 +4,7 @@ import { publicAddresses } from '../../../shared/model/public-addresses.ts';
 import { printedLines } from '../../../shared/kit/message-lines.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { RaftMemberStatusReachability } from '../../../shared/wire/gen/types.ts';
+import type { VolumePool } from '../../../shared/wire/gen/volume_jobs.ts';
 import { timeText, wordFor } from '../../../shared/spec/message-json.ts';
 import { availabilityWord, statusMessage, statusWord } from '../../../shared/client/node-text.ts';
 import { capitalized, entry, labelLines, section } from './pretty.ts';
@@ -19,7 +20,27 @@ function managerLines({ managerStatus }: Node): readonly string[] {
   ]);
 }
 
-export function prettyNode(node: Node): string {
+function poolLines(pool: VolumePool | undefined): readonly string[] {
+  if (pool === undefined) return [];
+  const size = (bytes: number): string => sizeText(bytes, 'spaced');
+  const space = (used: number, free: number): string => `${size(used)} used, ${size(free)} free`;
+  const isKnown = pool.sizeBytes > 0;
+  const isFile = pool.kind === 'file' && pool.fault === '';
+  return section('Volume Pool', [
+    ...entry(1, 'State', pool.fault === '' ? 'Ready' : 'Failed'),
+    ...entry(1, 'Message', pool.fault),
+    ...entry(1, capitalized(pool.kind), pool.source),
+    ...entry(1, 'Mount Point', pool.path),
+    ...(isKnown ? entry(1, 'Size', size(pool.sizeBytes)) : []),
+    ...(isKnown ? entry(1, 'Data', space(pool.dataBytes, pool.freeBytes)) : []),
+    ...(isKnown ? entry(1, 'Metadata', space(pool.metadataBytes, pool.metadataFreeBytes)) : []),
+    ...(isFile ? entry(1, 'Direct I/O', pool.hasDirectIo ? 'Yes' : 'No') : []),
+    ...(pool.unreservedBytes > 0 ? entry(1, 'Not Reserved', size(pool.unreservedBytes)) : []),
+    ...entry(1, 'Unused Data', pool.orphans.join(', ')),
+  ]);
+}
+
+export function prettyNode(node: Node, pool?: VolumePool): string {
   const { description, meta, spec } = node;
   const { platform, resources, engine, tlsInfo } = description ?? {};
   const plugins = Map.groupBy(engine?.plugins ?? [], ({ type }) => type);
@@ -44,6 +65,7 @@ export function prettyNode(node: Node): string {
       ...entry(1, 'CPUs', resources && resources.nanoCpus / 1e9),
       ...entry(1, 'Memory', resources && sizeText(resources.memoryBytes, 'docker')),
     ]),
+    ...poolLines(pool),
     ...section(
       'Plugins',
       [...plugins].flatMap(([type, each]) =>

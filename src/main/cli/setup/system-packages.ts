@@ -36,6 +36,12 @@ export const PROGRAMS: readonly (Requirement & { readonly feature: string })[] =
   { file: 'wg', name: 'wireguard-tools', feature: 'encrypted networks' },
   { file: 'rsync', name: 'rsync', feature: 'moves and copies of volumes' },
   { file: 'restic', name: 'restic', feature: 'backups of volumes' },
+  {
+    file: 'btrfs',
+    name: 'btrfs-progs',
+    renamed: { zypper: 'btrfsprogs' },
+    feature: 'volume pools',
+  },
 ];
 
 export const packageName = (

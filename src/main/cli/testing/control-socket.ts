@@ -22,6 +22,7 @@ import { ManagerFeatures } from '../../../shared/wire/gen/operations.ts';
 import { type JobReports, NO_REPORTS } from '../../volumes/moves/job-board.ts';
 import { mountsService } from '../../volumes/node-data/service.ts';
 import { NodeVolumes } from '../../volumes/node-volumes.ts';
+import { noLink } from '../../link/no-link.ts';
 import { volumesService } from '../../volumes/service.ts';
 import { Network, type Cluster, type Node } from '../../../shared/wire/gen/objects.ts';
 import {
@@ -79,6 +80,12 @@ function volumeServices(store: Store, reports?: Partial<JobReports>): readonly I
     env: realEnv,
     nodes,
     reports: { ...NO_REPORTS, ...reports },
+    pools: {
+      client: (id) => {
+        throw noLink(id);
+      },
+      onChange: () => undefined,
+    },
     requireSupport: () => Promise.resolve(),
   });
   const consequences = consequencesService({ store, nodes, reports: NO_REPORTS });

@@ -1,10 +1,13 @@
 /** `skein node inspect`. */
 import { Node } from '../../../shared/wire/gen/objects.ts';
+import { VolumePool } from '../../../shared/wire/gen/volume_jobs.ts';
+import { messageJson } from '../../../shared/spec/message-json.ts';
 import { prettyFlags } from '../../cli/client-command.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { InspectCommand, type InspectFlags } from '../../cli/inspect-command.ts';
 import { findNodeOrSelf } from '../../../shared/client/lookup.ts';
 import { prettyNode } from '../../cli/present/pretty-node.ts';
+import { poolOf } from '../../cli/volume/pool.ts';
 
 export class NodeInspectCommand extends InspectCommand {
   static override summary = 'Show details of nodes';
@@ -21,7 +24,8 @@ export class NodeInspectCommand extends InspectCommand {
     flags: InspectFlags,
   ): Promise<void> {
     const node = await findNodeOrSelf(cluster, reference);
-    if (flags.pretty) this.terminal.out(prettyNode(node));
-    else await this.show(flags, Node, node);
+    const pool = await poolOf(cluster, node.id);
+    if (flags.pretty) this.terminal.out(prettyNode(node, pool));
+    else await this.show(flags, Node, node, pool && { pool: messageJson(VolumePool, pool) });
   }
 }

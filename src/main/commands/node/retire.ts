@@ -4,6 +4,7 @@ import type { Cluster } from '../../../shared/client/cluster.ts';
 import { nodeName } from '../../../shared/client/diagnosis.ts';
 import { findNode } from '../../../shared/client/lookup.ts';
 import { isEngineNode } from '../../../shared/model/engines.ts';
+import { printable } from '../../../shared/restic/output.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { argument } from '../../cli/arguments.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
@@ -25,6 +26,7 @@ import { warningsOf } from '../../cli/present/plan.ts';
 import { recordHosts } from '../../cli/remote/context-hosts.ts';
 import { inspectHost } from '../../cli/setup/facts.ts';
 import { checkDrain } from '../../cli/volume/drain.ts';
+import { poolOf } from '../../cli/volume/pool.ts';
 import { timeoutMsOf } from '../../cli/wait.ts';
 import type { SshAddress } from '../../ssh/address.ts';
 
@@ -79,6 +81,7 @@ export class NodeRetireCommand extends ClientCommand {
       if (node.managerStatus !== undefined) terminal.err(twoManagersWarning(managers.length));
       terminal.err(await accessWarnings(cluster, [node], true));
       const retirement = { node, host, locator, force, deletesData, timeoutMs, terminal };
+      const pool = host && (await poolOf(cluster, node.id));
       const consequence = await consequenceOf(retirement);
       if (flags.yes) terminal.err(`${consequence}\n`);
       await confirm(flags, consequence);
@@ -96,6 +99,10 @@ export class NodeRetireCommand extends ClientCommand {
       if (volumes.length > 0)
         this.print(
           `Volumes ${deletesData ? 'deleted from' : 'kept on'} the host: ${volumes.join(', ')}`,
+        );
+      if (pool !== undefined)
+        this.print(
+          `The volume pool on ${printable(pool.source)} stays on the host, mounted at ${printable(pool.path)}.`,
         );
       terminal.err(await recordHosts(socket, [{ node, role: 'removed' }]));
     });

@@ -122,6 +122,13 @@ export class JobBoard implements JobReports {
   readonly abilitiesOf = (nodeId: string): VolumeAbilities | undefined =>
     this.#feed.get(nodeId) ? this.#reports.get(nodeId)?.abilities : undefined;
 
+  readonly setPool = (nodeId: string, pool: VolumeAbilities['pool']): void => {
+    const report = this.#reports.get(nodeId);
+    if (report?.abilities === undefined) return;
+    this.#reports.set(nodeId, { ...report, abilities: { ...report.abilities, pool } });
+    this.#notify();
+  };
+
   readonly sizeOf = (nodeId: string, name: string): number | undefined =>
     this.#reports.get(nodeId)?.sizes.get(name);
 

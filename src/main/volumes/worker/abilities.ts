@@ -12,7 +12,7 @@ const may = (path: string, mode: number): Promise<boolean> =>
   );
 
 /** Empty if there is none. Only root can keep the owners of files. */
-async function problemOf(
+export async function problemOf(
   { root, isRootless }: EngineStorage,
   isCompanion: boolean,
 ): Promise<string> {

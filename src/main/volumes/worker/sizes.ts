@@ -1,6 +1,9 @@
 /** Measures volumes of any size with `du`: one at a time, at low priority, and more rarely the longer that takes. */
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { run, RunError } from '../../../shared/host/run.ts';
+import { hasPool } from '../../../shared/host/pool/has-pool.ts';
+import { pooledDataPath } from '../../../shared/model/pool.ts';
 import type { MeasuredVolume } from '../../../shared/wire/gen/volume_jobs.ts';
 
 const EVERY_MS = 10 * 60_000;
@@ -22,6 +25,13 @@ async function diskUsage(path: string, signal: AbortSignal): Promise<number | un
   }).catch((error: unknown) => (error instanceof RunError ? error.stdout : ''));
   const kib = /^\d+/.exec(stdout)?.[0];
   return kib === undefined ? undefined : Number(kib) * 1024;
+}
+
+/** Docker keeps a volume's options in a file. Only a volume with options can be in the pool. */
+async function dataPathOf(root: string, name: string): Promise<string> {
+  const own = join(root, 'volumes', name);
+  const isPooled = (await hasPool(root)) && existsSync(join(own, 'opts.json'));
+  return isPooled ? pooledDataPath(root, name) : join(own, '_data');
 }
 
 export class VolumeSizes {
@@ -54,7 +64,7 @@ export class VolumeSizes {
     for (const name of this.#names) {
       const [known, startMs] = [this.#sizes.get(name), performance.now()];
       if (known !== undefined && startMs < known.dueMs) continue;
-      const bytes = await diskUsage(join(root, 'volumes', name, '_data'), signal);
+      const bytes = await diskUsage(await dataPathOf(root, name), signal);
       if (signal.aborted) break;
       const everyMs = known?.bytes === undefined ? FIRST_AGAIN_MS : EVERY_MS;
       const dueMs = startMs + Math.max(everyMs, IDLE_FACTOR * (performance.now() - startMs));

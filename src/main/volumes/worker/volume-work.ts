@@ -17,6 +17,7 @@ import type { Implementation } from '../../rpc/service.ts';
 import { abilitiesOf } from './abilities.ts';
 import { makeLastCopies } from './last-copies.ts';
 import { nodeBackups } from './node-backups.ts';
+import { NodePool } from './node-pool.ts';
 import { VolumeSizes } from './sizes.ts';
 import { VolumeThread } from './volume-thread.ts';
 import type { LeaseRequest } from '../../../shared/model/volume-failover.ts';
@@ -62,6 +63,8 @@ export class VolumeWork {
   readonly services: readonly Implementation[];
   readonly #options: VolumeWorkOptions;
   readonly #sizes = new VolumeSizes(() => this.#onChange());
+  /** Undefined in a companion. */
+  readonly #pool: NodePool | undefined;
   #onChange: () => void = () => undefined;
   /** That of the last session, if it has named this node as the home of a volume. */
   #leader: ServiceClient<'VolumeJobs'> | undefined;
@@ -79,7 +82,10 @@ export class VolumeWork {
       onStatuses: () => this.#onChange(),
       log,
     });
-    this.services = [nodeBackups((...call) => this.thread.request(...call))];
+    if (markersDir !== undefined)
+      this.#pool = new NodePool({ engineSocket, onChange: () => this.#onChange(), log });
+    const backups = nodeBackups((...call) => this.thread.request(...call));
+    this.services = this.#pool === undefined ? [backups] : [backups, this.#pool.service];
   }
 
   /** Runs until the signal aborts, and never rejects. Jobs continue afterwards. */
@@ -134,6 +140,7 @@ export class VolumeWork {
     const now = await abilitiesOf(storage, { port, isCompanion: markersDir === undefined });
     const before = sent?.freeBytes ?? 0;
     const isSimilar = Math.abs(now.freeBytes - before) < before * FREE_SHARE;
-    return isSimilar ? { ...now, freeBytes: before } : now;
+    const pool = now.problem === '' ? await this.#pool?.status(storage.root ?? '') : undefined;
+    return { ...now, freeBytes: isSimilar ? before : now.freeBytes, pool };
   }
 }

@@ -1,7 +1,6 @@
 /** The file in Docker's data root that says that the host has a pool, and on what. */
 import * as v from 'valibot';
-import { codeOf } from '../../kit/why.ts';
-import { poolPathOf } from '../../model/pool.ts';
+import { configFileOf } from '../../model/pool.ts';
 import { readText, writeFileAtomic } from '../files.ts';
 
 const Config = v.object({
@@ -14,15 +13,10 @@ const Config = v.object({
 
 export type PoolConfig = v.InferOutput<typeof Config>;
 
-export const configFileOf = (dockerRoot: string): string => `${poolPathOf(dockerRoot)}.json`;
-
-/** Undefined if there is no pool, or this user may not enter Docker's directory. @throws if the file is damaged */
+/** Undefined if there is no pool. @throws if the file is damaged */
 export async function readConfig(dockerRoot: string): Promise<PoolConfig | undefined> {
   const file = configFileOf(dockerRoot);
-  const text = await readText(file).catch((error: unknown) => {
-    if (codeOf(error) === 'EACCES') return undefined;
-    throw error;
-  });
+  const text = await readText(file);
   if (text === undefined) return undefined;
   const parsed = v.safeParse(v.pipe(v.string(), v.parseJson(), Config), text);
   if (!parsed.success) throw new Error(`cannot read ${file}: it is damaged`);

@@ -12,7 +12,7 @@ const MOUNTS: Readonly<Record<PoolConfig['kind'], string>> = {
 loop=$(losetup --find --show --nooverlap --sector-size 4096 "$source")
 # A mounted device is detached only when it is unmounted.
 trap 'losetup --detach "$loop"' EXIT
-losetup --direct-io=on "$loop" || echo "continuing without direct I/O"
+losetup --direct-io=on "$loop" 2>&1 || echo "continuing without direct I/O"
 # Otherwise fstrim gives the file's reserved space back to the host.
 echo 0 >"/sys/block/\${loop#/dev/}/queue/discard_max_bytes"
 mount -t btrfs -o noatime,nodiscard "$loop" "$pool"

@@ -1,11 +1,14 @@
 /** The directories of volumes in a mounted pool. */
-import { chown, lstat, mkdir, rename, rm } from 'node:fs/promises';
+import { access, chown, constants, lstat, mkdir, rename, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { locks } from 'node:worker_threads';
+import { whyOf } from '../../kit/why.ts';
 import { poolPathOf } from '../../model/pool.ts';
 import { ifExists, isEmpty, syncDirectory } from '../files.ts';
-import { TemporaryError } from '../tasks/errors.ts';
 import { createSubvolume, deleteSubvolumes, isOnBtrfs } from './btrfs.ts';
+import { mountPool } from './mount.ts';
+
+export const isVolumeName = (name: string): boolean => /^[a-z\d][\w.-]*$/i.test(name);
 
 export class Pool {
   readonly dockerRoot: string;
@@ -27,16 +30,30 @@ export class Pool {
     return isOnBtrfs(this.volumesPath);
   }
 
-  /** @throws TemporaryError, so that nothing takes a volume of the pool for missing or empty */
+  /** Mounts it if necessary. @throws if that fails, so that nothing takes a volume in it for missing or empty */
   async requireMounted(): Promise<void> {
+    if (await this.isMounted()) return;
+    const failure = await mountPool(this.dockerRoot).then(
+      () => 'another file system is mounted there',
+      whyOf,
+    );
     if (!(await this.isMounted()))
-      throw new TemporaryError(`the volume pool ${this.path} is not mounted`);
+      throw new Error(`the volume pool ${this.path} is not mounted: ${failure.split('\n')[0]}`);
+  }
+
+  /** btrfs becomes read-only after an error of its disk. */
+  async requireWritable(): Promise<void> {
+    await this.requireMounted();
+    await access(this.volumesPath, constants.W_OK).catch((cause: unknown) => {
+      throw new Error(`the volume pool ${this.path} is read-only; see "dmesg" on its host`, {
+        cause,
+      });
+    });
   }
 
   /** It has `_data`, the marker, and the volume's snapshots. */
   directoryOf(name: string): string {
-    if (!/^[a-z\d][\w.-]*$/i.test(name))
-      throw new Error(`invalid volume name ${JSON.stringify(name)}`);
+    if (!isVolumeName(name)) throw new Error(`invalid volume name ${JSON.stringify(name)}`);
     return join(this.volumesPath, name);
   }
 

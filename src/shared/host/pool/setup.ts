@@ -16,12 +16,14 @@ import { join } from 'node:path';
 import { locks } from 'node:worker_threads';
 import { sizeText } from '../../kit/size-text.ts';
 import { whyOf } from '../../kit/why.ts';
+import { configFileOf } from '../../model/pool.ts';
 import { ifExists, isEmpty, syncDirectory } from '../files.ts';
 import { RunError } from '../run.ts';
-import { btrfs, isOnBtrfs, runTool } from './btrfs.ts';
-import { configFileOf, type PoolConfig, readConfig, writeConfig } from './config.ts';
+import { btrfs, isOnBtrfs, runTool, usageOf } from './btrfs.ts';
+import { type PoolConfig, readConfig, writeConfig } from './config.ts';
 import { requireEmptyDevice } from './device.ts';
-import { mountPool, scriptFileOf, writeScript } from './mount.ts';
+import { scriptFileOf, writeScript } from './mount.ts';
+import type { PooledNames } from './orphans.ts';
 import { Pool } from './pool.ts';
 
 export const POOL_BYTES_MIN = 256 << 20;
@@ -52,6 +54,21 @@ export async function requireBtrfs(table = '/proc/filesystems'): Promise<void> {
     if (!(error instanceof RunError) || error.failure !== 'missing') throw error;
     throw new Error('btrfs-progs is not installed; run "apt install btrfs-progs" there');
   });
+}
+
+/** Of the topmost mount that has the path. */
+async function mountField(path: string, field: 'SOURCE' | 'OPTIONS'): Promise<string> {
+  const lines = await runTool('findmnt', ['--noheadings', '--output', field, '--target', path]);
+  return lines.trim().split('\n').at(-1) ?? '';
+}
+
+/** A failover relies on btrfs's checksums to notice a damaged copy. */
+export async function requireChecksums(path: string): Promise<void> {
+  const option = /\bnodata(?:cow|sum)\b/.exec(await mountField(path, 'OPTIONS'))?.[0];
+  if (option !== undefined)
+    throw new Error(
+      `${path} is mounted with ${option}, which turns checksums off; remove that option`,
+    );
 }
 
 /** The bytes of a pool's file for which the host's disk has no space reserved. */
@@ -122,28 +139,44 @@ async function useDirectory(pool: Pool, path: string): Promise<PoolConfig> {
   if (!(await isEmpty(source))) throw new Error(`${path} is not empty; use a new directory in it`);
   if (`${source}/`.startsWith(`${pool.dockerRoot}/`))
     throw new Error(`${path} is in Docker's data directory; use a directory outside it`);
+  await requireChecksums(source);
   await mkdir(join(source, 'volumes'), { mode: 0o700 });
   await syncDirectory(source);
   return { kind: 'directory', source };
 }
 
 /** Leaves a device as empty as it was, so that the command can be repeated. The pool must have no data. */
-async function dismantle(pool: Pool, { kind, source, uuid }: PoolConfig): Promise<void> {
-  await forget(pool);
+async function dismantle(pool: Pool, config: PoolConfig): Promise<void> {
+  const { kind, source } = config;
+  // Since a reboot, the device may have another path.
+  const device = (await pool.isMounted()) ? await mountField(pool.path, 'SOURCE') : source;
+  await forget(pool, config);
   if (kind === 'file') await rm(source);
   else if (kind === 'directory') await rmdir(join(source, 'volumes'));
-  else await runTool('wipefs', ['--all', (await runTool('findfs', [`UUID=${uuid}`])).trim()]);
+  else await runTool('wipefs', ['--all', '--types', 'btrfs', device]);
 }
 
-async function forget({ dockerRoot, path }: Pool): Promise<void> {
-  await ifExists(rmdir(path));
+/** Without its configuration, no other thread mounts it again. */
+async function forget(pool: Pool, config: PoolConfig): Promise<void> {
+  const { dockerRoot, path } = pool;
   await rm(configFileOf(dockerRoot), { force: true });
+  try {
+    if (await pool.isMounted()) await runTool('umount', [path]);
+  } catch (error) {
+    await writeConfig(dockerRoot, config);
+    throw error;
+  }
+  await ifExists(rmdir(path));
   await rm(scriptFileOf(dockerRoot), { force: true });
   await syncDirectory(dockerRoot);
 }
 
-/** Formats and mounts it (POOL5). */
-export const createPool = (dockerRoot: string, wanted: PoolSource): Promise<void> =>
+/** Formats and mounts it (POOL5). @param finish if it throws, the pool is removed again */
+export const createPool = (
+  dockerRoot: string,
+  wanted: PoolSource,
+  finish?: (pool: Pool) => Promise<void>,
+): Promise<void> =>
   changingPool(dockerRoot, async () => {
     const pool = new Pool(dockerRoot);
     const existing = await readConfig(dockerRoot);
@@ -159,7 +192,8 @@ export const createPool = (dockerRoot: string, wanted: PoolSource): Promise<void
     try {
       await writeScript(dockerRoot, config);
       await writeConfig(dockerRoot, config);
-      await mountPool(dockerRoot);
+      await pool.requireMounted();
+      await finish?.(pool);
     } catch (error) {
       await dismantle(pool, config);
       throw error;
@@ -177,7 +211,10 @@ export const growPool = (dockerRoot: string, bytes: number | undefined): Promise
     if (kind === 'file') await growFile(source, bytes);
     else if (bytes !== undefined)
       throw new Error(`it has the size of ${source}; enlarge the device, and leave out --size`);
+    const before = await usageOf(pool.path);
     await btrfs(['filesystem', 'resize', 'max', pool.path]);
+    if (kind === 'device' && (await usageOf(pool.path)).sizeBytes === before.sizeBytes)
+      throw new Error(`it already fills ${source}; enlarge the device first`);
   });
 
 async function growFile(file: string, bytes: number | undefined): Promise<void> {
@@ -198,21 +235,25 @@ async function requireConfig(dockerRoot: string): Promise<PoolConfig> {
 
 /**
  * Removes an empty pool. One that cannot be mounted is only forgotten, since it may have data.
- * The caller checks that Docker has no volume in it.
  * @returns the file, device or directory if it was left as it is
  */
-export const removePool = (dockerRoot: string): Promise<string | undefined> =>
+export const removePool = (dockerRoot: string, pooled: PooledNames): Promise<string | undefined> =>
   changingPool(dockerRoot, async () => {
     const pool = new Pool(dockerRoot);
     const config = await requireConfig(dockerRoot);
+    const names = [...(await pooled())].toSorted();
+    if (names.length > 0)
+      throw new Error(
+        `it has the volumes ${names.join(', ')}; move them out of the pool, or remove them`,
+      );
     if (!(await pool.isMounted())) {
-      await forget(pool);
+      await forget(pool, config);
       return config.source;
     }
     for (const path of [pool.volumesPath, pool.removedPath])
-      if (!(await isEmpty(path))) throw new Error(`${path} still has data; delete that first`);
+      if (!(await isEmpty(path)))
+        throw new Error(`${path} has data that no volume uses; see "skein node pool prune"`);
     await ifExists(rmdir(pool.removedPath));
-    await runTool('umount', [pool.path]);
     await dismantle(pool, config);
     return undefined;
   });

@@ -2,7 +2,7 @@
 import type Docker from 'dockerode';
 import { localDataOf, pooledOptions } from '../../model/pool.ts';
 import { call, callOptional } from '../docker/calls.ts';
-import { readConfig } from './config.ts';
+import { hasPool } from './has-pool.ts';
 import { Pool } from './pool.ts';
 
 const roots = new WeakMap<Docker, string>();
@@ -14,7 +14,7 @@ export async function configuredPool(docker: Docker): Promise<Pool | undefined> 
     const info: { DockerRootDir?: string } = await call(() => docker.info());
     roots.set(docker, (root = info.DockerRootDir ?? ''));
   }
-  return root === '' || (await readConfig(root)) === undefined ? undefined : new Pool(root);
+  return root !== '' && (await hasPool(root)) ? new Pool(root) : undefined;
 }
 
 type Order = { readonly docker: Docker; readonly name: string; readonly abortSignal: AbortSignal };

@@ -8,6 +8,7 @@ import { parseImageReference } from '../image-reference.ts';
 import { TEMPLATE_LIMITS } from '../../template/budget.ts';
 import { TemplateError } from '../../template/error.ts';
 import { expandContainerSpec, templateContext } from '../templates.ts';
+import { POOL_LABEL } from '../pool.ts';
 import { EPOCH_LABEL, RECORD_LABEL } from '../volume-guard.ts';
 import { MODE_LABEL, parseMode, VOLUME_MODES } from '../volumes.ts';
 import {
@@ -165,7 +166,7 @@ function* volumeLabelProblems(path: Path, labels: Readonly<Record<string, string
       `volume label ${MODE_LABEL}: ${goQuote(mode)} is not a mode; use one of ${VOLUME_MODES.join(', ')}`,
     );
   }
-  for (const label of [RECORD_LABEL, EPOCH_LABEL]) {
+  for (const label of [RECORD_LABEL, EPOCH_LABEL, POOL_LABEL]) {
     if (Object.hasOwn(labels, label))
       yield invalid(path, `volume label ${label} is reserved for the leader; remove it`);
   }

@@ -3856,6 +3856,32 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['nodes', 'nodes', 2, 'skein.v1.NodeVolumeAbilities', 'repeated'],
     ['owners', 'owners', 3, 'map<string,string>', 'map'],
   ],
+  'skein.v1.ListPoolsRequest': [],
+  'skein.v1.PoolOfNode': [
+    ['node_id', 'nodeId', 1, 'string', 'optional'],
+    ['hostname', 'hostname', 2, 'string', 'optional'],
+    ['pool', 'pool', 3, 'skein.v1.VolumePool', 'optional'],
+  ],
+  'skein.v1.ListPoolsResponse': [['pools', 'pools', 1, 'skein.v1.PoolOfNode', 'repeated']],
+  'skein.v1.CreatePool': [
+    ['file_bytes', 'fileBytes', 1, 'uint64', 'oneof:source'],
+    ['device', 'device', 2, 'string', 'oneof:source'],
+    ['directory', 'directory', 3, 'string', 'oneof:source'],
+  ],
+  'skein.v1.GrowPool': [['file_bytes', 'fileBytes', 1, 'uint64', 'optional']],
+  'skein.v1.PrunePool': [['paths', 'paths', 1, 'string', 'repeated']],
+  'skein.v1.RemovePool': [],
+  'skein.v1.ChangePoolRequest': [
+    ['node_id', 'nodeId', 1, 'string', 'optional'],
+    ['create', 'create', 2, 'skein.v1.CreatePool', 'oneof:change'],
+    ['grow', 'grow', 3, 'skein.v1.GrowPool', 'oneof:change'],
+    ['prune', 'prune', 4, 'skein.v1.PrunePool', 'oneof:change'],
+    ['remove', 'remove', 5, 'skein.v1.RemovePool', 'oneof:change'],
+  ],
+  'skein.v1.ChangePoolResponse': [
+    ['pool', 'pool', 1, 'skein.v1.VolumePool', 'optional'],
+    ['kept_source', 'keptSource', 2, 'string', 'optional'],
+  ],
   'skein.v1.SetVolumeModeRequest': [
     ['name', 'name', 1, 'string', 'optional'],
     ['mode', 'mode', 2, 'skein.v1.VolumeMode', 'optional'],

@@ -10,7 +10,7 @@ import {
   type Writer,
 } from '../runtime.ts';
 import { Timestamp } from './well-known.ts';
-import { VolumeAbilities, VolumeCaptures, VolumeProgress } from './volume_jobs.ts';
+import { VolumeAbilities, VolumeCaptures, VolumePool, VolumeProgress } from './volume_jobs.ts';
 import {
   RestoreProof,
   VolumeMode,
@@ -681,6 +681,449 @@ export const ListNamedVolumesResponse: Codec<ListNamedVolumesResponse> = {
       volumes: _volumes,
       nodes: _nodes,
       owners: _owners,
+    };
+  },
+};
+
+export type ListPoolsRequest = {};
+
+const KNOWN_ListPoolsRequest: ReadonlySet<number> = new Set([]);
+export const ListPoolsRequest: Codec<ListPoolsRequest> = {
+  name: 'skein.v1.ListPoolsRequest',
+  create(_init: Init<ListPoolsRequest> = {}): ListPoolsRequest {
+    return {};
+  },
+  encode: (message) => encodeWith(ListPoolsRequest.write, message),
+  decode: (bytes) => decodeWith('skein.v1.ListPoolsRequest', ListPoolsRequest.read, bytes),
+  write(_w: Writer, _m: ListPoolsRequest): void {},
+  read(r: Reader, end: number): ListPoolsRequest {
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        default:
+          r.skip(tag, KNOWN_ListPoolsRequest);
+      }
+    }
+    return {};
+  },
+};
+
+export type PoolOfNode = {
+  readonly nodeId: string;
+  readonly hostname: string;
+  readonly pool: VolumePool;
+};
+
+const KNOWN_PoolOfNode: ReadonlySet<number> = new Set([1, 2, 3]);
+export const PoolOfNode: Codec<PoolOfNode> = {
+  name: 'skein.v1.PoolOfNode',
+  create(init: Init<PoolOfNode> = {}): PoolOfNode {
+    return {
+      nodeId: init.nodeId ?? '',
+      hostname: init.hostname ?? '',
+      pool: VolumePool.create(init.pool),
+    };
+  },
+  encode: (message) => encodeWith(PoolOfNode.write, message),
+  decode: (bytes) => decodeWith('skein.v1.PoolOfNode', PoolOfNode.read, bytes),
+  write(w: Writer, m: PoolOfNode): void {
+    let mark = 0;
+    mark = w.length;
+    VolumePool.write(w, m.pool);
+    w.close(mark);
+    w.varint(26);
+    if (m.hostname !== '') {
+      w.string(m.hostname);
+      w.varint(18);
+    }
+    if (m.nodeId !== '') {
+      w.string(m.nodeId);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): PoolOfNode {
+    let inner = 0;
+    let _nodeId: string = '';
+    let _hostname: string = '';
+    let _pool: VolumePool | undefined;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _nodeId = r.string();
+          break;
+        case 18:
+          _hostname = r.string();
+          break;
+        case 26:
+          _pool = VolumePool.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
+        default:
+          r.skip(tag, KNOWN_PoolOfNode);
+      }
+    }
+    return {
+      nodeId: _nodeId,
+      hostname: _hostname,
+      pool: _pool ?? VolumePool.create(),
+    };
+  },
+};
+
+export type ListPoolsResponse = {
+  readonly pools: readonly PoolOfNode[];
+};
+
+const KNOWN_ListPoolsResponse: ReadonlySet<number> = new Set([1]);
+export const ListPoolsResponse: Codec<ListPoolsResponse> = {
+  name: 'skein.v1.ListPoolsResponse',
+  create(init: Init<ListPoolsResponse> = {}): ListPoolsResponse {
+    return {
+      pools: (init.pools ?? []).map((v) => PoolOfNode.create(v)),
+    };
+  },
+  encode: (message) => encodeWith(ListPoolsResponse.write, message),
+  decode: (bytes) => decodeWith('skein.v1.ListPoolsResponse', ListPoolsResponse.read, bytes),
+  write(w: Writer, m: ListPoolsResponse): void {
+    let mark = 0;
+    for (let i = m.pools.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      PoolOfNode.write(w, m.pools[i]!);
+      w.close(mark);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): ListPoolsResponse {
+    let inner = 0;
+    const _pools: PoolOfNode[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _pools.push(PoolOfNode.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        default:
+          r.skip(tag, KNOWN_ListPoolsResponse);
+      }
+    }
+    return {
+      pools: _pools,
+    };
+  },
+};
+
+export type CreatePool = {
+  readonly source:
+    | { readonly case: 'fileBytes'; readonly value: number }
+    | { readonly case: 'device'; readonly value: string }
+    | { readonly case: 'directory'; readonly value: string }
+    | undefined;
+};
+
+const KNOWN_CreatePool: ReadonlySet<number> = new Set([1, 2, 3]);
+export const CreatePool: Codec<CreatePool> = {
+  name: 'skein.v1.CreatePool',
+  create(init: Init<CreatePool> = {}): CreatePool {
+    return {
+      source:
+        init.source?.case === 'fileBytes'
+          ? { case: 'fileBytes', value: init.source.value }
+          : init.source?.case === 'device'
+            ? { case: 'device', value: init.source.value }
+            : init.source?.case === 'directory'
+              ? { case: 'directory', value: init.source.value }
+              : undefined,
+    };
+  },
+  encode: (message) => encodeWith(CreatePool.write, message),
+  decode: (bytes) => decodeWith('skein.v1.CreatePool', CreatePool.read, bytes),
+  write(w: Writer, m: CreatePool): void {
+    if (m.source?.case === 'directory') {
+      w.string(m.source.value);
+      w.varint(26);
+    }
+    if (m.source?.case === 'device') {
+      w.string(m.source.value);
+      w.varint(18);
+    }
+    if (m.source?.case === 'fileBytes') {
+      w.varint(m.source.value);
+      w.varint(8);
+    }
+  },
+  read(r: Reader, end: number): CreatePool {
+    let _source: CreatePool['source'];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 8:
+          _source = { case: 'fileBytes', value: r.varint() };
+          break;
+        case 18:
+          _source = { case: 'device', value: r.string() };
+          break;
+        case 26:
+          _source = { case: 'directory', value: r.string() };
+          break;
+        default:
+          r.skip(tag, KNOWN_CreatePool);
+      }
+    }
+    return {
+      source: _source,
+    };
+  },
+};
+
+export type GrowPool = {
+  readonly fileBytes: number;
+};
+
+const KNOWN_GrowPool: ReadonlySet<number> = new Set([1]);
+export const GrowPool: Codec<GrowPool> = {
+  name: 'skein.v1.GrowPool',
+  create(init: Init<GrowPool> = {}): GrowPool {
+    return {
+      fileBytes: init.fileBytes ?? 0,
+    };
+  },
+  encode: (message) => encodeWith(GrowPool.write, message),
+  decode: (bytes) => decodeWith('skein.v1.GrowPool', GrowPool.read, bytes),
+  write(w: Writer, m: GrowPool): void {
+    if (m.fileBytes !== 0) {
+      w.varint(m.fileBytes);
+      w.varint(8);
+    }
+  },
+  read(r: Reader, end: number): GrowPool {
+    let _fileBytes: number = 0;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 8:
+          _fileBytes = r.varint();
+          break;
+        default:
+          r.skip(tag, KNOWN_GrowPool);
+      }
+    }
+    return {
+      fileBytes: _fileBytes,
+    };
+  },
+};
+
+export type PrunePool = {
+  readonly paths: readonly string[];
+};
+
+const KNOWN_PrunePool: ReadonlySet<number> = new Set([1]);
+export const PrunePool: Codec<PrunePool> = {
+  name: 'skein.v1.PrunePool',
+  create(init: Init<PrunePool> = {}): PrunePool {
+    return {
+      paths: [...(init.paths ?? [])],
+    };
+  },
+  encode: (message) => encodeWith(PrunePool.write, message),
+  decode: (bytes) => decodeWith('skein.v1.PrunePool', PrunePool.read, bytes),
+  write(w: Writer, m: PrunePool): void {
+    for (let i = m.paths.length - 1; i >= 0; i -= 1) {
+      w.string(m.paths[i]!);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): PrunePool {
+    const _paths: string[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _paths.push(r.string());
+          break;
+        default:
+          r.skip(tag, KNOWN_PrunePool);
+      }
+    }
+    return {
+      paths: _paths,
+    };
+  },
+};
+
+export type RemovePool = {};
+
+const KNOWN_RemovePool: ReadonlySet<number> = new Set([]);
+export const RemovePool: Codec<RemovePool> = {
+  name: 'skein.v1.RemovePool',
+  create(_init: Init<RemovePool> = {}): RemovePool {
+    return {};
+  },
+  encode: (message) => encodeWith(RemovePool.write, message),
+  decode: (bytes) => decodeWith('skein.v1.RemovePool', RemovePool.read, bytes),
+  write(_w: Writer, _m: RemovePool): void {},
+  read(r: Reader, end: number): RemovePool {
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        default:
+          r.skip(tag, KNOWN_RemovePool);
+      }
+    }
+    return {};
+  },
+};
+
+export type ChangePoolRequest = {
+  readonly nodeId: string;
+  readonly change:
+    | { readonly case: 'create'; readonly value: CreatePool }
+    | { readonly case: 'grow'; readonly value: GrowPool }
+    | { readonly case: 'prune'; readonly value: PrunePool }
+    | { readonly case: 'remove'; readonly value: RemovePool }
+    | undefined;
+};
+
+const KNOWN_ChangePoolRequest: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
+export const ChangePoolRequest: Codec<ChangePoolRequest> = {
+  name: 'skein.v1.ChangePoolRequest',
+  create(init: Init<ChangePoolRequest> = {}): ChangePoolRequest {
+    return {
+      nodeId: init.nodeId ?? '',
+      change:
+        init.change?.case === 'create'
+          ? { case: 'create', value: CreatePool.create(init.change.value) }
+          : init.change?.case === 'grow'
+            ? { case: 'grow', value: GrowPool.create(init.change.value) }
+            : init.change?.case === 'prune'
+              ? { case: 'prune', value: PrunePool.create(init.change.value) }
+              : init.change?.case === 'remove'
+                ? { case: 'remove', value: RemovePool.create(init.change.value) }
+                : undefined,
+    };
+  },
+  encode: (message) => encodeWith(ChangePoolRequest.write, message),
+  decode: (bytes) => decodeWith('skein.v1.ChangePoolRequest', ChangePoolRequest.read, bytes),
+  write(w: Writer, m: ChangePoolRequest): void {
+    let mark = 0;
+    if (m.change?.case === 'remove') {
+      mark = w.length;
+      RemovePool.write(w, m.change.value);
+      w.close(mark);
+      w.varint(42);
+    }
+    if (m.change?.case === 'prune') {
+      mark = w.length;
+      PrunePool.write(w, m.change.value);
+      w.close(mark);
+      w.varint(34);
+    }
+    if (m.change?.case === 'grow') {
+      mark = w.length;
+      GrowPool.write(w, m.change.value);
+      w.close(mark);
+      w.varint(26);
+    }
+    if (m.change?.case === 'create') {
+      mark = w.length;
+      CreatePool.write(w, m.change.value);
+      w.close(mark);
+      w.varint(18);
+    }
+    if (m.nodeId !== '') {
+      w.string(m.nodeId);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): ChangePoolRequest {
+    let inner = 0;
+    let _nodeId: string = '';
+    let _change: ChangePoolRequest['change'];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _nodeId = r.string();
+          break;
+        case 18:
+          _change = { case: 'create', value: CreatePool.read(r, (inner = r.nested(end))) };
+          r.leave(inner);
+          break;
+        case 26:
+          _change = { case: 'grow', value: GrowPool.read(r, (inner = r.nested(end))) };
+          r.leave(inner);
+          break;
+        case 34:
+          _change = { case: 'prune', value: PrunePool.read(r, (inner = r.nested(end))) };
+          r.leave(inner);
+          break;
+        case 42:
+          _change = { case: 'remove', value: RemovePool.read(r, (inner = r.nested(end))) };
+          r.leave(inner);
+          break;
+        default:
+          r.skip(tag, KNOWN_ChangePoolRequest);
+      }
+    }
+    return {
+      nodeId: _nodeId,
+      change: _change,
+    };
+  },
+};
+
+export type ChangePoolResponse = {
+  readonly pool: VolumePool | undefined;
+  readonly keptSource: string;
+};
+
+const KNOWN_ChangePoolResponse: ReadonlySet<number> = new Set([1, 2]);
+export const ChangePoolResponse: Codec<ChangePoolResponse> = {
+  name: 'skein.v1.ChangePoolResponse',
+  create(init: Init<ChangePoolResponse> = {}): ChangePoolResponse {
+    return {
+      pool: init.pool === undefined ? undefined : VolumePool.create(init.pool),
+      keptSource: init.keptSource ?? '',
+    };
+  },
+  encode: (message) => encodeWith(ChangePoolResponse.write, message),
+  decode: (bytes) => decodeWith('skein.v1.ChangePoolResponse', ChangePoolResponse.read, bytes),
+  write(w: Writer, m: ChangePoolResponse): void {
+    let mark = 0;
+    if (m.keptSource !== '') {
+      w.string(m.keptSource);
+      w.varint(18);
+    }
+    if (m.pool !== undefined) {
+      mark = w.length;
+      VolumePool.write(w, m.pool);
+      w.close(mark);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): ChangePoolResponse {
+    let inner = 0;
+    let _pool: VolumePool | undefined;
+    let _keptSource: string = '';
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _pool = VolumePool.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
+        case 18:
+          _keptSource = r.string();
+          break;
+        default:
+          r.skip(tag, KNOWN_ChangePoolResponse);
+      }
+    }
+    return {
+      pool: _pool,
+      keptSource: _keptSource,
     };
   },
 };

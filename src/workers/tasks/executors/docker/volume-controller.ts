@@ -24,14 +24,17 @@ export class VolumeController extends DockerController {
   }
 
   override async prepare(cancellation: Cancellation): Promise<void> {
+    await this.#checks.requirePools(this.#volumes, cancellation);
     await this.#checks.requireData(this.#volumes, cancellation);
     await this.#requireNoComposeWriter(cancellation);
     await this.#checks.repair(this.#volumes, cancellation);
+    await this.#checks.createPooled(this.#volumes, cancellation);
     await super.prepare(cancellation);
   }
 
   override async resume(cancellation: Cancellation): Promise<void> {
     await this.#checks.requireDirectories(this.#volumes);
+    await this.#checks.requirePools(this.#volumes, cancellation);
     await super.resume(cancellation);
   }
 
@@ -47,6 +50,7 @@ export class VolumeController extends DockerController {
     await this.#checks.requireNoOldWriter(this.#volumes, cancellation);
     await this.#requireNoComposeWriter(cancellation);
     // The volume may have been replaced while the image was pulled.
+    await this.#checks.requirePools(this.#volumes, cancellation);
     await this.#checks.requireData(this.#volumes, cancellation);
     await this.#checks.mark(this.#volumes, cancellation);
     await super.start(cancellation);

@@ -19,9 +19,10 @@ import {
   readMarker,
   rememberedMarker,
 } from '../../../../shared/host/docker/volume-files.ts';
-import { removeVolume } from '../../../../shared/host/pool/volumes.ts';
+import { Pool } from '../../../../shared/host/pool/pool.ts';
+import { configuredPool, removeVolume } from '../../../../shared/host/pool/volumes.ts';
 import { TASK_ID_LABEL } from '../../../../shared/model/names.ts';
-import { localDataOf } from '../../../../shared/model/pool.ts';
+import { type LocalData, localDataOf, pooledDataPath } from '../../../../shared/model/pool.ts';
 import { ANONYMOUS } from './anonymous-volumes.ts';
 import { eventOf } from './events.ts';
 import { listForeignContainers, useOfVolume } from './foreign-containers.ts';
@@ -177,7 +178,7 @@ export class VolumeKeeper {
         key: isLocal ? undefined : useOfVolume(name, found)?.key,
         stack,
         path,
-        marker: isLocal ? await readMarker(path) : undefined,
+        marker: data && (await this.#markerOf(name, data)),
       });
     }
     return volumes.toSorted(
@@ -187,11 +188,25 @@ export class VolumeKeeper {
     );
   }
 
+  /** A pool that is not mounted may have the newest data of a volume, which the leader must not overlook. */
+  async #markerOf(name: string, { path, poolRoot }: LocalData): Promise<VolumeMarker | undefined> {
+    if (poolRoot === undefined || (await new Pool(poolRoot).isMounted())) return readMarker(path);
+    return this.#markersDir === undefined ? undefined : rememberedMarker(this.#markersDir, name);
+  }
+
+  /** `docker volume rm` leaves a pooled volume's data, and so does a crash during a removal. */
+  async #deleteLeftData(name: string, recordId: string): Promise<void> {
+    const pool = await configuredPool(this.#docker);
+    if (pool === undefined) return;
+    const marker = await readMarker(pooledDataPath(pool.dockerRoot, name));
+    if (marker?.record === recordId) await this.#remove(name);
+  }
+
   async #delete(name: string, recordId: string): Promise<void> {
     for (let attempt = 1; ; attempt += 1) {
       // Checked at each attempt: a new service may have taken the volume over meanwhile.
       const volume = (await this.#volumes()).find((each) => each.name === name);
-      if (volume === undefined) return;
+      if (volume === undefined) return this.#deleteLeftData(name, recordId);
       await this.#checkOwner(volume, recordId);
       try {
         await this.#remove(name);

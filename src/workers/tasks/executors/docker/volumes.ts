@@ -18,6 +18,10 @@ import { FatalError, TemporaryError } from '../../../../shared/host/tasks/errors
 import { callOptional } from '../../../../shared/host/docker/calls.ts';
 import { listRunning } from '../../../../shared/host/docker/list-running.ts';
 import { TASK_ID_LABEL } from '../../../../shared/model/names.ts';
+import { Pool } from '../../../../shared/host/pool/pool.ts';
+import { configuredPool } from '../../../../shared/host/pool/volumes.ts';
+import { localDataOf, POOL_LABEL } from '../../../../shared/model/pool.ts';
+import { createInPool, requireCurrentMount, requirePool } from './pooled-volumes.ts';
 import { NODE_ID_LABEL } from './settings.ts';
 import { exists, type VolumeMarkers } from './volume-markers.ts';
 import { hasBridgesHere } from '../../../../shared/host/docker/reach.ts';
@@ -36,6 +40,8 @@ type TaskVolume = {
   readonly isGuarded: boolean;
   readonly isRecorded: boolean;
   readonly marker: VolumeMarker | undefined;
+  /** The labels of a new volume that belongs in the node's pool; undefined for any other. */
+  readonly poolLabels: Readonly<Record<string, string>> | undefined;
 };
 
 /** One task's data, its local named volumes, and what messages call its node. */
@@ -53,12 +59,14 @@ const without = (
   Object.fromEntries(Object.entries(record).filter(([key]) => !keys.includes(key)));
 
 /** The engine would store these labels with the volume, where they would go stale. */
+const LEADER_LABELS = [RECORD_LABEL, EPOCH_LABEL, POOL_LABEL];
+
 export function withoutRecordLabels(mount: Mount): Mount {
   const options = mount.volumeOptions;
   if (options === undefined) return mount;
   return {
     ...mount,
-    volumeOptions: { ...options, labels: without(options.labels, RECORD_LABEL, EPOCH_LABEL) },
+    volumeOptions: { ...options, labels: without(options.labels, ...LEADER_LABELS) },
   };
 }
 
@@ -82,6 +90,7 @@ export function volumesOf(mounts: readonly Mount[]): readonly TaskVolume[] {
         writes: !readonly,
         isGuarded: Object.hasOwn(volumeOptions?.driverConfig?.options ?? {}, GUARD_OPTION),
         isRecorded: RECORD_LABEL in labels,
+        poolLabels: POOL_LABEL in labels ? without(labels, ...LEADER_LABELS) : undefined,
         marker: parseMarker(
           JSON.stringify({ record: labels[RECORD_LABEL], epoch: Number(labels[EPOCH_LABEL]) }),
         ),
@@ -117,13 +126,37 @@ export class VolumeChecks {
     }
   }
 
+  /** Call first: without its pool, a volume would look deleted. @throws FatalError if a volume's pool cannot be used */
+  async requirePools(
+    { volumes, hostname }: TaskVolumes,
+    cancellation: Cancellation,
+  ): Promise<void> {
+    if (volumes.length === 0 || (await configuredPool(this.#options.docker)) === undefined) return;
+    for (const { name } of volumes) {
+      const volume = await this.#inspect(name, cancellation);
+      if (volume === undefined) continue;
+      await requirePool(volume, hostname);
+      await requireCurrentMount(volume);
+    }
+  }
+
+  /** The engine would create them in its own directory. */
+  async createPooled({ volumes }: TaskVolumes, cancellation: Cancellation): Promise<void> {
+    for (const { name, poolLabels: labels } of volumes)
+      if (labels !== undefined)
+        await createInPool(this.#options.docker, { name, labels }, cancellation);
+  }
+
   /** After `volume reset`, the engine may still list a volume whose directory is gone, and cannot mount it. */
   async repair({ volumes }: TaskVolumes, cancellation: Cancellation): Promise<void> {
     for (const { name } of volumes.filter(
       ({ isGuarded, isRecorded }) => isRecorded && !isGuarded,
     )) {
-      const path = await this.#pathOf(name, cancellation);
-      if (path !== undefined && (await this.#options.markers?.isDeleted(name, path)) === true)
+      const volume = await this.#inspect(name, cancellation);
+      if (volume === undefined) continue;
+      const { path = volume.Mountpoint, poolRoot } = localDataOf(volume) ?? {};
+      if (poolRoot !== undefined) await new Pool(poolRoot).createData(name);
+      else if ((await this.#options.markers?.isDeleted(name, path)) === true)
         await mkdir(path, { recursive: true });
     }
   }
@@ -199,7 +232,15 @@ export class VolumeChecks {
 
   /** Undefined if the volume does not exist. */
   async #pathOf(name: string, cancellation: Cancellation): Promise<string | undefined> {
+    const volume = await this.#inspect(name, cancellation);
+    return volume && (localDataOf(volume)?.path ?? volume.Mountpoint);
+  }
+
+  #inspect(
+    name: string,
+    cancellation: Cancellation,
+  ): Promise<Docker.VolumeInspectInfo | undefined> {
     const volume = this.#options.docker.getVolume(encodeURIComponent(name));
-    return (await callOptional(() => volume.inspect(), cancellation))?.Mountpoint;
+    return callOptional(() => volume.inspect(), cancellation);
   }
 }

@@ -8,6 +8,7 @@ import { ifExists } from '../../../../../shared/host/files.ts';
 import { codeOf } from '../../../../../shared/kit/why.ts';
 import { ARCHIVE_LIMITS, type Owner } from '../../../../../shared/model/sent-archives.ts';
 import { ABSENT, contentIn, contentOf, type Manifest, signatureOf } from './manifest.ts';
+import { moveIn } from './move-in.ts';
 import type { OpenDirectory } from './open-directory.ts';
 
 export type MergeTools = {
@@ -112,7 +113,7 @@ export class Merge {
     const staged = join(this.#tools.staging, String(this.#staged++));
     if (entry !== undefined) await this.#build(staged, entry, isSuccessor ? stats : parentOwner);
     if (stats !== undefined) await this.#makeRoom(parent, path, stats);
-    if (entry !== undefined) await fs.rename(staged, parent.at(name));
+    if (entry !== undefined) await moveIn(staged, parent, name);
   }
 
   /** Removes what was sent to this path. A container's version is left alone, unless the archive needs its place. */

@@ -11,6 +11,7 @@ import {
   parentOf,
   unpackArchive,
 } from '../../../../../shared/host/file-archive.ts';
+import { FakeEngine, whyNoDisk } from '../../../../volumes/testing/fake-engine.ts';
 import { SentVolume, type Update } from './sent-volume.ts';
 import { claimOf } from './task-archives.ts';
 
@@ -45,10 +46,11 @@ const activeOf = (names: readonly string[]) => new Map(names.map((name) => [name
 
 const file = (path: string, size = 0) => [path, 'file', 0o644, size];
 
-function open(t: TestContext) {
+/** @param pooled the `_data` of a volume in a pool */
+function open(t: TestContext, pooled?: string) {
   const top = fs.mkdtempSync(join(tmpdir(), 'skein-sent-'));
   t.after(() => fs.rmSync(top, { recursive: true }));
-  const data = join(top, 'volume/_data');
+  const data = pooled ?? join(top, 'volume/_data');
   fs.mkdirSync(data, { recursive: true });
   const volume = () => SentVolume.open(data, { isReadOnly: false, base: ME }, t.signal);
   let clock = 0;
@@ -291,3 +293,24 @@ test('[SENT1] an archive with a path outside its directory, or below a link, is 
     assert.throws(() => unpackArchive(archive), /of the archive is invalid/);
   }
 });
+
+test(
+  '[POOL1] [SENT3] archives are applied to a subvolume',
+  { skip: whyNoDisk('btrfs') },
+  async (t) => {
+    using engine = await FakeEngine.start();
+    await engine.addPool();
+    const { start, write, files, at } = open(t, (await engine.create('data', {}, 'pool')).path);
+    const claim = { uid: 70, gid: 71, service: 'web', rank: 3 };
+    await start({ a: '1', b: '1', 'old/x': '1' }, { claim });
+    write('b', 'mine');
+    const next = { a: '2', b: '2', 'new/deep/c': '2', 'new/link': '->../a' };
+    assert.deepEqual(await start(next, { claim }), ['mine']);
+    assert.deepEqual(files(), next);
+    const owners = ['a', 'new/deep', 'new/link'].map((path) => fs.lstatSync(at(path)));
+    assert.deepEqual(
+      owners.map(({ uid, gid, mode }) => `${uid}:${gid} ${(mode & 0o777).toString(8)}`),
+      ['70:71 644', '70:71 755', '70:71 777'],
+    );
+  },
+);

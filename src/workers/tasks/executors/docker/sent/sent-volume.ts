@@ -27,6 +27,7 @@ import {
   type Sender,
 } from './manifest.ts';
 import { changeOwner, Merge } from './merge.ts';
+import { moveIn } from './move-in.ts';
 import { OpenDirectory } from './open-directory.ts';
 
 const MANIFEST = 'manifest';
@@ -303,7 +304,7 @@ export class SentVolume implements AsyncDisposable {
     const staged = join(staging, MANIFEST);
     await fs.writeFile(staged, manifestText(manifest), { mode: 0o600, flush: true });
     await fs.chown(staged, uid, gid);
-    await fs.rename(staged, state.at(MANIFEST));
+    await moveIn(staged, state, MANIFEST, true);
     await state.handle.sync();
   }
 

@@ -15,6 +15,7 @@ import { whyOf } from '../../../../../shared/kit/why.ts';
 import { isVolume } from '../../../../../shared/model/data.ts';
 import { cleanPath, mountsOf } from '../../../../../shared/model/docker-socket.ts';
 import { MOUNT_REPORT_LIMITS } from '../../../../../shared/model/node-data.ts';
+import { localDataOf } from '../../../../../shared/model/pool.ts';
 import { isRun } from '../../../../../shared/model/runs.ts';
 import {
   archivesOf,
@@ -129,9 +130,8 @@ export class TaskArchives {
     const found = await call(() => container.inspect(), cancellation);
     const places: Place[] = [];
     for (const mount of this.#directories) {
-      const place = placeOf(mount, found);
-      const volume = await call(() => docker.getVolume(place.name).inspect(), cancellation);
-      if (!this.#isOwn(mount) || volume.Driver !== 'local' || !isEmpty(volume.Options))
+      const place = await localPlace(docker, placeOf(mount, found), cancellation);
+      if (!this.#isOwn(mount) || !place.isLocal)
         throw failure(place, "it is not a local volume of one of the stack's directories");
       // An empty directory needs no particular node. Elsewhere it stays as the engine has created it.
       if (this.#archives.has(place.target) || (await canUnpack(join(place.path, '../../..'))))
@@ -177,7 +177,8 @@ export class TaskArchives {
     const found = shared.length === 0 ? undefined : await inspect();
     if (found === undefined) return;
     const stays = hasCompleted && !isRun(this.#task.serviceAnnotations);
-    for (const { path, name, base } of shared.map((mount) => placeOf(mount, found))) {
+    for (const mount of shared) {
+      const { path, name, base } = await localPlace(docker, placeOf(mount, found));
       const signal = AbortSignal.timeout(LEAVE_LOCK_MS);
       await using volume = await SentVolume.open(path, { isReadOnly: false, base }, signal);
       await volume.leave(found.Id, stays ? undefined : () => activeOn(docker, name));
@@ -248,8 +249,6 @@ type Place = {
   readonly mountPoints: readonly { readonly below: string; readonly source?: string }[];
 };
 
-const isEmpty = (options: object | null): boolean => Object.keys(options ?? {}).length === 0;
-
 const failure = ({ target }: Pick<Place, 'target'>, why: string, cause?: unknown): FatalError =>
   new FatalError(`cannot put the sent files into ${target}: ${why}`, { cause });
 
@@ -268,6 +267,16 @@ function placeOf(mount: Mount, { Mounts, HostConfig }: Docker.ContainerInspectIn
     .map(({ at, ...others }) => ({ ...others, below: posix.relative(target, at) }));
   const base = HostConfig.UsernsMode === 'host' ? DEFAULT_ORIGIN : baseOf(own.Source);
   return { mount, target, name: own.Name, path: own.Source, base, mountPoints };
+}
+
+/** The data of a volume in the pool is not at the path that its container reports. */
+async function localPlace(
+  docker: Docker,
+  place: Place,
+  cancellation?: Cancellation,
+): Promise<Place & { readonly isLocal: boolean }> {
+  const data = localDataOf(await call(() => docker.getVolume(place.name).inspect(), cancellation));
+  return { ...place, path: data?.path ?? place.path, isLocal: data !== undefined };
 }
 
 async function withVolume(

@@ -1,0 +1,50 @@
+/** What a task needs of the node's volume pool before its container is created or started (POOL2, POOL4, POOL7). */
+import { stat } from 'node:fs/promises';
+import { dirname } from 'node:path';
+import type Docker from 'dockerode';
+import { ifExists } from '../../../../shared/host/files.ts';
+import { Pool } from '../../../../shared/host/pool/pool.ts';
+import { configuredPool, createPooledVolume } from '../../../../shared/host/pool/volumes.ts';
+import type { Cancellation } from '../../../../shared/host/tasks/cancellation.ts';
+import { FatalError, TemporaryError } from '../../../../shared/host/tasks/errors.ts';
+import { whyOf } from '../../../../shared/kit/why.ts';
+import { type InspectedVolume, localDataOf } from '../../../../shared/model/pool.ts';
+import { unusablePoolText } from '../../../../shared/model/volume-guard.ts';
+
+/** Mounts the volume's pool if necessary. @throws FatalError if it cannot be used */
+export async function requirePool(volume: InspectedVolume, hostname: string): Promise<void> {
+  const root = localDataOf(volume)?.poolRoot;
+  if (root === undefined) return;
+  try {
+    await new Pool(root).requireWritable();
+  } catch (cause) {
+    throw new FatalError(unusablePoolText(volume.Name, hostname, whyOf(cause)), { cause });
+  }
+}
+
+/**
+ * Docker mounts a pooled volume for its first container, and gives that mount to the others.
+ * @throws TemporaryError while that mount has data that has since been replaced
+ */
+export async function requireCurrentMount(volume: InspectedVolume): Promise<void> {
+  const { path = '', poolRoot } = localDataOf(volume) ?? {};
+  if (poolRoot === undefined) return;
+  const [mounted, beneath, data] = await Promise.all(
+    [volume.Mountpoint, dirname(volume.Mountpoint), path].map((each) => ifExists(stat(each))),
+  );
+  // Each subvolume has a device number of its own.
+  if (mounted === undefined || mounted.dev === beneath?.dev || mounted.dev === data?.dev) return;
+  throw new TemporaryError(
+    `a container still has the former data of volume ${volume.Name} mounted; stop it, see "docker ps --filter volume=${volume.Name}"`,
+  );
+}
+
+/** Does nothing on a node without a pool, or if the volume exists. */
+export async function createInPool(
+  docker: Docker,
+  { name, labels }: { readonly name: string; readonly labels: Readonly<Record<string, string>> },
+  { signal: abortSignal }: Cancellation,
+): Promise<void> {
+  const pool = await configuredPool(docker);
+  if (pool !== undefined) await createPooledVolume(pool, { docker, name, abortSignal }, labels);
+}

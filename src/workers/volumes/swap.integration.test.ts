@@ -1,0 +1,107 @@
+/** Swaps between Docker's directory and the pool, interrupted at each step. */
+import assert from 'node:assert/strict';
+import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, test } from 'node:test';
+import { RUNS_LONG } from '../../../test/support/long.ts';
+import { readMarker } from '../../shared/host/docker/volume-files.ts';
+import { isSubvolume } from '../../shared/host/pool/btrfs.ts';
+import type { VolumePlace } from '../../shared/model/pool.ts';
+import { Directory, discard } from './directories.ts';
+import type { VolumeEngine } from './engine.ts';
+import { setAside, swap } from './swap.ts';
+import { FakeEngine, whyNoDisk } from './testing/fake-engine.ts';
+
+class Crash extends Error {}
+
+/** Its steps are the moments before and after each call. */
+function crashingAt(step: number, engine: FakeEngine): VolumeEngine {
+  let steps = 0;
+  const pass = (): void => {
+    if ((steps += 1) >= step) throw new Crash();
+  };
+  return new Proxy(engine, {
+    get:
+      (target, key) =>
+      async (...args: readonly unknown[]) => {
+        pass();
+        const result: unknown = await Reflect.apply(Reflect.get(target, key), target, args);
+        pass();
+        return result;
+      },
+  });
+}
+
+async function prepare(engine: FakeEngine, name: string, from: VolumePlace, to: VolumePlace) {
+  writeFileSync(join((await engine.create(name, {}, from)).path, 'file'), 'old');
+  const copy = await Directory.open(engine, name, 'new', to);
+  writeFileSync(join(copy.path, 'file'), 'new');
+  await copy.setState({ completedBy: 'job', labels: { stack: 'shop' } });
+  return { name, recordId: 'rec', epoch: 2, directory: 'new', asideDirectory: 'old' };
+}
+
+async function contentOf(engine: FakeEngine, name: string): Promise<string> {
+  const { path, isPooled } = (await engine.find(name)) ?? assert.fail(`no volume ${name}`);
+  assert.equal(await isSubvolume(path), isPooled);
+  return `${readFileSync(join(path, 'file'), 'utf8')} in ${isPooled ? 'pool' : 'docker'}`;
+}
+
+/** Resolves with false if the work has ended before that step. */
+const crashes = (work: Promise<unknown>): Promise<boolean> =>
+  work.then(
+    () => false,
+    (error: unknown) => error instanceof Crash || Promise.reject(error),
+  );
+
+describe('swaps with a pool', { skip: whyNoDisk('btrfs') }, () => {
+  for (const [from, to] of [
+    ['docker', 'pool'],
+    ['pool', 'docker'],
+    ['pool', 'pool'],
+  ] as const) {
+    test(`[VND5] [POOL7] a swap from ${from} to ${to} can be repeated after a crash`, async (t) => {
+      using engine = await FakeEngine.start();
+      const pool = await engine.addPool();
+      for (let step = 1, hasCrashed = true; hasCrashed; step += RUNS_LONG ? 1 : 7) {
+        const name = `data${step}`;
+        const order = await prepare(engine, name, from, to);
+        engine.run('task', name);
+        hasCrashed = await crashes(swap(crashingAt(step, engine), order, t.signal));
+        assert.ok(await swap(engine, order, t.signal));
+        assert.equal(await contentOf(engine, name), `new in ${to}`);
+        assert.equal(await contentOf(engine, `${name}.skein-old`), `old in ${from}`);
+        assert.deepEqual(await readMarker(engine.pathOf(name)), { record: 'rec', epoch: 2 });
+        assert.equal(engine.containers.size, 0);
+        if (from !== to) assert.deepEqual((await engine.find(name))?.labels, { stack: 'shop' });
+        await discard(engine, name, 'old');
+        await engine.remove(name);
+        assert.deepEqual([engine.names, readdirSync(pool.volumesPath)], [[], []]);
+      }
+    });
+  }
+
+  test('[VND6] [POOL7] pooled data is set aside in the pool, also after a crash', async (t) => {
+    using engine = await FakeEngine.start();
+    await engine.addPool();
+    for (let step = 1, hasCrashed = true; hasCrashed; step += RUNS_LONG ? 1 : 5) {
+      const name = `data${step}`;
+      const order = { ...(await prepare(engine, name, 'pool', 'pool')), directory: 'old' };
+      hasCrashed = await crashes(setAside(crashingAt(step, engine), order, t.signal));
+      await setAside(engine, order, t.signal);
+      assert.equal(await contentOf(engine, `${name}.skein-old`), 'old in pool');
+      assert.equal(await engine.find(name), undefined);
+    }
+  });
+
+  test('[POOL7] a container that is not a task stops a swap before any change', async (t) => {
+    using engine = await FakeEngine.start();
+    await engine.addPool();
+    for (const from of ['docker', 'pool'] as const) {
+      const order = await prepare(engine, from, from, 'pool');
+      engine.run('shell', from, { isTask: false, writes: false });
+      await assert.rejects(swap(engine, order, t.signal), /container shell/);
+      assert.equal(await contentOf(engine, from), `old in ${from}`);
+      assert.ok(!existsSync(engine.pathOf(`${from}.skein-old`)));
+    }
+  });
+});
