@@ -95,6 +95,7 @@ test('what the store alone tells is read wherever it is asked; of nodes the lead
       'Control.GetNode',
       'Control.ListNodes',
       'Volumes.ListNamedVolumes',
+      'Volumes.ListPools',
     ]);
   }
 });
@@ -117,6 +118,7 @@ test('everything that writes, and what only a leader runs, goes to the leader', 
         'Releases.UnlockStack',
         'Volumes.Adopt',
         'Volumes.Cancel',
+        'Volumes.ChangePool',
         'Volumes.Confirm',
         'Volumes.Drain',
         'Volumes.FailOver',

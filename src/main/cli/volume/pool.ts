@@ -23,9 +23,10 @@ export async function poolNode(
   return { nodeId: node.id, name: nodeName(node) };
 }
 
-/** Undefined if the node has none or is not connected, and under a leader that does not know pools. */
+/** Undefined if the node has none or is not connected, under an older leader, and for a deployer's token. */
 export async function poolOf(cluster: Cluster, nodeId: string): Promise<VolumePool | undefined> {
-  const listed = await unless(Code.UNIMPLEMENTED, cluster.volumes.ListPools({}));
+  const listing = unless(Code.PERMISSION_DENIED, cluster.volumes.ListPools({}));
+  const listed = await unless(Code.UNIMPLEMENTED, listing);
   return listed?.pools.find((each) => each.nodeId === nodeId)?.pool;
 }
 

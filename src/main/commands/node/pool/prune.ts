@@ -8,7 +8,7 @@ import { poolArgs, poolNode, poolSummary } from '../../../cli/volume/pool.ts';
 export class NodePoolPruneCommand extends ClientCommand {
   static override summary = "Delete the data in a node's pool that no volume uses";
   static override description =
-    '"docker volume rm" removes a volume from Docker, but leaves its data in the pool. This ' +
+    'A volume that "docker volume rm" removes from Docker leaves its data in the pool. This ' +
     'command lists up to 20 such directories, and deletes them.';
 
   static override examples = ['<%= config.bin %> <%= command.id %> db1'];
