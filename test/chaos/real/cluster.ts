@@ -34,7 +34,7 @@ import {
   VOLUME,
 } from './observations.ts';
 import { CONVERGE_MS, remaining } from './remaining.ts';
-import { COPY_EVERY_MS, healthCheckOf, recoveryMsOf, type Trait } from './traits.ts';
+import { COPY_EVERY_MS, hasVolumePool, healthCheckOf, recoveryMsOf, type Trait } from './traits.ts';
 
 export type ClusterOptions = RunPaths & {
   readonly traits: readonly Trait[];
@@ -140,6 +140,7 @@ export class Cluster {
     );
     await Promise.all(this.others(first).map((host) => this.join(host, first)));
     this.log('the managers have joined');
+    if (first.binary === this.options.binary) await this.createPools();
     const passphrase = this.write('passphrase', 'the passphrase of a test');
     await Promise.all([
       skein(
@@ -167,6 +168,24 @@ export class Cluster {
     // Not earlier, because a failover to a copy without the tables would end the run.
     await skein('volume', 'update', '--copies=1', `--copy-every=${COPY_EVERY_MS / 1000}s`, VOLUME);
     this.clients.start(await skein('cert', 'root'), this.options.periodMs);
+  }
+
+  /** The last release has no pools, so a run that starts on it gets them after the upgrade. */
+  async createPools(): Promise<void> {
+    const hosts = this.hosts.filter(({ name }) => hasVolumePool(this.options.traits, name));
+    await Promise.all(
+      hosts.map(async (host) => {
+        const { code, stderr } = await host.command(
+          'node',
+          'pool',
+          'create',
+          host.name,
+          '--size=1G',
+        );
+        assert.equal(code, 0, `the pool of ${host.name}: ${stderr}`);
+        host.hasPool = true;
+      }),
+    );
   }
 
   async #writeProject(template: string, webhookUrl: string): Promise<void> {

@@ -1,7 +1,7 @@
 /** The faults. To add one, add an entry to `FAULTS`. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { until } from '../../support/until.ts';
-import type { Host } from './lab/host.ts';
+import { type Host, POOL_PATH } from './lab/host.ts';
 import { type Effect, PATHS } from './observations.ts';
 import type { StepRun } from './step.ts';
 
@@ -186,6 +186,12 @@ export const FAULTS = {
     keeps: PATHS,
     failsChecks: true,
     run: (scene) => fillDisk(scene, '/var/lib/docker'),
+  },
+  /** On a host without a pool, it fills Docker's disk. */
+  'fill-pool': {
+    keeps: PATHS,
+    failsChecks: true,
+    run: (scene) => fillDisk(scene, scene.host.hasPool ? POOL_PATH : '/var/lib/docker'),
   },
   'stall-disk': {
     ...BROKEN_DISK,

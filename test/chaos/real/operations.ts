@@ -13,7 +13,7 @@ import { assertRecorded, assertRelease, DEPLOYS } from './deploys.ts';
 import { FAILOVER_OPERATIONS } from './failovers.ts';
 import { FAULTS } from './faults.ts';
 import { HAZARDS } from './hazards.ts';
-import type { Host } from './lab/host.ts';
+import { type Host, POOL_PATH } from './lab/host.ts';
 import { VOLUME } from './observations.ts';
 import { SCALE_SHARED } from './shared-volume.ts';
 import type { Operation, Scene, StepRun } from './step.ts';
@@ -49,6 +49,22 @@ const scaleTo = (replicas: number): Operation => ({
     );
   },
 });
+
+/** According to Docker. */
+async function isInPool(host: Host): Promise<boolean> {
+  const device = await host.shell(`docker volume inspect -f '{{.Options.device}}' ${VOLUME}`);
+  return device.startsWith(POOL_PATH);
+}
+
+async function movePool({ step, cluster, host }: Scene, enters: boolean): Promise<void> {
+  await step.command(host, 'volume', 'move', enters ? '--pool' : '--no-pool', VOLUME);
+  await step.claim(`the database takes orders ${enters ? 'in' : 'outside'} the pool`, async () => {
+    const database = await cluster.hostOf('shop_db');
+    // A fault may have failed it over since.
+    if (database === step.before.database) assert.equal(await isInPool(database), enters);
+    await assertOrders(cluster);
+  });
+}
 
 async function backUp({ step, host }: Scene): Promise<{ id: string; time: string }> {
   return JSON.parse(await step.command(host, 'backup', 'create', '--format=json', VOLUME));
@@ -221,6 +237,22 @@ export const OPERATIONS = {
       });
     },
   },
+  /** Moves the volume into its host's pool, or out of it. A host without a pool must refuse. */
+  'switch-pool': {
+    changes: ['database'],
+    weight: 2,
+    leaves: ['move-failed'],
+    async run(scene) {
+      const { step, host } = scene;
+      const { database } = step.before;
+      const enters = !(await isInPool(database));
+      step.beginFault();
+      if (database.hasPool) return movePool(scene, enters);
+      const { code } = await step.attempt(host, ['volume', 'move', '--pool', VOLUME]);
+      if (!step.hasCompany) assert.notEqual(code, 0, 'the host has no pool');
+    },
+    prepares: true,
+  },
   failover: {
     changes: ['database', 'nodes'],
     faults: ['kill-skein', 'kill-docker'],
@@ -362,6 +394,7 @@ export const OPERATIONS = {
     weight: 0,
     faults: ['kill-skein', 'slow-link'],
     async run({ step, cluster, host }) {
+      step.afterwards(() => cluster.createPools());
       for (const each of [host, ...cluster.others(host)]) {
         step.disturb([each], { isPlanned: true });
         each.binary = cluster.options.binary;

@@ -73,6 +73,17 @@ test('any ten consecutive seeds have each trait and hazard several times in thei
   }
 });
 
+test('any ten consecutive seeds have pools on no, some and all hosts, and fill one', () => {
+  for (let first = 0; first + 10 <= plans.length; first += 1) {
+    const counts = Array.from(
+      { length: 10 },
+      (_, at) => traitsOf(first + at).filter((trait) => trait.startsWith('btrfs-')).length,
+    );
+    assert.deepEqual(new Set(counts), new Set([0, 1, 2, 3]));
+    assert.match(String(plans[first + counts.indexOf(3)]?.slice(0, 7)), /fill-pool.*switch-pool/);
+  }
+});
+
 test('any five consecutive seeds have each of the five deploys in their first five steps', () => {
   for (let first = 0; first + 5 <= plans.length; first += 1) {
     const steps = plans.slice(first, first + 5).flatMap((plan) => plan.slice(0, 5));

@@ -32,7 +32,7 @@ const operations = new Map<string, Operation>(Object.entries(OPERATIONS));
 const faults = new Map<string, Fault>(Object.entries(FAULTS));
 
 /** CI runs this seed's first random step. Choose another seed when a change of the tables changes that step. */
-export const SHORT_SEED = 343_154;
+export const SHORT_SEED = 68_061;
 
 /** One fault for each row of the table in docs/high-availability.md. The faults that move no task come first. */
 export const MEASURE: readonly string[] = [
@@ -131,11 +131,23 @@ function pickFailover(dice: Dice): string {
 const inTurn = <T>(seed: number, choices: readonly T[]): T =>
   choices[seed % choices.length] ?? assert.fail('no choice');
 
+const volumePoolsOf = (seed: number): Trait[] =>
+  inTurn<Trait[]>(seed, [
+    [],
+    ['btrfs-h1', 'btrfs-h2', 'btrfs-h3'],
+    ['btrfs-h1', 'btrfs-h2'],
+    ['btrfs-h3'],
+    [],
+    ['btrfs-h1', 'btrfs-h2', 'btrfs-h3'],
+    ['btrfs-h2', 'btrfs-h3'],
+  ]);
+
 export function traitsOf(seed: number): Trait[] {
   return [
     ...inTurn<Trait[]>(seed, [['slow-start'], ['long-check'], []]),
     ...inTurn<Trait[]>(seed, [[], ['pooled'], ['pooled'], ['pooled']]),
     ...inTurn<Trait[]>(seed, [['registry'], []]),
+    ...volumePoolsOf(seed),
   ];
 }
 
@@ -154,7 +166,9 @@ function openingOf(seed: number, dice: Dice): string[] {
     ['protect@leader', pickFailover(dice)],
   ]);
   const opening = steps.toSpliced(dice.between(1, 2), 0, hazard);
-  return [...opening, pickStep(dice, [inTurn(seed, Object.entries(DEPLOYS))])];
+  const deploy = pickStep(dice, [inTurn(seed, Object.entries(DEPLOYS))]);
+  const ofPools = ['fill-pool@db:0:25', `switch-pool@leader+power-cut@db:${dice.between(1, 8)}:8`];
+  return [...opening, deploy, ...(volumePoolsOf(seed).length > 0 ? ofPools : [])];
 }
 
 /** The random part of a seed's steps. */

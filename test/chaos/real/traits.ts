@@ -1,9 +1,15 @@
 /** What a seed chooses about the shop for its whole run, and the shop's timing. */
 
-export const TRAITS = ['slow-start', 'long-check', 'pooled', 'registry'] as const;
+/** The host has a volume pool. `pooled` is about connection pools. */
+const VOLUME_POOLS = ['btrfs-h1', 'btrfs-h2', 'btrfs-h3'] as const;
+
+export const TRAITS = ['slow-start', 'long-check', 'pooled', 'registry', ...VOLUME_POOLS] as const;
 export type Trait = (typeof TRAITS)[number];
 
 export const isTrait = (text: string): text is Trait => TRAITS.some((trait) => trait === text);
+
+export const hasVolumePool = (traits: readonly Trait[], host: string): boolean =>
+  traits.some((trait) => trait === `btrfs-${host}`);
 
 /** The production guide's `every: 1m`, scaled in time. */
 export const COPY_EVERY_MS = 20_000;

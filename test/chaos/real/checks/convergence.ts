@@ -86,7 +86,7 @@ export const INVENTORY = {
   interface: { command: 'ip -brief link', leftover: /^(skvx|skwg|br-)/ },
   mount: {
     command: 'findmnt -rno TARGET',
-    leftover: /^\/(var\/lib\/(docker|skein)\/|run\/skein-)/,
+    leftover: /^\/(var\/lib\/(docker|skein)\/(?!skein-pool$)|run\/skein-)/,
   },
 
   process: { command: 'ps -eo args=', leftover: /^(\S*\/)?(rsync|restic|postgres|node)\b/ },

@@ -19,6 +19,7 @@ import { shell } from './shell.ts';
 import { forkedBy, Unit } from './unit.ts';
 
 export const GATEWAY = '10.64.0.1';
+export const POOL_PATH = '/var/lib/docker/skein-pool';
 const WAIT_MS = 120_000;
 const COMMAND_SECONDS = 180;
 const FS_IOC_SHUTDOWN = 0x8004587dn;
@@ -88,6 +89,7 @@ export class Host {
   /** The single file and the extra flags for the next start of Skein. */
   binary: string;
   flags: readonly string[] = [];
+  hasPool = false;
   readonly #cgroup: string;
   #initPid: number | undefined;
   #client: Client | undefined;
@@ -238,7 +240,11 @@ export class Host {
     await until(`the containers of ${this.name} are gone`, WAIT_MS, () =>
       removeCgroup(this.#cgroup),
     );
-    const attached = `for disk in '${this.directory}'/*.ext4; do losetup -j "$disk"; done`;
+    // A real power cut would also detach the loop device of a pool that was being mounted.
+    const attached = `for disk in $(losetup -nO MAJ:MIN -j '${this.directory}/docker.ext4'); do
+        losetup -nO NAME,BACK-MAJ:MIN | awk -v disk=$disk '$2 == disk { print $1 }' | xargs -r losetup -d
+      done
+      for disk in '${this.directory}'/*.ext4; do losetup -j "$disk"; done`;
     await until(
       `the disks of ${this.name} are released`,
       WAIT_MS,
