@@ -67,8 +67,8 @@ export class Captures {
   }
 
   async recover(signal: AbortSignal): Promise<void> {
-    await this.snapshots.recover();
     await this.#store.recover(signal);
+    await this.snapshots.recover();
   }
 
   /** For a volume that has left the node, or whose data was replaced. */

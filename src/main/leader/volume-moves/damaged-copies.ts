@@ -69,7 +69,7 @@ export function damageOf(
     const { name, operation: own } = member.value;
     const copy = `the copy of ${name} on node ${own.source?.hostname ?? ''}`;
     return isChanged(member)
-      ? `${copy} is damaged: files were removed, added or changed after it was verified. It is set aside as ${directoryVolumeName(name, own.sourceDirectory)}`
+      ? `${copy} is damaged: files were removed, added or changed after it was verified, or their content is corrupt. It is set aside as ${directoryVolumeName(name, own.sourceDirectory)}`
       : `${copy} was deleted`;
   });
   const older = hasOlder ? [`That node has a sound copy of ${secondText(millisOf(olderAt))}`] : [];
