@@ -76,23 +76,36 @@ async function scenario(t: TestContext, lab: Lab, workers: readonly Worker[]): P
     assert.ok(hasPassed, (await lab.skein('volume', 'inspect', VOLUME)).stdout);
   };
 
-  const size = `--size=${1024 + SCALE * 80}M`;
-  for (const { name } of workers) await skein('node', 'pool', 'create', name, size);
+  for (const { name } of workers) await lab.addPool(name, `${1024 + SCALE * 80}M`);
   const passphrase = join(lab.folder('files'), 'passphrase');
   writeFileSync(passphrase, 'for this test only\n');
-  await skein('backup', 'target', 'create', 'vault', lab.folder('vault'), `--passphrase-file=${passphrase}`);
+  await skein(
+    'backup',
+    'target',
+    'create',
+    'vault',
+    lab.folder('vault'),
+    `--passphrase-file=${passphrase}`,
+  );
   await skein('volume', 'update', VOLUME, '--copies=1', '--copy-every=10s');
   const file = writeDatabaseFile(lab.folder('files'));
   await skein('stack', 'deploy', '--resolve-image=never', '--timeout=5m', '-c', file, 'shop');
   const { engine: clients } = await lab.startEngine('clients');
   await loadPostgres(clients);
-  using database = await BusyDatabase.start(clients, workers.map(({ address }) => address), SCALE);
+  using database = await BusyDatabase.start(
+    clients,
+    workers.map(({ address }) => address),
+    SCALE,
+  );
 
   await step('[VND30] [VND32] copies are snapshots of each other, and pause nothing', async () => {
     const { home } = await state();
     await nextCopy();
     const base = join(await nextCopy(), '../received/base');
-    assert.match(run('btrfs', 'subvolume', 'show', base), /Parent UUID:\s+\w.*\n\s*Received UUID:\s+\w/);
+    assert.match(
+      run('btrfs', 'subvolume', 'show', base),
+      /Parent UUID:\s+\w.*\n\s*Received UUID:\s+\w/,
+    );
     const events = ['events', '--since=1h', '--until=0s', '--filter=event=pause'];
     assert.equal(await home.engine.docker(...events), '');
     assert.equal(await home.engine.docker('volume', 'ls', '--quiet'), VOLUME);

@@ -55,5 +55,6 @@ export const POOL_LABEL = 'com.skein.volume.pool';
  */
 export const poolReserves = (sizeBytes: number): { data: number; metadata: number } => ({
   data: Math.min(2 ** 31, sizeBytes * 0.1),
-  metadata: Math.min(256 << 20, sizeBytes * 0.02),
+  // Small, because a sound pool whose space is all assigned to data or metadata may have little more.
+  metadata: Math.max(10 << 20, Math.min(128 << 20, sizeBytes * 0.0025)),
 });

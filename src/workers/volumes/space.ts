@@ -8,7 +8,7 @@ export const CHECK_EVERY_MS = 250;
 
 export const NO_SPACE = 'no space left on device';
 
-const mib = (bytes: number): string => `${Math.ceil(bytes / 2 ** 20)} MiB`;
+export const mib = (bytes: number): string => `${Math.ceil(bytes / 2 ** 20)} MiB`;
 
 /** @param mirrorBytes raises the reserve for a large mirror. Deleting a small one would gain little */
 export async function spaceOf(

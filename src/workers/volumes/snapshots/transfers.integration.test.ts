@@ -7,6 +7,7 @@ import { connect, createServer } from 'node:net';
 import { dirname, join } from 'node:path';
 import { describe, test, type TestContext } from 'node:test';
 import { longTest } from '../../../../test/support/long.ts';
+import { TEST_SEED } from '../../../../test/support/seed.ts';
 import { until } from '../../../../test/support/until.ts';
 import {
   jobOf,
@@ -17,12 +18,15 @@ import {
   WAIT_MS,
 } from '../../../../test/support/volume-nodes.ts';
 import { showSubvolume } from '../../../shared/host/pool/btrfs.ts';
+import { Random } from '../../../shared/kit/random.ts';
 import { type JobVolume, TransferKind } from '../../../shared/wire/gen/volume_jobs.ts';
 import { Receiver } from '../receiver.ts';
 import { flipInStream, flipOnDisk, truncateStream, VICTIM } from '../testing/damage.ts';
 import { whyNoDisk } from '../testing/fake-engine.ts';
+import { RandomWriter } from '../testing/random-writer.ts';
 import { describeTree, fill, shell, whyNoCopies } from '../testing/trees.ts';
 import { readLine } from '../transfer-protocol.ts';
+import { digestOf } from './contents.ts';
 
 const { LIVE, FINAL, CAPTURE, DIRECTORY } = TransferKind;
 const MIB = 1 << 20;
@@ -192,6 +196,29 @@ describe('transfers between pools', { skip: whyNoCopies() || whyNoDisk('btrfs') 
     flipOnDisk(standby.path);
     assert.equal(await check('y'), 'damaged');
   });
+
+  longTest(
+    `[VND32] [VND33] copies of a changing volume equal their snapshots, seed ${TEST_SEED}`,
+    async (t) => {
+      const { a, b, path, copy, copyOf } = await twoPools(t, 512 * MIB);
+      fill(path);
+      const writer = new RandomWriter(path, new Random(TEST_SEED));
+      {
+        using _ = setInterval(() => writer.oneChange(), 5);
+        for (let round = 0; round < 20; round += 1) {
+          const directory = round % 2 === 0 ? 'x' : 'y';
+          await transfer(a, b, CAPTURE, { directory });
+          const base = join(dirname(path), 'snapshots', besides(path)[0] ?? '', '_data');
+          const digests = [base, copyOf(directory)].map((each) =>
+            digestOf(each, 'normal', t.signal),
+          );
+          assert.equal(new Set(await Promise.all(digests)).size, 1, `copy ${round}`);
+        }
+        await transfer(a, b, LIVE);
+      }
+      await copy('x', FINAL);
+    },
+  );
 
   longTest(
     '[VND32] everything is sent if either end lacks the base, or the data was replaced',
