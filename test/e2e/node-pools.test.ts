@@ -218,6 +218,42 @@ describe('a pool on a node', { skip: whyNoEngine() ?? whyNoDisk('btrfs') }, () =
     assert.ok(existsSync(pooledFile(b, 'shop_data', 'starts')));
   });
 
+  test('[POOL7] no task starts on former data that another container keeps mounted', async () => {
+    const data = pooledFile(b, 'shop_data', '');
+    await b.engine.docker(
+      'run',
+      '-d',
+      '--name=reader',
+      '-v',
+      'shop_data:/data:ro',
+      'busybox',
+      'sleep',
+      '999',
+    );
+    // As a swap leaves it if the container starts just after the swap's check.
+    run(
+      'sh',
+      '-ec',
+      'cd "$1/.."; mv _data former; btrfs subvolume snapshot former _data',
+      'sh',
+      data,
+    );
+    writeFileSync(join(data, 'current'), '');
+    await skein('service', 'update', '--force', '--detach', 'shop_db');
+    await until('the task says why it waits', WAIT_MS, async () =>
+      /still has the former data/.test(await skein('service', 'ps', '--no-trunc', 'shop_db')),
+    );
+    await until(
+      'the old task has stopped',
+      WAIT_MS,
+      async () =>
+        (await b.engine.docker('ps', '--format={{.Names}}', '--filter=volume=shop_data')) ===
+        'reader',
+    );
+    await b.engine.docker('rm', '--force', 'reader');
+    await b.engine.inside(await running(b, 'shop_data'), 'test', '-e', '/data/current');
+  });
+
   test('[POOL9] a filling pool is a problem until it has grown', async () => {
     const filler = pooledFile(b, 'shop_data', 'filler');
     run('fallocate', '--length=760M', filler);

@@ -53,7 +53,7 @@ export async function updateUnit(
     await runTool('systemctl', ['enable', '--quiet', UNIT]);
   } else if (existsSync(UNIT_FILE)) {
     await runTool('systemctl', ['disable', '--quiet', UNIT]);
-    await rm(UNIT_FILE);
+    await rm(UNIT_FILE, { force: true });
     await runTool('systemctl', ['daemon-reload']);
   }
 }

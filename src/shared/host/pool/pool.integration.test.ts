@@ -9,6 +9,7 @@ import { longTest } from '../../../../test/support/long.ts';
 import { whyNoDisk } from '../../../workers/volumes/testing/fake-engine.ts';
 import { unitText } from './boot.ts';
 import { createSubvolume, parseUsage, snapshot } from './btrfs.ts';
+import { readConfig } from './config.ts';
 import { deleteOrphans } from './orphans.ts';
 import { Pool } from './pool.ts';
 import {
@@ -91,6 +92,14 @@ System,DUP: Size:8000, Used:16 (0.20%)`;
     metadataFreeBytes: 6000,
   });
   assert.throws(() => parseUsage('Overall:'), /cannot read the output/);
+});
+
+test('[POOL2] the settings that the first version with pools has stored are still read', async (t) => {
+  const { root, pool } = host(t);
+  fs.writeFileSync(`${pool.path}.json`, '{"kind":"device","source":"/dev/sdb","uuid":"0b0e"}\n');
+  assert.deepEqual(await readConfig(root), { kind: 'device', source: '/dev/sdb', uuid: '0b0e' });
+  fs.writeFileSync(`${pool.path}.json`, '{"kind":');
+  await assert.rejects(createPool(root, FILE), /it is damaged/);
 });
 
 describe('pools', { skip: whyNoDisk('btrfs') }, () => {

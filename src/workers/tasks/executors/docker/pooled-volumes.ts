@@ -35,7 +35,7 @@ export async function requireCurrentMount(volume: InspectedVolume): Promise<void
   // Each subvolume has a device number of its own.
   if (mounted === undefined || mounted.dev === beneath?.dev || mounted.dev === data?.dev) return;
   throw new TemporaryError(
-    `a container still has the former data of volume ${volume.Name} mounted; stop it, see "docker ps --filter volume=${volume.Name}"`,
+    `a container still has the former data of volume ${volume.Name} mounted; stop the containers of "docker ps --filter volume=${volume.Name}", or restart Docker if there are none`,
   );
 }
 
