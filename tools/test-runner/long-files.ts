@@ -41,6 +41,7 @@ export const LONG_FILES: ReadonlySet<string> = new Set([
   'test/e2e/kill-tasks.test.ts',
   'test/e2e/node-pools.test.ts',
   'test/e2e/package.test.ts',
+  'test/e2e/pool-moves.test.ts',
   'test/e2e/published-containers.test.ts',
   'test/e2e/published-nodes.test.ts',
   'test/e2e/regressions.test.ts',

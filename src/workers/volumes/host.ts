@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { whyOf } from '../../shared/kit/why.ts';
 import { abortedWith, Caller, Responder, threadStopped } from '../../shared/lanes/calls.ts';
-import { type LogMessage, logMessage } from '../../shared/lanes/common.ts';
+import { type IdentityMessage, type LogMessage, logMessage } from '../../shared/lanes/common.ts';
 import type {
   FromVolumeThread,
   ToVolumeThread,
@@ -18,7 +18,6 @@ import {
   VolumeJobList,
   type VolumeJobStatus,
 } from '../../shared/wire/gen/volume_jobs.ts';
-import type { ShownIdentity } from '../../shared/host/peers/peer-server.ts';
 import { engineClient } from '../../shared/host/docker/client.ts';
 import { Baselines } from './baselines.ts';
 import { Captures } from './captures.ts';
@@ -43,7 +42,7 @@ export class VolumeHost {
   readonly #jobs: Jobs;
   readonly #recovering: Promise<void>;
   readonly #closing = new AbortController();
-  #identity: ShownIdentity | undefined;
+  #identity: IdentityMessage | undefined;
 
   /** @param ownEngine replaces the Docker Engine's volumes in tests */
   constructor(

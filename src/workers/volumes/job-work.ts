@@ -1,5 +1,6 @@
 /** What each kind of job does. */
 import { dirname } from 'node:path';
+import type { IdentityMessage } from '../../shared/lanes/common.ts';
 import { durationMs, durationOf, timestampOf } from '../../shared/model/time.ts';
 import type { Task } from '../../shared/wire/gen/objects.ts';
 import {
@@ -25,8 +26,9 @@ import { openTarget } from './target.ts';
 import type { OnProgress } from './tools.ts';
 import type { TransferServer } from './transfer-server.ts';
 
-export type JobParts = SenderParts & {
+export type JobParts = Omit<SenderParts, 'identity'> & {
   readonly server: TransferServer;
+  readonly identity: () => IdentityMessage;
   /** `directory` contains an empty `_data`. */
   readonly restore: (
     order: { volume: JobVolume; directory: string },
@@ -73,6 +75,9 @@ export class JobWork {
       case 'send':
         return await this.#send(running, work.value);
       case 'receive':
+        // An older leader lists both ends under one id, and the tasks would wait forever for the sender.
+        if (work.value.from?.nodeId === this.#parts.identity().nodeId)
+          throw new Error('the leader is too old to move a volume within a node; upgrade it');
         return await this.#receive(running, work.value);
       case 'relocate':
         return await this.#relocate(running, work.value);
