@@ -59,6 +59,8 @@ async function setUp(t: TestContext, bytes = 256 * MIB) {
 const treesOf = ({ directories }: Capture): string[] =>
   directories.map((directory) => describeTree(join(directory, '_data')));
 
+const ctimesIn = (root: string): string[] => shell(root, 'stat -c %z recent still').split('\n');
+
 /** As a transfer to that node leaves it. */
 function addBase(data: string, nodeId: string, takenMs = Date.now()): string {
   const name = baseName({ nodeId, takenMs, comparedMs: takenMs, move: '' });
@@ -183,8 +185,6 @@ describe(
         await snapshot.take();
         snapshot.mark = mark;
         await snapshot.finish(t.signal);
-        const ctimesIn = (root: string): string[] =>
-          shell(root, 'stat -c %z recent still').split('\n');
         const [theirs, ours] = [ctimesIn(path), ctimesIn(snapshot.path)];
         assert.deepEqual([ours[0] === theirs[0], ours[1] === theirs[1]], [false, true]);
         assert.equal(describeTree(snapshot.path), describeTree(path));

@@ -100,7 +100,7 @@ export class SnapshotReceiver implements AsyncDisposable {
     const stream = this.#stream;
     if (stream === undefined) throw new Error(INTERRUPTED);
     const cause: unknown = stream.status === 'rejected' ? stream.reason : undefined;
-    if (cause instanceof PoolFullError || (cause !== undefined && whyOf(cause) === NO_SPACE))
+    if (cause instanceof PoolFullError || (cause instanceof Error && cause.message === NO_SPACE))
       throw cause;
     const rejection =
       stream.status === 'rejected' ? whyOf(cause) : await this.#rejectionOf(stream.value, request);

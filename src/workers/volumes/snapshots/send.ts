@@ -150,7 +150,7 @@ export class SnapshotSender {
     );
     if (rejection === undefined && failure === undefined) return;
     await this.#dropBases(data);
-    if (failure !== undefined && !(failure instanceof StreamClosedError)) throw failure;
+    if (failure instanceof Error && !(failure instanceof StreamClosedError)) throw failure;
     throw new Error(`node ${hostname} has discarded the copy: ${rejection}`);
   }
 

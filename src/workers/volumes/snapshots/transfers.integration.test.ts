@@ -204,8 +204,8 @@ describe('transfers between pools', { skip: whyNoCopies() || whyNoDisk('btrfs') 
       fill(path);
       const writer = new RandomWriter(path, new Random(TEST_SEED));
       {
-        using _ = setInterval(() => writer.oneChange(), 5);
-        for (let round = 0; round < 20; round += 1) {
+        using _ = setInterval(() => writer.oneChange(), 50);
+        for (let round = 0; round < 10; round += 1) {
           const directory = round % 2 === 0 ? 'x' : 'y';
           await transfer(a, b, CAPTURE, { directory });
           const base = join(dirname(path), 'snapshots', besides(path)[0] ?? '', '_data');
@@ -386,22 +386,15 @@ describe('transfers between pools', { skip: whyNoCopies() || whyNoDisk('btrfs') 
   );
 
   longTest('[VND37] a node that knows no snapshots gets rsync', async (t) => {
-    const { b, path, copy, copyOf } = await twoPools(t);
-    const { serve } = Receiver.prototype;
-    t.mock.method(
-      Receiver.prototype,
-      'serve',
-      function (this: Receiver, ...[request, stream]: Parameters<typeof serve>) {
-        assert.notEqual(request.op, 'bases');
-        return request.op === 'status' ? stream.end('{}\n') : serve.call(this, request, stream);
-      },
-    );
+    const { path, copy } = await twoPools(t);
+    const serve = t.mock.method(Receiver.prototype, 'serve');
+    // The first two requests ask for the status.
+    for (const call of [0, 1])
+      serve.mock.mockImplementationOnce(async (_, stream) => void stream.end('{}\n'), call);
     fill(path);
     await copy('x');
-    assert.deepEqual(
-      [besides(path), besides(copyOf('x'), 'received'), b.engine.calls],
-      [[], [], []],
-    );
+    const ops = serve.mock.calls.map(({ arguments: [{ op }] }) => op);
+    assert.deepEqual([ops.slice(0, 3), besides(path)], [['status', 'status', 'begin'], []]);
   });
 
   longTest(

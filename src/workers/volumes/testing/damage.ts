@@ -22,7 +22,8 @@ export function flipInStream(stream: Buffer, isForged: boolean): Buffer {
   const at = stream.indexOf(VICTIM);
   assert.ok(at > 0, 'the stream has the victim');
   stream.write('A', at);
-  for (let start: number = HEADER.stream, end = start; isForged && start < at; start = end) {
+  if (!isForged) return stream;
+  for (let start: number = HEADER.stream, end = start; start < at; start = end) {
     end = start + HEADER.command + stream.readUInt32LE(start);
     if (end <= at) continue;
     stream.writeUInt32LE(0, start + HEADER.checksumAt);
