@@ -116,7 +116,7 @@ export abstract class OutputCommand extends Command {
     if (format.kind === 'template') {
       const { dockerFields } = await import('./present/docker-fields.ts');
       this.print(format.template.expand(dockerFields(codec, object)));
-    } else await this.showJson(flags, { ...messageJson(codec, object), ...more });
+    } else await this.showJson(flags, Object.assign({}, messageJson(codec, object), more));
   }
 
   protected async showJson(flags: { readonly format: string }, json: Json): Promise<void> {
