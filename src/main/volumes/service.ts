@@ -70,15 +70,18 @@ export type VolumesContext = {
   ) => Promise<void>;
 };
 
+const sizesIn =
+  ({ nodes, reports }: VolumesContext) =>
+  (nodeId: string, name: string): { bytes: number } | undefined => {
+    const bytes = nodes.volumeOn(nodeId, name)?.size?.bytes ?? reports.sizeOf(nodeId, name);
+    return bytes === undefined ? undefined : { bytes };
+  };
+
 export function volumesService(context: VolumesContext): Implementation {
   const { store, env, nodes, reports, requireSupport } = context;
   const write = async <T>(change: (tx: Transaction) => T): Promise<T> => {
     await requireSupport('volume-moves');
     return await store.update(change);
-  };
-  const sizeOf = (nodeId: string, name: string): { bytes: number } | undefined => {
-    const bytes = nodes.volumeOn(nodeId, name)?.size?.bytes ?? reports.sizeOf(nodeId, name);
-    return bytes === undefined ? undefined : { bytes };
   };
   return implement('Volumes', {
     ListNamedVolumes: ({ withAbilities, ownersOf }) => ({
@@ -89,7 +92,7 @@ export function volumesService(context: VolumesContext): Implementation {
       }),
       volumes: store.view((view) => {
         const warningsOf = context.warningsIn?.(view);
-        return withSplits(view, nodes, listVolumes(view, sizeOf)).map((volume) => ({
+        return withSplits(view, nodes, listVolumes(view, sizesIn(context))).map((volume) => ({
           ...volume,
           progress: progressOf(reports, volume),
           captures: volume.nodeIds.flatMap((id) => reports.capturesOf(id, volume.id) ?? [])[0],

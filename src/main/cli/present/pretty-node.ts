@@ -20,10 +20,11 @@ function managerLines({ managerStatus }: Node): readonly string[] {
   ]);
 }
 
+const size = (bytes: number): string => sizeText(bytes, 'spaced');
+const space = (used: number, free: number): string => `${size(used)} used, ${size(free)} free`;
+
 function poolLines(pool: VolumePool | undefined): readonly string[] {
   if (pool === undefined) return [];
-  const size = (bytes: number): string => sizeText(bytes, 'spaced');
-  const space = (used: number, free: number): string => `${size(used)} used, ${size(free)} free`;
   const isKnown = pool.sizeBytes > 0;
   const isFile = pool.kind === 'file' && pool.fault === '';
   return section('Volume Pool', [
