@@ -35,6 +35,7 @@ export class VolumeController extends DockerController {
   override async resume(cancellation: Cancellation): Promise<void> {
     await this.#checks.requireDirectories(this.#volumes);
     await this.#checks.requirePools(this.#volumes, cancellation);
+    await this.#checks.requireCurrentMounts(this.#volumes, cancellation);
     await super.resume(cancellation);
   }
 
@@ -52,6 +53,7 @@ export class VolumeController extends DockerController {
     // The volume may have been replaced while the image was pulled.
     await this.#checks.requirePools(this.#volumes, cancellation);
     await this.#checks.requireData(this.#volumes, cancellation);
+    await this.#checks.requireCurrentMounts(this.#volumes, cancellation);
     await this.#checks.mark(this.#volumes, cancellation);
     await super.start(cancellation);
   }

@@ -127,17 +127,26 @@ export class VolumeChecks {
   }
 
   /** Call first: without its pool, a volume would look deleted. @throws FatalError if a volume's pool cannot be used */
-  async requirePools(
-    { volumes, hostname }: TaskVolumes,
-    cancellation: Cancellation,
-  ): Promise<void> {
-    if (volumes.length === 0 || (await configuredPool(this.#options.docker)) === undefined) return;
-    for (const { name } of volumes) {
-      const volume = await this.#inspect(name, cancellation);
-      if (volume === undefined) continue;
-      await requirePool(volume, hostname);
+  async requirePools(task: TaskVolumes, cancellation: Cancellation): Promise<void> {
+    for (const volume of await this.#onPoolHost(task, cancellation))
+      await requirePool(volume, task.hostname);
+  }
+
+  /** Only before a start: an update keeps the old task, and so its mount, until the new one has prepared. */
+  async requireCurrentMounts(task: TaskVolumes, cancellation: Cancellation): Promise<void> {
+    for (const volume of await this.#onPoolHost(task, cancellation))
       await requireCurrentMount(volume);
-    }
+  }
+
+  /** The task's existing volumes; none if the host has no pool. */
+  async #onPoolHost(
+    { volumes }: TaskVolumes,
+    cancellation: Cancellation,
+  ): Promise<readonly Docker.VolumeInspectInfo[]> {
+    if (volumes.length === 0 || (await configuredPool(this.#options.docker)) === undefined)
+      return [];
+    const found = await Promise.all(volumes.map(({ name }) => this.#inspect(name, cancellation)));
+    return found.filter((volume) => volume !== undefined);
   }
 
   /** The engine would create them in its own directory. */
