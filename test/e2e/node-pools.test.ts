@@ -11,6 +11,7 @@ import {
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { deleteVolumesScript, LIST_VOLUMES } from '../../src/main/cli/hosts/uninstall.ts';
+import { defaultEngineVersion } from '../../src/workers/tasks/executors/docker/testing/engine-versions.ts';
 import { whyNoDisk } from '../../src/workers/volumes/testing/fake-engine.ts';
 import type { Daemon } from '../support/daemon.ts';
 import { type DockerEngine, whyNoEngine } from '../support/dockerd.ts';
@@ -280,13 +281,10 @@ describe('a pool on a node', { skip: whyNoEngine() ?? whyNoDisk('btrfs') }, () =
     await deploy('hand', settings);
     await a.engine.inside(await running(a, 'hand_data'), 'touch', '/data/old');
     await removeStack(a);
-    await a.engine.docker(
-      'volume',
-      'prune',
-      '--force',
-      '--all',
-      '--filter=label=com.docker.stack.namespace=hand',
-    );
+    // Docker 20.10 prunes named volumes without that flag, and does not know it.
+    const all = defaultEngineVersion() === '20.10' ? [] : ['--all'];
+    const filter = '--filter=label=com.docker.stack.namespace=hand';
+    await a.engine.docker('volume', 'prune', '--force', filter, ...all);
     await a.engine.docker('volume', 'rm', 'hand_data');
     assert.match(await problem('pool-orphans'), /volumes\/hand_data/);
     const deploying = deploy('hand', settings);
