@@ -83,9 +83,11 @@ function haveTasksStopped(view: View, members: Members): boolean {
   const isBound = (row: TaskRow): boolean => members.some(({ id }) => isBoundTo(view, row, id));
   const isEnding = (row: TaskRow): boolean =>
     !isWanted(row) || view.services.get(row.serviceId) === undefined;
-  const writers = members.flatMap(({ value }) =>
-    writersOn(view, value.home?.nodeId ?? '', value.name),
-  );
+  const writers = members.flatMap(({ value: { name, home, operation } }) => [
+    ...writersOn(view, home?.nodeId ?? '', name),
+    // The target may have been the home a moment ago.
+    ...writersOn(view, operation.target?.nodeId ?? '', name).filter(isEnding),
+  ]);
   const ofSlots = slotsOfAll(view, members).flatMap(({ service, slot }) =>
     view.tasks.bySlot(service.id, slot),
   );
