@@ -1,8 +1,8 @@
 /** The faults. To add one, add an entry to `FAULTS`. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { until } from '../../support/until.ts';
-import { type Host, POOL_PATH } from './lab/host.ts';
-import { type Effect, PATHS } from './observations.ts';
+import type { Host } from './lab/host.ts';
+import { type Effect, PATHS, POOL_PATH } from './observations.ts';
 import type { StepRun } from './step.ts';
 
 type Scene = {

@@ -12,6 +12,7 @@ export const PATHS = ['port', 'route', 'vip', 'single', 'name', 'outbound', 'ord
 export type Path = (typeof PATHS)[number];
 
 export const VOLUME = 'shop_pgdata';
+export const POOL_PATH = '/var/lib/docker/skein-pool';
 export const PASSWORD = 'the password of a test';
 
 export const REQUEST_TIMEOUT_MS = 5000;

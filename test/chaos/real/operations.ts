@@ -13,8 +13,8 @@ import { assertRecorded, assertRelease, DEPLOYS } from './deploys.ts';
 import { FAILOVER_OPERATIONS } from './failovers.ts';
 import { FAULTS } from './faults.ts';
 import { HAZARDS } from './hazards.ts';
-import { type Host, POOL_PATH } from './lab/host.ts';
-import { VOLUME } from './observations.ts';
+import type { Host } from './lab/host.ts';
+import { POOL_PATH, VOLUME } from './observations.ts';
 import { SCALE_SHARED } from './shared-volume.ts';
 import type { Operation, Scene, StepRun } from './step.ts';
 

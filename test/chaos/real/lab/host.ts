@@ -19,7 +19,6 @@ import { shell } from './shell.ts';
 import { forkedBy, Unit } from './unit.ts';
 
 export const GATEWAY = '10.64.0.1';
-export const POOL_PATH = '/var/lib/docker/skein-pool';
 const WAIT_MS = 120_000;
 const COMMAND_SECONDS = 180;
 const FS_IOC_SHUTDOWN = 0x8004587dn;
