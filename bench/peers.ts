@@ -6,10 +6,9 @@
  *     npm run bench -- peers --subjects skein,docker --rows one,thirty --rounds 5 --binary out/skein
  */
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { whyNoEngine } from '../test/support/dockerd.ts';
 import { LabNetwork } from '../test/support/lab-network.ts';
-import { run as runCommand } from '../test/support/run.ts';
 import { Undo } from '../test/support/undo.ts';
 import type { Bench, Session } from './kit/bench.ts';
 import { CannotRun } from './kit/cannot-run.ts';
@@ -21,22 +20,12 @@ import { MEASURE, warmUp } from './peers/rows.ts';
 import { startDockerRun, startSkein, startSwarm } from './peers/services.ts';
 import type { Subject } from './peers/subject.ts';
 import { onDisk } from './raft/disk.ts';
+import { skeinBinary } from './support/binary.ts';
 import { requireProgram } from './support/programs.ts';
-
-/** The file to measure. The smallest size runs the source instead, which needs no build. */
-function skeinBinary({ binary }: Plan, session: Session): string | undefined {
-  if (binary !== undefined) {
-    if (!existsSync(binary)) throw new CannotRun(`--binary ${binary} does not exist`);
-    return resolve(binary);
-  }
-  if (session.size === 'tiny') return undefined;
-  session.note('building the single file ...');
-  return runCommand(process.execPath, join(import.meta.dirname, '../tools/binary/build.ts')).trim();
-}
 
 async function startSubjects(plan: Plan, session: Session, undo: Undo): Promise<Subject[]> {
   const nomad = plan.subjects.includes('nomad') ? requireProgram('nomad') : '';
-  const binary = plan.subjects.includes('skein') ? skeinBinary(plan, session) : undefined;
+  const binary = plan.subjects.includes('skein') ? skeinBinary(plan.binary, session) : undefined;
   const starters: Record<SubjectName, (host: Host) => Promise<Subject>> = {
     skein: (host) => startSkein(host, binary, undo),
     swarm: startSwarm,

@@ -11,6 +11,7 @@ import { figure, keeps, readLines, type FigureLine } from '../bench/kit/lines.ts
 import { BENCHES } from '../bench/kit/list.ts';
 import { report } from '../bench/kit/report.ts';
 import { median, short } from '../bench/kit/stats.ts';
+import { whyNoSite } from '../bench/volumes/site.ts';
 import { whyNoEngine } from './support/dockerd.ts';
 import { longTest } from './support/long.ts';
 
@@ -26,8 +27,13 @@ function bench(...args: readonly string[]): { readonly status: number | null; ou
   return { status, out: stdout + stderr };
 }
 
+const WHY_NOT: Readonly<Record<string, () => string | undefined>> = {
+  peers: () => whyNoEngine('28'),
+  volumes: whyNoSite,
+};
+
 for (const name of Object.keys(BENCHES)) {
-  const skip = name === 'peers' && (whyNoEngine('28') ?? false);
+  const skip = WHY_NOT[name]?.() ?? false;
   longTest(`the ${name} benchmark runs, and writes what it measured`, { skip }, () => {
     const json = join(folder, `${name}.jsonl`);
     // A second process would load the benchmark again. Only one needs that, for its environment.

@@ -1,5 +1,6 @@
 /** What the suite's figures are held against: a row for each goal, and the command that measures it. */
 import { PEER_TARGETS } from '../peers/targets.ts';
+import { VOLUME_TARGETS } from '../volumes/targets.ts';
 import type { Goal, Label } from './bench.ts';
 
 export type GoalRow = {
@@ -352,6 +353,7 @@ export const GOALS: readonly GoalRow[] = [
   ...problems(),
   ...edge(),
   ...memory(),
+  ...VOLUME_TARGETS,
 ];
 
 /** The goal that a single figure is held against, if there is one. */

@@ -24,5 +24,6 @@ export const BENCHES: Readonly<Record<string, () => Promise<{ readonly bench: Be
   console: () => import('../console.ts'),
   commands: () => import('../commands.ts'),
   memory: () => import('../memory.ts'),
+  volumes: () => import('../volumes.ts'),
   soak: () => import('../soak.ts'),
 };

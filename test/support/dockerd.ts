@@ -166,7 +166,7 @@ export class DockerEngine {
 
   #copyImages(other: DockerEngine): void {
     const [from, to] = [join(other.#directory, 'data'), join(this.#directory, 'data')];
-    mkdirSync(to);
+    mkdirSync(to, { recursive: true });
     run('cp', '--archive', join(from, 'image'), join(from, 'overlay2'), to);
   }
 

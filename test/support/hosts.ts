@@ -41,6 +41,8 @@ export type HostsOptions = {
   readonly images?: boolean;
   /** Further flags of the manager. */
   readonly managerFlags?: readonly string[];
+  /** Runs before each engine starts, for example to mount a disk there. The engine unmounts it. */
+  readonly beforeEngine?: (dataRoot: string) => void;
   /** Runs when the engines are ready and no node is, for example to restore the manager's state. */
   readonly prepare?: (hosts: Hosts) => Promise<void>;
 };
@@ -128,6 +130,7 @@ export class Hosts {
     run('ip', '-n', namespace.name, 'route', 'del', 'default');
     const directory = join(this.directory, name);
     mkdirSync(directory);
+    this.#options.beforeEngine?.(join(directory, 'data'));
     const engine = await DockerEngine.start({
       directory,
       undo: this.#undo,

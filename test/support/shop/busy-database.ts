@@ -23,7 +23,7 @@ const CLIENTS = `
   while :; do printf '%s\\n' "$1" | psql -Atq 2>/dev/null; sleep 0.1; done`;
 
 /** pgbench changes three balances and adds to the history in each transaction. */
-const DISTINCT_SUMS = `select count(distinct coalesce(sum, 0)), (select count(*) from pgbench_history) from (
+export const DISTINCT_SUMS = `select count(distinct coalesce(sum, 0)), (select count(*) from pgbench_history) from (
   select sum(abalance) from pgbench_accounts union all select sum(tbalance) from pgbench_tellers union all
   select sum(bbalance) from pgbench_branches union all select sum(delta) from pgbench_history) as sums`;
 
@@ -57,7 +57,7 @@ export class BusyDatabase implements Disposable {
   }
 
   /**
-   * Creates pgbench's tables, of 15 MiB for each unit of `scale`, and starts the clients.
+   * Creates pgbench's tables, of 15 MiB for each unit of `scale`, and starts the clients. Without a scale, the tables must exist.
    *
    * @param engine runs the clients
    * @param addresses of the hosts that publish the port
@@ -65,7 +65,7 @@ export class BusyDatabase implements Disposable {
   static async start(
     engine: DockerEngine,
     addresses: readonly string[],
-    scale: number,
+    scale?: number,
   ): Promise<BusyDatabase> {
     const password = readFileSync(PASSWORD_FILE, 'utf8').trim();
     const env = [
@@ -83,13 +83,8 @@ export class BusyDatabase implements Disposable {
     await engine.docker('run', ...flags, '--stop-signal=KILL', IMAGE, 'sleep', '86400');
     const database = new BusyDatabase(engine);
     await database.query('create table if not exists ledger (id uuid)');
-    await engine.inside(
-      'client',
-      'pgbench',
-      '--initialize',
-      '--init-steps=dtGvp',
-      `--scale=${scale}`,
-    );
+    const initialize = ['pgbench', '--initialize', '--init-steps=dtGvp', `--scale=${scale}`];
+    if (scale !== undefined) await engine.inside('client', ...initialize);
     await database.query('checkpoint');
     database.#startClients();
     await database.writes();
