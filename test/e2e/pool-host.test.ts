@@ -49,8 +49,8 @@ test(
       images: [],
     });
     const [one, two] = await Promise.all([addServer('one', 'redis'), addServer('two', 'redis')]);
-    await skein('cluster', 'init', ...SETUP, `root@${one.address}`);
-    await skein('node', 'add', ...SETUP, `root@${two.address}`);
+    await skein('cluster', 'init', ...SETUP, `ssh://root@${one.address}`);
+    await skein('node', 'add', ...SETUP, `ssh://root@${two.address}`);
     assert.match(
       await skein('node', 'pool', 'create', 'two', '--directory', disk),
       /pool of 1 GiB/,
