@@ -12,9 +12,11 @@ import { until } from '../support/until.ts';
 
 const POOL = '/var/lib/docker/skein-pool';
 
+const IMAGE = 'redis:7-alpine';
+
 const STACK = `services:
   db:
-    image: redis
+    image: ${IMAGE}
     entrypoint: [sh, -c, 'echo rows >/data/file; exec sleep 9999']
     user: root
     stop_signal: SIGKILL
@@ -73,7 +75,7 @@ test(
       `systemctl stop docker; umount ${POOL}; test ! -e ${POOL}/volumes; systemctl start docker`,
     );
     const kept = (await two.sh('docker volume ls -q -f name=shop_data.skein-')).trim().split('\n');
-    const read = 'docker run --rm --user=root --entrypoint=cat -v "$1:/data" redis /data/file';
+    const read = `docker run --rm --user=root --entrypoint=cat -v "$1:/data" ${IMAGE} /data/file`;
     assert.equal(await two.sh(read, kept[0] ?? ''), 'rows\n');
     assert.match(await two.sh(`ls ${POOL}/volumes`), /^shop_data\.skein-/);
   },
