@@ -72,8 +72,10 @@ test(
       /The volume pool on \S+ stays on the host/,
     );
     await two.sh(
-      `systemctl stop docker; umount ${POOL}; test ! -e ${POOL}/volumes; systemctl start docker`,
+      `systemctl stop docker; umount --quiet ${POOL} || true; test ! -e ${POOL}/volumes`,
     );
+    // systemd does this at boot, except in a container.
+    await two.sh('mount --make-rshared /; systemctl start docker');
     const kept = (await two.sh('docker volume ls -q -f name=shop_data.skein-')).trim().split('\n');
     const read = `docker run --rm --user=root --entrypoint=cat -v "$1:/data" ${IMAGE} /data/file`;
     assert.equal(await two.sh(read, kept[0] ?? ''), 'rows\n');
