@@ -120,7 +120,7 @@ describe('moves within a node', { skip: whyNoEngine() ?? whyNoDisk('btrfs') }, (
         assert.deepEqual(
           [ended.outcome?.error === '', ended.epoch],
           [hasMoved, epoch + Number(hasMoved)],
-          ended.outcome?.error,
+          ended.outcome?.error ?? 'no outcome',
         );
         if (hasMoved) isPooled = !isPooled;
         await lab.swarm.readyNode('a', WAIT_MS);
