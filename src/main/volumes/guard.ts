@@ -89,14 +89,13 @@ function guarded(view: View, mount: Mount, { id, value: record }: Stored<VolumeR
   const options = mount.volumeOptions ?? MountVolumeOptions.create();
   // Without an epoch the node writes no marker. A loose volume changes nodes without a new one.
   const epoch = isSticky(record.mode) && { [EPOCH_LABEL]: String(record.epoch) };
-  const { copies, backup } =
-    (record.state === VolumeRecordState.NEW && settingsOf(view, record)) || {};
+  const isNew = record.state === VolumeRecordState.NEW;
+  const { copies, backup } = (isNew && settingsOf(view, record)) || {};
   const pool = ((copies?.count ?? 0) > 0 || backup !== undefined) && { [POOL_LABEL]: 'true' };
   const labels = { ...options.labels, [RECORD_LABEL]: id, ...epoch, ...pool };
-  const driverConfig =
-    record.state === VolumeRecordState.NEW
-      ? options.driverConfig
-      : Driver.create({ ...options.driverConfig, options: { [GUARD_OPTION]: 'true' } });
+  const driverConfig = isNew
+    ? options.driverConfig
+    : Driver.create({ ...options.driverConfig, options: { [GUARD_OPTION]: 'true' } });
   return { ...mount, volumeOptions: { ...options, labels, driverConfig } };
 }
 
