@@ -35,12 +35,13 @@ export function checkRoom(
   assert.equal(shared, undefined, `port ${shared} of ${row.nodeId} has two tasks`);
 }
 
+const limitOf = (row: TaskRow): number => row.shared().spec.placement?.maxReplicas || Infinity;
+
 /**
  * A draft is written after its node was chosen (SVC82). A task of its service whose spec allows more replicas on the
  * node may have been placed there in between.
  */
 export function overtaking(draft: TaskRow, view: View): readonly TaskRow[] {
-  const limitOf = (row: TaskRow): number => row.shared().spec.placement?.maxReplicas || Infinity;
   return view.tasks
     .byService(draft.serviceId)
     .filter((row) => row.state === TaskState.ASSIGNED && limitOf(row) > limitOf(draft));
