@@ -89,8 +89,8 @@ test('[MGR5] leadership that goes round leaves nothing of an earlier term runnin
     led.add(leading);
     leading = await leader();
     await until('the threads of the term before are gone', TIMEOUT_MS, () => !run(old));
-    const one = 'one for placement and one for the allocator are left, in all of the cluster';
-    await until(one, TIMEOUT_MS, () => threads() === 2);
+    const one = 'the cluster has one thread, which placement and the allocator share';
+    await until(one, TIMEOUT_MS, () => threads() === 1);
   }
   assert.ok(led.size > 1);
 });
