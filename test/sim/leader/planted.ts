@@ -152,7 +152,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'device-gone-task-stays': {
     what: 'a task keeps running although its node no longer offers its device',
-    seed: 210,
+    seed: 498,
     file: 'src/main/leader/constraints/core/violators.ts',
     changes: [
       {
