@@ -25,6 +25,11 @@ test("the project's own workflows pass actionlint", { skip }, () => {
   }
 });
 
+test('the job that builds sets up emulation first, and the guide names the action', () => {
+  assert.match(workflow, /setup-qemu-action@[^]*stack deploy .* staging\.env/);
+  assert.match(read('docs/guides/ci.md'), /docker\/setup-qemu-action/);
+});
+
 test("the guide has the workflow's commands, variables and secrets", () => {
   const guide = read('docs/guides/ci.md');
   const parts =

@@ -19,7 +19,12 @@ jobs:
     runs-on: ubuntu-24.04
     environment: staging
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
+      # Emulation, to build for arm64 servers. It is not needed if all servers are x64, or if all are arm64 and this
+      # job runs on ubuntu-24.04-arm.
+      - uses: docker/setup-qemu-action@v4
+        with:
+          platforms: arm64
       - &set-up
         name: Install Skein and the key
         env:
@@ -42,6 +47,6 @@ jobs:
     runs-on: ubuntu-24.04
     environment: production
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - *set-up
       - run: skein stack deploy --atomic --refuse-dangerous --env-file production.env --images-from shop-staging --message "$(git log -1 --format=%s)"

@@ -60,7 +60,7 @@ class FakeStore {
   ];
 }
 
-async function setUp(t: TestContext, architectures: readonly string[] = ['x86_64']) {
+async function setUp(t: TestContext, architectures: readonly string[] = ['x86_64'], live = false) {
   const directory = mkdtempSync(join(tmpdir(), 'skein-build-'));
   const file = join(directory, 'compose.yaml');
   const docker = new FakeDocker(directory);
@@ -83,7 +83,7 @@ async function setUp(t: TestContext, architectures: readonly string[] = ['x86_64
       name === 'build' ? argv : [`--socket=${socket.path}`, ...argv],
       config,
     );
-    const terminal = new FakeTerminal();
+    const terminal = new FakeTerminal({ live });
     command.terminal = terminal;
     await command.run();
     return terminal;
@@ -255,6 +255,29 @@ test('a failed build or upload changes no service, and names its cause', async (
   process.env['PATH'] = join(directory, 'empty');
   await assert.rejects(deploy(WEB), /the docker command is not installed/);
   assert.equal(await service(), undefined);
+});
+
+test('a build for another platform that cannot execute its steps asks for emulation', async (t) => {
+  const { directory, docker, run, write, deploy } = await setUp(t, ['aarch64']);
+  const build = (platform: string) => run('build', '-c', write(WEB), `--platform=${platform}`);
+  await assert.rejects(deploy(WEB), /the build broke\nNo service was changed[^\n]*$/);
+  docker.write('failure', '#5 0.21 exec /bin/sh: exec format error\n');
+  const advice = /\nA build for linux\/arm64 on linux\/amd64 needs emulation\. .*qemu-user-static/;
+  await assert.rejects(deploy(WEB), advice);
+  await assert.rejects(deploy(WEB, '--verbose'), advice);
+  await assert.rejects(build('linux/arm64'), advice);
+  // On the engine's own platform, the file that the step runs is at fault.
+  rmSync(join(directory, 'docker/next-amd64'));
+  await assert.rejects(build('linux/amd64'), /ended with exit code 1$/);
+});
+
+test('on a terminal, where Docker prints its own errors, the advice names the error', async (t) => {
+  const { docker, run, write } = await setUp(t, [], true);
+  docker.write('failure', '');
+  await assert.rejects(
+    run('build', '-c', write(WEB), '--platform=linux/arm64'),
+    /\nIf Docker reported "exec format error", a build for linux\/arm64 on linux\/amd64 needs emulation/,
+  );
 });
 
 test("a secret's value is not among Docker's arguments", async (t) => {

@@ -16,6 +16,7 @@ import {
   explained,
   type LocalImage,
 } from './docker-cli.ts';
+import { withEmulationAdvice } from './emulation.ts';
 import { type ImagePlatform, isSamePlatform, platformText } from './platforms.ts';
 
 /** Docker reads the value of `--secret` as CSV. */
@@ -155,7 +156,9 @@ export class Builder {
     const target = platforms.length === 0 ? '' : ` for ${platforms.map(platformText).join(', ')}`;
     if (!this.#options.isQuiet) this.#options.terminal.err(`Building ${build.key}${target}\n`);
     this.#options.terminal.err(contextWarning(recipe));
-    const image = await this.#run(recipe, tag, platforms, bases.length > 0);
+    const image = await withEmulationAdvice(this.docker, platforms, () =>
+      this.#run(recipe, tag, platforms, bases.length > 0),
+    );
     if (platforms.length === 1 && !isFor(image, platforms[0])) {
       throw new DockerError(
         `the result is for ${platformText(image.platform)}, not${target}; check the platform of the base image`,

@@ -14,7 +14,7 @@ import type { ImagePlatform } from './platforms.ts';
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
-/** How much of the end of a quiet command's output is kept for its error. */
+/** How much of the end of a command's output is kept for its error. */
 const TAIL_LENGTH = 8192;
 
 /** Enough for BuildKit's summary of a failed step: its last output, and the lines of the Dockerfile. */
@@ -49,6 +49,17 @@ export type LocalImage = {
 
 /** The Docker CLI is missing, or failed. The message is the cause alone. */
 export class DockerError extends Error {}
+
+/** The failure of a command whose output was shown as progress. */
+export class ProgressError extends DockerError {
+  /** The end of the output. Undefined if Docker wrote directly to the terminal. */
+  readonly tail: string | undefined;
+
+  constructor(message: string, tail: string | undefined) {
+    super(message);
+    this.tail = tail;
+  }
+}
 
 /** Names the action in the error of a Docker command. */
 export async function explained<T>(action: string, work: () => Promise<T>): Promise<T> {
@@ -112,8 +123,8 @@ export class DockerCli {
       if (stream === null) continue;
       // Progress meters end their lines with a carriage return alone.
       createInterface({ input: stream, crlfDelay: Infinity }).on('line', (line) => {
-        if (isQuiet) tail = `${tail}${line}\n`.slice(-TAIL_LENGTH);
-        else terminal.err(`${line}\n`);
+        tail = `${tail}${line}\n`.slice(-TAIL_LENGTH);
+        if (!isQuiet) terminal.err(`${line}\n`);
         // The title of a step, from BuildKit or the legacy builder.
         const step = /^(?:#\d+ (?=\[[^\]]*\d\])|(?=Step \d))(.*)/.exec(line)?.[1];
         if (step !== undefined) briefOf(terminal)?.status(`Building: ${step.slice(0, 200)}`);
@@ -121,8 +132,9 @@ export class DockerCli {
     }
     const failure = await failureOf(child, args);
     if (failure === undefined) return;
-    const shown = briefOf(terminal) === undefined ? tail : briefTail(tail);
-    throw new DockerError(`${failure}\n${shown}`.trimEnd());
+    const unseen = isQuiet ? tail : '';
+    const shown = briefOf(terminal) === undefined ? unseen : briefTail(unseen);
+    throw new ProgressError(`${failure}\n${shown}`.trimEnd(), output === 'pipe' ? tail : undefined);
   }
 
   /** Undefined if the engine has no such image. @throws DockerError */

@@ -14,10 +14,10 @@ for last; do
   case $last in --tag=*) tag=\${last#*=};; --platform=*) arch=\${last##*/};; esac
 done
 case $1 in
-  version) echo '{}';;
+  version) case $2 in *json*) echo '{}';; *) echo linux/amd64;; esac;;
   build)
     echo "input: $(cat) $SKEIN_BUILD_SECRET_0" >> calls
-    [ -f "next-$arch" ] || { echo 'the build broke' >&2; exit 1; }
+    [ -f "next-$arch" ] || { cat failure >&2; exit 1; }
     cat progress
     echo "with: $BUILDX_BUILDER" >> calls
     if [ -z "$idfile" ]; then cp "next-$arch" "$(file "\${2#*=}")"
@@ -48,6 +48,7 @@ export class FakeDocker implements Disposable {
     mkdirSync(this.#directory);
     writeFileSync(join(this.#directory, 'docker'), SCRIPT, { mode: 0o755 });
     for (const name of ['calls', 'listed', 'help', 'progress']) this.write(name, '');
+    this.write('failure', 'the build broke\n');
     process.env['PATH'] = `${this.#directory}:${this.#path}`;
   }
 
