@@ -17,6 +17,7 @@ import { PACK_NAME } from '../../src/workers/http/console/pack.ts';
 import { buildConsole } from '../console/build.ts';
 import { bundleAll } from './bundle.ts';
 import { CACHED } from './carrier.ts';
+import { checkSegments, padLastSegment } from './page-size.ts';
 
 const ROOT = join(import.meta.dirname, '..', '..');
 const OUT = join(ROOT, 'out');
@@ -126,7 +127,7 @@ async function makeCaches(): Promise<void> {
   }
 }
 
-async function makeExecutable(output: string): Promise<void> {
+async function makeExecutable(output: string, arch: string): Promise<void> {
   const assets = [
     ...CACHED.map((name) => `${name}.cjs`),
     ...globSync('*.{zst,cache,node,pack}', { cwd: PARTS }),
@@ -149,7 +150,14 @@ async function makeExecutable(output: string): Promise<void> {
     assets: Object.fromEntries(assets.map((name) => [name, join(PARTS, name)])),
   };
   await writeFile(join(PARTS, 'sea.json'), JSON.stringify(settings));
+  const hasLargePages = arch === 'arm64';
+  if (hasLargePages) {
+    const node = readFileSync(settings.executable);
+    padLastSegment(node);
+    await writeFile(settings.executable, node);
+  }
   run(process.execPath, ['--build-sea', join(PARTS, 'sea.json')]);
+  if (hasLargePages) checkSegments(readFileSync(output));
 }
 
 /** @throws AssertionError when V8 would compile everything anew at each start. */
@@ -205,7 +213,7 @@ export async function buildBinary(arch: string): Promise<Binary> {
     compiled.push(folder);
   }
   if (isOwn) await makeCaches();
-  await makeExecutable(output);
+  await makeExecutable(output, arch);
   if (isOwn) checkCaches(output);
   return {
     path: output,
