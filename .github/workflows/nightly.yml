@@ -18,12 +18,12 @@ jobs:
       image: node:22-bookworm
       options: --privileged --init --cgroupns=host --volume /tmp --volume /lib/modules:/lib/modules:ro
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0
           persist-credentials: false
       - run: git config --system --add safe.directory '*'
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
