@@ -84,12 +84,16 @@ const commands = async (...lines: readonly string[]): Promise<boolean> =>
 
 async function install(): Promise<boolean> {
   const { installTestDependencies } = await import('./install/install.ts');
+  using lists = mkdtempDisposableSync(join(tmpdir(), 'skein-apt-'));
+  process.env['SKEIN_APT_LISTS'] = lists.path;
   try {
     installTestDependencies();
     return true;
   } catch (error) {
     process.stderr.write(`cannot install the tests' dependencies: ${String(error)}\n`);
     return false;
+  } finally {
+    delete process.env['SKEIN_APT_LISTS'];
   }
 }
 

@@ -12,7 +12,7 @@ jobs:
   build:
     runs-on: ubuntu-24.04
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0
           persist-credentials: false
@@ -20,15 +20,35 @@ jobs:
       - run: npm test
       - run: npm run release -- --tag "$GITHUB_REF_NAME"
       - run: SKEIN_PREFIX="$RUNNER_TEMP/skein" sh out/release/install.sh
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: release
           path: out/release*
           if-no-files-found: error
 
+  # Starts the arm64 binary of the release under qemu-user, which is installed from Debian's packages.
+  arm64:
+    needs: build
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    container:
+      image: node:22-bookworm
+      options: --init
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@v8
+        with:
+          name: release
+          path: out
+      - run: apt-get update && bash tools/install/qemu-arm64.sh /var/cache/skein-tests/qemu-arm64
+      - run: dpkg-deb --extract out/release/*_arm64.deb out/arm64
+      - run: SKEIN_TEST_ARM64="$PWD/out/arm64/usr/bin/skein" npm test -- test/e2e/arm64.test.ts
+
   # Only this job may write, and it runs none of the dependencies' code.
   publish:
-    needs: build
+    needs: [build, arm64]
     runs-on: ubuntu-24.04
     permissions:
       contents: write
@@ -36,7 +56,7 @@ jobs:
       GH_TOKEN: ${{ github.token }}
       GH_REPO: ${{ github.repository }}
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           name: release
       - run: gh release create "$GITHUB_REF_NAME" release/* --verify-tag --title "$GITHUB_REF_NAME" --notes-file release-notes.md

@@ -1,4 +1,4 @@
-/** Sits in front of Pebble, to hold responses back and to add what Pebble lacks. */
+/** Sits in front of Pebble, to record requests, and to drop or replace responses. */
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import type { IncomingMessage, OutgoingHttpHeaders } from 'node:http';

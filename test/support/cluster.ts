@@ -40,6 +40,10 @@ export type ClusterOptions = {
   readonly flags?: readonly string[];
   /** Runs each node's command, as in `DaemonOptions`. */
   readonly prefix?: readonly string[];
+  /** The single file that the nodes run, in place of the usual program. */
+  readonly binary?: string;
+  /** The limit of each wait. Default: `TIMEOUT_MS`. */
+  readonly timeoutMs?: number;
 };
 
 /** Above the ports that Linux gives to outgoing connections and to listeners on port 0. */
@@ -76,14 +80,18 @@ export class Cluster {
   readonly control: ServiceClient<'Control'>;
   readonly #undo: Undo;
   readonly #prefix: readonly string[];
+  readonly #binary: string | undefined;
+  readonly #timeoutMs: number;
   readonly #nodeIds: string[] = [];
 
   private constructor(
     port: number,
-    { undo, executor = 'none', flags = [], prefix = [] }: ClusterOptions,
+    { undo, executor = 'none', flags = [], prefix = [], binary, timeoutMs }: ClusterOptions,
   ) {
     this.#undo = undo;
     this.#prefix = prefix;
+    this.#binary = binary;
+    this.#timeoutMs = timeoutMs ?? TIMEOUT_MS;
     const directory = mkdtempSync(join(tmpdir(), 'skein-e2e-'));
     undo.add(`remove ${directory}`, () => rmSync(directory, { recursive: true, force: true }));
     undo.add('remove what nodes keep elsewhere', () => this.#nodeIds.forEach(removeTraces));
@@ -145,6 +153,7 @@ export class Cluster {
         ...args,
       ],
       prefix: this.#prefix,
+      binary: this.#binary,
       logFile: join(this.directory, `${name}.log`),
       env: { [MARK]: this.directory },
       undo: this.#undo,
@@ -253,7 +262,7 @@ export class Cluster {
   async until<T>(
     what: string | (() => string),
     ask: () => Promise<T | undefined | false>,
-    timeoutMs: number = TIMEOUT_MS,
+    timeoutMs: number = this.#timeoutMs,
   ): Promise<T> {
     try {
       return await until('see below', timeoutMs, ask);

@@ -21,7 +21,7 @@ export type DaemonOptions = {
   /** `bin/skein.ts` of another version; this one's by default. */
   readonly entry?: string | undefined;
   /** The single file, in place of `entry`. */
-  readonly binary?: string;
+  readonly binary?: string | undefined;
   readonly undo: Undo;
 };
 

@@ -1,16 +1,30 @@
 /** Pebble, Let's Encrypt's ACME server for tests, with its own DNS server. It is strict, and refuses some nonces. */
 import { spawn } from 'node:child_process';
-import { closeSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  closeSync,
+  existsSync,
+  mkdtempSync,
+  openSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { TEST_CACHE } from '../../src/workers/tasks/executors/docker/testing/engine-versions.ts';
 import { freePort, TIMEOUT_MS } from './cluster.ts';
 import { missingCommands, run, tryRun } from './run.ts';
 import type { Undo } from './undo.ts';
 import { until } from './until.ts';
 
+/** Debian 14's package, which has version 2.10 or later. */
+export const PEBBLE_DIRECTORY: string = join(TEST_CACHE, 'pebble');
+const PEBBLE = join(PEBBLE_DIRECTORY, 'usr/bin/pebble');
+
 /** For the `skip` option of a test. */
 export function pebbleMissing(): string | false {
-  const missing = missingCommands('pebble', 'pebble-challtestsrv', 'openssl', 'curl');
+  if (!existsSync(PEBBLE)) return 'needs pebble; run "npm test -- install"';
+  const missing = missingCommands('openssl', 'curl');
   return missing.length > 0 && `needs ${missing.join(', ')}`;
 }
 
@@ -39,6 +53,8 @@ export type Pebble = {
   readonly rootPem: string;
   /** Adds an address record, which takes the place of `challenges.host` for this name. */
   readonly resolve: (name: string, address: string) => Promise<void>;
+  /** Replaces the renewal window (ARI) that it suggests for a certificate. */
+  readonly suggestRenewal: (chainPem: string, window: { start: Date; end: Date }) => Promise<void>;
   /** How many certificates it has issued. */
   readonly issued: () => number;
   readonly log: () => string;
@@ -75,7 +91,7 @@ function start(undo: Undo, logFile: string, [program = '', ...args]: readonly st
 const configOf = ({ challenges, externalAccounts }: PebbleOptions) => ({
   httpPort: challenges.port,
   tlsPort: challenges.port,
-  certificateValidityPeriod: 90 * 86_400,
+  profiles: { default: { validityPeriod: 90 * 86_400 } },
   externalAccountBindingRequired: externalAccounts !== undefined,
   externalAccountMACKeys: externalAccounts,
 });
@@ -93,15 +109,19 @@ export async function startPebble(undo: Undo, options: PebbleOptions): Promise<P
   const listeners = { listenAddress: acme, managementListenAddress: management };
   const pebble = { ...configOf(options), ...listeners, certificate: caFile, privateKey: keyFile };
   writeFileSync(file('config.json'), JSON.stringify({ pebble }));
-  const dnsFlags = [`-dns01=${dns}`, `-management=${records}`, `-defaultIPv4=${challenges.host}`];
-  const unused = ['-http01=', '-https01=', '-tlsalpn01=', '-defaultIPv6='];
-  start(undo, file('log'), [...prefix, 'pebble-challtestsrv', ...dnsFlags, ...unused]);
+  const dnsFlags = [
+    `-dnsserver=${dns}`,
+    `-management=${records}`,
+    `-defaultIPv4=${challenges.host}`,
+  ];
+  const unused = ['-http01=', '-https01=', '-tlsalpn01=', '-doh=', '-defaultIPv6='];
+  start(undo, file('log'), [...prefix, `${PEBBLE}-challtestsrv`, ...dnsFlags, ...unused]);
   const flags = [
     '-strict',
     `-config=${file('config.json')}`,
     `-dnsserver=${options.dnsServer ?? dns}`,
   ];
-  start(undo, file('log'), [...prefix, 'pebble', ...flags]);
+  start(undo, file('log'), [...prefix, PEBBLE, ...flags]);
   const log = (): string => readFileSync(file('log'), 'utf8');
   const [program, ...args] = [...prefix, 'curl', '-fsS', '--noproxy', '*', '--cacert', caFile];
   const curl = async (...words: string[]): Promise<string> => {
@@ -112,6 +132,10 @@ export async function startPebble(undo: Undo, options: PebbleOptions): Promise<P
   const resolve = async (host: string, to: string): Promise<void> => {
     await curl('--data', JSON.stringify({ host, addresses: [to] }), `http://${records}/add-a`);
   };
+  const suggestRenewal: Pebble['suggestRenewal'] = async (certificate, suggestedWindow) => {
+    const body = JSON.stringify({ certificate, ariResponse: JSON.stringify({ suggestedWindow }) });
+    await curl('--data', body, `https://${management}/set-renewal-info/`);
+  };
   const directoryUrl = `https://${acme}/dir`;
   const rootPem = await until('Pebble answers', TIMEOUT_MS, async () => {
     await curl(directoryUrl);
@@ -120,5 +144,5 @@ export async function startPebble(undo: Undo, options: PebbleOptions): Promise<P
   });
   writeFileSync(rootFile, rootPem);
   const issued = (): number => log().match(/Issued certificate serial/g)?.length ?? 0;
-  return { directoryUrl, caFile, keyFile, rootFile, rootPem, resolve, issued, log };
+  return { directoryUrl, caFile, keyFile, rootFile, rootPem, resolve, suggestRenewal, issued, log };
 }

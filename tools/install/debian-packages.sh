@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Usage: debian-packages.sh DIRECTORY SUITE PACKAGE...
 # Unpacks packages of another Debian release into an existing directory, from the mirror that apt already uses.
-# The system's packages and apt's own lists are not changed.
+# The system's packages and apt's own lists are not changed. Calls with the same SKEIN_APT_LISTS download a release's lists once.
 set -euo pipefail
 
 target=$(realpath "${1:?usage: debian-packages.sh DIRECTORY SUITE PACKAGE...}")
@@ -16,13 +16,14 @@ fi
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cd "$work"
-mkdir -p lists/partial cache
-echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror $suite main" >sources.list
+state=${SKEIN_APT_LISTS:-$work}/$suite
+mkdir -p "$state/lists/partial" "$state/cache"
+echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror $suite main" >"$state/sources.list"
 options=(
   -qq -o APT::Sandbox::User=root -o Acquire::Retries=3
-  -o "Dir::Etc::sourcelist=$work/sources.list" -o Dir::Etc::sourceparts=/dev/null
-  -o "Dir::State::lists=$work/lists" -o "Dir::Cache=$work/cache"
+  -o "Dir::Etc::sourcelist=$state/sources.list" -o Dir::Etc::sourceparts=/dev/null
+  -o "Dir::State::lists=$state/lists" -o "Dir::Cache=$state/cache" -o Dir::Cache::pkgcache=pkgcache.bin
 )
-apt-get "${options[@]}" update
+compgen -G "$state/lists/*_Packages*" >/dev/null || apt-get "${options[@]}" update
 apt-get "${options[@]}" download "${@/%//$suite}"
 for deb in ./*.deb; do dpkg-deb -x "$deb" "$target"; done

@@ -21,16 +21,19 @@ import {
   DEFAULT_CLI,
   missingPythonClients,
 } from '../../test/docker-clients/clients.ts';
+import { ARM64_DIRECTORY } from '../../test/support/arm64.ts';
 import { BACKUP_PACKAGES, BACKUP_PROGRAMS } from '../../test/support/backup-programs.ts';
 import { CADDY } from '../../test/support/caddy-program.ts';
 import { CLIENT_IMAGES, CLIENT_PACKAGES } from '../../test/support/client-images.ts';
 import { imagesDirectory } from '../../test/support/images.ts';
 import { suiteDirectory, SUITES } from '../../test/support/program-versions.ts';
+import { RUNS_LONG } from '../../test/support/long.ts';
 import { OLD_RSYNCS } from '../../test/support/rsync-versions.ts';
 import { SSHD_DIRECTORY, UFW_DIRECTORY } from '../../test/support/ssh-hosts.ts';
 import { QEMU_DIRECTORY, WANTS_QEMU } from '../../test/support/virtual-machine.ts';
 import { ACTIONLINT_DIRECTORY, ACTIONLINT_VERSION } from '../../test/support/actionlint.ts';
 import { KNOT_DIRECTORY } from '../../test/support/knot.ts';
+import { PEBBLE_DIRECTORY } from '../../test/support/pebble.ts';
 
 /** Each package, with the program that shows it is installed. Debian 12's `docker.io` is 20.10. */
 const PACKAGES = {
@@ -51,7 +54,6 @@ const PACKAGES = {
   nftables: 'nft',
   'openssh-client': 'ssh',
   openssl: 'openssl',
-  pebble: 'pebble',
   procps: 'ps',
   restic: 'restic',
   rsync: 'rsync',
@@ -154,6 +156,15 @@ function installQemu(): void {
   build(QEMU_DIRECTORY, 'qemu.sh');
 }
 
+/** Unpacks programs of a newer Debian release. */
+function installNewer(directory: string, script: string, ...args: readonly string[]): void {
+  if (existsSync(directory) || !isDebian()) return;
+  process.stderr.write(`unpacking Debian's packages in ${directory} ...\n`);
+  execute('apt-get', 'update', '-qq');
+  execute('apt-get', 'install', '-y', '-qq', 'debian-archive-keyring');
+  build(directory, script, ...args);
+}
+
 function installCli(cli: Cli): void {
   const directory = cliDirectory(cli);
   if (existsSync(directory) || !hasMicromamba()) return;
@@ -232,4 +243,6 @@ export function installTestDependencies(): void {
   installOldRsyncs();
   installQemu();
   installCli(DEFAULT_CLI);
+  installNewer(PEBBLE_DIRECTORY, 'debian-packages.sh', 'forky', 'pebble');
+  if (RUNS_LONG) installNewer(ARM64_DIRECTORY, 'qemu-arm64.sh');
 }

@@ -18,6 +18,8 @@ export const LONG_FILES: ReadonlySet<string> = new Set([
   // Versions before the last release.
   'test/e2e/mixed-versions.test.ts',
   'test/e2e/shop-upgrade.test.ts',
+  // Another architecture, in an emulator.
+  'test/e2e/arm64.test.ts',
   // Comparisons with Docker, and further clusters with Docker Engines.
   'test/e2e/docker-clients.test.ts',
   'test/e2e/engine-managers.test.ts',

@@ -77,10 +77,16 @@ describe('with Pebble', { skip: pebbleMissing(), concurrency: true }, () => {
     });
   }
 
-  test('[CRT5] a certificate is renewed after two thirds of its lifetime, with a new key', async () => {
+  test('[CRT5] without a renewal window, a certificate is renewed after two thirds of its lifetime, with a new key', async () => {
     const host = 'renewed.example.com';
     using own = await site(host);
-    const { bench } = own;
+    const { bench, proxy } = own;
+    proxy.handle = async ({ path, forward }) => {
+      const answer = await forward();
+      return path === '/dir'
+        ? jsonAnswer(200, { ...JSON.parse(answer.body), renewalInfo: undefined })
+        : answer;
+    };
     bench.lead();
     const first = await bench.settled(host);
     const { chainPem = '', keyPem } = own.stored().issued ?? {};
@@ -98,35 +104,38 @@ describe('with Pebble', { skip: pebbleMissing(), concurrency: true }, () => {
     const host = 'window.example.com';
     using own = await site(host);
     const { bench, proxy } = own;
-    const [start, end] = [new Date(Date.now() + 10 * DAY), new Date(Date.now() + 11 * DAY)];
-    const replacing: string[] = [];
+    const orders: unknown[] = [];
     proxy.handle = async ({ path, payload, forward }) => {
-      if (path.startsWith('/info/')) return jsonAnswer(200, { suggestedWindow: { start, end } });
-      if (payload.includes('replaces')) {
-        replacing.push(payload);
-        return jsonAnswer(409, { type: 'urn:ietf:params:acme:error:alreadyReplaced' });
-      }
       const answer = await forward();
-      const origin = /https:[^"]+(?=\/order-plz)/.exec(answer.body)?.[0];
-      return path === '/dir'
-        ? jsonAnswer(200, { ...JSON.parse(answer.body), renewalInfo: `${origin}/info/` })
-        : answer;
+      if (path === '/order-plz' && !answer.body.includes('badNonce'))
+        orders.push([JSON.parse(payload).replaces, answer.status]);
+      return answer;
     };
+    const currentId = () => renewalIdOf(own.stored().issued?.chainPem ?? '');
     bench.lead();
     await bench.settled(host);
-    const id = renewalIdOf(own.stored().issued?.chainPem ?? '') ?? assert.fail();
+    const first = own.stored();
+    const id = currentId() ?? assert.fail();
+    const [start, end] = [new Date(Date.now() + 10 * DAY), new Date(Date.now() + 11 * DAY)];
+    await pebble.suggestRenewal(first.issued?.chainPem ?? '', { start, end });
     bench.aheadMs = DAY;
     await bench.settled(
       host,
       ({ nextAttemptMs }) => nextAttemptMs >= +start && nextAttemptMs <= +end,
     );
-    assert.ok(proxy.paths.includes(`/info/${id}`));
+    assert.ok(proxy.paths.some((path) => path.endsWith(`/renewalInfo/${id}`)));
     bench.aheadMs = 12 * DAY;
-    await bench.settled(host, () => renewalIdOf(own.stored().issued?.chainPem ?? '') !== id);
-    assert.deepEqual(
-      replacing.map((each) => JSON.parse(each).replaces),
-      [id],
-    );
+    await bench.settled(host, () => currentId() !== id);
+
+    // As after the restore of a backup, the cluster has a certificate that was already replaced.
+    await bench.store.update((tx) => managedCertificates.put(tx, assert.fail, first, host));
+    await bench.settled(host, () => currentId() !== id);
+    assert.deepEqual(orders, [
+      [undefined, 201],
+      [id, 201],
+      [id, 409],
+      [undefined, 201],
+    ]);
   });
 
   test("[CRT6] a failed challenge is stored with the authority's reason, and retried after the backoff", async () => {
