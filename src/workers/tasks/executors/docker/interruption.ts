@@ -5,6 +5,7 @@ import { callOptional } from '../../../../shared/host/docker/calls.ts';
 import { FatalError, InterruptedError } from '../../../../shared/host/tasks/errors.ts';
 import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
 import { taskName } from '../../../../shared/model/names.ts';
+import { OOM_KILLS } from '../../../../shared/model/oom-kills.ts';
 import { whyRunsOnce } from '../../../../shared/model/run-once.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import { RestartPolicyRestartCondition } from '../../../../shared/wire/gen/types.ts';
@@ -70,7 +71,8 @@ export class Interruption {
   async check({ Id, State, Config }: Docker.ContainerInspectInfo): Promise<void> {
     const { Running, OOMKilled, ExitCode, StartedAt } = State;
     if (Running) return this.reset();
-    if (OOMKilled) return;
+    // The engine also sets the flag for a kill that the container survives.
+    if (OOMKilled && ExitCode === OOM_KILLS.exitCode) return;
     // Many programs exit with 0 when they are stopped, and a host that shuts down stops Skein before them.
     if (this.#wasRebooted) throw new InterruptedError('hostRestart', ExitCode);
     const wasStopped = this.#parts.events.signalOf(this.#name) === stopSignalOf(Config);

@@ -33,6 +33,7 @@ type Container = {
   Running: boolean;
   ExitCode: number;
   Paused?: boolean;
+  OOMKilled?: boolean;
 };
 
 const running = (taskId = 't1'): Container => ({
@@ -233,6 +234,14 @@ test('[DOC80] a container that a reboot has ended or lost can start again, and i
     emit('die');
     await assert.rejects(controller.wait(go()), { message: 'task: non-zero exit (255)' });
   }
+});
+
+test('[DOC80] a reboot is not taken for an out-of-memory kill that the container has survived', async (t) => {
+  const { state, controller } = await open(t, { wasRebooted: true });
+  state.container = { ...exited(255), OOMKilled: true };
+  await assert.rejects(controller.wait(go()), { message: CAUSE_WORDS.hostRestart });
+  state.container = { ...exited(137), OOMKilled: true };
+  await assert.rejects(controller.wait(go()), { message: /\(137\): out of memory$/ });
 });
 
 test('[DOC80] a job that exited with code 0 while its host shut down is not complete', async (t) => {
