@@ -5,6 +5,8 @@ import { isIP } from 'node:net';
 import { codeOf } from '../../shared/kit/why.ts';
 import type { Component } from '../kit/components.ts';
 import type { Log } from '../log.ts';
+import { Role } from '../rpc/authorise.ts';
+import type { NodeOptions } from './options.ts';
 
 const PERIOD_MS = 10_000;
 const ALWAYS_PRESENT = /^(0\.0\.0\.0$|::1?$|127\.)/;
@@ -15,6 +17,26 @@ export type UsedAddress = {
   /** It may belong to a NAT gateway, so it is lost only if the host has had it. */
   readonly mayBeForwarded?: boolean;
 };
+
+export const listenAddress = ({ manager }: NodeOptions): UsedAddress => ({
+  host: manager.listen.host,
+  flag: '--listen-remote-api',
+});
+
+export function usedAddresses(options: NodeOptions, role: Role): readonly UsedAddress[] {
+  const { manager, mesh } = options;
+  const ofMesh: UsedAddress[] =
+    mesh === undefined ? [] : [{ host: mesh.listen.host, flag: '--listen-mesh' }];
+  if (mesh?.advertise !== undefined)
+    ofMesh.push({
+      host: mesh.advertise,
+      flag: '--advertise-addr or SKEIN_ADVERTISE_ADDR',
+      mayBeForwarded: true,
+    });
+  if (role !== Role.MANAGER) return ofMesh;
+  const advertised = { host: manager.advertise.host, flag: '--advertise-remote-api' };
+  return [listenAddress(options), { ...advertised, mayBeForwarded: true }, ...ofMesh];
+}
 
 export type AddressWatchOptions = {
   readonly addresses: () => readonly UsedAddress[];

@@ -1,6 +1,5 @@
 /** The components that every node runs for its tasks: task database, mesh, controllers, volumes and agent. */
 import { join } from 'node:path';
-import type { Env } from '../../shared/kit/env.ts';
 import type { OpenTask } from '../../shared/lanes/mesh.ts';
 import type { RunningContainer } from '../../shared/lanes/telemetry.ts';
 import type { ApiSocketMode, SocketOffer } from '../../shared/model/docker-socket.ts';
@@ -21,12 +20,10 @@ import { TaskDatabase } from '../agent/task-database.ts';
 import { type StatusUpdate, TaskThreads } from '../agent/tasks.ts';
 import type { SecurityContext } from '../ca/security-context.ts';
 import { engineImagesService, imagePullsService } from '../images/pulled/service.ts';
-import type { ListenAddress } from '../images/endpoint.ts';
 import type { Dial } from '../images/sources.ts';
 import type { WorkerEndpoint } from '../images/worker-endpoint.ts';
 import { type Component, Components } from '../kit/components.ts';
 import { ManagerLinks } from '../link/manager-links.ts';
-import type { Log } from '../log.ts';
 import { AssignedTasks, type RecordedExecutor } from '../telemetry/assigned-tasks.ts';
 import { Disks } from '../telemetry/disks.ts';
 import { nodeLogServices } from '../telemetry/node-logs.ts';
@@ -39,13 +36,14 @@ import { transferSocketIn, VolumeWork } from '../volumes/worker/volume-work.ts';
 import { CacheFile } from '../agent/cache-file.ts';
 import { ConnectionLog } from './connection-log.ts';
 import { NodeEdge } from '../https/node.ts';
-import { type ExecutorRequest, settleExecutor } from './executor/choice.ts';
+import { settleExecutor } from './executor/choice.ts';
 import { EngineMonitor } from './executor/engine-monitor.ts';
 import { readExecutorHistory } from './executor/record.ts';
 import { MeshFile } from '../mesh/mesh-file.ts';
 import { type MeshSettings, NodeMesh } from '../mesh/node.ts';
 import { PortProbe } from '../mesh/port-probe.ts';
-import { type NodeOffer, withOffer, withRefusals } from './offer.ts';
+import { withOffer, withRefusals } from './offer.ts';
+import type { NodeOptions } from './options.ts';
 import { PeersFile } from './peers-file.ts';
 import { OomKills } from '../agent/oom-kills.ts';
 import { Reboot } from '../agent/reboot.ts';
@@ -57,15 +55,7 @@ import { WorkerLeases } from '../volumes/leases/node-leases.ts';
 
 const SOCKET = '/var/run/docker.sock';
 
-export type WorkerOptions = {
-  readonly stateDir: string;
-  readonly hostname: string;
-  readonly executor: ExecutorRequest;
-  readonly taskThreads: number;
-  readonly logStoreBytes?: number;
-  readonly listenImages?: ListenAddress;
-  readonly offer?: NodeOffer;
-  readonly mesh?: MeshSettings;
+export type WorkerOptions = Omit<NodeOptions, 'join' | 'availability' | 'manager' | 'onFatal'> & {
   readonly security: SecurityContext;
   readonly remotes: Remotes;
   readonly joinAddress: string | undefined;
@@ -80,8 +70,6 @@ export type WorkerOptions = {
   readonly faults: () => readonly PluginDescription[];
   /** A session could not be opened. */
   readonly onNoSession: (error: Error) => void;
-  readonly env: Env;
-  readonly log: Log;
   readonly connect: (peer: Peer | undefined) => Channel;
   /** The control socket of this node's own manager, while it has one. */
   readonly ownManager: () => string | undefined;
