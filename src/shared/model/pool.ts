@@ -9,6 +9,9 @@ export const poolPathOf = (dockerRoot: string): string => `${dockerRoot}/skein-p
 /** It exists if the host has a pool. */
 export const configFileOf = (dockerRoot: string): string => `${poolPathOf(dockerRoot)}.json`;
 
+/** A pool's file while it is being formatted. It never has data. */
+export const unfinishedFileOf = (dockerRoot: string): string => `${poolPathOf(dockerRoot)}.img.new`;
+
 export const pooledDataPath = (dockerRoot: string, name: string): string =>
   `${poolPathOf(dockerRoot)}/volumes/${name}/_data`;
 

@@ -1,8 +1,9 @@
 /** The node's volume pool: its state for the leader, and the `NodePools` service. The pool's code loads on first use. */
+import { existsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { hasPool } from '../../../shared/host/pool/has-pool.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
-import { poolPathOf } from '../../../shared/model/pool.ts';
+import { poolPathOf, unfinishedFileOf } from '../../../shared/model/pool.ts';
 import { failedPrecondition } from '../../../shared/rpc/refusals.ts';
 import { VolumePool } from '../../../shared/wire/gen/volume_jobs.ts';
 import type { ChangePoolRequest, ChangePoolResponse } from '../../../shared/wire/gen/volumes.ts';
@@ -36,6 +37,7 @@ export class NodePool {
   #status: VolumePool | undefined;
   #checking: Promise<void> | undefined;
   #checkStartMs = -Infinity;
+  #cleanUp: Promise<void> | undefined;
 
   constructor(options: NodePoolOptions) {
     this.#options = options;
@@ -43,6 +45,7 @@ export class NodePool {
 
   /** The result of the last check. It starts the next one when that is due, and does not wait for a pool that hangs. */
   async status(root: string): Promise<VolumePool | undefined> {
+    this.#cleanUp ??= this.#removeUnfinished(root);
     if (!(await hasPool(root))) return (this.#status = undefined);
     const ageMs = (): number => performance.now() - this.#checkStartMs;
     if (this.#checking === undefined && ageMs() >= CHECK_EVERY_MS) {
@@ -55,6 +58,22 @@ export class NodePool {
     if (this.#checking === undefined || !isLate) return this.#status;
     const known = this.#status ?? VolumePool.create({ path: poolPathOf(root) });
     return { ...known, fault: 'the volume pool does not respond' };
+  }
+
+  /** Never rejects. */
+  async #removeUnfinished(root: string): Promise<void> {
+    const { log } = this.#options;
+    const file = unfinishedFileOf(root);
+    if (!existsSync(file)) return;
+    try {
+      await (await import('../../../shared/host/pool/setup.ts')).removeUnfinished(root);
+      log.info({ file }, 'removed the file of an unfinished volume pool');
+    } catch (error) {
+      log.warn(
+        { file, error: whyOf(error) },
+        'cannot remove the file of an unfinished volume pool',
+      );
+    }
   }
 
   async #load(root: string): Promise<HostPool> {

@@ -16,7 +16,7 @@ import { join } from 'node:path';
 import { locks } from 'node:worker_threads';
 import { sizeText } from '../../kit/size-text.ts';
 import { whyOf } from '../../kit/why.ts';
-import { configFileOf } from '../../model/pool.ts';
+import { configFileOf, unfinishedFileOf } from '../../model/pool.ts';
 import { ifExists, isEmpty, syncDirectory } from '../files.ts';
 import { RunError } from '../run.ts';
 import { btrfs, isOnBtrfs, runTool, usageOf } from './btrfs.ts';
@@ -112,7 +112,7 @@ async function formatFile(pool: Pool, bytes: number): Promise<PoolConfig> {
   const source = `${pool.path}.img`;
   if ((await ifExists(lstat(source))) !== undefined)
     throw new Error(`${source} exists and may hold data; move or delete it`);
-  const temporary = `${source}.new`;
+  const temporary = unfinishedFileOf(pool.dockerRoot);
   try {
     await writeFile(temporary, '', { mode: 0o600 });
     await reserve(temporary, wholeMib(bytes));
@@ -123,6 +123,10 @@ async function formatFile(pool: Pool, bytes: number): Promise<PoolConfig> {
   }
   return { kind: 'file', source };
 }
+
+/** Deletes the file that a crash in `createPool` has left. Waits for a `createPool` that is running. */
+export const removeUnfinished = (dockerRoot: string): Promise<void> =>
+  changingPool(dockerRoot, () => rm(unfinishedFileOf(dockerRoot), { force: true }));
 
 async function formatDevice(source: string): Promise<PoolConfig> {
   const device = await requireEmptyDevice(source, POOL_BYTES_MIN);
