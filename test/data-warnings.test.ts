@@ -248,6 +248,59 @@ describe('the check of a change', () => {
     assert.deepEqual(specOf('web').mode?.value, { replicas: 3n });
   });
 
+  test('[CHG14] a job that would run away from its volume gets a warning, once', async () => {
+    await create('db', mountOf('data', '/data'));
+    await runOn('db', ['node1']);
+    let count = 0;
+    const job = async (mount: string, ...flags: string[]): Promise<string> => {
+      const name = `--name=job${(count += 1)}`;
+      const argv = [
+        '-d',
+        name,
+        '--mode=replicated-job',
+        `--mount=${mountOf('data', '/d')}${mount}`,
+      ];
+      return (await run('service:create', [...argv, ...flags, 'dump'])).stderr;
+    };
+    const [there, away] = ['--constraint=node.hostname==m1', '--constraint=node.hostname==w1'];
+    const excluded = /job job\d mounts volume data, which is on node m1. Its constraints exclude/;
+    assert.match(await job('', away), excluded);
+    assert.match(await job(',readonly', away), excluded);
+    assert.match(await job('', '--replicas=2'), /those on other nodes get a separate volume/);
+    for (const stderr of [
+      (await run('service:update', ['-d', '--env-add=A=1', 'job1'])).stderr,
+      await job(''),
+      await job(',readonly', '--replicas=2'),
+      await job('', '--replicas=2', there),
+      await job('', '--replicas=2', '--label=com.skein.data=shared'),
+      await job(',volume-label=com.skein.volume.mode=per-node', away),
+    ])
+      assert.doesNotMatch(stderr, /separate volume/);
+  });
+
+  test("[CHG14] a stack's job gets that warning only if the volume cannot move to it", async () => {
+    const on = (hostname: string) => ({
+      placement: { constraints: [`node.hostname==${hostname}`] },
+    });
+    const dump = db(['v:/v:ro'], {
+      image: 'dump',
+      deploy: { mode: 'replicated-job', ...on('w1') },
+    });
+    for (const [stack, deploy, warns] of [
+      ['free', {}, false],
+      ['tied', on('m1'), true],
+    ] as const) {
+      const services = { db: db(['v:/v'], { deploy }) };
+      await deployFile({ services, volumes: { v: {} } }, stack);
+      await runOn(`${stack}_db`, ['node1']);
+      const stderr = await deployFile(
+        { services: { ...services, dump }, volumes: { v: {} } },
+        stack,
+      );
+      assert.equal(/runs on a separate volume/.test(stderr), warns, stderr);
+    }
+  });
+
   test('[CHG5] a token gets the results of its own stack, and an operator checks no spec', async () => {
     const file = {
       services: { db: db(['/data', '/srv/d:/d', 'v:/v']) },

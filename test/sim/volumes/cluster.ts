@@ -21,6 +21,8 @@ export type Options = {
   readonly also?: string;
   readonly image?: string;
   readonly replicas?: number | 'global';
+  /** A job whose replicas all run at once. */
+  readonly isJob?: boolean;
   readonly readonly?: boolean;
   readonly constraints?: readonly string[];
   /** Of the volume; a stack's label unless given. */
@@ -45,12 +47,13 @@ export function specOf(name: string, options: Options): ServiceSpec {
     first,
     ...(options.also === undefined ? [] : [{ ...first, source: options.also, target: '/also' }]),
   ];
+  const count = BigInt(replicas === 'global' ? 0 : replicas);
+  const numbered: ServiceSpec['mode'] = options.isJob
+    ? { case: 'replicatedJob', value: { maxConcurrent: count, totalCompletions: count } }
+    : { case: 'replicated', value: { replicas: count } };
   return ServiceSpec.create({
     annotations: { name, labels: options.serviceLabels ?? {} },
-    mode:
-      replicas === 'global'
-        ? { case: 'global', value: {} }
-        : { case: 'replicated', value: { replicas: BigInt(replicas) } },
+    mode: replicas === 'global' ? { case: 'global', value: {} } : numbered,
     task: { runtime: { case: 'container', value: { image, mounts } }, placement: { constraints } },
     update: options.update,
   });

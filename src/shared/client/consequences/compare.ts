@@ -11,6 +11,7 @@ import { discarded, lostVolumes, NOT_MOVED } from './discarded.ts';
 import { drained } from './drain.ts';
 import { elsewhere } from './elsewhere.ts';
 import { boundServices, type Facts, type Finding, type Version, versionOf } from './facts.ts';
+import { jobAway } from './job-away.ts';
 import { jobRollback } from './job-rollback.ts';
 import { leftBehind } from './left-behind.ts';
 import { missingExternal, replaced } from './replaced.ts';
@@ -141,6 +142,7 @@ function* ofServices(facts: Facts, change: PlannedChange): Iterable<Finding> {
     yield* missingExternal(update);
     yield* leftBehind(update);
     yield* elsewhere(update);
+    yield* jobAway(update);
     yield* overlappingTasks(update);
     yield* furtherReplicas(update);
     yield* otherWriters(update, untouched);
