@@ -269,6 +269,35 @@ describe('volume jobs', { skip: whyNoCopies(), concurrency: true }, () => {
     assert.deepEqual(readdirSync(copy), []);
   });
 
+  test('[VND9] [VMOV7] a standby whose disk is full refuses the next copy, and keeps those that it has', async (t) => {
+    const { a, b, path, copy } = await twoNodes(t, 8 << 20);
+    shell(path, 'head -c 2M /dev/urandom >rows');
+    const last = describeTree(path);
+    await transfer(a, b, CAPTURE);
+    const next = { directory: 'next' };
+    const soundCopies = async (directory: string): Promise<number> =>
+      (await b.run(jobOf({ case: 'check', value: { acceptsChanges: false } }, { directory })))
+        .filled.length;
+    // The next directory has an older complete copy, as it has from the third copy on.
+    await transfer(a, b, CAPTURE, next);
+    shell(path, 'head -c 2M /dev/urandom >rows; head -c 1M /dev/urandom >more');
+    const older = describeTree(b.engine.pathOf('data.skein-next'));
+    for (const freeKib of [512, 0]) {
+      shell(
+        b.engine.root,
+        `rm -f filler; ! cat /dev/zero >filler 2>&-; truncate -s -${freeKib}K filler`,
+      );
+      const { send, receive } = jobsOf(a, b, CAPTURE, next);
+      b.list(receive);
+      assert.match((await a.run(send)).error, /^node b: (?:not enough disk space|.*no space left)/);
+      assert.deepEqual([describeTree(copy), await soundCopies('x')], [last, 1]);
+      assert.equal(describeTree(b.engine.pathOf('data.skein-next')), older);
+    }
+    shell(b.engine.root, 'rm filler');
+    await transfer(a, b, CAPTURE, next);
+    assert.equal(describeTree(b.engine.pathOf('data.skein-next')), describeTree(path));
+  });
+
   test('[VND10] a transfer whose receiver stops fails, and the next one completes the copy', async (t) => {
     const { a, b, path, copy } = await twoNodes(t);
     shell(path, 'head -c 48M /dev/urandom >big');

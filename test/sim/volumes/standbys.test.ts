@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { workNotes } from '../../../src/main/cli/volume/notes.ts';
+import { VOLUME_COLUMNS } from '../../../src/main/cli/volume/present.ts';
 import { VolumeProblems } from '../../../src/main/problems/volumes.ts';
 import { planFailover } from '../../../src/main/volumes/moves/failover.ts';
 import { tasksMovingTo } from '../../../src/main/volumes/moves/jobs.ts';
@@ -10,8 +11,10 @@ import { millisOf } from '../../../src/shared/model/time.ts';
 import { newestCopyOf } from '../../../src/shared/model/volume-moves.ts';
 import { MountType } from '../../../src/shared/wire/gen/types.ts';
 import { FailOverVolumeRequest, NamedVolume } from '../../../src/shared/wire/gen/volumes.ts';
+import { longTest } from '../../support/long.ts';
 import type { Options } from './cluster.ts';
 import { MovingCluster } from './moving-cluster.ts';
+import { listedVolumes } from './status.ts';
 
 async function withStandby(options: Options = {}, nodes = 3) {
   const cluster = await MovingCluster.withDb(options, 1n, nodes);
@@ -157,3 +160,48 @@ test('[VMOV20] a deleted copy is a problem although copies fail, until the next 
   standby.failure = () => undefined;
   await cluster.until('it has passed again', () => problems() === '', 300);
 });
+
+/** Between two copies, so that the last one is known. */
+async function withFullStandby(nodes: number) {
+  const lab = await withStandby({}, nodes);
+  const { cluster, standby } = lab;
+  await cluster.until('no copy runs', () => cluster.record().copyRun === undefined);
+  const { abilities } = standby;
+  standby.abilities = { ...abilities, freeBytes: 0 };
+  standby.failure = ({ work }) =>
+    work?.case === 'receive' ? 'no space left on device' : undefined;
+  const makeRoom = (): void => {
+    standby.abilities = abilities;
+    standby.failure = () => undefined;
+  };
+  return { ...lab, makeRoom, lastAt: newestCopyOf(cluster.record())?.capturedAt };
+}
+
+test("[VMOV7] a standby's full disk is a problem until there is room, and the task keeps running", async () => {
+  const { cluster, standby, problems, makeRoom, lastAt } = await withFullStandby(2);
+  const [task] = cluster.wanted('db');
+  await cluster.pass(400);
+  assert.match(problems(), new RegExp(`^copy-failed: .*${standby.engine.id}.*no space left`, 'm'));
+  assert.match(problems(), /^copy-overdue: /m);
+  const volume = listedVolumes(cluster)[0] ?? assert.fail();
+  assert.match(VOLUME_COLUMNS.find(({ title }) => title === 'copy')?.cell(volume) ?? '', /failing/);
+  assert.deepEqual(newestCopyOf(cluster.record())?.capturedAt, lastAt);
+  makeRoom();
+  await cluster.until('the problems end', () => problems() === '', 120);
+  assert.ok(copyAgeMs(cluster) < 30_000);
+  assert.deepEqual([cluster.wanted('db')[0]?.id, cluster.where().length], [task?.id, 1]);
+});
+
+longTest(
+  '[VMOV8] [VMOV9] the only standby keeps its last copy on a full disk, and a failover states its age',
+  async () => {
+    const { cluster, standby, plan, lastAt } = await withFullStandby(2);
+    await cluster.pass(35 * 60);
+    cluster.home().kill(true);
+    await cluster.pass(40);
+    assert.deepEqual(plan().dataAt, lastAt);
+    await cluster.failOver();
+    await cluster.until('the standby is the home', () => cluster.home() === standby);
+    await cluster.settle();
+  },
+);
