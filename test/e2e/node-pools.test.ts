@@ -196,6 +196,7 @@ describe('a pool on a node', { skip: whyNoEngine() ?? whyNoDisk('btrfs') }, () =
     );
     await running(a, 'plain_data');
     await skein('volume', 'failover', '--dry-run', 'shop_data');
+    assert.match(await skein('volume', 'ls'), /^shop_data .* pool-fault/m);
     assert.deepEqual(readdirSync(a.pool), []);
     renameSync(`${a.pool}.away`, `${a.pool}.img`);
     assert.equal(

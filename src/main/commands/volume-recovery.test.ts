@@ -21,6 +21,8 @@ import {
   openControlSocket,
 } from '../cli/testing/control-socket.ts';
 import { partialBackupWarnings } from '../cli/backup/plan-volumes.ts';
+import { withCluster } from '../cli/connection.ts';
+import { strandedData } from '../cli/hosts/retire-plan.ts';
 import { implement } from '../rpc/service.ts';
 import { volumeRecords } from '../volumes/stored.ts';
 import { fails, lines, ready, run, socket, useCluster } from './testing/typed.ts';
@@ -208,6 +210,22 @@ describe('commands for recovery', () => {
       await restored({ data: { ...left, formerHomes: [UP] } }, '--lost'),
       /^cannot restore volume data: .*skein volume adopt data m1/,
     );
+  });
+
+  test('[POOL2] a volume whose pool cannot be used is not lost, unless its node is down', async () => {
+    const data = { state: VolumeRecordState.MISSING, poolFailed: true };
+    assert.equal(await restored({ data }, '--lost'), '');
+    assert.equal(await restored({ data }, 'data'), 'data2');
+    assert.equal(await restored({ data: { ...data, home: DOWN } }, '--lost'), 'data2');
+    assert.equal(await restored({ data: { ...data, poolFailed: false } }, '--lost'), 'data2');
+    await addRecords(socket, { data });
+    assert.match((await run('volume:ls', [])).stdout, /^data .* pool-fault/m);
+    const { stdout, stderr } = await run('backup:restore', ['--lost', '--yes']);
+    assert.equal(stdout, 'No volume is lost.\n');
+    assert.match(stderr, /volume data may be intact, .* pool of node m1. Repair the pool/);
+    const node = socket.store.view((view) => view.nodes.get(UP.nodeId)) ?? assert.fail();
+    const stranded = await withCluster(socket.path, (cluster) => strandedData(cluster, node, true));
+    assert.match(stranded.join(), /^volume data would stay in its pool/);
   });
 
   test('[BAK21] --lost leaves an unconfirmed volume to the user if a node may have its data', async () => {

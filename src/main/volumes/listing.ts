@@ -43,9 +43,11 @@ function statusOf(record: VolumeRecord, nodes: readonly Node[]): NamedVolumeStat
   const { home, state, unconfirmed } = record;
   if (home === undefined) return NamedVolumeStatus[unconfirmed ? 'UNCONFIRMED' : 'NEW'];
   if (nodes.length === 0) return NamedVolumeStatus.NODE_REMOVED;
-  if (state === VolumeRecordState.MISSING) return NamedVolumeStatus.MISSING;
+  const isMissing = state === VolumeRecordState.MISSING;
+  if (isMissing && !record.poolFailed) return NamedVolumeStatus.MISSING;
   const up = nodes.filter(({ status }) => status.state !== NodeStatusState.DOWN);
   if (up.length === 0) return NamedVolumeStatus.NODE_DOWN;
+  if (isMissing) return NamedVolumeStatus.POOL_FAULT;
   if (up.every(({ spec }) => spec.availability === NodeSpecAvailability.DRAIN))
     return NamedVolumeStatus.NODE_DRAINED;
   if (unconfirmed !== undefined) return NamedVolumeStatus.UNCONFIRMED;

@@ -16,6 +16,7 @@ export const CAUSE_WORDS = {
   dependencyNeverCompletes: ', but it is started again whenever it ends',
   volume: 'waiting for volume ',
   volumeMissing: ' is missing on node ',
+  poolFault: ' while its pool cannot be used',
   directory: 'waiting for directory ',
   compose: 'waiting for Docker Compose: ',
   port: 'waiting for port ',
@@ -89,6 +90,9 @@ export const hasExitError = ({ err }: { readonly err: string }): boolean =>
 
 /** The volume for whose absence a task was rejected. */
 export const missingVolumeOf = (err: string): string | undefined => MISSING.exec(err)?.[1];
+
+/** Whether that volume is only out of reach, because its node cannot use its pool. */
+export const isPoolFault = (err: string): boolean => err.includes(W.poolFault);
 
 /** Whether a waiting task's error names this dependency, as in `waits for db to start`. */
 export const awaitsService = (err: string, name: string): boolean =>

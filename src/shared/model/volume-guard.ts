@@ -27,9 +27,9 @@ export const missingVolumeText = (name: string, hostname: string): string =>
   `there and run "skein volume adopt ${name} ${hostname}", or start with an empty volume: ` +
   `skein volume reset ${name}`;
 
-/** The same for a volume whose pool cannot be used. It counts as missing, so that it can fail over. */
+/** The same for a volume whose pool cannot be used. Its record becomes MISSING, so that it can fail over. */
 export const unusablePoolText = (name: string, hostname: string, cause: string): string =>
-  `volume ${name}${CAUSE_WORDS.volumeMissing}${hostname}, so the task was not started: ${cause}. ` +
+  `volume ${name}${CAUSE_WORDS.volumeMissing}${hostname}${CAUSE_WORDS.poolFault}, so the task was not started: ${cause}. ` +
   `Repair the pool, or use a copy: skein volume failover ${name}`;
 
 /** The same for a recorded directory. */

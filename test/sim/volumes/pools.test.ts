@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { beginRestore } from '../../../src/main/volumes/moves/begin.ts';
 import { revert } from '../../../src/main/volumes/moves/revert.ts';
 import { setMode } from '../../../src/main/volumes/operations.ts';
+import { missingVolumeText, unusablePoolText } from '../../../src/shared/model/volume-guard.ts';
 import { fallbacksOf, newestCopyOf } from '../../../src/shared/model/volume-moves.ts';
 import {
   SetAsideDataReason,
@@ -12,8 +13,10 @@ import {
   VolumeSnapshot,
   VolumeStorage,
 } from '../../../src/shared/wire/gen/volume_records.ts';
+import { NamedVolumeStatus } from '../../../src/shared/wire/gen/volumes.ts';
 import type { Options } from './cluster.ts';
 import { MovingCluster } from './moving-cluster.ts';
+import { listedVolumes } from './status.ts';
 
 const { POOL, DOCKER } = VolumeStorage;
 const { COPYING, STOPPING, FINAL, SWAPPING } = VolumeOperationStep;
@@ -183,4 +186,24 @@ test('[VMOV31] on another node, a volume goes into the pool if it is in one, or 
   await cluster.until('the failover', () => cluster.home() !== old);
   await cluster.settle();
   assert.equal(storageOf(cluster), POOL);
+});
+
+test('[POOL2] a volume whose pool cannot be used is listed as missing only if it is gone too', async () => {
+  const cluster = await oneServer();
+  const { engine } = cluster.home();
+  const { POOL_FAULT, MISSING, READY } = NamedVolumeStatus;
+  const unusable = unusablePoolText('data', engine.id, 'it is not mounted');
+  for (const container of engine.running) engine.crash(container);
+  for (const [rejection, status] of [
+    [unusable, POOL_FAULT],
+    [missingVolumeText('data', engine.id), MISSING],
+    [unusable, POOL_FAULT],
+    ['', READY],
+  ] as const) {
+    engine.rejection = rejection;
+    await cluster.until(`status ${status}`, () => listedVolumes(cluster)[0]?.status === status);
+    await cluster.pass(90);
+    assert.equal(listedVolumes(cluster)[0]?.status, status);
+  }
+  assert.deepEqual(cluster.where(), [engine.id]);
 });

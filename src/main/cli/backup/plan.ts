@@ -7,7 +7,7 @@ import type { BackupSelector, VolumeBackup } from '../../../shared/wire/gen/back
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
 import { CommandError, ExitCode } from '../command-error.ts';
-import { isLost } from '../volume/notes.ts';
+import { isUnavailable } from '../volume/notes.ts';
 import { backupAge, backupTime } from './present.ts';
 import { defaultsOf } from './same-pause.ts';
 
@@ -79,7 +79,7 @@ export function consequenceOf({ backup, volume, name }: PlannedRestore, nowMs: n
     ({ capturedAt }) => millisOf(capturedAt) > millisOf(backup.createdAt),
   );
   const hint =
-    hasNewerCopy === true && volume !== undefined && isLost(volume)
+    hasNewerCopy === true && volume !== undefined && isUnavailable(volume)
       ? ` It has a newer standby copy, which "skein volume failover ${name}" would use.`
       : '';
   return `Volume ${name} will go back to backup ${backup.id} of ${when}${origin}.${hint}`;

@@ -14,6 +14,7 @@ import { VolumeMode, VolumeRecordState } from '../../../shared/wire/gen/volume_r
 import { type NamedVolume, NamedVolumeStatus } from '../../../shared/wire/gen/volumes.ts';
 import { CommandError } from '../command-error.ts';
 import { checkDrain } from '../volume/drain.ts';
+import { isUnavailable } from '../volume/notes.ts';
 import { whyImmovable, whyNoRoom, whyUnplaceable } from './drain-obstacles.ts';
 import { isUp } from './readiness.ts';
 
@@ -52,17 +53,11 @@ const isHeld = ({ nodeIds, mode, record }: NamedVolume, { id }: Node): boolean =
   isSticky(mode) &&
   record?.state === VolumeRecordState.BOUND;
 
-const WITHOUT_HOME: ReadonlySet<number> = new Set([
-  NamedVolumeStatus.NODE_DOWN,
-  NamedVolumeStatus.NODE_REMOVED,
-  NamedVolumeStatus.MISSING,
-]);
-
 /** A standby's copy may be all that is left of a volume, or the newest that is. */
-const needsCopyOn = ({ status, record }: NamedVolume, { id }: Node): boolean =>
-  WITHOUT_HOME.has(status) &&
-  record !== undefined &&
-  completeCopiesOf(record).some(({ place }) => place?.nodeId === id);
+const needsCopyOn = (volume: NamedVolume, { id }: Node): boolean =>
+  isUnavailable(volume) &&
+  volume.record !== undefined &&
+  completeCopiesOf(volume.record).some(({ place }) => place?.nodeId === id);
 
 /**
  * The data that would leave the cluster with the node, each with the fix.
@@ -94,6 +89,14 @@ export async function strandedData(
   const volumes = listed.volumes
     .filter((volume) => isHeld(volume, node) && !(moves && volume.mode === VolumeMode.FOLLOW))
     .map((volume) => `volume ${volume.name} would stay on it; ${fix(volume)}`);
+  const pooled = listed.volumes
+    .filter(
+      ({ status, nodeIds }) => status === NamedVolumeStatus.POOL_FAULT && nodeIds.includes(node.id),
+    )
+    .map(
+      ({ name }) =>
+        `volume ${name} would stay in its pool, which cannot be used; repair the pool, or fail over or restore the volume`,
+    );
   const copies = listed.volumes
     .filter((volume) => needsCopyOn(volume, node))
     .map(
@@ -116,7 +119,7 @@ export async function strandedData(
         `the bind mount ${path} would stay on it; copy it to another node and run "${skeinCommand('volume', 'adopt', path)} NODE"`,
     );
   const ofDrain = moves ? (await checkDrain(cluster, node.id)).refusals : [];
-  return [...volumes, ...copies, ...new Set([...directories, ...files]), ...ofDrain];
+  return [...volumes, ...pooled, ...copies, ...new Set([...directories, ...files]), ...ofDrain];
 }
 
 const isActive = (node: Node): boolean =>

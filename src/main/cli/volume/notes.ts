@@ -15,19 +15,28 @@ import {
 import { allVolumes } from '../../../shared/client/data-notes.ts';
 import type { Warning } from '../../../shared/client/consequences/check.ts';
 
-const { MISSING, NODE_DOWN, NODE_REMOVED } = NamedVolumeStatus;
+const { MISSING, NODE_DOWN, NODE_REMOVED, POOL_FAULT } = NamedVolumeStatus;
 const LOST: ReadonlySet<NamedVolumeStatus> = new Set([MISSING, NODE_DOWN, NODE_REMOVED]);
 export const isLost = ({ status }: NamedVolume): boolean => LOST.has(status);
 
-/** For a volume whose node may not have the newest data. */
+/** A volume in a pool that cannot be used is not lost: its data may be intact (POOL2). */
+export const isUnavailable = (volume: NamedVolume): boolean =>
+  isLost(volume) || volume.status === POOL_FAULT;
+
+/** For a volume whose node may not have the newest data, or cannot reach it. */
 export function placeNotes(volume: NamedVolume): readonly string[] {
-  const { name, record } = volume;
+  const { name, hostname, status, record } = volume;
   if (record === undefined || record.operation !== undefined) return [];
   const unconfirmed = unconfirmedDoubt(record, isLost(volume));
   const diverged = divergedDoubt(record);
   return [
     ...(unconfirmed ? [`no task starts on volume ${name}: ${doubtText(unconfirmed)}`] : []),
     ...(diverged ? [`volume ${name}: ${doubtText(diverged)}`] : []),
+    ...(status === POOL_FAULT
+      ? [
+          `volume ${name} may be intact, but its last task could not use the pool of node ${hostname}. Repair the pool, or else run "skein volume failover ${name}" or "skein backup restore ${name}"`,
+        ]
+      : []),
   ];
 }
 

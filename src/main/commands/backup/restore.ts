@@ -18,7 +18,7 @@ import { confirm, yesFlag } from '../../cli/confirm.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { followOperation, VolumeWatch, type WaitFlags } from '../../cli/volume/follow.ts';
 import { listVolumes } from '../../cli/volume/lookup.ts';
-import { isLost } from '../../cli/volume/notes.ts';
+import { isLost, isUnavailable } from '../../cli/volume/notes.ts';
 import { volumeWaitFlags } from '../../cli/volume/wait-flags.ts';
 import { timeoutMsOf } from '../../cli/wait.ts';
 
@@ -153,13 +153,13 @@ export class BackupRestoreCommand extends ClientCommand {
     const volume = await followOperation(cluster, this.terminal, followed);
     const lost = (await listVolumes(cluster)).find(
       (other) =>
-        isLost(other) &&
+        isUnavailable(other) &&
         other.record?.operation === undefined &&
         other.usedBy.some((service) => volume.usedBy.includes(service)),
     );
     if (lost !== undefined) {
       this.terminal.err(
-        `Note: the tasks of ${volume.name} also need ${lost.name}, which is lost.\n`,
+        `Note: the tasks of ${volume.name} also need ${lost.name}, which is ${isLost(lost) ? 'lost' : 'unavailable'}.\n`,
       );
       return;
     }

@@ -139,7 +139,8 @@ function whyVolumeWaits({ view, env }: Context, record: VolumeRecord): string | 
   const { name, operation, outcome, staysDuringDrain, state } = record;
   const node = `node ${record.home?.hostname ?? ''}`;
   const lease = leaseOf(record);
-  if (state === VolumeRecordState.MISSING) return `volume ${name} was deleted on ${node}`;
+  if (state === VolumeRecordState.MISSING)
+    return `volume ${name} ${record.poolFailed ? 'is in an unusable pool' : 'was deleted'} on ${node}`;
   if (!isLost(view, record))
     return `volume ${name}, which the same tasks use, is on ${node}, which is up`;
   if (lease?.armed !== true)

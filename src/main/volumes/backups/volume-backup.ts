@@ -90,7 +90,10 @@ function readyRecord(view: View, { id }: Member): VolumeRecord {
   if (awaitsAfterRestore(view, { id, value: record }))
     throw new Error(unfinishedRestoreText(record.name));
   if (record.state === VolumeRecordState.NEW) throw new Error('no task has used the volume yet');
-  if (record.state === VolumeRecordState.MISSING) throw new Error("the volume's data is missing");
+  if (record.state === VolumeRecordState.MISSING)
+    throw new Error(
+      `the volume's data is ${record.poolFailed ? 'in an unusable pool' : 'missing'}`,
+    );
   return record;
 }
 

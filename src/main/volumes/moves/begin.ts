@@ -92,7 +92,8 @@ export function whyImmovable(
       return `${it} has mode ${modeName(mode)}; change that with "skein volume update --mode follow ${name}"`;
     }
     if (home === undefined || state === VolumeRecordState.NEW) return `${it} has no data yet`;
-    if (state === VolumeRecordState.MISSING) return `${it} is missing on node ${home.hostname}`;
+    if (state === VolumeRecordState.MISSING)
+      return `${it} is ${record.poolFailed ? 'in an unusable pool' : 'missing'} on node ${home.hostname}`;
     if (isLost(view, record)) return `${it} is on node ${home.hostname}, which is down or removed`;
     if (record.unconfirmed !== undefined)
       return `${it} may have newer data on another node since the cluster's restore; see "skein volume ls"`;

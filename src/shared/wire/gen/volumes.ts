@@ -29,6 +29,7 @@ export const NamedVolumeStatus = {
   NODE_DRAINED: 5,
   NODE_REMOVED: 6,
   UNCONFIRMED: 7,
+  POOL_FAULT: 8,
 } as const;
 export type NamedVolumeStatus = (typeof NamedVolumeStatus)[keyof typeof NamedVolumeStatus];
 
