@@ -86,6 +86,7 @@ async function askAs(token: Init<ApiToken>, change: Init<PlannedChange>): Promis
 }
 
 const db = (volumes: string[], more = {}) => ({ image: 'db', volumes, ...more });
+const on = (hostname: string) => ({ placement: { constraints: [`node.hostname==${hostname}`] } });
 
 describe('the check of a change', () => {
   useCluster();
@@ -279,9 +280,6 @@ describe('the check of a change', () => {
   });
 
   test("[CHG14] a stack's job gets that warning only if the volume cannot move to it", async () => {
-    const on = (hostname: string) => ({
-      placement: { constraints: [`node.hostname==${hostname}`] },
-    });
     const dump = db(['v:/v:ro'], {
       image: 'dump',
       deploy: { mode: 'replicated-job', ...on('w1') },

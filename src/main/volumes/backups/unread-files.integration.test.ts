@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { chmod, mkdir, mkdtempDisposable, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { describe, test } from 'node:test';
+import { describe } from 'node:test';
 import { needsRestic } from '../../../../test/support/backup-programs.ts';
 import { longTest } from '../../../../test/support/long.ts';
 import { prependPath } from '../../../../test/support/program-versions.ts';

@@ -37,7 +37,7 @@ export class NodePool {
   #status: VolumePool | undefined;
   #checking: Promise<void> | undefined;
   #checkStartMs = -Infinity;
-  #cleanUp: Promise<void> | undefined;
+  #isFirstStatus = true;
 
   constructor(options: NodePoolOptions) {
     this.#options = options;
@@ -45,7 +45,8 @@ export class NodePool {
 
   /** The result of the last check. It starts the next one when that is due, and does not wait for a pool that hangs. */
   async status(root: string): Promise<VolumePool | undefined> {
-    this.#cleanUp ??= this.#removeUnfinished(root);
+    if (this.#isFirstStatus) void this.#removeUnfinished(root);
+    this.#isFirstStatus = false;
     if (!(await hasPool(root))) return (this.#status = undefined);
     const ageMs = (): number => performance.now() - this.#checkStartMs;
     if (this.#checking === undefined && ageMs() >= CHECK_EVERY_MS) {
