@@ -3,9 +3,10 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { incompleteBackupText } from '../../shared/model/backups.ts';
 import { timestampOf } from '../../shared/model/time.ts';
+import { missingVolumeText, unusablePoolText } from '../../shared/model/volume-guard.ts';
 import { ListBackupsResponse, type VolumeBackup } from '../../shared/wire/gen/backups.ts';
-import { Node } from '../../shared/wire/gen/objects.ts';
-import { NodeStatusState } from '../../shared/wire/gen/types.ts';
+import { Node, Task } from '../../shared/wire/gen/objects.ts';
+import { NodeStatusState, TaskState } from '../../shared/wire/gen/types.ts';
 import {
   SetAsideDataReason,
   VolumeMode,
@@ -31,17 +32,21 @@ const UP = { nodeId: 'node1', hostname: 'm1' };
 const DOWN = { nodeId: 'node2', hostname: 'w1' };
 const OF_DB = { users: [{ service: 'db', slot: 1 }] };
 
-type Records = Readonly<Record<string, Init<VolumeRecord>>>;
+type Records = Readonly<Record<string, Init<VolumeRecord> & { readonly rejection?: string }>>;
 
 function addRecords({ store }: ControlSocket, records: Records): Promise<void> {
   return store.update((tx) => {
-    for (const [name, init] of Object.entries(records)) {
+    for (const [name, { rejection, ...init }] of Object.entries(records)) {
       const usual = { mode: VolumeMode.FOLLOW, state: VolumeRecordState.BOUND, epoch: 1, home: UP };
       volumeRecords.create(
         tx,
         name,
         VolumeRecord.create({ ...usual, name, source: name, ...init }),
       );
+      if (rejection === undefined) continue;
+      const { nodeId } = init.home ?? UP;
+      const status = { state: TaskState.REJECTED, err: rejection };
+      tx.tasks.create(Task.create({ id: name, nodeId, status }));
     }
   });
 }
@@ -213,11 +218,17 @@ describe('commands for recovery', () => {
   });
 
   test('[POOL2] a volume whose pool cannot be used is not lost, unless its node is down', async () => {
-    const data = { state: VolumeRecordState.MISSING, poolFailed: true };
+    const data = {
+      state: VolumeRecordState.MISSING,
+      rejection: unusablePoolText('data', 'm1', 'no mount'),
+    };
     assert.equal(await restored({ data }, '--lost'), '');
     assert.equal(await restored({ data }, 'data'), 'data2');
     assert.equal(await restored({ data: { ...data, home: DOWN } }, '--lost'), 'data2');
-    assert.equal(await restored({ data: { ...data, poolFailed: false } }, '--lost'), 'data2');
+    assert.equal(
+      await restored({ data: { ...data, rejection: missingVolumeText('data', 'm1') } }, '--lost'),
+      'data2',
+    );
     await addRecords(socket, { data });
     assert.match((await run('volume:ls', [])).stdout, /^data .* pool-fault/m);
     const { stdout, stderr } = await run('backup:restore', ['--lost', '--yes']);

@@ -26,6 +26,7 @@ import { withCurrentReadiness } from './moves/start-checks.ts';
 import { type ServiceMount, serviceMounts } from './mounts.ts';
 import { mountersOf } from './operations.ts';
 import { policyModeOf, settingsOf, volumePolicies, volumeRecords } from './stored.ts';
+import { isInFailedPool } from './failed-pool.ts';
 
 type SizeOf = (nodeId: string, name: string) => VolumeSize | undefined;
 
@@ -39,12 +40,12 @@ export function progressOf(
   return operation && reports.statusOf(place?.nodeId ?? '', stepJobId(operation))?.progress;
 }
 
-function statusOf(record: VolumeRecord, nodes: readonly Node[]): NamedVolumeStatus {
+function statusOf(view: View, record: VolumeRecord, nodes: readonly Node[]): NamedVolumeStatus {
   const { home, state, unconfirmed } = record;
   if (home === undefined) return NamedVolumeStatus[unconfirmed ? 'UNCONFIRMED' : 'NEW'];
   if (nodes.length === 0) return NamedVolumeStatus.NODE_REMOVED;
   const isMissing = state === VolumeRecordState.MISSING;
-  if (isMissing && !record.poolFailed) return NamedVolumeStatus.MISSING;
+  if (isMissing && !isInFailedPool(view, record)) return NamedVolumeStatus.MISSING;
   const up = nodes.filter(({ status }) => status.state !== NodeStatusState.DOWN);
   if (up.length === 0) return NamedVolumeStatus.NODE_DOWN;
   if (isMissing) return NamedVolumeStatus.POOL_FAULT;
@@ -91,7 +92,7 @@ function tracked(
     record: withCurrentReadiness(view, stored),
     mode,
     writtenMode: writtenModeOf(view, name, source, mounts),
-    status: statusOf(record, nodes),
+    status: statusOf(view, record, nodes),
     hostname: view.nodes.get(home?.nodeId ?? '')?.description?.hostname ?? home?.hostname ?? '',
     usedBy: mountersOf(view, stored, mounts),
     size: nodes.map((node) => sizeOf(node.id, name)).find((size) => size !== undefined),

@@ -88,7 +88,7 @@ function settled(view: View, record: VolumeRecord, unconfirmed: UnconfirmedPlace
   if (isSticky(mode) || (holder === undefined && state === NEW))
     return { ...record, unconfirmed: undefined };
   // A loose volume has no marker, and its task would start anywhere.
-  if (holder === undefined) return { ...record, unconfirmed, state: MISSING, poolFailed: false };
+  if (holder === undefined) return { ...record, unconfirmed, state: MISSING };
   const node = view.nodes.get(holder.nodeId);
   const isOnlyAtHome =
     holders.length === 1 && home && node && standsFor(view, node, home, unconfirmed);

@@ -35,6 +35,7 @@ import { hasReason, POLL_MS, type Route, routeOf } from './choose.ts';
 import { type Action, after, type Context, NOTHING } from './context.ts';
 import { currentCopiesOf, termsOf } from './lease-terms.ts';
 import { otherNodes, type Refusal } from './targets.ts';
+import { isInFailedPool } from '../../volumes/failed-pool.ts';
 
 const { FAILOVER, MOVE } = VolumeOperationKind;
 
@@ -140,7 +141,7 @@ function whyVolumeWaits({ view, env }: Context, record: VolumeRecord): string | 
   const node = `node ${record.home?.hostname ?? ''}`;
   const lease = leaseOf(record);
   if (state === VolumeRecordState.MISSING)
-    return `volume ${name} ${record.poolFailed ? 'is in an unusable pool' : 'was deleted'} on ${node}`;
+    return `volume ${name} ${isInFailedPool(view, record) ? 'is in an unusable pool' : 'was deleted'} on ${node}`;
   if (!isLost(view, record))
     return `volume ${name}, which the same tasks use, is on ${node}, which is up`;
   if (lease?.armed !== true)

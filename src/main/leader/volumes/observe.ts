@@ -18,7 +18,7 @@ import { placeOf, rehomed } from '../../volumes/stored.ts';
 import { hasEnded, isWanted, lastReportMs, newestFirst } from '../services/core/tasks.ts';
 import { inUseOn, newRecord, withUser } from './claim.ts';
 import { hasPrepared, hasStarted } from './evidence.ts';
-import { isPoolFault, missingVolumeOf } from '../../../shared/model/task-cause.ts';
+import { missingVolumeOf } from '../../../shared/model/task-cause.ts';
 
 const { NEW, BOUND, MISSING } = VolumeRecordState;
 
@@ -94,11 +94,8 @@ function atHome(record: VolumeRecord, { row, binding, nowMs }: Observed): Volume
   const sinceMs = millisOf(record.since);
   const since = timestampOf(nowMs);
   if (missingVolumeOf(row.err) === record.name) {
-    const poolFailed = isPoolFault(row.err);
-    const differs =
-      record.state === BOUND || (record.state === MISSING && record.poolFailed !== poolFailed);
-    const isNews = differs && lastReportMs(row) > sinceMs;
-    return isNews ? { ...record, state: MISSING, poolFailed, since } : undefined;
+    const isNews = record.state === BOUND && lastReportMs(row) > sinceMs;
+    return isNews ? { ...record, state: MISSING, since } : undefined;
   }
   if (!hasPrepared(row)) return undefined;
   if (record.state === MISSING && row.createdAtMs > sinceMs) {

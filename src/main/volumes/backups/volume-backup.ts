@@ -29,6 +29,7 @@ import { writableTarget } from './hold.ts';
 import { siblingsOf } from './siblings.ts';
 import { volumeAccess } from './stored.ts';
 import { homeClient, type Term } from './term.ts';
+import { isInFailedPool } from '../failed-pool.ts';
 
 /** A volume with the settings of one backup. */
 export type Member = {
@@ -92,7 +93,7 @@ function readyRecord(view: View, { id }: Member): VolumeRecord {
   if (record.state === VolumeRecordState.NEW) throw new Error('no task has used the volume yet');
   if (record.state === VolumeRecordState.MISSING)
     throw new Error(
-      `the volume's data is ${record.poolFailed ? 'in an unusable pool' : 'missing'}`,
+      `the volume's data is ${isInFailedPool(view, record) ? 'in an unusable pool' : 'missing'}`,
     );
   return record;
 }

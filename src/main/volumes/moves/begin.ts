@@ -35,6 +35,7 @@ import { calledOff } from './transitions.ts';
 import { homeNodesOf, isHomeDrained, isLost } from './wishes.ts';
 import { writeTransition } from './write.ts';
 import { isRun } from '../../../shared/model/runs.ts';
+import { isInFailedPool } from '../failed-pool.ts';
 
 const { MOVE, RESTORE } = VolumeOperationKind;
 const { SWAPPING } = VolumeOperationStep;
@@ -93,7 +94,7 @@ export function whyImmovable(
     }
     if (home === undefined || state === VolumeRecordState.NEW) return `${it} has no data yet`;
     if (state === VolumeRecordState.MISSING)
-      return `${it} is ${record.poolFailed ? 'in an unusable pool' : 'missing'} on node ${home.hostname}`;
+      return `${it} is ${isInFailedPool(view, record) ? 'in an unusable pool' : 'missing'} on node ${home.hostname}`;
     if (isLost(view, record)) return `${it} is on node ${home.hostname}, which is down or removed`;
     if (record.unconfirmed !== undefined)
       return `${it} may have newer data on another node since the cluster's restore; see "skein volume ls"`;

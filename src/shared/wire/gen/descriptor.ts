@@ -3606,7 +3606,6 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['failed_over', 'failedOver', 32, 'skein.v1.AutomaticFailover', 'optional'],
     ['start_checks', 'startChecks', 45, 'skein.v1.StartCheck', 'repeated'],
     ['receives_files', 'receivesFiles', 115, 'bool', 'optional'],
-    ['pool_failed', 'poolFailed', 141, 'bool', 'optional'],
   ],
   'skein.v1.StartCheck': [
     ['place', 'place', 1, 'skein.v1.VolumePlace', 'optional'],

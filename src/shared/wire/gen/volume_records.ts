@@ -100,12 +100,11 @@ export type VolumeRecord = {
   readonly failedOver: AutomaticFailover | undefined;
   readonly startChecks: readonly StartCheck[];
   readonly receivesFiles: boolean;
-  readonly poolFailed: boolean;
 };
 
 const KNOWN_VolumeRecord: ReadonlySet<number> = new Set([
   1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 30, 31, 32, 45,
-  115, 141,
+  115,
 ]);
 export const VolumeRecord: Codec<VolumeRecord> = {
   name: 'skein.v1.VolumeRecord',
@@ -144,17 +143,12 @@ export const VolumeRecord: Codec<VolumeRecord> = {
         init.failedOver === undefined ? undefined : AutomaticFailover.create(init.failedOver),
       startChecks: (init.startChecks ?? []).map((v) => StartCheck.create(v)),
       receivesFiles: init.receivesFiles ?? false,
-      poolFailed: init.poolFailed ?? false,
     };
   },
   encode: (message) => encodeWith(VolumeRecord.write, message),
   decode: (bytes) => decodeWith('skein.v1.VolumeRecord', VolumeRecord.read, bytes),
   write(w: Writer, m: VolumeRecord): void {
     let mark = 0;
-    if (m.poolFailed !== false) {
-      w.bool(m.poolFailed);
-      w.varint(1128);
-    }
     if (m.receivesFiles !== false) {
       w.bool(m.receivesFiles);
       w.varint(920);
@@ -329,7 +323,6 @@ export const VolumeRecord: Codec<VolumeRecord> = {
     let _failedOver: AutomaticFailover | undefined;
     const _startChecks: StartCheck[] = [];
     let _receivesFiles: boolean = false;
-    let _poolFailed: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -432,9 +425,6 @@ export const VolumeRecord: Codec<VolumeRecord> = {
         case 920:
           _receivesFiles = r.bool();
           break;
-        case 1128:
-          _poolFailed = r.bool();
-          break;
         default:
           r.skip(tag, KNOWN_VolumeRecord);
       }
@@ -467,7 +457,6 @@ export const VolumeRecord: Codec<VolumeRecord> = {
       failedOver: _failedOver,
       startChecks: _startChecks,
       receivesFiles: _receivesFiles,
-      poolFailed: _poolFailed,
     };
   },
 };
