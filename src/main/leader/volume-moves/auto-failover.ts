@@ -35,6 +35,7 @@ import { hasReason, POLL_MS, type Route, routeOf } from './choose.ts';
 import { type Action, after, type Context, NOTHING } from './context.ts';
 import { currentCopiesOf, termsOf } from './lease-terms.ts';
 import { otherNodes, type Refusal } from './targets.ts';
+import { isInFailedPool } from '../../volumes/failed-pool.ts';
 
 const { FAILOVER, MOVE } = VolumeOperationKind;
 
@@ -139,7 +140,8 @@ function whyVolumeWaits({ view, env }: Context, record: VolumeRecord): string | 
   const { name, operation, outcome, staysDuringDrain, state } = record;
   const node = `node ${record.home?.hostname ?? ''}`;
   const lease = leaseOf(record);
-  if (state === VolumeRecordState.MISSING) return `volume ${name} was deleted on ${node}`;
+  if (state === VolumeRecordState.MISSING)
+    return `volume ${name} ${isInFailedPool(view, record) ? 'is in an unusable pool' : 'was deleted'} on ${node}`;
   if (!isLost(view, record))
     return `volume ${name}, which the same tasks use, is on ${node}, which is up`;
   if (lease?.armed !== true)

@@ -29,6 +29,7 @@ import { writableTarget } from './hold.ts';
 import { siblingsOf } from './siblings.ts';
 import { volumeAccess } from './stored.ts';
 import { homeClient, type Term } from './term.ts';
+import { isInFailedPool } from '../failed-pool.ts';
 
 /** A volume with the settings of one backup. */
 export type Member = {
@@ -90,7 +91,10 @@ function readyRecord(view: View, { id }: Member): VolumeRecord {
   if (awaitsAfterRestore(view, { id, value: record }))
     throw new Error(unfinishedRestoreText(record.name));
   if (record.state === VolumeRecordState.NEW) throw new Error('no task has used the volume yet');
-  if (record.state === VolumeRecordState.MISSING) throw new Error("the volume's data is missing");
+  if (record.state === VolumeRecordState.MISSING)
+    throw new Error(
+      `the volume's data is ${isInFailedPool(view, record) ? 'in an unusable pool' : 'missing'}`,
+    );
   return record;
 }
 

@@ -4200,5 +4200,6 @@ export const ENUMS: Readonly<Record<string, Readonly<Record<string, number>>>> =
     NODE_DRAINED: 5,
     NODE_REMOVED: 6,
     UNCONFIRMED: 7,
+    POOL_FAULT: 8,
   },
 };
