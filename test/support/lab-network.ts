@@ -20,6 +20,8 @@ export type Namespace = {
   readonly unplug: () => void;
   /** Reverses `unplug`. */
   readonly plugIn: () => void;
+  /** Discards all interfaces but `eth0`, and all routes and firewall rules, as a reboot does. No process may be inside. */
+  readonly reset: () => void;
 };
 
 /** Skein takes the second range, which is reserved for tests of networks, for public addresses. */
@@ -93,16 +95,30 @@ export class LabNetwork {
     // Not left to the namespace: the kernel keeps that while it has unfinished connections.
     this.#undo.add('remove the link', () => run('ip', 'link', 'del', link));
     run('ip', 'link', 'set', link, 'master', this.#bridge, 'up');
-    for (const command of [
-      `ip addr add ${address}/24 dev eth0`,
-      'ip link set eth0 up',
-      'ip link set lo up',
-      `ip route add default via ${this.address}`,
-    ]) {
-      run('nsenter', ...prefix.slice(1), ...command.split(' '));
-    }
+    const configure = (): void => {
+      for (const command of [
+        `ip addr add ${address}/24 dev eth0`,
+        'ip link set eth0 up',
+        'ip link set lo up',
+        `ip route add default via ${this.address}`,
+      ]) {
+        run('nsenter', ...prefix.slice(1), ...command.split(' '));
+      }
+    };
+    configure();
+    const reset = (): void => {
+      // The interface waits in this process's namespace, so that it keeps its MAC address.
+      const parked = `${this.#bridge}p${number}`;
+      run('ip', '-n', name, 'link', 'set', 'eth0', 'down');
+      run('ip', '-n', name, 'link', 'set', 'eth0', 'name', parked);
+      run('ip', '-n', name, 'link', 'set', parked, 'netns', String(process.pid));
+      run('ip', 'netns', 'del', name);
+      run('ip', 'netns', 'add', name);
+      run('ip', 'link', 'set', parked, 'netns', name, 'name', 'eth0');
+      configure();
+    };
     const unplug = (): void => void run('ip', 'link', 'set', link, 'down');
     const plugIn = (): void => void run('ip', 'link', 'set', link, 'up');
-    return { name, address, prefix, wireGuard, unplug, plugIn };
+    return { name, address, prefix, wireGuard, unplug, plugIn, reset };
   }
 }

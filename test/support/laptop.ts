@@ -6,7 +6,7 @@ import { whyNoEngine } from './dockerd.ts';
 import { imagesDirectory, whyNoImages } from './images.ts';
 import type { LabNetwork } from './lab-network.ts';
 import { skeinCommand } from './skein-command.ts';
-import { SshHost, whyNoSshHosts } from './ssh-hosts.ts';
+import { type ServerSuite, SshHost, whyNoSshHosts } from './ssh-hosts.ts';
 import type { Undo } from './undo.ts';
 
 /** The flags of `cluster init` and `node add`. */
@@ -26,6 +26,8 @@ export type Laptop = {
   readonly laptop: SshHost;
   /** Boots a server on which the laptop can log in. */
   readonly addServer: (name: string, ...images: readonly string[]) => Promise<SshHost>;
+  /** The same with a whole Debian, which has no Docker yet. The login is admin. */
+  readonly addDebian: (suite: ServerSuite) => Promise<SshHost>;
   /** Runs `skein` on the laptop, and returns both outputs. It must exit with 0. */
   readonly skein: (...words: readonly string[]) => Promise<string>;
   /** The cluster's tables and the end of the daemon logs, for the message of a failure. */
@@ -46,13 +48,18 @@ export async function bootLaptop(
   await laptop.write('skein', `#!/bin/sh\nexec ${skeinCommand().join(' ')} "$@"\n`, '755');
   const servers: SshHost[] = [];
 
-  async function addServer(name: string, ...images: readonly string[]): Promise<SshHost> {
-    const server = await SshHost.boot(name, publicKey, network, undo);
-    await installDocker(server, images);
-    const hostKey = await server.sh('cat /etc/ssh/host_key.pub');
+  async function trust(server: SshHost, keyFile: string): Promise<SshHost> {
+    const hostKey = await server.sh(`cat /etc/ssh/${keyFile}.pub`);
     await laptop.sh('echo "$1" >>.ssh/known_hosts', `${server.address} ${hostKey}`);
     servers.push(server);
     return server;
+  }
+  const addDebian = async (suite: ServerSuite): Promise<SshHost> =>
+    trust(await SshHost.bootDebian(suite, publicKey, network, undo), 'ssh_host_ed25519_key');
+  async function addServer(name: string, ...images: readonly string[]): Promise<SshHost> {
+    const server = await SshHost.boot(name, publicKey, network, undo);
+    await installDocker(server, images);
+    return trust(server, 'host_key');
   }
   async function describe(): Promise<string> {
     const tables = [`stack ps --no-trunc ${options.stack}`, 'problems', 'volume ls', 'cert ls'];
@@ -67,5 +74,5 @@ export async function bootLaptop(
     if (code === 0) return stderr + stdout;
     return assert.fail(`skein ${words.join(' ')}\n${stderr}${stdout}${await describe()}`);
   }
-  return { laptop, addServer, skein, describe };
+  return { laptop, addServer, addDebian, skein, describe };
 }

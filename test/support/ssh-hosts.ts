@@ -1,6 +1,15 @@
 /** Bare hosts with a real systemd and sshd, each in its own namespaces. Nothing is installed on this machine. */
 import { spawn } from 'node:child_process';
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmdirSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmdirSync,
+  rmSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import {
   requireDockerd,
@@ -14,7 +23,13 @@ import { until } from './until.ts';
 /** Debian's sshd and sudo, unpacked by tools/install. */
 export const SSHD_DIRECTORY = join(TEST_CACHE, 'sshd');
 export const UFW_DIRECTORY = join(TEST_CACHE, 'ufw');
+/** Debian 13, and Debian 14 with sudo-rs and uutils in place of Ubuntu 26.04. */
+export const SERVER_SUITES = ['trixie', 'forky'] as const;
+export type ServerSuite = (typeof SERVER_SUITES)[number];
+/** Bootstrapped by tools/install. */
+export const serverDirectory = (suite: ServerSuite): string => join(TEST_CACHE, `server-${suite}`);
 const BOOT = join(import.meta.dirname, 'ssh-host.sh');
+const BOOT_DEBIAN = join(import.meta.dirname, 'debian-host.sh');
 const ENVIRONMENT = [
   'HOME=/var/lib/home/root',
   'PATH=/usr/local/bin:/usr/sbin:/usr/bin',
@@ -50,52 +65,76 @@ function removeCgroup(path: string): void {
 
 export class SshHost {
   readonly namespace: Namespace;
-  readonly #pid: number;
+  readonly #name: string;
+  /** The boot script and its arguments. */
+  readonly #boot: readonly string[];
+  readonly #undo: Undo;
+  #pid = 0;
+  #boots = 0;
 
-  private constructor(namespace: Namespace, pid: number) {
-    this.namespace = namespace;
-    this.#pid = pid;
+  private constructor(name: string, boot: readonly string[], network: LabNetwork, undo: Undo) {
+    this.namespace = network.namespace();
+    this.#name = name;
+    this.#boot = boot;
+    this.#undo = undo;
   }
 
   /** The users root, admin (who may use sudo) and guest accept `publicKey`. */
-  static async boot(
-    name: string,
+  static boot(name: string, publicKey: string, network: LabNetwork, undo: Undo): Promise<SshHost> {
+    return new SshHost(name, [BOOT, name, SSHD_DIRECTORY, publicKey], network, undo).#start();
+  }
+
+  /** A whole Debian, named after its suite. Only the user admin, who may use sudo, accepts `publicKey`. */
+  static bootDebian(
+    suite: ServerSuite,
     publicKey: string,
     network: LabNetwork,
     undo: Undo,
   ): Promise<SshHost> {
-    const namespace = network.namespace();
-    const cgroup = join(cgroupRoot() ?? '', `skein-host-${namespace.name}`);
+    const disk = mkdtempSync(join(tmpdir(), `skein-${suite}-`));
+    undo.add(`remove the disk of ${suite}`, () => rmSync(disk, { recursive: true }));
+    const boot = [BOOT_DEBIAN, suite, serverDirectory(suite), publicKey, disk];
+    return new SshHost(suite, boot, network, undo).#start();
+  }
+
+  async #start(): Promise<SshHost> {
+    const name = this.#name;
+    this.#boots += 1;
+    const cgroup = join(cgroupRoot() ?? '', `skein-host-${this.namespace.name}-${this.#boots}`);
     mkdirSync(cgroup);
     const unshare = 'unshare --mount --pid --uts --ipc --cgroup --fork --kill-child --mount-proc';
     const script = `ip route del default && echo $$ > "$0/cgroup.procs" && exec ${unshare} sh "$@"`;
-    const [nsenter = '', ...enter] = namespace.prefix;
-    const child = spawn(
-      nsenter,
-      [...enter, 'sh', '-c', script, cgroup, BOOT, name, SSHD_DIRECTORY, publicKey],
-      {
-        stdio: ['ignore', 'ignore', 'inherit'],
-      },
-    );
+    const [nsenter = '', ...enter] = this.namespace.prefix;
+    const child = spawn(nsenter, [...enter, 'sh', '-c', script, cgroup, ...this.#boot], {
+      stdio: ['ignore', 'ignore', 'inherit'],
+    });
     const { pid = 0 } = child;
-    undo.add(`stop ${name}`, () => {
-      if (child.exitCode === null && pid !== 0) signalIfThere(pid, 'SIGKILL');
+    this.#undo.add(`stop ${name}`, () => {
+      if ((child.exitCode ?? child.signalCode) === null && pid !== 0) signalIfThere(pid, 'SIGKILL');
       const isEmpty = (): boolean =>
         readFileSync(join(cgroup, 'cgroup.events'), 'utf8').includes('populated 0');
       for (let waits = 0; waits < 600 && !isEmpty(); waits += 1) pause(50);
       removeCgroup(cgroup);
     });
-    const init = await until(`systemd runs on ${name}`, 60_000, async () => {
+    this.#pid = await until(`systemd runs on ${name}`, 60_000, async () => {
       const [first = ''] = readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').split(' ');
       return (
         first !== '' && readFileSync(`/proc/${first}/comm`, 'utf8') === 'systemd\n' && Number(first)
       );
     });
-    const host = new SshHost(namespace, init);
     await until(`sshd listens on ${name}`, 60_000, async () =>
-      (await host.sh('ss -Hltn')).includes(':22 '),
+      (await this.sh('ss -Hltn')).includes(':22 '),
     );
-    return host;
+    return this;
+  }
+
+  /** Shuts down cleanly, and boots again. Only a host of `bootDebian` keeps its files. */
+  async reboot(): Promise<void> {
+    // With a delay, so that the shutdown does not kill this command.
+    await this.sh('systemd-run --on-active=2 --timer-property=AccuracySec=1 systemctl reboot');
+    await until(`${this.#name} is off`, 300_000, () => !existsSync(`/proc/${this.#pid}`));
+    this.namespace.reset();
+    await this.#start();
   }
 
   get address(): string {

@@ -2,6 +2,7 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import { chmodSync, existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { LIBRARIES, PROGRAMS } from '../../src/main/cli/setup/system-packages.ts';
 import {
   DOCKER_28_DIRECTORY,
   findDockerd,
@@ -26,8 +27,14 @@ import { CADDY } from '../../test/support/caddy-program.ts';
 import { CLIENT_IMAGES, CLIENT_PACKAGES } from '../../test/support/client-images.ts';
 import { imagesDirectory } from '../../test/support/images.ts';
 import { suiteDirectory, SUITES } from '../../test/support/program-versions.ts';
+import { RUNS_LONG } from '../../test/support/long.ts';
 import { OLD_RSYNCS } from '../../test/support/rsync-versions.ts';
-import { SSHD_DIRECTORY, UFW_DIRECTORY } from '../../test/support/ssh-hosts.ts';
+import {
+  SERVER_SUITES,
+  serverDirectory,
+  SSHD_DIRECTORY,
+  UFW_DIRECTORY,
+} from '../../test/support/ssh-hosts.ts';
 import { QEMU_DIRECTORY, WANTS_QEMU } from '../../test/support/virtual-machine.ts';
 import { ACTIONLINT_DIRECTORY, ACTIONLINT_VERSION } from '../../test/support/actionlint.ts';
 import { KNOT_DIRECTORY } from '../../test/support/knot.ts';
@@ -134,6 +141,19 @@ function installResticAndNft(): void {
   }
 }
 
+/** Only the long stage boots these. Their repository has what `cluster init --install-docker` asks for. */
+function installServers(): void {
+  const packages = [...LIBRARIES, ...PROGRAMS].map(({ name }) => name);
+  for (const suite of SERVER_SUITES) {
+    const directory = serverDirectory(suite);
+    if (!RUNS_LONG || existsSync(directory) || !isDebian()) continue;
+    process.stderr.write(`bootstrapping Debian ${suite} in ${directory} ...\n`);
+    execute('apt-get', 'update', '-qq');
+    execute('apt-get', 'install', '-y', '-qq', 'debian-archive-keyring', 'wget');
+    build(directory, 'debian-server.sh', suite, 'docker.io', 'docker-cli', ...packages);
+  }
+}
+
 /** The tests with a version of rsync are skipped on hosts that lack its source. */
 function installOldRsyncs(): void {
   for (const { source, version, directory } of OLD_RSYNCS) {
@@ -229,6 +249,7 @@ export function installTestDependencies(): void {
   installClientImages();
   installBackupPrograms();
   installResticAndNft();
+  installServers();
   installOldRsyncs();
   installQemu();
   installCli(DEFAULT_CLI);
