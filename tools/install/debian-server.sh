@@ -21,7 +21,7 @@ apt-config dump Acquire | grep -iE '::(Check-[a-z-]+|Proxy) ' >"$root/etc/apt/ap
 "${isolated[@]}" --root="$root" --mount-proc env LC_ALL=C bash -euo pipefail -s "$suite" "$@" <<'END'
 suite=$1
 shift
-apt_get() { apt-get -qq -y --no-install-recommends -o Acquire::Retries=3 "$@" </dev/null >/dev/null; }
+apt_get() { apt-get -qq -y --no-install-recommends -o Acquire::Retries=3 -o Dpkg::Use-Pty=0 "$@" </dev/null >/dev/null; }
 # Start no service during the installation.
 printf '#!/bin/sh\nexit 101\n' >/usr/sbin/policy-rc.d
 chmod +x /usr/sbin/policy-rc.d
