@@ -32,6 +32,17 @@ const STACK = `services:
 volumes: { data: }
 `;
 
+const login = ({ address }: SshHost): string => `ssh://admin@${address}`;
+const dockerOf = (host: SshHost): Promise<string> =>
+  host.sh('docker info --format "{{.ServerVersion}} {{.CgroupDriver}}"');
+
+async function rebootCleanly(host: SshHost, unit: string): Promise<void> {
+  await host.reboot();
+  const log = await host.sh('journalctl --boot=-1 --output=cat _PID=1');
+  assert.ok(log.includes(`${unit}: Deactivated successfully`), log);
+  assert.doesNotMatch(log, /timed out/);
+}
+
 const hasServers = SERVER_SUITES.every((suite) => existsSync(serverDirectory(suite)));
 const skip = whyNoLaptop() ?? (!hasServers && 'needs Debian servers: run "npm test -- install"');
 
@@ -45,9 +56,6 @@ test('Debian 13, and a host with sudo-rs and uutils', { skip, timeout: 2_400_000
     images: [],
   });
   const [trixie, forky] = await Promise.all([addDebian('trixie'), addDebian('forky')]);
-  const login = ({ address }: SshHost): string => `ssh://admin@${address}`;
-  const dockerOf = (host: SshHost): Promise<string> =>
-    host.sh('docker info --format "{{.ServerVersion}} {{.CgroupDriver}}"');
 
   /** Waits until the route and the published port of each host serve the page of that start. */
   async function untilServed(starts: number, ...hosts: readonly SshHost[]): Promise<void> {
@@ -59,13 +67,6 @@ test('Debian 13, and a host with sudo-rs and uutils', { skip, timeout: 2_400_000
     }).catch(async (cause: unknown) => {
       throw new Error(await describe(), { cause });
     });
-  }
-
-  async function rebootCleanly(host: SshHost, unit: string): Promise<void> {
-    await host.reboot();
-    const log = await host.sh('journalctl --boot=-1 --output=cat _PID=1');
-    assert.ok(log.includes(`${unit}: Deactivated successfully`), log);
-    assert.doesNotMatch(log, /timed out/);
   }
 
   await t.test('[SET20] cluster init installs Docker 26.1 and the Debian package', async () => {
@@ -142,7 +143,7 @@ test('Debian 13, and a host with sudo-rs and uutils', { skip, timeout: 2_400_000
     await until(
       'it is a worker again',
       WAIT_MS,
-      async () => (await forky.sh('ss -Hltn sport 2377')) === '',
+      async () => (await forky.sh('ss -Hltn sport = :2377')) === '',
     );
   });
 
