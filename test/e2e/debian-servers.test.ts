@@ -71,7 +71,6 @@ test('Debian 13, and a host with sudo-rs and uutils', { skip, timeout: 2_400_000
 
   await t.test('[SET20] cluster init installs Docker 26.1 and the Debian package', async () => {
     const output = await skein('cluster', 'init', login(trixie), `--package=${DEB}`, ...SETUP);
-    t.diagnostic(output);
     assert.doesNotMatch(output, /warning/);
     assert.match(await dockerOf(trixie), /^26\.1\.\S+ systemd$/m);
   });
@@ -93,7 +92,6 @@ test('Debian 13, and a host with sudo-rs and uutils', { skip, timeout: 2_400_000
     await forky.sh('mv /etc/sudoers.d/admin .');
     const { code, stderr } = await laptop.try('./skein', 'node', 'add', login(forky));
     await forky.sh('mv admin /etc/sudoers.d/');
-    t.diagnostic(stderr);
     assert.equal(code, 1, stderr);
     assert.match(stderr, /log in as root, or as a user who may run sudo without a password/);
   });
@@ -101,7 +99,6 @@ test('Debian 13, and a host with sudo-rs and uutils', { skip, timeout: 2_400_000
   await t.test('[SET20] node add installs Docker and the binary with uutils', async () => {
     assert.match(await forky.sh('install --version'), /uutils/);
     const output = await skein('node', 'add', login(forky), `--package=${BINARY}`, ...SETUP);
-    t.diagnostic(output);
     assert.doesNotMatch(output, /warning/);
     t.diagnostic(`Debian 14 has Docker ${await dockerOf(forky)}`);
     await untilServed(2, trixie, forky);
@@ -138,7 +135,10 @@ test('Debian 13, and a host with sudo-rs and uutils', { skip, timeout: 2_400_000
       '--ssh-key=ci.pub',
       there,
     );
-    assert.match(await skein('service', 'ls', '--socket=ssh://ci'), /app_web/);
+    const services = await until('the key logs in', WAIT_MS, () =>
+      skein('service', 'ls', '--socket=ssh://ci'),
+    );
+    assert.match(services, /app_web/);
     await skein('node', 'demote', 'forky');
     await until(
       'it is a worker again',

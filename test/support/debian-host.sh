@@ -24,8 +24,9 @@ mount --make-rshared /
 echo "$name" > /etc/hostname
 echo "127.0.0.1 localhost $name" > /etc/hosts
 mkdir -p /var/lib/home/root
-install -d -o admin /home/admin/.ssh
+mkdir -p /home/admin/.ssh
 [ -e /home/admin/.ssh/authorized_keys ] || echo "$key" > /home/admin/.ssh/authorized_keys
+chown -R admin: /home/admin/.ssh
 printf '[Journal]\nReadKMsg=no\nAudit=\n' > /etc/systemd/journald.conf
 # These would use the real machine's kernel or devices, look for a cloud provider, or run apt at a random time.
 cd /etc/systemd
