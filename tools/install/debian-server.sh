@@ -7,6 +7,8 @@ set -euo pipefail
 root=$(realpath "${1:?usage: debian-server.sh DIRECTORY SUITE PACKAGE...}")
 suite=$2
 shift 2
+# apt reads it as its own user.
+chmod 755 "$root"
 tools=$(mktemp -d)
 trap 'rm -rf "$tools"' EXIT
 bash "$(dirname "$0")/debian-packages.sh" "$tools" "$suite" debootstrap
@@ -18,7 +20,7 @@ DEBOOTSTRAP_DIR=$tools/usr/share/debootstrap "${isolated[@]}" "$tools/usr/sbin/d
   --keyring=/usr/share/keyrings/debian-archive-keyring.gpg "$suite" "$root" "$mirror" >/dev/null
 apt-config dump Acquire | grep -iE '::(Check-[a-z-]+|Proxy) ' >"$root/etc/apt/apt.conf.d/download" || [ $? = 1 ]
 
-"${isolated[@]}" --root="$root" --mount-proc env LC_ALL=C bash -euo pipefail -s "$suite" "$@" <<'END'
+"${isolated[@]}" --root="$root" --mount-proc env -u TMPDIR LC_ALL=C bash -euo pipefail -s "$suite" "$@" <<'END'
 suite=$1
 shift
 apt_get() { apt-get -qq -y --no-install-recommends -o Acquire::Retries=3 -o Dpkg::Use-Pty=0 "$@" </dev/null >/dev/null; }
