@@ -22,7 +22,9 @@ async function read(
   priority: Priority,
   options: RunOptions,
 ): Promise<boolean> {
-  const shell = ['bash', '-e', '-o', 'pipefail', '-c', `cd "$1"\n${script}`, 'bash', path];
+  // With a socket as its input, bash would run .bashrc, whose output would be part of the digest.
+  const bash = ['bash', '--norc', '-e', '-o', 'pipefail', '-c'];
+  const shell = [...bash, `cd "$1"\n${script}`, 'bash', path];
   const [program = '', ...args] = [...(priority === 'idle' ? IDLE : []), ...shell];
   const exit = await run(program, args, { ...options, lowPriority: priority === 'low' });
   // A snapshot that was deleted meanwhile may have seemed empty.
