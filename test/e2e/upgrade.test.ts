@@ -8,7 +8,7 @@ import type { ServiceSpec } from '../../src/shared/wire/gen/specs.ts';
 import { NodeStatusState, TaskState } from '../../src/shared/wire/gen/types.ts';
 import { RUNS_LONG } from '../support/long.ts';
 import { type ManagerProcess, Managers } from '../support/managers.ts';
-import { LAST_RELEASE, oldVersion } from '../support/old-version.ts';
+import { LAST_RELEASE, oldVersion, VERSION_0_1 } from '../support/old-version.ts';
 import { killMarked, programsWith } from '../support/programs.ts';
 import { run } from '../support/run.ts';
 import { filesContaining } from '../support/files-containing.ts';
@@ -171,7 +171,7 @@ async function upgradesFrom(version: string, t: TestContext): Promise<void> {
   });
 }
 
-for (const version of RUNS_LONG ? [LAST_RELEASE, OLDEST] : [LAST_RELEASE]) {
+for (const version of RUNS_LONG ? [LAST_RELEASE, VERSION_0_1, OLDEST] : [LAST_RELEASE]) {
   test(`managers and a worker of ${version} are replaced one by one, and nothing is lost`, (t) =>
     upgradesFrom(version, t));
 }

@@ -7,7 +7,7 @@ import { test } from 'node:test';
 import { testCluster } from '../../src/main/ca/testing/identities.ts';
 import { TestEdge } from '../support/edge.ts';
 import { VERSIONS } from '../support/https-client.ts';
-import { oldVersion } from '../support/old-version.ts';
+import { oldVersion, VERSION_0_1 } from '../support/old-version.ts';
 import { Undo } from '../support/undo.ts';
 
 test(
@@ -15,7 +15,7 @@ test(
   { timeout: 180_000 },
   async (t) => {
     using undo = new Undo();
-    const program = oldVersion('0ab9eba5', undo, 'test/support');
+    const program = oldVersion(VERSION_0_1, undo, 'test/support');
     if (program === undefined) return t.skip('the git history lacks the last release');
     const old: { TestEdge: typeof TestEdge } = await import(
       join(program, '../../test/support/edge.ts')

@@ -7,8 +7,9 @@ import type { Undo } from './undo.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 
-/** The version that upgrades are tested from. */
-export const LAST_RELEASE = '0ab9eba5';
+/** Version 0.2, which upgrades are tested from. */
+export const LAST_RELEASE = 'c30df389';
+export const VERSION_0_1 = '0ab9eba5';
 
 /** Extracts a commit and returns its `bin/skein.ts`, or undefined if the history lacks the commit. */
 export function oldVersion(commit: string, undo: Undo, ...morePaths: string[]): string | undefined {

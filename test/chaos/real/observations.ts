@@ -69,8 +69,6 @@ export type Disturbance = Effect & {
   /** When a fault ended. Its effects may last longer. */
   endMs?: number;
   readonly hosts: readonly string[];
-  /** Those that still ran the last release, whose names do not resolve while Skein restarts. */
-  readonly notUpgraded?: readonly string[];
 };
 
 /** The hosts on which Docker ran a service's containers during a step. */

@@ -138,9 +138,6 @@ export class StepRun {
       ...effect,
       startMs: Date.now(),
       hosts: hosts.map(({ name }) => name),
-      notUpgraded: hosts
-        .filter(({ binary }) => binary !== this.#cluster.options.binary)
-        .map(({ name }) => name),
     };
     this.#disturbances.push(disturbance);
     return disturbance;

@@ -38,15 +38,8 @@ export type Outage = Span & {
   readonly last: Sample;
 };
 
-const isLookupOnLastRelease = (step: StepRecord, { path, host, endMs }: Sample): boolean =>
-  path === 'name' &&
-  step.disturbances.some((each) => each.startMs <= endMs && each.notUpgraded?.includes(host));
-
-/** The step's requests that say something about the code under test. */
 export const samplesOf = (step: StepRecord, samples: readonly Sample[]): Sample[] =>
-  samples
-    .filter(({ startMs }) => startMs >= step.startMs && startMs < step.endMs)
-    .filter((sample) => !isLookupOnLastRelease(step, sample));
+  samples.filter(({ startMs }) => startMs >= step.startMs && startMs < step.endMs);
 
 export function outagesOf(samples: readonly Sample[]): Outage[] {
   const outages: Outage[] = [];

@@ -132,15 +132,9 @@ test('an outage of 20 s needs a cause, unless the operator has asked for it', ()
   passes({ ...seen, steps: [{ ...step('drop-udp', 'h3'), changes: ['database'] }] });
 });
 
-test('names must outlive a killed Skein, unless it is the last release', () => {
-  const killed = step('kill-skein', 'h2');
-  const disturbances = killed.disturbances.map((each) => ({ ...each, notUpgraded: ['h2'] }));
-  const steps = [{ ...killed, disturbances }];
+test('names must outlive a killed Skein', () => {
   const seen = { samples: failing('name', 'h2', 24), problemLists: [list(21)] };
-  fails({ ...seen, steps: [killed] }, /name at h2 failed/);
-  passes({ ...seen, steps });
-  fails({ steps, samples: failing('name', 'h1', 24) }, /name at h1 failed/);
-  fails({ steps, samples: failing('vip', 'h2', 24) }, /vip at h2 failed/);
+  fails({ ...seen, steps: [step('kill-skein', 'h2')] }, /name at h2 failed/);
 });
 
 test('only a failure that a command has reported may stay listed', () => {
