@@ -212,6 +212,13 @@ describe('access to a task behind NAT', { skip }, () => {
     assert.match(unknown.stderr, /cannot exec in nothing: no service or task is named nothing/);
   });
 
+  test('[ACC1] redirected input is passed without -i, unless the caller reads it too', () => {
+    const cat = '"$@" exec -T shop_db -- cat';
+    assert.equal(shell(`echo piped | ${cat}; echo file >in; ${cat} <in; true`), 'piped\nfile\n');
+    const loop = shell(`printf 'a\\nb\\n' | while read line; do echo $line; ${cat}; done`);
+    assert.match(loop, /^a\nb\n(Note: standard input is not passed .* without -i\n){2}$/);
+  });
+
   test('[ACC4] a directory is copied to the task and back', async () => {
     const data = randomBytes(1_000_000);
     mkdirSync(join(directory, 'site/sub'), { recursive: true });

@@ -6,6 +6,7 @@ import type { ExecOptions } from '../../shared/client/access.ts';
 import type { TerminalSize } from '../../shared/wire/gen/access.ts';
 import { splitAtArgument } from './arguments.ts';
 import { CommandError, ExitCode } from './command-error.ts';
+import { redirectedInput } from './redirected-input.ts';
 import { passThrough, type Terminal } from './terminal.ts';
 import { textOrJson } from './task-target.ts';
 
@@ -33,7 +34,10 @@ const withValues = (env: readonly string[]): string[] =>
   });
 
 export const commandFlags = {
-  interactive: Flags.boolean({ char: 'i', description: 'Pass standard input to the command' }),
+  interactive: Flags.boolean({
+    char: 'i',
+    description: 'Pass standard input to the command, also if the calling script reads it too',
+  }),
   tty: Flags.boolean({ char: 't', description: 'Allocate a terminal', exclusive: ['no-tty'] }),
   'no-tty': Flags.boolean({
     char: 'T',
@@ -74,13 +78,22 @@ export const settingsOf = ({ env, user = '', workdir = '' }: CommandFlags) => ({
 
 type Mode = { readonly stdin: boolean; readonly tty: boolean; readonly json: boolean };
 
-export function modeOf(flags: CommandFlags): Mode {
+export function modeOf(
+  flags: CommandFlags & { readonly detach?: boolean },
+  terminal: Terminal,
+): Mode {
   const json = flags.format === 'json';
+  if (flags.detach === true) return { stdin: false, tty: false, json };
   if (flags.tty && flags.interactive && !process.stdin.isTTY) {
     throw new CommandError('cannot use -it: standard input is not a terminal; omit -t');
   }
   const isAuto = process.stdin.isTTY && process.stdout.isTTY && !flags['no-tty'] && !json;
-  return { stdin: flags.interactive || isAuto, tty: flags.tty || isAuto, json };
+  const input = redirectedInput();
+  // A terminal in the task would change the bytes.
+  const stdin = flags.interactive || isAuto || (input === 'own' && !flags.tty);
+  if (!stdin && input !== 'none')
+    terminal.err('Note: standard input is not passed to the command without -i\n');
+  return { stdin, tty: flags.tty || isAuto, json };
 }
 
 /** Exits with the command's code, or with 125 for any error. */

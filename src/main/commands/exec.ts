@@ -51,7 +51,7 @@ export class ExecCommand extends ProjectCommand {
     if (target === undefined || command.length === 0) {
       throw new CommandError('a target and a command are required, as in "skein exec web -- sh"');
     }
-    const mode = modeOf(flags);
+    const mode = modeOf(flags, this.terminal);
     return await this.withTargets(flags, [target], (cluster, [name = target]) =>
       attempt(`exec in ${name}`, async () => {
         const { id: taskId, nodeId } = await findRunningTask(cluster.control, name);

@@ -1,5 +1,4 @@
 /** `skein run`: a command in a new task of a service. */
-import { fstatSync } from 'node:fs';
 import { Flags } from '@oclif/core';
 import { hasClientCode } from '../../shared/client/errors.ts';
 import { findService } from '../../shared/client/lookup.ts';
@@ -75,10 +74,7 @@ export class RunCommand extends ProjectCommand {
     const { flags } = await this.parse(RunCommand, own);
     if (target === undefined)
       throw new CommandError('a service is required, as in "skein run web -- sh"');
-    const mode = modeOf({ ...flags, 'no-tty': flags['no-tty'] || flags.detach });
-    const input = fstatSync(0);
-    if (!mode.stdin && !flags.detach && (input.isFIFO() || input.isFile()))
-      this.terminal.err('Note: standard input is not passed to the command without -i\n');
+    const mode = modeOf(flags, this.terminal);
     const options = {
       ...settingsOf(flags),
       command,
