@@ -16,13 +16,14 @@ import { overrunMs } from '../../leader/schedule/run.ts';
 import type { Rules } from '../../leader/services/core/rules.ts';
 import { gateOf } from '../../leader/services/core/survey.ts';
 import { endedByItself, isWanted, newestFirst } from '../../leader/services/core/tasks.ts';
+import { releasesOf } from '../../releases/stored.ts';
 import type { TaskRow, View } from '../../store/view.ts';
 import { downText, isDown, isDownProblem } from '../nodes.ts';
 import type { Found } from '../source.ts';
 import type { Finding } from './slot.ts';
 import { wasInterrupted } from '../../../shared/model/task-cause.ts';
 
-/** How long an automatic rollback is reported, unless the service changes. */
+/** How long an automatic rollback is reported, unless the service changes or its stack is deployed again. */
 const ROLLED_BACK_MS = 3_600_000;
 /** A frequent job may skip a few runs without being stuck. */
 const OVERRUN_MS = 600_000;
@@ -220,6 +221,11 @@ export function rolledBackUntilMs({ updateStatus, previousSpec }: Service): numb
   return millisOf(updateStatus.completedAt) + ROLLED_BACK_MS;
 }
 
+const isDeployedAfter = ({ service, view }: Subject, timeMs: number): boolean =>
+  releasesOf(view, stackOf(service) ?? '').some(
+    ({ release: { outcome, time } }) => outcome === 'succeeded' && millisOf(time) > timeMs,
+  );
+
 export function describeUpdate(subject: Subject, nowMs: number): Found | undefined {
   const { service } = subject;
   const diagnosis = diagnoseUpdate(service);
@@ -231,10 +237,10 @@ export function describeUpdate(subject: Subject, nowMs: number): Found | undefin
     const sinceMs = millisOf(service.meta.updatedAt);
     return { ...common, code: 'update-paused', sinceMs, reason: message };
   }
-  if (rolledBackUntilMs(service) <= nowMs) return undefined;
+  const sinceMs = millisOf(service.updateStatus?.completedAt);
+  if (rolledBackUntilMs(service) <= nowMs || isDeployedAfter(subject, sinceMs)) return undefined;
   const data = dataAfterRollback(service);
   const reason = `the last update failed and was rolled back${updateError(subject)}${data && `; ${data}`}`;
-  const sinceMs = millisOf(service.updateStatus?.completedAt);
   return { ...common, code: 'rolled-back', sinceMs, reason };
 }
 

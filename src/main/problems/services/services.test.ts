@@ -8,6 +8,9 @@ import { withCause } from '../../../shared/model/rollback-cause.ts';
 import { SCHEDULE_LABEL } from '../../../shared/model/schedule.ts';
 import { stoppedSpec } from '../../../shared/model/stopped.ts';
 import { durationOf, millisOf, timestampOf } from '../../../shared/model/time.ts';
+import { DOCKER_LABEL } from '../../../shared/stack/labels.ts';
+import { StoredRelease } from '../../../shared/wire/gen/releases.ts';
+import { RELEASE, releaseKey } from '../../releases/stored.ts';
 import type { Problem } from '../../../shared/wire/gen/problems.ts';
 import { NodeSpecAvailability, type ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import {
@@ -352,6 +355,29 @@ test('[PRB4] a paused update is a problem, and an automatic rollback for an hour
   await fleet.deploy('crash 100', { ...replicas(2), update }, 30_000);
   assert.equal(fleet.only.code, 'rolled-back');
   await fleet.pass(3_600_000);
+  assert.deepEqual(fleet.problems, []);
+});
+
+test('[PRB4] a later successful release of the stack ends the problem of a rollback', async () => {
+  const fleet = new Watched();
+  const spec = { ...replicas(1), annotations: { labels: { [DOCKER_LABEL]: 'shop' } } };
+  const release = async (number: number, stack: string, outcome: string): Promise<void> => {
+    const time = timestampOf(fleet.env.nowMs());
+    const stored = StoredRelease.create({ release: { stack, number, outcome, time } });
+    const written = fleet.store.update((tx) =>
+      RELEASE.write(tx, `release${number}`, stored, releaseKey({ stack, number })),
+    );
+    await fleet.pass(2000);
+    await written;
+  };
+  await fleet.deploy('v1', spec, 5000);
+  await release(1, 'shop', 'succeeded');
+  const update = { failureAction: UpdateConfigFailureAction.ROLLBACK };
+  await fleet.deploy('crash 100', { ...spec, update }, 60_000);
+  await release(2, 'shop', 'failed');
+  await release(3, 'other', 'succeeded');
+  assert.equal(fleet.only.code, 'rolled-back');
+  await release(4, 'shop', 'succeeded');
   assert.deepEqual(fleet.problems, []);
 });
 

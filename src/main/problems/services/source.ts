@@ -58,7 +58,8 @@ export class ServiceProblems implements ProblemSource {
           if (isMinor) this.#slotsToJudge(change.object.id);
           else this.#markService(change.object.id, () => true);
           this.#markAwaitedJobs(change.object, view);
-        } else if (change.kind === 'node') {
+        } else if (change.kind === 'secret') this.#markRolledBack();
+        else if (change.kind === 'node') {
           this.#haveNodesChanged = true;
           const isMinor = change.action === 'update' && !affectsTasks(change.old, change.object);
           if (!isMinor) this.#dirtyNodes.add(change.object.id);
@@ -126,6 +127,12 @@ export class ServiceProblems implements ProblemSource {
       const job = view.services.byName(name);
       if (job !== undefined && this.#records.has(job.id)) this.#slotsToJudge(job.id);
     }
+  }
+
+  /** Releases are secrets, and a successful one ends this problem. */
+  #markRolledBack(): void {
+    for (const [id, { found }] of this.#records)
+      if (found.some(({ code }) => code === 'rolled-back')) this.#slotsToJudge(id);
   }
 
   #markDue(): void {
