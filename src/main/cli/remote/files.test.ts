@@ -343,6 +343,28 @@ test('[REM7] services share the volume of a directory, and the file can protect 
   assert.equal(store.view((view) => settingsOf(view, volume))?.copies?.count, 1);
 });
 
+test("[REM16] a directory gets the copies of its service's other volumes, unless the file sets its own", async (t) => {
+  const { deploy, write, store } = await open(t);
+  write('initdb/01.sql', 'select 1');
+  const services = {
+    db: ['data:/data', './initdb:/init', './own:/own'],
+    other: ['./apart:/apart'],
+  };
+  const deployWith = (copies: unknown) =>
+    deploy(
+      stackWith(services, {
+        volumes: { data: { 'x-skein': { copies } }, 'dir-own': { 'x-skein': { copies: 0 } } },
+      }),
+    );
+  const copiesOf = (name: string) =>
+    store.view((view) => settingsOf(view, { name, source: name }))?.copies;
+  assert.match(await deployWith({ count: 2, every: '1m', pause: false }), /shop_dir-initdb/);
+  assert.deepEqual(copiesOf('shop_dir-initdb'), { ...copiesOf('shop_data'), noPause: false });
+  assert.deepEqual([copiesOf('shop_dir-own'), copiesOf('shop_dir-apart')], [undefined, undefined]);
+  await deployWith(0);
+  assert.equal(copiesOf('shop_dir-initdb'), undefined);
+});
+
 test('[REM7] the names of volumes never change, and differ for different paths', () => {
   const names = ['./data/db', './data.db', './Data', '../data', '~/data', '.', './a/skein-b'];
   assert.deepEqual(names.map(volumeKeyOf), [

@@ -20,6 +20,7 @@ import {
   placeOf,
   volumeKeyOf,
 } from './bind-sources.ts';
+import { withDirectoryCopies } from './directory-copies.ts';
 import { directoryVolume } from './directory-volumes.ts';
 import {
   archiveReplacement,
@@ -75,10 +76,11 @@ export async function planBinds<T extends DesiredStack & { readonly relativeBind
   const binds = new Binds(stored);
   for (const source of sources.filter(isReplaced)) binds.decide(source, isRemote);
   if (binds.refusals.length > 0) throw new CommandError(binds.refusals);
+  const replaced = { ...written, services: services.map((spec) => binds.replaceIn(spec)) };
   return {
     stack: {
-      ...written,
-      services: services.map((spec) => binds.replaceIn(spec)),
+      ...replaced,
+      volumeProtections: withDirectoryCopies(replaced, binds.volumeNames),
       // A mode in the files wins.
       volumes: [
         ...written.volumes,
@@ -129,6 +131,10 @@ class Binds {
     this.#stack = stored.stack;
     this.#stored = stored;
     this.#archives = new LocalArchives(stored.stack);
+  }
+
+  get volumeNames(): readonly string[] {
+    return Array.from(this.#asVolume, (source) => this.#stored.volumeOf(source));
   }
 
   decide(source: BindSource, isRemote: boolean): void {
