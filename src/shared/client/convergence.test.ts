@@ -110,6 +110,26 @@ describe('convergence', () => {
     assert.equal(convergence.observe(check(two), 2001).outcome, 'converged');
   });
 
+  test('a replacement must outlive the task that has crashed', () => {
+    const convergence = new Convergence({ stableMs: 1000, failuresMax: 3 });
+    const crashed: Seen[] = [];
+    const outcomeAt = (nowMs: number, ...live: Seen[]): string =>
+      convergence.observe(check([...crashed, ...live], { replicas: 1 }), nowMs).outcome;
+    const crash = (id: string, madeMs: number) =>
+      crashed.push({ id, state: FAILED, desired: SHUTDOWN, err: 'exit (1)', madeMs });
+    outcomeAt(0, { id: 'a', state: RUNNING });
+    assert.equal(outcomeAt(1000, { id: 'a', state: RUNNING }), 'converged');
+    crash('a', 8000);
+    const second = { id: 'b', state: RUNNING, madeMs: 13_000 };
+    assert.equal(outcomeAt(14_000, second), 'waiting');
+    assert.equal(outcomeAt(26_999, second), 'waiting');
+    assert.equal(outcomeAt(27_000, second), 'converged');
+    crash('b', 28_000);
+    assert.equal(outcomeAt(33_000, { id: 'c', state: RUNNING, madeMs: 33_000 }), 'waiting');
+    crash('c', 41_000);
+    assert.equal(outcomeAt(41_000, next('d')), 'failed');
+  });
+
   test('what counts as ready, and how it ends', () => {
     const everywhere = { mode: { case: 'global', value: {} } } as const;
     for (const [why, seen, outcome, ready, wanted] of [

@@ -93,6 +93,9 @@ export type ConvergenceOptions = {
 
 export const CONVERGENCE_DEFAULTS: ConvergenceOptions = { stableMs: 2000, failuresMax: 3 };
 
+/** A replacement must outlive a task that has crashed, by this factor and up to this time. */
+const OUTLIVE = { factor: 1.5, msMax: 45_000 } as const;
+
 /** A global service has a slot on each node; the first slot of a job is number 0. */
 const slotsOf =
   (service: Service) =>
@@ -125,6 +128,9 @@ export class Convergence {
   #earlier: ReadonlySet<string> | undefined;
   /** Of the latest failure that was counted; the task may have left the history since. */
   #lastFailure: Diagnosis | undefined;
+  /** When each task was first seen to serve, by its node's clock. */
+  readonly #servingSinceMs = new Map<string, number>();
+  #outliveMs = 0;
   #readySinceMs: number | undefined;
   #inVainSinceMs: number | undefined;
 
@@ -173,7 +179,7 @@ export class Convergence {
       return { ...base, outcome: 'waiting', recheckAtMs: blocked && giveUpAtMs };
     }
     this.#readySinceMs ??= nowMs;
-    const hold = count.isFinal ? 0 : this.#options.stableMs;
+    const hold = count.isFinal ? 0 : this.#options.stableMs + this.#outliveMs;
     const outcome = nowMs - this.#readySinceMs >= hold ? 'converged' : 'waiting';
     return { ...base, ...causeOf(undefined), outcome, recheckAtMs: this.#readySinceMs + hold };
   }
@@ -205,9 +211,17 @@ export class Convergence {
   #countFailures(service: Service, current: readonly Task[]): void {
     const slotOf = slotsOf(service);
     for (const task of current) {
+      const atMs = millisOf(task.status.timestamp);
+      if (isServing(task, undefined)) this.#servingSinceMs.getOrInsert(task.id, atMs);
       if (!hasFailed(task) || this.#earlier?.has(task.id) === true) continue;
       if (wasInterrupted(task.status)) continue;
       const slot = slotOf(task);
+      if (this.#failures.get(slot)?.has(task.id) !== true) {
+        const livedMs = atMs - (this.#servingSinceMs.get(task.id) ?? atMs);
+        const outliveMs = Math.min(OUTLIVE.factor * livedMs, OUTLIVE.msMax);
+        this.#outliveMs = Math.max(this.#outliveMs, outliveMs);
+        this.#readySinceMs = undefined;
+      }
       this.#lastFailure = diagnoseTask(task) ?? stopped(task, 'failed');
       this.#failures.set(slot, (this.#failures.get(slot) ?? new Set()).add(task.id));
     }
