@@ -1,4 +1,5 @@
 /** The list of volumes that users see (VAPI8). */
+import { millisOf } from '../../shared/model/time.ts';
 import { MODE_LABEL, parseMode } from '../../shared/model/volumes.ts';
 import type { Node } from '../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../shared/wire/gen/specs.ts';
@@ -53,6 +54,22 @@ function statusOf(view: View, record: VolumeRecord, nodes: readonly Node[]): Nam
     return NamedVolumeStatus.NODE_DRAINED;
   if (unconfirmed !== undefined) return NamedVolumeStatus.UNCONFIRMED;
   return state === VolumeRecordState.NEW ? NamedVolumeStatus.NEW : NamedVolumeStatus.READY;
+}
+
+/** A node needs a moment to report a volume that is new there. */
+const REPORT_MS = 60_000;
+
+/** A record learns of a deletion only from a task that cannot start, but its node reports it at once. */
+export function reportedStatus(
+  { status, record, name, nodeIds }: NamedVolume,
+  lacks: (nodeId: string, name: string) => boolean,
+  nowMs: number,
+): NamedVolumeStatus {
+  const isSettled =
+    status === NamedVolumeStatus.READY &&
+    record?.operation === undefined &&
+    nowMs - millisOf(record?.since) > REPORT_MS;
+  return isSettled && nodeIds.every((id) => lacks(id, name)) ? NamedVolumeStatus.MISSING : status;
 }
 
 function writtenModeOf(

@@ -21,7 +21,7 @@ import { implement, type Implementation } from '../rpc/service.ts';
 import type { Store, Transaction } from '../store/transaction.ts';
 import type { View } from '../store/view.ts';
 import { refuseAmbiguousHooks } from './backup-hooks.ts';
-import { listVolumes, progressOf } from './listing.ts';
+import { listVolumes, progressOf, reportedStatus } from './listing.ts';
 import { nodesOfMachine } from './machines.ts';
 import { serviceMounts } from './mounts.ts';
 import { beginMove, cancelOperation, drainWithVolumes } from './moves/begin.ts';
@@ -94,6 +94,7 @@ export function volumesService(context: VolumesContext): Implementation {
         const warningsOf = context.warningsIn?.(view);
         return withSplits(view, nodes, listVolumes(view, sizesIn(context))).map((volume) => ({
           ...volume,
+          status: reportedStatus(volume, (id, name) => nodes.lacks(id, name), env.nowMs()),
           progress: progressOf(reports, volume),
           captures: volume.nodeIds.flatMap((id) => reports.capturesOf(id, volume.id) ?? [])[0],
           isPooled: volume.nodeIds.some((id) => nodes.storageOf(id, volume.name) === POOL),

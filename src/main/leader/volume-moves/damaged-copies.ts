@@ -74,7 +74,9 @@ export function damageOf(
   });
   const older = hasOlder ? [`That node has a sound copy of ${secondText(millisOf(olderAt))}`] : [];
   const advice = operation.isRevert
-    ? ["Repeating the revert would leave the task's volumes with data from different times"]
+    ? members.length > 1
+      ? ["Repeating the revert would leave the task's volumes with data from different times"]
+      : []
     : operation.takeoverId === ''
       ? ['Run the command again to try an older copy']
       : [];
