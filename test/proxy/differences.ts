@@ -1,4 +1,4 @@
-/** Where Skein differs from Caddy on purpose. Each title is a row of docs/proxy.md#differences-from-caddy. */
+/** Where Skein differs from Caddy on purpose. Each title is a row of docs/contributing/proxy-and-caddy.md. */
 import type { Case } from './cases.ts';
 import type { Outcome } from './outcome.ts';
 
