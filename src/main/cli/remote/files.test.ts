@@ -331,6 +331,21 @@ test("[MNG52] a private file in a read-only directory belongs to the container's
   );
 });
 
+test('[MNG52] a file that only its own group may read gets a warning', async (t) => {
+  const { deploy, write, pathOf } = await open(t);
+  const file = stackWith({ imap: ['./conf:/etc/imap:ro'] });
+  write('conf/users', 'ana', 0o640);
+  assert.doesNotMatch(await deploy(file), /without its group/);
+  // Only root may choose any group.
+  const gid =
+    process.getuid?.() === 0
+      ? 104
+      : process.getgroups?.().find((id) => id !== 0 && id !== process.getgid?.());
+  if (gid === undefined) return;
+  fs.chownSync(pathOf('conf/users'), -1, gid);
+  assert.match(await deploy(file), /Warning: \.\/conf\/users is sent without its group/);
+});
+
 test('[REM7] services share the volume of a directory, and the file can protect it', async (t) => {
   const { deploy, write, mounts, store } = await open(t);
   write('data/.gitkeep', '');

@@ -41,6 +41,7 @@ import { withNestedMounts } from './nested-sources.ts';
 import {
   isCovered,
   isPrivate,
+  needsItsGroup,
   payloadsOf,
   privateFileOptions,
   type Replacement,
@@ -282,6 +283,12 @@ class Binds {
       const user = archive && kind !== 'file' ? "the container's user" : 'a numeric "user"';
       details.push(
         `private files, such as ${hidden.path || name}, can be read only by root or ${user}; for others, run "chmod o+r"`,
+      );
+    }
+    const grouped = entries.find(needsItsGroup);
+    if (grouped !== undefined) {
+      this.warnings.push(
+        `${grouped.path === '' ? name : `${name}/${grouped.path}`} is sent without its group, so only root and the container's user can read it; for others, run "chmod o+r"`,
       );
     }
     if (plain.some(isWriter) && files.some(({ data }) => holdsState(name, data))) {

@@ -15,7 +15,7 @@ export type LocalEntry = {
   /** Below the source; empty for the source itself. */
   readonly path: string;
   /** Undefined for an empty directory. */
-  readonly file?: { readonly data: Uint8Array; readonly mode: number };
+  readonly file?: { readonly data: Uint8Array; readonly mode: number; readonly gid?: number };
 };
 
 /** The source cannot be sent. The message is the cause, without a fix. */
@@ -107,7 +107,7 @@ export class LocalFiles {
     if (!stats.isFile()) throw new Unsendable(`${shown} is a socket, a pipe or a device`);
     if (stats.size > LIMITS.fileBytes) throw new NeedsArchive();
     this.#count(stats.size);
-    return { data: reading(shown, () => readFileSync(path)), mode: stats.mode };
+    return { data: reading(shown, () => readFileSync(path)), mode: stats.mode, gid: stats.gid };
   }
 
   #count(bytes: number): void {

@@ -32,6 +32,12 @@ const nameOf = (source: BindSource, { path }: LocalEntry): string =>
 export const isPrivate = ({ file }: LocalEntry): boolean =>
   file !== undefined && (file.mode & 0o004) === 0;
 
+/** Whether someone has given the file to another group, so that a program in the container can read it. */
+export const needsItsGroup = ({ file }: LocalEntry): boolean =>
+  file?.gid !== undefined &&
+  (file.mode & 0o044) === 0o040 &&
+  ![0, process.getgid?.()].includes(file.gid);
+
 /** Only the node knows the ID of a named user or of the image's, so it sets the owner (MNG52). */
 export const privateFileOptions = (
   { uses }: BindSource,
