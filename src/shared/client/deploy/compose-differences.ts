@@ -32,7 +32,7 @@ export const DIFFERENCES = {
     applies: losesClientAddress,
   },
   'ipv6-address': {
-    text: 'visitors over IPv6 appear with a private address; to accept only IPv4, publish ports as "0.0.0.0:80:80"',
+    text: 'visitors over IPv6 appear with a stand-in address in 240.0.0.0/5; to accept only IPv4, publish ports as "0.0.0.0:80:80"',
     applies: losesIpv6Address,
   },
   'swarm-defaults': {

@@ -42,7 +42,7 @@ const HOST = `
   import { once } from 'node:events';
   import { PassThrough } from 'node:stream';
   import { text } from 'node:stream/consumers';
-  import { clientAddressProblem } from ${from('./client-address.ts')};
+  import { clientAddressProblem, clientOf } from ${from('./client-address.ts')};
   import { Backends } from ${from('./core/backends.ts')};
   import { framed } from ${from('./datagrams.ts')};
   import { Dialler } from ${from('./dial.ts')};
@@ -72,6 +72,9 @@ const HOST = `
   const entries = (address) => run('conntrack', '-L', '--reply-dst', address).split('\\n').length - 1;
   const seen = { problem: clientAddressProblem(), tcp: [] };
   for (const address of ['203.0.113.9', '203.0.113.9', '127.0.0.1', '10.0.0.9', undefined]) seen.tcp.push(await tcp(address));
+  seen.ipv6 = [];
+  for (const address of ['2001:db8:1::1', '2001:db8:1::2', '2001:db8:2::1', '::1', 'fd00::1', 'fe80::1%eth0'])
+    seen.ipv6.push((await tcp(clientOf(address, 5555)?.address)).split(' ')[0]);
   seen.refused = [(await dial(0, '203.0.113.10', 81)) === undefined, entries('203.0.113.10')];
   const flow = await dial(1, '203.0.113.11');
   seen.udp = [await udp(flow)];
@@ -120,6 +123,7 @@ test(
         '10.0.0.1 other',
         '10.0.0.1 other',
       ],
+      ipv6: ['246.46.167.211', '246.46.167.211', '245.32.186.114', ...Array(3).fill('10.0.0.1')],
       refused: [true, 0],
       reused: ['203.0.113.13'],
       flushed: [true, '10.0.1.1 other'],

@@ -3,11 +3,12 @@
  * gets a conntrack entry with source NAT, so the container's replies return through its gateway as they do for
  * Docker's own published ports. The host needs no rule, route or packet mark.
  */
+import { hash } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
 import { isIPv4 } from 'node:net';
 import { whyOf } from '../../kit/why.ts';
 import type { ReturnPath } from '../../lanes/mesh.ts';
-import { contains, parseAddress, parseSubnet } from '../../model/addresses.ts';
+import { contains, formatAddress, parseAddress, parseSubnet } from '../../model/addresses.ts';
 import {
   deleteEntry,
   type Endpoint,
@@ -26,15 +27,24 @@ const RECHECK_MS = 1000;
 /** A flushed table is back after three seconds (NFT2). */
 const REPAIR_MS = 8000;
 /** A container sends no reply for these to its gateway. */
-const UNROUTED = ['0.0.0.0/8', '127.0.0.0/8', '224.0.0.0/3'];
+const UNROUTED = ['0.0.0.0/8', '127.0.0.0/8', '224.0.0.0/4', '255.255.255.255/32'];
 const PROBE_TARGET = { address: '127.0.0.1', port: DISCARD_PORT };
 const NO_FAST_OPEN = 'TCP Fast Open is off; set the sysctl net.ipv4.tcp_fastopen to 1';
 
-/** Undefined for a client that does not use IPv4. */
+/** Containers have only IPv4. A public IPv6 client must not look private, so its /64 gets an address in 240.0.0.0/5. */
+function standInFor(text: string): string | undefined {
+  const address = parseAddress(text);
+  if (address?.family !== 6 || address.value >> 125n !== 1n) return undefined;
+  const bits = hash('sha256', String(address.value >> 64n), 'buffer').readUInt32BE() >>> 5;
+  return formatAddress({ family: 4, value: BigInt(0xf0_00_00_00 + bits) });
+}
+
+/** Undefined for a client with an IPv6 address that is not public. */
 export function clientOf(address = '', port = 0): Endpoint | undefined {
   const bare = address.replace(/^::ffff:/, '');
   const isPort = Number.isInteger(port) && port > 0 && port < 65_536;
-  return isPort && isIPv4(bare) ? { address: bare, port } : undefined;
+  const shown = isIPv4(bare) ? bare : standInFor(bare);
+  return isPort && shown !== undefined ? { address: shown, port } : undefined;
 }
 
 export const clientHeader = (client: Endpoint | undefined): Record<string, string> =>
