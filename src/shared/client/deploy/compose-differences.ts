@@ -7,6 +7,7 @@ import { containerOf } from '../../spec/edit.ts';
 import { DOCKER_LABEL, secretPrefixOf } from '../../stack/labels.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { PortConfigPublishMode } from '../../wire/gen/types.ts';
+import { expectsBridgeSubnet } from './bridge-subnets.ts';
 import { RESTART_DIFFERENCES } from './default-restart.ts';
 import { losesClientAddress, losesIpv6Address } from './client-address.ts';
 import { mayIgnore, splitsFile } from './compose-mounts.ts';
@@ -34,6 +35,10 @@ export const DIFFERENCES = {
   'ipv6-address': {
     text: 'visitors over IPv6 appear with a stand-in address in 240.0.0.0/5; to accept only IPv4, publish ports as "0.0.0.0:80:80"',
     applies: losesIpv6Address,
+  },
+  subnet: {
+    text: "its settings name a subnet in 172.16.0.0/12, but containers get addresses from the cluster's pool, by default 10.80.0.0/13; allow that too",
+    applies: expectsBridgeSubnet,
   },
   'swarm-defaults': {
     text: "Swarm's defaults apply, because a manager is a Docker Engine or runs an older version",
