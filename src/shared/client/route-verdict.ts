@@ -185,7 +185,9 @@ export class RouteVerdict {
     if (now.outcome === 'converged' || (now.outcome === 'rolled-back' && isBack)) {
       const { findings } = await diagnoseRoutes(this.#cluster, service, this.#options.signal);
       const [still] = findings;
-      const rest = still ? `; after the rollback, ${still.diagnosis.message}` : '';
+      const rest = still
+        ? `; after the rollback, ${still.diagnosis.message}, so the cause may be in another service`
+        : '';
       const data = dataAfterRollback(service);
       const problem = cause.message + rest + (data && `; ${data}`);
       return { ...now, outcome: 'rolled-back', problem, diagnosis: cause, failedTask: undefined };

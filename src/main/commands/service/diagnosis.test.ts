@@ -476,7 +476,10 @@ test('[EDG65] a rollback says so if the previous version fails too', async () =>
   await using lab = await setUpRouted({ old: [200, 500], new: [500] });
   const followed = await withRouteBaselines(lab.cluster, lab.web);
   await lab.update('new');
-  assert.match((await lab.follow(followed)).at(-1) ?? '', /after the rollback, .* got 500/);
+  assert.match(
+    (await lab.follow(followed)).at(-1) ?? '',
+    /after the rollback, .* got 500.* may be in another service/,
+  );
 });
 
 test('[EDG64] a repeated deploy keeps the baseline of the killed one, and a further change does not', async () => {
