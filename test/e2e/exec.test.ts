@@ -217,6 +217,8 @@ describe('access to a task behind NAT', { skip }, () => {
     assert.equal(shell(`echo piped | ${cat}; echo file >in; ${cat} <in; true`), 'piped\nfile\n');
     const loop = shell(`printf 'a\\nb\\n' | while read line; do echo $line; ${cat}; done`);
     assert.match(loop, /^a\nb\n(Note: standard input is not passed .* without -i\n){2}$/);
+    const lines = `printf 'a\\nb\\n' >in; while read line; do echo $line; ${cat}; done <in`;
+    assert.equal(shell(lines), loop);
   });
 
   test('[ACC4] a directory is copied to the task and back', async () => {

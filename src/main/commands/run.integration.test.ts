@@ -14,12 +14,12 @@ import { directory, ready, run, socket, useCluster } from './testing/typed.ts';
 describe('skein run', () => {
   useCluster();
 
-  test('input that is shared with the caller gets a note, unless -i passes it on', async () => {
+  test('input that the caller reads too gets a note, unless -i passes it on', async () => {
     await using input = await open(import.meta.filename);
     const skein = join(import.meta.dirname, '../../../bin/skein');
     for (const flags of [[], ['-i']]) {
       const args = ['run', '--socket', join(directory, 'absent.sock'), ...flags, 'web'];
-      const { stderr } = spawnSync('sh', ['-c', '"$@"; true', 'sh', skein, ...args], {
+      const { stderr } = spawnSync('sh', ['-c', 'read first; "$@"; true', 'sh', skein, ...args], {
         stdio: [input.fd, 'pipe', 'pipe'],
         encoding: 'utf8',
       });
