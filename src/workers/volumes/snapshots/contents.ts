@@ -11,6 +11,7 @@ const DESCRIBE = String.raw`
 find . -type d -printf '%p\t%m %U %G\0' -o -printf '%p\t%y %m %U %G %s %n %T@ %l\0' | sort -z
 find . -type f -print0 | sort -z | xargs -0r b2sum -z --`;
 const READ = 'find . -type f -print0 | xargs -0r cat -- >/dev/null';
+const EVICT = 'find . -type f -print0 | xargs -0r -I {} dd if={} iflag=nocache count=0 status=none';
 const IDLE = ['chrt', '--idle', '0', 'ionice', '--class', '3'];
 
 export type Priority = 'normal' | 'low' | 'idle';
@@ -48,6 +49,10 @@ export async function digestOf(
 
 export const isReadable = (path: string, signal: AbortSignal): Promise<boolean> =>
   read(path, READ, 'normal', { signal });
+
+/** For a directory whose files may be in the page cache. It runs a program for each file. */
+export const isReadableFromDisk = (path: string, signal: AbortSignal): Promise<boolean> =>
+  read(path, `${EVICT}\n${READ}`, 'normal', { signal });
 
 /**
  * `btrfs receive` creates each file in the volume's root before it renames it, so every file would inherit the

@@ -1,6 +1,6 @@
 /** The seal of a copy that has arrived as a snapshot. Making it reads no file (VND34). */
 import { btrfs, showSubvolume } from '../../../shared/host/pool/btrfs.ts';
-import { isReadable } from './contents.ts';
+import { isReadable, isReadableFromDisk } from './contents.ts';
 import { PoolFullError } from './space.ts';
 import type { SnapshotStore } from './store.ts';
 
@@ -28,7 +28,7 @@ export async function isUntouched(path: string, seal: string): Promise<boolean> 
   return seal.endsWith(` ${await versionOf(path)}`);
 }
 
-/** Reads every block of a pooled copy. A full pool must not prevent a failover, so cached pages will do then. */
+/** Reads every block of a pooled copy. A new snapshot has no cached pages, but a full pool must not prevent a failover. */
 export async function hasDamagedBlock(
   store: SnapshotStore,
   path: string,
@@ -39,6 +39,6 @@ export async function hasDamagedBlock(
     return !(await isReadable(held.path, AbortSignal.any([signal, held.lost])));
   } catch (error) {
     if (!(error instanceof PoolFullError)) throw error;
-    return !(await isReadable(path, signal));
+    return !(await isReadableFromDisk(path, signal));
   }
 }
