@@ -268,7 +268,7 @@ volumes: { data: }
       await everyTaskAnswers(async () =>
         (await fetch(url, { headers: { connection: 'close' } })).text(),
       );
-      const taken = createServer();
+      await using taken = createServer();
       taken.listen(0, '127.0.0.1');
       await once(taken, 'listening');
       const address = taken.address();
@@ -277,9 +277,8 @@ volumes: { data: }
       assert.equal(refused.code, 1);
       assert.match(
         refused.stderr,
-        new RegExp(`port ${port} of service hello_web: in use on this host`),
+        new RegExp(`^Error: (?=.*service hello_web).*\\b${port}\\b.*: in use on this host$`, 'm'),
       );
-      taken.close();
       await run(['down', hello, ...state, '--purge']);
     },
   );
