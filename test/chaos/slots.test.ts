@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { TaskState } from '../../src/shared/wire/gen/types.ts';
 import { pairsIn, type SlotTask } from './slots.ts';
 
-const { RUNNING, SHUTDOWN, FAILED } = TaskState;
+const { READY, RUNNING, SHUTDOWN, FAILED } = TaskState;
 
 const task = (id: string, slot: number, version: number): SlotTask => ({
   id,
@@ -33,4 +33,11 @@ test('two tasks of a slot that are both meant to run are found, and others let a
 test('a task that came after the look at the other may have replaced it', () => {
   const [pair] = pairsIn([...OTHERS, task('f', 1, 6)]);
   assert.equal(pair?.isSure, false);
+});
+
+test('[SVC80] one replacement may be held beside a running task, but may not start', () => {
+  const held = { ...task('f', 1, 3), desiredState: READY, status: { state: READY } };
+  assert.deepEqual(pairsIn([...OTHERS, held]), []);
+  assert.equal(pairsIn([...OTHERS, { ...held, status: { state: RUNNING } }]).length, 1);
+  assert.equal(pairsIn([...OTHERS, held, { ...held, id: 'g' }]).length, 1);
 });

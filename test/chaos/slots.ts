@@ -1,4 +1,4 @@
-/** The rule of slots: never two tasks of one that are both meant to run. */
+/** The rule of slots: never two tasks of one that are both meant to run, or both held. */
 import { TaskState } from '../../src/shared/wire/gen/types.ts';
 
 /** What is looked at of a task. */
@@ -20,8 +20,12 @@ export type Pair = {
   readonly isSure: boolean;
 };
 
-export const isMeantToRun = ({ desiredState, status }: SlotTask): boolean =>
+const isMeantToRun = ({ desiredState, status }: SlotTask): boolean =>
   desiredState <= TaskState.RUNNING && status.state <= TaskState.RUNNING;
+
+/** A replacement prepares beside the running task, and may not start yet (SVC80). */
+const isHeld = ({ desiredState, status }: SlotTask): boolean =>
+  desiredState <= TaskState.READY && status.state <= TaskState.READY;
 
 /**
  * The slots with more than one task that is meant to run, of tasks in the order in which they were
@@ -33,7 +37,7 @@ export const isMeantToRun = ({ desiredState, status }: SlotTask): boolean =>
 export function pairsIn(tasks: readonly SlotTask[]): Pair[] {
   const bySlot = Map.groupBy(
     tasks.filter(isMeantToRun),
-    ({ serviceId, slot }) => `${serviceId}.${slot}`,
+    (task) => `${task.serviceId}.${task.slot}${isHeld(task) ? ' (held)' : ''}`,
   );
   return [...bySlot].flatMap(([slot, [first, second]]) => {
     if (first === undefined || second === undefined) return [];

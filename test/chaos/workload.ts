@@ -12,7 +12,7 @@ import { RestartPolicyRestartCondition, TaskState } from '../../src/shared/wire/
 import type { Init } from '../../src/shared/wire/runtime.ts';
 import type { ManagerProcess, Managers } from '../support/managers.ts';
 import type { Control } from './cells.ts';
-import { isMeantToRun, type Pair, pairsIn } from './slots.ts';
+import { type Pair, pairsIn } from './slots.ts';
 
 const CALL = { timeoutMs: 5000 } as const;
 /** Between two changes of the services, and between two looks at all tasks. */
@@ -187,5 +187,5 @@ async function areBothMeant(control: Control, { first, second }: Pair): Promise<
   const beside = await check(second);
   const after = await check(first);
   if (before === undefined || beside === undefined || after === undefined) return false;
-  return [before, beside, after].every(isMeantToRun);
+  return [before, after].every((task) => pairsIn([task, beside]).length > 0);
 }
