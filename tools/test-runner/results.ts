@@ -15,8 +15,14 @@ const LINE_LENGTH = 200;
 const isOfSubtests = (error: Error): boolean =>
   Reflect.get(error, 'failureType') === 'subtestsFailed';
 
-const fileOf = ({ file, name }: { file?: string | undefined; name: string }): string =>
-  file !== undefined && isSharedScript(file) ? name : relative(ROOT, file ?? name);
+type Origin = { file?: string | undefined; entryFile?: string | undefined; name: string };
+
+/** A helper such as `longTest` may define a test, so the file that was started takes precedence. */
+function fileOf({ file, entryFile, name }: Origin): string {
+  if (file !== undefined && isSharedScript(file)) return name;
+  const isOwnProcess = entryFile !== undefined && !isSharedScript(entryFile);
+  return relative(ROOT, isOwnProcess ? entryFile : (file ?? name));
+}
 
 /** The start of an error's message; of a long difference, only the lines that differ. */
 function excerpt({ cause, message }: Error): string[] {
