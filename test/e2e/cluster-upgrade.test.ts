@@ -196,7 +196,10 @@ async function threeManagers(t: TestContext): Promise<void> {
   await until('each host serves the route', WAIT_MS, () =>
     lab.onAll('curl -sf -H "Host: web.test" localhost'),
   );
-  const { version } = buildOf(await laptop.sh('"$1" --version', binary)) ?? assert.fail();
+  const versionOf = async (file: string) =>
+    (buildOf(await laptop.sh('"$1" --version', file)) ?? assert.fail()).reported;
+  const version = await versionOf(binary);
+  const older = `ready ${await versionOf(old)}`;
   const containers = () =>
     lab.onAll(
       'docker inspect -f "{{.Name}} {{.State.StartedAt}} {{.State.Status}}" $(docker ps -aq)',
@@ -218,7 +221,7 @@ async function threeManagers(t: TestContext): Promise<void> {
   await undisturbed('[UPG4] a binary that does not start', async () => {
     await lab.writeFaulty('broken', 'echo cannot start >&2; exit 1');
     assert.match(await lab.skein(`${UPGRADE} --package broken`, 1), /cannot start[^]*serves again/);
-    assert.deepEqual(await versions(), ['ready older', 'ready older', 'ready older']);
+    assert.deepEqual(await versions(), [older, older, older]);
   });
 
   await undisturbed('[UPG4] a binary that uses the state, and is not what it claims', async () => {
@@ -227,7 +230,7 @@ async function threeManagers(t: TestContext): Promise<void> {
       await lab.skein(`${UPGRADE} --package wrong --timeout 30s`, 1),
       /reports the version[^]*serves again/,
     );
-    assert.deepEqual(await versions(), ['ready older', 'ready older', 'ready older']);
+    assert.deepEqual(await versions(), [older, older, older]);
   });
 
   await undisturbed('[UPG3] the laptop disconnects while a node restarts', async () => {
@@ -246,7 +249,8 @@ async function threeManagers(t: TestContext): Promise<void> {
     await until(
       'all nodes are ready',
       WAIT_MS,
-      async () => (await versions()).join() === `ready ${version},ready older,ready older`,
+      async () =>
+        (await versions()).join() === [`ready ${version}`, older, older].toSorted().join(),
     );
   });
 
