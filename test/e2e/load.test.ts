@@ -5,7 +5,7 @@
  */
 import assert from 'node:assert/strict';
 import { spawn, type ChildProcess } from 'node:child_process';
-import { readdirSync } from 'node:fs';
+import { readdirSync, statSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -49,6 +49,13 @@ async function memory(): Promise<number> {
 }
 
 const openFiles = (): number => readdirSync('/proc/self/fd').length;
+
+/** Leaves out the descriptors of event loops, because the allocator gets its own thread (LEAD20). */
+const openSocketsAndFiles = (): number =>
+  readdirSync('/proc/self/fd').filter((fd) => {
+    const found = statSync(`/proc/self/fd/${fd}`, { throwIfNoEntry: false });
+    return found !== undefined && (found.isSocket() || found.isFile() || found.isDirectory());
+  }).length;
 
 async function until(what: string, done: () => boolean): Promise<number> {
   const started = Date.now();
@@ -217,7 +224,7 @@ test(
     await using cluster = await Cluster.start();
     const { control } = cluster;
     await control.ListClusters({}); // opens the connection that all calls share
-    const filesAtStart = openFiles();
+    const filesAtStart = openSocketsAndFiles();
     await cluster.startFleet();
     const filesWithFleet = openFiles();
     const ipam = { configs: [{ subnet: '10.50.0.0/16' }] };
@@ -279,7 +286,7 @@ test(
     await until('no file or socket is left open', () => openFiles() === filesWithFleet);
     await cluster.aside(() => undefined);
     await cluster.stopFleet();
-    await until('connections closed', () => openFiles() <= filesAtStart);
+    await until('connections closed', () => openSocketsAndFiles() <= filesAtStart);
     t.diagnostic(
       `up ${up} ms, down ${down} ms, up again ${again} ms; memory ${Math.round(plateau / 2 ** 20)} then ` +
         `${Math.round(second / 2 ** 20)} MiB; longest turn of the main thread ${Math.round(cluster.longestMs)} ms`,
