@@ -147,6 +147,10 @@ describe('the npm package', { timeout: 1_500_000 }, () => {
         const { stdout } = await inHome(skein, 'service', 'ps', 'stuck', '--socket', socket);
         return stdout.includes('no suitable node');
       });
+      await until('the final state of the service', 60_000, async () => {
+        const { stdout } = await inHome(skein, 'service', 'ls', '--socket', socket);
+        return stdout.includes('down (unplaced)');
+      });
       for (const words of [
         ['service', 'ls', '--socket', socket],
         ['service', 'ls', '--no-such-flag'],
