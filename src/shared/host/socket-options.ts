@@ -65,3 +65,8 @@ export function reset(socket: Socket): void {
   write(socket, SO_LINGER, 1, 0);
   socket.destroy();
 }
+
+/** After a normal close, the kernel keeps unsent data for minutes if the peer does not read. This frees it at the close. */
+export function abandonQueues(socket: Socket): void {
+  if (kernelBytes(socket) > 0) write(socket, SO_LINGER, 1, 0);
+}

@@ -1,6 +1,7 @@
 /** The proxy's memory budget, on the entry node and on the task's node. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
 import type { ServerResponse } from 'node:http';
 import { connect } from 'node:net';
 import type { Writable } from 'node:stream';
@@ -99,3 +100,35 @@ test('[EDG20] finished requests count no more', async () => {
   assert.equal(idle.destroyed, false);
   idle.destroy();
 });
+
+/** What the kernel has yet to send on loopback between these ports, also of a closed socket. */
+function unsentBytes(...ports: readonly number[]): number {
+  const ends = ports.map((port) => `0100007F:${port.toString(16).padStart(4, '0')}`).join(' ');
+  const row = new RegExp(`${ends} \\w+ (\\w+):`, 'i').exec(readFileSync('/proc/net/tcp', 'utf8'));
+  return Number.parseInt(row?.[1] ?? '0', 16);
+}
+
+for (const place of PLACES) {
+  for (const ender of ['client', 'task']) {
+    test(`[EDG20] an unread upload to ${place} that the ${ender} ends leaves nothing in the kernel`, async () => {
+      await using edge = await TestEdge.start(cluster, { place });
+      const arrived = Promise.withResolvers<ServerResponse>();
+      await edge.task((_request, response) => arrived.resolve(response));
+      const client = edge.client('HTTP/2');
+      const { upload, response: answer } = client.open('/', { method: 'POST' });
+      const ended = Promise.allSettled([answer]);
+      upload.on('error', () => undefined).write(Buffer.alloc(16 << 20));
+      const response = await arrived.promise;
+      const socket = response.socket ?? assert.fail();
+      const { remotePort = 0, localPort = 0 } = socket;
+      const unsent = (): number => unsentBytes(remotePort, localPort);
+      await until('the upload waits', TIMEOUT_MS, () => socket.isPaused() && unsent() > 0);
+      // Node's own response would read the rest.
+      if (ender === 'task') socket.write('HTTP/1.1 401 No\r\nContent-Length: 0\r\n\r\n');
+      else upload.destroy(new Error('cancelled'));
+      await ended;
+      await until('the queue is freed', 10_000, () => unsent() === 0);
+      socket.destroy();
+    });
+  }
+}

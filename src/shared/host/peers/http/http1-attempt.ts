@@ -1,6 +1,7 @@
 /** A request to a task over HTTP/1.1, on a pooled connection. */
 import type { IncomingHttpHeaders } from 'node:http';
 import { whyOf } from '../../../kit/why.ts';
+import { abandonQueues } from '../../socket-options.ts';
 import { Attempt, hasConnectionLogin, type Receiver, type TaskRequest } from './attempt.ts';
 import type { ConnectionEvents, Http1Connection } from './http1-connection.ts';
 import { type ResponseEvents, ResponseParser } from './http1-parser.ts';
@@ -82,7 +83,9 @@ export class Http1Attempt extends Attempt implements ConnectionEvents, ResponseE
   }
 
   protected cancel(): void {
-    this.#detach()?.destroy();
+    const connection = this.#detach();
+    if (connection !== undefined) abandonQueues(connection);
+    connection?.destroy();
   }
 
   #connect(): void {
@@ -139,7 +142,9 @@ export class Http1Attempt extends Attempt implements ConnectionEvents, ResponseE
     const { method, hasBody, upgrade } = this.#request;
     // A server that ignores the body of a GET would read it as the next request.
     const isSent = !hasBody || (this.#body?.isComplete === true && BODY_METHODS.has(method));
+    const isCutShort = this.#body?.isComplete === false;
     const connection = this.#detach();
+    if (isCutShort && connection !== undefined) abandonQueues(connection);
     if (isReusable && isSent && upgrade === undefined && connection?.writableLength === 0) {
       this.#release(connection);
     } else connection?.destroy();

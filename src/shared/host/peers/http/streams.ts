@@ -1,6 +1,8 @@
 /** What the proxy's HTTP/2 streams and upgraded connections have in common. */
 import { type ClientHttp2Session, type Http2Stream } from 'node:http2';
+import { Socket } from 'node:net';
 import type { Duplex, Readable } from 'node:stream';
+import { abandonQueues } from '../../socket-options.ts';
 
 /**
  * Returns whether the other side has sent END_STREAM. The `end` event does not tell: it also follows a lost
@@ -24,7 +26,9 @@ export function* unreadChunks(stream: Readable): Generator<Buffer> {
 
 /** Without an error an HTTP/2 stream would end normally, and the other side would take it as complete. */
 export function cutOff(stream: Duplex): void {
-  if (!stream.destroyed) stream.destroy(new Error('the other side has aborted'));
+  if (stream.destroyed) return;
+  if (stream instanceof Socket) abandonQueues(stream);
+  stream.destroy(new Error('the other side has aborted'));
 }
 
 /** For streams whose `close` event handles the failure. */
