@@ -158,6 +158,19 @@ describe('verified copies', { skip: whyNoCopies() }, () => {
     assert.equal(describeTree(copy), describeTree(path));
   });
 
+  test('[VND11] a live pass that reads a hard link through a renamed directory leaves it to the next pass', async (t) => {
+    const { a, b, path, copy } = await twoNodes(t);
+    shell(path, 'mkdir a b c; echo linked >a/file; ln a/file b/file; echo others >c/file');
+    shell(path, 'cp -p a/file old; touch -r old c/file');
+    await settle();
+    // As if "a" and "c" had been swapped after rsync listed the files and before it opened "a/file".
+    const swap = `cd ${path}; mv a t; mv c a; mv t c; cat a/file >${copy}/b/file; touch -r old ${copy}/b/file`;
+    useRsync(t, damaging(`[ -e ${copy}/b/file ] && mkdir ${path}/../once && { ${swap}; }`));
+    await transfer(a, b, LIVE);
+    await transfer(a, b, FINAL);
+    assert.equal(describeTree(copy), describeTree(path));
+  });
+
   for (const type of ['ext4', 'xfs'] as const) {
     test(
       `[VND11] a capture on ${type} fails if rsync changes one byte in the pause`,

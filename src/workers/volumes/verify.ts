@@ -167,13 +167,19 @@ export async function verifyLive(
   };
   const isSettled = (path: string, stats: Stats | undefined): boolean =>
     isInPlace(parentOf(path)) && isOld(stats);
+  let isAnyDirectoryNew = false;
+  /** A directory that was renamed and is back has a new ctime. rsync reads a hard-linked file through any of its names. */
+  const mayBeMisread = (path: string, stats: Stats | undefined): boolean =>
+    stats?.nlink === 1
+      ? !ancestorsOf(path).map(statsOf).every(isOld)
+      : (isAnyDirectoryNew ||= !survey.directories.keys().map(statsOf).every(isOld));
   const compare = async (paths: Iterable<string>): Promise<void> => {
     for (const pieces of batchesOf(source, paths, isSettled)) {
       const equal = await areEqual(source, copy, pieces, signal);
       for (const [at, [path]] of pieces.entries()) {
-        if (!isSettled(path, statsOf(path)) || equal[at] === true) continue;
-        // A directory that was renamed and is back has a new ctime.
-        if (ancestorsOf(path).map(statsOf).every(isOld)) throw new MismatchError(path);
+        const stats = statsOf(path);
+        if (!isSettled(path, stats) || equal[at] === true) continue;
+        if (!mayBeMisread(path, stats)) throw new MismatchError(path);
         directories.delete(parentOf(path));
       }
     }
