@@ -55,6 +55,8 @@ const JobRequest = v.variant('op', [
     bytes: v.number(),
     labels: v.record(v.string(), v.string()),
     origin: v.string(),
+    /** The modification time of the top directory, in seconds with nine decimals. An older node sends none. */
+    modified: v.optional(v.pipe(v.string(), v.regex(/^-?\d+\.\d{9}$/))),
   }),
   /** The digests differ. With `origin`, the earlier copies of that subvolume are unusable too. */
   v.object({ op: v.literal('condemn'), ...volume, origin: v.optional(v.string()) }),

@@ -54,6 +54,13 @@ export const isReadable = (path: string, signal: AbortSignal): Promise<boolean> 
 export const isReadableFromDisk = (path: string, signal: AbortSignal): Promise<boolean> =>
   read(path, `${EVICT}\n${READ}`, 'normal', { signal });
 
+/** In seconds with nine decimals, as `touch` takes it. */
+export async function modifiedOf(path: string): Promise<string> {
+  const { mtimeNs } = await stat(path, { bigint: true });
+  const digits = String(mtimeNs < 0n ? -mtimeNs : mtimeNs).padStart(10, '0');
+  return `${mtimeNs < 0n ? '-' : ''}${digits.slice(0, -9)}.${digits.slice(-9)}`;
+}
+
 /**
  * `btrfs receive` creates each file in the volume's root before it renames it, so every file would inherit the
  * root's default ACL (VND37).

@@ -11,10 +11,11 @@ import type { JobVolume } from '../../../shared/wire/gen/volume_jobs.ts';
 import { stampOf } from '../copy-reader.ts';
 import { Directory } from '../directories.ts';
 import type { VolumeEngine } from '../engine.ts';
-import { syncFileSystem } from '../programs.ts';
+import { runChecked, syncFileSystem } from '../programs.ts';
 import { NO_SPACE } from '../space.ts';
 import { lineOf, type RequestOf, type TransferResponse } from '../transfer-protocol.ts';
 import { inboxBeside, siblingsOf } from './bases.ts';
+import { modifiedOf } from './contents.ts';
 import { CONDEMNED, isFrom, snapshotSealOf } from './seal.ts';
 import type { SnapshotParts } from './send.ts';
 import { PoolFullError, requirePoolSpace } from './space.ts';
@@ -135,13 +136,14 @@ export class SnapshotReceiver implements AsyncDisposable {
   }
 
   /** The directory is unusable from the first write of its state until the job has finished. */
-  async adopt({ bytes, labels, origin }: RequestOf<'adopt'>): Promise<Directory> {
+  async adopt({ bytes, labels, origin, modified }: RequestOf<'adopt'>): Promise<Directory> {
     this.#arrived();
     const directory = this.#directory;
     const { base, incoming } = this.#inbox;
     await directory.setState({ labels });
     await removeTree(directory.path);
     await snapshot(incoming, directory.path, { readOnly: false });
+    if (modified !== undefined) await this.#restoreTime(modified);
     await removeTree(base);
     await rename(incoming, base);
     const seal = await snapshotSealOf(directory.path, origin);
@@ -162,6 +164,15 @@ export class SnapshotReceiver implements AsyncDisposable {
       await removeTree(inboxBeside(data).path);
     }
     return {};
+  }
+
+  /** `btrfs receive` creates each file in the top directory before it renames it, and leaves that directory's time changed. */
+  async #restoreTime(modified: string): Promise<void> {
+    const { path } = this.#directory;
+    if ((await modifiedOf(path)) === modified) return;
+    await runChecked('touch', ['-m', '-d', `@${modified}`, '--', path], { signal: this.#signal });
+    // The seal must have the generation of this change.
+    await syncFileSystem(path, this.#signal);
   }
 
   #arrived(): string {

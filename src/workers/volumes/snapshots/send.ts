@@ -12,7 +12,7 @@ import type { TransferRequest, TransferResponse } from '../transfer-protocol.ts'
 import type { Audits } from './audits.ts';
 import { type Base, baseName, baseOf, snapshotNames, snapshotsBeside } from './bases.ts';
 import type { VolumeSnapshot } from './capture.ts';
-import { digestOf, UNREADABLE } from './contents.ts';
+import { digestOf, modifiedOf, UNREADABLE } from './contents.ts';
 import type { SnapshotStore } from './store.ts';
 import { sendStream, StreamClosedError } from './stream.ts';
 
@@ -93,10 +93,11 @@ export class SnapshotSender {
     comparedMs ??= parent?.comparedMs ?? 0;
     if (move === '' && Math.abs(Date.now() - comparedMs) >= AUDIT_EVERY_MS)
       await this.#beginAudit(snapshot, uuid, signal);
+    const modified = await modifiedOf(path);
     // Both bases are kept until the response has come, which may be lost.
     const name = baseName({ nodeId, takenMs: snapshot.mark.atMs, comparedMs, move });
     await rename(dirname(path), join(snapshotsBeside(data), name));
-    await ask({ op: 'adopt', ...this.#about, bytes, labels, origin }, signal);
+    await ask({ op: 'adopt', ...this.#about, bytes, labels, origin, modified }, signal);
     if (parent !== undefined) await snapshots.drop(data, parent.name);
   }
 

@@ -34,6 +34,7 @@ import { RandomWriter } from '../testing/random-writer.ts';
 import { describeTree, fill, shell, whyNoCopies } from '../testing/trees.ts';
 import { readLine } from '../transfer-protocol.ts';
 import { digestOf } from './contents.ts';
+import { isUntouched } from './seal.ts';
 import { PoolFullError, requirePoolSpace } from './space.ts';
 
 const { LIVE, FINAL, CAPTURE, DIRECTORY } = TransferKind;
@@ -266,6 +267,17 @@ describe('transfers between pools', { skip: whyNoCopies() || whyNoDisk('btrfs') 
       await copy('x', FINAL);
     },
   );
+
+  test("[VND1] a new file in a subdirectory does not change the time of the copy's top directory", async (t) => {
+    const { path, copy, copyOf, check } = await twoPools(t);
+    shell(path, 'mkdir uploads');
+    await copy('x');
+    shell(path, 'echo new >uploads/file');
+    await copy('x');
+    const state = fs.readFileSync(join(dirname(copyOf('x')), 'skein-copy.json'), 'utf8');
+    assert.ok(await isUntouched(copyOf('x'), JSON.parse(state).seal));
+    assert.equal(await check('x'), 'sound');
+  });
 
   longTest(
     '[VND32] everything is sent if either end lacks the base, or the data was replaced',
