@@ -219,6 +219,9 @@ describe('access to a task behind NAT', { skip }, () => {
     assert.match(loop, /^a\nb\n(Note: standard input is not passed .* without -i\n){2}$/);
     const lines = `printf 'a\\nb\\n' >in; while read line; do echo $line; ${cat}; done <in`;
     assert.equal(shell(lines), loop);
+    assert.equal(shell(`echo wrapped | timeout 60 ${cat}`), 'wrapped\n');
+    const wrapped = `printf 'a\\nb\\n' | while read line; do echo $line; timeout 60 ${cat}; done`;
+    assert.equal(shell(wrapped), loop);
   });
 
   test('[ACC4] a directory is copied to the task and back', async () => {
