@@ -28,6 +28,10 @@ export type BindSource = {
 export const placeOf = ({ service, target }: BindUse): string => `${target} in ${service}`;
 export const isWriter = ({ mount }: BindUse): boolean => !mount.readonly;
 
+/** The project's directory. For a source outside it, the directory at which the source's name starts, such as `..`. */
+export const projectOf = ({ name, path }: Pick<BindSource, 'name' | 'path'>): string =>
+  posix.join(path, ...name.split('/').flatMap((each) => (/^(?:\.\.?|~)$/.test(each) ? [] : '..')));
+
 export const normalTarget = (target: string): string => posix.resolve('/', target);
 
 export const isWithin = (path: string, directory: string): boolean =>

@@ -1,0 +1,134 @@
+/** Asks Git which paths of a relative bind mount it ignores (REM17). */
+import { existsSync, lstatSync, statSync } from 'node:fs';
+import { dirname, join, posix, relative } from 'node:path';
+import { parentOf } from '../../../shared/host/file-archive.ts';
+import { run, RunError } from '../../../shared/host/run.ts';
+import { type BindSource, projectOf } from './bind-sources.ts';
+import { reading, Unsendable } from './local-files.ts';
+
+const TIMEOUT_MS = 60_000;
+
+/** A hook's variables would make Git take each directory for the top of the repository. */
+const UNSET = { GIT_DIR: undefined, GIT_WORK_TREE: undefined, GIT_INDEX_FILE: undefined };
+
+async function git(cwd: string, args: readonly string[], input = ''): Promise<readonly string[]> {
+  const env = { ...process.env, ...UNSET };
+  try {
+    return (await run('git', args, { cwd, env, input, timeoutMs: TIMEOUT_MS }))
+      .split('\0')
+      .slice(0, -1);
+  } catch (error) {
+    // check-ignore has found nothing.
+    if (error instanceof RunError && error.exitCode === 1) return [];
+    throw error;
+  }
+}
+
+const hasRepository = (directory: string): boolean =>
+  existsSync(join(directory, '.git')) ||
+  (dirname(directory) !== directory && hasRepository(dirname(directory)));
+
+const nearestDirectory = (path: string): string =>
+  existsSync(path) && statSync(path).isDirectory() ? path : nearestDirectory(dirname(path));
+
+/** Paths are relative to the source, which is the empty path. They need not exist on this machine. */
+export class GitIgnores {
+  /** Where Git runs, and the source's path below that. */
+  readonly #directory: string;
+  readonly #prefix: string;
+  /** With the directories that contain them. */
+  readonly #tracked = new Set<string>();
+  /** Whether a pattern matches the source itself, and so everything in it that is not tracked. */
+  #isMatched = false;
+
+  private constructor(directory: string, path: string) {
+    this.#directory = directory;
+    this.#prefix = relative(directory, path);
+  }
+
+  /**
+   * Undefined outside a repository, and in one that ignores the whole project, as a repository of dotfiles may.
+   * @param warn is called if there is a repository, but Git is missing or refuses to read it
+   */
+  static async of(
+    source: Pick<BindSource, 'name' | 'path'>,
+    warn: (text: string) => void,
+  ): Promise<GitIgnores | undefined> {
+    const { name, path } = source;
+    const project = projectOf(source);
+    try {
+      const isTop = existsSync(join(project, '.git'));
+      if (!isTop && (await GitIgnores.#at(dirname(project), project))?.ignoresSource === true)
+        return undefined;
+      const outer = path === project ? undefined : await GitIgnores.#at(dirname(path), path);
+      if (outer !== undefined && outer.#isMatched) return outer;
+      // The source may be a link, or a repository of its own.
+      return await GitIgnores.#at(path, path);
+    } catch (error) {
+      if (!(error instanceof RunError)) throw error;
+      const [cause] = error.message.split('\n');
+      warn(`cannot ask Git what it ignores in ${name}, so all its files count as source: ${cause}`);
+      return undefined;
+    }
+  }
+
+  static async #at(near: string, path: string): Promise<GitIgnores | undefined> {
+    const directory = nearestDirectory(near);
+    if (!hasRepository(directory)) return undefined;
+    const found = new GitIgnores(directory, path);
+    const prefix = found.#prefix;
+    const list = ['--literal-pathspecs', 'ls-files', '-z', '--recurse-submodules', '--'];
+    for (const file of await git(directory, [...list, prefix || '.'])) {
+      const below = prefix === '' ? file : file.slice(prefix.length + 1);
+      for (let at = below; !found.#tracked.has(at); at = parentOf(at)) found.#tracked.add(at);
+    }
+    // A pattern such as `data/` matches a missing directory only if the path ends with a slash.
+    const names = existsSync(path) ? [''] : ['', '/'];
+    found.#isMatched = prefix !== '' && (await found.#matching(names)).length > 0;
+    return found;
+  }
+
+  get ignoresSource(): boolean {
+    return this.#isMatched && !this.isTracked('');
+  }
+
+  /** Whether Git tracks this file, or one in this directory. */
+  isTracked(path: string): boolean {
+    return this.#tracked.has(path);
+  }
+
+  /** @throws Unsendable */
+  async ignored(paths: readonly string[]): Promise<ReadonlySet<string>> {
+    const untracked = paths.filter((path) => !this.isTracked(path));
+    if (this.#isMatched) return new Set(untracked);
+    try {
+      return new Set(await this.#matching(untracked));
+    } catch (error) {
+      if (!(error instanceof RunError)) throw error;
+      throw new Unsendable(`cannot ask Git what it ignores: ${error.message}`, { cause: error });
+    }
+  }
+
+  async #matching(paths: readonly string[]): Promise<readonly string[]> {
+    if (paths.length === 0) return [];
+    // The dot keeps a name that starts with a colon literal.
+    const asked = Map.groupBy(
+      paths,
+      (path) => `./${this.#upToLink(posix.join(this.#prefix, path))}`,
+    );
+    const input = [...asked.keys(), ''].join('\0');
+    const args = ['check-ignore', '--no-index', '-z', '--stdin'];
+    return (await git(this.#directory, args, input)).flatMap((each) => asked.get(each) ?? []);
+  }
+
+  /** Git refuses a path that leads through a link, so it is asked about the link. */
+  #upToLink(path: string): string {
+    for (let end = path.indexOf('/'); end !== -1; end = path.indexOf('/', end + 1)) {
+      const at = join(this.#directory, path.slice(0, end));
+      const stats = reading(at, () => lstatSync(at, { throwIfNoEntry: false }));
+      if (stats?.isSymbolicLink() === true) return path.slice(0, end);
+      if (stats?.isDirectory() !== true) break;
+    }
+    return path;
+  }
+}
