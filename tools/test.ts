@@ -256,6 +256,7 @@ function takeSeed(args: string[]): string {
 const leftOut = (files: readonly string[]): readonly string[] => [
   'part of lint: the rules that need types, and the search for unused code',
   `part of unit (${SLOW_FILES.size} files): the slowest files`,
+  'long: further seeds, rounds and variants',
   ...planOf(['--all'], files)
     .filter(({ stage }) => stage in ONLY_WITH_ALL)
     .map(({ stage, files: own }) => `${stage} (${own.length} files): ${ONLY_WITH_ALL[stage]}`),
@@ -267,8 +268,8 @@ async function main(words: readonly string[]): Promise<boolean> {
   const seed = takeSeed(args);
   process.env['SKEIN_TEST_SEED'] = seed;
   const isCi = args.includes('--ci');
-  process.env['SKEIN_TEST_LONG'] = isCi ? '0' : '1';
   const isQuick = args.length === 0;
+  process.env['SKEIN_TEST_LONG'] = isCi || isQuick ? '0' : '1';
   const files = testFiles();
   // npm runs scripts in the repository's root, and INIT_CWD is where the user typed the command.
   const plan = planOf(args, files, process.env['INIT_CWD'] ?? process.cwd());

@@ -2,7 +2,7 @@
 import { test } from 'node:test';
 import { isRequested } from '../../tools/test-runner/long-files.ts';
 
-/** False only under `npm test -- --ci`. */
+/** False only under a plain `npm test` and `npm test -- --ci`. */
 export const RUNS_LONG: boolean =
   process.env['SKEIN_TEST_LONG'] !== '0' || isRequested(process.argv[1] ?? '');
 
