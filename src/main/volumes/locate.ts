@@ -11,7 +11,9 @@ import type { View } from '../store/view.ts';
 import { bindingsOf } from './bindings.ts';
 import { allBindsOf, tiesOf } from './node-data/binds.ts';
 import { bindRecords, mountsRecordOf } from './node-data/stored.ts';
-import { policyModeOf } from './stored.ts';
+import { placeOf, policyModeOf } from './stored.ts';
+import { changedCopiesOf, reachableCopiesOf, staysWith } from './node-data/file-copies.ts';
+import { keptVersionsOf } from '../../shared/model/mount-labels.ts';
 
 /** What nodes have found in the containers of the task's service. */
 export function reportedDataOf(view: View, task: Claimant): ReportedData {
@@ -24,6 +26,9 @@ export function reportedDataOf(view: View, task: Claimant): ReportedData {
   return {
     imageVolumes: isSameImage ? record.imageVolumes : [],
     portablePaths: [...(record?.portablePaths ?? []), ...portable],
+    changedFiles: keptVersionsOf(task.spec)
+      .filter((file) => changedCopiesOf(view, file).length > 0)
+      .map(({ secretId }) => secretId),
   };
 }
 
@@ -55,6 +60,13 @@ export function locate(view: View, task: Claimant, use: DataUse): DataLocation {
       const tie = tiesOf(view, task).find(({ source }) => source === use.key);
       const own = allBindsOf(view, task).find(({ path }) => path === use.key)?.own?.value;
       return { home: tie?.home ?? own?.home, stays: tie !== undefined, canMove: false };
+    }
+    case 'file': {
+      const spec = view.services.get(task.serviceId)?.spec;
+      if (spec === undefined || use.file === undefined) break;
+      const node = view.nodes.get(reachableCopiesOf(view, spec, use.file).at(-1)?.nodeId ?? '');
+      if (node === undefined) break;
+      return { home: placeOf(node), stays: staysWith(spec, use.file), canMove: false };
     }
     case 'anonymous':
     case 'remote':

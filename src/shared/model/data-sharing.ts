@@ -45,6 +45,10 @@ export function keepsReplicasApart(spec: ServiceSpec): boolean {
   );
 }
 
+/** Whether the service lets a sent file keep all its tasks on one node. */
+export const canStayWithFiles = (spec: ServiceSpec): boolean =>
+  bindModeOf(spec) !== 'unpinned' && !keepsReplicasApart(spec);
+
 /**
  * Whether all of a service's tasks see the same files through this mount (DATA3).
  * @param policy the mode that a file or `volume update` has set for the volume
@@ -62,6 +66,8 @@ export function replicasShare(spec: ServiceSpec, use: DataUse, policy?: VolumeMo
     }
     case 'directory':
       return byDefault && bindModeOf(spec) !== 'unpinned';
+    case 'file':
+      return use.file?.isState === true && canStayWithFiles(spec);
     case 'remote':
       return true;
     case 'anonymous':

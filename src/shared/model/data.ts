@@ -3,28 +3,34 @@ import type { ServiceSpec, TaskSpec } from '../wire/gen/specs.ts';
 import { type Mount, MountType } from '../wire/gen/types.ts';
 import { cleanPath, mountsOf } from './docker-socket.ts';
 import { type VolumeName, volumeNameOf, type VolumeOwner } from './volume-names.ts';
+import { type KeptVersion, keptVersionsOf } from './mount-labels.ts';
+import { STACK_LABEL } from './stack-names.ts';
+import { singleLine } from '../kit/message-lines.ts';
 
 /**
  * - `volume`: a named volume on the task's node.
  * - `directory`: a path on the task's node, through a bind mount or a volume with `o: bind`.
  * - `anonymous`: a volume without a name, which belongs to a container.
+ * - `file`: a sent file that holds state, or that a container has changed. Each node keeps one copy for the stack.
  * - `remote`: data that no single node holds, as on a network file system or behind a volume plugin.
  */
-export type DataKind = 'volume' | 'directory' | 'anonymous' | 'remote';
+export type DataKind = 'volume' | 'directory' | 'anonymous' | 'file' | 'remote';
 
 export type DataUse = {
   readonly kind: DataKind;
-  /** Equal for the same data: a volume's name, a clean path, an export, or a slot and target. */
+  /** Equal for the same data: a volume's name, a clean path, an export, a slot and target, or a stack and file. */
   readonly key: string;
-  /** What users call it: a volume's name, a path on the host, or an anonymous volume's target. */
+  /** What users call it: a volume's name, a path on the host or in the project, or an anonymous volume's target. */
   readonly name: string;
   /** The clean path in the container. */
   readonly target: string;
   readonly writes: boolean;
   /** Which tasks get the same key. */
   readonly scope: VolumeName['scope'];
-  /** Undefined for a volume that only the image declares. */
+  /** Undefined for a file, and for a volume that only the image declares. */
   readonly mount: Mount | undefined;
+  /** Present for the kind `file`. */
+  readonly file?: KeptVersion;
 };
 
 /** A task, or the task that a slot is about to get. */
@@ -41,6 +47,8 @@ export type ReportedData = {
   readonly imageVolumes: readonly string[];
   /** Bind sources that are files, sockets or on a network file system. */
   readonly portablePaths: readonly string[];
+  /** The secret IDs of the sent files that a container has changed. */
+  readonly changedFiles?: readonly string[];
 };
 
 const UNREPORTED: ReportedData = { imageVolumes: [], portablePaths: [] };
@@ -99,18 +107,29 @@ export function dataKindOf(mount: Mount): DataKind | undefined {
   return exportOf(mount, mount.source) === undefined ? 'volume' : 'remote';
 }
 
-/** One entry for each mount with data, then one for each volume of the image that no mount replaces. */
+/** One entry for each mount with data, then one for each volume of the image that no mount replaces, then the files. */
 export function dataUses(task: Claimant, reported = UNREPORTED): readonly DataUse[] {
   const mounts = mountsOf(task.spec);
-  if (mounts.length + reported.imageVolumes.length === 0) return NONE;
+  const files = keptVersionsOf(task.spec);
+  if (mounts.length + files.length + reported.imageVolumes.length === 0) return NONE;
   const unmounted = reported.imageVolumes.filter((path) =>
     mounts.every(({ target }) => cleanPath(target) !== path),
   );
   return [
     ...mounts.flatMap((mount) => dataUseOf(mount, task, reported) ?? []),
     ...unmounted.map((target) => anonymousUse(task, target, undefined)),
+    ...files
+      .filter(({ isState, secretId }) => isState || reported.changedFiles?.includes(secretId))
+      .map((file) => fileUse(task, file)),
   ];
 }
+
+/** With every sent file that is data once a container has changed it. */
+export const possibleDataUses = (task: Claimant): readonly DataUse[] =>
+  dataUses(task, {
+    ...UNREPORTED,
+    changedFiles: keptVersionsOf(task.spec).map(({ secretId }) => secretId),
+  });
 
 /** The data of a service's first slot, for rules that compare specs. */
 export const specDataUses = (spec: ServiceSpec, reported?: ReportedData): readonly DataUse[] =>
@@ -143,14 +162,26 @@ const anonymousUse = (task: Claimant, target: string, mount: Mount | undefined):
   mount,
 });
 
-/** Whether the data belongs to a node, and outlives the containers that mount it. */
+/** The key is not the secret's ID, because a stack that is removed and deployed again gets the same copy through a new secret. */
+const fileUse = ({ serviceAnnotations }: Claimant, file: KeptVersion): DataUse => ({
+  kind: 'file',
+  key: `${serviceAnnotations.labels[STACK_LABEL] ?? ''}:${file.name}`,
+  name: singleLine(file.name),
+  target: file.target,
+  writes: file.writes,
+  scope: 'service',
+  mount: undefined,
+  file,
+});
+
+/** Whether the data belongs to a node from its first use, and outlives the containers that mount it. */
 export const isOnNode = ({ kind }: DataUse): boolean => kind === 'volume' || kind === 'directory';
 
-/** Whether the spec mounts writable data that another container could mount too. */
+/** Whether the spec mounts writable data that another container could mount too, or a file that can become such data. */
 export const writesSharableData = (spec: TaskSpec): boolean =>
   mountsOf(spec).some(
     (mount) => !mount.readonly && (dataKindOf(mount) ?? 'anonymous') !== 'anonymous',
-  );
+  ) || keptVersionsOf(spec).some(({ writes }) => writes);
 
 /** Whether a clean path is this directory or lies below it. The root does not count as containing everything. */
 export const isWithin = (path: string, directory: string): boolean =>
@@ -163,5 +194,6 @@ export const isSameData = (a: DataUse, b: DataUse): boolean =>
 /** For messages, such as "volume shop_data" or "directory /srv/db". */
 export function dataText({ kind, name }: Pick<DataUse, 'kind' | 'name'>): string {
   if (kind === 'anonymous') return `the anonymous volume at ${name}`;
+  if (kind === 'file') return `file ${name}`;
   return `${name.startsWith('/') ? 'directory' : 'volume'} ${name}`;
 }

@@ -18,6 +18,7 @@ export const CAUSE_WORDS = {
   volumeMissing: ' is missing on node ',
   poolFault: ' while its pool cannot be used',
   directory: 'waiting for directory ',
+  file: 'waiting for file ',
   compose: 'waiting for Docker Compose: ',
   port: 'waiting for port ',
   health: 'waiting for the health check to pass',
@@ -51,7 +52,7 @@ const CAUSES_BY_TEXT = [
   /** A move, failover or restore is under way, and is not stuck. */
   ['volume-operation', new RegExp(`^${W.volume}\\S+ ${OPERATION}[^,]*$`)],
   ['volume-wait', new RegExp(`^${W.volume}`)],
-  ['directory-wait', new RegExp(`^${W.directory}`)],
+  ['directory-wait', new RegExp(`^(?:${W.directory}|${W.file})`)],
   ['compose-wait', new RegExp(`^${W.compose}`)],
   ['port-wait', new RegExp(`^${W.port}`)],
   ['health-wait', new RegExp(`^${W.health}`)],

@@ -315,13 +315,13 @@ const DATA = {
 };
 
 /** A service that has changed its sent file. */
-async function withChangedFile(options: Options) {
+async function withChangedFile(options: Options, isChanged = true) {
   const opened = await open();
   const { cluster, running } = opened;
   const secret = Secret.create({ id: 'f', spec: { annotations: { name: 'f' } } });
   await cluster.write((tx) => tx.secrets.create(secret));
   await opened.deploy('db', options);
-  await opened.report({ changedFiles: [{ target: '/f', path: '/state/f' }] });
+  if (isChanged) await opened.report({ changedFiles: [{ target: '/f', path: '/state/f' }] });
   const home = running().engine.id;
   const findings = (change: Init<PlannedChange>): string =>
     cluster.stage.store.view((view) => {
@@ -331,6 +331,36 @@ async function withChangedFile(options: Options) {
     });
   return { ...opened, findings, home, other: home === 'n1' ? 'n2' : 'n1' };
 }
+
+for (const [file, isChanged, others] of [
+  ['rw,state:./app.db', false, 0],
+  ['rw:./orders.json', true, 0],
+  ['rw:./nginx.conf', false, 1],
+  ['ro,state:./app.db', true, 1],
+] as const) {
+  test(`[DATA1] [DATA2] a routed task with the ${isChanged ? 'changed' : 'unchanged'} file ${file} starts beside ${others} others`, async () => {
+    const labels = { 'com.skein.route.0': 'shop.test', 'com.skein.update-defaults': 'routed' };
+    const options = { mounts: [], file, labels };
+    const { cluster, deploy, running } = await withChangedFile(options, isChanged);
+    running().engine.stopMs = 8000;
+    const found: number[] = [];
+    cluster.onStart = (engine) => void found.push(engine.running.length);
+    await deploy('db', { ...options, image: 'next' });
+    assert.deepEqual(found, [others]);
+  });
+}
+
+test('[DATA1] a renamed service waits until the old one has left its file', async () => {
+  const options = { mounts: [], file: 'rw,state:./app.db', constraints: ['node.id==n1'] };
+  const { cluster, store, pass, running, where, errorOf } = await withChangedFile(options);
+  running().engine.stopMs = 8000;
+  await cluster.remove('db');
+  await store('renamed', options);
+  await pass(5);
+  assert.match(errorOf('renamed'), /^waiting for file \.\/app\.db: task \w+ of db may still be/);
+  await pass(20);
+  assert.deepEqual(where('renamed'), ['n1']);
+});
 
 test('[BIND15] a volume does not leave a changed state file, unless the service is unpinned', async () => {
   const options = { mounts: [DATA], file: 'rw,state:./acme.json' };

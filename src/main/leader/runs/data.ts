@@ -21,7 +21,7 @@ import type { Node, Service } from '../../../shared/wire/gen/objects.ts';
 import { type Mount, MountVolumeOptions } from '../../../shared/wire/gen/types.ts';
 import type { TaskRow, View } from '../../store/view.ts';
 import { bindingsOf, holderSlotsOf } from '../../volumes/bindings.ts';
-import { policyOf } from '../../volumes/locate.ts';
+import { knownDataUses, policyOf } from '../../volumes/locate.ts';
 import { isSameMachine } from '../../volumes/machines.ts';
 import { bindHolderSlotsOf } from '../../volumes/node-data/binds.ts';
 import { volumeRecords } from '../../volumes/stored.ts';
@@ -129,10 +129,10 @@ export function dataOfRun(view: View, service: Service, writesAnyway: boolean): 
       `volume ${busy.name} is being moved or restored; try again afterwards`,
     );
   const written = writesAnyway ? [] : writtenData(view, node);
-  const taken = dataUses(owner).filter(
+  const taken = knownDataUses(view, owner).filter(
     (use) => use.writes && written.some((other) => isSameData(use, other)),
   );
-  const readOnly: string[] = [];
+  const readOnly = taken.flatMap(({ file }) => file?.target ?? []);
   const mounts = mountsOf(task).map((mount) => {
     const source = sourceOf(mount, owner);
     const isTaken = taken.some((use) => use.mount === mount);

@@ -12,7 +12,13 @@ import {
   RUN_LABEL,
   SHARES_VOLUMES_LABEL,
 } from '../../../shared/model/runs.ts';
-import { MOUNT_LABELS, OWNED } from '../../../shared/model/mount-labels.ts';
+import {
+  keptFileAt,
+  keptFileText,
+  MOUNT_LABELS,
+  mountLabelKey,
+  OWNED,
+} from '../../../shared/model/mount-labels.ts';
 import { allowsAccess } from '../../../shared/model/task-access.ts';
 import { failedPrecondition, found, invalidArgument } from '../../../shared/rpc/refusals.ts';
 import { containerOf } from '../../../shared/spec/edit.ts';
@@ -72,6 +78,8 @@ type RunPlace = {
   /** Random, for the name. */
   readonly id: string;
   readonly mounts: readonly Mount[];
+  /** The targets of the data that another task writes to. */
+  readonly readOnly?: readonly string[];
   /** Labels that place new data. */
   readonly placing?: Annotations['labels'];
   /** In addition to the service's. */
@@ -103,10 +111,15 @@ const keyOf = (variable: string): string | undefined => variable.split('=', 1)[0
 function containerFor(
   container: ContainerSpec,
   request: CreateRunRequest,
-  { kind }: RunPlace,
+  { kind, readOnly = [] }: RunPlace,
 ): Init<ContainerSpec> {
   const { command, entrypoint, env, image } = request;
   const replaced = new Set(env.map(keyOf));
+  const readOnlyFiles = readOnly.flatMap((target) => {
+    const file = keptFileAt(container.labels, target);
+    if (file === undefined) return [];
+    return [[mountLabelKey('file', target), keptFileText({ ...file, writes: false })] as const];
+  });
   return {
     ...container,
     // The service's login must not go to another registry.
@@ -122,7 +135,11 @@ function containerFor(
     dir: request.workingDir || container.dir,
     tty: request.tty,
     openStdin: request.stdin && !request.detach,
-    labels: { ...kept(container.labels), ...mountLabels(container.labels, kind) },
+    labels: {
+      ...kept(container.labels),
+      ...mountLabels(container.labels, kind),
+      ...Object.fromEntries(readOnlyFiles),
+    },
     hostname: '',
     healthcheck: { test: ['NONE'] },
   };
@@ -178,6 +195,7 @@ export function planRun(
       { ...request, writeVolumes },
       {
         kind: 'run',
+        readOnly,
         id,
         mounts,
         constraints,

@@ -38,6 +38,7 @@ import type { Puller } from './slot-pulls.ts';
 import { isUpdating, Slots } from './slots.ts';
 import { surveyService } from './survey.ts';
 import { Waits } from './waits.ts';
+import { writesSharableData } from '../../../shared/model/data.ts';
 
 /** Tasks marked for removal per write. */
 const REMOVED_AT_ONCE = 100;
@@ -262,7 +263,8 @@ const hasJustPrepared = (row: TaskRow, old: TaskRow): boolean =>
   old.state < TaskState.READY;
 
 const awaitsStartGate = (row: TaskRow, old: TaskRow): boolean =>
-  hasJustPrepared(row, old) && mountsOf(row.shared().spec).length > 0;
+  hasJustPrepared(row, old) &&
+  (mountsOf(row.shared().spec).length > 0 || writesSharableData(row.shared().spec));
 
 /** Uses the node's clock, since reports may be late. 0 if the task was never seen running. */
 const ranMsOf = (ended: TaskRow, before: TaskRow): number =>

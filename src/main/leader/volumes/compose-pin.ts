@@ -11,7 +11,7 @@ import { composeUsersOf, isClusterWide, placedContainers } from '../../volumes/f
 import type { VolumeInventory } from '../../volumes/inventory.ts';
 import { locate, policyOf } from '../../volumes/locate.ts';
 import { nodesOfMachine } from '../../volumes/machines.ts';
-import { nowhere, type Pin } from './pin.ts';
+import { narrow, nowhere, type Pin } from './pin.ts';
 import { groupNameOf } from '../../../shared/model/data-groups.ts';
 
 /** @param pin what the records of the task's data allow */
@@ -23,7 +23,7 @@ export function withComposeData(
 ): Pin {
   const containers = placedContainers(view, inventory);
   const spec = view.services.get(row.serviceId)?.spec;
-  if (containers.length === 0 || spec === undefined || pin.problem !== '') return pin;
+  if (containers.length === 0 || spec === undefined) return pin;
   const task = claimantOf(row);
   let narrowed = pin;
   for (const use of firstUsesOf(view, row)) {
@@ -38,11 +38,11 @@ export function withComposeData(
     const isOnOneNode = concurrencyOf(spec) <= 1 || replicasShare(spec, use, policyOf(view, use));
     if (user === undefined || !isOnOneNode || locate(view, task, use).home !== undefined) continue;
     const lead = `${CAUSE_WORDS.compose}container ${user.name} has ${dataText(use)} on node ${user.hostname}`;
-    const allowed = narrowed.homes;
-    const homes = nodesOfMachine(view, user.node.id)
-      .filter((node) => isAvailable(node) && allowed?.includes(node.id) !== false)
+    const ids = nodesOfMachine(view, user.node.id)
+      .filter(isAvailable)
       .map(({ id }) => id);
-    if (homes.length > 0) narrowed = { homes, preferred: undefined, lead, problem: '' };
+    const there = narrow({ ...narrowed, preferred: undefined }, ids, lead);
+    if (there.problem === '') narrowed = there;
     else if (user === own || user.isRunning) {
       const why = isAvailable(user.node)
         ? "but the task's other data is elsewhere"

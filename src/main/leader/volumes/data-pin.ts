@@ -1,4 +1,4 @@
-/** Where a task's volumes and directories let it run, and why it waits if they let it run nowhere (BIND4, ANON2). */
+/** Where a task's volumes, directories and changed files let it run, and why it waits if they let it run nowhere (BIND4, ANON2). */
 import type { Env } from '../../../shared/kit/env.ts';
 import { constraintTest } from '../../../shared/model/constraints.ts';
 import type { Claimant } from '../../../shared/model/data.ts';
@@ -23,6 +23,7 @@ import {
 import { staysWithBinds } from '../../volumes/node-data/stored.ts';
 import { gatheringText, type Pin, pinOf } from './pin.ts';
 import { CAUSE_WORDS } from '../../../shared/model/task-cause.ts';
+import { withFileTies } from './file-pin.ts';
 
 /** The nodes that have a task's data; undefined if it has none yet. */
 export function homesOf(view: View, claimant: Claimant): readonly string[] | undefined {
@@ -30,9 +31,14 @@ export function homesOf(view: View, claimant: Claimant): readonly string[] | und
   return homes ?? (preferred === undefined ? undefined : [preferred]);
 }
 
-/** The pin of the named volumes, narrowed to the host that has the directories. */
-export function dataPinOf(view: View, claimant: Claimant): Pin {
-  const ofVolumes = pinOf(view, claimant);
+/** The pin of the named volumes, narrowed to the host that has the directories and the changed files. */
+export const dataPinOf = (view: View, claimant: Claimant): Pin =>
+  [withDirectories, withFileTies].reduce(
+    (pin, rule) => rule(view, claimant, pin),
+    pinOf(view, claimant),
+  );
+
+function withDirectories(view: View, claimant: Claimant, ofVolumes: Pin): Pin {
   const [tie, ...others] = tiesOf(view, claimant);
   if (tie === undefined || ofVolumes.homes?.length === 0) return ofVolumes;
   const hostname = hostnameOf(view, tie.home);

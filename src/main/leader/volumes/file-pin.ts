@@ -5,7 +5,6 @@ import { isAvailable } from '../../../shared/model/node-status.ts';
 import { CAUSE_WORDS } from '../../../shared/model/task-cause.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';
 import type { Node, Service } from '../../../shared/wire/gen/objects.ts';
-import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import type { TaskRow, View } from '../../store/view.ts';
 import {
   changedCopiesOf,
@@ -15,7 +14,8 @@ import {
 } from '../../volumes/node-data/file-copies.ts';
 import { nodesText } from '../../volumes/node-data/find-sources.ts';
 import { couldNotPrepare, hasEnded, isWanted, newestFirst } from '../services/core/tasks.ts';
-import { nowhere, type Pin } from './pin.ts';
+import { narrow, nowhere, type Pin } from './pin.ts';
+import type { Claimant } from '../../../shared/model/data.ts';
 
 /** Of the tasks that mount the file, and so may be about to write to it. */
 const nodesUsing = (view: View, service: Service, { secretId }: KeptVersion): readonly Node[] =>
@@ -35,10 +35,13 @@ function lastNodeOf(view: View, row: TaskRow): string | undefined {
 }
 
 const leadOf = ({ name }: KeptVersion, home: Node): string =>
-  `${CAUSE_WORDS.directory}of file ${name}, which is on ${nodesText([home])}`;
+  `${CAUSE_WORDS.file}${name}, which is on ${nodesText([home])}`;
 
 /** Narrows a pin to the node on which the service's state files have been changed. */
-export function withFileTies(view: View, spec: ServiceSpec, pin: Pin): Pin {
+export function withFileTies(view: View, task: Claimant, pin: Pin): Pin {
+  const hasFiles = keptVersionsOf(task.spec).length > 0;
+  const spec = hasFiles ? view.services.get(task.serviceId)?.spec : undefined;
+  if (spec === undefined) return pin;
   let result = pin;
   for (const ties of Map.groupBy(fileTiesOf(view, spec), ({ file }) => file.secretId).values()) {
     const { homes, problem, outlastsDrain } = result;
@@ -48,29 +51,26 @@ export function withFileTies(view: View, spec: ServiceSpec, pin: Pin): Pin {
     const home = view.nodes.get(tie?.copy.nodeId ?? '');
     if (problem !== '' || tie === undefined || home === undefined) break;
     const lead = leadOf(tie.file, home);
-    const apart = near === undefined ? ', while its other data or its group is elsewhere' : '';
-    result =
-      near !== undefined && (isAvailable(home) || outlastsDrain)
-        ? { ...result, homes: [home.id], lead }
-        : nowhere(`${lead}${apart}. ${waysToUntie(view, tie)}`);
+    const ways = waysToUntie(view, tie);
+    if (!isAvailable(home) && !outlastsDrain) return nowhere(`${lead}. ${ways}`);
+    const apart = `${lead}, while its other data or its group is elsewhere. ${ways}`;
+    result = narrow(result, [home.id], lead, apart);
   }
   return result;
 }
 
-/** @param pin what the task's other data allows */
+/** For files that tie the task to no node yet: it joins the other tasks that mount them, or returns to its last node. */
 export function withKeptFiles(view: View, row: TaskRow, pin: Pin): Pin {
   const files = row.nodeId === '' ? keptVersionsOf(row.shared().spec) : [];
   const service = files.length === 0 ? undefined : view.services.get(row.serviceId);
-  if (service === undefined || pin.problem !== '') return pin;
+  if (service === undefined || fileTiesOf(view, service.spec).length > 0) return pin;
   const { spec } = service;
-  const tied = withFileTies(view, spec, pin);
-  if (tied !== pin) return tied;
   const matches = constraintTest(spec.task.placement?.constraints ?? []);
   const fits = (node: Node): boolean =>
     pin.homes?.includes(node.id) !== false && matches(node) && isAvailable(node);
   for (const file of files.filter((each) => staysWith(spec, each))) {
     const home = nodesUsing(view, service, file).find(fits);
-    if (home !== undefined) return { ...pin, homes: [home.id], lead: leadOf(file, home) };
+    if (home !== undefined) return narrow(pin, [home.id], leadOf(file, home));
   }
   const changed = files.flatMap((file) => changedCopiesOf(view, file)).map(({ nodeId }) => nodeId);
   const last = lastNodeOf(view, row);

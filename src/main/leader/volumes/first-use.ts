@@ -16,7 +16,7 @@ export function firstUsesOf(view: View, row: TaskRow): readonly DataUse[] {
     .flatMap((each) => rowsOf(view, serviceId, each))
     .filter(hasStarted);
   return knownDataUses(view, claimantOf(row)).filter(({ kind, key, writes }) => {
-    if (!writes || kind === 'anonymous') return false;
+    if (!writes || kind === 'anonymous' || kind === 'file') return false;
     const isHere = (id = ''): boolean =>
       nodeId === '' || kind === 'remote' || isSameMachine(view, nodeId, id);
     const hasWritten = (other: TaskRow): boolean =>

@@ -14,7 +14,6 @@ import { nodesOfMachine } from '../../volumes/machines.ts';
 import { hasEnded, isLost, isWanted } from '../services/core/tasks.ts';
 import { hasAnonymousVolumes, volumeHolderIn } from './anonymous.ts';
 import { dataPinOf } from './data-pin.ts';
-import { withFileTies } from './file-pin.ts';
 import { NO_PIN, type Pin } from './pin.ts';
 
 /** The tasks that run, or are about to, on a node that keeps them. */
@@ -58,7 +57,7 @@ function pinOfData(view: View, service: Service, members: readonly Service[]): P
     );
   return [...members.filter(joins), ...members]
     .values()
-    .map((member) => withFileTies(view, member.spec, dataPinOf(view, claimantOfSlot(member, 1))))
+    .map((member) => dataPinOf(view, claimantOfSlot(member, 1)))
     .find(({ homes }) => homes !== undefined);
 }
 

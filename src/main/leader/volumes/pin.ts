@@ -46,6 +46,20 @@ export const NO_PIN: Pin = { homes: undefined, preferred: undefined, lead: '', p
 
 export const nowhere = (problem: string): Pin => ({ ...NO_PIN, homes: [], lead: problem, problem });
 
+/**
+ * Keeps those of the pin's nodes that a further rule allows.
+ * @param apart why the task waits if none is left
+ */
+export function narrow(
+  pin: Pin,
+  allowed: readonly string[],
+  lead: string,
+  apart = `${pin.lead}, but ${lead}`,
+): Pin {
+  const homes = allowed.filter((id) => pin.homes?.includes(id) !== false);
+  return homes.length === 0 ? nowhere(apart) : { ...pin, homes, lead };
+}
+
 type Homed = VolumeRecord & { readonly home: VolumePlace };
 
 const isHomed = (record: VolumeRecord | undefined): record is Homed => record?.home !== undefined;

@@ -77,7 +77,7 @@ export function withSources(
   row: TaskRow,
   pin: Pin,
 ): Pin {
-  if (survey === undefined || pin.problem !== '') return pin;
+  if (survey === undefined) return pin;
   const asked = surveyed(view, survey, row, pin.homes);
   if (asked === undefined) return pin;
   if (asked === 'asking') return nowhere('asking the nodes for the sources of its bind mounts');

@@ -252,8 +252,8 @@ function surelyStoppedAtMs(view: View, row: TaskRow): number {
   return fromMs + durationMs(grace, STOP_GRACE_MS) + STOP_MARGIN_MS;
 }
 
-function waitText(view: View, other: TaskRow, { name }: DataUse): string {
-  const words = name.startsWith('/') ? CAUSE_WORDS.directory : CAUSE_WORDS.volume;
+function waitText(view: View, other: TaskRow, { kind, name }: DataUse): string {
+  const words = CAUSE_WORDS[kind === 'file' ? kind : name.startsWith('/') ? 'directory' : 'volume'];
   const service = other.shared().serviceAnnotations.name;
   const hostname = view.nodes.get(other.nodeId)?.description?.hostname ?? other.nodeId;
   return (

@@ -1,5 +1,5 @@
 /** An index of the tasks that may still write to data although they should not, or that must be its only writer. */
-import { type DataUse, dataUses, writesSharableData } from '../../../shared/model/data.ts';
+import { type DataUse, possibleDataUses, writesSharableData } from '../../../shared/model/data.ts';
 import { UNFIT_MESSAGE } from '../../../shared/model/unfit.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
 import type { Change, Store } from '../../store/transaction.ts';
@@ -24,9 +24,9 @@ export function wantsSoleAccess(row: TaskRow): boolean {
 const isSoleWriter = (row: TaskRow): boolean =>
   row.desiredState === TaskState.COMPLETE && wantsSoleAccess(row);
 
-/** The data that a task writes to and that another task could mount. */
+/** The data that a task may write to and that another task could mount. */
 export const writtenBy = (row: TaskRow): readonly DataUse[] =>
-  dataUses(claimantOf(row)).filter(({ writes, kind }) => writes && kind !== 'anonymous');
+  possibleDataUses(claimantOf(row)).filter(({ writes, kind }) => writes && kind !== 'anonymous');
 
 /** Paths can contain each other, so all of them share one entry. */
 const entryOf = ({ key }: DataUse): string => (key.includes('/') ? '/' : key);

@@ -6,7 +6,7 @@ import { volumeNameOf } from '../../../shared/model/volume-names.ts';
 import { localVolumesOf } from '../../../shared/model/volumes.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
 import type { Change, Store, TaskChange, Transaction } from '../../store/transaction.ts';
-import type { TaskRow, View } from '../../store/view.ts';
+import type { TaskRow } from '../../store/view.ts';
 import { claimantOf } from '../../volumes/bindings.ts';
 import { keptVersionsOf } from '../../../shared/model/mount-labels.ts';
 import { bindRecords, serviceMountsRecords } from '../../volumes/node-data/stored.ts';
@@ -16,10 +16,8 @@ import { taskPinOf } from './task-pin.ts';
 import { NO_PIN, type Pin } from './pin.ts';
 import { writesSharableData } from '../../../shared/model/data.ts';
 import type { VolumeInventory } from '../../volumes/inventory.ts';
-import { withComposeData } from './compose-pin.ts';
 import { containerLabelsOf, joinsOf } from '../../../shared/model/host-access.ts';
-import { withKeptFiles } from './file-pin.ts';
-import { claimSources, withSources } from './source-pin.ts';
+import { claimSources } from './source-pin.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 
 type Model = Pick<TaskRow, 'serviceId' | 'shared'>;
@@ -55,7 +53,7 @@ export class WaitingTasks {
     const followsTasks = this.#followsTasks(row) || files.some(({ isState }) => isState);
     const claimant = claimantOf(row);
     const names = mounts.flatMap(({ source }) => [source, volumeNameOf(source, claimant).name]);
-    const pin = this.#store.view((view) => this.#pinOf(view, row));
+    const pin = this.#store.view((view) => taskPinOf(view, row, this.#inventory));
     this.#tasks.set(row.id, { serviceId: row.serviceId, names, hasBinds, followsTasks, pin });
     return pin;
   }
@@ -71,15 +69,10 @@ export class WaitingTasks {
     );
   }
 
-  #pinOf(view: View, row: TaskRow): Pin {
-    const ofData = withComposeData(view, this.#inventory, row, taskPinOf(view, row));
-    return withKeptFiles(view, row, withSources(view, this.#inventory.paths, row, ofData));
-  }
-
   /** False if the task's bind sources or kept files now lead to another node. Otherwise records the node for them. */
   claim(tx: Transaction, row: TaskRow, node: Node, newId: () => string): boolean {
     if (this.#tasks.get(row.id)?.hasBinds !== true) return true;
-    const pin = this.#pinOf(tx, row);
+    const pin = taskPinOf(tx, row, this.#inventory);
     if (pin.homes?.includes(node.id) === false) return false;
     return claimSources(tx, this.#inventory.paths, { row, node, pin: taskPinOf(tx, row) }, newId);
   }
@@ -148,7 +141,7 @@ export class WaitingTasks {
           services.has(waiting.serviceId) ||
           waiting.names.some((name) => names.has(name));
         const row = isConcerned ? view.tasks.get(id) : undefined;
-        const pin = row && this.#pinOf(view, row);
+        const pin = row && taskPinOf(view, row, this.#inventory);
         if (row === undefined || pin === undefined || deepEqual(pin, waiting.pin)) continue;
         waiting.pin = pin;
         changed(row);

@@ -10,8 +10,8 @@ import { millisOf } from '../../../shared/model/time.ts';
 import type { View } from '../../store/view.ts';
 import { serviceMountsRecords } from './stored.ts';
 import { constraintTest } from '../../../shared/model/constraints.ts';
-import { concurrencyOf, keepsReplicasApart } from '../../../shared/model/data-sharing.ts';
-import { BIND_LABEL, bindModeOf } from '../../../shared/model/node-data.ts';
+import { canStayWithFiles } from '../../../shared/model/data-sharing.ts';
+import { BIND_LABEL } from '../../../shared/model/node-data.ts';
 
 /** On nodes that still exist, the oldest first. */
 export const changedCopiesOf = (view: View, { secretId }: KeptVersion): readonly FileCopy[] =>
@@ -39,10 +39,7 @@ export function reachableCopiesOf(
 
 /** Whether the service's tasks stay with a changed copy of this file. */
 export const staysWith = (spec: ServiceSpec, { isState }: KeptVersion): boolean =>
-  isState &&
-  bindModeOf(spec) !== 'unpinned' &&
-  !keepsReplicasApart(spec) &&
-  concurrencyOf(spec) < Infinity;
+  isState && canStayWithFiles(spec);
 
 export type FileTie = { readonly file: KeptVersion; readonly copy: FileCopy };
 

@@ -29,7 +29,7 @@ export const looseText = (volume: string): string =>
 function* unmounted(update: Update): Iterable<Finding> {
   const { before, after } = update;
   for (const old of before?.uses ?? []) {
-    if (!old.writes || old.kind === 'anonymous') continue;
+    if (!old.writes || old.kind === 'anonymous' || old.kind === 'file') continue;
     if (after.uses.some((use) => use.target === old.target)) continue;
     const moved = after.uses.find((use) => isSameData(use, old));
     if (moved !== undefined) {

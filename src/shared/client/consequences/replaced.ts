@@ -60,6 +60,7 @@ export function* replaced(
     } else if (
       old?.writes === true &&
       old.kind !== 'anonymous' &&
+      old.kind !== 'file' &&
       placeOf(old, use.target) !== placeOf(use, use.target)
     ) {
       const source = use.kind === 'anonymous' ? 'an anonymous volume' : sourceText(use);

@@ -41,7 +41,7 @@ export function furtherReplicas(update: Update): Finding[] {
   return introduced(update, hasSeveralWriters).map((use) => {
     const text =
       `the replicas of service ${after.name} write to ${dataText(use)} at the same time` +
-      `${isOnNode(use) ? ', on one node' : ''}. A database must have only one replica`;
+      `${use.kind === 'remote' ? '' : ', on one node'}. A database must have only one replica`;
     const finding = warning('second-writer', after.name, use.name, text);
     return isRouted ? { ...finding, severity: 'note' } : finding;
   });

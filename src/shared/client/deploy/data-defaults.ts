@@ -228,8 +228,9 @@ export class DataDefaults {
     if (concurrencyOf(spec) <= 1 || this.#draft.desired.owner.label !== DOCKER_LABEL) return [];
     const shared = new Set(this.#sharedBy(spec).map(({ key }) => key));
     const lines = specDataUses(spec).flatMap((use) => {
-      if (!this.#written.has(use.key) || use.scope !== 'service') return [];
-      return shared.has(use.key)
+      const isFile = use.kind === 'file';
+      if (!(isFile || this.#written.has(use.key)) || use.scope !== 'service') return [];
+      return (isFile ? replicasShare(spec, use) : shared.has(use.key))
         ? `its replicas share ${dataText(use)}, so they run on one node`
         : `its tasks do not share ${dataText(use)} across nodes: each node has its own`;
     });

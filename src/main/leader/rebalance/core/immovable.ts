@@ -17,7 +17,6 @@ import {
   RestartPolicyRestartCondition,
   UpdateStatusUpdateState,
 } from '../../../../shared/wire/gen/types.ts';
-import { keptVersionsOf } from '../../../../shared/model/mount-labels.ts';
 import { needsOneHost } from '../../../../shared/model/data-groups.ts';
 
 /** Why a service's tasks stay where they are. The codes are part of the API. */
@@ -67,9 +66,6 @@ function dataOf(spec: ServiceSpec): Hindrance | undefined {
   );
   if (path !== undefined)
     return { code: 'bind-mount', reason: `it mounts ${path}, which may differ on another host` };
-  const file = keptVersionsOf(spec.task).find(({ isState }) => isState);
-  if (file !== undefined)
-    return { code: 'bind-mount', reason: `its node keeps what is written to ${file.name}` };
   return specDataUses(spec).flatMap((use) => hindranceOfUse(spec, use) ?? [])[0];
 }
 
@@ -79,6 +75,8 @@ function hindranceOfUse(spec: ServiceSpec, use: DataUse): Hindrance | undefined 
     case 'volume':
     case 'directory':
       return { code: 'local-volume', reason: `the data of volume ${source} is on its node` };
+    case 'file':
+      return { code: 'bind-mount', reason: `its node keeps what is written to ${use.name}` };
     case 'remote':
       if (mayOverlap(spec, use, spec.update)) return undefined;
       return {
