@@ -40,3 +40,13 @@ test('[PL61] a tally counts pairs and lists the nodes of a service', () => {
     }),
   );
 });
+
+test('[PL61] a tally that grows beyond any reservation removes each pair from its own service', () => {
+  for (let reserved = 100; reserved < 300; reserved++) {
+    const tally = new Tally();
+    tally.reservePairs(reserved);
+    const entries = Array.from({ length: 2000 }, (_, node) => tally.insert(1, node));
+    for (const entry of entries) tally.add(entry, -1);
+    assert.deepEqual([tally.nodes(0), tally.nodes(1)], [0, 0], `after reserving ${reserved}`);
+  }
+});

@@ -166,7 +166,7 @@ export class Tally {
       this.#free = this.next(entry);
       return entry;
     }
-    if ((this.#used + 1) * ENTRY > this.#entries.length) this.reservePairs(1);
+    this.reservePairs(1);
     return this.#used++;
   }
 
