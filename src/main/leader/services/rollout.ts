@@ -49,9 +49,10 @@ export function* leadRollout(
     else if (waitsForTasks) return yield* checkStall(slots, service, record.ledger);
     else if (stallOf(service.updateStatus) !== undefined)
       yield* reportStall(slots, service, undefined);
-    else if (begin.length > 0)
+    else if (begin.length > 0) {
+      record.ledger.beginWave(begin);
       yield* slots.reconcileAll(service, begin, enqueue, { mayBegin: true });
-    else {
+    } else {
       if (record.ledger.isQuiet && !isUpdating(service)) records.close(serviceId);
       return againMs;
     }

@@ -44,6 +44,10 @@ export class Ledger {
   readonly #restedFromMs = new Map<SlotKey, number>();
   /** The last task that ended in each slot, and how long it had run. */
   readonly #ends = new Map<SlotKey, { readonly taskId: string; readonly ranMs: number }>();
+  /** The slots that last got their permits together. */
+  #wave: readonly SlotKey[] = [];
+  /** Since when a free permit has waited for that wave. */
+  #waitingSinceMs: number | undefined;
 
   /** The number of slots in the update. */
   get size(): number {
@@ -74,6 +78,18 @@ export class Ledger {
 
   has(slot: SlotKey): boolean {
     return this.busy.has(slot) || this.#settled.has(slot);
+  }
+
+  /** Records that these slots get their permits together. */
+  beginWave(slots: readonly SlotKey[]): void {
+    this.#wave = slots;
+    this.#waitingSinceMs = undefined;
+  }
+
+  /** Call while a permit is free. Returns since when it has waited for the last wave; undefined if that has settled. */
+  waitForWave(nowMs: number): number | undefined {
+    const isBusy = this.#wave.some((slot) => this.busy.has(slot) && !this.stuck.has(slot));
+    return isBusy ? (this.#waitingSinceMs ??= nowMs) : undefined;
   }
 
   /** Records that the slot got its permit and a new task. */

@@ -23,6 +23,12 @@ export type RolloutPlan = {
   readonly againMs: number | undefined;
 };
 
+/**
+ * How long free permits wait for the rest of the last wave (SVC87). Permits that are reissued one by one break a wave into
+ * single tasks, each with its own commits and messages to every node, so a slow manager would get more work.
+ */
+const WAVE_WAIT = { perPermitMs: 4, maxMs: 1000 };
+
 const NOTHING: RolloutPlan = { begin: [], status: undefined, againMs: undefined };
 
 export type Known = {
@@ -72,6 +78,11 @@ function nextSlots(
   const resting = ledger.restingUntil(nowMs, durationMs(config?.delay));
   const room = Math.max(0, parallelism - busy - resting.length);
   const againMs = resting.length === 0 ? undefined : Math.min(...resting);
+  if (room === 0) return { ...NOTHING, againMs };
+  const sinceMs = ledger.waitForWave(nowMs);
+  const waitMs = Math.min(parallelism * WAVE_WAIT.perPermitMs, WAVE_WAIT.maxMs);
+  if (sinceMs !== undefined && nowMs < sinceMs + waitMs)
+    return { ...NOTHING, againMs: sinceMs + waitMs };
   // Idle slots go first, or their waiting old tasks would take the room that others free.
   const begin: SlotKey[] = [...Iterator.from(ledger.dueFirst).take(room)];
   const others = Iterator.from(ledger.due).filter((slot) => !ledger.dueFirst.has(slot));

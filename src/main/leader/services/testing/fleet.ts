@@ -35,6 +35,8 @@ export class Fleet extends LeaderLab {
   readonly fullNodes = new Set<string>();
   /** Which tasks can't be prepared, beside those whose image says so. */
   rejects: (row: TaskRow) => boolean = () => false;
+  /** How long a task of a `late` image takes to become healthy. */
+  startMs = (row: TaskRow): number => behaviourOf(imageOf(row)).afterMs;
   /** Whether tasks get beyond their pull. Call `wake` after setting it. */
   prepares = true;
   /** For the next leader. */
@@ -251,7 +253,7 @@ export class Fleet extends LeaderLab {
         status: { ...row.status(), state, err: '', timestamp, appliedAt: now },
       });
       if (state === TaskState.RUNNING) this.#runToEnd(id, imageOf(row));
-      if (state === TaskState.STARTING) this.#becomeHealthy(id, imageOf(row));
+      if (state === TaskState.STARTING) this.#becomeHealthy(id, this.startMs(row));
     });
   }
 
@@ -266,8 +268,8 @@ export class Fleet extends LeaderLab {
     return behaviourOf(imageOf(row)).kind === 'late' ? TaskState.STARTING : TaskState.RUNNING;
   }
 
-  #becomeHealthy(id: string, image: string): void {
-    this.time.after(behaviourOf(image).afterMs, () => this.#report(id, healthy));
+  #becomeHealthy(id: string, afterMs: number): void {
+    this.time.after(afterMs, () => this.#report(id, healthy));
   }
 
   #runToEnd(id: string, image: string): void {
