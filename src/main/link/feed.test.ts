@@ -103,3 +103,26 @@ test('[FEED5] a stream that the leader does not implement is not opened again, a
   });
   assert.deepEqual([outcome, scopes.map(({ aborted }) => aborted)], ['unsupported', [true]]);
 });
+
+test('[FEED12] a change that can wait is sent after its delay, or with an earlier one', async (t) => {
+  t.mock.timers.enable({ apis: ['setTimeout'] });
+  const feed = new Feed<number>();
+  feed.start();
+  const { sent } = open(feed, { next: () => [0] });
+  const sentAfter = async (ms: number): Promise<number> => {
+    t.mock.timers.tick(ms);
+    await nextTurn();
+    return sent.length;
+  };
+  feed.wakeAllWithin(1000);
+  assert.equal(await sentAfter(999), 1);
+  feed.wakeAllWithin(1000);
+  assert.equal(await sentAfter(1), 2);
+  feed.wakeAllWithin(1000);
+  feed.wakeAll();
+  assert.equal(await sentAfter(0), 3);
+  assert.equal(await sentAfter(1000), 3);
+  feed.wakeAllWithin(1000);
+  assert.equal(await sentAfter(1000), 4);
+  feed.stop();
+});

@@ -38,6 +38,7 @@ export class Feed<Message, Stream extends FeedStream<Message> = FeedStream<Messa
   #term: { readonly unwatch: (() => void) | undefined } | undefined;
   /** The streams that are woken when the timer fires. They run together, so they can share an encoded message. */
   #gathering: { readonly timer: NodeJS.Timeout; readonly keys: Set<unknown> } | undefined;
+  #delayedWake: NodeJS.Timeout | undefined;
 
   /** `gatherMs` is how long the feed collects further changes after a wake. */
   constructor(gatherMs?: (streams: number) => number) {
@@ -52,6 +53,7 @@ export class Feed<Message, Stream extends FeedStream<Message> = FeedStream<Messa
   stop(): void {
     this.#term?.unwatch?.();
     this.#term = undefined;
+    this.#cancelDelayedWake();
     clearTimeout(this.#gathering?.timer);
     this.#gathering = undefined;
     for (const { flag } of this.#open.values()) flag.fail(notLeader());
@@ -80,6 +82,11 @@ export class Feed<Message, Stream extends FeedStream<Message> = FeedStream<Messa
 
   wakeAll(): void {
     if (this.#open.size > 0) this.#gather(ALL);
+  }
+
+  /** For a change that can wait. An earlier wake of all streams takes it along. */
+  wakeAllWithin(delayMs: number): void {
+    this.#delayedWake ??= setTimeout(() => this.#release(new Set([ALL])), delayMs);
   }
 
   end(key: unknown, error: RpcError): void {
@@ -125,7 +132,13 @@ export class Feed<Message, Stream extends FeedStream<Message> = FeedStream<Messa
     this.#gathering.keys.add(key);
   }
 
+  #cancelDelayedWake(): void {
+    clearTimeout(this.#delayedWake);
+    this.#delayedWake = undefined;
+  }
+
   #release(keys: ReadonlySet<unknown>): void {
+    if (keys.has(ALL)) this.#cancelDelayedWake();
     for (const key of keys.has(ALL) ? this.#open.keys() : keys) this.#open.get(key)?.flag.set();
   }
 }

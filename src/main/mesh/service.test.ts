@@ -14,7 +14,7 @@ import { NODE_MESSAGE } from '../../shared/model/node-status.ts';
 import { RouteTable } from '../../shared/model/route-table.ts';
 import { realEnv } from '../env.ts';
 import { openMemoryStore } from '../store/testing/memory-log.ts';
-import type { Store } from '../store/transaction.ts';
+import type { Store, Transaction } from '../store/transaction.ts';
 import { PortIndex } from './core/port-index.ts';
 import { NeighbourIndex } from './core/neighbours.ts';
 
@@ -190,4 +190,20 @@ test('[LIVE8] the route to a held node stays until the hold ends', async () => {
     follower.receive(index);
     assert.equal(follower.table.nodes.has('n1'), message !== NODE_MESSAGE.lost);
   }
+});
+
+test('[FEED12] only the first and the last task of a service on a node are urgent', async () => {
+  const { store } = openMemoryStore(realEnv);
+  const index = indexOf(store);
+  const isUrgent = async (write: (tx: Transaction) => void): Promise<boolean> => {
+    const { edition, urgentChanges } = index;
+    await store.update(write);
+    assert.ok(index.edition > edition);
+    return index.urgentChanges !== urgentChanges;
+  };
+  assert.equal(await isUrgent((tx) => tx.services.create(service('web', 8080))), true);
+  assert.equal(await isUrgent((tx) => tx.tasks.create(task('t1', 'web', 'n1'))), true);
+  assert.equal(await isUrgent((tx) => tx.tasks.create(task('t2', 'web', 'n1'))), false);
+  assert.equal(await isUrgent((tx) => tx.tasks.remove('t1')), false);
+  assert.equal(await isUrgent((tx) => tx.tasks.remove('t2')), true);
 });

@@ -22,6 +22,10 @@ const GATHER_MS = 100;
 
 const gatherMs = (streams: number): number => Math.max(GATHER_MS, streams);
 
+/** A stale weight sends no connection to a node without a task, so changes of weights are gathered for longer (FEED12). */
+const weightsDelayMs = (streams: number): number =>
+  Math.max(gatherMs(streams), Math.min(20 * streams, 2000));
+
 type Indexes = {
   readonly routes: PortIndex;
   readonly neighbours: NeighbourIndex;
@@ -79,7 +83,11 @@ export class MeshService {
     })));
     const unwatch = store.watch(({ changes }) =>
       store.view((view) => {
-        if (routes.commit(changes, view)) this.#routes.wakeAll();
+        const { urgentChanges } = routes;
+        if (routes.commit(changes, view)) {
+          if (routes.urgentChanges > urgentChanges) this.#routes.wakeAll();
+          else this.#routes.wakeAllWithin(weightsDelayMs(this.#routes.size));
+        }
         const withSidelined = sidelined.commit(changes, view);
         if (routes.setSidelined(sidelined.tasks, view)) this.#routes.wakeAll();
         if (neighbours.commit(withSidelined)) this.#neighbours.wakeAll();

@@ -57,11 +57,17 @@ export class CountTable<Service extends { readonly id: string }, Address> {
   /** By node: how many services have a count on it. */
   readonly #uses = new Map<string, number>();
   readonly #staleNodes = new Set<string>();
+  #weightChanges = 0;
 
   constructor(editions: Editions) {
     this.#editions = editions;
     this.#services = new EditionMap(editions);
     this.#nodes = new EditionMap(editions);
+  }
+
+  /** How many editions have only changed a count that was above 0 and still is. */
+  get weightChanges(): number {
+    return this.#weightChanges;
   }
 
   setService(service: Service): void {
@@ -78,7 +84,9 @@ export class CountTable<Service extends { readonly id: string }, Address> {
   setCount(serviceId: string, nodeId: string, count: number): void {
     const counts = this.#counts.get(serviceId);
     if (counts === undefined) return;
-    const by = Number(count > 0) - Number(counts.get(nodeId) !== undefined);
+    const before = counts.get(nodeId) ?? 0;
+    if (before > 0 && count > 0 && count !== before) this.#weightChanges += 1;
+    const by = Number(count > 0) - Number(before > 0);
     counts.set(nodeId, count > 0 ? count : undefined);
     if (by !== 0 && addCount(this.#uses, nodeId, by) <= 1) this.#staleNodes.add(nodeId);
   }

@@ -47,6 +47,11 @@ export class PortIndex {
     return this.#editions.current;
   }
 
+  /** Grows with every change, except one that only shifts the weights of a service's nodes (FEED12). */
+  get urgentChanges(): number {
+    return this.edition - this.#table.weightChanges;
+  }
+
   /** Applies a commit; `view` is the state after it. Returns whether anything changed. */
   commit(changes: readonly Change[], view: View): boolean {
     const before = this.edition;
