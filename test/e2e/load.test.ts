@@ -28,7 +28,7 @@ import type { View } from '../../src/main/store/view.ts';
 
 const WORKERS = 200;
 const TASKS = 20_000;
-/** Replicas of the service with a published port: the ingress network is a /24 that every node uses. */
+/** Replicas of the service with a published port. */
 const PUBLISHED = 20;
 const DEADLINE_MS = 150_000;
 /** All workers share one thread, which on a busy machine can fall behind by three default periods. */

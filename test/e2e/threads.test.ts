@@ -37,7 +37,7 @@ const WIDE = [
   [500, 500],
   [0, 600],
 ] as const;
-/** Replicas of the services with published ports, which share the ingress network's few addresses. */
+/** Replicas of the services with published ports, which share the ingress network. */
 const PORTED = [8, 12, 6, 10] as const;
 const KILLS_PER_PHASE = 12;
 const KILL_GAP_MS = 120;

@@ -47,8 +47,8 @@ export function isEncrypted(spec: NetworkSpec): boolean {
 }
 
 /**
- * The networks a leader creates in a new cluster, in order: `ingress`, so that it gets the first
- * subnet, and the engines' own `bridge` and `host`.
+ * The networks a leader creates in a new cluster, in order: `ingress`, so that it gets its subnet
+ * first, and the engines' own `bridge` and `host`.
  */
 export function initialNetworkSpecs(): readonly NetworkSpec[] {
   return [

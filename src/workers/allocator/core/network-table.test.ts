@@ -1,8 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fc } from '../../../../test/support/fast-check.ts';
+import { NEW_CLUSTER_POOL } from '../../../shared/model/address-pools.ts';
+import { parseSubnet } from '../../../shared/model/addresses.ts';
 import type { NetworkInit } from '../testing/world.ts';
 import { World } from '../testing/world.ts';
+import { SubnetTable } from './subnet-table.ts';
 
 /** Subnets with gateways, and VXLAN ids, as one text. */
 function grantOf(world: World, network: number): string | undefined {
@@ -262,4 +265,36 @@ test('property: any mix of networks has its own subnets, or none and a reason', 
       assert.equal(world.holdings(), before);
     }),
   );
+});
+
+test('[AL46] a new cluster has room for 50,000 tasks on its ingress network', () => {
+  const world = new World({ pools: [NEW_CLUSTER_POOL], subnetSize: 24 });
+  const [ingress, other] = [world.network({ ingress: true }), world.network()];
+  const tasks = world.request(50_000, { networks: [ingress] });
+  world.turn();
+  assert.equal(grantOf(world, ingress), '10.87.0.0/16 via 10.87.0.1 vxlan 4096');
+  assert.equal(grantOf(world, other), '10.80.0.0/24 via 10.80.0.1 vxlan 4097');
+  assert.equal(new Set(tasks.flatMap((task) => world.addressesOf(task) ?? [])).size, 50_000);
+});
+
+test('[AL46] the ingress network leaves most of a pool to others', () => {
+  for (const [pool, expected] of [
+    ['10.0.0.0/8', '10.255.0.0/16'],
+    ['10.20.0.0/16', '10.20.224.0/19'],
+    ['10.20.0.0/22', '10.20.0.0/24'],
+  ] as const) {
+    const world = new World({ pools: [pool], subnetSize: 24 });
+    const ingress = world.network({ ingress: true });
+    world.turn();
+    assert.equal(world.networks.get(ingress)?.grant?.configs[0]?.subnet, expected);
+  }
+});
+
+test('[AL46] a large subnet avoids other networks and those of hosts', () => {
+  const pool = parseSubnet(NEW_CLUSTER_POOL)!;
+  const table = new SubnetTable([pool], 24);
+  table.hold(parseSubnet('10.87.3.0/24')!, 'other');
+  assert.equal(table.takeLarge('ingress', [pool]), undefined);
+  const taken = table.takeLarge('ingress', [parseSubnet('10.86.0.9/32')!]);
+  assert.deepEqual(taken, parseSubnet('10.85.0.0/16'));
 });

@@ -94,6 +94,8 @@ export class NetworkTable {
   });
   #subnetTable = makeSubnetTable(DEFAULT_POOLS.pools, DEFAULT_POOLS.subnetSize);
   #hostSubnets: readonly Subnet[] = [];
+  /** False for a cluster that stores no pools, and keeps Swarm's defaults. */
+  #hasOwnPools = false;
   #ingress: NetworkEntry | undefined;
   /** Services that publish ports while there is no ingress network. */
   readonly ingressQueue = new WaitQueue();
@@ -125,6 +127,7 @@ export class NetworkTable {
   /** Sets the default address pools; before any network. */
   setPools(pools: readonly string[], subnetSize: number): void {
     assert.equal(this.#networks.size, 0, 'address pools must be set before networks');
+    this.#hasOwnPools = pools.length > 0;
     this.#subnetTable = makeSubnetTable(
       pools.length === 0 ? DEFAULT_POOLS.pools : pools,
       subnetSize === 0 ? DEFAULT_POOLS.subnetSize : subnetSize,
@@ -240,7 +243,12 @@ export class NetworkTable {
 
   #takeSubnet(entry: NetworkEntry, asked: Asked): Subnet {
     if (asked.subnet === undefined) {
-      const subnet = this.#subnetTable.take(entry.name, this.#hostSubnets);
+      // The tasks of all services with published ports share the ingress network (AL46).
+      const large =
+        entry.ingress && this.#hasOwnPools
+          ? this.#subnetTable.takeLarge(entry.name, this.#hostSubnets)
+          : undefined;
+      const subnet = large ?? this.#subnetTable.take(entry.name, this.#hostSubnets);
       if (subnet === undefined) throw new Refusal(this.#subnetTable.describeFull());
       return subnet;
     }

@@ -17,6 +17,9 @@ import { type NamedPool, SerialPool } from './serial-pool.ts';
 /** Maximum blocks per pool; the rest of a larger pool is unused. */
 const BLOCKS_MAX = 2 ** 20;
 
+/** A large subnet is at most a /16, and at most an eighth of its pool. */
+const LARGE = { prefix: 16, shareBits: 3 };
+
 type Block = { readonly subnet: Subnet; readonly owner: string };
 type Pool = { readonly subnet: Subnet; readonly blocks: SerialPool };
 
@@ -96,6 +99,26 @@ export class SubnetTable {
     const clear = this.#takeFrom(this.#allPools, owner);
     for (const subnet of avoided) this.#eachPoolBlock(subnet, (pool, n) => pool.release(n));
     return clear ?? this.#takeFrom(this.#pools, owner);
+  }
+
+  /**
+   * Takes a subnet of several blocks from the end of a pool, where it is not in the way of the serial ones.
+   * Undefined if the pools are too small, or every such subnet is partly taken or avoided.
+   */
+  takeLarge(owner: string, avoided: readonly Subnet[]): Subnet | undefined {
+    for (const { subnet: pool } of this.#pools) {
+      const prefix = Math.max(LARGE.prefix, pool.prefix + LARGE.shareBits);
+      if (prefix >= this.#prefix) continue;
+      const size = 1n << BigInt(addressBits(pool.family) - prefix);
+      for (let base = lastAddress(pool) + 1n - size; base >= pool.base; base -= size) {
+        const subnet = { family: pool.family, base, prefix };
+        if (this.overlapping(subnet) !== undefined) continue;
+        if (avoided.some((other) => overlaps(other, subnet))) continue;
+        this.hold(subnet, owner);
+        return subnet;
+      }
+    }
+    return undefined;
   }
 
   #takeFrom(pools: readonly Pool[], owner: string): Subnet | undefined {
