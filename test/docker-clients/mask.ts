@@ -21,7 +21,9 @@ const REPLACEMENTS: readonly (readonly [RegExp, string])[] = [
   [/Up (Less than a|About an?|\d+) (second|minute)s?/g, 'Up <duration>'],
   [/\b[\da-f]{64}\b|\b[\da-f]{12}\b/g, '<hex>'],
   [/\b[\da-z]{25}\b/g, '<id>'],
-  [/\b10\.8?0\.\d+\.\d+\b/g, '<overlay address>'],
+  // Skein's ingress network is a /16 where Docker's is a /24 (AL46).
+  [/\b10\.87\.\d+\.\d+\/16\b/g, '<overlay address>/24'],
+  [/\b10\.(0|80|87)\.\d+\.\d+\b/g, '<overlay address>'],
   [/\b([\da-f]{2}:){5}[\da-f]{2}\b/g, '<mac>'],
   [/\b30\d{3}\b/g, '<port>'],
   [/\b28\.\d+\.\d+[\w+.~-]*/g, '<engine version>'],
