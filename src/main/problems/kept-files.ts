@@ -41,7 +41,7 @@ function missedBy(view: View, service: Service, nowMs: number): Found[] {
     const hostname = view.nodes.get(row.nodeId)?.description?.hostname ?? row.nodeId;
     const reason =
       `its task on node ${hostname} lacks the changes to ${printable(file.name)} that are in ${copyText(view, first)}. ` +
-      'Copy that file into the project and deploy, or mount a named volume at its directory';
+      'Copy that file into the project under a new name and mount that, or mount a named volume at its directory';
     const sinceMs = Math.max(lastReportMs(row), millisOf(first.since));
     const command = skeinCommand('service', 'ps', name);
     const object = {

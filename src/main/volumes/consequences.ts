@@ -14,7 +14,7 @@ import { listVolumes } from './listing.ts';
 import { reportedDataOf } from './locate.ts';
 import { nodesOfMachine } from './machines.ts';
 import { listFormerData, listServiceData } from './node-data/listing.ts';
-import { replacedFiles } from './node-data/file-copies.ts';
+import { copyText, reachableCopiesOf } from './node-data/file-copies.ts';
 import { leftFiles } from './moves/left-files.ts';
 import { newSourcesOf, pathsToExamine, sourceFindings } from './node-data/source-findings.ts';
 import type { VolumesContext } from './service.ts';
@@ -84,6 +84,10 @@ function factsOf(
         .filter(({ nodeId, state }) => nodeId !== '' && state <= TaskState.RUNNING);
       return [...new Set(placed.map(({ nodeId }) => nodeId))];
     },
+    changedCopyOf: (spec, file) => {
+      const copy = reachableCopiesOf(view, spec, file).at(-1);
+      return copy && copyText(view, copy);
+    },
     movesVolumes: true,
     groupsData: true,
   };
@@ -98,12 +102,7 @@ export const consequencesService = (context: Context): Implementation =>
         const facts = factsOf(view, context, change.stack);
         const ofCompose = composeRefusals(view, nodes, facts, change);
         return {
-          found: [
-            ...ofCompose,
-            ...consequences(facts, change),
-            ...replacedFiles(view, change),
-            ...leftFiles(view, facts, change),
-          ],
+          found: [...ofCompose, ...consequences(facts, change), ...leftFiles(view, facts, change)],
           sources: newSourcesOf(view, facts, change),
         };
       });

@@ -66,7 +66,7 @@ export function locate(view: View, task: Claimant, use: DataUse): DataLocation {
       if (spec === undefined || use.file === undefined) break;
       const node = view.nodes.get(reachableCopiesOf(view, spec, use.file).at(-1)?.nodeId ?? '');
       if (node === undefined) break;
-      return { home: placeOf(node), stays: staysWith(spec, use.file), canMove: false };
+      return { home: placeOf(node), stays: staysWith(view, spec, use.file), canMove: false };
     }
     case 'anonymous':
     case 'remote':

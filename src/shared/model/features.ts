@@ -135,6 +135,11 @@ const TABLE = {
     without: 'replicas may start on other nodes, each with volumes and directories of its own',
     inService: (spec) => (sharesData(spec) ? [DATA_LABEL] : []),
   },
+  'written-files': {
+    title: 'the protection of sent files that containers write to',
+    without:
+      'two tasks may write to such a file during an update, and a task may start on another node without it',
+  },
   'compose-defaults': {
     title: "Compose's defaults",
     without:

@@ -36,6 +36,15 @@ export const isTmpfsOption = (option: string): boolean =>
 /** The secret or config belongs to the user that the container runs as. */
 export const OWNED = 'owned';
 
+/** On the secret of a writable file, `true`: Git ignores the file, so what a container writes to it is data. */
+export const IGNORED_LABEL = 'com.skein.sent-file.ignored';
+
+/** On the secret of a file: its owner in a container that starts as root, as `UID:GID` or `ANY_OWNER`. */
+export const OWNER_LABEL = 'com.skein.sent-file.owner';
+
+/** The file is from a machine on which Docker Desktop lets every user of a container use it. */
+export const ANY_OWNER = 'any';
+
 /** A sent file that some service can write to. Its node keeps one copy for all tasks of the stack. */
 export type KeptFile = {
   /** As in the Compose file, such as `./acme.json`. */

@@ -73,6 +73,8 @@ export type DesiredWorker = {
 export type DesiredPayload = {
   readonly name: string;
   readonly data: Uint8Array;
+  /** The stored secret to keep using. The data is then empty. */
+  readonly storedId?: string;
   readonly labels: Labels;
   /** Who fills in the templates that it holds: `golang`, or nobody. */
   readonly templateDriver: string | undefined;

@@ -109,7 +109,7 @@ export async function strandedData(
     .filter(({ nodeIds }) => nodeIds.includes(node.id))
     .map(
       ({ path }) =>
-        `the changed file ${path} would stay on it; copy it into the project with "skein cp", and deploy`,
+        `the changed file ${path} would stay on it; copy it into the project under a new name with "skein cp", mount that, and deploy`,
     );
   const directories = serviceData
     .flatMap((data) => (data.stays ? data.directories : []))

@@ -47,8 +47,9 @@ import {
   type Replacement,
   replacementOf,
 } from './sent-files.ts';
-import { holdsState, singleFileOptions } from './single-files.ts';
+import { holdsState, SingleFile, waysForDatabase } from './single-files.ts';
 import { StoredBinds } from './stored-binds.ts';
+import { OWNER_LABEL } from '../../../shared/model/mount-labels.ts';
 
 export type PlannedBinds<T> = {
   /** With volumes and secrets in the place of the bind mounts. */
@@ -75,7 +76,7 @@ export async function planBinds<T extends DesiredStack & { readonly relativeBind
   const { services, relativeBinds } = withNestedMounts(written, named.filter(isReplaced), stored);
   const sources = bindSources(services, relativeBinds);
   const binds = new Binds(stored);
-  for (const source of sources.filter(isReplaced)) binds.decide(source, isRemote);
+  for (const source of sources.filter(isReplaced)) await binds.decide(source, isRemote);
   if (binds.refusals.length > 0) throw new CommandError(binds.refusals);
   const replaced = { ...written, services: services.map((spec) => binds.replaceIn(spec)) };
   return {
@@ -138,16 +139,23 @@ class Binds {
     return Array.from(this.#asVolume, (source) => this.#stored.volumeOf(source));
   }
 
-  decide(source: BindSource, isRemote: boolean): void {
+  async decide(source: BindSource, isRemote: boolean): Promise<void> {
+    let single: SingleFile | undefined;
     try {
       const kind = kindOf(source.path, source.name);
-      if (kind !== 'file') this.#decideDirectory(source, kind);
-      else if (isRemote && this.#keepsData(source)) this.#send(source, kind);
+      if (kind !== 'content')
+        single = await SingleFile.of(source, kind === 'file', this.#stored, (text) =>
+          this.warnings.push(text),
+        );
+      if (single === undefined) this.#decideDirectory(source, kind);
+      else if (isRemote && this.#keepsData(source)) this.#send(source, 'file', single);
     } catch (error) {
       if (!(error instanceof Unsendable)) throw error;
       this.refusals.push(
         `cannot send ${source.name} to the cluster: ${error.message}`,
-        ...(error instanceof LocalData ? waysForData(source) : [WAYS_FOR_FILES]),
+        ...(error instanceof LocalData
+          ? (single ? waysForDatabase : waysForData)(source)
+          : [WAYS_FOR_FILES]),
       );
     }
   }
@@ -241,11 +249,20 @@ class Binds {
     return { entries: files.map((file) => ({ path: file.path, file })), archive };
   }
 
-  #send(source: BindSource, kind: SourceKind): void {
+  #send(source: BindSource, kind: SourceKind, single?: SingleFile): void {
     const { name, uses } = source;
-    const { entries, archive } = this.#read(source, kind);
-    const payloads = archive?.payloads ?? payloadsOf(this.#stack, source, entries);
-    for (const payload of payloads) this.payloads.set(payload.name, payload);
+    const { entries, archive } = single?.held ?? this.#read(source, kind);
+    const files = entries.flatMap(({ file }) => file ?? []);
+    const small = archive === undefined ? files[0]?.data : undefined;
+    const payloads = (
+      (single?.held ?? archive)?.payloads ?? payloadsOf(this.#stack, source, entries)
+    ).map((payload) =>
+      single && small && this.#stored.acceptsFileLabels ? single.labelled(payload, small) : payload,
+    );
+    // A file that is also sent with its directory has one secret, and its own mount decides about that.
+    for (const payload of payloads)
+      if (single !== undefined || !this.payloads.has(payload.name))
+        this.payloads.set(payload.name, payload);
     const counts = uses.map((use) => {
       const replacement = archive
         ? archiveReplacement(this.#stack, source, use, archive)
@@ -255,21 +272,19 @@ class Binds {
       const isNew = before === 0 && this.#stored.mountAt(use)?.type !== MountType.TMPFS;
       return { isNew, differs: before !== replacement.secrets.length };
     });
-    const files = entries.flatMap(({ file }) => file ?? []);
-    const [single] = kind === 'file' && archive === undefined ? files : [];
-    if (single !== undefined) this.mountOptions.push(...singleFileOptions(source, single));
+    if (single && small) this.mountOptions.push(...single.options(small));
     else if (archive === undefined) this.mountOptions.push(...privateFileOptions(source, entries));
     // These get the files as plain secrets.
-    const plain = uses.filter(
-      (use) => single === undefined || !this.#stored.hasComposeDefaults(use),
-    );
+    const plain = uses.filter((use) => !(single && small) || !this.#stored.hasComposeDefaults(use));
     const size = sizeText(files.reduce((sum, { data }) => sum + data.length, 0));
     const details = [
-      kind === 'missing'
-        ? 'use an empty directory: it is missing on this machine'
-        : archive
-          ? sendText(archive)
-          : `send ${files.length} ${files.length === 1 ? 'file' : 'files'} (${size})`,
+      single?.held?.text ??
+        (kind === 'missing'
+          ? 'use an empty directory: it is missing on this machine'
+          : archive
+            ? sendText(archive)
+            : `send ${files.length} ${files.length === 1 ? 'file' : 'files'} (${size})`),
+      ...(single && plain.length === 0 ? single.details : []),
       ...uses.map((use) =>
         isWriter(use) && !plain.includes(use)
           ? `writable at ${placeOf(use)}`
@@ -286,12 +301,15 @@ class Binds {
       );
     }
     const grouped = entries.find(needsItsGroup);
-    if (grouped !== undefined) {
+    if (
+      grouped !== undefined &&
+      (plain.length > 0 || !payloads.some(({ labels }) => OWNER_LABEL in labels))
+    ) {
       this.warnings.push(
         `${grouped.path === '' ? name : `${name}/${grouped.path}`} is sent without its group, so only root and the container's user can read it; for others, run "chmod o+r"`,
       );
     }
-    if (plain.some(isWriter) && files.some(({ data }) => holdsState(name, data))) {
+    if (!single?.held && plain.some(isWriter) && files.some(({ data }) => holdsState(name, data))) {
       this.warnings.push(
         `${name} is sent as a read-only file. If a service must write to it, mount a named volume at its directory`,
       );
@@ -300,7 +318,9 @@ class Binds {
       ? 'created'
       : counts.some(({ differs }) => differs)
         ? 'updated'
-        : 'unchanged';
+        : single?.held
+          ? 'kept'
+          : 'unchanged';
     const secrets = payloads.map((payload) => payload.name);
     this.#decisions.push({ change: { action, kind: 'mount', name, details }, secrets });
   }

@@ -26,6 +26,8 @@ import {
   volumeKeyOf,
 } from './bind-sources.ts';
 import { isCovered } from './sent-files.ts';
+import { type StoredFile, storedFiles } from './stored-files.ts';
+import { featureRefusal } from '../../../shared/model/features.ts';
 
 type Named = Pick<BindSource, 'name'>;
 
@@ -33,6 +35,9 @@ const volumeNameOf = (stack: string, { name }: Named): string => `${stack}_${vol
 
 export class StoredBinds {
   readonly stack: string;
+  readonly files: readonly StoredFile[];
+  /** Older managers refuse the labels of single files from a deployer. */
+  readonly acceptsFileLabels: boolean;
   /** The stack's services in the cluster, by name. */
   readonly #containers: ReadonlyMap<string, ContainerSpec>;
   readonly #known: ListNamedVolumesResponse;
@@ -43,12 +48,23 @@ export class StoredBinds {
     stack: string,
     specs: readonly ServiceSpec[],
     known: ListNamedVolumesResponse,
-    { nodes, managers }: { nodes: readonly Node[]; managers: readonly ManagerFeatures[] },
+    {
+      nodes,
+      managers,
+      files,
+    }: {
+      files: readonly StoredFile[];
+      nodes: readonly Node[];
+      managers: readonly ManagerFeatures[];
+    },
   ) {
     const byName = new Map(specs.map((spec) => [spec.annotations.name, spec]));
     this.hasComposeDefaults = ({ spec, service }) =>
       getsComposeDefaults(spec, byName.get(service), managers);
     this.stack = stack;
+    this.files = files;
+    this.acceptsFileLabels =
+      featureRefusal([{ feature: 'written-files', of: 'managers' }], managers) === undefined;
     this.#containers = new Map(specs.map((spec) => [spec.annotations.name, containerOf(spec)]));
     this.#known = known;
     this.#nodes = nodes.filter(({ description }) => description?.engine !== undefined);
@@ -67,7 +83,8 @@ export class StoredBinds {
       managerFeatures(cluster),
     ]);
     const specs = ofStack(stack, services).map(({ spec }) => spec);
-    return new StoredBinds(stack, specs, known, { nodes, managers });
+    const files = await storedFiles(cluster, specs);
+    return new StoredBinds(stack, specs, known, { nodes, managers, files });
   }
 
   volumeOf(source: Named): string {

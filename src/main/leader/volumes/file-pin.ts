@@ -68,7 +68,7 @@ export function withKeptFiles(view: View, row: TaskRow, pin: Pin): Pin {
   const matches = constraintTest(spec.task.placement?.constraints ?? []);
   const fits = (node: Node): boolean =>
     pin.homes?.includes(node.id) !== false && matches(node) && isAvailable(node);
-  for (const file of files.filter((each) => staysWith(spec, each))) {
+  for (const file of files.filter((each) => each.isState && staysWith(view, spec, each))) {
     const home = nodesUsing(view, service, file).find(fits);
     if (home !== undefined) return narrow(pin, [home.id], leadOf(file, home));
   }

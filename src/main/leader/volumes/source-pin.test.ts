@@ -16,7 +16,6 @@ import { MountType, NodeStatusState, TaskState } from '../../../shared/wire/gen/
 import { realEnv } from '../../env.ts';
 import { missedFileChanges } from '../../problems/kept-files.ts';
 import { guardedTask } from '../../volumes/guard.ts';
-import { replacedFiles } from '../../volumes/node-data/file-copies.ts';
 import { isAsked } from '../../volumes/node-data/find-sources.ts';
 import { PathSurvey } from '../../volumes/node-data/path-survey.ts';
 import { believeMounts } from '../../volumes/node-data/reports.ts';
@@ -28,6 +27,9 @@ import {
 import { mountsRecordOf } from '../../volumes/node-data/stored.ts';
 import { PlacementCluster } from '../placement/testing/cluster.ts';
 import { BindMounts } from './bind-mounts.ts';
+import { Calls } from '../../dispatcher/testing/calls.ts';
+import { consequencesService } from '../../volumes/consequences.ts';
+import { NO_REPORTS } from '../../volumes/moves/job-board.ts';
 
 type Options = {
   readonly replicas?: number | 'global';
@@ -296,18 +298,22 @@ test('[BIND12] [BIND13] [BIND14] a changed file draws its task back, and is not 
   await using lab = await open();
   const { store } = lab.cluster;
   const first = await lab.deploy(specOf('web', [], { file: ['rw:./a.conf', 'v1'] }));
-  const replaced = (secretId: string, constraints: readonly string[] = []) => {
+  const replaced = async (secretId: string, constraints: readonly string[] = []) => {
     const specs = [specOf('web', [], { file: ['rw:./a.conf', secretId], constraints })];
-    return store.view((view) => replacedFiles(view, PlannedChange.create({ specs })));
+    const calls = new Calls('Consequences', [consequencesService({ store, reports: NO_REPORTS })]);
+    return (await calls.ask('operator', 'ListConsequences', { specs })).consequences;
   };
   const problems = async () =>
     (await missedFileChanges({ store, nowMs: () => Date.now() + 60_000 }).read()).found;
   await lab.start(first.id);
-  assert.deepEqual(replaced('v2'), []);
+  assert.deepEqual(await replaced('v2'), []);
   await lab.changeFile(first.id);
-  assert.deepEqual([replaced('v1'), await problems()], [[], []]);
-  assert.match(replaced('v2')[0]!.text, /has changed \.\/a\.conf.*stays at \/state\/f on node /);
-  assert.equal(replaced('v1', [`node.hostname!=${first.outcome}`]).length, 1);
+  assert.deepEqual([await replaced('v1'), await problems()], [[], []]);
+  assert.match(
+    (await replaced('v2'))[0]!.text,
+    /has changed \.\/a\.conf.*stays at \/state\/f on node /,
+  );
+  assert.equal((await replaced('v1', [`node.hostname!=${first.outcome}`])).length, 1);
   // Placement would otherwise avoid the node of the running task.
   const second = await lab.place('web');
   assert.equal(second.outcome, first.outcome);

@@ -1,7 +1,7 @@
 /** The labels that a deployer may set. Skein and Docker act on their own, so those are refused unless listed here. */
 import { HOST_LABEL_PREFIX } from '../../../shared/model/host-access.ts';
 import { ROUTE_LABEL_PREFIX } from '../../../shared/model/http-routes.ts';
-import { MOUNT_LABELS } from '../../../shared/model/mount-labels.ts';
+import { IGNORED_LABEL, MOUNT_LABELS, OWNER_LABEL } from '../../../shared/model/mount-labels.ts';
 import { routeFindings } from './addresses.ts';
 import { type Checking, type Finding, hostAccess, unlessAllowed } from './finding.ts';
 
@@ -50,7 +50,13 @@ const ALLOWED = {
   ],
   volume: ['com.skein.directory', 'com.skein.volume.mode'],
   network: [],
-  payload: ['com.skein.digest', 'com.skein.name', 'com.skein.sent-file'],
+  payload: [
+    'com.skein.digest',
+    'com.skein.name',
+    'com.skein.sent-file',
+    IGNORED_LABEL,
+    OWNER_LABEL,
+  ],
 } satisfies Readonly<Record<string, readonly string[]>>;
 
 /** They reach nothing outside the container. The node checks their values. */

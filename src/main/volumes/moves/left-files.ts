@@ -61,7 +61,7 @@ export function* leftFiles(
       const nodeIds = facts.nodeIdsOf(service);
       const isUsed = nodeIds.includes(copy.nodeId);
       const isDrained = drain?.nodeId === copy.nodeId;
-      const stays = staysWith(spec, file);
+      const stays = staysWith(view, spec, file);
       if (stays && isDrained && (isUsed || nodeIds.length === 0))
         yield* stranded(view, name, tie, drain.leaveVolumes);
       if (!stays && isUsed && (isDrained || moving.has(id)))

@@ -1,16 +1,17 @@
 /** The nodes' copies of sent files that tasks have changed (BIND12 to BIND14). */
-import { type Finding, warning } from '../../../shared/client/consequences/facts.ts';
-import { type KeptVersion, keptVersionsOf } from '../../../shared/model/mount-labels.ts';
+import {
+  IGNORED_LABEL,
+  type KeptVersion,
+  keptVersionsOf,
+} from '../../../shared/model/mount-labels.ts';
 import { printable } from '../../../shared/restic/output.ts';
-import { stackOf } from '../../../shared/stack/labels.ts';
-import type { PlannedChange } from '../../../shared/wire/gen/consequences.ts';
 import type { FileCopy } from '../../../shared/wire/gen/mounts.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import type { View } from '../../store/view.ts';
 import { serviceMountsRecords } from './stored.ts';
 import { constraintTest } from '../../../shared/model/constraints.ts';
-import { canStayWithFiles } from '../../../shared/model/data-sharing.ts';
+import { canStayWithFiles, concurrencyOf } from '../../../shared/model/data-sharing.ts';
 import { BIND_LABEL } from '../../../shared/model/node-data.ts';
 
 /** On nodes that still exist, the oldest first. */
@@ -37,9 +38,15 @@ export function reachableCopiesOf(
   });
 }
 
-/** Whether the service's tasks stay with a changed copy of this file. */
-export const staysWith = (spec: ServiceSpec, { isState }: KeptVersion): boolean =>
-  isState && canStayWithFiles(spec);
+/** Whether the service's tasks stay with a changed copy of this file. Replicas may each have changed an ignored one. */
+export function staysWith(
+  view: View,
+  spec: ServiceSpec,
+  { isState, secretId }: KeptVersion,
+): boolean {
+  const isIgnored = view.secrets.get(secretId)?.spec.annotations.labels[IGNORED_LABEL] === 'true';
+  return canStayWithFiles(spec) && (isState || (isIgnored && concurrencyOf(spec) <= 1));
+}
 
 export type FileTie = { readonly file: KeptVersion; readonly copy: FileCopy };
 
@@ -50,37 +57,8 @@ export const changedFilesOf = (view: View, spec: ServiceSpec): readonly FileTie[
 
 /** The changed state files that keep a service on a node. */
 export const fileTiesOf = (view: View, spec: ServiceSpec): readonly FileTie[] =>
-  changedFilesOf(view, spec).filter(({ file }) => staysWith(spec, file));
+  changedFilesOf(view, spec).filter(({ file }) => staysWith(view, spec, file));
 
 export const waysToUntie = (view: View, { copy }: FileTie): string =>
-  `To use another node, copy ${copyText(view, copy)} into the project and deploy. ` +
+  `To use another node, copy ${copyText(view, copy)} into the project under a new name, mount that, and deploy. ` +
   `To start with the file as it was sent, set the service label ${BIND_LABEL}=unpinned`;
-
-/** Warns of a change after which a service no longer has what was written to a sent file. */
-export function replacedFiles(view: View, { specs, actions, stack }: PlannedChange): Finding[] {
-  const changes = [
-    ...specs.map((after) => ({ stored: view.services.byName(after.annotations.name), after })),
-    ...actions.flatMap(({ service, verb }) => {
-      const stored = view.services.get(service) ?? view.services.byName(service);
-      const after: ServiceSpec | undefined = verb === 'rollback' ? stored?.previousSpec : undefined;
-      return verb === 'remove' || after !== undefined ? { stored, after } : [];
-    }),
-  ];
-  return changes.flatMap(({ stored, after }) => {
-    if (stored === undefined || (stack !== '' && stackOf(stored) !== stack)) return [];
-    const { name } = stored.spec.annotations;
-    const remaining = new Set(after && keptVersionsOf(after.task).map(({ secretId }) => secretId));
-    return keptVersionsOf(stored.spec.task).flatMap((file) => {
-      const isKept =
-        after !== undefined &&
-        remaining.has(file.secretId) &&
-        reachableCopiesOf(view, after, file).length > 0;
-      const [copy] = file.writes && !isKept ? reachableCopiesOf(view, stored.spec, file) : [];
-      if (copy === undefined) return [];
-      const text =
-        `service ${name} has changed ${printable(file.name)}, and will no longer get those changes. ` +
-        `The changed file stays at ${copyText(view, copy)}`;
-      return { ...warning('replaced', name, file.target, text), dangerous: file.isState };
-    });
-  });
-}

@@ -17,6 +17,7 @@ import { anonymousDataOf, bindRecords, staysWithBinds } from './stored.ts';
 import { isRun } from '../../../shared/model/runs.ts';
 import { printable } from '../../../shared/restic/output.ts';
 import { fileTiesOf } from './file-copies.ts';
+import { reportedDataOf } from '../locate.ts';
 
 export function listServiceData(view: View): ServiceData[] {
   return [...view.services.all()].flatMap((service) => {
@@ -30,7 +31,9 @@ export function listServiceData(view: View): ServiceData[] {
       nodeIds: [nodeId],
       leftOn: '',
     }));
-    if (directories.length + targets.length + keptFiles.length + stateFiles.length === 0) return [];
+    const { changedFiles = [] } = reportedDataOf(view, claimantOfSlot(service, 1));
+    if (directories.length + targets.length + keptFiles.length + changedFiles.length === 0)
+      return [];
     const running = (targets.length === 0 ? [] : view.tasks.byService(service.id)).filter(
       ({ state }) => state === TaskState.RUNNING,
     );
@@ -41,6 +44,7 @@ export function listServiceData(view: View): ServiceData[] {
       directories,
       keptFiles,
       stateFiles,
+      changedFiles,
       anonymousVolumes: targets.map((target) => anonymousVolume(service, target)),
       nodeIds: [...new Set(running.map(({ nodeId }) => nodeId))],
     };

@@ -14,7 +14,7 @@ import { boundServices, type Facts, type Finding, type Version, versionOf } from
 import { jobAway } from './job-away.ts';
 import { jobRollback } from './job-rollback.ts';
 import { leftBehind } from './left-behind.ts';
-import { missingExternal, replaced } from './replaced.ts';
+import { missingExternal, replaced, replacedFiles } from './replaced.ts';
 import {
   alsoWrittenBy,
   furtherReplicas,
@@ -112,6 +112,7 @@ function* ofServices(facts: Facts, change: PlannedChange): Iterable<Finding> {
     if (action?.verb === 'move') yield* lostVolumes(facts, service, NOT_MOVED);
     else if (action?.verb === 'remove') {
       removed.push(current(service));
+      yield* replacedFiles(facts, current(service));
       yield* lostVolumes(facts, service, 'Removing the service deletes that data');
     } else if (action !== undefined) add(specAfter(service, action), action.verb === 'rollback');
   }
@@ -139,6 +140,7 @@ function* ofServices(facts: Facts, change: PlannedChange): Iterable<Finding> {
     if (after.uses.length + (before?.uses.length ?? 0) === 0) continue;
     yield* discarded(update);
     yield* replaced(facts, before, after);
+    if (update.before !== undefined) yield* replacedFiles(facts, update.before, after);
     yield* missingExternal(update);
     yield* leftBehind(update);
     yield* elsewhere(update);

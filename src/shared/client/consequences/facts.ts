@@ -17,6 +17,7 @@ import type { Node, Service } from '../../wire/gen/objects.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { VolumeMode } from '../../wire/gen/volume_records.ts';
 import type { NamedVolume, NodeVolumeAbilities } from '../../wire/gen/volumes.ts';
+import type { KeptVersion } from '../../model/mount-labels.ts';
 
 /** The functions let a manager skip the lists for services without data. */
 export type Facts = {
@@ -33,6 +34,8 @@ export type Facts = {
   readonly reported: (service: Service) => ReportedData | undefined;
   /** The nodes on which the service has a task that has not ended. */
   readonly nodeIdsOf: (service: Service) => readonly string[];
+  /** Where a service with this spec can find a changed copy of the file. Only the leader knows. */
+  readonly changedCopyOf?: (spec: ServiceSpec, file: KeptVersion) => string | undefined;
   readonly movesVolumes: boolean;
   /** Whether the leader honors `com.skein.data=shared`. */
   readonly groupsData: boolean;

@@ -70,6 +70,27 @@ export function* replaced(
   }
 }
 
+/**
+ * Sent files whose changes the service no longer gets (BIND13).
+ * @param after undefined if the service is removed
+ */
+export function* replacedFiles(
+  { changedCopyOf }: Facts,
+  before: Version,
+  after?: Version,
+): Iterable<Finding> {
+  for (const { file, name, target, writes } of before.uses) {
+    const place = file && writes ? changedCopyOf?.(before.spec, file) : undefined;
+    if (file === undefined || place === undefined) continue;
+    const isMounted = after?.uses.some((use) => use.file?.secretId === file.secretId) === true;
+    if (isMounted && changedCopyOf?.(after.spec, file) !== undefined) continue;
+    const text =
+      `service ${before.name} has changed ${name}, and will no longer get those changes. ` +
+      `The changed file stays at ${place}`;
+    yield warning('replaced', before.name, target, text);
+  }
+}
+
 /** Compose refuses an external volume that does not exist. Files for Swarm may rely on its creation. */
 export function* missingExternal({ facts, before, after }: Update): Iterable<Finding> {
   if (!(DOCKER_LABEL in after.spec.annotations.labels)) return;

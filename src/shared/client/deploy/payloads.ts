@@ -29,7 +29,10 @@ export function planSecrets(draft: Draft): Versions {
     const same = payloads.find(
       desired,
       ({ id, spec }) =>
-        driver !== undefined || matching.has(id) || holds(spec.annotations.labels, data),
+        driver !== undefined ||
+        id === desired.storedId ||
+        matching.has(id) ||
+        holds(spec.annotations.labels, data),
     );
     if (same === undefined) {
       const spec = SecretSpec.create({ ...payloads.newSpec(desired), driver });

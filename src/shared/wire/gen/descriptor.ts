@@ -2512,6 +2512,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['node_ids', 'nodeIds', 6, 'string', 'repeated'],
     ['kept_files', 'keptFiles', 115, 'string', 'repeated'],
     ['state_files', 'stateFiles', 120, 'skein.v1.BoundDirectory', 'repeated'],
+    ['changed_files', 'changedFiles', 147, 'string', 'repeated'],
   ],
   'skein.v1.ListServiceDataRequest': [],
   'skein.v1.ListServiceDataResponse': [

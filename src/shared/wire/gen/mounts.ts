@@ -770,9 +770,10 @@ export type ServiceData = {
   readonly nodeIds: readonly string[];
   readonly keptFiles: readonly string[];
   readonly stateFiles: readonly BoundDirectory[];
+  readonly changedFiles: readonly string[];
 };
 
-const KNOWN_ServiceData: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 115, 120]);
+const KNOWN_ServiceData: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 115, 120, 147]);
 export const ServiceData: Codec<ServiceData> = {
   name: 'skein.v1.ServiceData',
   create(init: Init<ServiceData> = {}): ServiceData {
@@ -785,12 +786,17 @@ export const ServiceData: Codec<ServiceData> = {
       nodeIds: [...(init.nodeIds ?? [])],
       keptFiles: [...(init.keptFiles ?? [])],
       stateFiles: (init.stateFiles ?? []).map((v) => BoundDirectory.create(v)),
+      changedFiles: [...(init.changedFiles ?? [])],
     };
   },
   encode: (message) => encodeWith(ServiceData.write, message),
   decode: (bytes) => decodeWith('skein.v1.ServiceData', ServiceData.read, bytes),
   write(w: Writer, m: ServiceData): void {
     let mark = 0;
+    for (let i = m.changedFiles.length - 1; i >= 0; i -= 1) {
+      w.string(m.changedFiles[i]!);
+      w.varint(1178);
+    }
     for (let i = m.stateFiles.length - 1; i >= 0; i -= 1) {
       mark = w.length;
       BoundDirectory.write(w, m.stateFiles[i]!);
@@ -840,6 +846,7 @@ export const ServiceData: Codec<ServiceData> = {
     const _nodeIds: string[] = [];
     const _keptFiles: string[] = [];
     const _stateFiles: BoundDirectory[] = [];
+    const _changedFiles: string[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -870,6 +877,9 @@ export const ServiceData: Codec<ServiceData> = {
           _stateFiles.push(BoundDirectory.read(r, (inner = r.nested(end))));
           r.leave(inner);
           break;
+        case 1178:
+          _changedFiles.push(r.string());
+          break;
         default:
           r.skip(tag, KNOWN_ServiceData);
       }
@@ -883,6 +893,7 @@ export const ServiceData: Codec<ServiceData> = {
       nodeIds: _nodeIds,
       keptFiles: _keptFiles,
       stateFiles: _stateFiles,
+      changedFiles: _changedFiles,
     };
   },
 };

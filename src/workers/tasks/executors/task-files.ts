@@ -23,6 +23,7 @@ import type { ContainerSpec } from '../../../shared/wire/gen/specs.ts';
 import type { FileTarget } from '../../../shared/wire/gen/types.ts';
 import { expandPayload, type PayloadSources } from '../../../shared/model/templates.ts';
 import { FatalError } from '../../../shared/host/tasks/errors.ts';
+import { OWNER_LABEL } from '../../../shared/model/mount-labels.ts';
 
 export type TaskFile = {
   readonly kind: 'secret' | 'config';
@@ -32,6 +33,8 @@ export type TaskFile = {
   readonly gid: number;
   readonly mode: number;
   readonly data: Uint8Array;
+  /** The value of `OWNER_LABEL` on its secret. */
+  readonly sentOwner?: string;
 };
 
 const MODE_DEFAULT = 0o444;
@@ -41,8 +44,13 @@ export function filesOf(spec: ContainerSpec, sources: PayloadSources): TaskFile[
   const files: TaskFile[] = [];
   for (const { secretId, secretName, target } of spec.secrets) {
     if (target === undefined) continue;
-    const { data } = expandPayload(`secret ${secretName}`, sources.secret(secretId).spec, sources);
-    files.push(fileOf('secret', secretName, target.value, data));
+    const secret = sources.secret(secretId).spec;
+    const { data } = expandPayload(`secret ${secretName}`, secret, sources);
+    const sentOwner = secret.annotations.labels[OWNER_LABEL];
+    files.push({
+      ...fileOf('secret', secretName, target.value, data),
+      ...(sentOwner !== undefined && { sentOwner }),
+    });
   }
   for (const { configId, configName, target } of spec.configs) {
     if (target?.case !== 'file') continue;

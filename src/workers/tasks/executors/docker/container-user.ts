@@ -11,20 +11,53 @@ export type Owner = { readonly uid: number; readonly gid: number };
 /** The largest /etc/passwd or /etc/group that is read. */
 const TABLE_BYTES_MAX = 4 * 1024 * 1024;
 
+const NOBODY = 65_534;
+
 const isNumeric = (text: string): boolean => /^\d+$/.test(text);
 
 /**
  * @param container need not have started. Its user is the spec's `user`, or else the image's USER
  * @throws FatalError if the container has no user or group of that name
  */
-export async function containerUser(
+export const containerUser = (
   docker: Docker,
   container: Docker.Container,
   cancellation?: Cancellation,
-): Promise<Owner> {
+): Promise<Owner> => fromTables(docker, container, resolveUser, cancellation);
+
+/** The account that the image has added for its program, which a container that starts as root usually switches to. */
+export const addedUser = (
+  docker: Docker,
+  container: Docker.Container,
+  cancellation?: Cancellation,
+): Promise<Owner | undefined> =>
+  fromTables(
+    docker,
+    container,
+    async (_, read) => lastAddedUser(await read('/etc/passwd')),
+    cancellation,
+  );
+
+/** A distribution's own accounts end with nobody, and new ones are appended. */
+function lastAddedUser(passwd: string): Owner | undefined {
+  const users = Array.from(passwd.matchAll(/^[^:\n]*:[^:\n]*:(\d+):(\d+):/gm), ([, uid, gid]) => ({
+    uid: Number(uid),
+    gid: Number(gid),
+  }));
+  return users
+    .slice(users.findIndex(({ uid }) => uid === NOBODY) + 1)
+    .findLast(({ uid, gid }) => uid !== 0 && gid !== NOBODY);
+}
+
+async function fromTables<T>(
+  docker: Docker,
+  container: Docker.Container,
+  resolve: (user: string, read: (path: string) => Promise<string>) => Promise<T>,
+  cancellation?: Cancellation,
+): Promise<T> {
   const { Config, Image } = await call(() => container.inspect(), cancellation);
-  const resolveIn = (source: Docker.Container): Promise<Owner> =>
-    resolveUser(Config.User, async (path) => {
+  const resolveIn = (source: Docker.Container): Promise<T> =>
+    resolve(Config.User, async (path) => {
       const data = await readContainerFile(source, path, TABLE_BYTES_MAX, cancellation);
       return data?.toString() ?? '';
     });

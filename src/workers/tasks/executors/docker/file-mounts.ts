@@ -3,13 +3,18 @@ import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import type Docker from 'dockerode';
 import type { Cancellation } from '../../../../shared/host/tasks/cancellation.ts';
-import { type KeptFile, keptFileAt, mountLabel } from '../../../../shared/model/mount-labels.ts';
+import {
+  ANY_OWNER,
+  type KeptFile,
+  keptFileAt,
+  mountLabel,
+} from '../../../../shared/model/mount-labels.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
 import type { ChangedFile } from '../../../../shared/wire/gen/mounts.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import type { ContainerSpec } from '../../../../shared/wire/gen/specs.ts';
 import type { TaskFile } from '../task-files.ts';
-import { containerUser } from './container-user.ts';
+import { addedUser, containerUser, type Owner } from './container-user.ts';
 import { isChanged } from './kept-files.ts';
 import type { FileMount } from './mounts.ts';
 import type { DockerParts } from './parts.ts';
@@ -17,7 +22,8 @@ import type { DockerParts } from './parts.ts';
 const CHECK_EVERY_MS = 2000;
 
 type Parts = Pick<DockerParts, 'files' | 'keptFiles'>;
-type Kept = { readonly file: TaskFile; readonly kept: KeptFile; readonly path: string };
+type OwnedFile = TaskFile & { readonly hasSentOwner?: true };
+type Kept = { readonly file: OwnedFile; readonly kept: KeptFile; readonly path: string };
 
 /** A file's path in the container. */
 export function targetOf(file: TaskFile): string {
@@ -25,25 +31,49 @@ export function targetOf(file: TaskFile): string {
   return file.kind === 'secret' ? join('/run/secrets', file.target) : join('/', file.target);
 }
 
-/** The files, of which those with a label belong to the container's user. */
+/** Without this capability, root cannot use the private files of another user. */
+function overridesModes({ capabilityAdd, capabilityDrop }: ContainerSpec): boolean {
+  const names = /^(?:ALL|(?:CAP_)?DAC_OVERRIDE)$/i;
+  return (
+    capabilityAdd.some((name) => names.test(name)) ||
+    !capabilityDrop.some((name) => names.test(name))
+  );
+}
+
+/** Programs refuse keys and settings that everyone can use, so the mode is widened only as a last resort. */
+function withSentOwner(file: TaskFile, added: Owner | undefined): OwnedFile {
+  const [, uid, gid] = /^(\d{1,10}):(\d{1,10})$/.exec(file.sentOwner ?? '') ?? [];
+  if (uid !== undefined) return { ...file, uid: Number(uid), gid: Number(gid), hasSentOwner: true };
+  if (file.sentOwner !== ANY_OWNER) return file;
+  const opens = added === undefined && (file.mode & 0o204) === 0o204;
+  return { ...file, ...added, ...(opens && { mode: file.mode | 0o022 }), hasSentOwner: true };
+}
+
+/** The files, of which those with a label belong to the container's user. If that is root, they keep the owner that they were sent with. */
 export async function withOwners(
   files: readonly TaskFile[],
-  { labels }: ContainerSpec,
+  spec: ContainerSpec,
   { docker, container }: { readonly docker: Docker; readonly container: Docker.Container },
   cancellation: Cancellation,
-): Promise<readonly TaskFile[]> {
+): Promise<readonly OwnedFile[]> {
   const isOwned = (file: TaskFile): boolean =>
-    mountLabel(labels, 'file', targetOf(file)) !== undefined;
+    mountLabel(spec.labels, 'file', targetOf(file)) !== undefined;
   if (!files.some(isOwned)) return files;
   const owner = await containerUser(docker, container, cancellation);
-  return files.map((file) => (isOwned(file) ? { ...file, ...owner } : file));
+  const isRoot = owner.uid === 0 && overridesModes(spec);
+  const needsUser = isRoot && files.some(({ sentOwner }) => sentOwner === ANY_OWNER);
+  const added = needsUser ? await addedUser(docker, container, cancellation) : undefined;
+  return files.map((file) => {
+    if (!isOwned(file)) return file;
+    return isRoot ? withSentOwner({ ...file, ...owner }, added) : { ...file, ...owner };
+  });
 }
 
 export function keptAmong(
   { keptFiles }: Parts,
   task: Task,
   { labels }: ContainerSpec,
-  files: readonly TaskFile[],
+  files: readonly OwnedFile[],
 ): readonly Kept[] {
   if (keptFiles === undefined) return [];
   return files.flatMap((file) => {
@@ -58,14 +88,17 @@ export function writeFileMounts(
   parts: Parts,
   task: Task,
   spec: ContainerSpec,
-  files: readonly TaskFile[],
+  files: readonly OwnedFile[],
 ): FileMount[] {
   const onDisk = keptAmong(parts, task, spec, files);
   const others = files.filter((file) => onDisk.every((each) => each.file !== file));
   const paths = parts.files.writeForMounts(task.id, others);
   for (const { file, kept, path } of onDisk) {
     parts.keptFiles?.use(task.id, path, file);
-    parts.keptFiles?.permit(path, kept, file);
+    if (file.hasSentOwner === undefined) parts.keptFiles?.permit(path, kept, file);
+    // The image of a mere reader does not show who writes.
+    else if (kept.writes || file.sentOwner !== ANY_OWNER)
+      parts.keptFiles?.applySentOwner(path, file);
   }
   return [
     ...others.map((file, index) => ({ source: paths[index] ?? '', target: targetOf(file) })),

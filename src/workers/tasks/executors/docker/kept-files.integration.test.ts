@@ -12,6 +12,7 @@ import { Secret, Task } from '../../../../shared/wire/gen/objects.ts';
 import { MountType } from '../../../../shared/wire/gen/types.ts';
 import { dockerExecutor } from './executor.ts';
 import { IMAGE, OwnEngine, whyNoEngine } from './testing/own-engine.ts';
+import { longTest } from '../../../../../test/support/long.ts';
 
 const LOG = { info: () => undefined, warn: () => undefined };
 const skip = (await whyNoEngine()) ?? false;
@@ -107,5 +108,62 @@ test(
       'portable',
       'missing',
     ]);
+  },
+);
+
+longTest(
+  '[DOC151] in a container that starts as root, a file has the owner that it was sent with',
+  { skip },
+  async () => {
+    await using engine = await OwnEngine.start();
+    const system = 'root:x:0:0:::\nbin:x:2:2:::\nnobody:x:65534:65534:::\n_apt:x:100:65534:::\n';
+    for (const [repo, passwd] of Object.entries({
+      plain: system,
+      added: `${system}app:x:70:71:::\n`,
+    })) {
+      const base = await engine.docker.createContainer({ Image: IMAGE, Cmd: ['true'] });
+      const data = Buffer.from(passwd);
+      await base.putArchive(tar([{ kind: 'file', path: 'etc/passwd', mode: 0o644, data }]), {
+        path: '/',
+      });
+      await base.commit({ repo, tag: 'latest' });
+    }
+    const keptDir = join(engine.directory, 'kept');
+    const options = {
+      socketPath: engine.socketPath,
+      pull: 'missing',
+      labels: {},
+      keptDir,
+    } as const;
+    const executor = dockerExecutor({ nodeId: 'kept2', hostname: 'a' }, options, LOG);
+    await using _ = { [Symbol.asyncDispose]: () => executor.close() };
+    for (const [id, owner, container, expected] of [
+      ['linux', '5:6', { image: 'added' }, '600:5:6 644:5:6'],
+      ['user', '5:6', { image: 'added', user: 'app' }, '600:70:71 644:70:71'],
+      ['weak', '5:6', { image: 'added', capabilityDrop: ['ALL'] }, '600:0:0 644:0:0'],
+      ['mac', 'any', { image: 'added' }, '600:70:71 644:70:71'],
+      ['open', 'any', { image: 'plain' }, '600:0:0 666:0:0'],
+    ] as const) {
+      const value = {
+        ...container,
+        command: ['sh', '-c', `[ "$(stat -c %a:%u:%g /key /ini | xargs)" = '${expected}' ]`],
+        labels: { 'com.skein.file./key': 'owned', 'com.skein.file./ini': `rw:./${id}` },
+        secrets: Object.entries({ '/key': 0o600, '/ini': 0o644 }).map(([name, mode]) => ({
+          secretId: 's',
+          target: { case: 'file', value: { name, mode } } as const,
+        })),
+      };
+      const spec = { runtime: { case: 'container', value } } as const;
+      const task = Task.create({ id, nodeId: 'kept2', serviceAnnotations: { name: 'app' }, spec });
+      const annotations = { labels: { 'com.skein.sent-file.owner': owner } };
+      const controller = executor.controller(task, {
+        secret: () => Secret.create({ id: 's', spec: { annotations, data: Buffer.from('a') } }),
+        config: () => assert.fail('it has no config'),
+      });
+      await controller.prepare(new Cancellation());
+      await controller.start(new Cancellation());
+      await assert.doesNotReject(controller.wait(new Cancellation()), id);
+      await controller.remove();
+    }
   },
 );

@@ -25,6 +25,8 @@ const FILE = 'file';
 const SENT = 'sent';
 /** The mode and the user that were last applied. A container's own chmod or chown lasts until these change. */
 const APPLIED = 'applied';
+/** The same for the owner that the file was sent with. */
+const SENT_OWNER = 'sent-owner';
 const USER_PREFIX = 'task-';
 
 const fingerprint = (data: Uint8Array): string => `${data.length} ${hash('sha256', data)}`;
@@ -74,6 +76,18 @@ export class KeptFiles {
     if (takes && process.getuid?.() === 0) chownSync(path, uid, gid);
     if (mode !== lastMode) chmodSync(path, mode);
     writeFileSync(record, `${mode} ${takes ? uid : lastUid}`);
+  }
+
+  /** Call after `permit`, as root. A user that a container runs as keeps the file. */
+  applySentOwner(path: string, { mode, uid, gid, sentOwner }: TaskFile): void {
+    const record = join(dirname(path), SENT_OWNER);
+    const applied = readFileSync(join(dirname(path), APPLIED), 'utf8');
+    const wanted = `${applied} ${sentOwner}`;
+    const isTaken = !applied.endsWith(' 0');
+    if (isTaken || (existsSync(record) && readFileSync(record, 'utf8') === wanted)) return;
+    chownSync(path, uid, gid);
+    chmodSync(path, mode);
+    writeFileSync(record, wanted);
   }
 
   /** Removes the files that only this task used, unless they were changed. */

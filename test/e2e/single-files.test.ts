@@ -1,0 +1,91 @@
+/** Files that are mounted by themselves, from a laptop to real containers. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { LabNetwork } from '../support/lab-network.ts';
+import { bootLaptop, SETUP, whyNoLaptop } from '../support/laptop.ts';
+import { Undo } from '../support/undo.ts';
+
+/** It goes on writing for a while after it is asked to stop. */
+const SERVER = `echo start-$V >>/data/app.db
+trap 'sleep 4; echo stop-$V >>/data/app.db; exit' TERM
+/busybox httpd -h /tmp; echo ok >/tmp/index.html
+sleep 999 & wait`;
+
+const fileOf = (version: number, large = ''): string => `
+name: app
+services:
+  web:
+    image: redis:7-alpine
+    entrypoint: sh /server.sh
+    environment: { V: ${version} }
+    volumes: ["./app.db:/data/app.db", "./server.sh:/server.sh:ro", "./busybox:/busybox:ro", "./key:/key:ro", "./app.ini:/app.ini"]
+    x-skein: { routes: [{ host: app.test, port: 80, tls: "off" }] }
+  large: { image: redis:7-alpine, user: redis, stop_grace_period: 0s, entrypoint: sleep 999, volumes: [${large}] }
+`;
+
+const FILL = String.raw`git init -q; printf 'app.db\nkey\nbusybox\n' >.gitignore; cp "$(command -v busybox)" .
+  printf 'SQLite format 3\0\n' | tee app.db >large.db; head -c 900000 /dev/urandom >>large.db
+  echo secret >key; echo a=1 >app.ini; chmod 600 key; chown 1234:1234 key app.ini`;
+
+test('single files are sent and protected', { skip: whyNoLaptop() }, async (t) => {
+  using undo = new Undo();
+  const { laptop, addServer, skein } = await bootLaptop(undo, new LabNetwork(undo), {
+    stack: 'app',
+    images: ['redis'],
+  });
+  const { address } = await addServer('h1', 'redis');
+  await skein('cluster', 'init', `ssh://root@${address}`, ...SETUP);
+  await laptop.sh(FILL);
+  await laptop.write('server.sh', SERVER);
+  async function deploy(file: string, code = 0): Promise<string> {
+    await laptop.write('compose.yaml', file);
+    const words = ['./skein', 'stack', 'deploy', '--timeout=3m'];
+    const result = await laptop.try('env', 'DOCKER_SERVICE_PREFER_OFFLINE_IMAGE=1', ...words);
+    assert.equal(result.code, code, result.stderr);
+    return result.stdout + result.stderr;
+  }
+  const inside = async (service: string, script: string, user = '0'): Promise<string> =>
+    (await skein('exec', '--user', user, service, '--', 'sh', '-ec', script)).trim();
+  const rows = (): Promise<string> => inside('web', 'tail -n +2 /data/app.db | xargs');
+
+  await t.test(
+    '[DATA2] the old task of a routed service leaves its database before the new one starts',
+    async () => {
+      await deploy(fileOf(1));
+      await deploy(fileOf(2));
+      assert.equal(await rows(), 'start-1 stop-1 start-2');
+    },
+  );
+
+  await t.test('[RUN2] a one-off command cannot write to it meanwhile', async () => {
+    const words = ['run', '--entrypoint', 'sh', 'app_web', '--', '-c', 'echo run >>/data/app.db'];
+    assert.match((await laptop.try('./skein', ...words)).stderr, /Read-only file system/);
+  });
+
+  await t.test(
+    '[REM30] neither a local run nor a checkout without the files replaces them',
+    async () => {
+      await laptop.sh('echo local >>app.db');
+      assert.match(await deploy(fileOf(2)), /held back/);
+      await laptop.sh('rm app.db key busybox');
+      await deploy(fileOf(3));
+      assert.equal(await rows(), 'start-1 stop-1 start-2 stop-2 start-3');
+    },
+  );
+
+  await t.test('[REM31] their owner can use them in a container that starts as root', async () => {
+    assert.equal(await inside('web', 'echo b=2 >>/app.ini; cat /key', '1234'), 'secret');
+  });
+
+  await t.test('[REM32] the advice for a large database works', async () => {
+    const refusal = await deploy(fileOf(3, '"./large.db:/large.db"'), 1);
+    await deploy(fileOf(3, /mount the directory ("\S+")/.exec(refusal)?.[1]));
+    for (const command of refusal.match(/(?<=^ +)skein .*/gm) ?? [])
+      await laptop.sh(`./${command}`);
+    const script = 'test -w /database/large.db; md5sum </database/large.db';
+    assert.equal(
+      await inside('large', script, 'redis'),
+      (await laptop.sh('md5sum <large.db')).trim(),
+    );
+  });
+});

@@ -1,0 +1,263 @@
+/** Files that are mounted by themselves, from checkouts on disk to the control service over a store in memory. */
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import * as fs from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { test, type TestContext } from 'node:test';
+import { withCluster } from '../src/main/cli/connection.ts';
+import { planOf } from '../src/main/cli/present/plan.ts';
+import { reportDangers } from '../src/main/cli/confirm.ts';
+import { desiredStack } from '../src/main/cli/stack-files.ts';
+import { planStack } from '../src/main/cli/stack-plan.ts';
+import { FakeTerminal, openControlSocket } from '../src/main/cli/testing/control-socket.ts';
+import { realEnv } from '../src/main/env.ts';
+import { knownDataUses, locate } from '../src/main/volumes/locate.ts';
+import { updateMountsRecord } from '../src/main/volumes/node-data/stored.ts';
+import { apply } from '../src/shared/client/deploy/apply.ts';
+import { claimantOfSlot, type DataKind, possibleDataUses } from '../src/shared/model/data.ts';
+import { keptVersionsOf, OWNER_LABEL } from '../src/shared/model/mount-labels.ts';
+import { containerOf } from '../src/shared/spec/edit.ts';
+import { FileCopy } from '../src/shared/wire/gen/mounts.ts';
+import { Node, Task } from '../src/shared/wire/gen/objects.ts';
+import { writeFileMounts } from '../src/workers/tasks/executors/docker/file-mounts.ts';
+import { KeptFiles } from '../src/workers/tasks/executors/docker/kept-files.ts';
+import { containerSettings } from '../src/workers/tasks/executors/docker/settings.ts';
+import { TaskFiles } from '../src/workers/tasks/executors/task-files.ts';
+
+const SQLITE = 'SQLite format 3\0';
+const MOUNT = { volumes: ['./f:/f'] };
+
+async function open(t: TestContext) {
+  const root = fs.mkdtempSync(join(tmpdir(), 'skein-files-'));
+  const socket = await openControlSocket({ nodes: [Node.create({ id: 'a' })] });
+  t.after(async () => {
+    await socket[Symbol.asyncDispose]();
+    fs.rmSync(root, { recursive: true });
+  });
+  const { store } = socket;
+  const service = () => store.view((view) => view.services.byName('shop_web')) ?? assert.fail();
+  const secret = () =>
+    store.view((view) =>
+      view.secrets.get(containerOf(service().spec).secrets[0]?.secretId ?? ''),
+    ) ?? assert.fail();
+
+  /** A new directory with these files. It is a repository if `.gitignore` is among them. */
+  function checkout(files: Readonly<Record<string, string | Buffer>>, mode = 0o644) {
+    const directory = fs.mkdtempSync(join(root, 'checkout-'));
+    if ('.gitignore' in files) execFileSync('git', ['init', '-q', directory]);
+    for (const [name, data] of Object.entries(files)) {
+      fs.mkdirSync(dirname(join(directory, name)), { recursive: true });
+      fs.writeFileSync(join(directory, name), data, { mode });
+    }
+    /** Resolves with the warnings and the plan. Rejects if the change is dangerous. */
+    async function deploy(web: object = MOUNT, volumes = {}): Promise<string> {
+      const path = join(directory, 'compose.yaml');
+      fs.writeFileSync(
+        path,
+        JSON.stringify({ services: { web: { image: 'a', ...web } }, volumes }),
+      );
+      const terminal = new FakeTerminal();
+      const written = await desiredStack(
+        'shop',
+        { 'compose-file': [path], profile: [], strict: false },
+        terminal,
+      );
+      const flags = {
+        prune: false,
+        'resolve-image': 'never',
+        'dry-run': false,
+        isRemote: true,
+      } as const;
+      return withCluster(socket.path, async (cluster) => {
+        const { plan } = await planStack(cluster, written, flags, terminal);
+        reportDangers(plan, { 'refuse-dangerous': true }, terminal);
+        await apply(cluster, plan);
+        return terminal.stderr + planOf(plan.changes);
+      });
+    }
+    return { path: join(directory, 'f'), deploy };
+  }
+
+  function reportWrite(): Promise<void> {
+    const { id, spec } = service();
+    const changedFiles = keptVersionsOf(spec.task).map(({ secretId }) =>
+      FileCopy.create({ secretId, nodeId: 'a', path: '/kept' }),
+    );
+    return store.update((tx) => updateMountsRecord(tx, id, { changedFiles }, realEnv.newId));
+  }
+  const homes = () =>
+    store.view((view) => {
+      const task = claimantOfSlot(service(), 1);
+      return knownDataUses(view, task)
+        .map((use) => locate(view, task, use))
+        .map(({ home, stays }) => [home?.nodeId, stays]);
+    });
+  return { root, store, service, secret, checkout, reportWrite, homes };
+}
+
+test('[REM30] [BIND12] an ignored file follows the project until a container has written to it', async (t) => {
+  const { checkout, service, secret, reportWrite, homes } = await open(t);
+  await checkout({ '.gitignore': 'f', f: 'one' }).deploy();
+  assert.match(await checkout({ '.gitignore': 'f', f: 'two' }).deploy(), /sent only until/);
+  assert.equal(Buffer.from(secret().spec.data).toString(), 'two');
+  assert.deepEqual(homes(), []);
+  await reportWrite();
+  assert.deepEqual(homes(), [['a', true]]);
+  const before = service();
+  for (const files of [
+    { '.gitignore': 'f', f: '{}' },
+    { '.gitignore': 'f', f: SQLITE.padEnd(600_000) },
+    { '.gitignore': 'f' },
+    { f: 'without Git' },
+  ]) {
+    assert.match(await checkout(files).deploy(), /held back/);
+    assert.deepEqual(service(), before);
+  }
+});
+
+test('[REM30] [REM31] a file that an older version has sent is protected, and nothing restarts', async (t) => {
+  const { checkout, store, service, secret, reportWrite, homes } = await open(t);
+  await checkout({ f: 'one' }).deploy();
+  const old = secret();
+  const { [OWNER_LABEL]: _, ...labels } = old.spec.annotations.labels;
+  const annotations = { ...old.spec.annotations, labels };
+  await store.update((tx) => tx.secrets.update({ ...old, spec: { ...old.spec, annotations } }));
+  const before = service();
+  assert.match(await checkout({ f: 'one' }).deploy(), /^nothing to change/);
+  await reportWrite();
+  assert.match(await checkout({ '.gitignore': 'f', f: 'two' }).deploy(), /held back/);
+  assert.deepEqual([service(), homes()], [before, [['a', true]]]);
+});
+
+for (const [kind, f] of Object.entries({ empty: '', small: 'key', large: randomBytes(600_000) })) {
+  test(`[REM30] a checkout keeps the ${kind} file that it lacks, if Git ignores it`, async (t) => {
+    const { checkout, service } = await open(t);
+    const web = { volumes: ['./f:/f:ro'], user: '7' };
+    await checkout({ '.gitignore': 'f', f }, 0o600).deploy(web);
+    const before = service();
+    assert.match(await checkout({ '.gitignore': 'f' }).deploy(web), /this machine lacks it/);
+    assert.deepEqual(service(), before);
+    await assert.rejects(checkout({ '.gitignore': '' }).deploy(web), /does not exist/);
+  });
+}
+
+test('[REM30] an ignored database in WAL mode is held back without a report', async (t) => {
+  const { checkout } = await open(t);
+  const f = `${SQLITE}\0\0\u0002`;
+  await checkout({ '.gitignore': 'f', f }).deploy();
+  assert.match(await checkout({ '.gitignore': 'f', f: `${f}row` }).deploy(), /held back/);
+});
+
+test('[BIND13] replacing a written file that Git does not ignore is dangerous', async (t) => {
+  const { checkout, reportWrite, homes } = await open(t);
+  await checkout({ '.gitignore': '', f: '{}' }).deploy();
+  await checkout({ '.gitignore': '', f: 'unwritten' }).deploy();
+  await reportWrite();
+  assert.deepEqual(homes(), [['a', false]]);
+  await assert.rejects(checkout({ '.gitignore': '', f: 'next' }).deploy(), /dangerous/);
+});
+
+test('[REM31] another umask or owner changes nothing, and a chmod does', async (t) => {
+  const { checkout, service, secret } = await open(t);
+  const { platform } = process;
+  Object.defineProperty(process, 'platform', { value: 'darwin' });
+  await checkout({ f: 'one' })
+    .deploy()
+    .finally(() => Object.defineProperty(process, 'platform', { value: platform }));
+  const other = checkout({ f: 'one' }, 0o600);
+  assert.match(await other.deploy(), /^nothing to change/);
+  fs.chmodSync(other.path, 0o400);
+  await other.deploy();
+  assert.equal(containerOf(service().spec).secrets[0]?.target?.value.mode, 0o400);
+  await checkout({ f: 'two' }).deploy();
+  assert.equal(secret().spec.annotations.labels[OWNER_LABEL], 'any');
+});
+
+test('[DATA3] the plan says that replicas share a file', async (t) => {
+  const { deploy } = (await open(t)).checkout({ f: SQLITE });
+  assert.match(
+    await deploy({ ...MOUNT, scale: 2 }),
+    /its replicas share file \.\/f, so they run on one node/,
+  );
+});
+
+/** What a Compose file can mount, by what the model must make of it. */
+const SOURCES: Readonly<Record<DataKind, readonly string[]>> = {
+  volume: ['named:', './directory:', './missing:'],
+  directory: ['/srv/data:', 'bound:'],
+  anonymous: [''],
+  file: ['./app.db:', './settings:'],
+  remote: ['nfs:'],
+};
+const VOLUMES = {
+  named: {},
+  bound: { driver_opts: { type: 'none', o: 'bind', device: '/srv/bound' } },
+  nfs: { driver_opts: { type: 'nfs', o: 'addr=192.0.2.9', device: ':/nfs' } },
+};
+const FILES = { 'app.db': SQLITE, settings: 'a', 'directory/a': 'a', 'site/a': 'a', key: 'a' };
+
+for (const source of Object.values(SOURCES)
+  .flat()
+  .filter((each) => each !== '')) {
+  test(`[CHG1] a second writer on ${source}/data is a dangerous change`, async (t) => {
+    const { checkout, reportWrite } = await open(t);
+    const { deploy } = checkout(FILES);
+    const volumes = [`${source}/data`];
+    await deploy({ volumes }, VOLUMES);
+    await reportWrite();
+    await deploy({ volumes, image: 'b' }, VOLUMES);
+    await assert.rejects(
+      deploy({ volumes, deploy: { update_config: { order: 'start-first' } } }, VOLUMES),
+      /dangerous/,
+    );
+  });
+}
+
+test('every writable mount that the executor gives Docker is known to the data model', async (t) => {
+  const { root, checkout, service } = await open(t);
+  const mounts = Object.entries(SOURCES).flatMap(([kind, sources]) =>
+    sources.map((source, index) => ({ kind, source, target: `/${kind}${index}` })),
+  );
+  const others = ['./site:/site:ro', './key:/key:ro', '/run/a.sock:/socket', '/dev/null:/device'];
+  const volumes = [...mounts.map(({ source, target }) => source + target), ...others];
+  await checkout(FILES).deploy({ volumes, tmpfs: ['/tmpfs', '/options:exec'] }, VOLUMES);
+  const task = Task.create({ ...claimantOfSlot(service(), 1), id: 'task' });
+  const spec = containerOf(service().spec);
+  const files = spec.secrets.map(({ target }) => ({
+    kind: 'secret' as const,
+    target: target?.value.name ?? '',
+    uid: 0,
+    gid: 0,
+    mode: 0o644,
+    data: Buffer.from('a'),
+  }));
+  const parts = { files: new TaskFiles('a', root), keptFiles: new KeptFiles(join(root, 'kept')) };
+  const { HostConfig, Volumes } = containerSettings(
+    task,
+    spec,
+    writeFileMounts(parts, task, spec, files),
+    48,
+  );
+  const { Mounts = [], Binds = [], Tmpfs } = HostConfig ?? assert.fail();
+  const writable = [
+    ...Mounts.flatMap(({ Target, ReadOnly }) => (ReadOnly === true ? [] : Target)),
+    ...Binds.filter((text) => !/:ro\b/.test(text)).map((text) => text.split(':')[1]),
+    ...Object.keys({ ...Tmpfs, ...Volumes }),
+  ];
+  const known = possibleDataUses(task).filter(({ writes }) => writes);
+  assert.deepEqual(
+    Object.fromEntries(
+      writable.map((target) => [target, known.find((use) => use.target === target)?.kind]),
+    ),
+    {
+      ...Object.fromEntries(mounts.map(({ target, kind }) => [target, kind])),
+      // The exceptions: nothing that is written there outlasts the container.
+      '/socket': undefined,
+      '/device': undefined,
+      '/tmpfs': undefined,
+      '/options': undefined,
+    },
+  );
+});
