@@ -9,8 +9,16 @@ import type { Bench } from './kit/bench.ts';
 import { HEADLINE, type Plan, planOf, SHAPE_NAMES } from './tasks/plan.ts';
 import { play } from './tasks/play.ts';
 
-const UP: Plan = { ...HEADLINE, like: 'docker', network: false, detail: true, replicas: 1 };
-const ALL: Plan = { ...UP, report: 'each', shapes: SHAPE_NAMES.filter((name) => name !== 'grow') };
+const SHAPES = SHAPE_NAMES.filter((name) => name !== 'drain' && name !== 'failover');
+const UP: Plan = {
+  ...HEADLINE,
+  report: 'last',
+  like: 'docker',
+  network: false,
+  detail: true,
+  replicas: 1,
+};
+const ALL: Plan = { ...UP, report: 'each', shapes: SHAPES.filter((name) => name !== 'grow') };
 const GROW: Plan = { ...UP, shapes: ['grow'], workers: 1000, processes: 2 };
 
 const ofWorkers = (plan: Plan): readonly Plan[] =>
@@ -22,7 +30,7 @@ const ofWorkers = (plan: Plan): readonly Plan[] =>
   }));
 
 const PLANS: Readonly<Record<'tiny' | 'short' | 'full', readonly Plan[]>> = {
-  tiny: [{ ...ALL, tasks: [60], workers: 10, shapes: SHAPE_NAMES, once: SHAPE_NAMES }],
+  tiny: [{ ...ALL, tasks: [60], workers: 10, shapes: SHAPES, once: SHAPES }],
   short: [
     { ...ALL, tasks: [2000] },
     { ...UP, tasks: [100_000], workers: 1000, processes: 2, rounds: 2 },

@@ -7,17 +7,20 @@
  */
 import type { Bench } from './kit/bench.ts';
 import { HEADLINE, type Plan, planOf } from './tasks/plan.ts';
-import { play } from './tasks/play.ts';
+import { playAll } from './tasks/play.ts';
 
 const NETWORKED: Plan = { ...HEADLINE, like: 'docker', docker: true, floor: true };
 const PLAIN: Plan = { ...NETWORKED, network: false };
 const EACH: Plan = { ...PLAIN, report: 'each' };
+const UPDATED: Plan = { ...NETWORKED, tasks: [1000], shapes: ['one', 'update'] };
+const BOTH_WAYS: readonly Plan[] = [UPDATED, { ...UPDATED, report: 'each' }];
 
 const TINY = { tasks: [50], workers: 5, rounds: 1, once: ['one'] } as const;
 const PLANS: Readonly<Record<'tiny' | 'short' | 'full', readonly Plan[]>> = {
   tiny: [NETWORKED, EACH].map((plan) => ({ ...plan, ...TINY })),
-  short: [NETWORKED, PLAIN, EACH],
+  short: BOTH_WAYS,
   full: [
+    ...BOTH_WAYS,
     { ...NETWORKED, shapes: ['one', 'many', 'update'] },
     { ...PLAIN, tasks: [5000, 20_000] },
     EACH,
@@ -28,9 +31,9 @@ const PLANS: Readonly<Record<'tiny' | 'short' | 'full', readonly Plan[]>> = {
 
 export const bench: Bench = {
   about: "Docker's swarm manager and Skein's under the same services and simulated workers",
+  hasTable: true,
   async run(session) {
     const { args } = session;
-    for (const plan of args.length > 0 ? [planOf(args, NETWORKED)] : session.pick(PLANS))
-      await play(session, plan);
+    await playAll(session, args.length > 0 ? [planOf(args, NETWORKED)] : session.pick(PLANS));
   },
 };

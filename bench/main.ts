@@ -20,6 +20,7 @@ const USAGE = `Usage:
 
   --full       all sizes
   --tiny       only checks that a benchmark runs
+  --verbose    prints every figure and its goal, beside the table
   --json FILE  appends the results as JSON lines
   --out DIR    the report's directory
 
@@ -30,6 +31,7 @@ const OPTIONS = {
   help: { type: 'boolean', short: 'h', default: false },
   full: { type: 'boolean', default: false },
   tiny: { type: 'boolean', default: false },
+  verbose: { type: 'boolean', default: false },
   json: { type: 'string' },
   out: { type: 'string', default: 'bench-results' },
   /** Passed on to the benchmark, among its arguments. */
@@ -69,9 +71,11 @@ async function list(): Promise<number> {
 async function runHere(bench: string): Promise<number> {
   const load = BENCHES[bench];
   if (load === undefined) throw new Error(`no such benchmark: ${bench}`);
-  const session = openSession({ bench, size, args, json: values.json });
+  const { run, hasTable = false } = (await load()).bench;
+  const printsFigures = !hasTable || values.verbose || args.includes('--detail');
+  const session = openSession({ bench, size, args, json: values.json, printsFigures });
   try {
-    await (await load()).bench.run(session);
+    await run(session);
     return Number(process.exitCode ?? 0);
   } catch (error) {
     if (!(error instanceof CannotRun)) throw error;
@@ -85,6 +89,7 @@ const ignore = (): void => undefined;
 async function runApart(bench: string, json: string | undefined): Promise<number> {
   process.stdout.write(`== ${bench}, ${size}\n`);
   const options = size === 'short' ? [] : [`--${size}`];
+  if (values.verbose) options.push('--verbose');
   const to = json === undefined ? [] : ['--json', json];
   const file = fileURLToPath(import.meta.url);
   const command = ['--expose-gc', file, '--here', ...options, ...to, '--', bench, ...args];

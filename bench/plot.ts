@@ -10,15 +10,15 @@ import { dirname } from 'node:path';
 import type { Bench, Session } from './kit/bench.ts';
 import { type Line, linePlot } from './kit/line-plot.ts';
 import { median } from './kit/stats.ts';
-import { HEADLINE, type Plan, planOf } from './tasks/plan.ts';
-import { play, type Result } from './tasks/play.ts';
+import { conditionsOf, HEADLINE, type Plan, planOf } from './tasks/plan.ts';
+import { playAll, type Result } from './tasks/play.ts';
 
 /** The first size also warms the managers up, so it is not the smallest. */
-const SHORT: Plan = { ...HEADLINE, tasks: [2000, 500, 1000, 5000, 10_000], rounds: 1 };
+const SHORT: Plan = { ...HEADLINE, tasks: [1000, 250, 2000], like: 'docker', docker: true };
 
 function lineOf(label: string, side: string, results: readonly Result[]): Line {
   const points = results.flatMap(({ tasks, isFirst, sides }) => {
-    const times = sides.get(side)?.map(({ deliveredMs }) => deliveredMs);
+    const times = sides.get(side)?.map(({ wallMs }) => wallMs);
     return isFirst || times === undefined ? [] : { x: tasks, y: median(times) };
   });
   return { label, points: points.toSorted((a, b) => a.x - b.x) };
@@ -30,19 +30,21 @@ async function run(session: Session): Promise<void> {
   const defaults = session.pick<Plan>({
     tiny: { ...SHORT, tasks: [4, 8], workers: 2, once: ['one'] },
     short: SHORT,
-    full: { ...SHORT, tasks: [...SHORT.tasks, 20_000], rounds: 3 },
+    full: { ...SHORT, tasks: [...SHORT.tasks, 5000, 10_000] },
   });
   const plan = planOf(session.args.slice(Number(hasFile)), defaults);
-  const paired = await play(session, { ...plan, like: 'docker', docker: true });
-  const own = await play(session, { ...plan, like: 'skein', docker: false });
-  const lines = [
-    lineOf("Docker's manager", 'docker', paired),
-    lineOf('Skein, with Skein-like workers', 'skein', own),
-    lineOf('Skein, with Docker-like workers', 'skein', paired),
-  ];
+  const ways = new Map<string, Plan>([
+    ['reports in batches', { ...plan, report: 'batched' }],
+    ['a call for each state', { ...plan, report: 'each' }],
+  ]);
+  const results = await playAll(session, [...ways.values()]);
+  const lines = [...ways].flatMap(([way, each]) => {
+    const own = results.filter(({ conditions }) => conditions === conditionsOf(each));
+    return [lineOf(`Docker, ${way}`, 'docker', own), lineOf(`Skein, ${way}`, 'skein', own)];
+  });
   const svg = linePlot({
     title: 'Time from service create to RUNNING, with a network and a published port',
-    xLabel: `Tasks, on ${plan.workers} simulated workers (both axes are logarithmic)`,
+    xLabel: `Tasks, on ${plan.workers} simulated workers (medians of ${plan.rounds} rounds; both axes are logarithmic)`,
     yText: (ms) => `${Number((ms / 1000).toPrecision(2))} s`,
     lines: lines.filter(({ points }) => points.length > 0),
   });
@@ -53,6 +55,7 @@ async function run(session: Session): Promise<void> {
 
 export const bench: Bench = {
   about: "a plot of time against the number of tasks, beside Docker's manager [FILE]",
+  hasTable: true,
   onRequest: true,
   run,
 };

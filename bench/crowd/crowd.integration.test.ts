@@ -139,11 +139,11 @@ test('a Skein-like worker opens the streams and the link of a real one, and make
   await mesh.bridge({ networkId: 'network', gateway: '', subnet: '', tunnel: '', device: '' });
 
   const simulated = await CrowdWorker.start({
-    address: ofCrowd.address,
+    managers: [ofCrowd.address],
     credentials,
     number: 1,
     like: 'skein',
-    report: 'last',
+    report: 'batched',
     returns: 'skein',
     tally: new Tally(),
     pace: new Pace(0, REAL_TURNS),

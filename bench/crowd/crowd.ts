@@ -22,6 +22,8 @@ const JOIN_TIMEOUT_MS = 300_000;
 export type CrowdOptions = {
   /** `host:port` of the manager. */
   readonly address: string;
+  /** Addresses of the other managers. The workers spread over all managers. */
+  readonly followers?: readonly string[];
   readonly membership: Membership;
   readonly workers: number;
   readonly processes?: number;
@@ -99,13 +101,13 @@ export class Crowd implements AsyncDisposable {
   /** Resolves when all workers are registered. */
   static async join(options: CrowdOptions): Promise<Crowd> {
     const { address, membership, workers, processes = 1, report, returns = false } = options;
-    const { like = 'docker' } = options;
+    const { like = 'docker', followers = [] } = options;
     const crowd = new Crowd(processes);
     try {
       const firstOf = (i: number): number => Math.floor((i * workers) / processes);
       await crowd.#each((i) => {
         const share = { first: firstOf(i), count: firstOf(i + 1) - firstOf(i) };
-        return { t: 'join', address, membership, ...share, like, report, returns };
+        return { t: 'join', address, followers, membership, ...share, like, report, returns };
       }, JOIN_TIMEOUT_MS);
       return crowd;
     } catch (error) {

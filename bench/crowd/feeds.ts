@@ -57,14 +57,14 @@ const LINK_SERVICES = (
 ).map((service) => implement(service, {}));
 
 export function openLink(
-  address: string,
+  managers: readonly string[],
   identity: NodeIdentity,
   reconnectWindowMs: () => number,
 ): ManagerLinks {
   const { randBelow } = realEnv;
   const options = { services: LINK_SERVICES, identity: () => identity, reconnectWindowMs };
   const links = new ManagerLinks({ ...options, randBelow, log });
-  links.setManagers([address]);
+  links.setManagers(managers);
   return links;
 }
 

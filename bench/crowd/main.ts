@@ -19,7 +19,7 @@ Error.stackTraceLimit = 0;
 /** Joins at the same time: more would only queue for the manager's handshakes. */
 const JOINS_AT_ONCE = 10;
 /** How often counts are told: often enough to time a task by them, or the return of all. */
-const COUNTS_PERIOD_MS = { stays: 10, returns: 100 } as const;
+const COUNTS_PERIOD_MS = { tasks: 10, returns: 100 } as const;
 
 const notify = (message: FromCrowd): void => void process.send?.(message);
 const failed = (error: unknown): void =>
@@ -59,15 +59,16 @@ function reportCounts(periodMs: number): void {
 }
 
 async function join(order: Extract<ToCrowd, { t: 'join' }>): Promise<void> {
-  const { address, membership, like, report, returns } = order;
+  const { address, followers, membership, like, report, returns } = order;
   if (returns !== 'skein' && like !== 'skein') tls.DEFAULT_ECDH_CURVE = ENGINE_CURVES;
-  reportCounts(returns === false ? COUNTS_PERIOD_MS.stays : COUNTS_PERIOD_MS.returns);
+  const timesTasks = returns === false || followers.length > 0;
+  reportCounts(timesTasks ? COUNTS_PERIOD_MS.tasks : COUNTS_PERIOD_MS.returns);
   const nextIdentity = await identities(address, membership);
   const numbers = Array.from({ length: order.count }, (_, i) => order.first + i).values();
   const joinNext = async (): Promise<void> => {
     for (const number of numbers) {
       const credentials = await nextIdentity();
-      const own = { address, credentials, number, like, report, returns };
+      const own = { managers: [address, ...followers], credentials, number, like, report, returns };
       workers.push(await CrowdWorker.start({ ...own, tally, pace, onError: failed }));
     }
   };

@@ -2,10 +2,12 @@
 import type { Credentials } from '../../src/main/rpc/listener.ts';
 
 /**
- * `each`: the five states of a container on its way up, a call for each, as a stock engine does it;
- * `last`: only the state that a task reaches, and all that have gathered in one call.
+ * - `batched`: as a Skein worker, the states in which a task waits for its container, with all that are due in one call.
+ * - `each`: as a Docker Engine, all five states of a start, with a call for each.
+ * - `last`: only the final state, in batches. No real worker reports so little, but it fills a large cluster quickly.
  */
-export type ReportMode = 'each' | 'last';
+export const REPORT_MODES = ['batched', 'each', 'last'] as const;
+export type ReportMode = (typeof REPORT_MODES)[number];
 
 /** Whether a worker makes the calls of a Docker Engine, or also those of a Skein worker. */
 export type WorkerKind = 'docker' | 'skein';
@@ -34,6 +36,7 @@ export type Traffic = {
 
 /** What one worker runs. */
 export type Holdings = {
+  readonly hostname: string;
   /** Running tasks, by service ID. */
   readonly counts: ReadonlyMap<string, number>;
   readonly addresses: readonly { readonly address: string; readonly isIngress: boolean }[];
@@ -53,6 +56,7 @@ export type ToCrowd =
   | {
       readonly t: 'join';
       readonly address: string;
+      readonly followers: readonly string[];
       readonly membership: Membership;
       /** The number of the first worker. */
       readonly first: number;

@@ -4,6 +4,7 @@
  * every task once more.
  */
 import { TaskState } from '../../src/shared/wire/gen/types.ts';
+import { isLocal, nextAction } from '../../src/workers/tasks/core/decide.ts';
 import type { ReportMode } from './messages.ts';
 import { type Report, type ServiceFacts, type TaskAssignment, writeReports } from './wire.ts';
 
@@ -15,6 +16,12 @@ const UP = [
   TaskState.STARTING,
   TaskState.RUNNING,
 ] as const;
+
+/** A Skein worker leaves such a state at once, so the next one replaces it before a report is sent. */
+function isTransient(state: TaskState, desired: TaskState): boolean {
+  const action = nextAction(state, desired);
+  return action !== undefined && isLocal(action);
+}
 
 /** Statuses in one call: well below a manager's limit of 4 MiB. */
 const REPORTS_MAX = 2000;
@@ -119,9 +126,10 @@ export class Reports {
     if (state > TaskState.RUNNING) return undefined;
     if (desired === TaskState.FAILED) return TaskState.FAILED;
     if (desired >= TaskState.SHUTDOWN) return TaskState.SHUTDOWN;
-    if (this.#options.mode === 'last')
-      return UP.findLast((step) => step > state && step <= desired);
-    return UP.find((step) => step > state && step <= desired);
+    const { mode } = this.#options;
+    const ahead = UP.filter((step) => step > state && step <= desired);
+    if (mode === 'batched') return ahead.find((step) => !isTransient(step, desired));
+    return mode === 'each' ? ahead[0] : ahead.at(-1);
   }
 
   async #pump(session: ReportSession): Promise<void> {
@@ -138,7 +146,7 @@ export class Reports {
 
   /** What the next call tells of. */
   #take(): readonly HeldTask[] {
-    if (this.#options.mode === 'last') return this.#queue.splice(0, REPORTS_MAX);
+    if (this.#options.mode !== 'each') return this.#queue.splice(0, REPORTS_MAX);
     const first = this.#queue.shift();
     return first === undefined ? [] : [first];
   }

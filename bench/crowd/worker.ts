@@ -29,8 +29,8 @@ import type { Tally } from './tally.ts';
 import { readAssignments, type TaskAssignment } from './wire.ts';
 
 export type WorkerOptions = {
-  /** `host:port`. */
-  readonly address: string;
+  /** Each as `host:port`. Every attempt at a session goes to the next one. */
+  readonly managers: readonly string[];
   readonly credentials: Credentials;
   /** Unique in the crowd, from 0. */
   readonly number: number;
@@ -70,6 +70,7 @@ export class CrowdWorker {
   #feeds: Feeds | undefined;
   #session: CrowdSession | undefined;
   #sessionId = '';
+  #attempts = 0;
 
   private constructor(options: WorkerOptions) {
     const { tally, credentials, number, like } = options;
@@ -97,7 +98,7 @@ export class CrowdWorker {
         void worker.#follow(await worker.#open());
         const identity = worker.#identity;
         const windowMs = (): number => worker.#backoff.windowMs;
-        worker.#link = identity && openLink(options.address, identity, windowMs);
+        worker.#link = identity && openLink(options.managers, identity, windowMs);
         return worker;
       } catch (error) {
         if (attempt === FIRST_ATTEMPTS_MAX) throw error;
@@ -114,6 +115,7 @@ export class CrowdWorker {
     const byService = Map.groupBy(running, ({ service }) => service.id);
     const attachments = running.flatMap(({ bytes }) => (bytes ? Task.decode(bytes).networks : []));
     return {
+      hostname: this.#description.hostname,
       counts: new Map(Array.from(byService, ([id, tasks]) => [id, tasks.length])),
       addresses: attachments.flatMap(({ network, addresses }) =>
         addresses.map((address) => ({ address, isIngress: network?.spec.ingress === true })),
@@ -144,7 +146,9 @@ export class CrowdWorker {
 
   /** Opens a session; the promise within tells why it ended. */
   async #open(): Promise<{ readonly ended: Promise<never> }> {
-    const { address, credentials, tally, pace, returns, like, number } = this.#options;
+    const { managers, credentials, tally, pace, returns, like, number } = this.#options;
+    const address = managers[(number + this.#attempts) % managers.length]!;
+    this.#attempts += 1;
     await pace.turn();
     this.#stop.signal.throwIfAborted();
     const session = new CrowdSession({

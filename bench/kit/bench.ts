@@ -64,5 +64,7 @@ export type Bench = {
   readonly environment?: Readonly<Record<string, string>>;
   /** Too long for a run of all benchmarks: it runs only when it is named. */
   readonly onRequest?: boolean;
+  /** It prints a table of its results, so the single figures are printed only with `--verbose`. */
+  readonly hasTable?: boolean;
   readonly run: (session: Session) => Promise<void>;
 };

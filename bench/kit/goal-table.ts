@@ -1,7 +1,7 @@
 /** The table of all goals: what was measured of each, and whether that keeps it. */
 import type { GoalRow } from './goals.ts';
 import { goalText, isKept, type FigureLine } from './lines.ts';
-import { short } from './stats.ts';
+import { inUnit, short } from './stats.ts';
 
 export type Judged = {
   readonly row: GoalRow;
@@ -23,7 +23,7 @@ export function judge(row: GoalRow, figures: readonly FigureLine[]): Judged {
   const worst = 'atLeast' in row.goal ? least : greatest;
   const where = about.find(({ value }) => value === worst)?.scenario;
   const of = about.length === 1 ? '' : `, worst of ${about.length}: ${where}`;
-  return judged(row, worst, `${short(worst)} ${row.unit}${of}`);
+  return judged(row, worst, `${inUnit(worst, row.unit)} ${row.unit}${of}`);
 }
 
 type Value = { readonly scenario: string; readonly value: number };

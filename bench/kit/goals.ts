@@ -108,12 +108,27 @@ function besideDocker(): GoalRow[] {
   ];
 }
 
+function aSmallDeploy(): GoalRow {
+  return {
+    work: "a small deploy beside ten times the services: the manager's CPU",
+    goal: { atMost: 2 },
+    bench: 'deploy',
+    scenario: /^stack deploy beside 100 services/,
+    side: 'tenfold / this',
+    metric: 'cpu',
+    unit: 'x',
+    command: 'deploy',
+  };
+}
+
 function aLargeCluster(): GoalRow {
   return {
     work: "100,000 tasks on 1,000 workers: the main thread's CPU over that of c30df389",
     goal: { atMost: 0.8 },
     bench: 'cluster',
-    scenario: exactly('one service: 100000 tasks, 1000 Docker-like workers, no network'),
+    scenario: exactly(
+      'one service: 100000 tasks, 1000 Docker-like workers, no network, final states only',
+    ),
     side: 'skein / base',
     metric: 'main',
     unit: 'x',
@@ -125,7 +140,7 @@ function aMillion(): GoalRow[] {
   const from = {
     bench: 'cluster',
     scenario:
-      /^one service: 1000000 tasks, 1000 Docker-like workers, no network(?:, first round)?$/,
+      /^one service: 1000000 tasks, 1000 Docker-like workers, no network, final states only(?:, first round)?$/,
     command: 'cluster -- --tasks 1000000 --workers 1000 --processes 2 --report last --shapes one',
   };
   const work = 'a million tasks RUNNING on 1,000 workers';
@@ -179,19 +194,21 @@ function flatness(): GoalRow[] {
     {
       ...from,
       work: 'cost a task, from none to 1k to 1M on 1,000 workers: dearest over cheapest',
-      scenario: /^one service: 10+ tasks, 1000 Docker-like workers, no network$/,
+      scenario: /^one service: 10+ tasks, 1000 Docker-like workers, no network, final states only$/,
       figures: 4,
     },
     {
       ...from,
       work: 'cost a task of 10,000 more beside 1k to 1M, on 1,000 workers: dearest over cheapest',
-      scenario: /^more beside them: 10+ tasks, 1000 Docker-like workers, no network$/,
+      scenario:
+        /^more beside them: 10+ tasks, 1000 Docker-like workers, no network, final states only$/,
       figures: 4,
     },
     {
       ...from,
       work: 'cost a task that is reported in batches, 10 to 5,000 workers: dearest over cheapest',
-      scenario: /^one service: 50000 tasks, \d+ Docker-like workers, no network$/,
+      scenario:
+        /^one service: 50000 tasks, \d+ Docker-like workers, no network, final states only$/,
       figures: 4,
     },
     {
@@ -343,6 +360,7 @@ export const GOALS: readonly GoalRow[] = [
   ...networked(),
   ...besideDocker(),
   ...PEER_TARGETS,
+  aSmallDeploy(),
   aLargeCluster(),
   ...aMillion(),
   ...flatness(),
@@ -360,7 +378,7 @@ export const GOALS: readonly GoalRow[] = [
 export const goalOf = ({ scenario, side, metric, unit }: Omit<Label, 'goal'>): Goal | undefined =>
   GOALS.find(
     (row) =>
-      ['tasks', 'compare', 'cluster'].includes(row.bench) &&
+      ['tasks', 'compare', 'cluster', 'deploy'].includes(row.bench) &&
       row.scenario.test(scenario) &&
       (row.side ?? 'skein') === side &&
       row.metric === metric &&

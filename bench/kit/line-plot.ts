@@ -12,11 +12,11 @@ export type LinePlot = {
   readonly lines: readonly Line[];
 };
 
-const AREA = { left: 64, right: 680, top: 70, bottom: 370 } as const;
+const AREA = { left: 64, right: 680, top: 84, bottom: 370 } as const;
 const SIZE = { width: 760, height: 420 } as const;
 const INK = '#7b838c';
-const COLOURS = ['#d9730d', '#2f81f7', '#1f9d6b'] as const;
-const DASHES = ['none', 'none', '6 4'] as const;
+const COLOURS = ['#d9730d', '#2f81f7'] as const;
+const DASHES = ['none', 'none', '6 4', '6 4'] as const;
 
 const text = (x: number, y: number, anchor: string, words: string): string =>
   `<text x="${x}" y="${y}" text-anchor="${anchor}">${words}</text>`;
@@ -35,6 +35,17 @@ function ticksAround(values: readonly number[]): readonly number[] {
   return all.slice(Math.max(0, first), all.findIndex((tick) => tick >= Math.max(...values)) + 1);
 }
 
+/** Moves labels down until none covers another. */
+function apart(heights: readonly number[]): readonly number[] {
+  const moved = [...heights];
+  let free = 0;
+  for (const [i, height] of [...heights.entries()].toSorted(([, a], [, b]) => a - b)) {
+    moved[i] = Math.max(height, free);
+    free = moved[i] + 14;
+  }
+  return moved;
+}
+
 export function linePlot({ title, xLabel, yText, lines }: LinePlot): string {
   const { left, right, top, bottom } = AREA;
   const all = lines.flatMap(({ points }) => points);
@@ -49,20 +60,18 @@ export function linePlot({ title, xLabel, yText, lines }: LinePlot): string {
     ...xs.map((tick) => text(x(tick), bottom + 20, 'middle', tick.toLocaleString('en'))),
     text((left + right) / 2, bottom + 42, 'middle', xLabel),
   ];
-  let endY = 0;
+  const ends = apart(lines.map(({ points }) => y(points.at(-1)?.y ?? 0) + 4));
   const drawn = lines.flatMap(({ label, points }, i) => {
     const colour = COLOURS[i % COLOURS.length];
     const stroke = `fill="none" stroke="${colour}" stroke-width="2.5" stroke-dasharray="${DASHES[i % DASHES.length]}"`;
-    const legendX = lines.slice(0, i).reduce((at, line) => at + 56 + 7 * line.label.length, 8);
+    const [legendX, legendY] = [left + 280 * Math.floor(i / 2), 40 + 20 * (i % 2)];
     const last = points.at(-1)?.y ?? 0;
-    // Close lines must not print their last values over each other.
-    endY = Math.abs(y(last) + 4 - endY) < 14 ? endY + 14 : y(last) + 4;
     return [
-      `<path d="M${legendX} 42h24" ${stroke}/>`,
-      text(legendX + 30, 46, 'start', label),
+      `<path d="M${legendX} ${legendY}h24" ${stroke}/>`,
+      text(legendX + 30, legendY + 4, 'start', label),
       `<path d="M${points.map((point) => `${x(point.x)} ${y(point.y)}`).join('L')}" ${stroke}/>`,
       ...points.map((p) => `<circle cx="${x(p.x)}" cy="${y(p.y)}" r="3.5" fill="${colour}"/>`),
-      `<g fill="${colour}">${text(right + 10, endY, 'start', yText(last))}</g>`,
+      `<g fill="${colour}">${text(right + 10, ends[i]!, 'start', yText(last))}</g>`,
     ];
   });
   return [

@@ -10,7 +10,7 @@ import {
   type RunLine,
 } from './lines.ts';
 import { barPlot } from './plot.ts';
-import { quantile, short } from './stats.ts';
+import { quantile, inUnit, short } from './stats.ts';
 
 /** Files by name: `report.md`, and the plots that it shows. */
 export function report(lines: readonly Line[]): Map<string, string> {
@@ -125,8 +125,8 @@ function table(figures: readonly FigureLine[]): string[] {
       line.scenario,
       line.side,
       line.metric,
-      `${short(line.median)} ${line.unit}`,
-      `${short(line.min)} to ${short(line.max)}`,
+      `${inUnit(line.median, line.unit)} ${line.unit}`,
+      `${inUnit(line.min, line.unit)} to ${inUnit(line.max, line.unit)}`,
       line.othersCores === null ? '' : line.othersCores.toFixed(2),
       kept === undefined ? goal : `${goal} ${kept ? 'kept' : '**missed**'}`,
     ];

@@ -3,7 +3,7 @@ import { appendFileSync } from 'node:fs';
 import type { Comparison, Goal, Label, Session, Side, Size } from './bench.ts';
 import { figure, goalText, keeps, type Line } from './lines.ts';
 import { commit, machine, watchMachine } from './machine.ts';
-import { short } from './stats.ts';
+import { inUnit } from './stats.ts';
 
 export type SessionOptions = {
   readonly bench: string;
@@ -11,6 +11,7 @@ export type SessionOptions = {
   readonly args: readonly string[];
   /** Where JSON lines are appended, if anywhere. */
   readonly json: string | undefined;
+  readonly printsFigures: boolean;
 };
 
 /** The kernel counts a thread's time in steps of some milliseconds: less than this says nothing. */
@@ -23,7 +24,7 @@ function note(text: string): void {
   process.stdout.write(`${text}\n`);
 }
 
-export function openSession({ bench, size, args, json }: SessionOptions): Session {
+export function openSession({ bench, size, args, json, printsFigures }: SessionOptions): Session {
   const write = (line: Line): void => {
     if (json !== undefined) appendFileSync(json, `${JSON.stringify(line)}\n`);
   };
@@ -32,11 +33,13 @@ export function openSession({ bench, size, args, json }: SessionOptions): Sessio
     const line = figure(bench, label, samples, others ?? sinceLast.othersCores());
     sinceLast = watchMachine();
     write(line);
-    const goal = line.goal === undefined ? '' : `  goal ${goalText(line.goal, short)}`;
+    if (!printsFigures) return;
+    const text = (value: number): string => inUnit(value, label.unit);
+    const goal = line.goal === undefined ? '' : `  goal ${goalText(line.goal, text)}`;
     const missed = keeps(line) === false ? ' MISSED' : '';
     const noise = line.othersCores === null ? '' : `  others ${line.othersCores.toFixed(2)} cores`;
-    const spread = samples.length > 1 ? ` (${short(line.min)} to ${short(line.max)})` : '';
-    const range = `${short(line.median)}${spread} ${label.unit}`;
+    const spread = samples.length > 1 ? ` (${text(line.min)} to ${text(line.max)})` : '';
+    const range = `${text(line.median)}${spread} ${label.unit}`;
     process.stdout.write(
       `  ${label.side.padEnd(18)} ${label.metric.padEnd(9)} ${range}${noise}${goal}${missed}\n`,
     );
@@ -44,7 +47,7 @@ export function openSession({ bench, size, args, json }: SessionOptions): Sessio
   write({ t: 'run', bench, size, at: new Date().toISOString(), commit: commit(), ...machine() });
   let lastScenario = '';
   const open = (scenario: string): void => {
-    if (scenario !== lastScenario) note(scenario);
+    if (printsFigures && scenario !== lastScenario) note(scenario);
     lastScenario = scenario;
   };
   return {

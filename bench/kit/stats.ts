@@ -40,6 +40,12 @@ export function short(value: number): string {
   return figures(value);
 }
 
+/** As `short`, but a unit that has a prefix gets no second one: `1,250` ms. */
+export function inUnit(value: number, unit: string): string {
+  const isWrittenOut = /^(?:[mun]s|[kKMG]i?B)\b/.test(unit) && Math.abs(value) >= 1000;
+  return isWrittenOut ? Math.round(value).toLocaleString('en') : short(value);
+}
+
 function figures(value: number): string {
   const size = Math.abs(value);
   if (size >= 100 || Number.isInteger(value)) return value.toFixed(0);

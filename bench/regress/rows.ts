@@ -13,6 +13,9 @@ export const ROWS = [
   'networked',
   'many',
   'update',
+  'serial',
+  'drain',
+  'managers',
   'batched',
   'each',
   'assign',
@@ -77,11 +80,19 @@ export function rowsOf(sizes: Sizes): Readonly<Record<RowName, Row>> {
   const [, workers, all] = /^(\d+)x(\d+)$/.exec(shape) ?? [];
   if (all === undefined)
     throw new CannotRun(`--shape takes WORKERSxTASKS, such as 1000x100000, not "${shape}"`);
-  const large = { ...plain, workers: Number(workers), processes: isTiny ? 1 : 2 };
+  const large: Plan = {
+    ...plain,
+    report: 'last',
+    workers: Number(workers),
+    processes: isTiny ? 1 : 2,
+  };
   return {
     networked: starts('one', networked, tasks, isTiny),
     many: starts('many', networked, tasks, isTiny),
     update: starts('update', networked, tasks, isTiny),
+    serial: starts('update', { ...networked, parallelism: 1 }, networked.workers, isTiny),
+    drain: starts('drain', networked, tasks, isTiny),
+    managers: starts('one', { ...networked, managers: 3 }, tasks, isTiny),
     batched: starts('one', plain, tasks, isTiny),
     each: starts('one', { ...plain, report: 'each' }, tasks, isTiny),
     assign: starts('one', large, Number(all), isTiny),

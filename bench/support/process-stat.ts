@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { existsSync, readFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { clockMs } from '../crowd/messages.ts';
+import { sum } from '../kit/stats.ts';
 
 /** Linux counts processor time in these. */
 const TICKS_PER_SECOND = 100;
@@ -30,6 +31,16 @@ export type Usage = {
   readonly writtenBytes: number;
 };
 
+/** The usage of several processes together. */
+export function usageOf(stats: readonly ProcessStat[]): Usage {
+  const all = stats.map((stat) => stat.usage());
+  return {
+    threads: new Map(all.flatMap(({ threads }) => [...threads])),
+    cpuMs: sum(all.map(({ cpuMs }) => cpuMs)),
+    writtenBytes: sum(all.map(({ writtenBytes }) => writtenBytes)),
+  };
+}
+
 /** CPU milliseconds between two readings, by thread name. */
 export function cpuByThread(before: Usage, after: Usage): ReadonlyMap<string, number> {
   const used = new Map<string, number>();
@@ -45,12 +56,14 @@ export function cpuByThread(before: Usage, after: Usage): ReadonlyMap<string, nu
 }
 
 export class ProcessStat {
+  readonly pid: number;
   readonly #folder: string;
   /** What it uses at most when it has nothing to do, in cores. */
   idleCores = IDLE_CORES;
 
   constructor(pid: number | undefined) {
     assert(pid !== undefined, 'the process did not start');
+    this.pid = pid;
     this.#folder = `/proc/${pid}`;
   }
 

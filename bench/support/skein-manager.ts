@@ -5,13 +5,14 @@ import { closeSync, openSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve as resolvePath } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import type { NetworkSpec } from '../../src/shared/wire/gen/specs.ts';
-import { NodeRole } from '../../src/shared/wire/gen/types.ts';
+import type { NetworkSpec, NodeSpecAvailability } from '../../src/shared/wire/gen/specs.ts';
+import { type ManagerStatus, NodeRole } from '../../src/shared/wire/gen/types.ts';
 import { isAlive } from '../../test/support/run.ts';
 import { Swarm } from '../../test/support/swarm.ts';
 import type { Undo } from '../../test/support/undo.ts';
 import { until } from '../../test/support/until.ts';
 import type { Membership } from '../crowd/messages.ts';
+import { sum } from '../kit/stats.ts';
 import type { FromProbe, ProbeReading, TaskCounts, ToProbe } from './probe-messages.ts';
 import { TURNS_FILE } from './long-turns.ts';
 import { ProcessStat } from './process-stat.ts';
@@ -31,6 +32,8 @@ export type SkeinOptions = {
   readonly undo: Undo;
   /** Another checkout, with its packages installed, whose manager runs instead of this one's. */
   readonly checkout?: string | undefined;
+  /** The leader of the cluster to join. Default: a new cluster. */
+  readonly joins?: SkeinManager;
   readonly flags?: readonly string[];
   /** Stands before the command, such as `nsenter --net=…`. */
   readonly prefix?: readonly string[] | undefined;
@@ -45,21 +48,27 @@ export type SkeinOptions = {
 export class SkeinManager implements Subject {
   readonly name = 'skein';
   readonly stat: ProcessStat;
+  readonly socket: string;
+  /** The `skein` command of its checkout, as a script for Node. */
+  readonly script: string;
   readonly #child: ChildProcess;
   readonly #swarm: Swarm;
   #address = '';
   #membership: Membership | undefined;
 
-  private constructor(child: ChildProcess, swarm: Swarm) {
+  private constructor(child: ChildProcess, swarm: Swarm, socket: string, script: string) {
+    this.socket = socket;
+    this.script = script;
     this.#child = child;
     this.stat = new ProcessStat(child.pid);
     this.#swarm = swarm;
   }
 
-  /** Resolves when it leads. */
+  /** Resolves when it leads, or has joined. */
   static async start(options: SkeinOptions): Promise<SkeinManager> {
     const { directory, host, port, undo, prefix = [], profile, heartbeatMs } = options;
-    const { watchTurns = true, checkout = CHECKOUT } = options;
+    const { watchTurns = true, checkout = CHECKOUT, joins } = options;
+    const script = resolvePath(checkout, 'bin/skein.ts');
     const socket = join(directory, 'control.sock');
     const profiling = profile === undefined ? [] : ['--cpu-prof', `--cpu-prof-dir=${profile}`];
     const [command = '', ...args]: string[] = [
@@ -67,7 +76,7 @@ export class SkeinManager implements Subject {
       process.execPath,
       ...profiling,
       `--import=${pathToFileURL(join(CHECKOUT, 'bench/support/probe.ts')).href}`,
-      resolvePath(checkout, 'bin/skein.ts'),
+      script,
       'manager',
       `--state-dir=${join(directory, 'state')}`,
       `--listen-remote-api=${host}:${port}`,
@@ -80,6 +89,7 @@ export class SkeinManager implements Subject {
       '--publish-addr=none',
       '--listen-mesh=127.0.0.1:0',
       '--hostname=skein-manager',
+      ...(joins === undefined ? [] : await joins.#joinFlags()),
       ...(options.flags ?? []),
     ];
     const logFile = join(directory, 'manager.log');
@@ -95,23 +105,34 @@ export class SkeinManager implements Subject {
     };
     const env =
       profile === undefined ? cached : { ...cached, SKEIN_BENCH_TURNS: join(profile, TURNS_FILE) };
+    const others = joins === undefined ? [] : (await joins.#managers()).map(({ addr }) => addr);
     const child = spawn(command, args, { env, stdio: [...stdio], serialization: 'advanced' });
     closeSync(log);
     undo.add('end the Skein manager', () => child.kill('SIGKILL'));
     const swarm = new Swarm(socket);
     undo.add('close the channel', () => swarm[Symbol.dispose]());
-    const manager = new SkeinManager(child, swarm);
-    await until('the Skein manager leads', START_MS, () => {
+    const manager = new SkeinManager(child, swarm, socket, script);
+    manager.#address = await until('the Skein manager is ready', START_MS, async () => {
       if (child.exitCode !== null) throw new Error(readFileSync(logFile, 'utf8'));
-      return swarm.leads();
+      if (joins === undefined && !(await swarm.leads())) return false;
+      return (await manager.#managers()).find(({ addr }) => !others.includes(addr))?.addr;
     });
     if (heartbeatMs !== undefined) await manager.#setHeartbeat(heartbeatMs);
     const { worker: token } = (await swarm.cluster()).rootCa.joinTokens;
     manager.#membership = { by: 'token', token };
-    // A leader writes the awaited nodes that a client reads, so the workers are left out.
-    const { nodes } = await swarm.control.ListNodes({ filters: { roles: [NodeRole.MANAGER] } });
-    manager.#address = nodes[0]?.managerStatus?.addr ?? '';
     return manager;
+  }
+
+  async #managers(): Promise<ManagerStatus[]> {
+    // A leader writes the awaited nodes that a client reads, so the workers are left out.
+    const filters = { roles: [NodeRole.MANAGER] };
+    const { nodes } = await this.#swarm.control.ListNodes({ filters });
+    return nodes.flatMap(({ managerStatus }) => managerStatus ?? []);
+  }
+
+  async #joinFlags(): Promise<string[]> {
+    const { manager: token } = (await this.#swarm.cluster()).rootCa.joinTokens;
+    return [`--join-addr=${this.#address}`, `--join-token=${token}`];
   }
 
   async #setHeartbeat(periodMs: number): Promise<void> {
@@ -159,8 +180,26 @@ export class SkeinManager implements Subject {
     await this.#swarm.control.RemoveService({ serviceId: id });
   }
 
+  async setAvailability(hostname: string, availability: NodeSpecAvailability): Promise<void> {
+    const { nodes } = await this.#swarm.control.ListNodes({ filters: { names: [hostname] } });
+    const { id } = nodes[0] ?? assert.fail(`there is no node ${hostname}`);
+    // The leader may write the node at the same time.
+    await until(`node ${hostname} is updated`, START_MS, async () => {
+      await this.#swarm.updateNode(id, (spec) => ({ ...spec, availability }));
+      return true;
+    });
+  }
+
+  /** Whether this manager is the leader. */
+  async leads(): Promise<boolean> {
+    return (await this.#managers()).some(({ leader, addr }) => leader && addr === this.#address);
+  }
+
   async running(): Promise<number> {
-    return (await this.counts()).running;
+    const { control } = this.#swarm;
+    const services = (await control.ListServices({})).services.map(({ id }) => id);
+    const { statuses } = await control.ListServiceStatuses({ services });
+    return sum(statuses.map(({ runningTasks }) => runningTasks));
   }
 
   async stored(): Promise<number> {

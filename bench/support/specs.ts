@@ -10,6 +10,8 @@ export type ServiceShape = {
   readonly replicas: number;
   /** Another value is another version of the service. */
   readonly version?: number;
+  /** Tasks that an update replaces at a time. Default: a tenth. */
+  readonly parallelism?: number | undefined;
   /** Makes it a service of a Compose stack, on this network and with this published port. */
   readonly stack?: { readonly networkId: string; readonly port: number } | undefined;
 };
@@ -21,7 +23,7 @@ const NO_DELAY = { seconds: 0, nanos: 0 };
 /** A rolling update replaces a service's tasks in this many batches. */
 const UPDATE_BATCHES = 10;
 
-/** The default subnets hold 253 tasks each, these 262,000. */
+/** Docker's default subnets hold 253 tasks each, these 262,000. */
 export const INGRESS = NetworkSpec.create({
   annotations: { name: 'ingress' },
   driverConfig: { name: 'overlay' },
@@ -34,7 +36,9 @@ export const STACK_NETWORK = NetworkSpec.create({
   ipam: { configs: [{ subnet: '10.128.0.0/14' }] },
 });
 
-export function specOf({ name, replicas, version = 1, stack }: ServiceShape): ServiceSpec {
+export function specOf(shape: ServiceShape): ServiceSpec {
+  const { name, replicas, version = 1, stack } = shape;
+  const { parallelism = Math.ceil(replicas / UPDATE_BATCHES) } = shape;
   const labels = { ...IN_STACK, [IMAGE_LABEL]: IMAGE, [DEFAULTS_LABEL]: COMPOSE_DEFAULTS };
   const container = { image: IMAGE, command: ['sleep', '1000'], env: [`VERSION=${version}`] };
   return ServiceSpec.create({
@@ -45,7 +49,7 @@ export function specOf({ name, replicas, version = 1, stack }: ServiceShape): Se
       restart: { condition: RestartPolicyRestartCondition.ANY, delay: NO_DELAY },
       networks: stack ? [{ target: stack.networkId, aliases: [name] }] : [],
     },
-    update: { parallelism: Math.ceil(replicas / UPDATE_BATCHES), delay: NO_DELAY },
+    update: { parallelism, delay: NO_DELAY },
     ...(stack && { endpoint: { ports: [{ targetPort: 80, publishedPort: stack.port }] } }),
   });
 }

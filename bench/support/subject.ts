@@ -16,7 +16,7 @@ export type Subject = {
   create(shape: ServiceShape): Promise<string>;
   update(id: string, shape: ServiceShape): Promise<void>;
   remove(id: string): Promise<void>;
-  /** Tasks of all services that run, as the manager's own store has it. */
+  /** The running tasks of all services, from the listing that `service ls` uses. */
   running(): Promise<number>;
   /** Tasks in the store, whatever their state. */
   stored(): Promise<number>;

@@ -4,6 +4,7 @@ import type { Holdings } from '../crowd/messages.ts';
 import { check } from './check.ts';
 
 const worker = (hosts: readonly number[], known?: readonly number[]): Holdings => ({
+  hostname: 'worker',
   counts: new Map([['web', hosts.length]]),
   addresses: hosts.flatMap((host) => [
     { address: `10.64.0.${host}/14`, isIngress: true },

@@ -7,12 +7,14 @@ export type Expected = {
   readonly running: number;
   /** Whether each service must be spread evenly. */
   readonly isEven?: boolean;
+  /** Whether the tasks are on many networks, and publish no port. No worker's feed then has all of them. */
+  readonly hasManyNetworks?: boolean;
 };
 
 /** @throws AssertionError unless the workers run what is expected, and the network feed has all of it. */
 export function check(
   workers: readonly Holdings[],
-  { running, isEven = false }: Expected,
+  { running, isEven = false, hasManyNetworks = false }: Expected,
   hasNetwork: boolean,
 ): void {
   const counts = workers.flatMap((worker) => [...worker.counts]);
@@ -26,9 +28,11 @@ export function check(
   }
   const all = workers.flatMap(({ addresses }) => addresses);
   const unique = new Set(all.map(({ address }) => address)).size;
-  // One on the stack's network, and one on the ingress network.
-  const wanted = hasNetwork ? 2 * running : 0;
+  // One on the stack's network, and for a published port one on the ingress network.
+  const perTask = hasManyNetworks ? 1 : 2;
+  const wanted = hasNetwork ? perTask * running : 0;
   assert.deepEqual([all.length, unique], [wanted, wanted], 'addresses, and unique ones');
+  if (hasManyNetworks) return;
   const inStack = all.flatMap(({ address, isIngress }) => (isIngress ? [] : address.split('/', 1)));
   for (const { known, counts: own } of workers) {
     if (known === undefined || own.size === 0) continue;

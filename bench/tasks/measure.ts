@@ -4,8 +4,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { until } from '../../test/support/until.ts';
 import { clockMs, type Traffic } from '../crowd/messages.ts';
 import { sum } from '../kit/stats.ts';
+import { limitCpu } from '../support/cpu-limit.ts';
 import type { ProbeReading } from '../support/probe-messages.ts';
-import { cpuByThread, untilAtRest } from '../support/process-stat.ts';
+import { cpuByThread, untilAtRest, usageOf } from '../support/process-stat.ts';
 import { SkeinManager } from '../support/skein-manager.ts';
 import { check, type Expected } from './check.ts';
 import type { Side } from './sides.ts';
@@ -34,7 +35,7 @@ export type Measured = Pick<Required<Timed>, 'shape' | 'tasks' | 'times'> & {
   readonly wallMs: number;
   /** Until, in addition, the last message has reached its worker. */
   readonly deliveredMs: number;
-  /** Until `toMs`. */
+  /** Of all managers of the cluster, until `toMs`. */
   readonly cpuMs: number;
   readonly threadsMs: ReadonlyMap<string, number>;
   readonly writtenBytes: number;
@@ -60,26 +61,39 @@ export async function poll(what: string, ask: () => Promise<boolean>): Promise<v
   }
 }
 
+/**
+ * Beside Docker's manager, both are asked for the same listing. Otherwise the probe's counter is read, because
+ * listing many services would cost more than some of the measured work.
+ */
+async function countRunning({ manager, plan }: Side): Promise<number> {
+  const usesProbe = !plan.docker && manager instanceof SkeinManager;
+  return usesProbe ? (await manager.counts()).running : manager.running();
+}
+
 /** Runs `act`, which resolves when the workers are done, and waits for the store and then for rest. */
 export async function measure(
-  { name, manager, crowd, plan }: Side,
+  side: Side,
   { shape, tasks, times = 1, sinceService = false, expected }: Timed,
   act: () => Promise<unknown>,
-  isStored = async () => (await manager.running()) === expected.running,
+  isStored = async () => (await countRunning(side)) === expected.running,
 ): Promise<Measured> {
+  const { name, manager, followers, crowd, plan } = side;
   const { stat } = manager;
+  const stats = [stat, ...followers.map((follower) => follower.stat)];
+  const untilAllRest = () => Promise.all(stats.map((each) => untilAtRest(each)));
   const skein = manager instanceof SkeinManager ? manager : undefined;
-  await untilAtRest(stat);
+  await untilAllRest();
   await skein?.reset(sinceService && plan.detail ? 'service' : 'now');
   await crowd.reset();
-  const [before, crowdCpu, fromMs] = [stat.usage(), crowd.cpuSeconds(), clockMs()];
+  using _ = plan.cpuPercent === undefined ? undefined : limitCpu(stat.pid, plan.cpuPercent);
+  const [before, crowdCpu, fromMs] = [usageOf(stats), crowd.cpuSeconds(), clockMs()];
   await act();
   await poll(shape, isStored);
   const wallMs = clockMs() - fromMs;
   const reading = plan.detail ? await skein?.read() : undefined;
-  return until(`${name}'s result of "${shape}" is right`, CHECK_MS + wallMs, async () => {
-    await untilAtRest(stat);
-    const [after, toMs, traffic] = [stat.usage(), clockMs(), await crowd.traffic()];
+  return await until(`${name}'s result of "${shape}" is right`, CHECK_MS + wallMs, async () => {
+    await untilAllRest();
+    const [after, toMs, traffic] = [usageOf(stats), clockMs(), await crowd.traffic()];
     const crowdCpuMs = (crowd.cpuSeconds() - crowdCpu) * 1000;
     const crowdPeakBytes = crowd.peakBytes();
     check(await crowd.holdings(), expected, plan.network);

@@ -1,5 +1,5 @@
-/** What the benchmarks `tasks`, `compare` and `cluster` run, and the flags that they share. */
-import type { ReportMode, WorkerKind } from '../crowd/messages.ts';
+/** What the benchmarks of task assignment run, and the flags that they share. */
+import { REPORT_MODES, type ReportMode, type WorkerKind } from '../crowd/messages.ts';
 import { CannotRun } from '../kit/cannot-run.ts';
 import { count, parseFlags, select } from '../kit/flags.ts';
 
@@ -11,7 +11,9 @@ export const SHAPE_NAMES = [
   'restart',
   'zero',
   'churn',
+  'drain',
   'loss',
+  'failover',
 ] as const;
 export type ShapeName = (typeof SHAPE_NAMES)[number];
 
@@ -20,6 +22,12 @@ export type Plan = {
   /** Each shape runs at each of these sizes. */
   readonly tasks: readonly number[];
   readonly workers: number;
+  /** Managers in each Skein cluster. */
+  readonly managers: number;
+  /** Limits the leader to this percentage of a core while it is measured. */
+  readonly cpuPercent?: number | undefined;
+  /** Tasks that an update replaces at a time. Default: a tenth. */
+  readonly parallelism?: number | undefined;
   /** Processes of the workers. */
   readonly processes: number;
   readonly like: WorkerKind;
@@ -49,13 +57,14 @@ export type Plan = {
 export const HEADLINE: Plan = {
   tasks: [5000],
   workers: 50,
+  managers: 1,
   processes: 1,
   like: 'skein',
-  report: 'last',
+  report: 'batched',
   network: true,
   shapes: ['one'],
   rounds: 3,
-  once: ['loss'],
+  once: ['loss', 'failover'],
   replicas: 50,
   creates: 1,
   docker: false,
@@ -63,11 +72,17 @@ export const HEADLINE: Plan = {
   detail: false,
 };
 
+/** With less, a busy manager cannot be distinguished from an idle one. */
+const CPU_PERCENT_MIN = 20;
+
 const text = { type: 'string' } as const;
 const flag = { type: 'boolean' } as const;
 const OPTIONS = {
   tasks: text,
   workers: text,
+  managers: text,
+  'cpu-percent': text,
+  parallelism: text,
   processes: text,
   like: text,
   report: text,
@@ -88,6 +103,17 @@ function oneOf<T extends string>(name: string, value: string, all: readonly T[])
   throw new CannotRun(`--${name} takes ${all.join(' or ')}, not "${value}"`);
 }
 
+function checkPlan({ shapes, docker, managers, tasks, workers, cpuPercent = 100 }: Plan): void {
+  const fault = shapes.find((name) => ['drain', 'loss', 'failover'].includes(name));
+  if (docker && (fault !== undefined || managers > 1))
+    throw new CannotRun(`${fault ?? '--managers'} is only measured for Skein; use --no-docker`);
+  if (fault !== undefined && workers < 2) throw new CannotRun(`${fault} needs at least 2 workers`);
+  if (shapes.includes('failover') && (managers < 3 || tasks.length > 1))
+    throw new CannotRun('failover needs --managers 3 or more, and one size in --tasks');
+  if (cpuPercent < CPU_PERCENT_MIN)
+    throw new CannotRun(`--cpu-percent takes at least ${CPU_PERCENT_MIN}`);
+}
+
 /** The plan of a command line. @throws CannotRun for an invalid flag */
 export function planOf(args: readonly string[], defaults: Plan): Plan {
   const flags = parseFlags({ args: [...args], options: OPTIONS, allowNegative: true });
@@ -95,15 +121,19 @@ export function planOf(args: readonly string[], defaults: Plan): Plan {
   const like = flags.like ?? (docker ? 'docker' : defaults.like);
   if (docker && like !== 'docker')
     throw new CannotRun("Docker's manager has no feeds for Skein-like workers; use --like docker");
-  const number = (name: 'workers' | 'processes' | 'rounds' | 'replicas' | 'creates'): number =>
-    count(name, flags[name]) ?? defaults[name];
-  return {
+  const number = (
+    name: 'workers' | 'managers' | 'processes' | 'rounds' | 'replicas' | 'creates',
+  ): number => count(name, flags[name]) ?? defaults[name];
+  const plan: Plan = {
     ...defaults,
     tasks: flags.tasks?.split(',').flatMap((size) => count('tasks', size) ?? []) ?? defaults.tasks,
     workers: number('workers'),
+    managers: number('managers'),
+    cpuPercent: count('cpu-percent', flags['cpu-percent']),
+    parallelism: count('parallelism', flags.parallelism) ?? defaults.parallelism,
     processes: number('processes'),
     like: oneOf('like', like, ['skein', 'docker']),
-    report: oneOf('report', flags.report ?? defaults.report, ['last', 'each']),
+    report: oneOf('report', flags.report ?? defaults.report, REPORT_MODES),
     network,
     shapes: select('shapes', flags.shapes ?? defaults.shapes.join(), SHAPE_NAMES),
     rounds: number('rounds'),
@@ -114,16 +144,28 @@ export function planOf(args: readonly string[], defaults: Plan): Plan {
     detail: detail || flags.profile !== undefined,
     profile: flags.profile,
   };
+  checkPlan(plan);
+  return plan;
 }
 
-export type Work = Pick<Plan, 'workers' | 'like' | 'report' | 'network'> & {
-  readonly tasks: number;
-};
+type Conditions = Omit<Plan, 'tasks'>;
 
-export const scenarioOf = (shape: string, work: Work): string =>
+const REPORTS = {
+  batched: [],
+  each: ['a call for each state'],
+  last: ['final states only'],
+} as const satisfies Record<ReportMode, readonly string[]>;
+
+/** The workers, and whatever else differs from the headline. */
+export const conditionsOf = (plan: Conditions): string =>
   [
-    `${shape}: ${work.tasks} tasks`,
-    `${work.workers} ${work.like === 'skein' ? 'Skein' : 'Docker'}-like workers`,
-    ...(work.network ? [] : ['no network']),
-    ...(work.report === 'each' ? ['a call for each state'] : []),
+    `${plan.workers} ${plan.like === 'skein' ? 'Skein' : 'Docker'}-like workers`,
+    ...(plan.network ? [] : ['no network']),
+    ...REPORTS[plan.report],
+    ...(plan.managers > 1 ? [`${plan.managers} managers`] : []),
+    ...(plan.parallelism === undefined ? [] : [`parallelism ${plan.parallelism}`]),
+    ...(plan.cpuPercent === undefined ? [] : [`${plan.cpuPercent} % of a core`]),
   ].join(', ');
+
+export const scenarioOf = (shape: string, work: Conditions & { readonly tasks: number }): string =>
+  `${shape}: ${work.tasks} tasks, ${conditionsOf(work)}`;

@@ -5,13 +5,14 @@ import type { Session } from '../kit/bench.ts';
 import { longTurns, writeTimedProfile } from '../support/long-turns.ts';
 import { reportFigures } from './figures.ts';
 import type { Measured } from './measure.ts';
-import { type Plan, scenarioOf, type ShapeName } from './plan.ts';
-import { reportRatios } from './ratios.ts';
+import { conditionsOf, type Plan, scenarioOf, type ShapeName } from './plan.ts';
+import { reportGrowth, reportRatios } from './ratios.ts';
 import { SHAPES } from './shapes.ts';
 import { openSides, type Side } from './sides.ts';
+import { type Row, table } from './table.ts';
 
 /** The rounds of one shape at one size. */
-export type Result = {
+export type Result = Omit<Row, 'sides'> & {
   readonly shape: string;
   readonly tasks: number;
   /** The first work of a new manager. */
@@ -49,8 +50,10 @@ async function runStep(sides: readonly Side[], plan: Plan, step: Step): Promise<
     }
   }
   return Array.from(byShape, ([shape, rounds]) => {
-    const scenario = scenarioOf(shape, { ...plan, tasks }) + (isFirst ? ', first round' : '');
-    return { shape, tasks, isFirst, scenario, sides: rounds };
+    const suffix = isFirst ? ', first round' : '';
+    const scenario = scenarioOf(shape, { ...plan, tasks }) + suffix;
+    const work = `${shape}, ${tasks.toLocaleString('en')} tasks${suffix}`;
+    return { shape, tasks, isFirst, scenario, work, conditions: conditionsOf(plan), sides: rounds };
   });
 }
 
@@ -59,9 +62,7 @@ function report(session: Session, result: Result, earlier: readonly Result[]): v
   for (const [side, rounds] of sides) reportFigures(session, { scenario, side }, rounds);
   reportRatios(session, scenario, sides);
   const tenth = earlier.find((r) => r.shape === shape && r.tasks * 10 === tasks && !r.isFirst);
-  if (tenth === undefined) return;
-  const sizes = { tenfold: sides.get('skein') ?? [], this: tenth.sides.get('skein') ?? [] };
-  reportRatios(session, tenth.scenario, new Map(Object.entries(sizes)));
+  if (tenth !== undefined) reportGrowth(session, tenth.scenario, tenth.sides, sides);
 }
 
 export async function play(session: Session, wanted: Plan): Promise<readonly Result[]> {
@@ -72,8 +73,15 @@ export async function play(session: Session, wanted: Plan): Promise<readonly Res
   {
     using undo = new Undo();
     await using stack = new AsyncDisposableStack();
+    session.note(`starting ${conditionsOf(plan)} ...`);
     const sides = await openSides(session, plan, { undo, stack });
     for (const step of stepsOf(plan)) {
+      const rounds = step.isFirst
+        ? 'first round'
+        : `${step.rounds} round${step.rounds === 1 ? '' : 's'}`;
+      session.note(
+        `  measuring "${step.name}" with ${step.tasks.toLocaleString('en')} tasks, ${rounds} ...`,
+      );
       for (const result of await runStep(sides, plan, step)) {
         report(session, result, results);
         results.push(result);
@@ -84,5 +92,13 @@ export async function play(session: Session, wanted: Plan): Promise<readonly Res
   for (const line of longTurns(plan.profile)) session.note(line);
   const warm = results.flatMap(({ isFirst, sides }) => (isFirst ? [] : (sides.get('skein') ?? [])));
   session.note(`${writeTimedProfile(plan.profile, warm)} has the main thread's warm rounds`);
+  return results;
+}
+
+/** Runs the plans one after the other, and prints one table of all results. */
+export async function playAll(session: Session, plans: readonly Plan[]): Promise<Result[]> {
+  const results: Result[] = [];
+  for (const plan of plans) results.push(...(await play(session, plan)));
+  session.note(table(results));
   return results;
 }

@@ -7,6 +7,8 @@ import type { Measured } from './measure.ts';
 
 export type Costs = Pick<Measured, 'wallMs' | 'cpuMs' | 'threadsMs' | 'traffic'>;
 
+type Sides = ReadonlyMap<string, readonly Costs[]>;
+
 /** Skein's time and CPU as a multiple of another checkout's. */
 const BASE_GOAL = { atMost: 1.1 } as const;
 
@@ -19,7 +21,11 @@ const METRICS = {
 
 type Metric = keyof typeof METRICS;
 
-const PAIRS: readonly (readonly [over: string, under: string, metrics: readonly Metric[]])[] = [
+export const PAIRS: readonly (readonly [
+  over: string,
+  under: string,
+  metrics: readonly Metric[],
+])[] = [
   ['docker', 'skein', ['wall', 'cpu']],
   ['skein', 'base', ['wall', 'cpu', 'main', 'sent']],
   ['skein', 'floor', ['wall']],
@@ -30,7 +36,7 @@ const PAIRS: readonly (readonly [over: string, under: string, metrics: readonly 
 export function reportRatios(
   session: Pick<Session, 'record'>,
   scenario: string,
-  sides: ReadonlyMap<string, readonly Costs[]>,
+  sides: Sides,
 ): void {
   for (const [over, under, metrics] of PAIRS) {
     const [above, below] = [sides.get(over), sides.get(under)];
@@ -43,4 +49,15 @@ export function reportRatios(
       session.record({ ...label, goal: isCost ? BASE_GOAL : goalOf(label) }, samples);
     }
   }
+}
+
+/** Skein's costs at ten times the size of `scenario`, as multiples of those at its size. */
+export function reportGrowth(
+  session: Pick<Session, 'record'>,
+  scenario: string,
+  small: Sides,
+  large: Sides,
+): void {
+  const sizes = { tenfold: large.get('skein') ?? [], this: small.get('skein') ?? [] };
+  reportRatios(session, scenario, new Map(Object.entries(sizes)));
 }

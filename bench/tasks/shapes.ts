@@ -2,6 +2,9 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { RESTART } from '../../src/main/leader/services/core/restart.ts';
+import { NodeSpecAvailability } from '../../src/shared/wire/gen/specs.ts';
+import type { Holdings } from '../crowd/messages.ts';
+import { sum } from '../kit/stats.ts';
 import { SkeinManager } from '../support/skein-manager.ts';
 import type { ServiceShape } from '../support/specs.ts';
 import { measure, type Measured, poll, TIMEOUT_MS } from './measure.ts';
@@ -18,17 +21,26 @@ export const ONE = 'one service';
 
 type Shape = (side: Side, tasks: number) => Promise<Measured[]>;
 
+const tenthOf = (count: number): number => Math.max(1, Math.floor(count / 10));
+
 let services = 0;
 
-function newService({ networkId }: Side, replicas: number): ServiceShape {
+function newService({ networkId, plan }: Side, replicas: number): ServiceShape {
   services += 1;
   const port = PORTS.first + (services % PORTS.count);
   const stack = networkId === undefined ? undefined : { networkId, port };
-  return { name: `web${services}`, replicas, stack };
+  return { name: `web${services}`, replicas, stack, parallelism: plan.parallelism };
 }
 
 const untilStarted = ({ crowd }: Side, count: number): Promise<number> =>
   crowd.until(`${count} tasks start`, TIMEOUT_MS, ({ running }) => running >= count);
+
+async function untilReplaced(side: Side, count: number): Promise<void> {
+  await untilStarted(side, count);
+  await side.crowd.until('the old tasks end', TIMEOUT_MS, ({ ended }) => ended >= count);
+}
+
+const tasksOf = ({ counts }: Holdings): number => sum(counts.values());
 
 async function clear({ manager, crowd }: Side, ids: readonly string[]): Promise<void> {
   for (const id of ids) await manager.remove(id);
@@ -116,8 +128,7 @@ const update = changing((side, { id, service }) => {
   const timed = { shape: 'rolling update', tasks, expected: { running: tasks } };
   return measure(side, timed, async () => {
     await side.manager.update(id, { ...service, version: 2 });
-    await untilStarted(side, tasks);
-    await side.crowd.until('the old tasks end', TIMEOUT_MS, ({ ended }) => ended >= tasks);
+    await untilReplaced(side, tasks);
   });
 });
 
@@ -149,7 +160,25 @@ const exits = (shape: string, times: number, partOf: (tasks: number) => number):
     });
   });
 
-/** A tenth of the workers vanishes, and their tasks run elsewhere once that is noticed. It must be the last shape. */
+/** A tenth of the workers is drained, and their tasks move to the others. */
+const drain = changing(async (side, { service: { replicas } }) => {
+  const { manager, crowd, plan } = side;
+  assert(manager instanceof SkeinManager, "the shape drain needs Skein's manager");
+  const busiest = (await crowd.holdings()).toSorted((a, b) => tasksOf(b) - tasksOf(a));
+  const drained = busiest.slice(0, tenthOf(plan.workers));
+  const setAll = (availability: NodeSpecAvailability) =>
+    Promise.all(drained.map(({ hostname }) => manager.setAvailability(hostname, availability)));
+  const tasks = sum(drained.map(tasksOf));
+  const timed = { shape: 'drain of a tenth', tasks, expected: { running: replicas } };
+  const measured = await measure(side, timed, async () => {
+    await setAll(NodeSpecAvailability.DRAIN);
+    await untilReplaced(side, tasks);
+  });
+  await setAll(NodeSpecAvailability.ACTIVE);
+  return measured;
+});
+
+/** A tenth of the workers vanishes, and their tasks run elsewhere once that is noticed. Only `failover` may follow. */
 const loss: Shape = async (side, tasks) => {
   const { manager, crowd, plan } = side;
   assert(manager instanceof SkeinManager, "the shape loss needs Skein's manager");
@@ -159,7 +188,7 @@ const loss: Shape = async (side, tasks) => {
     side,
     { shape: 'loss of a tenth', tasks, expected: { running: tasks } },
     async () => {
-      await crowd.lose(Math.max(1, Math.floor(plan.workers / 10)));
+      await crowd.lose(tenthOf(plan.workers));
       await crowd.until('tasks are lost', TIMEOUT_MS, ({ held }) => held < tasks);
       moved = tasks - crowd.counts.held;
       await untilStarted(side, moved);
@@ -172,6 +201,27 @@ const loss: Shape = async (side, tasks) => {
   return [{ ...measured, tasks: moved }];
 };
 
+/** The leader is killed, and every worker gets a session with the next one. It must be the last shape. */
+const failover: Shape = async (side, tasks) => {
+  const { manager: leader, crowd } = side;
+  const [manager, ...followers] = side.followers;
+  assert(leader instanceof SkeinManager && manager !== undefined, 'failover needs Skein followers');
+  await start(side, tasks);
+  assert(await leader.leads(), 'the leader has changed before it was killed');
+  const { sessions } = crowd.counts;
+  const timed = { shape: "the leader's death", tasks, expected: { running: tasks } };
+  const measured = await measure({ ...side, manager, followers }, timed, async () => {
+    await leader.stop('SIGKILL');
+    await crowd.until(
+      'all workers reconnect',
+      TIMEOUT_MS,
+      (now) => now.opened >= sessions && now.sessions === sessions,
+    );
+  });
+  assert.equal(crowd.counts.assigned, 0, 'tasks that were replaced');
+  return [measured];
+};
+
 export const SHAPES: Readonly<Record<ShapeName, Shape>> = {
   one,
   grow,
@@ -179,6 +229,8 @@ export const SHAPES: Readonly<Record<ShapeName, Shape>> = {
   update,
   restart: exits('one task restarts', 1, () => 1),
   zero,
-  churn: exits('churn', 10, (tasks) => Math.max(1, Math.floor(tasks / 10))),
+  churn: exits('churn', 10, tenthOf),
+  drain,
   loss,
+  failover,
 };

@@ -25,6 +25,8 @@ const MANY_WORKERS = { from: 500, heartbeatMs: 60_000 } as const;
 export type Side = {
   readonly name: string;
   readonly manager: Subject;
+  /** The other managers of its cluster. */
+  readonly followers: readonly SkeinManager[];
   readonly crowd: Crowd;
   readonly plan: Plan;
   /** Undefined in a plan without a network. */
@@ -39,16 +41,26 @@ function scratch(undo: Undo): string {
   return directory;
 }
 
-async function sideOf(name: string, manager: Subject, plan: Plan, { stack }: Cleanup) {
+type Managers = readonly [leader: Subject, ...followers: SkeinManager[]];
+
+async function sideOf(name: string, managers: Managers, plan: Plan, { stack }: Cleanup) {
+  const [manager, ...followers] = managers;
   const { address, membership } = manager;
   const { workers, processes, like, report } = plan;
   if (plan.network) await manager.createNetwork(INGRESS);
   const networkId = plan.network ? await manager.createNetwork(STACK_NETWORK) : undefined;
   const options = { address, membership, workers, processes, like, report };
-  const crowd = stack.use(await Crowd.join(options));
+  const reconnects = like === 'skein' ? 'skein' : 'engine';
+  const crowd = stack.use(
+    await Crowd.join({
+      ...options,
+      followers: followers.map((follower) => follower.address),
+      returns: plan.shapes.includes('failover') && reconnects,
+    }),
+  );
   const isRestless = workers >= MANY_WORKERS.from || plan.profile || plan.shapes.includes('loss');
   if (isRestless) await learnIdle(manager.stat);
-  return { name, manager, crowd, plan, networkId } satisfies Side;
+  return { name, manager, followers, crowd, plan, networkId } satisfies Side;
 }
 
 /** This tree's manager, or as the side `base` that of another checkout. */
@@ -62,19 +74,23 @@ export async function skeinSide(
   const profile = isBase ? undefined : plan.profile;
   if (profile !== undefined) mkdirSync(profile, { recursive: true });
   const slowMs = plan.workers >= MANY_WORKERS.from ? MANY_WORKERS.heartbeatMs : undefined;
+  const common = { host: '127.0.0.1', port: 0, undo, watchTurns: plan.detail, ...options };
   const manager = await SkeinManager.start({
+    ...common,
     directory: scratch(undo),
-    host: '127.0.0.1',
-    port: 0,
-    undo,
     profile,
-    watchTurns: plan.detail,
     heartbeatMs: plan.shapes.includes('loss') ? LOSS_HEARTBEAT_MS : slowMs,
-    ...options,
   });
   // Only an orderly stop writes profiles.
   stack.defer(() => manager.stop(profile === undefined ? 'SIGKILL' : 'SIGTERM'));
-  return sideOf(isBase ? 'base' : 'skein', manager, plan, cleanup);
+  const followers: SkeinManager[] = [];
+  while (followers.length < plan.managers - 1) {
+    const directory = scratch(undo);
+    const follower = await SkeinManager.start({ ...common, directory, joins: manager });
+    stack.defer(() => follower.stop('SIGKILL'));
+    followers.push(follower);
+  }
+  return sideOf(isBase ? 'base' : 'skein', [manager, ...followers], plan, cleanup);
 }
 
 function baseOf({ base }: Plan, undo: Undo) {
@@ -104,11 +120,11 @@ export async function openSides(session: Session, plan: Plan, cleanup: Cleanup):
     const docker = await DockerManager.init(engine, address);
     session.note(`docker is Docker Engine ${await docker.version()}`);
     if (plan.network) session.note(GOSSIP);
-    sides.push(await sideOf('docker', docker, plan, cleanup));
+    sides.push(await sideOf('docker', [docker], plan, cleanup));
   }
   if (plan.floor && !plan.network && plan.like === 'docker' && plan.shapes.join() === 'one') {
     const floor = await FloorManager.start(lab?.address ?? '127.0.0.1', undo);
-    sides.push(await sideOf('floor', floor, plan, cleanup));
+    sides.push(await sideOf('floor', [floor], plan, cleanup));
   }
   return sides;
 }

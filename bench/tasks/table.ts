@@ -1,0 +1,58 @@
+/** The table that a benchmark of task assignment prints at its end. */
+import { median, ratios } from '../kit/stats.ts';
+import { sentBytes } from './figures.ts';
+import { type Costs, PAIRS } from './ratios.ts';
+
+export type Row = {
+  readonly work: string;
+  /** Rows with the same conditions share a heading. */
+  readonly conditions: string;
+  readonly sides: ReadonlyMap<string, readonly Costs[]>;
+};
+
+const HEAD = ['Work', 'Manager', 'Rounds', 'Time', "Managers' CPU", 'Sent'];
+const FOOT =
+  'Medians, with the range of the rounds. The workers are simulated, and start no containers.\n' +
+  '--verbose prints every figure.';
+
+const SECONDS = [({ wallMs }: Costs) => wallMs / 1000, ({ cpuMs }: Costs) => cpuMs / 1000];
+
+/** At least two significant digits. */
+const rounded = (value: number): string =>
+  value >= 10 ? Math.round(value).toLocaleString('en') : value.toPrecision(2);
+
+function cell(samples: readonly number[], unit: string): string {
+  const range = ` (${rounded(Math.min(...samples))} to ${rounded(Math.max(...samples))})`;
+  return `${rounded(median(samples))} ${unit}${samples.length > 1 ? range : ''}`;
+}
+
+function linesOf({ work, sides }: Row): string[][] {
+  const measured = Array.from(sides, ([side, rounds]) => [
+    side,
+    String(rounds.length),
+    ...SECONDS.map((of) => cell(rounds.map(of), 's')),
+    `${rounded(median(rounds.map((round) => sentBytes(round) / 1e6)))} MB`,
+  ]);
+  const compared = PAIRS.flatMap(([over, under]) => {
+    const [above, below] = [sides.get(over), sides.get(under)];
+    if (above === undefined || below === undefined) return [];
+    const cells = SECONDS.map((of) => cell(ratios(above.map(of), below.map(of)), 'x'));
+    return [[`${over} / ${under}`, '', ...cells]];
+  });
+  return [...measured, ...compared].map((cells, i) => [i === 0 ? `  ${work}` : '', ...cells]);
+}
+
+export function table(rows: readonly Row[]): string {
+  const all = [HEAD, ...rows.flatMap(linesOf)];
+  const widthOf = (column: number): number =>
+    Math.max(...all.map((cells) => cells[column]?.length ?? 0));
+  const aligned = (cells: readonly string[]): string =>
+    cells
+      .map((text, column) => text.padEnd(widthOf(column)))
+      .join('  ')
+      .trimEnd();
+  const body = [...Map.groupBy(rows, ({ conditions }) => conditions)].flatMap(
+    ([conditions, own]) => [conditions, ...own.flatMap(linesOf).map(aligned)],
+  );
+  return ['', aligned(HEAD), ...body, '', FOOT].join('\n');
+}
