@@ -10,7 +10,7 @@ import { GOALS, type GoalRow } from '../bench/kit/goals.ts';
 import { figure, keeps, readLines, type FigureLine } from '../bench/kit/lines.ts';
 import { BENCHES } from '../bench/kit/list.ts';
 import { report } from '../bench/kit/report.ts';
-import { median, short } from '../bench/kit/stats.ts';
+import { inUnit, median, short } from '../bench/kit/stats.ts';
 import { whyNoSite } from '../bench/volumes/site.ts';
 import { whyNoEngine } from './support/dockerd.ts';
 import { longTest } from './support/long.ts';
@@ -50,6 +50,15 @@ for (const name of Object.keys(BENCHES)) {
     }
   });
 }
+
+longTest('the headline prints one table, and the single figures only with --verbose', {}, () => {
+  const small = ['--', '--tasks=4', '--workers=2', '--rounds=1'];
+  const [plain, verbose] = [bench('tasks', ...small), bench('tasks', '--verbose', ...small)];
+  for (const { out } of [plain, verbose])
+    assert.equal(out.match(/^Work +Manager/gm)?.length, 1, out);
+  assert.doesNotMatch(plain.out, /ms of CPU/);
+  assert.match(verbose.out, /ms of CPU/);
+});
 
 test('report makes a page with all goals and the plots of what a benchmark wrote', () => {
   const json = join(folder, 'reported.jsonl');
@@ -207,5 +216,6 @@ test('figures are shortened to what matters', () => {
     [Number.NaN, '-'],
   ];
   for (const [value, text] of pairs) assert.equal(short(value), text);
+  assert.deepEqual([inUnit(1250, 'ms of CPU'), inUnit(1250, 'tasks/s')], ['1,250', '1.25k']);
   assert.equal(median([3, 1, 2]), 2);
 });

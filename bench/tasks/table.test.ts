@@ -1,0 +1,29 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Costs } from './ratios.ts';
+import { table } from './table.ts';
+
+const round = (wallMs: number): Costs => ({
+  wallMs,
+  cpuMs: 1_250_000,
+  threadsMs: new Map(),
+  traffic: [{ bytes: { networks: 26e6 }, lastAtMs: 0 }],
+});
+
+test('the table has a row for each manager, and one for the ratios of their rounds', () => {
+  const sides = new Map([
+    ['skein', [100, 200, 400].map(round)],
+    ['docker', [900, 600, 800].map(round)],
+  ]);
+  const lines = table([{ work: 'update', conditions: '50 workers', sides }]).split('\n');
+  const cpu = '1,250 s (1,250 to 1,250)';
+  assert.deepEqual(
+    lines.slice(2, 6).map((line) => line.trim().split(/ {2,}/)),
+    [
+      ['50 workers'],
+      ['update', 'skein', '3', '0.20 s (0.10 to 0.40)', cpu, '26 MB'],
+      ['docker', '3', '0.80 s (0.60 to 0.90)', cpu, '26 MB'],
+      ['docker / skein', '3.0 x (2.0 to 9.0)', '1.0 x (1.0 to 1.0)'],
+    ],
+  );
+});
