@@ -44,8 +44,21 @@ test('single files are sent and protected', { skip: whyNoLaptop() }, async (t) =
     assert.equal(result.code, code, result.stderr);
     return result.stdout + result.stderr;
   }
-  const inside = async (service: string, script: string, user = '0'): Promise<string> =>
-    (await skein('exec', '--user', user, service, '--', 'sh', '-ec', script)).trim();
+  async function inside(service: string, script: string, user = '0'): Promise<string> {
+    const result = await laptop.try(
+      './skein',
+      'exec',
+      '--user',
+      user,
+      service,
+      '--',
+      'sh',
+      '-ec',
+      script,
+    );
+    assert.equal(result.code, 0, result.stderr);
+    return result.stdout.trim();
+  }
   const rows = (): Promise<string> => inside('web', 'tail -n +2 /data/app.db | xargs');
 
   await t.test(
