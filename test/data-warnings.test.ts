@@ -236,7 +236,10 @@ describe('the check of a change', () => {
 
   test('[CHG4] a service without data is created and scaled up without a check', async () => {
     using real = connect(socket.path);
-    const cluster = { ...real, consequences: { ListConsequences: () => assert.fail('checked') } };
+    const cluster = {
+      ...real,
+      consequences: { ...real.consequences, ListConsequences: () => assert.fail('checked') },
+    };
     const spec = ServiceSpec.create({
       annotations: { name: 'web' },
       mode: { case: 'replicated', value: { replicas: 1n } },

@@ -36,6 +36,7 @@ export const deployFile = async (file: object, name = 's'): Promise<string> =>
 export const withOlderLeader = (cluster: Cluster): Cluster => ({
   ...cluster,
   consequences: {
+    ...cluster.consequences,
     ListConsequences: () => Promise.reject(new RpcError(Code.UNIMPLEMENTED, 'unknown service')),
   },
 });

@@ -108,7 +108,7 @@ const READ_AT_LEADER: ReadonlySet<string> = new Set([
   SERVICES.Control.ListNodes.path,
   SERVICES.Volumes.ListNamedVolumes.path,
   SERVICES.Volumes.ListPools.path,
-  SERVICES.Consequences.ListConsequences.path,
+  ...Object.values(SERVICES.Consequences).map(({ path }) => path),
 ]);
 
 /**

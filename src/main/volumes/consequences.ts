@@ -17,6 +17,7 @@ import { listFormerData, listServiceData } from './node-data/listing.ts';
 import { copyText, reachableCopiesOf } from './node-data/file-copies.ts';
 import { leftFiles } from './moves/left-files.ts';
 import { newSourcesOf, pathsToExamine, sourceFindings } from './node-data/source-findings.ts';
+import { SentArchives } from './sent-changes.ts';
 import type { VolumesContext } from './service.ts';
 import { placeOf } from './stored.ts';
 import { composeRefusals } from './foreign/refusals.ts';
@@ -93,11 +94,14 @@ function factsOf(
   };
 }
 
-export const consequencesService = (context: Context): Implementation =>
-  implement('Consequences', {
+export function consequencesService(context: Context): Implementation {
+  const { store, nodes = NO_INVENTORY } = context;
+  const archives = new SentArchives(store, nodes);
+  return implement('Consequences', {
+    ListSentArchives: async ({ stack }) => ({ archives: await archives.list(stack) }),
+    GetSentPreview: (planned) => archives.preview(planned),
     ListConsequences: async (change) => {
       requireBounded(change);
-      const { store, nodes = NO_INVENTORY } = context;
       const { found, sources } = store.view((view) => {
         const facts = factsOf(view, context, change.stack);
         const ofCompose = composeRefusals(view, nodes, facts, change);
@@ -106,7 +110,9 @@ export const consequencesService = (context: Context): Implementation =>
           sources: newSourcesOf(view, facts, change),
         };
       });
+      found.push(...(await archives.rollbackFindings(change)));
       const findings = sources.length > 0 && (await nodes.paths?.examine(pathsToExamine(sources)));
       return { consequences: [...found, ...(findings ? sourceFindings(sources, findings) : [])] };
     },
   });
+}

@@ -1,4 +1,5 @@
 /** What the leader knows of the volumes that nodes have. Docker Engines do not report theirs. */
+import type { PlannedArchive, SentChanges } from '../../shared/wire/gen/consequences.ts';
 import type { VolumeStorage } from '../../shared/wire/gen/volume_records.ts';
 import type { ForeignContainer } from '../../shared/wire/gen/volumes.ts';
 import type { PathSurvey } from './node-data/path-survey.ts';
@@ -22,6 +23,8 @@ export type VolumeInventory = {
   /** Sets the one function that is called when `containers` has changed. */
   readonly watchContainers?: (changed: () => void) => void;
   readonly paths?: PathSurvey;
+  /** Asks a node what an archive would change. Resolves with the cause if it cannot say. */
+  readonly preview?: (nodeId: string, archive: PlannedArchive) => Promise<SentChanges | string>;
 };
 
 export const NO_INVENTORY: VolumeInventory = { holders: () => [] };

@@ -4,7 +4,9 @@
  */
 import { REPORTED_VOLUMES_MAX } from '../../shared/lanes/volumes.ts';
 import type { Env } from '../../shared/kit/env.ts';
+import { type PlannedArchive, SentChanges } from '../../shared/wire/gen/consequences.ts';
 import {
+  type CompleteVolumeOrderRequest,
   type ForeignContainer,
   type ReportedVolume,
   type ReportVolumesRequest,
@@ -38,7 +40,7 @@ type Report = {
   readonly isComplete: boolean;
 };
 type OrderStream = FeedStream<VolumeOrder> & { readonly unsent: VolumeOrder[] };
-type Outcome = { readonly error: string; readonly pathStates?: readonly string[] };
+type Outcome = Partial<CompleteVolumeOrderRequest> & { readonly error: string };
 type PendingOrder = { readonly nodeId: string; readonly complete: (outcome: Outcome) => void };
 
 export class NodeVolumes implements VolumeInventory {
@@ -173,6 +175,11 @@ export class NodeVolumes implements VolumeInventory {
     const { error } = await this.#order(nodeId, { name, recordId }, ORDER_TIMEOUT_MS);
     if (error === '') this.#forget(nodeId, name);
     return error;
+  }
+
+  async preview(nodeId: string, archive: PlannedArchive): Promise<SentChanges | string> {
+    const { error, changes } = await this.#order(nodeId, { archive }, ORDER_TIMEOUT_MS);
+    return error || (changes ?? SentChanges.create());
   }
 
   async #examine(paths: readonly string[]): Promise<PathFindings> {

@@ -2,7 +2,8 @@
  * The archive of a sent directory or file. Before compression with zstd, it is one line of JSON that lists the
  * entries, followed by the content of the files. Releases store it, so the format must stay readable.
  */
-import { constants, zstdCompressSync, zstdDecompressSync } from 'node:zlib';
+import { createHash } from 'node:crypto';
+import { constants, createZstdDecompress, zstdCompressSync, zstdDecompressSync } from 'node:zlib';
 import { ARCHIVE_LIMITS, type Owner, STATE_DIRECTORY } from '../model/sent-archives.ts';
 
 export type ArchiveEntry = {
@@ -10,34 +11,58 @@ export type ArchiveEntry = {
   readonly path: string;
   readonly kind: 'directory' | 'file' | 'link';
   readonly mode: number;
-  /** Only if it differs from that of the entry's directory. */
-  readonly owner?: Owner;
+  /** An ID that is absent is that of the entry's directory. */
+  readonly owner?: Partial<Owner>;
+  /** If Git ignores the entry: the ignored path that it belongs to, which is its own or that of a directory. */
+  readonly ignoredAs?: string;
+  /** On the first entry: paths that the archive leaves out, but that must not be deleted. Version 0.3 has no such list. */
+  readonly spared?: readonly string[];
   /** A file's content, or a link's target. */
   readonly data: Uint8Array;
 };
 
+/** An archive's entries, each with the digest of its data in place of the data. It is packed like an archive. */
+export type Outline = readonly ArchiveEntry[];
+
 /** Room for the list of entries. */
 export const LIST_BYTES_MAX = 16 * 2 ** 20;
 
-export function packArchive(entries: readonly ArchiveEntry[]): Buffer {
-  const list = entries.map(({ path, kind, mode, data, owner }) => [
-    path,
-    kind,
-    mode,
-    data.length,
-    ...(owner === undefined ? [] : [owner.uid, owner.gid]),
-  ]);
-  const parts = [Buffer.from(`${JSON.stringify(list)}\n`), ...entries.map(({ data }) => data)];
-  const params = { [constants.ZSTD_c_compressionLevel]: 6, [constants.ZSTD_c_checksumFlag]: 1 };
-  return zstdCompressSync(Buffer.concat(parts), { params });
+const DIGEST_BYTES = 16;
+
+/** The permissions, and a directory's set-group-ID and sticky bits. */
+export const modeBitsOf = (kind: ArchiveEntry['kind']): number =>
+  kind === 'directory' ? 0o3777 : 0o777;
+
+export function listLineOf(entries: readonly ArchiveEntry[]): Buffer {
+  const list = entries.map(({ path, kind, mode, data, owner, ignoredAs, spared }) => {
+    const fields = [path, kind, mode, data.length, owner?.uid, owner?.gid, ignoredAs, spared];
+    return fields.slice(0, fields.findLastIndex((field) => field !== undefined) + 1);
+  });
+  return Buffer.from(`${JSON.stringify(list)}\n`);
 }
 
+/** One zstd frame. An archive may consist of several. */
+export const compressed = (bytes: Uint8Array): Buffer =>
+  zstdCompressSync(bytes, {
+    params: { [constants.ZSTD_c_compressionLevel]: 6, [constants.ZSTD_c_checksumFlag]: 1 },
+  });
+
+export const packArchive = (entries: readonly ArchiveEntry[]): Buffer =>
+  compressed(Buffer.concat([listLineOf(entries), ...entries.map(({ data }) => data)]));
+
 export const parentOf = (path: string): string => path.slice(0, Math.max(path.lastIndexOf('/'), 0));
+
+/** Whether the set has this path or one of its directories. */
+export const isBelowAny = (path: string, paths: ReadonlySet<string>): boolean =>
+  paths.has(path) || (path !== '' && isBelowAny(parentOf(path), paths));
 
 /** Whether the path names something inside a directory, other than Skein's own state. */
 export const isEntryPath = (path: string): boolean =>
   path.split('/', 1)[0] !== STATE_DIRECTORY &&
   path.split('/').every((name) => !['', '.', '..'].includes(name) && !name.includes('\0'));
+
+export const isArchivePath = (value: unknown): value is string =>
+  typeof value === 'string' && (value === '' || isEntryPath(value));
 
 const isCount = (value: unknown): value is number =>
   typeof value === 'number' && Number.isInteger(value) && value >= 0 && value < 2 ** 32 - 1;
@@ -45,30 +70,94 @@ const isCount = (value: unknown): value is number =>
 const isKind = (value: unknown): value is ArchiveEntry['kind'] =>
   value === 'directory' || value === 'file' || value === 'link';
 
-/** @throws Error if the archive is damaged, too large, or has a path that leads out of it */
-export function unpackArchive(archive: Uint8Array): readonly ArchiveEntry[] {
-  const maxOutputLength = ARCHIVE_LIMITS.bytes + LIST_BYTES_MAX;
-  const bytes = zstdDecompressSync(archive, { maxOutputLength });
-  let offset = bytes.subarray(0, LIST_BYTES_MAX).indexOf('\n') + 1;
-  const list: unknown = JSON.parse(bytes.toString('utf8', 0, offset));
+type Listed = { readonly entry: Omit<ArchiveEntry, 'data'>; readonly size: number };
+
+function parseList(line: string, bytesMax: number): readonly Listed[] {
+  const list: unknown = JSON.parse(line);
   if (!Array.isArray(list) || list.length === 0 || list.length > ARCHIVE_LIMITS.entries)
     throw new Error('the archive has no valid list of entries');
   const kinds = new Map<string, ArchiveEntry['kind']>();
+  let bytes = 0;
   return list.map((item: unknown, index) => {
-    const [path, kind, mode, size, uid, gid]: readonly unknown[] = Array.isArray(item) ? item : [];
+    const fields: readonly unknown[] = Array.isArray(item) ? item : [];
+    const [path, kind, mode, size, uid, gid, ignoredAs, spared] = fields;
     const isValid =
       typeof path === 'string' &&
       isKind(kind) &&
       isCount(mode) &&
       isCount(size) &&
-      offset + size <= bytes.length &&
+      bytes + size <= bytesMax &&
       !kinds.has(path) &&
       (index === 0 ? path === '' : isEntryPath(path) && kinds.get(parentOf(path)) === 'directory');
     if (!isValid) throw new Error(`entry ${index + 1} of the archive is invalid`);
     kinds.set(path, kind);
-    offset += size;
-    const data = bytes.subarray(offset - size, offset);
-    const owner = isCount(uid) && isCount(gid) && { owner: { uid, gid } };
-    return { path, kind, mode: mode & 0o777, data, ...owner };
+    bytes += size;
+    const entry = {
+      path,
+      kind,
+      mode: mode & modeBitsOf(kind),
+      ...(isCount(gid) && { owner: { ...(isCount(uid) && { uid }), gid } }),
+      ...(isArchivePath(ignoredAs) && { ignoredAs }),
+      ...(Array.isArray(spared) && { spared: spared.filter(isArchivePath) }),
+    };
+    return { entry, size };
   });
+}
+
+/** @throws Error if the archive is damaged, too large, or has a path that leads out of it */
+export function unpackArchive(archive: Uint8Array): readonly ArchiveEntry[] {
+  const maxOutputLength = ARCHIVE_LIMITS.bytes + LIST_BYTES_MAX;
+  const bytes = zstdDecompressSync(archive, { maxOutputLength });
+  let offset = bytes.subarray(0, LIST_BYTES_MAX).indexOf('\n') + 1;
+  const list = parseList(bytes.toString('utf8', 0, offset), bytes.length - offset);
+  return list.map(({ entry, size }) => ({
+    ...entry,
+    data: bytes.subarray(offset, (offset += size)),
+  }));
+}
+
+export const dataDigestOf = (data: Uint8Array | string): Buffer =>
+  createHash('sha256').update(data).digest().subarray(0, DIGEST_BYTES);
+
+export const outlineOf = (entries: readonly ArchiveEntry[]): Outline =>
+  entries.map((entry) => ({ ...entry, data: dataDigestOf(entry.data) }));
+
+/**
+ * Reads an archive in small pieces, so that a manager never holds its files.
+ * @throws Error as `unpackArchive` does
+ */
+export async function readOutline(archive: Uint8Array): Promise<Outline> {
+  const stream = createZstdDecompress({ chunkSize: 64 * 1024 }).end(archive);
+  const pieces: AsyncIterator<Buffer> = stream[Symbol.asyncIterator]();
+  const nextPiece = async (): Promise<Buffer> => {
+    const next = await pieces.next();
+    if (next.done === true) throw new Error('the archive is incomplete');
+    return next.value;
+  };
+  try {
+    const line: Buffer[] = [];
+    let piece = await nextPiece();
+    for (let bytes = 0; !piece.includes('\n'); piece = await nextPiece()) {
+      if ((bytes += piece.length) > LIST_BYTES_MAX) throw new Error('the archive is too large');
+      line.push(piece);
+    }
+    const end = piece.indexOf('\n') + 1;
+    line.push(piece.subarray(0, end));
+    piece = piece.subarray(end);
+    const outline: ArchiveEntry[] = [];
+    for (const { entry, size } of parseList(Buffer.concat(line).toString(), ARCHIVE_LIMITS.bytes)) {
+      const hash = createHash('sha256');
+      let left = size;
+      for (; left > piece.length; piece = await nextPiece()) {
+        hash.update(piece);
+        left -= piece.length;
+      }
+      hash.update(piece.subarray(0, left));
+      piece = piece.subarray(left);
+      outline.push({ ...entry, data: hash.digest().subarray(0, DIGEST_BYTES) });
+    }
+    return outline;
+  } finally {
+    stream.destroy();
+  }
 }

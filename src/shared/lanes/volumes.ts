@@ -1,4 +1,5 @@
 /** What the main thread asks a node's first controller thread about the engine's named volumes. */
+import type { PlannedArchive, SentChanges } from '../wire/gen/consequences.ts';
 import type { ForeignContainer } from '../wire/gen/volumes.ts';
 
 /** Named volumes that one node reports. Those with a marker come first. */
@@ -23,12 +24,15 @@ export type NodeVolume = {
 export type NodeStorage = {
   readonly volumes: readonly NodeVolume[];
   readonly containers: readonly ForeignContainer[];
+  /** The answer to a preview. */
+  readonly changes?: SentChanges;
 };
 
 export const NO_STORAGE: NodeStorage = { volumes: [], containers: [] };
 
 export type VolumeRequest =
   | { readonly op: 'list'; readonly withSizes: boolean }
+  | { readonly op: 'preview'; readonly archive: PlannedArchive }
   /** Deletes the volume unless it holds other data than this record's. */
   | { readonly op: 'delete'; readonly name: string; readonly recordId: string };
 

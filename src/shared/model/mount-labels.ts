@@ -88,9 +88,10 @@ export const MOUNTS_PLUGIN = 'Mounts';
  * - `options`: it applies the labels `tmpfs` and `relabel`.
  * - `paths`: it sees its engine's file system, so it can examine paths.
  * - `files`: it also runs as root, so it applies the label `file` in full.
+ * - `previews`: it can say what a sent archive would change in a volume.
  * - `selinux`: its host enforces SELinux on containers.
  */
-export type MountAbility = 'options' | 'paths' | 'files' | 'selinux';
+export type MountAbility = 'options' | 'paths' | 'files' | 'previews' | 'selinux';
 
 export const hasMountAbility = (
   { description }: Pick<Node, 'description'>,

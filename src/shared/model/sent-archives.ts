@@ -5,7 +5,7 @@
 import type { ContainerSpec } from '../wire/gen/specs.ts';
 import type { Mount, SecretReference } from '../wire/gen/types.ts';
 
-/** For one stack. Every manager keeps the compressed bytes of each stored release in memory. */
+/** For one stack. Every manager keeps the compressed parts in memory, which releases share. */
 export const ARCHIVE_LIMITS = {
   entries: 20_000,
   bytes: 100 * 2 ** 20,
@@ -21,7 +21,10 @@ export const ARCHIVES_CONSTRAINT = `engine.labels.${ARCHIVES_LABEL}==true`;
 /** On the mount of a volume that stands for a directory: its `Origin`, as `UID:GID:MODE`. Older volumes lack it. */
 export const DIRECTORY_ORIGIN_LABEL = 'com.skein.directory';
 
-/** At the top of such a volume: what was last sent, and the containers' versions of replaced files. */
+/** On such a mount: its empty subdirectories are sent too. Version 0.3 sent them only with a file. */
+export const WHOLE_DIRECTORY_LABEL = 'com.skein.directory.whole';
+
+/** At the top of such a volume: the containers' versions of replaced files. */
 export const STATE_DIRECTORY = '.skein-sent';
 
 /** On a stored task: the paths of those versions in its container, as a JSON list. */

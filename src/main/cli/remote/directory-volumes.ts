@@ -1,24 +1,21 @@
 /** Replaces a directory that services write to by a volume, into which its files are sent (REM7, REM8, REM12). */
+import type { Finding } from '../../../shared/client/consequences/facts.ts';
 import type { Change, DesiredStack } from '../../../shared/client/deploy/steps.ts';
 import {
   DIRECTORY_ORIGIN_LABEL,
   type Origin,
   originText,
+  WHOLE_DIRECTORY_LABEL,
 } from '../../../shared/model/sent-archives.ts';
 import { containerOf } from '../../../shared/spec/edit.ts';
 import { STACK_LABEL } from '../../../shared/stack/compose/objects.ts';
 import { Mount, MountType } from '../../../shared/wire/gen/types.ts';
 import { VolumeMode } from '../../../shared/wire/gen/volume_records.ts';
 import { type BindSource, isWriter, placeOf } from './bind-sources.ts';
-import {
-  type LocalArchives,
-  LocalData,
-  originAt,
-  partReferences,
-  type SentArchive,
-  sendText,
-} from './local-archives.ts';
-import { type SourceKind, Unsendable } from './local-files.ts';
+import { type Content, contentOf } from './directory-content.ts';
+import { originAt } from './local-access.ts';
+import { type LocalArchives, partReferences, type SentArchive } from './local-archives.ts';
+import type { SourceKind } from './local-files.ts';
 import type { Replacement } from './sent-files.ts';
 import type { StoredBinds } from './stored-binds.ts';
 
@@ -27,14 +24,9 @@ export type DirectoryVolume = {
   readonly archive: SentArchive | undefined;
   readonly replacements: readonly (readonly [Mount, Replacement])[];
   readonly warnings: readonly string[];
+  readonly dangers: readonly Finding[];
   /** For a new volume whose replicas must stay on one node, to share it as they would share the directory. */
   readonly modes: DesiredStack['volumes'];
-};
-
-type Content = {
-  readonly archive?: SentArchive;
-  readonly details?: readonly string[];
-  readonly warnings?: readonly string[];
 };
 
 const NOT_USED = 'the content of the directory on this machine is not used';
@@ -64,40 +56,16 @@ function olderContent(source: BindSource, kind: SourceKind, volume: string): Con
   const warning =
     `the files in ${source.name} are not sent, because an earlier deploy made it volume ${volume}. ` +
     'To send them, rename the directory';
-  return { details: [NOT_USED], warnings: source.uses.some(isWriter) ? [] : [warning] };
+  return { omissions: [NOT_USED], warnings: source.uses.some(isWriter) ? [] : [warning] };
 }
 
 /** @throws Unsendable */
-function contentOf(
+export async function directoryVolume(
   source: BindSource,
   kind: SourceKind,
   stored: StoredBinds,
   archives: LocalArchives,
-): Content {
-  const wasSent = stored.hasArchive(source);
-  if (kind !== 'content' && !wasSent) return {};
-  try {
-    const archive = archives.pack(source, true);
-    return {
-      archive,
-      details: [`${sendText(archive)}; what services write there is not copied back`],
-    };
-  } catch (error) {
-    if (!(error instanceof Unsendable) || wasSent || !stored.hasVolume(source)) throw error;
-    // The directory was empty, and a run on this machine has filled it.
-    const warning = `the files in ${source.name} are not sent: ${error.message}`;
-    const warnings = error instanceof LocalData ? [] : [warning];
-    return { details: [`${NOT_USED}: ${error.message}`], warnings };
-  }
-}
-
-/** @throws Unsendable */
-export function directoryVolume(
-  source: BindSource,
-  kind: SourceKind,
-  stored: StoredBinds,
-  archives: LocalArchives,
-): DirectoryVolume {
+): Promise<DirectoryVolume> {
   const { name, uses } = source;
   const volume = stored.volumeOf(source);
   const exists = stored.hasVolume(source);
@@ -105,11 +73,12 @@ export function directoryVolume(
   const content =
     origin === undefined
       ? olderContent(source, kind, volume)
-      : contentOf(source, kind, stored, archives);
-  const { archive, details = [], warnings = [] } = content;
+      : await contentOf(source, kind, stored, archives);
+  const { archive, details = [], omissions = [], warnings = [], dangers = [] } = content;
   const labels = {
     [STACK_LABEL]: stored.stack,
     ...(origin && { [DIRECTORY_ORIGIN_LABEL]: originText(origin) }),
+    ...(origin && stored.isWhole(source) && { [WHOLE_DIRECTORY_LABEL]: 'true' }),
   };
   const replacements = uses.map(({ mount, target }) => {
     const { readonly } = mount;
@@ -130,20 +99,25 @@ export function directoryVolume(
       ? 'a service can write to the directory'
       : `the directory is ${kind} on this machine`;
   const isNew = uses.some((use) => stored.mountAt(use)?.source !== volume);
-  const differs = uses.some((use) => stored.sentCount(use) !== (archive?.payloads.length ?? 0));
-  const isUnused = kind === 'content' && archive === undefined;
+  const differs = archive !== undefined && uses.some((use) => stored.lacks(use, archive));
+  const isKept = !isNew && !differs && omissions.length > 0;
   const change: Change = {
-    action: isNew ? 'created' : isUnused ? 'kept' : archive && differs ? 'updated' : 'unchanged',
+    action: isNew ? 'created' : differs ? 'updated' : isKept ? 'kept' : 'unchanged',
     kind: 'mount',
     name,
-    details: [
-      `use volume ${volume}: ${reason}`,
-      ...uses.map((use) => `${isWriter(use) ? 'writable' : 'read-only'} at ${placeOf(use)}`),
-      ...details,
-      ...(kind === 'content' && !exists && !isGlobal
-        ? ['the volume keeps these services on one node; if they only read it, ":ro" avoids that']
-        : []),
-    ],
+    details: isKept
+      ? omissions
+      : [
+          `use volume ${volume}: ${reason}`,
+          ...uses.map((use) => `${isWriter(use) ? 'writable' : 'read-only'} at ${placeOf(use)}`),
+          ...details,
+          ...omissions,
+          ...(kind === 'content' && !exists && !isGlobal
+            ? [
+                'the volume keeps these services on one node; if they only read it, ":ro" avoids that',
+              ]
+            : []),
+        ],
   };
   const perNode = `each node has its own ${name}, because a global service writes to it`;
   return {
@@ -151,6 +125,7 @@ export function directoryVolume(
     archive,
     replacements,
     warnings: [...warnings, ...(isGlobal ? [perNode] : [])],
+    dangers,
     modes: !isGlobal && hasReplicas && !exists ? [{ name: volume, mode: VolumeMode.FOLLOW }] : [],
   };
 }

@@ -232,6 +232,21 @@ test('[REM6] old versions and deleted files are kept for one rollback, also with
   assert.equal(secretCount(), 0);
 });
 
+test('[REM6] the plan names what changes in a read-only directory, and .git is not sent', async (t) => {
+  const { deploy, write, pathOf } = await open(t);
+  const text = stackWith({ web: ['./small:/s:ro', './large:/l:ro'] });
+  const writeBoth = (path: string, data: string): void =>
+    ['small', 'large'].forEach((name) => write(`${name}/${path}`, data));
+  write('large/blob', Buffer.alloc(600_000));
+  for (const path of ['a', 'b', 'c']) writeBoth(path, '1');
+  await deploy(text);
+  writeBoth('.git/HEAD', 'x');
+  assert.equal(await deploy(text), UP_TO_DATE);
+  writeBoth('a', '2');
+  for (const path of ['small/b', 'large/b']) fs.rmSync(pathOf(path));
+  assert.equal((await deploy(text)).match(/replace a\n +delete b\n/g)?.length, 2);
+});
+
 test('[REM6] every source that cannot be sent is refused with its cause, before any change', async (t) => {
   const { deploy, write, pathOf, secretCount } = await open(t);
   write('fine', 'x');

@@ -1,7 +1,7 @@
 /** Decides what becomes of a stack's relative bind mounts, whose sources the nodes do not have (REM4 to REM8, REM12 to REM14). */
 import type { Cluster } from '../../../shared/client/cluster.ts';
+import type { Finding } from '../../../shared/client/consequences/facts.ts';
 import type { Change, DesiredStack } from '../../../shared/client/deploy/steps.ts';
-import { sizeText } from '../../../shared/kit/size-text.ts';
 import { ARCHIVES_CONSTRAINT, isPart } from '../../../shared/model/sent-archives.ts';
 import { containerOf, withContainer, withPlacement } from '../../../shared/spec/edit.ts';
 import type { DesiredPayload } from '../../../shared/stack/cluster-file.ts';
@@ -12,14 +12,7 @@ import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { type Mount, MountType } from '../../../shared/wire/gen/types.ts';
 import { CommandError } from '../command-error.ts';
 import { namesText } from '../present/plan.ts';
-import {
-  type BindSource,
-  bindSources,
-  isWithin,
-  isWriter,
-  placeOf,
-  volumeKeyOf,
-} from './bind-sources.ts';
+import { type BindSource, bindSources, isWithin, isWriter, placeOf } from './bind-sources.ts';
 import { withDirectoryCopies } from './directory-copies.ts';
 import { directoryVolume } from './directory-volumes.ts';
 import {
@@ -33,6 +26,7 @@ import {
   kindOf,
   type LocalEntry,
   LocalFiles,
+  MissingSource,
   type SourceKind,
   NeedsArchive,
   Unsendable,
@@ -48,6 +42,7 @@ import {
   replacementOf,
 } from './sent-files.ts';
 import { holdsState, SingleFile, waysForDatabase } from './single-files.ts';
+import { SmallDirectory } from './small-directories.ts';
 import { StoredBinds } from './stored-binds.ts';
 import { OWNER_LABEL } from '../../../shared/model/mount-labels.ts';
 
@@ -90,6 +85,7 @@ export async function planBinds<T extends DesiredStack & { readonly relativeBind
       ],
       secrets: [...written.secrets, ...binds.payloads.values()],
       mountOptions: [...(written.mountOptions ?? []), ...binds.mountOptions],
+      sentFileDangers: binds.dangers,
     },
     warnings: [...binds.warnings, ...binds.nestingWarnings(sources)],
     describe: (changes) => binds.describe(changes),
@@ -99,15 +95,12 @@ export async function planBinds<T extends DesiredStack & { readonly relativeBind
 /** Compose would create a directory, but a read-only source with an extension was meant to be a file. */
 const EXTENSION = /\.(?!d$)[a-z]+$/i;
 
-const WAYS_FOR_FILES =
-  '  Mount only the files that the service needs, copy them into the image with "build", or use a named volume';
-
-function waysForData({ name, uses }: BindSource): readonly string[] {
-  const target = uses.find(isWriter)?.target ?? '';
+function waysOut(source: BindSource, error: Unsendable): readonly string[] {
+  if (error instanceof LocalData) return waysForDatabase(source);
   return [
-    `  To start without that data, move it out of ${name}. For files that the service only reads, write "${name}:${target}:ro"`,
-    `  To take it along, use a named volume: write "${volumeKeyOf(name).replace(/^dir-+/, 'data-')}:${target}" and declare it under "volumes". ` +
-      'It starts empty; load a dump with "skein exec", or copy the files into it with "skein cp"',
+    error instanceof MissingSource
+      ? '  Create it. For data, use a named volume; for a file on the nodes, use its absolute path'
+      : '  Mount only the files that the service needs, copy them into the image with "build", or use a named volume',
   ];
 }
 
@@ -116,6 +109,7 @@ type Decision = { readonly change: Change; readonly secrets: readonly string[] }
 class Binds {
   readonly refusals: string[] = [];
   readonly warnings: string[] = [];
+  readonly dangers: Finding[] = [];
   /** By name. A file can be mounted by itself and with its directory. */
   readonly payloads = new Map<string, DesiredPayload>();
   /** New volumes whose replicas must stay on one node, to share them as they would share the directory. */
@@ -132,7 +126,7 @@ class Binds {
   constructor(stored: StoredBinds) {
     this.#stack = stored.stack;
     this.#stored = stored;
-    this.#archives = new LocalArchives(stored.stack);
+    this.#archives = new LocalArchives(stored);
   }
 
   get volumeNames(): readonly string[] {
@@ -147,35 +141,28 @@ class Binds {
         single = await SingleFile.of(source, kind === 'file', this.#stored, (text) =>
           this.warnings.push(text),
         );
-      if (single === undefined) this.#decideDirectory(source, kind);
+      if (single === undefined) await this.#decideDirectory(source, kind);
       else if (isRemote && this.#keepsData(source)) this.#send(source, 'file', single);
     } catch (error) {
       if (!(error instanceof Unsendable)) throw error;
       this.refusals.push(
         `cannot send ${source.name} to the cluster: ${error.message}`,
-        ...(error instanceof LocalData
-          ? (single ? waysForDatabase : waysForData)(source)
-          : [WAYS_FOR_FILES]),
+        ...waysOut(source, error),
       );
     }
   }
 
-  #decideDirectory(source: BindSource, kind: SourceKind): void {
+  async #decideDirectory(source: BindSource, kind: SourceKind): Promise<void> {
     const { name, uses } = source;
     const exists = this.#stored.hasVolume(source);
     const isWritten = uses.some(isWriter);
-    const isExpected = exists
-      ? this.#stored.hasArchive(source)
-      : uses.some((use) => this.#stored.sentCount(use) > 0) ||
-        looksLikeFile(name) ||
-        (!isWritten && EXTENSION.test(name));
-    if (kind === 'missing' && isExpected) {
-      this.refusals.push(
-        `cannot send ${name} to the cluster: it does not exist on this machine`,
-        '  Create it. For data, use a named volume; for a file on the nodes, use its absolute path',
-      );
-    } else if (!exists && !isWritten) this.#send(source, kind);
-    else if (this.#keepsData(source)) this.#useVolume(source, kind);
+    const isExpected =
+      uses.some((use) => this.#stored.sentCount(use) > 0) ||
+      looksLikeFile(name) ||
+      (!isWritten && EXTENSION.test(name));
+    if (kind === 'missing' && !exists && isExpected) throw new MissingSource();
+    if (!exists && !isWritten) this.#send(source, kind);
+    else if (this.#keepsData(source)) await this.#useVolume(source, kind);
   }
 
   /** Refuses the source if a service has been writing to other storage at its target. Returns whether none has. */
@@ -197,8 +184,8 @@ class Binds {
     return refusals.length === 0;
   }
 
-  #useVolume(source: BindSource, kind: SourceKind): void {
-    const volume = directoryVolume(source, kind, this.#stored, this.#archives);
+  async #useVolume(source: BindSource, kind: SourceKind): Promise<void> {
+    const volume = await directoryVolume(source, kind, this.#stored, this.#archives);
     if (volume.archive !== undefined) this.#requireNodes(source);
     const payloads = volume.archive?.payloads ?? [];
     for (const payload of payloads) this.payloads.set(payload.name, payload);
@@ -206,6 +193,7 @@ class Binds {
       this.#replacements.set(mount, replacement);
     this.#asVolume.add(source);
     this.warnings.push(...volume.warnings);
+    this.dangers.push(...volume.dangers);
     this.shared.push(...volume.modes);
     this.#decisions.push({ change: volume.change, secrets: payloads.map(({ name }) => name) });
   }
@@ -254,11 +242,16 @@ class Binds {
     const { entries, archive } = single?.held ?? this.#read(source, kind);
     const files = entries.flatMap(({ file }) => file ?? []);
     const small = archive === undefined ? files[0]?.data : undefined;
+    const directory =
+      (single ?? archive) ? undefined : new SmallDirectory(source, this.#stored.files);
     const payloads = (
       (single?.held ?? archive)?.payloads ?? payloadsOf(this.#stack, source, entries)
     ).map((payload) =>
-      single && small && this.#stored.acceptsFileLabels ? single.labelled(payload, small) : payload,
+      small && this.#stored.acceptsFileLabels
+        ? ((single ?? directory)?.labelled(payload, small) ?? payload)
+        : payload,
     );
+    const changes = directory?.details(payloads) ?? archive?.details ?? [];
     // A file that is also sent with its directory has one secret, and its own mount decides about that.
     for (const payload of payloads)
       if (single !== undefined || !this.payloads.has(payload.name))
@@ -270,20 +263,18 @@ class Binds {
       this.#replacements.set(use.mount, replacement);
       const before = this.#stored.sentCount(use);
       const isNew = before === 0 && this.#stored.mountAt(use)?.type !== MountType.TMPFS;
-      return { isNew, differs: before !== replacement.secrets.length };
+      return { isNew, differs: changes.length > 0 || before !== replacement.secrets.length };
     });
     if (single && small) this.mountOptions.push(...single.options(small));
     else if (archive === undefined) this.mountOptions.push(...privateFileOptions(source, entries));
     // These get the files as plain secrets.
     const plain = uses.filter((use) => !(single && small) || !this.#stored.hasComposeDefaults(use));
-    const size = sizeText(files.reduce((sum, { data }) => sum + data.length, 0));
     const details = [
       single?.held?.text ??
         (kind === 'missing'
           ? 'use an empty directory: it is missing on this machine'
-          : archive
-            ? sendText(archive)
-            : `send ${files.length} ${files.length === 1 ? 'file' : 'files'} (${size})`),
+          : sendText(archive ?? { entries: files, skipped: [] })),
+      ...changes,
       ...(single && plain.length === 0 ? single.details : []),
       ...uses.map((use) =>
         isWriter(use) && !plain.includes(use)
@@ -291,15 +282,7 @@ class Binds {
           : `read-only at ${placeOf(use)}${isWriter(use) ? ', although it has no ":ro"' : ''}`,
       ),
     ];
-    const hidden = entries.find(isPrivate);
-    const isOwned =
-      archive === undefined && uses.every((use) => this.#stored.hasComposeDefaults(use));
-    if (hidden !== undefined && !isOwned) {
-      const user = archive && kind !== 'file' ? "the container's user" : 'a numeric "user"';
-      details.push(
-        `private files, such as ${hidden.path || name}, can be read only by root or ${user}; for others, run "chmod o+r"`,
-      );
-    }
+    details.push(...this.#privacyNotes(source, kind, entries, archive));
     const grouped = entries.find(needsItsGroup);
     if (
       grouped !== undefined &&
@@ -323,6 +306,22 @@ class Binds {
           : 'unchanged';
     const secrets = payloads.map((payload) => payload.name);
     this.#decisions.push({ change: { action, kind: 'mount', name, details }, secrets });
+  }
+
+  #privacyNotes(
+    { name, uses }: BindSource,
+    kind: SourceKind,
+    entries: readonly LocalEntry[],
+    archive: SentArchive | undefined,
+  ): readonly string[] {
+    const hidden = entries.find(isPrivate);
+    const isOwned =
+      archive === undefined && uses.every((use) => this.#stored.hasComposeDefaults(use));
+    if (hidden === undefined || isOwned) return [];
+    const user = archive && kind !== 'file' ? 'their owner' : 'a numeric "user"';
+    return [
+      `private files, such as ${hidden.path || name}, can be read only by root or ${user}; for others, run "chmod o+r"`,
+    ];
   }
 
   /** On one host, a mount of a directory also shows what is written to the directories inside it. */

@@ -1,71 +1,52 @@
 /** Packs a directory or a large file of this machine, and turns the archive into secrets (REM12). */
-import {
-  existsSync,
-  lstatSync,
-  readdirSync,
-  readFileSync,
-  readlinkSync,
-  type Stats,
-  statSync,
-} from 'node:fs';
-import { join, posix } from 'node:path';
+import { sentFileDetails } from '../../../shared/client/consequences/sent-files.ts';
 import { SENT_LABEL } from '../../../shared/client/deploy/versions.ts';
-import { type ArchiveEntry, packArchive } from '../../../shared/host/file-archive.ts';
+import { type ArchiveEntry, type Outline, outlineOf } from '../../../shared/host/file-archive.ts';
+import { bytesEqual, deepEqual } from '../../../shared/kit/deep-equal.ts';
 import { sizeText } from '../../../shared/kit/size-text.ts';
-import { codeOf } from '../../../shared/kit/why.ts';
-import {
-  ARCHIVE_LIMITS,
-  DEFAULT_ORIGIN,
-  type Origin,
-  partTarget,
-  STATE_DIRECTORY,
-} from '../../../shared/model/sent-archives.ts';
+import { ARCHIVE_LIMITS, partTarget } from '../../../shared/model/sent-archives.ts';
 import type { DesiredPayload } from '../../../shared/stack/cluster-file.ts';
 import { SecretReference } from '../../../shared/wire/gen/types.ts';
 import { namesText } from '../present/plan.ts';
+import { type Part, stableParts, wholeParts } from './archive-parts.ts';
 import { type BindSource, type BindUse, secretNameOf } from './bind-sources.ts';
-import { programByContent, programByName } from './local-data.ts';
-import { isChannel, reading, Unsendable } from './local-files.ts';
-import { isCovered, type Replacement, replacementOf } from './sent-files.ts';
+import type { GitIgnores } from './git-ignores.ts';
+import { inOlderForm, originAt, withAccess } from './local-access.ts';
+import { programOfFile } from './local-data.ts';
+import { reading, Unsendable } from './local-files.ts';
+import { LocalTree, overLimit, type Size } from './local-tree.ts';
+import { type Replacement, replacementOf } from './sent-files.ts';
+import type { StoredBinds } from './stored-binds.ts';
 
-/** Below the limit for a secret. */
-const PART_BYTES = 500_000;
-const NOTHING = new Uint8Array(0);
-
-/** Git's history changes with each fetch, which would restart the services. */
-const SKIPPED: ReadonlySet<string> = new Set(['.DS_Store', '.git', STATE_DIRECTORY]);
-
-/** A program on this machine keeps its data in the source. */
+/** The source is the database of a program on this machine. */
 export class LocalData extends Unsendable {}
 
 export type SentArchive = {
   readonly entries: readonly ArchiveEntry[];
+  /** None if the services keep an archive that is deployed. */
   readonly payloads: readonly DesiredPayload[];
+  /** The secrets of that archive. */
+  readonly deployedNames?: readonly string[];
   /** The paths that are left out, as far as the user should know. */
   readonly skipped: readonly string[];
+  /** Lines of the plan about the files that change. */
+  readonly details?: readonly string[];
 };
 
-/** Docker Desktop lets any user use a shared directory, so its owner means nothing there. */
-const HAS_OWNERS = process.platform === 'linux';
+export const partNames = ({ deployedNames, payloads }: SentArchive): readonly string[] =>
+  deployedNames ?? payloads.map(({ name }) => name);
 
-/** Without the group's write permission, so that the usual umasks give the same archive. */
-const modeOf = ({ mode }: Stats): number => mode & ((mode & 0o002) === 0 ? 0o755 : 0o777);
-
-/** @throws Unsendable */
-export function originAt({ path, name }: BindSource): Origin {
-  const stats = reading(name, () => statSync(path, { throwIfNoEntry: false }));
-  if (stats === undefined) return DEFAULT_ORIGIN;
-  const { uid, gid } = HAS_OWNERS ? stats : DEFAULT_ORIGIN;
-  return { uid, gid, mode: modeOf(stats) };
-}
-
-export const partReferences = ({ payloads }: SentArchive, target: string): SecretReference[] =>
-  payloads.map(({ name: secretName }, index) => {
+export const partReferences = (archive: SentArchive, target: string): SecretReference[] =>
+  partNames(archive).map((secretName, index) => {
     const value = { name: partTarget(target, index), uid: '0', gid: '0', mode: 0o400 };
     return SecretReference.create({ secretName, target: { case: 'file', value } });
   });
 
-export function sendText({ entries, skipped }: SentArchive): string {
+type Sent = Pick<SentArchive, 'skipped'> & {
+  readonly entries: readonly { readonly kind?: string; readonly data: Uint8Array }[];
+};
+
+export function sendText({ entries, skipped }: Sent): string {
   const files = entries.filter(({ kind }) => kind !== 'directory');
   const size = sizeText(files.reduce((sum, { data }) => sum + data.length, 0));
   return `send ${files.length} ${files.length === 1 ? 'file' : 'files'} (${size})${skipped.length > 0 ? `, without ${namesText(skipped)}` : ''}`;
@@ -81,126 +62,127 @@ export function archiveReplacement(
   const [root] = archive.entries;
   const entry = { path: '', ...(root?.kind === 'file' && { file: root }) };
   const plain = replacementOf(stack, source, use, [entry]);
-  const secretName = archive.payloads[0]?.name ?? '';
+  const [secretName = ''] = partNames(archive);
   const files = plain.secrets.map((reference) => ({ ...reference, secretName }));
   return { ...plain, secrets: [...files, ...partReferences(archive, use.target)] };
 }
 
-const overLimit = (limit: string): Unsendable =>
-  new Unsendable(`the stack exceeds the limit of ${limit}`);
+const byPath = (outline: Outline) => new Map(outline.map((entry) => [entry.path, entry]));
 
-const dataError = (shown: string, program: string): LocalData =>
-  new LocalData(`${shown} looks like data of ${program}`);
-
-type Found = Omit<ArchiveEntry, 'data'>;
-type Used = { entries: number; bytes: number; compressedBytes: number };
-
-/** Lists a source, and stops as soon as it exceeds a limit. Links stay links, as in a bind mount. */
-function list(
-  source: BindSource,
-  isWritable: boolean,
-  used: Used,
-  skipped: string[],
-): readonly Found[] {
-  const found: Found[] = [];
-  const namesIn = (path: string, shown: string): readonly string[] => {
-    const raw = reading(shown, () => readdirSync(join(source.path, path), { encoding: 'buffer' }));
-    if (raw.some((each) => !Buffer.from(each.toString()).equals(each)))
-      throw new Unsendable(`${shown} contains a name that is not UTF-8`);
-    const names = raw
-      .map(String)
-      .filter((name) => !SKIPPED.has(name))
-      .filter((name) => !source.uses.every((use) => isCovered(use, posix.join(path, name))))
-      .toSorted();
-    for (const name of isWritable ? names : []) {
-      const program = programByName(name);
-      if (program !== undefined) throw dataError(`${shown}/${name}`, program);
-    }
-    return names;
+/** Whether the deployed archive has everything as it is wanted, and nothing to delete. */
+function suffices(deployed: Outline, wanted: Outline, spared: ReadonlySet<string>): boolean {
+  const [before, after] = [byPath(deployed), byPath(wanted)];
+  const isSame = ({ path, kind, mode, data, owner, ignoredAs }: ArchiveEntry): boolean => {
+    const old = before.get(path);
+    if (old?.kind !== kind || old.mode !== mode || !bytesEqual(old.data, data)) return false;
+    const hasBecomeSource = old.ignoredAs !== undefined && ignoredAs === undefined;
+    return deepEqual(old.owner, owner) && !hasBecomeSource;
   };
-  const walk = (path: string, parent: Stats | undefined): void => {
-    const shown = path === '' ? source.name : `${source.name}/${path}`;
-    const stats = reading(shown, () => (parent ? lstatSync : statSync)(join(source.path, path)));
-    if (parent !== undefined && isChannel(stats)) {
-      skipped.push(`the ${stats.isFIFO() ? 'pipe' : 'socket'} ${path}`);
-      return;
-    }
-    const kind = stats.isDirectory() ? 'directory' : stats.isSymbolicLink() ? 'link' : 'file';
-    if (kind === 'file' && !stats.isFile())
-      throw new Unsendable(`${shown} is a socket, a pipe or a device`);
-    used.entries += 1;
-    used.bytes += kind === 'directory' ? 0 : stats.size;
-    if (used.entries > ARCHIVE_LIMITS.entries)
-      throw overLimit(`${ARCHIVE_LIMITS.entries.toLocaleString('en')} sent files and directories`);
-    if (used.bytes > ARCHIVE_LIMITS.bytes)
-      throw overLimit(`${ARCHIVE_LIMITS.bytes / 2 ** 20} MiB of sent files`);
-    const { uid, gid } = stats;
-    const hasOwner = HAS_OWNERS && parent !== undefined && parent.uid !== uid;
-    const mode = kind === 'link' ? 0o777 : modeOf(stats);
-    found.push({ path, kind, mode, ...(hasOwner && { owner: { uid, gid } }) });
-    for (const name of kind === 'directory' ? namesIn(path, shown) : [])
-      walk(posix.join(path, name), stats);
-  };
-  walk('', undefined);
-  return found;
+  return (
+    (deployed[0]?.spared === undefined ? inOlderForm(wanted) : wanted).every(isSame) &&
+    deployed.every(({ path }) => after.has(path) || spared.has(path))
+  );
 }
 
-function entriesOf(
-  source: BindSource,
-  isWritable: boolean,
-  used: Used,
-  skipped: string[],
-): readonly ArchiveEntry[] {
-  return list(source, isWritable, used, skipped).map((found) => {
-    if (found.kind === 'directory') return { ...found, data: NOTHING };
-    const shown = found.path === '' ? source.name : `${source.name}/${found.path}`;
-    const path = join(source.path, found.path);
-    const data = reading(shown, () =>
-      found.kind === 'link' ? readlinkSync(path, 'buffer') : readFileSync(path),
-    );
-    const program = isWritable ? programByContent(data) : undefined;
-    if (program !== undefined) throw dataError(shown, program);
-    return { ...found, data };
-  });
+function changesBetween(deployed: Outline, wanted: Outline) {
+  const after = byPath(wanted);
+  const files = deployed.slice(1).filter(({ kind }) => kind !== 'directory');
+  return {
+    replaced: files.flatMap(({ path, data }) =>
+      bytesEqual(after.get(path)?.data ?? data, data) ? [] : path,
+    ),
+    deleted: files.flatMap(({ path }) => (after.has(path) ? [] : path)),
+  };
 }
 
-/** Packs the sources of one stack. */
+const bytesOf = (parts: readonly Part[]): number =>
+  parts.reduce((sum, { data }) => sum + data.length, 0);
+
+/** Packs the sources of one stack. A source that is refused takes nothing of the limits. */
 export class LocalArchives {
-  readonly #stack: string;
-  #used: Used = { entries: 0, bytes: 0, compressedBytes: 0 };
+  readonly #stored: StoredBinds;
+  #used: Size = { entries: 0, bytes: 0 };
+  #compressedBytes = 0;
 
-  constructor(stack: string) {
-    this.#stack = stack;
+  constructor(stored: StoredBinds) {
+    this.#stored = stored;
   }
 
-  /** @throws Unsendable, or LocalData if services can write to the source */
+  /** For a file or a read-only directory. @throws Unsendable, or LocalData if services can write to the source */
   pack(source: BindSource, isWritable: boolean): SentArchive {
-    // One large directory must not be held against the other sources.
-    const used = { ...this.#used };
-    const skipped = existsSync(join(source.path, '.git')) ? ['.git'] : [];
-    let entries: readonly ArchiveEntry[];
-    try {
-      entries = entriesOf(source, isWritable, used, skipped);
-    } catch (error) {
-      if (!isWritable || !(error instanceof Unsendable) || codeOf(error.cause) !== 'EACCES')
-        throw error;
-      throw new LocalData(`${error.message}, as with data that a container has written`);
+    const { name, path } = source;
+    const program = isWritable ? reading(name, () => programOfFile(path)) : undefined;
+    if (program !== undefined) throw new LocalData(`${name} looks like data of ${program}`);
+    const tree = new LocalTree(source, { used: this.#used });
+    tree.addAll();
+    const archive = this.archiveOf(tree, []);
+    const changes = this.#stored.archives
+      .of(source)
+      .map(({ outline }) => changesBetween(outline, archive.outline));
+    return { ...archive, details: sentFileDetails(changes) };
+  }
+
+  volumeTree(source: BindSource, git: GitIgnores | undefined): LocalTree {
+    return new LocalTree(source, { used: this.#used, isVolume: true, git });
+  }
+
+  /**
+   * The services keep a deployed archive that gives them the same files, so that they do not restart.
+   * @param spared the paths that it may have beyond those
+   * @throws Unsendable
+   */
+  archiveOf(
+    tree: LocalTree,
+    spared: readonly string[],
+  ): SentArchive & { readonly outline: Outline } {
+    const { source, entries, skipped } = tree;
+    const [deployed, local] = [this.#stored.archives.of(source), outlineOf(entries)];
+    const same = deployed.find(({ outline }) =>
+      suffices(outline, withAccess(source, local, outline), new Set(spared)),
+    );
+    if (same !== undefined) {
+      this.#take(tree, same.bytes);
+      return {
+        entries,
+        skipped,
+        payloads: [],
+        deployedNames: same.secretNames,
+        outline: same.outline,
+      };
     }
-    const archive = packArchive(entries);
-    used.compressedBytes += archive.length;
-    if (used.compressedBytes > ARCHIVE_LIMITS.compressedBytes) {
-      const limit = ARCHIVE_LIMITS.compressedBytes / 2 ** 20;
-      throw overLimit(`${limit} MiB of sent files after compression`);
-    }
-    this.#used = used;
-    const payloads = Array.from({ length: Math.ceil(archive.length / PART_BYTES) }, (_, index) => ({
+    const { uid, gid } = originAt(source);
+    const completed = (list: readonly ArchiveEntry[]): readonly ArchiveEntry[] =>
+      withAccess(source, list, deployed[0]?.outline ?? []).map((entry) =>
+        entry.path === '' ? { owner: { uid, gid }, ...entry, spared } : entry,
+      );
+    // An older manager cannot say what is deployed, so only the same bytes avoid a restart.
+    const parts = this.#stored.archives.areKnown
+      ? this.#partsOf(completed(entries))
+      : wholeParts(inOlderForm(entries));
+    this.#take(tree, bytesOf(parts));
+    const payloads = parts.map(({ key, data }) => ({
       // No path has a null character, so no file's secret has this name.
-      name: secretNameOf(this.#stack, `${source.name}\0${index}`),
+      name: secretNameOf(this.#stored.stack, `${source.name}\0${key}`),
       labels: { [SENT_LABEL]: source.name },
-      data: archive.subarray(index * PART_BYTES, (index + 1) * PART_BYTES),
+      data,
       driver: undefined,
       templateDriver: undefined,
     }));
-    return { entries, payloads, skipped };
+    return { entries, skipped, payloads, outline: completed(local) };
+  }
+
+  #partsOf(entries: readonly ArchiveEntry[]): readonly Part[] {
+    const parts = stableParts(entries);
+    const fits = this.#compressedBytes + bytesOf(parts) <= ARCHIVE_LIMITS.compressedBytes;
+    return fits ? parts : wholeParts(entries);
+  }
+
+  #take({ used }: LocalTree, compressedBytes: number): void {
+    if (this.#compressedBytes + compressedBytes > ARCHIVE_LIMITS.compressedBytes)
+      throw overLimit(
+        `${ARCHIVE_LIMITS.compressedBytes / 2 ** 20} MiB of sent files after compression`,
+      );
+    this.#used = used;
+    this.#compressedBytes += compressedBytes;
   }
 }

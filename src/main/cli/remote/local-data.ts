@@ -1,11 +1,13 @@
 /** Recognizes the data of databases, which a run on this machine has left in a directory (REM13). */
+import { closeSync, openSync, readSync, statSync } from 'node:fs';
+import { posix } from 'node:path';
 
-/** By the name of a file or a directory in the data. */
+/** A data directory, by the name of a file or a directory in it. */
 const NAMES: readonly (readonly [RegExp, string])[] = [
   [/^PG_VERSION$/, 'Postgres'],
   [/^(?:ibdata1|ib_logfile0|mysql\.ibd|aria_log_control)$/, 'MySQL or MariaDB'],
   [/^(?:WiredTiger|mongod\.lock)$/, 'MongoDB'],
-  [/^(?:dump\.rdb|appendonly\.aof|appendonlydir)$/, 'Redis'],
+  [/^appendonly\.aof\.manifest$/, 'Redis'],
   [/^MANIFEST-\d{6}$/, 'LevelDB or RocksDB'],
   [/^(?:KEYREGISTRY|\d{6}\.vlog)$/, 'Badger'],
   [/^data\.mdb$/, 'LMDB'],
@@ -19,8 +21,18 @@ const NAMES: readonly (readonly [RegExp, string])[] = [
   [/^CommitLog-\d+-\d+\.log$/, 'Cassandra'],
   [/^neostore$/, 'Neo4j'],
   [/^master\.mdf$/, 'SQL Server'],
+];
+
+/** A database in one file, by its name. */
+const FILES: typeof NAMES = [
+  [/^(?:dump\.rdb|appendonly\.aof)$/, 'Redis'],
   [/\.mv\.db$/, 'H2'],
 ];
+
+/** Beside another database, a journal would damage it. */
+const JOURNAL = /(?:-wal|-shm|-journal|\.wal)$/;
+
+const HEADER_BYTES = 20;
 
 /** By the bytes at an offset of a file. */
 const HEADERS: readonly (readonly [offset: number, bytes: Buffer, program: string])[] = [
@@ -30,8 +42,23 @@ const HEADERS: readonly (readonly [offset: number, bytes: Buffer, program: strin
   [16, Buffer.from([0xed, 0xda, 0x0c, 0xed]), 'Bolt'],
 ];
 
-export const programByName = (name: string): string | undefined =>
-  NAMES.find(([pattern]) => pattern.test(name))?.[1];
+const programByName = (names: typeof NAMES, paths: readonly string[]): string | undefined =>
+  names.find(([pattern]) => paths.some((path) => pattern.test(posix.basename(path))))?.[1];
 
-export const programByContent = (data: Uint8Array): string | undefined =>
-  HEADERS.find(([at, bytes]) => bytes.equals(data.subarray(at, at + bytes.length)))?.[2];
+/** @param paths of the directory's entries */
+export const programOfDirectory = (paths: readonly string[]): string | undefined =>
+  programByName(NAMES, paths);
+
+export function programOfFile(path: string): string | undefined {
+  const database = path.replace(JOURNAL, '');
+  if (statSync(database, { throwIfNoEntry: false })?.isFile() !== true) return undefined;
+  const header = Buffer.alloc(HEADER_BYTES);
+  const descriptor = openSync(database, 'r');
+  try {
+    readSync(descriptor, header);
+  } finally {
+    closeSync(descriptor);
+  }
+  const found = HEADERS.find(([at, bytes]) => bytes.equals(header.subarray(at, at + bytes.length)));
+  return found?.[2] ?? programByName(FILES, [path]);
+}

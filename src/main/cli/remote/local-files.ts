@@ -9,6 +9,11 @@ const LIMITS = { entries: 250, totalBytes: 2 * 2 ** 20, fileBytes: 511_999 } as 
 /** They keep an empty directory in Git, or the Finder leaves them behind. */
 const PLACEHOLDERS = new Set(['.gitkeep', '.keep', '.gitignore', '.DS_Store']);
 
+export const isPlaceholder = (path: string): boolean => PLACEHOLDERS.has(posix.basename(path));
+
+/** Git's history is private, and changes with each fetch. */
+export const NEVER_SENT: ReadonlySet<string> = new Set(['.DS_Store', '.git']);
+
 export type SourceKind = 'missing' | 'file' | 'empty' | 'content';
 
 export type LocalEntry = {
@@ -20,6 +25,11 @@ export type LocalEntry = {
 
 /** The source cannot be sent. The message is the cause, without a fix. */
 export class Unsendable extends Error {}
+
+/** The source has been sent before, or is named like a file. */
+export class MissingSource extends Unsendable {
+  override readonly message = 'it does not exist on this machine';
+}
 
 /** The source is too large to be sent as a secret for each file, or has an entry that no secret can stand for. */
 export class NeedsArchive extends Error {}
@@ -87,7 +97,7 @@ export class LocalFiles {
       }
       const below = names
         .map((each) => posix.join(path, each.toString()))
-        .filter((each) => posix.basename(each) !== '.DS_Store' && !isHidden(each))
+        .filter((each) => !NEVER_SENT.has(posix.basename(each)) && !isHidden(each))
         .toSorted();
       if (below.length > 0) return below.flatMap((each) => walk(each, [...parents, real]));
       this.#count(0);

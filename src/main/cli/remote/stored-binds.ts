@@ -3,6 +3,7 @@ import type { Cluster } from '../../../shared/client/cluster.ts';
 import { getsComposeDefaults } from '../../../shared/client/deploy/compose-defaults.ts';
 import { managerFeatures } from '../../../shared/client/features.ts';
 import { namedVolumes } from '../../../shared/client/deploy/volume-owners.ts';
+import type { Outline } from '../../../shared/host/file-archive.ts';
 import { constraintTest } from '../../../shared/model/constraints.ts';
 import {
   ARCHIVES_CONSTRAINT,
@@ -10,9 +11,11 @@ import {
   isPart,
   type Origin,
   originOf,
+  WHOLE_DIRECTORY_LABEL,
 } from '../../../shared/model/sent-archives.ts';
 import { containerOf } from '../../../shared/spec/edit.ts';
 import { ofStack, secretPrefixOf } from '../../../shared/stack/labels.ts';
+import { SentPreview } from '../../../shared/wire/gen/consequences.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import type { ManagerFeatures } from '../../../shared/wire/gen/operations.ts';
 import type { ContainerSpec, ServiceSpec } from '../../../shared/wire/gen/specs.ts';
@@ -22,14 +25,25 @@ import {
   type BindSource,
   type BindUse,
   isWithin,
+  isWriter,
   normalTarget,
   volumeKeyOf,
 } from './bind-sources.ts';
+import { StoredArchives } from './stored-archives.ts';
 import { isCovered } from './sent-files.ts';
 import { type StoredFile, storedFiles } from './stored-files.ts';
 import { featureRefusal } from '../../../shared/model/features.ts';
 
 type Named = Pick<BindSource, 'name'>;
+
+type Found = {
+  readonly specs: readonly ServiceSpec[];
+  readonly known: ListNamedVolumesResponse;
+  readonly nodes: readonly Node[];
+  readonly managers: readonly ManagerFeatures[];
+  readonly files: readonly StoredFile[];
+  readonly archives: StoredArchives;
+};
 
 const volumeNameOf = (stack: string, { name }: Named): string => `${stack}_${volumeKeyOf(name)}`;
 
@@ -42,22 +56,10 @@ export class StoredBinds {
   readonly #containers: ReadonlyMap<string, ContainerSpec>;
   readonly #known: ListNamedVolumesResponse;
   readonly #nodes: readonly Node[];
+  readonly archives: StoredArchives;
   readonly hasComposeDefaults: (use: BindUse) => boolean;
 
-  private constructor(
-    stack: string,
-    specs: readonly ServiceSpec[],
-    known: ListNamedVolumesResponse,
-    {
-      nodes,
-      managers,
-      files,
-    }: {
-      files: readonly StoredFile[];
-      nodes: readonly Node[];
-      managers: readonly ManagerFeatures[];
-    },
-  ) {
+  private constructor(stack: string, { specs, known, nodes, managers, files, archives }: Found) {
     const byName = new Map(specs.map((spec) => [spec.annotations.name, spec]));
     this.hasComposeDefaults = ({ spec, service }) =>
       getsComposeDefaults(spec, byName.get(service), managers);
@@ -67,6 +69,7 @@ export class StoredBinds {
       featureRefusal([{ feature: 'written-files', of: 'managers' }], managers) === undefined;
     this.#containers = new Map(specs.map((spec) => [spec.annotations.name, containerOf(spec)]));
     this.#known = known;
+    this.archives = archives;
     this.#nodes = nodes.filter(({ description }) => description?.engine !== undefined);
   }
 
@@ -76,15 +79,16 @@ export class StoredBinds {
     sources: readonly BindSource[],
   ): Promise<StoredBinds> {
     const names = sources.map((source) => volumeNameOf(stack, source));
-    const [{ services }, known, { nodes }, managers] = await Promise.all([
+    const [{ services }, known, { nodes }, managers, archives] = await Promise.all([
       cluster.control.ListServices({}),
       namedVolumes(cluster, names),
       cluster.control.ListNodes({}),
       managerFeatures(cluster),
+      StoredArchives.read(cluster, stack),
     ]);
     const specs = ofStack(stack, services).map(({ spec }) => spec);
     const files = await storedFiles(cluster, specs);
-    return new StoredBinds(stack, specs, known, { nodes, managers, files });
+    return new StoredBinds(stack, { specs, known, nodes, managers, files, archives });
   }
 
   volumeOf(source: Named): string {
@@ -110,6 +114,47 @@ export class StoredBinds {
     return this.#mountsOf(source)
       .map(originOf)
       .find((origin) => origin !== undefined);
+  }
+
+  /** Whether the empty directories of a source without files are sent. For an older mount, that would be a restart. */
+  isWhole(source: Named): boolean {
+    const mounts = this.#mountsOf(source);
+    if (mounts.length === 0) return this.archives.areKnown;
+    return mounts.some(
+      ({ volumeOptions }) => volumeOptions?.labels[WHOLE_DIRECTORY_LABEL] === 'true',
+    );
+  }
+
+  /** Also counts the services that this deploy leaves as they are. */
+  hasWriter(source: BindSource): boolean {
+    const replaced = new Set(source.uses.map((use) => this.mountAt(use)));
+    return (
+      source.uses.some(isWriter) ||
+      this.#mountsOf(source).some((mount) => !mount.readonly && !replaced.has(mount))
+    );
+  }
+
+  /** What an archive would change in the source's volume. */
+  async preview(
+    source: Named,
+    outline: Outline,
+    ignoredPaths: readonly string[],
+  ): Promise<SentPreview> {
+    if (!this.hasVolume(source)) return SentPreview.create();
+    return this.archives.preview(this.volumeOf(source), outline, ignoredPaths);
+  }
+
+  /** Whether this mount has other files than the archive. Under an older manager, the plan of the secrets shows that. */
+  lacks(
+    { service, target }: BindUse,
+    {
+      deployedNames,
+      payloads,
+    }: { readonly deployedNames?: readonly string[]; readonly payloads: readonly unknown[] },
+  ): boolean {
+    const parts = archivesOf(this.#containers.get(service) ?? { secrets: [] }).get(target) ?? [];
+    if (!this.archives.areKnown) return parts.length !== payloads.length;
+    return parts.map(({ secretName }) => secretName).join() !== deployedNames?.join();
   }
 
   /** Whether a service gets files in the source's volume. */

@@ -20,6 +20,7 @@ import type { Store } from '../../store/transaction.ts';
 import { FEATURE_NAMES } from '../../../shared/model/features.ts';
 import { ManagerFeatures } from '../../../shared/wire/gen/operations.ts';
 import { type JobReports, NO_REPORTS } from '../../volumes/moves/job-board.ts';
+import type { VolumeInventory } from '../../volumes/inventory.ts';
 import { mountsService } from '../../volumes/node-data/service.ts';
 import { NodeVolumes } from '../../volumes/node-volumes.ts';
 import { noLink } from '../../link/no-link.ts';
@@ -65,6 +66,8 @@ export type ControlSocketOptions = {
   /** False for a manager that is older than releases. */
   readonly hasReleases?: boolean;
   readonly reports?: Partial<JobReports>;
+  /** Stands in for the nodes when a change is checked. */
+  readonly inventory?: VolumeInventory;
   /** With these, it also serves the problems and the conditions of services. */
   readonly nodeReports?: MemoryReports;
   readonly services?: readonly Implementation[];
@@ -72,7 +75,10 @@ export type ControlSocketOptions = {
   readonly operations?: Partial<Handlers<'Operations'>>;
 };
 
-function volumeServices(store: Store, reports?: Partial<JobReports>): readonly Implementation[] {
+function volumeServices(
+  store: Store,
+  { reports, inventory }: ControlSocketOptions,
+): readonly Implementation[] {
   const nodes = new NodeVolumes(store, realEnv, silentLog);
   nodes.start();
   const volumes = volumesService({
@@ -88,7 +94,11 @@ function volumeServices(store: Store, reports?: Partial<JobReports>): readonly I
     },
     requireSupport: () => Promise.resolve(),
   });
-  const consequences = consequencesService({ store, nodes, reports: NO_REPORTS });
+  const consequences = consequencesService({
+    store,
+    nodes: inventory ?? nodes,
+    reports: NO_REPORTS,
+  });
   return [volumes, consequences, nodes.implementation, mountsService(store, realEnv)];
 }
 
@@ -134,7 +144,7 @@ export async function openControlSocket(
         : [releasesService({ store, env: realEnv, hasImage })]),
       ...(options.services ?? []),
       ...(problems?.services ?? []),
-      ...(options.hasVolumes === false ? [] : volumeServices(store, options.reports)),
+      ...(options.hasVolumes === false ? [] : volumeServices(store, options)),
       ...(options.logs === undefined ? [] : [implement('Logs', options.logs)]),
       implement('Operations', {
         ListFeatures: () => ({ managers: [SELF] }),

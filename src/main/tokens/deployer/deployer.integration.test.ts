@@ -363,6 +363,11 @@ test('a deployer', async (t) => {
     await deploy(ci, service('volumes: [./conf:/conf]', '', 'files'));
     const { spec } = await stored('shop_files');
     assert.deepEqual([...archivesOf(containerOf(spec)).keys()], ['/conf']);
+    const { ListSentArchives, GetSentPreview } = deployer.consequences;
+    const [{ outline } = assert.fail()] = (await ListSentArchives({ stack: 'shop' })).archives;
+    assert.deepEqual((await GetSentPreview({ volume: 'shop_dir-conf', outline })).failures, []);
+    await assert.rejects(ListSentArchives({ stack: 'blog' }), DENIED);
+    await assert.rejects(GetSentPreview({ volume: 'blog_dir-conf', outline }), DENIED);
   });
 
   await t.test('[TOK21] runs no task as a process of a host', async () => {

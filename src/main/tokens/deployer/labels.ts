@@ -48,7 +48,7 @@ const ALLOWED = {
     'com.skein.host.ipc=private',
     'com.skein.host.network=none',
   ],
-  volume: ['com.skein.directory', 'com.skein.volume.mode'],
+  volume: ['com.skein.directory', 'com.skein.directory.whole', 'com.skein.volume.mode'],
   network: [],
   payload: [
     'com.skein.digest',

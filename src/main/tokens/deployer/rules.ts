@@ -102,6 +102,12 @@ function checkVolume(
 const { Control, ImageBlobs, Images, Operator, Registries, Tokens, Volumes } = SERVICES;
 
 export const DEPLOYER_RULES: ReadonlyMap<string, StackRule> = new Map([
+  rule(SERVICES.Consequences.ListSentArchives, {
+    request: ({ stack }, scope) => ({ stack: scope.only(stack) }),
+  }),
+  checked(SERVICES.Consequences.GetSentPreview, ({ volume }, own) =>
+    refuse(own, unlessAllowed(own.hasVolume(volume), `the volume ${volume}`)),
+  ),
   checked(Control.CreateService, ({ spec }, own) =>
     checkService(own, required(spec, 'the service spec')),
   ),

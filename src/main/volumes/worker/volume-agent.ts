@@ -2,7 +2,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { PathExaminer } from '../../../shared/host/host-paths.ts';
 import { REPORTED_VOLUMES_MAX } from '../../../shared/lanes/volumes.ts';
-import type { ReportVolumesRequest, VolumeOrder } from '../../../shared/wire/gen/volumes.ts';
+import type {
+  CompleteVolumeOrderRequest,
+  ReportVolumesRequest,
+  VolumeOrder,
+} from '../../../shared/wire/gen/volumes.ts';
 import { follow, report } from '../../link/feed.ts';
 import type { Log } from '../../log.ts';
 import type { Channel } from '../../rpc/client.ts';
@@ -50,9 +54,7 @@ export class VolumeAgent {
         send: channel.service('Mounts').Report,
       });
       for await (const order of leader.WatchOrders({}, { signal }))
-        void (order.paths.length > 0
-          ? this.#examine(leader, order, signal)
-          : this.#obey(leader, order, signal));
+        void this.#complete(leader, order, signal);
     });
   }
 
@@ -90,34 +92,30 @@ export class VolumeAgent {
     return { volumes, containers, truncated: all.length > volumes.length };
   }
 
-  async #examine(leader: Leader, { id, paths }: VolumeOrder, signal: AbortSignal): Promise<void> {
-    try {
-      const pathStates = await this.#examiner.examine(paths);
-      await leader.CompleteOrder({ id, pathStates }, { signal, timeoutMs: CALL_TIMEOUT_MS });
-    } catch (error) {
-      this.#log.warn({ error }, 'cannot report the sources of bind mounts');
-    }
-  }
-
-  async #obey(leader: Leader, order: VolumeOrder, signal: AbortSignal): Promise<void> {
-    let failure = '';
-    try {
-      const { name, recordId } = order;
-      await this.#volumes.ask({ op: 'delete', name, recordId }, signal);
-      this.#log.info({ volume: order.name }, 'deleted a volume on request');
-    } catch (error) {
-      failure = error instanceof Error ? error.message : String(error);
-    }
+  async #complete(leader: Leader, order: VolumeOrder, signal: AbortSignal): Promise<void> {
+    const outcome = await this.#carryOut(order, signal).catch((error: unknown) => ({
+      error: error instanceof Error ? error.message : String(error),
+    }));
     try {
       await leader.CompleteOrder(
-        { id: order.id, error: failure },
+        { ...outcome, id: order.id },
         { signal, timeoutMs: CALL_TIMEOUT_MS },
       );
     } catch (error) {
-      this.#log.warn(
-        { error, volume: order.name, failure },
-        'cannot report the result of a volume deletion',
-      );
+      const fields = { error, volume: order.archive?.volume ?? order.name, failure: outcome.error };
+      this.#log.warn(fields, 'cannot report the result of a volume request');
     }
+  }
+
+  async #carryOut(
+    { name, recordId, paths, archive }: VolumeOrder,
+    signal: AbortSignal,
+  ): Promise<Partial<CompleteVolumeOrderRequest>> {
+    if (paths.length > 0) return { pathStates: await this.#examiner.examine(paths) };
+    if (archive !== undefined)
+      return { changes: (await this.#volumes.ask({ op: 'preview', archive }, signal)).changes };
+    await this.#volumes.ask({ op: 'delete', name, recordId }, signal);
+    this.#log.info({ volume: name }, 'deleted a volume on request');
+    return {};
   }
 }

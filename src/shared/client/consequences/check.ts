@@ -28,7 +28,7 @@ export const textsOf = (
 ): readonly string[] => found.flatMap(({ severity, text }) => (severity === wanted ? text : []));
 
 /** An older manager denies a token every call that it does not know. */
-const ifOffered = <T>(call: Promise<T>): Promise<T | undefined> =>
+export const ifOffered = <T>(call: Promise<T>): Promise<T | undefined> =>
   unless(Code.PERMISSION_DENIED, unless(Code.UNIMPLEMENTED, call));
 
 async function readFacts(cluster: Cluster): Promise<Facts> {

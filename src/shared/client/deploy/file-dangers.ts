@@ -1,4 +1,5 @@
 /** The dangers of a deploy that only a client with the files can see. The leader finds the others (CHG1). */
+import { changedDirectories } from '../../model/sent-directories.ts';
 import { emptied, type Payload } from '../consequences/emptied.ts';
 import type { Finding } from '../consequences/facts.ts';
 import { olderBuild } from '../consequences/older-build.ts';
@@ -37,6 +38,11 @@ export function* fileDangers(draft: Draft, objects: PlannedObjects): Iterable<Fi
   const unsetOf = Map.groupBy(unsetValues, ({ kind, object }) =>
     kind === 'secret' || kind === 'config' ? '' : object,
   );
+  const directories = change.specs.flatMap((spec) =>
+    changedDirectories(stored.get(spec.annotations.name), spec),
+  );
+  for (const danger of desired.sentFileDangers ?? [])
+    if (directories.some(({ source }) => source === danger.data)) yield danger;
   for (const spec of services) {
     const { name } = spec.annotations;
     const [before, after] = [stored.get(name), changed.get(name)];

@@ -6,6 +6,7 @@ import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import type { VolumeMode } from '../../wire/gen/volume_records.ts';
 import type { Codec } from '../../wire/runtime.ts';
 import type { RouteBaseline } from '../route-baseline.ts';
+import type { Finding } from '../consequences/facts.ts';
 
 /** What stack files describe. Services refer to networks, secrets and configs by name. */
 export type DesiredStack = Pick<
@@ -24,6 +25,8 @@ export type DesiredStack = Pick<
 > & {
   /** The built services that run a commit which the deploying checkout lacks. */
   readonly aheadOfCheckout?: readonly string[];
+  /** The dangers of sending files to directories' volumes, which are their `data`. */
+  readonly sentFileDangers?: readonly Finding[];
   /** Set if the deploy is limited to some services of the files. */
   readonly selection?: {
     readonly named: readonly string[];

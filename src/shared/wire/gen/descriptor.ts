@@ -1937,6 +1937,33 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
   'skein.v1.ListConsequencesResponse': [
     ['consequences', 'consequences', 1, 'skein.v1.Consequence', 'repeated'],
   ],
+  'skein.v1.ListSentArchivesRequest': [['stack', 'stack', 1, 'string', 'optional']],
+  'skein.v1.DeployedArchive': [
+    ['source', 'source', 1, 'string', 'optional'],
+    ['secret_names', 'secretNames', 2, 'string', 'repeated'],
+    ['outline', 'outline', 3, 'bytes', 'optional'],
+    ['bytes', 'bytes', 4, 'uint32', 'optional'],
+  ],
+  'skein.v1.ListSentArchivesResponse': [
+    ['archives', 'archives', 1, 'skein.v1.DeployedArchive', 'repeated'],
+  ],
+  'skein.v1.PlannedArchive': [
+    ['volume', 'volume', 1, 'string', 'optional'],
+    ['outline', 'outline', 2, 'bytes', 'optional'],
+    ['ignored_paths', 'ignoredPaths', 3, 'string', 'repeated'],
+  ],
+  'skein.v1.SentChanges': [
+    ['replaced', 'replaced', 1, 'string', 'repeated'],
+    ['deleted', 'deleted', 2, 'string', 'repeated'],
+    ['conflicts', 'conflicts', 3, 'string', 'repeated'],
+    ['restored', 'restored', 4, 'string', 'repeated'],
+    ['held_back', 'heldBack', 5, 'string', 'repeated'],
+    ['has_writes', 'hasWrites', 6, 'bool', 'optional'],
+  ],
+  'skein.v1.SentPreview': [
+    ['changes', 'changes', 1, 'skein.v1.SentChanges', 'repeated'],
+    ['failures', 'failures', 2, 'string', 'repeated'],
+  ],
   'skein.v1.GetListenerRequest': [],
   'skein.v1.GetListenerResponse': [
     ['host', 'host', 1, 'string', 'optional'],
@@ -4012,11 +4039,13 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['name', 'name', 2, 'string', 'optional'],
     ['record_id', 'recordId', 3, 'string', 'optional'],
     ['paths', 'paths', 120, 'string', 'repeated'],
+    ['archive', 'archive', 130, 'skein.v1.PlannedArchive', 'optional'],
   ],
   'skein.v1.CompleteVolumeOrderRequest': [
     ['id', 'id', 1, 'string', 'optional'],
     ['error', 'error', 2, 'string', 'optional'],
     ['path_states', 'pathStates', 120, 'string', 'repeated'],
+    ['changes', 'changes', 130, 'skein.v1.SentChanges', 'optional'],
   ],
   'skein.v1.CompleteVolumeOrderResponse': [],
   'skein.v1.ListHeldVolumesRequest': [],

@@ -209,7 +209,14 @@ import {
   RemoveCompanionRequest,
   RemoveCompanionResponse,
 } from './companions.ts';
-import { ListConsequencesResponse, PlannedChange } from './consequences.ts';
+import {
+  ListConsequencesResponse,
+  ListSentArchivesRequest,
+  ListSentArchivesResponse,
+  PlannedArchive,
+  PlannedChange,
+  SentPreview,
+} from './consequences.ts';
 import {
   CreateLoginCodeRequest,
   CreateLoginCodeResponse,
@@ -1469,6 +1476,24 @@ export const SERVICES = {
       responseStream: false,
       roles: ['swarm-manager'],
       access: 'operator',
+    },
+    ListSentArchives: {
+      path: '/skein.v1.Consequences/ListSentArchives',
+      request: ListSentArchivesRequest,
+      response: ListSentArchivesResponse,
+      requestStream: false,
+      responseStream: false,
+      roles: ['swarm-manager'],
+      access: 'deployer',
+    },
+    GetSentPreview: {
+      path: '/skein.v1.Consequences/GetSentPreview',
+      request: PlannedArchive,
+      response: SentPreview,
+      requestStream: false,
+      responseStream: false,
+      roles: ['swarm-manager'],
+      access: 'deployer',
     },
   },
   Console: {

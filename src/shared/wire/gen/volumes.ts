@@ -10,6 +10,7 @@ import {
   type Writer,
 } from '../runtime.ts';
 import { Timestamp } from './well-known.ts';
+import { PlannedArchive, SentChanges } from './consequences.ts';
 import { VolumeAbilities, VolumeCaptures, VolumePool, VolumeProgress } from './volume_jobs.ts';
 import {
   RestoreProof,
@@ -2854,9 +2855,10 @@ export type VolumeOrder = {
   readonly name: string;
   readonly recordId: string;
   readonly paths: readonly string[];
+  readonly archive: PlannedArchive | undefined;
 };
 
-const KNOWN_VolumeOrder: ReadonlySet<number> = new Set([1, 2, 3, 120]);
+const KNOWN_VolumeOrder: ReadonlySet<number> = new Set([1, 2, 3, 120, 130]);
 export const VolumeOrder: Codec<VolumeOrder> = {
   name: 'skein.v1.VolumeOrder',
   create(init: Init<VolumeOrder> = {}): VolumeOrder {
@@ -2865,11 +2867,19 @@ export const VolumeOrder: Codec<VolumeOrder> = {
       name: init.name ?? '',
       recordId: init.recordId ?? '',
       paths: [...(init.paths ?? [])],
+      archive: init.archive === undefined ? undefined : PlannedArchive.create(init.archive),
     };
   },
   encode: (message) => encodeWith(VolumeOrder.write, message),
   decode: (bytes) => decodeWith('skein.v1.VolumeOrder', VolumeOrder.read, bytes),
   write(w: Writer, m: VolumeOrder): void {
+    let mark = 0;
+    if (m.archive !== undefined) {
+      mark = w.length;
+      PlannedArchive.write(w, m.archive);
+      w.close(mark);
+      w.varint(1042);
+    }
     for (let i = m.paths.length - 1; i >= 0; i -= 1) {
       w.string(m.paths[i]!);
       w.varint(962);
@@ -2888,10 +2898,12 @@ export const VolumeOrder: Codec<VolumeOrder> = {
     }
   },
   read(r: Reader, end: number): VolumeOrder {
+    let inner = 0;
     let _id: string = '';
     let _name: string = '';
     let _recordId: string = '';
     const _paths: string[] = [];
+    let _archive: PlannedArchive | undefined;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -2907,6 +2919,10 @@ export const VolumeOrder: Codec<VolumeOrder> = {
         case 962:
           _paths.push(r.string());
           break;
+        case 1042:
+          _archive = PlannedArchive.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_VolumeOrder);
       }
@@ -2916,6 +2932,7 @@ export const VolumeOrder: Codec<VolumeOrder> = {
       name: _name,
       recordId: _recordId,
       paths: _paths,
+      archive: _archive,
     };
   },
 };
@@ -2924,9 +2941,10 @@ export type CompleteVolumeOrderRequest = {
   readonly id: string;
   readonly error: string;
   readonly pathStates: readonly string[];
+  readonly changes: SentChanges | undefined;
 };
 
-const KNOWN_CompleteVolumeOrderRequest: ReadonlySet<number> = new Set([1, 2, 120]);
+const KNOWN_CompleteVolumeOrderRequest: ReadonlySet<number> = new Set([1, 2, 120, 130]);
 export const CompleteVolumeOrderRequest: Codec<CompleteVolumeOrderRequest> = {
   name: 'skein.v1.CompleteVolumeOrderRequest',
   create(init: Init<CompleteVolumeOrderRequest> = {}): CompleteVolumeOrderRequest {
@@ -2934,12 +2952,20 @@ export const CompleteVolumeOrderRequest: Codec<CompleteVolumeOrderRequest> = {
       id: init.id ?? '',
       error: init.error ?? '',
       pathStates: [...(init.pathStates ?? [])],
+      changes: init.changes === undefined ? undefined : SentChanges.create(init.changes),
     };
   },
   encode: (message) => encodeWith(CompleteVolumeOrderRequest.write, message),
   decode: (bytes) =>
     decodeWith('skein.v1.CompleteVolumeOrderRequest', CompleteVolumeOrderRequest.read, bytes),
   write(w: Writer, m: CompleteVolumeOrderRequest): void {
+    let mark = 0;
+    if (m.changes !== undefined) {
+      mark = w.length;
+      SentChanges.write(w, m.changes);
+      w.close(mark);
+      w.varint(1042);
+    }
     for (let i = m.pathStates.length - 1; i >= 0; i -= 1) {
       w.string(m.pathStates[i]!);
       w.varint(962);
@@ -2954,9 +2980,11 @@ export const CompleteVolumeOrderRequest: Codec<CompleteVolumeOrderRequest> = {
     }
   },
   read(r: Reader, end: number): CompleteVolumeOrderRequest {
+    let inner = 0;
     let _id: string = '';
     let _error: string = '';
     const _pathStates: string[] = [];
+    let _changes: SentChanges | undefined;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -2969,6 +2997,10 @@ export const CompleteVolumeOrderRequest: Codec<CompleteVolumeOrderRequest> = {
         case 962:
           _pathStates.push(r.string());
           break;
+        case 1042:
+          _changes = SentChanges.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_CompleteVolumeOrderRequest);
       }
@@ -2977,6 +3009,7 @@ export const CompleteVolumeOrderRequest: Codec<CompleteVolumeOrderRequest> = {
       id: _id,
       error: _error,
       pathStates: _pathStates,
+      changes: _changes,
     };
   },
 };

@@ -171,6 +171,8 @@ class DockerExecutor implements Executor {
     if (inventory.devices !== 'unknown') abilities.push('paths');
     if (abilities.includes('paths') && this.#parts.keptFiles && process.getuid?.() === 0)
       abilities.push('files');
+    const unpacks = await canUnpack(info.DockerRootDir);
+    if (unpacks) abilities.push('previews');
     if (await enforcesSelinux(info)) abilities.push('selinux');
     const description = NodeDescription.create({
       hostname: this.#node.hostname || info.Name,
@@ -184,7 +186,7 @@ class DockerExecutor implements Executor {
           [HOST_ACCESS_LABEL]: 'true',
           [JOIN_LABEL]: 'true',
           [RUN_LABEL]: 'true',
-          ...((await canUnpack(info.DockerRootDir)) && { [ARCHIVES_LABEL]: 'true' }),
+          ...(unpacks && { [ARCHIVES_LABEL]: 'true' }),
         },
         plugins: [
           ...plugins(info),

@@ -32,7 +32,7 @@ export function targetOf(file: TaskFile): string {
 }
 
 /** Without this capability, root cannot use the private files of another user. */
-function overridesModes({ capabilityAdd, capabilityDrop }: ContainerSpec): boolean {
+export function overridesModes({ capabilityAdd, capabilityDrop }: ContainerSpec): boolean {
   const names = /^(?:ALL|(?:CAP_)?DAC_OVERRIDE)$/i;
   return (
     capabilityAdd.some((name) => names.test(name)) ||

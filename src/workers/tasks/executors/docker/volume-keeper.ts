@@ -26,6 +26,7 @@ import { type LocalData, localDataOf, pooledDataPath } from '../../../../shared/
 import { ANONYMOUS } from './anonymous-volumes.ts';
 import { eventOf } from './events.ts';
 import { listForeignContainers, useOfVolume } from './foreign-containers.ts';
+import { previewArchive } from './sent/preview.ts';
 
 const CALL_TIMEOUT_MS = 30_000;
 const MEASURE_EVERY_MS = 60_000;
@@ -81,6 +82,10 @@ export class VolumeKeeper {
   async answer(request: VolumeRequest): Promise<NodeStorage> {
     if (request.op === 'list')
       return { volumes: await this.#list(request.withSizes), containers: await this.#foreign() };
+    if (request.op === 'preview') {
+      const changes = await previewArchive(this.#docker, request.archive, this.#deadline());
+      return { ...NO_STORAGE, changes };
+    }
     await this.#delete(request.name, request.recordId);
     return NO_STORAGE;
   }

@@ -1,7 +1,11 @@
-/** What a volume remembers about the archives that were applied to it. It travels with the volume's data. */
-import { createHash } from 'node:crypto';
-import { type ArchiveEntry, isEntryPath } from '../../../../../shared/host/file-archive.ts';
-import type { Owner } from '../../../../../shared/model/sent-archives.ts';
+/** What a volume remembers about the archives that were applied to it. */
+import {
+  type ArchiveEntry,
+  dataDigestOf,
+  isArchivePath,
+  isEntryPath,
+} from '../../../../../shared/host/file-archive.ts';
+import { type Owner, STATE_DIRECTORY } from '../../../../../shared/model/sent-archives.ts';
 
 /** The archive that a service's tasks last started with. */
 export type Sender = {
@@ -17,11 +21,20 @@ export type Sender = {
 /** The owner that a service needs the files to have. The highest rank wins. */
 export type Claim = Owner & { readonly service: string; readonly rank: number };
 
+export type PathRecord = {
+  /** Of what was sent. After an incomplete update it may be any of several. */
+  readonly signatures: readonly string[];
+  /** Git ignores the path, or an archive has spared it. It is not deleted. */
+  readonly isSpared?: true;
+  /** Set if the file is a container's, whatever its content: the sent contents whose place it takes. */
+  readonly overrides?: readonly string[];
+};
+
 export type Manifest = {
   /** Empty while an update is incomplete. */
   readonly archive: string;
-  /** By path, the signature of what was sent. After an incomplete update it may be any of several. */
-  readonly sent: ReadonlyMap<string, readonly string[]>;
+  /** By path. It includes the containers' versions that are kept. */
+  readonly sent: ReadonlyMap<string, PathRecord>;
   readonly senders: readonly Sender[];
   readonly claim: Claim | undefined;
 };
@@ -36,20 +49,48 @@ export const NO_MANIFEST: Manifest = {
 /** The signature of a path that was not sent. */
 export const ABSENT = '';
 
-export const digestOf = (data: Uint8Array | string): string =>
-  createHash('sha256').update(data).digest('hex').slice(0, 32);
+/** The containers' versions of replaced files are at `KEPT/TIME/PATH`. */
+export const KEPT = `${STATE_DIRECTORY}/kept`;
+
+/** Where a kept version came from. Undefined for any other path. */
+export function originalPathOf(path: string): string | undefined {
+  const below = path.slice(KEPT.length + 1);
+  const isKept = path.startsWith(`${KEPT}/`) && isEntryPath(below);
+  return isKept ? below.slice(below.indexOf('/') + 1) : undefined;
+}
+
+export const digestOf = (data: Uint8Array | string): string => dataDigestOf(data).toString('hex');
 
 /** Identifies content. A container that changes only owners or modes has not changed a file. */
-export const contentOf = (kind: ArchiveEntry['kind'], data: Uint8Array): string =>
-  kind === 'directory' ? kind : `${kind}-${digestOf(data)}`;
+export const contentOf = (kind: ArchiveEntry['kind'], digest: Uint8Array): string =>
+  kind === 'directory' ? kind : `${kind}-${Buffer.from(digest).toString('hex')}`;
 
-export const signatureOf = ({ kind, mode, data }: ArchiveEntry): string =>
-  `${contentOf(kind, data)}:${mode.toString(8)}`;
+/** Takes the entry of an outline. */
+export function recordOf({ kind, mode, data, owner, ignoredAs }: ArchiveEntry): PathRecord {
+  const ids = owner === undefined ? [] : [owner.uid, owner.gid];
+  const signature = [contentOf(kind, data), mode.toString(8), ...ids].join(':');
+  return { signatures: [signature], ...(ignoredAs !== undefined && { isSpared: true }) };
+}
 
-export const contentIn = (signature: string): string => signature.split(':', 1)[0] ?? '';
+export const signaturesIn = (record: PathRecord | undefined): readonly string[] =>
+  record?.signatures ?? [ABSENT];
+
+export const contentsIn = (record: PathRecord | undefined): readonly string[] =>
+  signaturesIn(record).map((signature) => signature.split(':', 1)[0] ?? ABSENT);
+
+/** Whether a file with this content is one that was sent, rather than a container's. */
+export const isAsSent = (record: PathRecord | undefined, content: string | undefined): boolean =>
+  content !== undefined && record?.overrides === undefined && contentsIn(record).includes(content);
 
 export const manifestText = (manifest: Manifest): string =>
-  JSON.stringify({ ...manifest, sent: [...manifest.sent] });
+  JSON.stringify({
+    ...manifest,
+    sent: Array.from(manifest.sent, ([path, { signatures, isSpared, overrides }]) => [
+      path,
+      signatures,
+      { isSpared, overrides },
+    ]),
+  });
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -66,14 +107,21 @@ const isClaim = (value: unknown): value is Claim =>
   isText(value['service']) &&
   [value['uid'], value['gid'], value['rank']].every(Number.isSafeInteger);
 
-const isSent = (value: unknown): value is [string, string[]] =>
-  Array.isArray(value) &&
-  isText(value[0]) &&
-  (value[0] === '' || isEntryPath(value[0])) &&
-  Array.isArray(value[1]) &&
-  value[1].every(isText);
+const isTexts = (value: unknown): value is string[] => Array.isArray(value) && value.every(isText);
 
-/** A container can damage the file. Without a manifest, every file counts as a container's, so nothing is lost. */
+function parseRecord(value: unknown): readonly (readonly [string, PathRecord])[] {
+  const [path, signatures, more]: readonly unknown[] = Array.isArray(value) ? value : [];
+  if (!isText(path) || !isTexts(signatures)) return [];
+  if (!isArchivePath(originalPathOf(path) ?? path)) return [];
+  const { isSpared, overrides } = isFields(more) ? more : {};
+  const flags = {
+    ...(isSpared === true && ({ isSpared } as const)),
+    ...(isTexts(overrides) && { overrides }),
+  };
+  return [[path, { signatures, ...flags }]];
+}
+
+/** A container can damage a manifest that is in its volume. Without a manifest, every file counts as a container's, so nothing is lost. */
 export function parseManifest(text: string): Manifest {
   let value: unknown;
   try {
@@ -85,7 +133,7 @@ export function parseManifest(text: string): Manifest {
   if (!isText(archive) || !Array.isArray(sent) || !Array.isArray(senders)) return NO_MANIFEST;
   return {
     archive,
-    sent: new Map(sent.filter(isSent)),
+    sent: new Map(sent.flatMap(parseRecord)),
     senders: senders.filter(isSender),
     claim: isClaim(claim) ? claim : undefined,
   };

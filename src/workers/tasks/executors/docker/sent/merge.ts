@@ -1,174 +1,213 @@
-/** The three-way update of a directory: from what was sent before to an archive, beside what containers wrote (SENT2). */
-import { chmodSync, lchownSync, mkdirSync, type Stats, symlinkSync, writeFileSync } from 'node:fs';
+/**
+ * The three-way update of a directory: from what was sent before to an archive, beside what containers wrote (SENT2,
+ * SENT3, SENT8). Without a writer it only lists the changes, so a plan and an update follow the same rules (SENT9).
+ */
+import type { Stats } from 'node:fs';
 import * as fs from 'node:fs/promises';
-import { join, posix } from 'node:path';
-import { setImmediate } from 'node:timers/promises';
-import { type ArchiveEntry, parentOf } from '../../../../../shared/host/file-archive.ts';
+import { posix } from 'node:path';
+import {
+  type ArchiveEntry,
+  isBelowAny,
+  type Outline,
+  parentOf,
+} from '../../../../../shared/host/file-archive.ts';
 import { ifExists } from '../../../../../shared/host/files.ts';
-import { codeOf } from '../../../../../shared/kit/why.ts';
-import { ARCHIVE_LIMITS, type Owner } from '../../../../../shared/model/sent-archives.ts';
-import { ABSENT, contentIn, contentOf, type Manifest, signatureOf } from './manifest.ts';
-import { moveIn } from './move-in.ts';
+import { DEFAULT_ORIGIN } from '../../../../../shared/model/sent-archives.ts';
+import { childrenOf, contentAt } from './container-writes.ts';
+import type { FileWriter } from './file-writer.ts';
+import {
+  ABSENT,
+  contentsIn,
+  isAsSent,
+  type Manifest,
+  originalPathOf,
+  type PathRecord,
+  recordOf,
+  signaturesIn,
+} from './manifest.ts';
 import type { OpenDirectory } from './open-directory.ts';
-
-export type MergeTools = {
-  /** An empty directory on the same file system, which no container can reach. */
-  readonly staging: string;
-  /** Converts a container's IDs to the host's. */
-  readonly onHost: (owner: Owner) => Owner;
-  /** Moves a container's version of this path out of the way. */
-  readonly keep: (from: string, path: string) => Promise<void>;
-};
+import { removeIfEmpty } from './private-directory.ts';
 
 const NAME_BYTES_MAX = 255;
-const SMALL_BYTES = 64 * 1024;
-const BUILT_PER_TURN = 32;
 
-const childrenOf = (paths: Iterable<string>): ReadonlyMap<string, readonly string[]> =>
-  Map.groupBy(
-    Iterator.from(paths).filter((path) => path !== ''),
-    parentOf,
-  );
+/** As in the message `SentChanges`. */
+type Changes = Record<'replaced' | 'deleted' | 'conflicts' | 'restored', string[]>;
 
-/** Undefined for anything that cannot have been sent, and for a file that is being written. */
-async function contentAt(
-  parent: OpenDirectory,
-  name: string,
-  stats: Stats,
-): Promise<string | undefined> {
-  if (stats.isDirectory()) return 'directory';
-  if (stats.isSymbolicLink())
-    return contentOf('link', await fs.readlink(parent.at(name), 'buffer'));
-  const data = await parent.read(name, ARCHIVE_LIMITS.bytes);
-  const content = data && contentOf('file', data);
-  const after = await ifExists(fs.lstat(parent.at(name)));
-  return after?.ino === stats.ino && after.ctimeMs === stats.ctimeMs ? content : undefined;
-}
+const union = (...lists: readonly (readonly string[])[]): string[] => [...new Set(lists.flat())];
 
-/** Returns false if containers have put something into it. */
-async function removeIfEmpty(path: string): Promise<boolean> {
-  try {
-    await fs.rmdir(path);
-    return true;
-  } catch (error) {
-    if (codeOf(error) === 'ENOTEMPTY' || codeOf(error) === 'EBUSY') return false;
-    throw error;
-  }
+function addWithParents(paths: Set<string>, path: string): void {
+  for (let at = path; !paths.has(at); at = parentOf(at)) paths.add(at);
 }
 
 export class Merge {
   /** What the manifest must say before the first change, so that an interrupted update can be continued or undone. */
-  readonly during: Manifest['sent'];
-  readonly after: Manifest['sent'];
+  readonly during = new Map<string, PathRecord>();
+  /** Complete once the merge has run. */
+  readonly after = new Map<string, PathRecord>();
   readonly #before: Manifest['sent'];
   readonly #entries: ReadonlyMap<string, ArchiveEntry>;
   readonly #children: ReadonlyMap<string, readonly string[]>;
   readonly #changed = new Set<string>();
+  /** The entries with new content, and their directories. */
+  readonly #needed = new Set<string>();
   /** By directory: its entries that have changed, or that contain a change. */
   readonly #toVisit: ReadonlyMap<string, readonly string[]>;
-  readonly #tools: MergeTools;
-  #staged = 0;
-  #built = 0;
+  /** By their original path, the newest first. */
+  readonly #kept: ReadonlyMap<string | undefined, readonly string[]>;
+  readonly #writer: FileWriter | undefined;
+  readonly #changes: Changes = { replaced: [], deleted: [], conflicts: [], restored: [] };
 
-  constructor(before: Manifest['sent'], entries: readonly ArchiveEntry[], tools: MergeTools) {
+  /** @param heldBack the ignored paths whose entries are not applied */
+  constructor(
+    before: Manifest['sent'],
+    outline: Outline,
+    heldBack: ReadonlySet<string>,
+    writer?: FileWriter,
+  ) {
+    const held = new Set(
+      outline.flatMap(({ path, ignoredAs }) =>
+        ignoredAs !== undefined && heldBack.has(ignoredAs) ? path : [],
+      ),
+    );
+    const spared = held.union(new Set(outline[0]?.spared));
     this.#before = before;
-    this.#tools = tools;
-    this.#entries = new Map(entries.map((entry) => [entry.path, entry]));
+    this.#writer = writer;
+    this.#entries = new Map(
+      outline.flatMap((each) => (held.has(each.path) ? [] : [[each.path, each]])),
+    );
     this.#children = childrenOf(this.#entries.keys());
-    this.after = new Map(entries.map((entry) => [entry.path, [signatureOf(entry)]]));
-    const during = new Map<string, readonly string[]>();
+    this.#kept = Map.groupBy([...before.keys()].toSorted().toReversed(), originalPathOf);
     const toVisit = new Set<string>();
-    for (const path of new Set([...before.keys(), ...this.after.keys()])) {
-      const all = new Set([before, this.after].flatMap((each) => each.get(path) ?? ABSENT));
-      during.set(path, [...all]);
-      if (all.size === 1) continue;
+    for (const path of new Set([...before.keys(), ...this.#entries.keys()])) {
+      const [old, entry] = [before.get(path), this.#entries.get(path)];
+      if (entry !== undefined)
+        this.after.set(path, {
+          ...recordOf(entry),
+          ...(old?.overrides && { overrides: old.overrides }),
+        });
+      else if (old !== undefined && (old.isSpared || isBelowAny(path, spared)))
+        this.after.set(path, { ...old, isSpared: true });
+      const next = this.after.get(path);
+      const signatures = union(signaturesIn(old), signaturesIn(next));
+      this.during.set(path, { ...old, ...next, signatures });
+      if (signatures.length === 1 || (entry === undefined && next !== undefined)) continue;
       this.#changed.add(path);
-      for (let at = path; at !== '' && !toVisit.has(at); at = parentOf(at)) toVisit.add(at);
+      addWithParents(toVisit, path);
+      if (entry !== undefined && union(contentsIn(old), contentsIn(next)).length > 1)
+        addWithParents(this.#needed, path);
     }
-    this.during = during;
     this.#toVisit = childrenOf(toVisit);
   }
 
-  async applyTo(directory: OpenDirectory, path = ''): Promise<void> {
-    const entry = this.#entries.get(path);
-    if (entry?.kind === 'directory' && this.#changed.has(path))
-      await directory.handle.chmod(entry.mode);
-    const owner = await directory.handle.stat();
-    for (const child of this.#toVisit.get(path) ?? []) await this.#visit(directory, child, owner);
+  async run(root: OpenDirectory): Promise<Changes> {
+    // Users delete the kept versions.
+    for (const path of this.#before.keys()) {
+      if (originalPathOf(path) === undefined) continue;
+      await using directory = await root.descend(parentOf(path));
+      const stats = directory && (await ifExists(fs.lstat(directory.at(posix.basename(path)))));
+      if (stats === undefined) this.after.delete(path);
+    }
+    await this.#visitAll(root, '');
+    return this.#changes;
   }
 
-  async #visit(parent: OpenDirectory, path: string, parentOwner: Owner): Promise<void> {
+  /** Returns the paths in the directory that are gone. */
+  async #visitAll(directory: OpenDirectory, path: string): Promise<ReadonlySet<string>> {
+    const entry = this.#entries.get(path);
+    if (entry !== undefined && this.#changed.has(path)) {
+      // A mode that a container has set stays. Postgres, for one, insists on its own.
+      const mode = (await directory.handle.stat()).mode & 0o7777;
+      const sent = signaturesIn(this.#before.get(path)).map((each) => each.split(':')[1]);
+      const isUntouched = mode === DEFAULT_ORIGIN.mode || sent.includes(mode.toString(8));
+      await this.#writer?.setAccess(directory, '.', isUntouched ? entry : { ...entry, mode });
+    }
+    const gone = new Set<string>();
+    for (const child of this.#toVisit.get(path) ?? [])
+      if (await this.#visit(directory, child)) gone.add(child);
+    return gone;
+  }
+
+  /** Returns whether the path is gone. */
+  async #visit(parent: OpenDirectory, path: string): Promise<boolean> {
     const name = posix.basename(path);
     const entry = this.#entries.get(path);
     // Other systems allow longer names. The update that brought this one has failed.
-    if (entry === undefined && Buffer.byteLength(name) > NAME_BYTES_MAX) return;
-    {
-      await using directory = await parent.directory(name);
-      if (directory !== undefined) await this.applyTo(directory, path);
-      if (directory !== undefined && entry?.kind === 'directory') return;
+    if (entry === undefined && Buffer.byteLength(name) > NAME_BYTES_MAX) return true;
+    await using directory = await parent.directory(name);
+    const gone = directory && (await this.#visitAll(directory, path));
+    if (directory !== undefined && entry?.kind === 'directory') return false;
+    if (entry !== undefined && !this.#needed.has(path)) {
+      await this.#writer?.setAccess(parent, name, entry);
+      return false;
     }
+    if (entry === undefined && !this.#changed.has(path)) return false;
+    const isEmptied = async (): Promise<boolean> => {
+      if (this.#writer !== undefined) return removeIfEmpty(parent.at(name));
+      for await (const found of directory ? await fs.opendir(directory.at('.')) : [])
+        if (gone?.has(`${path}/${found.name}`) !== true) return false;
+      return true;
+    };
+    return await this.#replace(parent, path, isEmptied);
+  }
+
+  /** Gives the path the archive's version, or the container's version that had been there in its place. */
+  async #replace(
+    parent: OpenDirectory,
+    path: string,
+    isEmptied: () => Promise<boolean>,
+  ): Promise<boolean> {
+    const name = posix.basename(path);
+    const [old, entry] = [this.#before.get(path), this.#entries.get(path)];
+    const record = entry && recordOf(entry);
+    const [wanted = ABSENT] = contentsIn(record);
+    const kept = this.#kept
+      .get(path)
+      ?.find((each) => this.after.get(each)?.overrides?.includes(wanted));
     const stats = await ifExists(fs.lstat(parent.at(name)));
+    // Building takes time, during which a container can write, so it comes before the check.
+    const put = entry && kept === undefined ? await this.#stage(parent, path, stats) : undefined;
+    if (stats !== undefined) {
+      const found = await contentAt(parent, name, stats);
+      const isOurs = stats.isDirectory()
+        ? (isAsSent(old, found) || entry !== undefined) && (await isEmptied())
+        : isAsSent(old, found);
+      const overrides = union(old?.overrides ?? [], contentsIn(old));
+      if (isOurs) {
+        if (kept === undefined) this.#changes[entry ? 'replaced' : 'deleted'].push(path);
+        // A rename replaces a file without a moment in which it is missing.
+        const isRenamed = put !== undefined && entry?.kind !== 'directory';
+        if (this.#writer && !stats.isDirectory() && !isRenamed) await fs.unlink(parent.at(name));
+      } else if (record === undefined) return false;
+      else if (found === wanted || old?.overrides?.includes(wanted) === true) {
+        this.after.set(path, { ...record, overrides });
+        return false;
+      } else {
+        this.#changes.conflicts.push(path);
+        const at = await this.#writer?.keep(parent, path);
+        if (at !== undefined) this.after.set(at, { signatures: [], isSpared: true, overrides });
+      }
+    }
+    if (kept === undefined) {
+      await put?.();
+      if (record !== undefined) this.after.set(path, record);
+      return entry === undefined;
+    }
+    this.#changes.restored.push(path);
+    await this.#writer?.restore(kept, parent);
+    const overrides = this.after.get(kept)?.overrides ?? [];
+    if (record !== undefined) this.after.set(path, { ...record, overrides });
+    this.after.delete(kept);
+    return false;
+  }
+
+  async #stage(parent: OpenDirectory, path: string, stats: Stats | undefined) {
     // An entrypoint may have given the files to another user.
     const isSuccessor = stats?.isFile() === true && this.#before.has(path);
-    const staged = join(this.#tools.staging, String(this.#staged++));
-    if (entry !== undefined) await this.#build(staged, entry, isSuccessor ? stats : parentOwner);
-    if (stats !== undefined) await this.#makeRoom(parent, path, stats);
-    if (entry !== undefined) await moveIn(staged, parent, name);
+    return this.#writer?.stage(
+      parent,
+      path,
+      this.#children,
+      isSuccessor ? stats : await parent.handle.stat(),
+    );
   }
-
-  /** Removes what was sent to this path. A container's version is left alone, unless the archive needs its place. */
-  async #makeRoom(parent: OpenDirectory, path: string, stats: Stats): Promise<void> {
-    const name = posix.basename(path);
-    const entry = this.#entries.get(path);
-    const content = await contentAt(parent, name, stats);
-    const isOurs = this.during.get(path)?.some((each) => contentIn(each) === content) === true;
-    if (stats.isDirectory()) {
-      if ((isOurs || entry !== undefined) && (await removeIfEmpty(parent.at(name)))) return;
-    } else if (isOurs) {
-      // A rename replaces a file without a moment in which it is missing.
-      if (entry === undefined || entry.kind === 'directory') await fs.unlink(parent.at(name));
-      return;
-    }
-    if (entry !== undefined) await this.#tools.keep(parent.at(name), path);
-  }
-
-  async #build(at: string, entry: ArchiveEntry, inherited: Owner): Promise<void> {
-    const { kind, mode, data, path } = entry;
-    const owner = entry.owner === undefined ? inherited : this.#tools.onHost(entry.owner);
-    // Thousands of small files would spend most of their time in the queue of the thread pool.
-    if (kind === 'link') symlinkSync(Buffer.from(data), at);
-    else if (kind === 'directory') mkdirSync(at, 0o700);
-    else if (data.length <= SMALL_BYTES) writeFileSync(at, data, { flag: 'wx', mode: 0o600 });
-    else await fs.writeFile(at, data, { flag: 'wx', mode: 0o600 });
-    if (++this.#built % BUILT_PER_TURN === 0) await setImmediate();
-    for (const child of this.#children.get(path) ?? []) {
-      const below = this.#entries.get(child);
-      if (below !== undefined) await this.#build(join(at, posix.basename(child)), below, owner);
-    }
-    lchownSync(at, owner.uid, owner.gid);
-    if (kind !== 'link') chmodSync(at, mode);
-  }
-}
-
-/** Gives the directory and the entries at these paths to another owner, as far as they belong to the user `from`. */
-export async function changeOwner(
-  root: OpenDirectory,
-  paths: Iterable<string>,
-  from: number,
-  { uid, gid }: Owner,
-): Promise<void> {
-  const children = childrenOf(paths);
-  const change = async (path: string): Promise<void> => {
-    if ((await ifExists(fs.lstat(path)))?.uid === from) await ifExists(fs.lchown(path, uid, gid));
-  };
-  const walk = async (directory: OpenDirectory, path: string): Promise<void> => {
-    for (const child of children.get(path) ?? []) {
-      const name = posix.basename(child);
-      await change(directory.at(name));
-      await using below = children.has(child) ? await directory.directory(name) : undefined;
-      if (below !== undefined) await walk(below, child);
-    }
-  };
-  await walk(root, '');
-  await change(root.at('.'));
 }

@@ -43,9 +43,22 @@ export class OpenDirectory implements AsyncDisposable {
     return handle && new OpenDirectory(handle);
   }
 
+  /** As `directory`, for a relative path. The empty path opens this directory again. */
+  async descend(path: string): Promise<OpenDirectory | undefined> {
+    const [name = '', ...below] = path.split('/');
+    if (below.length === 0) return this.directory(name || '.');
+    await using directory = await this.directory(name);
+    return await directory?.descend(below.join('/'));
+  }
+
+  /** Refers to an entry of any kind, which is then at `/proc/self/fd/FD`. Undefined if it is missing. */
+  reference(name: string): Promise<FileHandle | undefined> {
+    return openIfPresent(this.at(name), O_PATH);
+  }
+
   /** Undefined if the entry is missing, is no regular file, or is larger. */
   async read(name: string, bytesMax: number): Promise<Buffer | undefined> {
-    await using reference = await openIfPresent(this.at(name), O_PATH);
+    await using reference = await this.reference(name);
     const stats = await reference?.stat();
     if (reference === undefined || stats?.isFile() !== true || stats.size > bytesMax)
       return undefined;

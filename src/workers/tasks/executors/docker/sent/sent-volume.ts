@@ -1,37 +1,34 @@
-/** Brings a volume's directory up to date with a task's archive, and gives it an owner (SENT2 to SENT7). */
+/** Brings a volume's directory up to date with a task's archive, and gives it an owner (SENT2 to SENT9). */
 import * as fs from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { loadFfi } from '../../../../../shared/host/ffi.ts';
 import {
   type ArchiveEntry,
-  LIST_BYTES_MAX,
+  type Outline,
+  outlineOf,
   unpackArchive,
 } from '../../../../../shared/host/file-archive.ts';
 import { ifExists } from '../../../../../shared/host/files.ts';
 import { run } from '../../../../../shared/host/run.ts';
-import { codeOf } from '../../../../../shared/kit/why.ts';
-import {
-  DEFAULT_ORIGIN,
-  type Owner,
-  STATE_DIRECTORY,
-} from '../../../../../shared/model/sent-archives.ts';
+import { DEFAULT_ORIGIN, type Owner } from '../../../../../shared/model/sent-archives.ts';
+import type { SentChanges } from '../../../../../shared/wire/gen/consequences.ts';
+import { ContainerWrites } from './container-writes.ts';
+import { changeOwner, FileWriter } from './file-writer.ts';
 import { HeldArchives } from './held-archives.ts';
 import {
   type Claim,
   digestOf,
+  KEPT,
   type Manifest,
   manifestText,
-  NO_MANIFEST,
-  parseManifest,
   type Sender,
 } from './manifest.ts';
-import { changeOwner, Merge } from './merge.ts';
-import { moveIn } from './move-in.ts';
+import { MANIFEST, ManifestStore } from './manifest-store.ts';
+import { Merge } from './merge.ts';
 import { OpenDirectory } from './open-directory.ts';
+import { createIfMissing } from './private-directory.ts';
 
-const MANIFEST = 'manifest';
-const KEPT = 'kept';
 const SENDERS_MAX = 100;
 const LOCK = { exclusiveWithoutWaiting: 6, retryMs: 100 } as const;
 const SYNC_TIMEOUT_MS = 600_000;
@@ -67,15 +64,6 @@ function senderOf({ senders }: Manifest, { task, isRun }: Update, archive: strin
   return { ...task, archive, serial: Math.max(0, ...senders.map(({ serial }) => serial)) + 1 };
 }
 
-const createIfMissing = (creation: Promise<unknown>): Promise<boolean> =>
-  creation.then(
-    () => true,
-    (error: unknown) => {
-      if (codeOf(error) === 'EEXIST') return false;
-      throw error;
-    },
-  );
-
 export class SentVolume implements AsyncDisposable {
   readonly #path: string;
   readonly #root: OpenDirectory;
@@ -85,6 +73,7 @@ export class SentVolume implements AsyncDisposable {
   /** The host's IDs of the containers' root. */
   readonly #base: Owner;
   readonly #held: HeldArchives;
+  readonly #manifests: ManifestStore;
 
   private constructor(
     path: string,
@@ -98,12 +87,13 @@ export class SentVolume implements AsyncDisposable {
     this.#isReadOnly = isReadOnly;
     this.#base = base;
     this.#held = new HeldArchives(join(dirname(path), 'skein-archives'));
+    this.#manifests = new ManifestStore(root, outside, isReadOnly);
   }
 
   /**
    * Waits until no other thread or process has the volume open.
    * @param path its `_data` directory
-   * @param isReadOnly no container writes to it and it never moves, so its state is kept out of their sight
+   * @param isReadOnly no container writes to it and it never moves
    */
   static async open(
     path: string,
@@ -162,7 +152,7 @@ export class SentVolume implements AsyncDisposable {
 
   /** Whether a task of this service has started with an archive. */
   async knows(service: string): Promise<boolean> {
-    return (await this.#manifest()).senders.some((each) => each.service === service);
+    return (await this.#manifests.read()).manifest.senders.some((each) => each.service === service);
   }
 
   /** Records which files the container needs. Returns false for a run that must use those of other containers (SENT7). */
@@ -189,7 +179,7 @@ export class SentVolume implements AsyncDisposable {
     const own = held.find((each) => each.container === container);
     if (own === undefined) return;
     if (active !== undefined && held.some(({ archive }) => archive !== own.archive)) {
-      const [old, containers] = [await this.#manifest(), await active()];
+      const [{ manifest: old }, containers] = [await this.#manifests.read(), await active()];
       const serialOf = ({ archive }: typeof own): number =>
         old.senders.findLast((each) => each.archive === archive)?.serial ?? 0;
       const others = held.filter((each) => each !== own && containers.has(each.container));
@@ -203,8 +193,9 @@ export class SentVolume implements AsyncDisposable {
 
   async update(update: Update): Promise<void> {
     if (!(await this.enter(update))) return;
-    const old = await this.#manifest();
     const archive = digestOf(update.archive);
+    const outline = () => outlineOf(unpackArchive(update.archive));
+    const { manifest: old, isStored } = await this.#manifests.read({ archive, outline });
     const sender = senderOf(old, update, archive);
     if (sender === undefined) return;
     const senders = [...old.senders.filter(({ service }) => service !== sender.service), sender]
@@ -218,8 +209,30 @@ export class SentVolume implements AsyncDisposable {
     const paths = [...old.sent.keys(), ...(entries ?? []).map(({ path }) => path)];
     const claim = await this.#claim(old.claim, update.claim, paths);
     const next: Manifest = { ...old, senders, claim };
-    if (entries !== undefined || manifestText(next) !== manifestText(old))
+    if (entries !== undefined || !isStored || manifestText(next) !== manifestText(old))
       await this.#write(next, archive, entries);
+  }
+
+  /**
+   * What an update to this archive would do (SENT9). It changes nothing in the volume.
+   * @param ignoredPaths further ignored paths to examine, which the archive lacks
+   */
+  async preview(outline: Outline, ignoredPaths: readonly string[]): Promise<SentChanges> {
+    const { sent } = (await this.#manifests.read()).manifest;
+    const writes = this.#writes(sent, outline);
+    const heldBack = await writes.heldBack(ignoredPaths);
+    const changes = await new Merge(sent, outline, heldBack).run(this.#root);
+    const hasWrites = changes.deleted.length > 0 && (await writes.existAt(''));
+    return { ...changes, heldBack: [...heldBack], hasWrites };
+  }
+
+  #writes(sent: Manifest['sent'], outline: Outline): ContainerWrites {
+    return new ContainerWrites(
+      this.#root,
+      sent,
+      outline,
+      join(dirname(this.#path), 'skein-written'),
+    );
   }
 
   /** Stores the manifest, after applying the archive's entries if there are any. */
@@ -235,15 +248,16 @@ export class SentVolume implements AsyncDisposable {
     await fs.mkdir(staging, { recursive: true, mode: 0o700 });
     try {
       if (entries !== undefined) {
-        const stamp = new Date().toISOString().replaceAll(/[-:]/g, '');
-        const keep = (from: string, path: string) => this.#keep(from, `${stamp}/${path}`);
-        const merge = new Merge(next.sent, entries, { staging, onHost: this.onHost, keep });
-        await this.#store({ ...next, archive: '', sent: merge.during }, staging);
-        await merge.applyTo(this.#root);
+        const outline = outlineOf(entries);
+        const heldBack = await this.#writes(next.sent, outline).heldBack();
+        const writer = new FileWriter(this.#root, entries, staging, this.#base);
+        const merge = new Merge(next.sent, outline, heldBack, writer);
+        await this.#manifests.write({ ...next, archive: '', sent: merge.during }, staging);
+        await merge.run(this.#root);
         await run('sync', ['-f', this.#path], { timeoutMs: SYNC_TIMEOUT_MS });
         next = { ...next, archive, sent: merge.after };
       }
-      await this.#store(next, staging);
+      await this.#manifests.write(next, staging);
     } finally {
       await fs.rm(dirname(staging), { recursive: true, force: true });
     }
@@ -263,57 +277,16 @@ export class SentVolume implements AsyncDisposable {
       for (const below of (await fs.readdir(directory.at('.'))).toSorted().toReversed())
         await walk(directory, below, `${path}/${below}`);
     };
-    await using state = await this.#root.directory(STATE_DIRECTORY);
-    if (state !== undefined) await walk(state, KEPT, `${STATE_DIRECTORY}/${KEPT}`);
+    await using state = await this.#root.directory(dirname(KEPT));
+    if (state !== undefined) await walk(state, basename(KEPT), KEPT);
     return found;
   }
 
   async #claim(old: Claim | undefined, wanted: Claim, paths: readonly string[]): Promise<Claim> {
     if (old !== undefined && wanted.rank <= old.rank && wanted.service !== old.service) return old;
-    const from = (old ?? this.#base).uid;
-    if (from !== wanted.uid) {
-      const state = [STATE_DIRECTORY, `${STATE_DIRECTORY}/${MANIFEST}`];
-      await changeOwner(this.#root, new Set([...paths, ...state]), from, wanted);
-    }
+    const from = old ?? this.#base;
+    if (from.uid !== wanted.uid || (old === undefined && from.gid !== wanted.gid))
+      await changeOwner(this.#root, new Set([...paths, dirname(KEPT), MANIFEST]), from, wanted);
     return wanted;
-  }
-
-  get #stateParent(): OpenDirectory {
-    return this.#isReadOnly ? this.#outside : this.#root;
-  }
-
-  async #manifest(): Promise<Manifest> {
-    await using state = await this.#stateParent.directory(STATE_DIRECTORY);
-    const text = await state?.read(MANIFEST, 2 * LIST_BYTES_MAX);
-    return text === undefined ? NO_MANIFEST : parseManifest(text.toString());
-  }
-
-  /** It belongs to the volume's owner, so that a service can copy or chown its whole directory. */
-  async #privateDirectory(parent: OpenDirectory, name: string): Promise<OpenDirectory> {
-    const isNew = await createIfMissing(fs.mkdir(parent.at(name), 0o700));
-    const { uid, gid } = await this.#root.handle.stat();
-    if (isNew) await fs.lchown(parent.at(name), uid, gid);
-    const directory = await parent.directory(name);
-    if (directory !== undefined) return directory;
-    throw new Error(`a container has put a file or a link in the place of ${name}; delete it`);
-  }
-
-  async #store(manifest: Manifest, staging: string): Promise<void> {
-    await using state = await this.#privateDirectory(this.#stateParent, STATE_DIRECTORY);
-    const { uid, gid } = await state.handle.stat();
-    const staged = join(staging, MANIFEST);
-    await fs.writeFile(staged, manifestText(manifest), { mode: 0o600, flush: true });
-    await fs.chown(staged, uid, gid);
-    await moveIn(staged, state, MANIFEST, true);
-    await state.handle.sync();
-  }
-
-  async #keep(from: string, path: string): Promise<void> {
-    await using opened = new AsyncDisposableStack();
-    const names = [STATE_DIRECTORY, KEPT, ...path.split('/')];
-    let directory = this.#stateParent;
-    for (const name of names.slice(0, -1))
-      directory = opened.use(await this.#privateDirectory(directory, name));
-    await fs.rename(from, directory.at(names.at(-1) ?? ''));
   }
 }

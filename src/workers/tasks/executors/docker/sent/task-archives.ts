@@ -3,7 +3,11 @@ import { access, constants, stat } from 'node:fs/promises';
 import { join, posix } from 'node:path';
 import type Docker from 'dockerode';
 import { call } from '../../../../../shared/host/docker/calls.ts';
-import { packArchive, unpackArchive } from '../../../../../shared/host/file-archive.ts';
+import {
+  packArchive,
+  readOutline,
+  unpackArchive,
+} from '../../../../../shared/host/file-archive.ts';
 import { ifExists } from '../../../../../shared/host/files.ts';
 import type { Cancellation } from '../../../../../shared/host/tasks/cancellation.ts';
 import {
@@ -32,6 +36,7 @@ import { stackOf } from '../../../../../shared/stack/labels.ts';
 import type { Task } from '../../../../../shared/wire/gen/objects.ts';
 import { Mount, MountType, type SecretReference } from '../../../../../shared/wire/gen/types.ts';
 import { containerUser } from '../container-user.ts';
+import { overridesModes } from '../file-mounts.ts';
 import { digestOf } from './manifest.ts';
 import { type Active, SentVolume } from './sent-volume.ts';
 
@@ -52,6 +57,13 @@ export async function canUnpack(dockerRootDir: string): Promise<boolean> {
 function baseOf(volumePath: string): Owner {
   const [, uid = 0, gid = 0] = /\/(\d+)\.(\d+)\/volumes\/[^/]+\/_data$/.exec(volumePath) ?? [];
   return { uid: Number(uid), gid: Number(gid) };
+}
+
+/** The mount of a read-only directory does not have the owner, which matters only for private files. */
+async function originIn(archive: Uint8Array | undefined): Promise<Origin> {
+  const outline = archive === undefined ? [] : await readOutline(archive);
+  const isPrivate = outline.some(({ mode }) => (mode & 0o004) === 0);
+  return { ...DEFAULT_ORIGIN, ...(isPrivate && outline[0]?.owner) };
 }
 
 /** A container that starts as root may continue as the user who owns the directory on the deploying machine. */
@@ -190,7 +202,9 @@ export class TaskArchives {
     { mount, target, mountPoints }: Place,
     { container, archive, user, active }: Filling,
   ): Promise<void> {
-    const origin = originOf(mount) ?? DEFAULT_ORIGIN;
+    const origin =
+      originOf(mount) ??
+      (overridesModes(this.sources.spec) ? await originIn(archive) : DEFAULT_ORIGIN);
     const [owner, rank] = claimOf(user, origin, !mount.readonly);
     const { serviceId: service, serviceAnnotations, meta, specVersion } = this.#task;
     const empty = {

@@ -1,0 +1,180 @@
+/** Decides which files of a directory go into its volume: the source always, and an ignored path until it is production's (REM17). */
+import type { Finding } from '../../../shared/client/consequences/facts.ts';
+import {
+  pathsIn,
+  pathsText,
+  sentFileDangers,
+  sentFileDetails,
+} from '../../../shared/client/consequences/sent-files.ts';
+import {
+  type ArchiveEntry,
+  isBelowAny,
+  type Outline,
+  outlineOf,
+  parentOf,
+} from '../../../shared/host/file-archive.ts';
+import type { BindSource } from './bind-sources.ts';
+import { GitIgnores } from './git-ignores.ts';
+import { needsAnyUser } from './local-access.ts';
+import { type LocalArchives, type SentArchive, sendText } from './local-archives.ts';
+import { isPlaceholder, MissingSource, type SourceKind, Unsendable } from './local-files.ts';
+import type { LocalTree } from './local-tree.ts';
+import type { StoredBinds } from './stored-binds.ts';
+
+export type Content = {
+  readonly archive?: SentArchive | undefined;
+  /** Lines of the plan about what is sent. */
+  readonly details?: readonly string[];
+  /** Lines about what is not sent. The plan has them also if nothing changes. */
+  readonly omissions?: readonly string[];
+  readonly warnings?: readonly string[];
+  readonly dangers?: readonly Finding[];
+};
+
+type Context = {
+  readonly stored: StoredBinds;
+  readonly archives: LocalArchives;
+  readonly git: GitIgnores | undefined;
+  readonly kind: SourceKind;
+};
+
+/** The paths that were sent, and that stay although this deploy does not send them. */
+async function sparedPaths(
+  tree: LocalTree,
+  git: GitIgnores | undefined,
+  deployed: Outline,
+  deletedOnNodes: readonly string[],
+): Promise<readonly string[]> {
+  const present = new Set(tree.entries.map(({ path }) => path));
+  const absent = [
+    ...new Set([...deployed.map(({ path }) => path), ...deletedOnNodes]).difference(present),
+  ];
+  const ignored = new Set([
+    ...((await git?.ignored(absent)) ?? []),
+    ...deployed.flatMap(({ path, ignoredAs }) => (ignoredAs === undefined ? [] : path)),
+    ...tree.localData.keys(),
+  ]);
+  // Git has no empty directories, so a clone lacks them. A directory goes only with a file.
+  const directories = new Set(
+    deployed.flatMap(({ path, kind }) => (git && kind === 'directory' ? path : [])),
+  );
+  for (const path of absent.filter((each) => !directories.has(each) && !isBelowAny(each, ignored)))
+    for (let at = path; at !== ''; at = parentOf(at)) directories.delete(at);
+  return absent.filter((path) => directories.has(path) || isBelowAny(path, ignored));
+}
+
+/** A placeholder alone is not sent, because Postgres and others refuse a directory that is not empty. */
+const hasContent = (entries: readonly ArchiveEntry[], withDirectories: boolean): boolean =>
+  entries
+    .slice(1)
+    .some(({ path, kind }) => (kind === 'directory' ? withDirectories : !isPlaceholder(path)));
+
+/** @param mayWait whether an ignored path can be left out if it cannot be sent */
+async function planContent(
+  source: BindSource,
+  { stored, archives, git, kind }: Context,
+  mayWait: (ignoredPath: string) => boolean,
+): Promise<Content> {
+  const tree = archives.volumeTree(source, git);
+  const listed = (paths: Iterable<string>): string =>
+    pathsText(Array.from(paths, (path) => tree.shown(path)).toSorted());
+  const deployed = stored.archives.of(source).flatMap(({ outline }) => outline);
+  if (kind === 'missing') tree.addEmpty();
+  else await tree.addSource();
+  const found =
+    git && (await stored.preview(source, outlineOf(tree.entries), [...tree.ignored.keys()]));
+  const held = new Set(pathsIn(found?.changes ?? [], 'heldBack'));
+  const waiting = new Map<string, string[]>();
+  for (const path of tree.ignored.keys().filter((each) => !held.has(each))) {
+    try {
+      const [failure] = mayWait(path) ? (found?.failures ?? []) : [];
+      if (failure === undefined) tree.addIgnored(path);
+      else
+        waiting.getOrInsert(`cannot check what containers have written: ${failure}`, []).push(path);
+    } catch (error) {
+      if (!(error instanceof Unsendable) || !mayWait(path)) throw error;
+      waiting.getOrInsert(error.message, []).push(path);
+    }
+  }
+  const { entries } = tree;
+  const warnings = Array.from(
+    waiting,
+    ([cause, paths]) => `the ignored files of ${listed(paths)} are not sent: ${cause}`,
+  );
+  const spared = await sparedPaths(tree, git, deployed, pathsIn(found?.changes ?? [], 'deleted'));
+  const isSent = stored.hasArchive(source) || hasContent(entries, stored.isWhole(source));
+  const archive = isSent ? archives.archiveOf(tree, spared) : undefined;
+  const preview = archive && (await stored.preview(source, archive.outline, []));
+  for (const path of pathsIn(preview?.changes ?? [], 'heldBack'))
+    if (tree.ignored.has(path)) held.add(path);
+  const omissions = [
+    ...(held.size > 0
+      ? [`hold back what Git ignores, because containers have written there: ${listed(held)}`]
+      : []),
+    ...Array.from(
+      Map.groupBy(tree.localData.keys(), (path) => tree.localData.get(path)),
+      ([why, paths]) =>
+        `skip ${listed(paths)}: it ${why}; to take it along, load a dump with "skein exec"`,
+    ),
+    ...(!isSent && hasContent(entries, true)
+      ? ['its empty directories are sent with its first file']
+      : []),
+  ];
+  if (archive === undefined || preview === undefined) return { omissions, warnings };
+  const sent = new Set(entries.flatMap(({ ignoredAs }) => ignoredAs ?? [])).difference(held);
+  const details = [
+    `${sendText(archive)}; what services write there is not copied back`,
+    ...(sent.size > 0
+      ? [`send what Git ignores, until a container writes there: ${listed(sent)}`]
+      : []),
+    ...sentFileDetails(preview.changes),
+    ...(needsAnyUser(source) && deployed.length === 0 && hasContent(entries, false)
+      ? [
+          'any user can create files there; if a program that drops root must change a sent file in place, run "chmod a+w" on it',
+        ]
+      : []),
+  ];
+  const { name, uses } = source;
+  const directory = { name, service: uses[0]?.service ?? '', volume: stored.volumeOf(source) };
+  const dangers = sentFileDangers({ ...directory, lacksGit: git === undefined }, preview);
+  return { archive, details, omissions, warnings, dangers };
+}
+
+/** @throws Unsendable */
+export async function contentOf(
+  source: BindSource,
+  kind: SourceKind,
+  stored: StoredBinds,
+  archives: LocalArchives,
+): Promise<Content> {
+  const [wasSent, exists] = [stored.hasArchive(source), stored.hasVolume(source)];
+  if (kind === 'missing' && !wasSent) return {};
+  const warnings: string[] = [];
+  const git = stored.hasWriter(source)
+    ? await GitIgnores.of(source, (text) => warnings.push(text))
+    : undefined;
+  const deployed = stored.archives.of(source).flatMap(({ outline }) => outline);
+  const files = deployed.filter(
+    (entry) => entry.kind !== 'directory' && !isPlaceholder(entry.path),
+  );
+  if (kind === 'missing' && git?.ignoresSource !== true) {
+    const unknown = files.flatMap(({ path, ignoredAs }) => (ignoredAs === undefined ? path : []));
+    const ignored = await git?.ignored(unknown);
+    if (deployed.length === 0 || unknown.length > (ignored?.size ?? 0)) throw new MissingSource();
+  }
+  const hasFiles = new Set<string>();
+  for (const { path } of files)
+    for (let at = path; !hasFiles.has(at); at = parentOf(at)) hasFiles.add(at);
+  // A run on this machine may have filled a path without which the services have worked so far.
+  const mayWait = (path: string): boolean =>
+    exists && (!wasSent || (deployed.length > 0 && !hasFiles.has(path)));
+  try {
+    const content = await planContent(source, { stored, archives, git, kind }, mayWait);
+    return { ...content, warnings: [...warnings, ...(content.warnings ?? [])] };
+  } catch (error) {
+    if (!(error instanceof Unsendable) || wasSent || !exists) throw error;
+    return {
+      warnings: [...warnings, `the files in ${source.name} are not sent: ${error.message}`],
+    };
+  }
+}

@@ -1,0 +1,97 @@
+/** Finds the ignored paths of a volume under which a container has written (SENT8). */
+import type { Stats } from 'node:fs';
+import * as fs from 'node:fs/promises';
+import { posix } from 'node:path';
+import { dataDigestOf, type Outline, parentOf } from '../../../../../shared/host/file-archive.ts';
+import { ifExists } from '../../../../../shared/host/files.ts';
+import { ARCHIVE_LIMITS, STATE_DIRECTORY } from '../../../../../shared/model/sent-archives.ts';
+import { ABSENT, contentOf, isAsSent, type Manifest } from './manifest.ts';
+import type { OpenDirectory } from './open-directory.ts';
+
+/** More empty files and directories than this are not just the mount points that the engine has created. */
+const MOUNT_POINTS_MAX = 100;
+
+export const childrenOf = (paths: Iterable<string>): ReadonlyMap<string, readonly string[]> =>
+  Map.groupBy(
+    Iterator.from(paths).filter((path) => path !== ''),
+    parentOf,
+  );
+
+/** Undefined for anything that cannot have been sent, and for a file that is being written. */
+export async function contentAt(
+  parent: OpenDirectory,
+  name: string,
+  stats: Stats,
+): Promise<string | undefined> {
+  if (stats.isDirectory()) return 'directory';
+  if (stats.isSymbolicLink())
+    return contentOf('link', dataDigestOf(await fs.readlink(parent.at(name), 'buffer')));
+  const data = await parent.read(name, ARCHIVE_LIMITS.bytes);
+  const content = data && contentOf('file', dataDigestOf(data));
+  const after = await ifExists(fs.lstat(parent.at(name)));
+  return after?.ino === stats.ino && after.ctimeMs === stats.ctimeMs ? content : undefined;
+}
+
+export class ContainerWrites {
+  readonly #root: OpenDirectory;
+  readonly #sent: Manifest['sent'];
+  readonly #children: ReadonlyMap<string, readonly string[]>;
+  readonly #outline: Outline;
+  readonly #wanted: ReadonlySet<string>;
+  readonly #memory: string;
+
+  /** @param memory a file for the paths that were found written. They stay so when a container cleans up. */
+  constructor(root: OpenDirectory, sent: Manifest['sent'], outline: Outline, memory: string) {
+    this.#root = root;
+    this.#sent = sent;
+    this.#children = childrenOf(sent.keys());
+    this.#outline = outline;
+    this.#wanted = new Set(outline.map(({ path }) => path));
+    this.#memory = memory;
+  }
+
+  /** Among the archive's ignored paths and these others, those that have become production's. */
+  async heldBack(others: readonly string[] = []): Promise<ReadonlySet<string>> {
+    const paths = new Set([
+      ...others,
+      ...this.#outline.flatMap(({ ignoredAs }) => ignoredAs ?? []),
+    ]);
+    const known = new Set((await ifExists(fs.readFile(this.#memory, 'utf8')))?.split('\n'));
+    const held = new Set<string>();
+    for (const path of paths) {
+      const line = JSON.stringify(path);
+      if (!known.has(line) && !(await this.existAt(path))) continue;
+      held.add(path);
+      if (!known.has(line)) await fs.appendFile(this.#memory, `\n${line}`, { mode: 0o600 });
+    }
+    return held;
+  }
+
+  /** Whether a container has created, changed or deleted anything at or below this path. */
+  async existAt(top: string): Promise<boolean> {
+    let empty = 0;
+    const isWritten = async (parent: OpenDirectory, path: string): Promise<boolean> => {
+      const [name, record] = [posix.basename(path) || '.', this.#sent.get(path)];
+      const stats = await ifExists(fs.lstat(parent.at(name)));
+      if (stats === undefined) return !isAsSent(record, ABSENT);
+      if (record === undefined) {
+        const isBlank = stats.size === 0 && !this.#wanted.has(path);
+        if (!(stats.isDirectory() || isBlank) || ++empty > MOUNT_POINTS_MAX) return true;
+      } else if (!isAsSent(record, await contentAt(parent, name, stats))) return true;
+      await using directory = stats.isDirectory() ? await parent.directory(name) : undefined;
+      if (directory === undefined) return false;
+      // New files come first, because they need not be read.
+      for await (const found of await fs.opendir(directory.at('.'))) {
+        const child = posix.join(path, found.name);
+        if (child === STATE_DIRECTORY || this.#sent.has(child)) continue;
+        // No name that was sent is invalid UTF-8.
+        if (found.name.includes('\uFFFD') || (await isWritten(directory, child))) return true;
+      }
+      for (const child of this.#children.get(path) ?? [])
+        if (await isWritten(directory, child)) return true;
+      return false;
+    };
+    await using parent = await this.#root.descend(parentOf(top));
+    return parent === undefined ? this.#sent.has(top) : await isWritten(parent, top);
+  }
+}

@@ -1,0 +1,180 @@
+/** The rules for a writable relative directory, from a checkout to a volume. */
+import assert from 'node:assert/strict';
+import { createHash } from 'node:crypto';
+import * as fs from 'node:fs';
+import { test } from 'node:test';
+import { openSentLab } from './support/sent-lab.ts';
+
+const AS_ROOT = { skip: process.getuid?.() !== 0 && 'only root can change owners' };
+const SQLITE = 'SQLite format 3\0';
+
+test('[REM17] [SENT8] an ignored path follows the laptop until a container writes under it', async (t) => {
+  const { laptop, volume } = await openSentLab(t);
+  laptop.write({ '../.gitignore': 'data/\ndist\n', 'data/seed': '1', 'dist/a': '1' });
+  laptop.commit();
+  assert.match((await laptop.deploy()).text, /send what Git ignores.*app\/data, \.\/app\/dist/);
+  // The engine creates a mount point for a file.
+  volume.write({ 'data/orders': 'real', 'dist/mounted': '' });
+  laptop.write({ 'data/orders': 'test', 'data/seed': '2', 'data/huge': '' });
+  fs.truncateSync(laptop.at('data/huge'), 2 ** 30);
+  assert.match((await laptop.deploy()).text, /nothing to change[^]*hold back.*: \.\/app\/data\n/);
+  assert.equal(volume.files()['data/orders'], 'real');
+  volume.remove('data/orders');
+  laptop.write({ 'dist/a': '2' });
+  assert.deepEqual((await laptop.deploy()).dangers, []);
+  assert.deepEqual(volume.files(), { 'data/seed': '1', 'dist/a': '2', 'dist/mounted': '' });
+});
+
+for (const isOlder of [false, true]) {
+  const sender = isOlder ? 'version 0.3' : 'this version';
+  test(`[REM17] a clone keeps the ignored files and empty directories that ${sender} has sent`, async (t) => {
+    const { laptop, clone, volume, state } = await openSentLab(t);
+    laptop.write({ '../.gitignore': '*.jpg\n', ':(odd) "name".jpg': '1', 'up/2.jpg': '2' });
+    fs.mkdirSync(laptop.at('tmp'));
+    fs.chmodSync(laptop.at('tmp'), 0o775);
+    laptop.commit();
+    state.isLeaderOlder = isOlder;
+    await laptop.deploy();
+    assert.equal((await laptop.deploy()).isChanged, false);
+    state.isLeaderOlder = false;
+    for (const from of [laptop, clone()]) assert.equal((await from.deploy()).isChanged, false);
+    for (const page of ['1', '2']) {
+      laptop.write({ page });
+      laptop.commit();
+      assert.deepEqual((await clone().deploy()).dangers, []);
+      assert.deepEqual(volume.files(), laptop.files());
+    }
+    assert.ok(fs.existsSync(volume.at('tmp')));
+  });
+}
+
+test('[REM17] a file that leaves Git to be ignored stays, and a tracked one beside it follows', async (t) => {
+  const { laptop, clone, volume } = await openSentLab(t);
+  laptop.write({ users: '1', readme: '1' });
+  laptop.commit();
+  await laptop.deploy();
+  volume.write({ row: 'real' });
+  laptop.git('rm', '--cached', 'app/users');
+  laptop.write({ '../.gitignore': 'app\n', readme: '2', test: 'local' });
+  laptop.commit();
+  for (const from of [clone(), laptop]) await from.deploy();
+  assert.deepEqual(volume.files(), { users: '1', readme: '2', row: 'real' });
+});
+
+test('[CHG15] without Git, a deletion is dangerous once containers write to the directory', async (t) => {
+  const { laptop, volume } = await openSentLab(t);
+  laptop.write({ a: '1', b: '1', c: '1' });
+  await laptop.deploy();
+  laptop.remove('a');
+  const { text, dangers } = await laptop.deploy();
+  assert.deepEqual([/delete .*/.exec(text)?.[0], dangers], ['delete a', []]);
+  volume.write({ upload: 'real' });
+  laptop.remove('b');
+  assert.match((await laptop.deploy()).dangers.join(), /this machine lacks: b\./);
+});
+
+test("[CHG15] [SENT3] [SENT9] replacing a container's file is dangerous, and a rollback brings it back after a move", async (t) => {
+  const { laptop, volume, rollback } = await openSentLab(t);
+  laptop.write({ a: '1' });
+  await laptop.deploy();
+  const real = { a: 'real', 'new/b': 'real', 'tree/c': 'real' };
+  volume.write(real);
+  fs.chmodSync(laptop.at('a'), 0o600);
+  assert.deepEqual((await laptop.deploy()).dangers, []);
+  laptop.write({ a: '2', 'new/b': '2', tree: '2' });
+  assert.match((await laptop.deploy()).dangers.join(), /has written: a, new\/b, tree\./);
+  await volume.move();
+  assert.match((await rollback()).text, /bring back a container's version of a, new\/b, tree/);
+  assert.deepEqual(volume.files(), real);
+  assert.match((await rollback()).dangers.join(), /has written: a, new\/b, tree\./);
+});
+
+test('[CHG15] a change that no node can check is dangerous, and new ignored files wait', async (t) => {
+  const { laptop, volume, state } = await openSentLab(t);
+  laptop.write({ '../.gitignore': 'data\n', a: '1' });
+  laptop.commit();
+  await laptop.deploy();
+  state.isNodeDown = true;
+  laptop.write({ 'data/test': '1' });
+  assert.deepEqual((await laptop.deploy()).dangers, []);
+  laptop.write({ a: '2' });
+  assert.match((await laptop.deploy()).dangers.join(), /cannot check .* on n1, the node is not/);
+  assert.deepEqual(volume.files(), { a: '2' });
+});
+
+test(
+  "[SENT10] older data gets today's source, and keeps what containers have replaced or moved",
+  AS_ROOT,
+  async (t) => {
+    const { laptop, volume } = await openSentLab(t);
+    laptop.write({ a: '1', gone: '1', flows: '1', inbox: '1' });
+    await laptop.deploy();
+    volume.remove('flows');
+    volume.write({ flows: 'real' });
+    fs.renameSync(volume.at('inbox'), volume.at('done'));
+    const restore = volume.backUp();
+    await volume.move();
+    assert.deepEqual(fs.readdirSync(volume.at('')), ['a', 'done', 'flows', 'gone']);
+    for (const path of ['gone', 'inbox']) laptop.remove(path);
+    laptop.write({ a: '2', added: '2' });
+    await laptop.deploy();
+    await restore();
+    assert.deepEqual(volume.files(), { a: '2', added: '2', done: '1', flows: 'real' });
+  },
+);
+
+test('[REM13] a local database is skipped with its journal, unless Git tracks it', async (t) => {
+  const { laptop, volume } = await openSentLab(t);
+  const source = { 'cities.db': SQLITE, 'pg/init.sql': '1', 'settings.yml': '1' };
+  laptop.write(source);
+  laptop.commit();
+  laptop.write({ 'dev.db': SQLITE, 'dev.db-wal': '1', 'pg/PG_VERSION': '18', 'pg/base/1': '1' });
+  assert.match(
+    (await laptop.deploy()).text,
+    /skip \.\/app\/dev\.db, .*SQLite.*\n.*skip \.\/app\/pg: .*Postgres/,
+  );
+  assert.deepEqual(volume.files(), source);
+});
+
+test(
+  '[REM18] modes and owners arrive, also later, and a clone does not undo them',
+  AS_ROOT,
+  async (t) => {
+    const { laptop, clone, volume } = await openSentLab(t);
+    laptop.write({ 'cache/.gitkeep': '', 'logs/.gitkeep': '' });
+    fs.chownSync(laptop.at('cache'), 0, 33);
+    fs.chmodSync(laptop.at('cache'), 0o2775);
+    await laptop.deploy();
+    fs.chownSync(laptop.at('logs'), 70, 70);
+    await laptop.deploy();
+    laptop.write({ page: '1' });
+    laptop.commit();
+    assert.ok((await clone().deploy()).isChanged);
+    const stats = ['cache', 'logs'].map((path) => fs.statSync(volume.at(path)));
+    assert.deepEqual(
+      stats.map(({ uid, gid, mode }) => `${uid}:${gid} ${(mode & 0o7777).toString(8)}`),
+      ['0:33 2775', '70:70 755'],
+    );
+  },
+);
+
+test('[REM19] a deploy stores only the parts around a change, also inside a large file', async (t) => {
+  const { laptop, volume, secrets } = await openSentLab(t);
+  const noise = createHash('shake256', { outputLength: 8 << 20 }).digest();
+  laptop.write({ index: '1', large: noise });
+  await laptop.deploy();
+  const inserted = Buffer.concat([
+    noise.subarray(0, 1e6),
+    Buffer.from('line\n'),
+    noise.subarray(1e6),
+  ]);
+  for (const change of [{ index: '1\n2' }, { large: inserted }]) {
+    const before = secrets();
+    laptop.write(change);
+    await laptop.deploy();
+    const added = [...secrets()].flatMap(([id, data]) => (before.has(id) ? [] : [data]));
+    assert.equal(added.length, 2);
+    assert.equal((await laptop.deploy()).isChanged, false);
+  }
+  assert.ok(inserted.equals(fs.readFileSync(volume.at('large'))));
+});
