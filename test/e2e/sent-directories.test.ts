@@ -58,7 +58,9 @@ test('directories are sent, shared and updated', { skip: whyNoLaptop() }, async 
     const isOnFirst = (await skein('service', 'ps', 'web')).includes(' h1 ');
     await skein('volume', 'move', 'app_dir-conf', isOnFirst ? 'h2' : 'h1');
     await laptop.sh('echo 2 | tee conf/a plugins/p; rm -r conf/old');
-    assert.match(await deploy(), /kept as "\/conf\/\.skein-sent\/kept\/[^/]+\/a"\./);
+    const output = await deploy();
+    assert.match(output, /\.\/conf replaces files that a container has written: a\./);
+    assert.match(output, /kept as "\/conf\/\.skein-sent\/kept\/[^/]+\/a"\./);
     const script = 'cd /conf; cat a b .skein-sent/kept/*/a /usr/local/share/p /state/row; ls';
     assert.equal(await inside('web', script), '2 mine mine 2 mine a b key uploads');
     await until('the problem is listed', 60_000, async () =>
@@ -68,8 +70,8 @@ test('directories are sent, shared and updated', { skip: whyNoLaptop() }, async 
 
   await t.test('[SENT4] a rollback brings the earlier files back', async () => {
     await skein('stack', 'rollback', 'app');
-    assert.equal(await inside('reader', 'cat /conf/a /conf/b /conf/old/c'), '1 mine 1');
-    assert.equal(await inside('web', 'ls /usr/local/share'), '');
+    assert.equal(await inside('reader', 'cat /conf/a /conf/b /conf/old/c'), 'mine mine 1');
+    assert.equal(await inside('web', 'ls -A /usr/local/share; test ! -e /conf/.skein-sent'), '');
   });
 
   await t.test('[SENT6] a failed migration leaves the services their files', async () => {
@@ -78,6 +80,6 @@ test('directories are sent, shared and updated', { skip: whyNoLaptop() }, async 
     await laptop.write('compose.yaml', FILE.replaceAll('*idle,', awaits) + migrate);
     await laptop.sh('echo 3 >conf/a');
     await assert.rejects(deploy(), /job app_migrate has failed/);
-    assert.equal(await inside('reader', 'cat /conf/a /conf/seen'), '1 3');
+    assert.equal(await inside('reader', 'cat /conf/a /conf/seen'), 'mine 3');
   });
 });

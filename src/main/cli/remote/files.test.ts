@@ -413,12 +413,14 @@ test('[REM12] a writable directory is sent to its volume, in the same way from e
   const other = laptop('two');
   write('conf/a', '1');
   other.write('conf/a', '1', 0o664);
-  other.write('conf/.git/HEAD', 'x');
+  for (const path of ['', 'conf']) fs.chmodSync(other.pathOf(path), 0o775);
+  other.write('conf/lib/.git/HEAD', 'x');
+  fs.mkdirSync(pathOf('conf/lib'), 0o755);
   for (const at of [pathOf, other.pathOf]) fs.symlinkSync('../none', at('conf/link'));
   const text = stackWith({ a: ['./conf:/r:ro'], b: ['./conf:/w'] });
   assert.match(await deploy(text), /send 2 files.*\n.*on one node; if they only read it, ":ro"/);
   assert.deepEqual([mounts('a'), mounts('b')], [['shop_dir-conf:/r:ro'], ['shop_dir-conf:/w:rw']]);
-  const sent = [' directory 755 ', 'a file 644 1', 'link link 777 ../none'];
+  const sent = [' directory 755 ', 'a file 644 1', 'lib directory 755 ', 'link link 777 ../none'];
   assert.deepEqual([archives('a'), archives('b')], [{ '/r': sent }, { '/w': sent }]);
   assert.deepEqual(constraints('a'), [ARCHIVES_CONSTRAINT]);
   assert.equal(await other.deploy(text), UP_TO_DATE);
@@ -435,14 +437,15 @@ test('[REM12] a writable directory is sent to its volume, in the same way from e
 test('[REM12] a large read-only directory or file is an archive without a volume', async (t) => {
   const { deploy, write, mounts, archives, secretCount } = await open(t);
   for (let at = 0; at < 251; at += 1) write(`site/${at}`, 'x');
-  const large = randomBytes(400_000).toString('hex') + randomBytes(400_000).toString('hex');
+  const large = 'x'.repeat(1_600_000);
   write('large', large);
   const text = stackWith({ web: ['./site:/site:ro', './large:/large:ro', './certs:/certs:ro'] });
   assert.match(await deploy(text), /mount \.\/certs\n +use an empty directory/);
   assert.deepEqual(mounts('web'), ['tmpfs:/site:ro', 'tmpfs:/certs:ro']);
   assert.equal(archives('web')['/site']?.length, 252);
   assert.deepEqual(archives('web')['/large'], [` file 644 ${large}`]);
-  assert.equal(secretCount(), 3);
+  // One for the directory, and the file's list and four parts.
+  assert.equal(secretCount(), 6);
   assert.equal(await deploy(text), UP_TO_DATE);
 });
 
@@ -530,17 +533,18 @@ test('[REM12] without a node that unpacks archives, files are refused and an emp
   assert.match(await deploy(stackWith({ a: ['./data:/d'] })), /^nothing to change[^]*is not used/);
 });
 
-test('[REM13] a database is refused with the ways out, or left out if its volume exists', async (t) => {
+test('[REM13] a database is skipped with a note, in the first deploy and in later ones', async (t) => {
   const { deploy, write, archives } = await open(t);
   const text = stackWith({ db: ['./data:/d'], app: ['./app:/app'] });
   write('data/18/PG_VERSION', '18');
   write('app/state', 'SQLite format 3\0');
-  const error = await deploy(text).catch(String);
-  assert.match(error, /\.\/data\/18\/PG_VERSION looks like data of Postgres\n.*\n.*named volume/);
-  assert.match(error, /\.\/app\/state looks like data of SQLite/);
-  await deploy(stackWith({ db: ['./later:/d'] }));
+  const plan = await deploy(text);
+  assert.match(plan, /skip \.\/data\/18: it looks like data of Postgres/);
+  assert.match(plan, /skip \.\/app\/state: it looks like data of SQLite/);
+  assert.deepEqual([archives('db'), archives('app')], [{}, {}]);
+  await deploy(stackWith({ db: ['./later:/l'] }));
   write('later/PG_VERSION', '18');
-  assert.match(await deploy(stackWith({ db: ['./later:/d'] })), /^nothing to change[^]*not used/);
+  assert.match(await deploy(stackWith({ db: ['./later:/l'] })), /^nothing to change[^]*skip/);
   assert.deepEqual(archives('db'), {});
 });
 

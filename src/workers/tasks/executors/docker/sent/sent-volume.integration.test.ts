@@ -156,7 +156,8 @@ test('[SENT2] links that a container has left in the volume are not followed', a
   assert.deepEqual(files(), { ...next, removed: `->${outside}` });
   fs.rmSync(at('.skein-sent'), { recursive: true });
   fs.symlinkSync(outside, at('.skein-sent'));
-  await assert.rejects(start(next), /in the place of \.skein-sent/);
+  fs.writeFileSync(at('file'), 'mine');
+  await assert.rejects(start({ ...next, file: '3' }), /in the place of \.skein-sent/);
   assert.deepEqual(fs.readdirSync(outside), ['x']);
   assert.equal(fs.readFileSync(join(outside, 'x'), 'utf8'), '1');
 });
