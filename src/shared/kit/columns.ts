@@ -1,5 +1,13 @@
 /** Typed arrays that grow: columns indexed by small numbers, and lists. */
 
+/** Reads an index that must exist. A typed array silently drops a write beyond its end, and a default value would hide that. */
+export const valueAt = (column: Int32Array | Float64Array, index: number): number =>
+  column[index] ?? outOfRange(index, column.length);
+
+function outOfRange(index: number, length: number): never {
+  throw new RangeError(`cannot read index ${index} of a column of length ${length}`);
+}
+
 /** The column itself when it has room for `index`, else a copy of at least twice the size. */
 export function grownInt32(
   column: Int32Array<ArrayBuffer>,
@@ -93,7 +101,7 @@ export class Int32List {
   }
 
   at(index: number): number {
-    return this.#values[index] ?? 0;
+    return valueAt(this.#values, index);
   }
 
   clear(): void {

@@ -5,6 +5,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fc } from '../../../../test/support/fast-check.ts';
+import { longTest } from '../../../../test/support/long.ts';
+import { TEST_SEED } from '../../../../test/support/seed.ts';
+import { Random } from '../../../shared/kit/random.ts';
 import { type NetworkInit, World } from '../testing/world.ts';
 
 type Action = {
@@ -167,4 +170,27 @@ test('[AL1] [AL3] [AL12] [AL17] [AL18] [AL20] [AL29] property: churn never doubl
     }),
     { numRuns: 150 },
   );
+});
+
+longTest('[AL12] [AL17] [AL18] a large network is filled, emptied and reused during churn', (t) => {
+  t.diagnostic(`seed ${TEST_SEED}`);
+  const random = new Random(TEST_SEED);
+  const churn = new Churn();
+  const { world } = churn;
+  // Two pages of the address bitmap.
+  const networks = [world.network({ name: 'large', subnet: '10.9.0.0/21' })];
+  let fullRounds = 0;
+  for (let round = 0; round < 12; round++) {
+    const room = 2045 - world.used(networks[0]!);
+    const count = round % 3 === 0 ? room + 5 : random.below(room + 1);
+    const tasks = world.request(count, { networks });
+    world.turn();
+    if (tasks.some((task) => world.addressesOf(task) === undefined)) fullRounds++;
+    for (const one of fc.sample(action, { seed: random.below(2 ** 30), numRuns: 10 }))
+      if (one.what !== 'endNetwork') churn.run(one);
+    const endedOfFour = 1 + random.below(4);
+    world.end(...world.tasks.keys().filter(() => random.below(4) < endedOfFour));
+  }
+  assert.ok(fullRounds > 0, 'the network was never full');
+  churn.end();
 });

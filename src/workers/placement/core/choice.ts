@@ -3,7 +3,7 @@
  * service's task count on each node and the nodes tainted for the shape. It ranks nodes
  * (`order.ts`) and checks whether they can take another task.
  */
-import { grownInt32 } from '../../../shared/kit/columns.ts';
+import { grownInt32, valueAt } from '../../../shared/kit/columns.ts';
 import type { CompiledProfile } from './compiled-profile.ts';
 import { hasLeft } from './filters.ts';
 import type { Filing } from './ladder.ts';
@@ -94,7 +94,7 @@ export class Choice {
     const count = this.#markedCount;
     const counted = this.#counted;
     for (let i = 0; i < count; i++) counted[2 * marked[i]!] = 0;
-    if (this.#hasTaint) for (let i = 0; i < count; i++) this.#taint[marked[i] ?? 0] = 0;
+    if (this.#hasTaint) for (let i = 0; i < count; i++) this.#taint[valueAt(marked, i)] = 0;
     this.#hasTaint = false;
     this.#markedCount = 0;
     this.#levels.fill(0, 0, this.#levelsEnd);
@@ -200,7 +200,7 @@ export class Choice {
    */
   nextLevel(from: number): number {
     for (let replicas = from; replicas < this.#levelsEnd; replicas++) {
-      this.#levelNodes = this.#levels[replicas] ?? 0;
+      this.#levelNodes = valueAt(this.#levels, replicas);
       if (this.#levelNodes > 0) return replicas;
     }
     return -1;

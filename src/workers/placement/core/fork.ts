@@ -5,6 +5,7 @@
  *
  * During a search the branches form a binary heap. Only its top changes, by getting a task.
  */
+import { valueAt } from '../../../shared/kit/columns.ts';
 import type { Choice } from './choice.ts';
 import type { Level } from './compiled-profile.ts';
 import type { Leaf } from './leaf.ts';
@@ -61,7 +62,7 @@ export class Fork {
 
   /** The node for the next task, or -1. */
   peek(): number {
-    const best = this.#size === 0 ? undefined : this.#open[this.#heap[0] ?? 0];
+    const best = this.#size === 0 ? undefined : this.#open[valueAt(this.#heap, 0)];
     if (best === undefined) return -1;
     const node = best.peek();
     // Nothing is compared with the root.
@@ -73,10 +74,10 @@ export class Fork {
 
   /** Advances after the last peeked node was given a task. */
   advance(): void {
-    const best = this.#heap[0] ?? 0;
+    const best = valueAt(this.#heap, 0);
     this.count++;
     this.#open[best]?.advance();
-    if (!this.#check(best)) this.#heap[0] = this.#heap[--this.#size] ?? 0;
+    if (!this.#check(best)) this.#heap[0] = valueAt(this.#heap, --this.#size);
     this.#siftDown(0);
   }
 
@@ -108,12 +109,13 @@ export class Fork {
 
   #siftDown(from: number): void {
     const heap = this.#heap;
-    const moving = heap[from] ?? 0;
+    const moving = valueAt(heap, from);
     let at = from;
     for (let child = 2 * at + 1; child < this.#size; child = 2 * at + 1) {
       const other = child + 1;
-      if (other < this.#size && this.#isBefore(heap[other] ?? 0, heap[child] ?? 0)) child = other;
-      const index = heap[child] ?? 0;
+      if (other < this.#size && this.#isBefore(valueAt(heap, other), valueAt(heap, child)))
+        child = other;
+      const index = valueAt(heap, child);
       if (!this.#isBefore(index, moving)) break;
       heap[at] = index;
       at = child;
@@ -123,10 +125,10 @@ export class Fork {
 
   /** Whether a branch ranks before another; both must have been checked. */
   #isBefore(index: number, other: number): boolean {
-    const place = (this.#places[index] ?? 0) - (this.#places[other] ?? 0);
+    const place = valueAt(this.#places, index) - valueAt(this.#places, other);
     if (place !== 0) return place < 0;
-    const grade = (this.#grades[index] ?? 0) - (this.#grades[other] ?? 0);
+    const grade = valueAt(this.#grades, index) - valueAt(this.#grades, other);
     if (grade !== 0) return grade < 0;
-    return (this.#ranks[index] ?? 0) < (this.#ranks[other] ?? 0);
+    return valueAt(this.#ranks, index) < valueAt(this.#ranks, other);
   }
 }

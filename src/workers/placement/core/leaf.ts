@@ -7,7 +7,7 @@
  * few are needed. Otherwise it is walked *along a list* of its nodes, sorted on demand. A search
  * thus costs about one step per task, regardless of the number of tasks and nodes.
  */
-import { grownFloat64, grownInt32, Int32List } from '../../../shared/kit/columns.ts';
+import { grownFloat64, grownInt32, Int32List, valueAt } from '../../../shared/kit/columns.ts';
 import type { Choice } from './choice.ts';
 import { type Filing, Ladder, newCursor } from './ladder.ts';
 import { nodeOfRank } from './order.ts';
@@ -162,7 +162,7 @@ export class Leaf {
   #nextOnList(choice: Choice): number {
     const { profile } = choice;
     while (this.#walked < this.#listed) {
-      const node = this.#nodes[this.#walked++] ?? NOBODY;
+      const node = valueAt(this.#nodes, this.#walked++);
       if (choice.allows(node, profile)) return node;
     }
     return NOBODY;
@@ -193,7 +193,7 @@ export class Leaf {
     const { marked, links } = choice;
     // The service's oldest node is last, so going backwards gives mostly sorted lists.
     for (let i = choice.markedCount - 1; i >= 0; i--) {
-      const node = marked[i] ?? 0;
+      const node = valueAt(marked, i);
       if (choice.taint(node) > 0 || !this.#filing.isEligible(node)) continue;
       this.#lists.add(node, choice.replicas(node), links);
     }
@@ -207,9 +207,9 @@ export class Leaf {
     let isSorted = true;
     let before = -1;
     const { links } = choice;
-    for (let node = this.#lists.take(level); node >= 0; node = links[node] ?? NOBODY) {
+    for (let node = this.#lists.take(level); node >= 0; node = valueAt(links, node)) {
       const rank = choice.rank(node);
-      if (length >= this.#ranks.length) this.#grow(length);
+      this.#grow(length);
       this.#ranks[length] = rank;
       this.#nodes[length++] = node;
       if (rank < before) isSorted = false;
@@ -225,7 +225,7 @@ export class Leaf {
 
   #sort(length: number): void {
     this.#ranks.subarray(0, length).sort();
-    for (let i = 0; i < length; i++) this.#nodes[i] = nodeOfRank(this.#ranks[i] ?? 0);
+    for (let i = 0; i < length; i++) this.#nodes[i] = nodeOfRank(valueAt(this.#ranks, i));
   }
 
   #grow(length: number): void {
@@ -265,7 +265,7 @@ class NodeLists {
     const at = 2 * replicas;
     if (at + 1 >= this.#ends.length) this.#ends = grownInt32(this.#ends, at + 1);
     const ends = this.#ends;
-    const last = (ends[at + 1] ?? 0) - 1;
+    const last = valueAt(ends, at + 1) - 1;
     if (last < 0) ends[at] = node + 1;
     else links[last] = node;
     ends[at + 1] = node + 1;
@@ -283,7 +283,7 @@ class NodeLists {
 
   /** Empties a list. @returns its first node; the links lead to the others */
   take(replicas: number): number {
-    const first = (this.#ends[2 * replicas] ?? 0) - 1;
+    const first = valueAt(this.#ends, 2 * replicas) - 1;
     this.#ends[2 * replicas] = 0;
     this.#ends[2 * replicas + 1] = 0;
     return first;

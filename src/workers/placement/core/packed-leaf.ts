@@ -2,6 +2,7 @@
  * A leaf for packed tasks, which fill one node after another. A task only improves its node's rank,
  * so that node stays on top of the heap until it is full.
  */
+import { valueAt } from '../../../shared/kit/columns.ts';
 import type { Choice } from './choice.ts';
 import { type Filing, Ladder, newCursor } from './ladder.ts';
 import type { Counted } from './leaf.ts';
@@ -48,7 +49,7 @@ export class PackedLeaf {
     if (choice === undefined) return -1;
     if (!this.#isMade) this.#make(choice);
     for (; this.#size > 0; this.#drop(choice)) {
-      const node = this.#heap[0] ?? -1;
+      const node = valueAt(this.#heap, 0);
       if (choice.allows(node, choice.profile)) {
         this.grade = choice.taint(node);
         this.rank = packedRank(choice.nodes, node);
@@ -81,18 +82,19 @@ export class PackedLeaf {
   }
 
   #drop(choice: Choice): void {
-    this.#heap[0] = this.#heap[--this.#size] ?? 0;
+    this.#heap[0] = valueAt(this.#heap, --this.#size);
     this.#sink(0, choice);
   }
 
   #sink(from: number, choice: Choice): void {
     const heap = this.#heap;
-    const moving = heap[from] ?? 0;
+    const moving = valueAt(heap, from);
     let at = from;
     for (let child = 2 * at + 1; child < this.#size; child = 2 * at + 1) {
       const other = child + 1;
-      if (other < this.#size && isBetter(choice, heap[other] ?? 0, heap[child] ?? 0)) child = other;
-      const node = heap[child] ?? 0;
+      if (other < this.#size && isBetter(choice, valueAt(heap, other), valueAt(heap, child)))
+        child = other;
+      const node = valueAt(heap, child);
       if (!isBetter(choice, node, moving)) break;
       heap[at] = node;
       at = child;

@@ -5,6 +5,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fc } from '../../../../test/support/fast-check.ts';
+import { longTest } from '../../../../test/support/long.ts';
+import { TEST_SEED } from '../../../../test/support/seed.ts';
+import { Random } from '../../../shared/kit/random.ts';
 import type { Explanation } from '../../../shared/lanes/placement.ts';
 import { explanation, FILTERS, noSuitableNode } from './filters.ts';
 import { Placer } from './placer.ts';
@@ -118,7 +121,7 @@ const step = fc.oneof(
     arbitrary: fc.record({
       t: fc.constant('turn' as const),
       passedMs: fc.constantFrom(0, 200, 1_000, 60_000, 301_000),
-      limit: fc.constantFrom(2, 100, 100, 100),
+      limit: fc.constantFrom<number>(2, 100, 100, 100),
     }),
   },
 );
@@ -132,13 +135,15 @@ class Pair {
   #nowMs = 1_000_000;
   #lastTurnMs = 0;
   #tasks = 0;
+  /** The numbers of removed tasks, which are used again. */
+  readonly #free: number[] = [];
   readonly #reported = new Map<number, string>();
 
-  constructor() {
+  constructor(services = SERVICES) {
     PROFILES.forEach((known, number) => {
       this.placer.apply({ t: 'profile', profile: number, facts: known });
     });
-    for (let number = 0; number < PROFILES.length * SERVICES; number++) {
+    for (let number = 0; number < PROFILES.length * services; number++) {
       const [kind, service] = [number % PROFILES.length, Math.floor(number / PROFILES.length)];
       this.oracle.addShape(number, service, PROFILES[kind] ?? profile());
       this.placer.apply({
@@ -183,7 +188,7 @@ class Pair {
   }
 
   #place(number: number, count: number): void {
-    const tasks = Array.from({ length: count }, () => this.#tasks++);
+    const tasks = Array.from({ length: count }, () => this.#free.pop() ?? this.#tasks++);
     for (const task of tasks) this.oracle.place(task, number);
     const shapes = new Int32Array(count).fill(number);
     this.placer.apply({ t: 'place', tasks: Int32Array.from(tasks), shapes });
@@ -234,6 +239,7 @@ class Pair {
         break;
     }
     this.oracle.tasks.delete(chosen.task);
+    this.#free.push(chosen.task);
     this.#reported.delete(chosen.task);
     this.placer.apply({ t: 'gone', tasks });
   }
@@ -309,6 +315,29 @@ test('[PL50] the engine decides exactly as the oracle, and says why it does not'
     ),
     { numRuns: 300 },
   );
+});
+
+longTest('[PL50] the engine agrees with the oracle while thousands of tasks come and go', (t) => {
+  const services = 600;
+  const turn = { t: 'turn', passedMs: 1_000, limit: 100_000 } as const;
+  t.diagnostic(`seed ${TEST_SEED}`);
+  const random = new Random(TEST_SEED);
+  const pair = new Pair(services);
+  for (const size of [600, 2_500, 1_000]) {
+    for (let on = 0; on < NODES; on++) pair.run({ t: 'node', node: on, facts: nodeFacts() });
+    // A large batch gives the columns odd lengths, and the many small ones of each turn then outgrow them.
+    pair.run({ t: 'place', shape: 0, count: 110 + random.below(100) });
+    while (pair.oracle.tasks.size < size) {
+      const plain = random.below(services) * PROFILES.length;
+      pair.run({ t: 'place', shape: plain, count: 1 + random.below(NODES) });
+      if (random.below(100) === 0) pair.run(turn);
+    }
+    pair.run(turn);
+    for (const next of fc.sample(step, { seed: random.below(2 ** 30), numRuns: 100 }))
+      pair.run(next);
+    while (pair.oracle.tasks.size > 20) pair.run({ t: 'gone', pick: random.below(size) });
+    pair.run(turn);
+  }
 });
 
 test('[PL31] no node is given more than it has', () => {

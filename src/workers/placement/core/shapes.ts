@@ -1,6 +1,6 @@
 /** The profiles and shapes received from the main thread, as columns. */
 import assert from 'node:assert/strict';
-import { grownFloat64, grownInt32, largest } from '../../../shared/kit/columns.ts';
+import { grownFloat64, grownInt32, largest, valueAt } from '../../../shared/kit/columns.ts';
 import type { Profile } from '../../../shared/lanes/placement.ts';
 import { compileProfile, type CompiledProfile } from './compiled-profile.ts';
 
@@ -64,7 +64,7 @@ export class Shapes {
   }
 
   service(shape: number): number {
-    return this.#service[shape] ?? NONE;
+    return valueAt(this.#service, shape);
   }
 
   profile(shape: number): CompiledProfile {
@@ -80,7 +80,7 @@ export class Shapes {
 
   /** Journal position at which no node could take a task; -1 when one may. */
   exhaustedAt(shape: number): number {
-    return this.#exhaustedAt[shape] ?? NONE;
+    return valueAt(this.#exhaustedAt, shape);
   }
 
   setExhaustedAt(shape: number, position: number): void {

@@ -3,7 +3,7 @@
  * can be listed, and each counted task remembers its entry. A lookup walks a short chain; a service
  * with a long one is added to a hash table on its first lookup.
  */
-import { grownInt32, grownUint8 } from '../../../shared/kit/columns.ts';
+import { grownInt32, grownUint8, valueAt } from '../../../shared/kit/columns.ts';
 
 const NONE = -1;
 
@@ -38,7 +38,6 @@ export class Tally {
 
   /** Makes room at once for all services up to the given one. */
   reserveServices(service: number): void {
-    if (service < this.#first.length) return;
     this.#first = grownInt32(this.#first, service);
     this.#length = grownInt32(this.#length, service);
     this.#isHashed = grownUint8(this.#isHashed, service);
@@ -71,11 +70,11 @@ export class Tally {
 
   /** Counts the first task of a pair. @returns its entry */
   insert(service: number, node: number): number {
-    if (service >= this.#first.length) this.reserveServices(service);
+    this.reserveServices(service);
     const entry = this.#newEntry();
     const entries = this.#entries;
     const at = entry * ENTRY;
-    const first = (this.#first[service] ?? 0) - 1;
+    const first = valueAt(this.#first, service) - 1;
     this.#owners[entry * OWNER] = service;
     entries[at] = node;
     entries[at + COUNT] = 1;
@@ -83,7 +82,7 @@ export class Tally {
     entries[at + PREVIOUS] = NONE;
     if (first !== NONE) entries[first * ENTRY + PREVIOUS] = entry;
     this.#first[service] = entry + 1;
-    this.#length[service] = (this.#length[service] ?? 0) + 1;
+    this.#length[service] = valueAt(this.#length, service) + 1;
     this.#live++;
     if (this.#isHashed[service] === 1) this.#hash(entry);
     return entry;
@@ -92,7 +91,7 @@ export class Tally {
   /** Changes an entry's count, and removes the entry at 0. */
   add(entry: number, change: number): void {
     const at = entry * ENTRY + COUNT;
-    const count = (this.#entries[at] ?? 0) + change;
+    const count = valueAt(this.#entries, at) + change;
     this.#entries[at] = count;
     if (count === 0) this.#remove(entry);
   }
@@ -104,7 +103,7 @@ export class Tally {
 
   /** The entry after this one, or -1. */
   next(entry: number): number {
-    return this.#entries[entry * ENTRY + NEXT] ?? NONE;
+    return valueAt(this.#entries, entry * ENTRY + NEXT);
   }
 
   /** How many nodes a service has. */
@@ -130,11 +129,11 @@ export class Tally {
   }
 
   nodeAt(entry: number): number {
-    return this.#entries[entry * ENTRY] ?? 0;
+    return valueAt(this.#entries, entry * ENTRY);
   }
 
   countAt(entry: number): number {
-    return this.#entries[entry * ENTRY + COUNT] ?? 0;
+    return valueAt(this.#entries, entry * ENTRY + COUNT);
   }
 
   #find(service: number, node: number): number {
@@ -145,11 +144,11 @@ export class Tally {
       this.#hashService(service);
     }
     const owners = this.#owners;
-    let entry = (this.#buckets[this.#bucket(service, node)] ?? 0) - 1;
+    let entry = valueAt(this.#buckets, this.#bucket(service, node)) - 1;
     while (entry !== NONE) {
       const at = entry * OWNER;
       if (owners[at] === service && this.nodeAt(entry) === node) return entry;
-      entry = owners[at + NEXT_IN_BUCKET] ?? NONE;
+      entry = valueAt(owners, at + NEXT_IN_BUCKET);
     }
     return NONE;
   }
@@ -173,14 +172,14 @@ export class Tally {
   #remove(entry: number): void {
     const entries = this.#entries;
     const at = entry * ENTRY;
-    const service = this.#owners[entry * OWNER] ?? 0;
+    const service = valueAt(this.#owners, entry * OWNER);
     if (this.#isHashed[service] === 1) this.#unhash(entry);
-    const next = entries[at + NEXT] ?? NONE;
-    const previous = entries[at + PREVIOUS] ?? NONE;
+    const next = valueAt(entries, at + NEXT);
+    const previous = valueAt(entries, at + PREVIOUS);
     if (next !== NONE) entries[next * ENTRY + PREVIOUS] = previous;
     if (previous === NONE) this.#first[service] = next + 1;
     else entries[previous * ENTRY + NEXT] = next;
-    const length = (this.#length[service] ?? 0) - 1;
+    const length = valueAt(this.#length, service) - 1;
     this.#length[service] = length;
     if (length === 0) this.#isHashed[service] = 0;
     this.#live--;
@@ -208,7 +207,7 @@ export class Tally {
 
   #link(entry: number): void {
     const bucket = this.#bucketOf(entry);
-    this.#owners[entry * OWNER + NEXT_IN_BUCKET] = (this.#buckets[bucket] ?? 0) - 1;
+    this.#owners[entry * OWNER + NEXT_IN_BUCKET] = valueAt(this.#buckets, bucket) - 1;
     this.#buckets[bucket] = entry + 1;
   }
 
@@ -216,20 +215,20 @@ export class Tally {
     this.#hashed--;
     const owners = this.#owners;
     const bucket = this.#bucketOf(entry);
-    const after = owners[entry * OWNER + NEXT_IN_BUCKET] ?? NONE;
-    let at = (this.#buckets[bucket] ?? 0) - 1;
+    const after = valueAt(owners, entry * OWNER + NEXT_IN_BUCKET);
+    let at = valueAt(this.#buckets, bucket) - 1;
     if (at === entry) {
       this.#buckets[bucket] = after + 1;
       return;
     }
     while (owners[at * OWNER + NEXT_IN_BUCKET] !== entry) {
-      at = owners[at * OWNER + NEXT_IN_BUCKET] ?? NONE;
+      at = valueAt(owners, at * OWNER + NEXT_IN_BUCKET);
     }
     owners[at * OWNER + NEXT_IN_BUCKET] = after;
   }
 
   #bucketOf(entry: number): number {
-    return this.#bucket(this.#owners[entry * OWNER] ?? 0, this.nodeAt(entry));
+    return this.#bucket(valueAt(this.#owners, entry * OWNER), this.nodeAt(entry));
   }
 
   #rehash(): void {
@@ -238,7 +237,7 @@ export class Tally {
     this.#buckets = new Int32Array(before.length * 2);
     for (const first of before) {
       for (let entry = first - 1; entry !== NONE;) {
-        const next = owners[entry * OWNER + NEXT_IN_BUCKET] ?? NONE;
+        const next = valueAt(owners, entry * OWNER + NEXT_IN_BUCKET);
         this.#link(entry);
         entry = next;
       }

@@ -3,7 +3,13 @@
  * doubly linked lists, so a task can leave from any position.
  */
 import assert from 'node:assert/strict';
-import { grownFloat64, grownInt32, largest, type Int32List } from '../../../shared/kit/columns.ts';
+import {
+  grownFloat64,
+  grownInt32,
+  largest,
+  type Int32List,
+  valueAt,
+} from '../../../shared/kit/columns.ts';
 import type { Picks } from './picks.ts';
 
 export const TASK = {
@@ -157,20 +163,20 @@ export class TaskTable {
   enqueue(task: number, state: typeof TASK.waiting | typeof TASK.confirming, queue: number): void {
     const rows = this.#rows;
     const row = task * ROW;
-    rows[row] = state | ((rows[row] ?? 0) & PRESET);
+    rows[row] = state | (valueAt(rows, row) & PRESET);
     rows[row + REPORTED] = 0;
     if (state === TASK.waiting) rows[row + NODE] = NONE;
     else this.setAskedAt(task, NONE);
     const at = queue * QUEUE;
     const queues = this.#queuesTo(queue);
     const links = this.#linksTo(task);
-    const last = (queues[at + LAST] ?? 0) - 1;
+    const last = valueAt(queues, at + LAST) - 1;
     links[task * LINKS] = NONE;
     links[task * LINKS + PREVIOUS] = last;
     if (last === NONE) queues[at] = task + 1;
     else links[last * LINKS] = task;
     queues[at + LAST] = task + 1;
-    queues[at + LENGTH] = (queues[at + LENGTH] ?? 0) + 1;
+    queues[at + LENGTH] = valueAt(queues, at + LENGTH) + 1;
   }
 
   /** Takes the task out of the queue it waits in. */
@@ -178,13 +184,13 @@ export class TaskTable {
     const links = this.#links;
     const queues = this.#queues;
     const at = queue * QUEUE;
-    const next = links[task * LINKS] ?? NONE;
-    const previous = links[task * LINKS + PREVIOUS] ?? NONE;
+    const next = valueAt(links, task * LINKS);
+    const previous = valueAt(links, task * LINKS + PREVIOUS);
     if (previous === NONE) queues[at] = next + 1;
     else links[previous * LINKS] = next;
     if (next === NONE) queues[at + LAST] = previous + 1;
     else links[next * LINKS + PREVIOUS] = previous;
-    queues[at + LENGTH] = (queues[at + LENGTH] ?? 0) - 1;
+    queues[at + LENGTH] = valueAt(queues, at + LENGTH) - 1;
   }
 
   /** Puts the first tasks of a queue of waiting ones on nodes, one on each; lists the tasks. */
@@ -210,7 +216,7 @@ export class TaskTable {
     queues[at] = task + 1;
     if (task === NONE) queues[at + LAST] = 0;
     else links[task * LINKS + PREVIOUS] = NONE;
-    queues[at + LENGTH] = (queues[at + LENGTH] ?? 0) - count;
+    queues[at + LENGTH] = valueAt(queues, at + LENGTH) - count;
   }
 
   /** As `holdFirst`, for one task. @returns the task */
@@ -244,7 +250,7 @@ export class TaskTable {
 
   /** The task after this one in its queue, or -1. */
   next(task: number): number {
-    return this.#links[task * LINKS] ?? NONE;
+    return valueAt(this.#links, task * LINKS);
   }
 
   /** Removes the task; its number may be reused. */

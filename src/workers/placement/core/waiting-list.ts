@@ -3,7 +3,7 @@
  * back, in order, those that still wait. Dropping a shape leaves a tombstone, recognized by its
  * stale ticket.
  */
-import { grownInt32, largest, type Int32List } from '../../../shared/kit/columns.ts';
+import { grownInt32, largest, type Int32List, valueAt } from '../../../shared/kit/columns.ts';
 
 const NOBODY = -1;
 const TICKETS_MAX = 0x7fffffff;
@@ -25,7 +25,7 @@ export class WaitingList {
   /** The shape at a place, 0 for the first; -1 when it was dropped. */
   at(place: number): number {
     const at = 2 * (this.#from + place);
-    const shape = this.#places[at] ?? NOBODY;
+    const shape = valueAt(this.#places, at);
     return this.#tickets[shape] === this.#places[at + 1] ? shape : NOBODY;
   }
 
@@ -58,7 +58,7 @@ export class WaitingList {
 
   #put(place: number, shape: number): void {
     this.#places[2 * place] = shape;
-    this.#places[2 * place + 1] = this.#tickets[shape] ?? 0;
+    this.#places[2 * place + 1] = valueAt(this.#tickets, shape);
   }
 
   /** Makes room for `count` more places: compacts if at least half are unused, then grows. */
