@@ -42,6 +42,8 @@ export type ClusterOptions = {
   readonly prefix?: readonly string[];
   /** The single file that the nodes run, in place of the usual program. */
   readonly binary?: string;
+  /** `bin/skein.ts` of another version, by the name of the node that runs it. */
+  readonly entries?: Readonly<Record<string, string>>;
   /** The limit of each wait. Default: `TIMEOUT_MS`. */
   readonly timeoutMs?: number;
 };
@@ -81,16 +83,26 @@ export class Cluster {
   readonly #undo: Undo;
   readonly #prefix: readonly string[];
   readonly #binary: string | undefined;
+  readonly #entries: ClusterOptions['entries'];
   readonly #timeoutMs: number;
   readonly #nodeIds: string[] = [];
 
   private constructor(
     port: number,
-    { undo, executor = 'none', flags = [], prefix = [], binary, timeoutMs }: ClusterOptions,
+    {
+      undo,
+      executor = 'none',
+      flags = [],
+      prefix = [],
+      binary,
+      entries,
+      timeoutMs,
+    }: ClusterOptions,
   ) {
     this.#undo = undo;
     this.#prefix = prefix;
     this.#binary = binary;
+    this.#entries = entries;
     this.#timeoutMs = timeoutMs ?? TIMEOUT_MS;
     const directory = mkdtempSync(join(tmpdir(), 'skein-e2e-'));
     undo.add(`remove ${directory}`, () => rmSync(directory, { recursive: true, force: true }));
@@ -154,6 +166,7 @@ export class Cluster {
       ],
       prefix: this.#prefix,
       binary: this.#binary,
+      entry: this.#entries?.[name],
       logFile: join(this.directory, `${name}.log`),
       env: { [MARK]: this.directory },
       undo: this.#undo,

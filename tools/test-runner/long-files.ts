@@ -43,6 +43,7 @@ export const LONG_FILES: ReadonlySet<string> = new Set([
   'test/e2e/postgres-upgrade.test.ts',
   'test/e2e/images.test.ts',
   'test/e2e/kill-tasks.test.ts',
+  'test/e2e/mixed-certificates.test.ts',
   'test/e2e/node-pools.test.ts',
   'test/e2e/package.test.ts',
   'test/e2e/pool-moves.test.ts',

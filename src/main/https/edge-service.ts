@@ -20,6 +20,7 @@ import { implement, type Implementation, type Sink } from '../rpc/service.ts';
 import type { Change, Store } from '../store/transaction.ts';
 import type { View } from '../store/view.ts';
 import { BackendIndex } from './core/backend-index.ts';
+import { CertificateIndex } from './core/certificate-index.ts';
 import { edgeServices, routedServices } from './core/edge-index.ts';
 import type { EdgeSupply, ReadEdgeSupply } from './edge-supply.ts';
 import { routeTable } from './core/route-table.ts';
@@ -30,10 +31,13 @@ const GATHER_MS = 50;
 const PROBE_MS = 3000;
 const REPORT_MAX = { listeners: 32, outages: 100, text: 300, maintenance: 256 << 10 } as const;
 
-/** An encoded `EdgeUpdate` for each field. Protobuf merges messages that follow each other. */
-type Parts = { table: Buffer; certificates: Buffer };
-
-const PART_NAMES = ['table', 'certificates'] as const;
+/** What a node has: the encoded table, and the editions of the other parts. */
+type Sent = {
+  readonly isEntry: boolean;
+  readonly table: Buffer;
+  readonly certificates: number;
+  readonly backends: number;
+};
 
 /** Returns `old` if nothing has changed, so that streams compare by identity. */
 function encode(update: Init<EdgeUpdate>, old?: Buffer): Buffer {
@@ -41,10 +45,8 @@ function encode(update: Init<EdgeUpdate>, old?: Buffer): Buffer {
   return old?.equals(bytes) === true ? old : bytes;
 }
 
-const NOTHING: Readonly<Parts> = {
-  table: encode({ table: {} }),
-  certificates: encode({ certificates: {} }),
-};
+const NO_TABLE = encode({ table: {} });
+const NO_CERTIFICATES = new CertificateIndex();
 
 export class EdgeService {
   readonly implementation: Implementation;
@@ -54,7 +56,8 @@ export class EdgeService {
   readonly #reported = new Map<string, ReportEdgeRequest>();
   /** The nodes that were last sent the routes. */
   readonly #entryIds = new Set<string>();
-  readonly #forEntries = { ...NOTHING };
+  readonly #certificates = new CertificateIndex();
+  #table = NO_TABLE;
   #backends = new BackendIndex();
   #supply: EdgeSupply | undefined;
   #lacksAccess = false;
@@ -124,25 +127,33 @@ export class EdgeService {
 
   async #watch(
     nodeId: string,
-    { listens, takesChanges }: WatchEdgeRequest,
+    { listens, takesChanges, takesCertificateChanges }: WatchEdgeRequest,
     sink: Sink<EdgeUpdate>,
   ): Promise<void> {
     if (!listens)
       this.#report(nodeId, { listeners: [], outages: [], guards: undefined, overload: '' });
-    let sent: Partial<Parts> & { isEntry?: boolean; edition: number } = { edition: 0 };
+    let sent: Sent | undefined;
     const next = (view: View): Encoded[] => {
       if (this.#isTableStale) this.#readTable(view);
       this.#backends.refresh(view);
       const isEntry = listens && this.#isEntry(nodeId, view);
       if (isEntry) this.#entryIds.add(nodeId);
       else this.#entryIds.delete(nodeId);
-      const parts = isEntry ? this.#forEntries : NOTHING;
-      const known = isEntry === sent.isEntry ? sent.edition : 0;
+      const table = isEntry ? this.#table : NO_TABLE;
+      const certificates = isEntry ? this.#certificates : NO_CERTIFICATES;
+      const known = isEntry === sent?.isEntry ? sent : { certificates: 0, backends: 0 };
+      // Each is an encoded `EdgeUpdate`. Protobuf merges messages that follow each other.
       const changed = [
-        ...PART_NAMES.map((name) => (parts[name] === sent[name] ? undefined : parts[name])),
-        this.#backends.changesSince(known, { isEntry, takesChanges }),
+        table === sent?.table ? undefined : table,
+        certificates.changesSince(known.certificates, takesCertificateChanges),
+        this.#backends.changesSince(known.backends, { isEntry, takesChanges }),
       ].filter((bytes) => bytes !== undefined);
-      sent = { ...parts, isEntry, edition: this.#backends.edition };
+      sent = {
+        isEntry,
+        table,
+        certificates: certificates.edition,
+        backends: this.#backends.edition,
+      };
       return changed.length === 0 ? [] : [new Encoded(Buffer.concat(changed))];
     };
     await this.#feed.serve(sink, { next: () => this.#store.view(next) });
@@ -167,9 +178,8 @@ export class EdgeService {
       requestLog,
     };
     this.#lacksAccess = table.routes.some(({ access }) => access?.closed === true);
-    const parts = this.#forEntries;
-    parts.table = encode({ table }, parts.table);
-    parts.certificates = encode({ certificates: { certificates } }, parts.certificates);
+    this.#table = encode({ table }, this.#table);
+    this.#certificates.replace(certificates);
     this.#isTableStale = false;
   }
 

@@ -21,6 +21,7 @@ import type { SecurityContext } from '../ca/security-context.ts';
 import { follow, report } from '../link/feed.ts';
 import type { Log } from '../log.ts';
 import { implement, type Implementation } from '../rpc/service.ts';
+import { updatedCertificates } from './core/certificate-index.ts';
 import { EdgeThread, type PeerHealth } from './edge-thread.ts';
 import type { GatewayLink } from './gateway-link.ts';
 import { RoutedTasks } from './routed-tasks.ts';
@@ -175,7 +176,8 @@ export class NodeEdge {
 
   #receive(update: EdgeUpdate): void {
     const before = this.#state;
-    this.#apply(update);
+    const merged = updatedCertificates(before.certificates, update);
+    this.#apply({ ...update, certificates: merged, certificateChanges: undefined });
     const { table, certificates, backends } = this.#state;
     const isUrgent = !deepEqual([table, certificates], [before.table, before.certificates]);
     if (isUrgent || !deepEqual(backends, before.backends)) this.#file.changed(isUrgent);
@@ -190,6 +192,7 @@ export class NodeEdge {
       certificates: update.certificates ?? certificates,
       backends,
       backendChanges: undefined,
+      certificateChanges: undefined,
     };
     if (this.#thread !== undefined) this.#thread.update(update);
     else if ((this.#state.table?.routes.length ?? 0) > 0) this.#startThread();

@@ -6,6 +6,7 @@ import { mergeCounts } from './task-counts.ts';
 export const edgeRequest = (listens: boolean): WatchEdgeRequest => ({
   listens,
   takesChanges: true,
+  takesCertificateChanges: true,
 });
 
 /** Returns `items` itself if nothing changes. */

@@ -2073,12 +2073,24 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
   'skein.v1.WatchEdgeRequest': [
     ['listens', 'listens', 1, 'bool', 'optional'],
     ['takes_changes', 'takesChanges', 150, 'bool', 'optional'],
+    ['takes_certificate_changes', 'takesCertificateChanges', 151, 'bool', 'optional'],
   ],
   'skein.v1.EdgeUpdate': [
     ['table', 'table', 1, 'skein.v1.EdgeTable', 'optional'],
     ['certificates', 'certificates', 2, 'skein.v1.EdgeCertificates', 'optional'],
     ['backends', 'backends', 3, 'skein.v1.EdgeBackends', 'optional'],
     ['backend_changes', 'backendChanges', 150, 'skein.v1.EdgeBackendChanges', 'optional'],
+    [
+      'certificate_changes',
+      'certificateChanges',
+      151,
+      'skein.v1.EdgeCertificateChanges',
+      'optional',
+    ],
+  ],
+  'skein.v1.EdgeCertificateChanges': [
+    ['certificates', 'certificates', 1, 'skein.v1.EdgeCertificate', 'repeated'],
+    ['removed', 'removed', 2, 'string', 'repeated'],
   ],
   'skein.v1.EdgeBackendChanges': [
     ['services', 'services', 1, 'skein.v1.EdgeService', 'repeated'],

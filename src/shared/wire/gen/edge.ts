@@ -11,20 +11,26 @@ import {
 export type WatchEdgeRequest = {
   readonly listens: boolean;
   readonly takesChanges: boolean;
+  readonly takesCertificateChanges: boolean;
 };
 
-const KNOWN_WatchEdgeRequest: ReadonlySet<number> = new Set([1, 150]);
+const KNOWN_WatchEdgeRequest: ReadonlySet<number> = new Set([1, 150, 151]);
 export const WatchEdgeRequest: Codec<WatchEdgeRequest> = {
   name: 'skein.v1.WatchEdgeRequest',
   create(init: Init<WatchEdgeRequest> = {}): WatchEdgeRequest {
     return {
       listens: init.listens ?? false,
       takesChanges: init.takesChanges ?? false,
+      takesCertificateChanges: init.takesCertificateChanges ?? false,
     };
   },
   encode: (message) => encodeWith(WatchEdgeRequest.write, message),
   decode: (bytes) => decodeWith('skein.v1.WatchEdgeRequest', WatchEdgeRequest.read, bytes),
   write(w: Writer, m: WatchEdgeRequest): void {
+    if (m.takesCertificateChanges !== false) {
+      w.bool(m.takesCertificateChanges);
+      w.varint(1208);
+    }
     if (m.takesChanges !== false) {
       w.bool(m.takesChanges);
       w.varint(1200);
@@ -37,6 +43,7 @@ export const WatchEdgeRequest: Codec<WatchEdgeRequest> = {
   read(r: Reader, end: number): WatchEdgeRequest {
     let _listens: boolean = false;
     let _takesChanges: boolean = false;
+    let _takesCertificateChanges: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -46,6 +53,9 @@ export const WatchEdgeRequest: Codec<WatchEdgeRequest> = {
         case 1200:
           _takesChanges = r.bool();
           break;
+        case 1208:
+          _takesCertificateChanges = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_WatchEdgeRequest);
       }
@@ -53,6 +63,7 @@ export const WatchEdgeRequest: Codec<WatchEdgeRequest> = {
     return {
       listens: _listens,
       takesChanges: _takesChanges,
+      takesCertificateChanges: _takesCertificateChanges,
     };
   },
 };
@@ -62,9 +73,10 @@ export type EdgeUpdate = {
   readonly certificates: EdgeCertificates | undefined;
   readonly backends: EdgeBackends | undefined;
   readonly backendChanges: EdgeBackendChanges | undefined;
+  readonly certificateChanges: EdgeCertificateChanges | undefined;
 };
 
-const KNOWN_EdgeUpdate: ReadonlySet<number> = new Set([1, 2, 3, 150]);
+const KNOWN_EdgeUpdate: ReadonlySet<number> = new Set([1, 2, 3, 150, 151]);
 export const EdgeUpdate: Codec<EdgeUpdate> = {
   name: 'skein.v1.EdgeUpdate',
   create(init: Init<EdgeUpdate> = {}): EdgeUpdate {
@@ -77,12 +89,22 @@ export const EdgeUpdate: Codec<EdgeUpdate> = {
         init.backendChanges === undefined
           ? undefined
           : EdgeBackendChanges.create(init.backendChanges),
+      certificateChanges:
+        init.certificateChanges === undefined
+          ? undefined
+          : EdgeCertificateChanges.create(init.certificateChanges),
     };
   },
   encode: (message) => encodeWith(EdgeUpdate.write, message),
   decode: (bytes) => decodeWith('skein.v1.EdgeUpdate', EdgeUpdate.read, bytes),
   write(w: Writer, m: EdgeUpdate): void {
     let mark = 0;
+    if (m.certificateChanges !== undefined) {
+      mark = w.length;
+      EdgeCertificateChanges.write(w, m.certificateChanges);
+      w.close(mark);
+      w.varint(1210);
+    }
     if (m.backendChanges !== undefined) {
       mark = w.length;
       EdgeBackendChanges.write(w, m.backendChanges);
@@ -114,6 +136,7 @@ export const EdgeUpdate: Codec<EdgeUpdate> = {
     let _certificates: EdgeCertificates | undefined;
     let _backends: EdgeBackends | undefined;
     let _backendChanges: EdgeBackendChanges | undefined;
+    let _certificateChanges: EdgeCertificateChanges | undefined;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -133,6 +156,10 @@ export const EdgeUpdate: Codec<EdgeUpdate> = {
           _backendChanges = EdgeBackendChanges.read(r, (inner = r.nested(end)));
           r.leave(inner);
           break;
+        case 1210:
+          _certificateChanges = EdgeCertificateChanges.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_EdgeUpdate);
       }
@@ -142,6 +169,62 @@ export const EdgeUpdate: Codec<EdgeUpdate> = {
       certificates: _certificates,
       backends: _backends,
       backendChanges: _backendChanges,
+      certificateChanges: _certificateChanges,
+    };
+  },
+};
+
+export type EdgeCertificateChanges = {
+  readonly certificates: readonly EdgeCertificate[];
+  readonly removed: readonly string[];
+};
+
+const KNOWN_EdgeCertificateChanges: ReadonlySet<number> = new Set([1, 2]);
+export const EdgeCertificateChanges: Codec<EdgeCertificateChanges> = {
+  name: 'skein.v1.EdgeCertificateChanges',
+  create(init: Init<EdgeCertificateChanges> = {}): EdgeCertificateChanges {
+    return {
+      certificates: (init.certificates ?? []).map((v) => EdgeCertificate.create(v)),
+      removed: [...(init.removed ?? [])],
+    };
+  },
+  encode: (message) => encodeWith(EdgeCertificateChanges.write, message),
+  decode: (bytes) =>
+    decodeWith('skein.v1.EdgeCertificateChanges', EdgeCertificateChanges.read, bytes),
+  write(w: Writer, m: EdgeCertificateChanges): void {
+    let mark = 0;
+    for (let i = m.removed.length - 1; i >= 0; i -= 1) {
+      w.string(m.removed[i]!);
+      w.varint(18);
+    }
+    for (let i = m.certificates.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      EdgeCertificate.write(w, m.certificates[i]!);
+      w.close(mark);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): EdgeCertificateChanges {
+    let inner = 0;
+    const _certificates: EdgeCertificate[] = [];
+    const _removed: string[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _certificates.push(EdgeCertificate.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        case 18:
+          _removed.push(r.string());
+          break;
+        default:
+          r.skip(tag, KNOWN_EdgeCertificateChanges);
+      }
+    }
+    return {
+      certificates: _certificates,
+      removed: _removed,
     };
   },
 };
