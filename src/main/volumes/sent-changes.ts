@@ -2,7 +2,7 @@
 import type { Finding } from '../../shared/client/consequences/facts.ts';
 import { sentFileDangers, sentFileDetails } from '../../shared/client/consequences/sent-files.ts';
 import { SENT_LABEL } from '../../shared/client/deploy/versions.ts';
-import { packArchive, readOutline } from '../../shared/host/file-archive.ts';
+import { EMPTY_DIRECTORY, packArchive, readOutline } from '../../shared/host/file-archive.ts';
 import { whyOf } from '../../shared/kit/why.ts';
 import { hasMountAbility } from '../../shared/model/mount-labels.ts';
 import { hasRuntime } from '../../shared/model/node-fit.ts';
@@ -98,7 +98,10 @@ export class SentArchives {
       if (change.stack !== '' && stack !== change.stack) continue;
       for (const { source: volume, parts } of changedDirectories(before, after)) {
         if (findings.has(volume) || !volume.startsWith(`${stack}_dir-`)) continue;
-        const archive = await this.#read(stack, parts);
+        const archive =
+          parts.length > 0
+            ? await this.#read(stack, parts)
+            : { source: `volume ${volume}`, outline: packArchive([EMPTY_DIRECTORY]) };
         if (archive === undefined) continue;
         const preview = await this.preview({ volume, outline: archive.outline, ignoredPaths: [] });
         const note = {

@@ -24,6 +24,13 @@ export type ArchiveEntry = {
 /** An archive's entries, each with the digest of its data in place of the data. It is packed like an archive. */
 export type Outline = readonly ArchiveEntry[];
 
+export const EMPTY_DIRECTORY: ArchiveEntry = {
+  path: '',
+  kind: 'directory',
+  mode: 0o755,
+  data: new Uint8Array(0),
+};
+
 /** Room for the list of entries. */
 export const LIST_BYTES_MAX = 16 * 2 ** 20;
 

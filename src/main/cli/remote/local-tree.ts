@@ -1,7 +1,12 @@
 /** Reads a source of this machine into the entries of an archive. Links stay links, as in a bind mount (REM12, REM13). */
 import * as fs from 'node:fs';
 import { join, posix } from 'node:path';
-import { type ArchiveEntry, modeBitsOf, parentOf } from '../../../shared/host/file-archive.ts';
+import {
+  type ArchiveEntry,
+  EMPTY_DIRECTORY,
+  modeBitsOf,
+  parentOf,
+} from '../../../shared/host/file-archive.ts';
 import { codeOf } from '../../../shared/kit/why.ts';
 import { ARCHIVE_LIMITS, STATE_DIRECTORY } from '../../../shared/model/sent-archives.ts';
 import type { BindSource } from './bind-sources.ts';
@@ -64,7 +69,7 @@ export class LocalTree {
 
   /** For a source that is missing. */
   addEmpty(): void {
-    this.#entries.push({ path: '', kind: 'directory', mode: 0o755, data: NOTHING });
+    this.#entries.push(EMPTY_DIRECTORY);
   }
 
   /** @throws Unsendable as soon as a limit is exceeded */

@@ -75,9 +75,11 @@ export class ManifestStore {
     if (this.#isReadOnly)
       return { manifest: (await readIn(this.#outside, NAME)) ?? NO_MANIFEST, isStored: true };
     const inside = await readIn(this.#root, NAME);
-    const [name, top] = markAt(this.#root.at('.'))?.split('\n') ?? [];
-    if (inside !== undefined || name === undefined || top === undefined)
-      return { manifest: inside ?? NO_MANIFEST, isStored: false };
+    if (inside !== undefined) return { manifest: inside, isStored: false };
+    const [name = NAME, top = ''] = markAt(this.#root.at('.'))?.split('\n') ?? [];
+    // Files that were sent here have no marks if another program has copied the volume.
+    if (top === '' && !existsSync(this.#outside.at(STATE_DIRECTORY)))
+      return { manifest: NO_MANIFEST, isStored: false };
     const stored = await readIn(this.#outside, posix.basename(name));
     if (stored !== undefined) return { manifest: stored, isStored: true };
     return { manifest: await this.#rebuild(parseManifest(top), expected), isStored: false };

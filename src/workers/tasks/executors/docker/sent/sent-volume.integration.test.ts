@@ -141,6 +141,17 @@ test('[SENT3] with a damaged manifest, nothing is overwritten or removed unrepor
   assert.deepEqual(files(), { a: '2', b: '1' });
 });
 
+test("[SENT10] a volume that was copied without its attributes keeps the containers' files", async (t) => {
+  const { start, write, files, at, top } = open(t);
+  await start({ a: '1', b: '1' });
+  write('a', 'mine');
+  fs.renameSync(at(''), join(top, 'original'));
+  fs.cpSync(join(top, 'original'), at(''), { recursive: true });
+  assert.deepEqual(await start({ a: '1', b: '1' }), []);
+  assert.deepEqual(await start({ a: '1', b: '2' }), []);
+  assert.deepEqual(files(), { a: 'mine', b: '2' });
+});
+
 test('[SENT2] links that a container has left in the volume are not followed', async (t) => {
   const { start, files, at, top } = open(t);
   const outside = join(top, 'outside');

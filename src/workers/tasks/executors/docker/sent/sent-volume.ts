@@ -231,7 +231,7 @@ export class SentVolume implements AsyncDisposable {
       this.#root,
       sent,
       outline,
-      join(dirname(this.#path), 'skein-written'),
+      join(dirname(this.#path), 'skein-held-back'),
     );
   }
 

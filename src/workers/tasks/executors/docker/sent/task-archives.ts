@@ -4,6 +4,7 @@ import { join, posix } from 'node:path';
 import type Docker from 'dockerode';
 import { call } from '../../../../../shared/host/docker/calls.ts';
 import {
+  EMPTY_DIRECTORY,
   packArchive,
   readOutline,
   unpackArchive,
@@ -207,17 +208,11 @@ export class TaskArchives {
       (overridesModes(this.sources.spec) ? await originIn(archive) : DEFAULT_ORIGIN);
     const [owner, rank] = claimOf(user, origin, !mount.readonly);
     const { serviceId: service, serviceAnnotations, meta, specVersion } = this.#task;
-    const empty = {
-      path: '',
-      kind: 'directory',
-      mode: origin.mode,
-      data: Buffer.alloc(0),
-    } as const;
     // The directory is empty in this release, to which a rollback may have returned.
     const needs = {
       container,
       active,
-      archive: archive ?? packArchive([empty]),
+      archive: archive ?? packArchive([{ ...EMPTY_DIRECTORY, mode: origin.mode }]),
       isRun: isRun(serviceAnnotations),
     };
     if (archive === undefined && !(await volume.knows(service))) {
