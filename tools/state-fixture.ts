@@ -244,14 +244,17 @@ async function addCopyAndKill(a: StoredHost): Promise<void> {
   await a.until('skein problems | grep out-of-memory');
 }
 
-/** A sent directory with a conflict, a changed sent file, a created directory, a group, and a service that has finished. */
+/** A sent directory with a conflict and an ignored file, a changed sent file, a created directory, a group, and a service that has finished. */
 async function addSentFiles(a: StoredHost): Promise<void> {
   mkdirSync(join(HOME, 'sent/settings'), { recursive: true });
   const files = { 'compose.yaml': SENT_STACK, 'acme.json': '{}', 'settings/site': 'first\n' };
   for (const [name, text] of Object.entries(files)) writeFileSync(join(HOME, 'sent', name), text);
+  await a.sh(
+    `cd sent; git init -q --template=; echo '*.json' >.gitignore; echo 1 >settings/seed.json`,
+  );
   await a.deploySent();
   await a.sh(`
-    skein exec sent_web -- sh -c 'for file in /settings/site /acme.json /created/row; do echo written >$file; done'
+    skein exec sent_web -- sh -c 'for file in /settings/site /settings/seed.json /acme.json /created/row; do echo written >$file; done'
     echo second >sent/settings/site`);
   await a.deploySent();
   await a.until('skein problems | grep files-replaced');
@@ -416,6 +419,7 @@ async function write(
     '--numeric-owner',
     '--sort=name',
     '--sparse',
+    '--xattrs',
     '--exclude=restic-cache',
     '--exclude=backingFsBlockDev',
   ];

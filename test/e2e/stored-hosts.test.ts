@@ -39,7 +39,7 @@ function assertReadsItsFiles(host: string): void {
 test('some fixture has an object of each kind that the source stores', () => {
   const source = join(import.meta.dirname, '../../src');
   const declared =
-    /new (?<kind>Record|Secret)Kind\(\s*'(?<name>[\w-]+)'|PREFIX = '(?<prefix>com\.skein\.[\w-]+\/)'/g;
+    /new (?<kind>Record|Secret)Kind(?:<\w+>)?\(\s*'(?<name>[\w-]+)'|PREFIX = '(?<prefix>com\.skein\.[\w-]+\/)'/g;
   const kinds = globSync('{main,shared}/**/*.ts', { cwd: source, exclude: ['**/*.test.ts'] })
     .flatMap((file) => Array.from(readFileSync(join(source, file), 'utf8').matchAll(declared)))
     .map(
@@ -67,7 +67,7 @@ for (const name of RUNS_LONG ? oldestFirst : oldestFirst.slice(-1)) {
     );
     using undo = new Undo();
     makeHome(undo);
-    run('tar', '-xmzf', join(folder, HOST_ARCHIVE), '-C', HOME);
+    run('tar', '-xmzf', join(folder, HOST_ARCHIVE), '--xattrs-include=trusted.*', '-C', HOME);
     const options = { flags: ['manager'], nowMs: recorded.writtenAtMs + 60_000 };
     const host = await StoredHost.start(undo, new LabNetwork(undo), 'a', options);
     await host.until(`skein exec shop_db -- grep '${PAYLOAD}' /data/row`);

@@ -15,6 +15,7 @@ import { FAULTS } from './faults.ts';
 import { HAZARDS } from './hazards.ts';
 import type { Host } from './lab/host.ts';
 import { POOL_PATH, VOLUME } from './observations.ts';
+import { DEPLOY_FILES } from './sent-files.ts';
 import { SCALE_SHARED } from './shared-volume.ts';
 import type { Operation, Scene, StepRun } from './step.ts';
 
@@ -146,6 +147,7 @@ export const OPERATIONS = {
   'scale-up': scaleTo(5),
   'scale-down': scaleTo(2),
   'scale-shared': SCALE_SHARED,
+  'deploy-files': DEPLOY_FILES,
   restart: {
     changes: ['web'],
     leaves: ['rolled-back'],
