@@ -135,20 +135,26 @@ function* ofServices(facts: Facts, change: PlannedChange): Iterable<Finding> {
     facts.services.flatMap(({ spec }) => (touched.has(spec.annotations.name) ? [] : spec)),
   );
   yield* ofStarts(facts, change, updates.values());
-  for (const update of updates.values()) {
-    const { after, before = predecessorOf(after, removed) } = update;
-    if (after.uses.length + (before?.uses.length ?? 0) === 0) continue;
-    yield* discarded(update);
-    yield* replaced(facts, before, after);
-    if (update.before !== undefined) yield* replacedFiles(facts, update.before, after);
-    yield* missingExternal(update);
-    yield* leftBehind(update);
-    yield* elsewhere(update);
-    yield* jobAway(update);
-    yield* overlappingTasks(update);
-    yield* furtherReplicas(update);
-    yield* otherWriters(update, untouched);
-  }
+  for (const update of updates.values()) yield* ofUpdate(update, removed, untouched);
+}
+
+function* ofUpdate(
+  update: Update,
+  removed: readonly Version[],
+  untouched: () => readonly Version[],
+): Iterable<Finding> {
+  const { facts, after, before = predecessorOf(after, removed) } = update;
+  if (after.uses.length + (before?.uses.length ?? 0) === 0) return;
+  yield* discarded(update);
+  yield* replaced(facts, before, after);
+  if (update.before !== undefined) yield* replacedFiles(facts, update.before, after);
+  yield* missingExternal(update);
+  yield* leftBehind(update);
+  yield* elsewhere(update);
+  yield* jobAway(update);
+  yield* overlappingTasks(update);
+  yield* furtherReplicas(update);
+  yield* otherWriters(update, untouched);
 }
 
 export function consequences(all: Facts, change: PlannedChange): readonly Finding[] {
