@@ -250,7 +250,7 @@ async function addSentFiles(a: StoredHost): Promise<void> {
   const files = { 'compose.yaml': SENT_STACK, 'acme.json': '{}', 'settings/site': 'first\n' };
   for (const [name, text] of Object.entries(files)) writeFileSync(join(HOME, 'sent', name), text);
   await a.sh(
-    `cd sent; git init -q --template=; echo '*.json' >.gitignore; echo 1 >settings/seed.json`,
+    `cd sent; git init -q --template=; echo '*.json' >.gitignore; echo 1 >settings/seed.json; chown 1000:1000 acme.json`,
   );
   await a.deploySent();
   await a.sh(`

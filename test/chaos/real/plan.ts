@@ -32,7 +32,7 @@ const operations = new Map<string, Operation>(Object.entries(OPERATIONS));
 const faults = new Map<string, Fault>(Object.entries(FAULTS));
 
 /** CI runs this seed's first random step. Choose another seed when a change of the tables changes that step. */
-export const SHORT_SEED = 68_061;
+export const SHORT_SEED = 51_385;
 
 /** One fault for each row of the table in docs/high-availability.md. The faults that move no task come first. */
 export const MEASURE: readonly string[] = [
