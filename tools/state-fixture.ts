@@ -57,7 +57,7 @@ services:
         - { host: shop.managed.test, tls: 'off', dns: managed }
   files:
     image: busybox
-    command: [sleep, '9999']
+    command: [sh, -c, 'echo written >/anonymous/row; exec sleep 9999']
     stop_grace_period: 1s
     volumes: ['${HOME}/vault:/bound', /anonymous]
   nightly:

@@ -46,6 +46,7 @@ export const LONG_FILES: ReadonlySet<string> = new Set([
   'test/e2e/mixed-certificates.test.ts',
   'test/e2e/node-pools.test.ts',
   'test/e2e/package.test.ts',
+  'test/e2e/anonymous-volumes.test.ts',
   'test/e2e/pool-moves.test.ts',
   'test/e2e/published-containers.test.ts',
   'test/e2e/published-nodes.test.ts',

@@ -24,6 +24,7 @@ import { Volumes } from './volumes/volumes.ts';
 import { runs } from './runs/runs.ts';
 import { releases } from '../releases/controller.ts';
 import { followGroups } from './volumes/follow-groups.ts';
+import { lostAnonymousVolumes } from './volumes/lost-anonymous.ts';
 
 /** The controllers that need only the store. */
 export const controllersOf = (
@@ -40,6 +41,7 @@ export const controllersOf = (
   new History(leading),
   new Volumes(leading),
   new BindMounts(leading),
+  lostAnonymousVolumes(leading),
   followGroups(leading),
   new VolumeMoves(leading, work),
   new AutoRebalance(leading),

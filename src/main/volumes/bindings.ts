@@ -13,6 +13,8 @@ import { VolumeMode, type VolumeRecord } from '../../shared/wire/gen/volume_reco
 import type { Stored } from '../store/record-kind.ts';
 import type { TaskRow, View } from '../store/view.ts';
 import { policyModeOf, volumeRecords } from './stored.ts';
+import { keptMountsOf, volumeMountsOf, keptSlotsOf } from './node-data/kept-volumes.ts';
+import { mountsOf } from '../../shared/model/docker-socket.ts';
 
 export function claimantOf(row: TaskRow): Claimant {
   const { spec, serviceAnnotations } = row.shared();
@@ -35,13 +37,15 @@ export type Binding = {
   readonly isBySize: boolean;
   /** Whether it holds only because replicas share by default. The record then follows the holder's task, not this one. */
   readonly followsHolder: boolean;
+  /** Whether it is an anonymous volume that the slot keeps, which the spec does not name. */
+  readonly isAnonymous: boolean;
 };
 
 const NONE: readonly Binding[] = [];
 
 /** The bindings of a task's mounts. Global services, and volumes of one node or task, have none. */
 export function bindingsOf(view: View, claimant: Claimant): readonly Binding[] {
-  const mounts = localVolumesOf(claimant.spec);
+  const mounts = volumeMountsOf(view, claimant);
   const service = mounts.length === 0 ? undefined : view.services.get(claimant.serviceId);
   const mode = service?.spec.mode?.case;
   if (service === undefined || (mode !== 'replicated' && mode !== 'replicatedJob')) return NONE;
@@ -60,7 +64,9 @@ function bindingOf(
 ): Binding | undefined {
   const use = dataUseOf(mount, claimant);
   if (use === undefined || use.scope === 'node' || use.scope === 'task') return undefined;
-  const { name, scope } = use;
+  const { name } = use;
+  const isAnonymous = !mountsOf(claimant.spec).includes(mount);
+  const scope = isAnonymous ? 'slot' : use.scope;
   const written =
     policyModeOf(view, name, mount.source) ?? parseMode(mount.volumeOptions?.labels[MODE_LABEL]);
   if (written === VolumeMode.PER_NODE) return undefined;
@@ -75,7 +81,7 @@ function bindingOf(
     isSerialJob(service) ||
     isSticky(written) ||
     (mount.readonly && isSticky(record?.value.mode));
-  const holder = holderOf(view, service, own?.value, claimant.slot);
+  const holder = isAnonymous ? claimant.slot : holderOf(view, service, own?.value, claimant.slot);
   const followsHolder = !isOfAllSlots && holder !== claimant.slot;
   if (followsHolder && !replicasShare(service.spec, use, written)) return undefined;
   const isUser = own !== undefined;
@@ -89,6 +95,7 @@ function bindingOf(
     holder: holder ?? claimant.slot,
     isBySize,
     followsHolder,
+    isAnonymous,
   };
 }
 
@@ -131,10 +138,12 @@ function canBring(view: View, { users, mode }: VolumeRecord, service: Service): 
 }
 
 /** The names of the local volumes that a task can write to, tracked or not. */
-export const writtenNamesOf = (row: TaskRow): string[] =>
-  dataUses(claimantOf(row)).flatMap(({ kind, writes, scope, name }) =>
+export const writtenNamesOf = (view: View, row: TaskRow): string[] => [
+  ...dataUses(claimantOf(row)).flatMap(({ kind, writes, scope, name }) =>
     kind === 'volume' && writes && scope !== 'task' ? name : [],
-  );
+  ),
+  ...keptMountsOf(view, claimantOf(row)).map(({ source }) => source),
+];
 
 /** The slots of a service that keep a volume which its other slots do not have. */
 export function holderSlotsOf(view: View, service: Service): ReadonlySet<number> {
@@ -143,5 +152,9 @@ export function holderSlotsOf(view: View, service: Service): ReadonlySet<number>
     if (scope !== 'service') return [];
     return volumeRecords.find(view, name).flatMap(({ value }) => userSlotOf(value, service) ?? []);
   });
-  return new Set(slots);
+  // Of the replicas with anonymous volumes, the first one stays, as under Compose.
+  const first = keptSlotsOf(view, service).find((slot) =>
+    view.tasks.bySlot(service.id, slot).some(exists),
+  );
+  return new Set(slots.length === 0 && first !== undefined ? [first] : slots);
 }

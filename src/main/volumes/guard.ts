@@ -27,6 +27,7 @@ import { hasMountLabel } from '../../shared/model/mount-labels.ts';
 import { isSameMachine } from './machines.ts';
 import { guardedDirectories, mountsRecordOf } from './node-data/stored.ts';
 import { settingsOf } from './stored.ts';
+import { keptMountsOf } from './node-data/kept-volumes.ts';
 
 /** The task's directories that have held data on its host. */
 function recordedDirectoriesOf(view: View, row: TaskRow): readonly DataUse[] {
@@ -52,10 +53,18 @@ function createdSourcesOf(view: View, row: TaskRow): readonly string[] {
   );
 }
 
+function assignedMountsOf(view: View, row: TaskRow): readonly Mount[] {
+  const own = mountsOf(row.shared().spec);
+  const kept = keptMountsOf(view, claimantOf(row));
+  if (kept.length === 0) return own;
+  return [...own.filter(({ target }) => kept.every((each) => each.target !== target)), ...kept];
+}
+
 /** The task as its node gets it; undefined where that is the stored task. */
 export function guardedTask(view: View, row: TaskRow): Task | undefined {
-  const asked = row.state > TaskState.RUNNING ? undefined : mountsOf(row.shared().spec);
-  if (asked === undefined || asked.length === 0) return undefined;
+  if (row.state > TaskState.RUNNING) return undefined;
+  const asked = assignedMountsOf(view, row);
+  if (asked.length === 0) return undefined;
   const records = new Map<string, Stored<VolumeRecord>>();
   for (const { mount, record, isUser } of bindingsOf(view, claimantOf(row))) {
     if (!isUser || record === undefined) continue;
@@ -70,7 +79,7 @@ export function guardedTask(view: View, row: TaskRow): Task | undefined {
   const task = row.toTask();
   const { runtime } = task.spec;
   if (runtime?.case !== 'container') return undefined;
-  const mounts = runtime.value.mounts.map((mount) => {
+  const mounts = asked.map((mount) => {
     if (mount.bindOptions !== undefined && paths.includes(mount.source))
       return { ...mount, bindOptions: { ...mount.bindOptions, createmountpoint: false } };
     if (created.includes(mount.target))

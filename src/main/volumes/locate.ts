@@ -24,7 +24,12 @@ export function reportedDataOf(view: View, task: Claimant): ReportedData {
     .find(view, task.serviceAnnotations.name)
     .flatMap(({ value }) => (value.isPortable ? value.path : []));
   return {
-    imageVolumes: isSameImage ? record.imageVolumes : [],
+    imageVolumes: [
+      ...new Set([
+        ...(isSameImage ? record.imageVolumes : []),
+        ...(record?.writtenImageVolumes ?? []),
+      ]),
+    ],
     portablePaths: [...(record?.portablePaths ?? []), ...portable],
     changedFiles: keptVersionsOf(task.spec)
       .filter((file) => changedCopiesOf(view, file).length > 0)

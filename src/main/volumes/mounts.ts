@@ -4,6 +4,9 @@ import { localVolumesOf } from '../../shared/model/volumes.ts';
 import type { Service } from '../../shared/wire/gen/objects.ts';
 import { type Mount, TaskState } from '../../shared/wire/gen/types.ts';
 import type { TaskRow, View } from '../store/view.ts';
+import { keptMountsOf, volumeMountsOf, keptSlotsOf } from './node-data/kept-volumes.ts';
+import { claimantOfSlot } from '../../shared/model/data.ts';
+import { concurrencyOf } from '../../shared/model/data-sharing.ts';
 
 export type ServiceMount = {
   readonly service: Service;
@@ -27,7 +30,7 @@ function slotsOf(view: View, { id }: Service): readonly number[] {
 
 export function mountsOf(view: View, service: Service): readonly ServiceMount[] {
   const owner = { serviceId: service.id, serviceAnnotations: service.spec.annotations };
-  return localVolumesOf(service.spec.task).flatMap((mount): ServiceMount[] => {
+  const named = localVolumesOf(service.spec.task).flatMap((mount): ServiceMount[] => {
     const { name, scope } = volumeNameOf(mount.source, { ...owner, slot: 1 });
     if (scope === 'service') return [{ service, mount, name, isNamedPerNode: false }];
     if (scope !== 'slot') return [{ service, mount, name: mount.source, isNamedPerNode: true }];
@@ -36,6 +39,13 @@ export function mountsOf(view: View, service: Service): readonly ServiceMount[] 
       return { service, mount, name: expanded, isNamedPerNode: false };
     });
   });
+  const kept = keptSlotsOf(view, service)
+    .filter(
+      (slot) => concurrencyOf(service.spec) === 0 || view.tasks.bySlot(service.id, slot).length > 0,
+    )
+    .flatMap((slot) => keptMountsOf(view, claimantOfSlot(service, slot)))
+    .map((mount) => ({ service, mount, name: mount.source, isNamedPerNode: false }));
+  return [...named, ...kept];
 }
 
 /** Every mount of a local named volume in the current service specs, by volume name. */
@@ -46,10 +56,12 @@ export const serviceMounts = (view: View): ReadonlyMap<string, readonly ServiceM
   );
 
 /** The task's mounts of this volume. */
-export function taskMounts(task: TaskRow, name: string): readonly Mount[] {
+export function taskMounts(view: View, task: TaskRow, name: string): readonly Mount[] {
   const { spec, serviceAnnotations } = task.shared();
   const owner = { serviceId: task.serviceId, serviceAnnotations, slot: task.slot };
-  return localVolumesOf(spec).filter(({ source }) => volumeNameOf(source, owner).name === name);
+  return volumeMountsOf(view, { ...owner, spec }).filter(
+    ({ source }) => volumeNameOf(source, owner).name === name,
+  );
 }
 
 /** The wanted tasks of the named services that have a node and mount this volume. */
@@ -59,5 +71,7 @@ export function placedTasks(view: View, services: readonly string[], name: strin
       const id = view.services.byName(service)?.id;
       return id === undefined ? [] : view.tasks.byService(id);
     })
-    .filter((task) => task.nodeId !== '' && isWanted(task) && taskMounts(task, name).length > 0);
+    .filter(
+      (task) => task.nodeId !== '' && isWanted(task) && taskMounts(view, task, name).length > 0,
+    );
 }

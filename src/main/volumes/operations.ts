@@ -41,6 +41,7 @@ import {
   volumePolicies,
   volumeRecords,
 } from './stored.ts';
+import { attachAgain } from './node-data/attach.ts';
 
 const refused = (text: string): RpcError => new RpcError(Code.FAILED_PRECONDITION, text);
 
@@ -73,7 +74,7 @@ function refuseScattered(
   mode: VolumeMode,
 ): void {
   const writers = placedTasks(view, services, name).filter((task) =>
-    taskMounts(task, name).some(({ readonly }) => !readonly),
+    taskMounts(view, task, name).some(({ readonly }) => !readonly),
   );
   const [first] = writers;
   if (first === undefined) return;
@@ -213,6 +214,7 @@ export function adopt(tx: Transaction, recordId: string, nodeId: string, nowMs: 
     epoch: record.epoch + 1,
     state: VolumeRecordState.BOUND,
   });
+  shutDown(tx, attachAgain(tx, name, nodeId));
   stopElsewhere(tx, record, nodeId);
 }
 

@@ -46,7 +46,7 @@ function partsOf(
   )) {
     // A reader in a group needs the same files as the writers.
     const isInGroup = GROUP_LABEL in task.shared().serviceAnnotations.labels;
-    if (isInGroup || taskMounts(task, name).some(({ readonly }) => !readonly))
+    if (isInGroup || taskMounts(view, task, name).some(({ readonly }) => !readonly))
       partOn(task.nodeId)?.users.add(task.shared().serviceAnnotations.name);
   }
   for (const [nodeId, report] of reports) Object.assign(partOn(nodeId) ?? {}, { report });

@@ -121,7 +121,7 @@ export function scatteredCause(
       ({ state, nodeId }) =>
         state === TaskState.RUNNING && !homes.some((home) => isSameMachine(view, home, nodeId)),
     )
-    .filter((each) => taskMounts(each, name).some(({ readonly }) => !readonly))
+    .filter((each) => taskMounts(view, each, name).some(({ readonly }) => !readonly))
     .toSorted((a, b) => a.nodeId.localeCompare(b.nodeId));
   const node = view.nodes.get(task?.nodeId ?? '');
   if (task === undefined || node === undefined) return undefined;

@@ -38,9 +38,9 @@ export const backupNotes = async (
   (services.length === 0 ? [] : await listServiceData(clients))
     .filter(({ service }) => services.includes(service))
     .flatMap(({ service, anonymousVolumes }) =>
-      anonymousVolumes.map((volume) =>
-        anonymousText(service, volume, 'That data is not in the backup'),
-      ),
+      anonymousVolumes
+        .filter(({ isUnwritten }) => !isUnwritten)
+        .map((volume) => anonymousText(service, volume, 'That data is not in the backup')),
     );
 
 const pinCommand = (service: string): string =>
@@ -114,8 +114,13 @@ function* risks({ specs, volumes, data }: State): Iterable<Warning> {
       );
     }
     const mounted = new Set(specDataUses(spec).map(({ target }) => target));
-    for (const volume of anonymousVolumes)
-      if (!mounted.has(volume.target)) yield anonymousText(service, volume, AT_RISK);
+    for (const volume of anonymousVolumes) {
+      if (mounted.has(volume.target)) continue;
+      if (!volume.isKept) yield anonymousText(service, volume, AT_RISK);
+      // The outer mount looks as if it had the data.
+      else if (volume.inside !== '')
+        yield anonymousText(service, volume, 'That data is not backed up');
+    }
   }
 }
 

@@ -16,6 +16,12 @@ export const bindModeOf = ({ annotations }: ServiceSpec): (typeof BIND_MODES)[nu
 /** In an assignment: the task on the same node whose anonymous volumes this task takes over. */
 export const VOLUMES_FROM_LABEL = 'com.skein.volumes-from';
 
+/** In an assignment: the same, but only for the volumes that a container has written to (ANON7). */
+export const DATA_FROM_LABEL = 'com.skein.data-from';
+
+/** Engines name anonymous volumes like this. */
+export const ANONYMOUS = /^[0-9a-f]{64}$/;
+
 /** On a container, and then on its stored task: the container with those volumes was gone (GONE3). */
 export const VOLUMES_LOST_LABEL = 'com.skein.volumes-lost';
 
@@ -65,5 +71,7 @@ export const protectionText = (service: string, target: string): string =>
   `To keep it, ${namedVolumeText(service, target)}. The new volume starts empty, so copy existing data out first with "skein cp"`;
 
 /** What a node has found in a task's container, as in `skein.v1.TaskMounts`. */
-export type MountFacts = Omit<TaskMounts, 'taskId' | 'changedFiles'> &
-  Partial<Pick<TaskMounts, 'changedFiles'>>;
+export type MountFacts = Omit<TaskMounts, 'taskId' | LaterFact> &
+  Partial<Pick<TaskMounts, LaterFact>>;
+
+type LaterFact = 'changedFiles' | 'isWatched' | 'writtenVolumes';

@@ -11,10 +11,11 @@ import {
   UpdateConfigUpdateOrder,
 } from '../wire/gen/types.ts';
 import { mayOverlap } from './data-sharing.ts';
-import { dataKindOf, hostPathOf, specDataUses } from './data.ts';
+import { dataKindOf, hostPathOf, specDataUses, type DataUse } from './data.ts';
 import { mountsOf } from './docker-socket.ts';
 import { containerLabelsOf, hostAccessOf } from './host-access.ts';
 import { routedPorts } from './routed-ports.ts';
+import { hasComposeDefaults } from './compose-defaults.ts';
 
 const DEFAULTS_LABEL = 'com.skein.update-defaults';
 const ROUTED = 'routed';
@@ -56,8 +57,11 @@ const writesSystemPath = (mount: Mount): boolean =>
 function canOverlap(spec: ServiceSpec): boolean {
   const { task, endpoint } = spec;
   const { devices, requests } = hostAccessOf(containerLabelsOf(task));
+  // The leader knows whether such a volume holds data.
+  const mayBeEmpty = ({ kind }: DataUse): boolean =>
+    kind === 'anonymous' && hasComposeDefaults(spec.annotations);
   return (
-    specDataUses(spec).every((use) => mayOverlap(spec, use, undefined)) &&
+    specDataUses(spec).every((use) => mayBeEmpty(use) || mayOverlap(spec, use, undefined)) &&
     !mountsOf(task).some(writesSystemPath) &&
     (endpoint?.ports ?? []).every(
       ({ publishMode }) => publishMode !== PortConfigPublishMode.HOST,

@@ -1,23 +1,34 @@
-/** The idiom `./src:/src` with the anonymous volume `/src/node_modules`, which holds no data to keep (ANON4). */
-import type { TaskSpec } from '../wire/gen/specs.ts';
+/** Which anonymous volumes may hold data to keep, unlike `/src/node_modules` beside `./src:/src` (ANON4, ANON6). */
+import type { ServiceSpec, TaskSpec } from '../wire/gen/specs.ts';
 import { isWithin } from './data.ts';
 import { cleanPath } from './docker-socket.ts';
 import { anonymousTargetsOf } from './node-data.ts';
 import { archivesOf, originOf } from './sent-archives.ts';
+import { hasComposeDefaults } from './compose-defaults.ts';
 
 /** A path such as `/src/uploads` may hold real data, so only what tools can generate again counts. */
 const GENERATED =
   /\/(?:node_modules|vendor|\.?venv|__pycache__|\.next|\.nuxt|\.svelte-kit|\.angular|dist)$/;
 
+/** Tools write caches beside the dependencies, which must not keep the next image's from arriving. */
+const isGenerated = (spec: TaskSpec, target: string): boolean =>
+  GENERATED.test(target) && anonymousTargetsOf(spec).includes(target);
+
+/** Whether what a container writes to the anonymous volume at this path is to outlast it (ANON6). */
+export const keepsWrites = (
+  { annotations, task }: Pick<ServiceSpec, 'annotations' | 'task'>,
+  target: string,
+): boolean => hasComposeDefaults(annotations) && !isGenerated(task, target);
+
 /** Whether the spec declares an anonymous volume at this path only to hide that part of a sent directory. */
 export function masksSentPath(spec: TaskSpec, target: string): boolean {
   const { runtime } = spec;
-  if (runtime?.case !== 'container' || !GENERATED.test(target)) return false;
+  if (runtime?.case !== 'container' || !isGenerated(spec, target)) return false;
   const sent = [
     ...archivesOf(runtime.value).keys(),
     ...runtime.value.mounts
       .filter((mount) => originOf(mount))
       .map((mount) => cleanPath(mount.target)),
   ];
-  return anonymousTargetsOf(spec).includes(target) && sent.some((path) => isWithin(target, path));
+  return sent.some((path) => isWithin(target, path));
 }

@@ -1,8 +1,9 @@
 /** Which mounts are local named volumes whose data the cluster tracks, and the modes they can have. */
-import type { TaskSpec } from '../wire/gen/specs.ts';
+import type { ServiceSpec, TaskSpec } from '../wire/gen/specs.ts';
 import type { Mount } from '../wire/gen/types.ts';
 import { VolumeMode } from '../wire/gen/volume_records.ts';
 import { dataKindOf, isNamedVolume } from './data.ts';
+import { hasComposeDefaults } from './compose-defaults.ts';
 
 /** The volume label with which any client can set the mode. */
 export const MODE_LABEL = 'com.skein.volume.mode';
@@ -37,6 +38,10 @@ export function localVolumesOf({ runtime }: TaskSpec): readonly Mount[] {
   if (runtime?.case !== 'container' || runtime.value.mounts.length === 0) return NONE;
   return runtime.value.mounts.filter(isLocalVolume);
 }
+
+/** Whether volume records can concern the service. The spec does not show its image's anonymous volumes. */
+export const mayHaveVolumes = ({ task, annotations }: ServiceSpec): boolean =>
+  localVolumesOf(task).length > 0 || hasComposeDefaults(annotations);
 
 export const writesLocalVolume = (spec: TaskSpec): boolean =>
   localVolumesOf(spec).some(({ readonly }) => !readonly);

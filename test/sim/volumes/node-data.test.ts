@@ -32,6 +32,10 @@ import { volumeRecords } from '../../../src/main/volumes/stored.ts';
 import { mountLabelKey } from '../../../src/shared/model/mount-labels.ts';
 import { PlannedChange } from '../../../src/shared/wire/gen/consequences.ts';
 import { Secret } from '../../../src/shared/wire/gen/objects.ts';
+import { mountsOf } from '../../../src/shared/model/docker-socket.ts';
+import { anonymousRecords } from '../../../src/main/volumes/node-data/kept-volumes.ts';
+import { adopt as adoptVolume } from '../../../src/main/volumes/operations.ts';
+import { failoverGroupOf, groupOf } from '../../../src/main/volumes/moves/groups.ts';
 
 const { ACTIVE, DRAIN, PAUSE } = NodeSpecAvailability;
 
@@ -423,8 +427,8 @@ test('[BIND15] a drain fails for a state file, and warns of another changed file
 });
 
 /** A service whose image declares a volume, on Skein's workers. */
-async function withImageVolume(historyLimit?: number) {
-  const opened = await withDb({ mounts: [] }, historyLimit);
+async function withImageVolume(historyLimit?: number, options?: Options) {
+  const opened = await withDb({ mounts: [], ...options }, historyLimit);
   const { cluster, report, running } = opened;
   await cluster.write((tx) => {
     const engine = { plugins: [{ type: RUNTIME_PLUGIN, name: 'docker' }] };
@@ -489,6 +493,102 @@ test('[ANON2] a restart prefers the node with the volumes, which outlive the his
   assert.equal(kept.length, 1);
   assert.equal(await inherits(() => set(home, DRAIN)), false);
   assert.notDeepEqual(where(), [home]);
+});
+
+const VOLUME = 'a'.repeat(64);
+const COMPOSE = { mounts: [], labels: { 'com.skein.defaults': 'compose' } };
+
+/** A service with Compose's defaults, whose node watches the volume of its image. */
+async function withWatchedVolume(options: Options = COMPOSE) {
+  const opened = await withImageVolume(undefined, options);
+  const { cluster, report, running } = opened;
+  await report({ anonymousTargets: ['/data'], isWatched: true });
+  const write = ({ engine, container } = running()) => {
+    engine.volumes.set(VOLUME, 'written');
+    const tasks = [
+      { taskId: container.task.id, writtenVolumes: [{ target: '/data', volume: VOLUME }] },
+    ];
+    return cluster.write((tx) =>
+      believeMounts(tx, engine.id, ReportMountsRequest.create({ tasks }), realEnv),
+    );
+  };
+  const mounted = () => mountsOf(running().container.task.spec).map(({ source }) => source);
+  const left = () =>
+    cluster.stage.store.view((view) =>
+      anonymousRecords.all(view).filter(({ value }) => value.leftAt !== undefined),
+    );
+  return { ...opened, write, mounted, left };
+}
+
+test('[ANON6] [SVC70] a routed service is updated without a gap until its anonymous volume has data', async () => {
+  const labels = {
+    ...COMPOSE.labels,
+    'com.skein.route.0': 'shop.test',
+    'com.skein.update-defaults': 'routed',
+  };
+  for (const mounts of [[], [{ type: MountType.VOLUME, target: '/data' }]]) {
+    const { cluster, deploy, write, mounted } = await withWatchedVolume({ mounts, labels });
+    const overlaps: boolean[] = [];
+    cluster.onStart = (engine, container) =>
+      void overlaps.push(engine.running.some((each) => each !== container));
+    await deploy('db', { mounts, labels, forceUpdate: 1 });
+    await deploy('db', { mounts, labels, image: 'second' });
+    await write();
+    await deploy('db', { mounts, labels, image: 'third' });
+    assert.deepEqual(overlaps, [true, true, false]);
+    assert.deepEqual(mounted(), [VOLUME]);
+  }
+});
+
+test('[ANON8] a write that is reported with the end of a task keeps the next one from starting elsewhere', async () => {
+  const { cluster, running, pass, write, where, set, home, mounted } = await withWatchedVolume();
+  const old = running();
+  await cluster.setNode(home, { availability: DRAIN });
+  for (let i = 0; i < 200 && where().includes(home); i++) await pass(0.1);
+  await pass(0.3);
+  await write(old);
+  await pass(5);
+  assert.deepEqual(
+    where().filter((id) => id !== home),
+    [],
+  );
+  await set(home, ACTIVE);
+  assert.deepEqual([where(), mounted()], [[home], [VOLUME]]);
+});
+
+test('[ANON10] data that is reported too late is left behind, until a user adopts it', async () => {
+  const { cluster, running, pass, write, where, set, home, mounted, left } =
+    await withWatchedVolume();
+  const old = running();
+  await set(home, DRAIN);
+  await set(home, ACTIVE);
+  await write(old);
+  await pass(20);
+  assert.deepEqual([left().length, mounted()], [1, []]);
+  await cluster.write((tx) =>
+    adoptVolume(tx, cluster.records(VOLUME)[0]?.id ?? '', home, EPOCH_MS),
+  );
+  await pass(20);
+  assert.deepEqual([left(), where(), mounted()], [[], [home], [VOLUME]]);
+});
+
+test('[ANON9] an anonymous volume moves with a named one, but does not prevent its failover', async () => {
+  const { cluster, write } = await withWatchedVolume({
+    ...COMPOSE,
+    mounts: [{ type: MountType.VOLUME, source: 'data', target: '/named' }],
+  });
+  await write();
+  cluster.stage.store.view((view) => {
+    const named = volumeRecords.find(view, 'data')[0] ?? assert.fail('no record');
+    assert.equal(groupOf(view, named).length, 2);
+    assert.deepEqual(failoverGroupOf(view, named), [named]);
+  });
+});
+
+test("[ANON6] a service with Swarm's defaults keeps no anonymous volume", async () => {
+  const { cluster, write } = await withWatchedVolume({ mounts: [] });
+  await write();
+  assert.deepEqual(cluster.records(VOLUME), []);
 });
 
 test('[BIND2] a task stays with a volume that binds a directory, but not with an NFS share', async () => {

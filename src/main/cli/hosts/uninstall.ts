@@ -15,6 +15,9 @@ const HOLDER_LABEL = 'com.skein.retiring';
 /** A host without an engine has no containers and no volumes. */
 const ENGINE = `engine() { [ ! -S /var/run/docker.sock ] || docker -H unix:///var/run/docker.sock "$@"; }`;
 
+/** Whether the volume at `$path` has the marker of a record, or is an anonymous one with data. */
+const IS_MARKED = '[ -f "${path%/_data}/skein.json" ] || [ -f "${path%/_data}/skein-written" ]';
+
 /** Without -v: the volumes stay. */
 const REMOVE_HOLDERS = `for holder in $(engine ps -aq -f label=${HOLDER_LABEL}); do engine rm $holder; done`;
 
@@ -32,6 +35,9 @@ for container in $containers; do
     [ -z "$remaining" ] || exit 1
   }
   for volume in $(printf '%s\\n' $found | grep -xE '[0-9a-f]{64}'); do
+    # A kept volume outlives its container anyway, and a holder would keep a move from setting it aside.
+    path=$(engine volume inspect -f '{{.Mountpoint}}' $volume) || path=
+    if ${IS_MARKED}; then continue; fi
     image=\${found%% *}
     # The containerd store drops an image whose tag a build has taken. Any other will do.
     engine image inspect $image >/dev/null 2>&1 || image=$(engine images -q | head -n 1)
@@ -59,7 +65,7 @@ echo "$said" >&2; exit 1`;
 export const LIST_VOLUMES = `all=$(engine volume ls -f driver=local --format '{{.Name}}|{{.Mountpoint}}|{{.Label "com.skein.data-of"}}{{.Label "com.docker.stack.namespace"}}')
 echo "$all" | while IFS='|' read -r name path label; do
   pooled=${poolPathOf('${path%/volumes/*}')}/volumes/$name
-  if [ -n "$label" ] || [ -f "\${path%/_data}/skein.json" ] || [ -f "$pooled/skein.json" ]; then echo "volume=$name"; fi
+  if [ -n "$label" ] || ${IS_MARKED} || [ -f "$pooled/skein.json" ]; then echo "volume=$name"; fi
 done`;
 
 /** The Docker volumes that Skein has tracked or copied there, or that a stack has created. */

@@ -8,7 +8,7 @@ import { lockOptions } from '../../cli/stack-release.ts';
 export class StackRmCommand extends RemovalCommand {
   static override summary = 'Remove stacks with their services, networks, secrets and configs';
   static override description =
-    'Named volumes and their data stay on the nodes. Anonymous volumes are deleted, and so are the releases.';
+    'Named volumes stay on the nodes, as do anonymous volumes with the data of a Compose service. Other anonymous volumes are deleted, and so are the releases.';
   static override usage = 'stack rm [FLAGS] STACK...';
   static override examples = ['<%= config.bin %> <%= command.id %> shop'];
   protected override readonly kind = 'stack';

@@ -16,6 +16,7 @@ import { hasEnded, isDead, isLost, isWanted } from '../services/core/tasks.ts';
 import { Host } from './core/host.ts';
 import { type Hindrance, hindranceOf } from './core/immovable.ts';
 import { Spread, type SpreadFacts } from './core/spread.ts';
+import { writtenTargetsOf } from '../../volumes/node-data/stored.ts';
 
 export class Hosts {
   readonly #byId = new Map<string, Host>();
@@ -56,8 +57,17 @@ export type ReadService = {
   readonly hindrance: Hindrance | undefined;
 };
 
+function anonymousDataIn(view: View, service: Service): Hindrance | undefined {
+  const [target] = writtenTargetsOf(view, service);
+  if (target === undefined) return undefined;
+  return {
+    code: 'local-volume',
+    reason: `the data of the anonymous volume at ${target} is on its node`,
+  };
+}
+
 export function readService(view: View, service: Service, hosts: Hosts): ReadService {
-  const hindrance = hindranceOf(service);
+  const hindrance = hindranceOf(service) ?? anonymousDataIn(view, service);
   if (service.spec.mode?.case !== 'replicated') return { spread: undefined, hindrance };
   const rows = view.tasks.byService(service.id);
   const running = rows.filter((row) => isWanted(row) && row.state === TaskState.RUNNING);

@@ -1,4 +1,4 @@
-/** The exceptions to the default order of a service with a route that its spec does not show (SVC70). */
+/** The rules that a service's spec does not show: exceptions to the default order with a route (SVC70), and its image's volumes (ANON8). */
 import { mayOverlap } from '../../../shared/model/data-sharing.ts';
 import { claimantOfSlot, type DataUse } from '../../../shared/model/data.ts';
 import { isSameContainer } from '../../../shared/model/node-data.ts';
@@ -8,25 +8,32 @@ import type { TaskRow, View } from '../../store/view.ts';
 import { knownDataUses, policyOf } from '../../volumes/locate.ts';
 import { configOf, type Rules } from './core/rules.ts';
 import { isWanted } from './core/tasks.ts';
+import { mayKeepVolumes } from '../volumes/anonymous.ts';
+import { isWatched } from '../../volumes/node-data/kept-volumes.ts';
+import { writtenTargetsOf } from '../../volumes/node-data/stored.ts';
 
 /** The old task stops first if the new one needs its ports on the host's network, or takes over data that only one may write to. */
 export function rulesOfSlot(
   view: View,
   service: Service,
-  rules: Rules,
+  ofSpec: Rules,
   rows: readonly TaskRow[],
 ): Rules {
+  const rules = mayKeepVolumes(view, service) ? { ...ofSpec, writesData: true } : ofSpec;
   if (!rules.startsFirst || !isRoutedDefault(configOf(service))) return rules;
   const { task } = service.spec;
   const isOnHost = task.networks.some(
     ({ target }) => view.networks.get(target)?.spec.annotations.name === 'host',
   );
-  // Another container gets new anonymous volumes.
+  // Another container gets new anonymous volumes. So does a watched one, in place of those without data.
   const isTakenOver = ({ kind }: DataUse): boolean =>
     kind !== 'anonymous' ||
-    rows.filter(isWanted).every((row) => isSameContainer(row.shared().spec, task));
+    rows
+      .filter(isWanted)
+      .every((row) => !isWatched(view, row) && isSameContainer(row.shared().spec, task));
   const hasOneWriter = knownDataUses(view, claimantOfSlot(service, 1)).some(
     (use) => isTakenOver(use) && !mayOverlap(service.spec, use, undefined, policyOf(view, use)),
   );
-  return isOnHost || hasOneWriter ? { ...rules, startsFirst: false } : rules;
+  const hasData = writtenTargetsOf(view, service).length > 0;
+  return isOnHost || hasOneWriter || hasData ? { ...rules, startsFirst: false } : rules;
 }

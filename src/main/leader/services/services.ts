@@ -39,6 +39,7 @@ import { isUpdating, Slots } from './slots.ts';
 import { surveyService } from './survey.ts';
 import { Waits } from './waits.ts';
 import { writesSharableData } from '../../../shared/model/data.ts';
+import { hasComposeDefaults } from '../../../shared/model/compose-defaults.ts';
 
 /** Tasks marked for removal per write. */
 const REMOVED_AT_ONCE = 100;
@@ -264,7 +265,10 @@ const hasJustPrepared = (row: TaskRow, old: TaskRow): boolean =>
 
 const awaitsStartGate = (row: TaskRow, old: TaskRow): boolean =>
   hasJustPrepared(row, old) &&
-  (mountsOf(row.shared().spec).length > 0 || writesSharableData(row.shared().spec));
+  (mountsOf(row.shared().spec).length > 0 ||
+    writesSharableData(row.shared().spec) ||
+    // Its image may declare a volume.
+    hasComposeDefaults(row.shared().serviceAnnotations));
 
 /** Uses the node's clock, since reports may be late. 0 if the task was never seen running. */
 const ranMsOf = (ended: TaskRow, before: TaskRow): number =>

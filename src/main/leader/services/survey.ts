@@ -9,6 +9,7 @@ import { Standings } from './core/surplus.ts';
 import { Survey } from './core/survey.ts';
 import { eachTask, type Part } from '../rows.ts';
 import { isUpdating, type Slots } from './slots.ts';
+import { keptSlotsOf } from '../../volumes/node-data/kept-volumes.ts';
 
 /** Ends early if the service changes, which triggers another survey. */
 export function* surveyService(slots: Slots, service: Service, enqueue: Enqueue): Part {
@@ -46,6 +47,13 @@ export function* surveyService(slots: Slots, service: Service, enqueue: Enqueue)
   if (slots.current(service) === undefined) return;
   // Validation accepts no larger number; a stored service that has one keeps its slots.
   if (wanted !== undefined && wanted <= REPLICAS_MAX) {
+    // A service that starts again gets the slots that have its data, whatever their numbers.
+    const withData = store
+      .head((view) => keptSlotsOf(view, service))
+      .filter((slot) => !survey.held.has(slot))
+      .slice(0, Math.max(0, wanted - survey.held.size));
+    for (const slot of withData) survey.held.add(slot);
+    if (withData.length > 0) yield* slots.fill(service, withData);
     yield* slots.fillPlaced(service, survey.held.free(wanted - survey.held.size), enqueue);
   }
   records.endSurvey(service);

@@ -25,7 +25,7 @@ import type { Ledger } from '../../volumes/leases/core/ledger.ts';
 import { whileHomeIsLost, whileHomeIsUp } from '../../volumes/leases/core/next-lease.ts';
 import { whyNotAutomatic, whyTooFewManagers } from '../../volumes/leases/refusals.ts';
 import { makeWay, startOperation } from '../../volumes/moves/begin.ts';
-import { groupOf, membersOf, slotsOfAll, type Volume } from '../../volumes/moves/groups.ts';
+import { failoverGroupOf, membersOf, slotsOfAll, type Volume } from '../../volumes/moves/groups.ts';
 import { checkOn, hasPassedCheck } from '../../volumes/moves/start-checks.ts';
 import { homeNodesOf, isLost, isUp } from '../../volumes/moves/wishes.ts';
 import { failoverOf, volumeRecords } from '../../volumes/stored.ts';
@@ -252,7 +252,12 @@ export function tendLease(context: Context, volume: Volume): Action {
       'the cluster was restored, and another node may have newer data',
     );
   if (leases?.ledger === undefined) return after(context, POLL_MS);
-  const subject = { ...context, ledger: leases.ledger, volume, group: groupOf(view, volume) };
+  const subject = {
+    ...context,
+    ledger: leases.ledger,
+    volume,
+    group: failoverGroupOf(view, volume),
+  };
   return isLost(view, record)
     ? { ...takeOver(subject), ...after(context, POLL_MS) }
     : { ...keepLease(subject, settings), ...after(context, CHECK_MS) };

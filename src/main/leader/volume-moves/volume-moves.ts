@@ -1,5 +1,5 @@
 /** The controller for moves, failovers, restores and standby copies. A key is the id of a record or a discard. */
-import { localVolumesOf } from '../../../shared/model/volumes.ts';
+import { mayHaveVolumes } from '../../../shared/model/volumes.ts';
 import { VolumeOperationStep } from '../../../shared/wire/gen/volume_records.ts';
 import type { Change } from '../../store/transaction.ts';
 import type { View } from '../../store/view.ts';
@@ -17,6 +17,7 @@ import { keepCopies } from './copies.ts';
 import { operate } from './operate.ts';
 import { watchTrial } from './trial.ts';
 import { forgetMoves, tendDiscard, tendSetAside } from './upkeep.ts';
+import { anonymousRecords } from '../../volumes/node-data/kept-volumes.ts';
 
 /** For a leader that no node reports to. */
 export const NO_VOLUME_WORK: VolumeWork = {
@@ -143,5 +144,6 @@ function firstOf(actions: readonly Action[]): Action {
 
 const concernsAll = (change: Change): boolean =>
   change.kind === 'node' ||
-  (change.kind === 'service' && localVolumesOf(change.object.spec.task).length > 0) ||
-  (volumePolicies.of(change) ?? bindRecords.of(change)) !== undefined;
+  (change.kind === 'service' && mayHaveVolumes(change.object.spec)) ||
+  (volumePolicies.of(change) ?? bindRecords.of(change) ?? anonymousRecords.of(change)) !==
+    undefined;

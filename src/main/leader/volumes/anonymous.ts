@@ -1,16 +1,38 @@
-/** Which earlier task has the anonymous volumes that a task continues with (ANON1 to ANON3). */
+/** Which earlier task has the anonymous volumes that a task continues with (ANON1 to ANON3, ANON7, ANON8). */
 import { asksForOverlap } from '../../../shared/model/data-sharing.ts';
 import { isEngineNode } from '../../../shared/model/engines.ts';
-import { isSameContainer, VOLUMES_FROM_LABEL } from '../../../shared/model/node-data.ts';
+import {
+  isSameContainer,
+  VOLUMES_FROM_LABEL,
+  DATA_FROM_LABEL,
+} from '../../../shared/model/node-data.ts';
 import type { Service, Task } from '../../../shared/wire/gen/objects.ts';
 import { TaskState, UpdateStatusUpdateState } from '../../../shared/wire/gen/types.ts';
 import type { TaskRow, View } from '../../store/view.ts';
 import { anonymousVolumesOf } from '../../volumes/node-data/stored.ts';
+import type { VolumeWait } from '../services/core/volume-wait.ts';
 import { rowsOf } from '../rows.ts';
 import { configOf } from '../services/core/rules.ts';
-import { couldNotPrepare, hasEnded, isWanted, newestFirst } from '../services/core/tasks.ts';
+import {
+  couldNotPrepare,
+  hasEnded,
+  isWanted,
+  newestFirst,
+  isDead,
+  isDrained,
+  lastReportMs,
+} from '../services/core/tasks.ts';
 import { hasStarted } from './evidence.ts';
 import { isRoutedDefault } from '../../../shared/model/routed-updates.ts';
+import { hasComposeDefaults } from '../../../shared/model/compose-defaults.ts';
+import { keepsWrites } from '../../../shared/model/sent-masks.ts';
+import { isWatched } from '../../volumes/node-data/kept-volumes.ts';
+import { awaitedUntilMs } from './lost-anonymous.ts';
+import { bindingsOf, claimantOf } from '../../volumes/bindings.ts';
+import { NODE_MESSAGE } from '../../../shared/model/node-status.ts';
+import { CAUSE_WORDS } from '../../../shared/model/task-cause.ts';
+import { placeOf } from '../../volumes/stored.ts';
+import { UNLESS_BACK } from './pin.ts';
 
 const { ROLLBACK_STARTED, ROLLBACK_PAUSED, ROLLBACK_COMPLETED } = UpdateStatusUpdateState;
 const ROLLED_BACK: ReadonlySet<UpdateStatusUpdateState | undefined> = new Set([
@@ -18,6 +40,9 @@ const ROLLED_BACK: ReadonlySet<UpdateStatusUpdateState | undefined> = new Set([
   ROLLBACK_PAUSED,
   ROLLBACK_COMPLETED,
 ]);
+
+/** A node reports a task's last writes before its end, but in another call. */
+const REPORT_MS = 1000;
 
 export const hasAnonymousVolumes = (view: View, service: Service): boolean =>
   anonymousVolumesOf(view, service, { ofAnyImage: true }).length > 0;
@@ -41,6 +66,7 @@ function earlierTasks(view: View, service: Service, row: TaskRow): readonly Task
 
 /** The slot's last task that ran, if this one restarts it unchanged. A rollback skips the tasks that it undoes. */
 function predecessorAmong(
+  view: View,
   earlier: readonly TaskRow[],
   service: Service,
   row: TaskRow,
@@ -51,9 +77,54 @@ function predecessorAmong(
   const last = earlier.find((other) => hasData(other) && (!isRollback || isAlike(other)));
   if (last === undefined || !isAlike(last)) return undefined;
   const config = configOf(service);
-  const startsFirst = asksForOverlap(config) && !isRoutedDefault(config);
+  const startsFirst = asksForOverlap(config) && (!isRoutedDefault(config) || isWatched(view, last));
   // Both would run at once.
   return startsFirst && isWanted(last) && !hasEnded(last) ? undefined : last;
+}
+
+/** Whether the service has anonymous volumes that are kept once a task has written to them. */
+export const mayKeepVolumes = (view: View, service: Service): boolean =>
+  hasComposeDefaults(service.spec.annotations) &&
+  anonymousVolumesOf(view, service, { ofAnyImage: true }).some((target) =>
+    keepsWrites(service.spec, target),
+  );
+
+/** The slot's last task that ran, whatever its spec, if it may have written data that no record knows yet. */
+function lastWriterAmong(
+  view: View,
+  earlier: readonly TaskRow[],
+  service: Service,
+): TaskRow | undefined {
+  // After a failed start-first update, the task that runs is not the newest.
+  const last =
+    earlier.find((row) => hasData(row) && isWanted(row) && !hasEnded(row)) ?? earlier.find(hasData);
+  if (last === undefined || !isWatched(view, last) || !mayKeepVolumes(view, service))
+    return undefined;
+  const config = configOf(service);
+  const runsBeside =
+    asksForOverlap(config) && !isRoutedDefault(config) && isWanted(last) && !hasEnded(last);
+  return runsBeside ? undefined : last;
+}
+
+/** Holds a task until it is known whether its predecessor has left data in an anonymous volume (ANON8). */
+export function waitForLastWrites(
+  view: View,
+  service: Service,
+  row: TaskRow,
+  beside: TaskRow | undefined,
+): VolumeWait | undefined {
+  const last = lastWriterAmong(view, earlierTasks(view, service, row), service);
+  const node = view.nodes.get(last?.nodeId ?? '');
+  if (last === undefined || node === undefined || last.id === beside?.id) return undefined;
+  const silent = { text: '', untilMs: Infinity, isMisplaced: false };
+  if (!isDead(node) && !hasEnded(last)) return silent;
+  if (node.id === row.nodeId || bindingsOf(view, claimantOf(row)).length > 0) return undefined;
+  if (hasEnded(last)) return { ...silent, untilMs: lastReportMs(last) + REPORT_MS };
+  if (node.status.message !== NODE_MESSAGE.hostShutdown || isDrained(node)) return undefined;
+  const text =
+    `${CAUSE_WORDS.volume}data that its last task may have left in an anonymous volume on node ` +
+    `${placeOf(node).hostname} (down: ${node.status.message}). ${UNLESS_BACK}`;
+  return { ...silent, text, untilMs: awaitedUntilMs(node) };
 }
 
 /** The node that has the anonymous volumes for a task that waits for a node. */
@@ -61,7 +132,9 @@ export function preferredNodeOf(view: View, row: TaskRow): string | undefined {
   const service = row.nodeId === '' ? view.services.get(row.serviceId) : undefined;
   if (service === undefined) return undefined;
   const earlier = earlierTasks(view, service, row);
-  const node = view.nodes.get(predecessorAmong(earlier, service, row)?.nodeId ?? '');
+  const last =
+    lastWriterAmong(view, earlier, service) ?? predecessorAmong(view, earlier, service, row);
+  const node = view.nodes.get(last?.nodeId ?? '');
   if (node === undefined || isEngineNode(node)) return undefined;
   // One replica among several is better off without its volume than on a node that rejects it.
   const { mode } = service.spec;
@@ -79,11 +152,17 @@ export function withVolumesFrom(
 ): Task | undefined {
   const service = row.state > TaskState.STARTING ? undefined : view.services.get(row.serviceId);
   if (service === undefined) return task;
-  const from = predecessorAmong(earlierTasks(view, service, row), service, row);
-  if (from?.nodeId !== row.nodeId) return task;
+  const earlier = earlierTasks(view, service, row);
+  if (earlier.length === 0) return task;
+  const labelFor = (key: string, from: TaskRow | undefined): Record<string, string> =>
+    from?.nodeId !== row.nodeId ? {} : { [key]: from.id };
+  const added = {
+    ...labelFor(VOLUMES_FROM_LABEL, predecessorAmong(view, earlier, service, row)),
+    ...labelFor(DATA_FROM_LABEL, lastWriterAmong(view, earlier, service)),
+  };
   const node = view.nodes.get(row.nodeId);
   if (node === undefined || isEngineNode(node)) return task;
   const whole = task ?? row.toTask();
-  const labels = { ...whole.annotations.labels, [VOLUMES_FROM_LABEL]: from.id };
+  const labels = { ...whole.annotations.labels, ...added };
   return { ...whole, annotations: { ...whole.annotations, labels } };
 }

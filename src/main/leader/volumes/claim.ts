@@ -161,7 +161,7 @@ const defaultModeOf = ({ mount }: Binding, node: Node): VolumeMode =>
 /** The node on which an earlier task of the slot last wrote to the volume. */
 function lastNodeOf(view: View, row: TaskRow, name: string): Node | undefined {
   const last = newestFirst(view.tasks.bySlot(row.serviceId, row.slot)).find(
-    (other) => hasStarted(other) && writtenNamesOf(other).includes(name),
+    (other) => hasStarted(other) && writtenNamesOf(view, other).includes(name),
   );
   return last && view.nodes.get(last.nodeId);
 }

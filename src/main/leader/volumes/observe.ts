@@ -114,6 +114,8 @@ function atHome(record: VolumeRecord, { row, binding, nowMs }: Observed): Volume
 /** A task writes on another machine: it keeps running, and the record lists both places. */
 function elsewhere(record: VolumeRecord, observed: Observed): VolumeRecord | undefined {
   const { row, node, binding, nowMs } = observed;
+  // Such a task has an anonymous volume of its own, which its node reports.
+  if (binding.isAnonymous) return undefined;
   if (binding.mount.readonly || binding.followsHolder || !hasStarted(row)) return undefined;
   const sinceMs = millisOf(record.since);
   const runs = isWanted(row) && !hasEnded(row);

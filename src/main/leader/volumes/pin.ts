@@ -26,6 +26,7 @@ import { isAvailable, isOnlyDrained } from '../../../shared/model/node-status.ts
 import { CAUSE_WORDS } from '../../../shared/model/task-cause.ts';
 import { durationText } from '../../../shared/model/time.ts';
 import { isFailoverReady, secondText } from '../../../shared/model/volume-failover.ts';
+import { isExpendable } from '../../volumes/node-data/kept-volumes.ts';
 
 export type Pin = {
   /** The only nodes that may get the task; undefined for any. */
@@ -145,6 +146,9 @@ function failoverHint(view: View, record: VolumeRecord): string {
 const hostnameOf = (view: View, { home }: Homed): string =>
   view.nodes.get(home.nodeId)?.description?.hostname ?? home.hostname;
 
+export const UNLESS_BACK =
+  'Unless the node is back soon, the task starts without that data. To start it now, drain the node';
+
 function whyNot(view: View, record: Homed, matches: (node: Node) => boolean): string {
   const { name, home } = record;
   const node = view.nodes.get(home.nodeId);
@@ -161,6 +165,7 @@ function whyNot(view: View, record: Homed, matches: (node: Node) => boolean): st
   const what = state === NodeStatusState.DOWN ? 'down' : 'not ready';
   const status = `(${message === '' ? what : `${what}: ${message}`})`;
   if (isFailoverReady(record)) return status;
+  if (isExpendable(view, record)) return `${status}. ${UNLESS_BACK}`;
   const waits = `${status}. The task starts when the node is back`;
   const { copies, backup } = settingsOf(view, record) ?? {};
   return (copies ?? backup) === undefined

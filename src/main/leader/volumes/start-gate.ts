@@ -15,7 +15,7 @@ import { isGivenUp } from '../../../shared/model/node-status.ts';
 import { durationMs, millisOf } from '../../../shared/model/time.ts';
 import { FIRST_USE_LABEL, GATED_LABEL } from '../../../shared/model/volume-guard.ts';
 import { isHalted } from '../../../shared/model/volume-moves.ts';
-import { isSticky, localVolumesOf } from '../../../shared/model/volumes.ts';
+import { isSticky } from '../../../shared/model/volumes.ts';
 import type { Service, Task } from '../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
 import { type VolumeRecord, VolumeRecordState } from '../../../shared/wire/gen/volume_records.ts';
@@ -42,6 +42,7 @@ import {
 import { missingVolumeOf, CAUSE_WORDS } from '../../../shared/model/task-cause.ts';
 import { firstUsesOf } from './first-use.ts';
 import { hostGroupOf } from '../../volumes/host-groups.ts';
+import { mayKeepVolumes, waitForLastWrites } from './anonymous.ts';
 
 /** Docker Engine's default stop grace period. */
 const STOP_GRACE_MS = 10_000;
@@ -82,9 +83,14 @@ export class StartGate {
 
   /** The volume rules for one slot; valid as long as the view is. */
   ofSlot(view: View, service: Service, slot: number | string, key: () => string): SlotVolumes {
+    const mayKeep = mayKeepVolumes(view, service);
+    // A first write changes the order of an update that is under way, and the node of a task that waits.
+    if (mayKeep && rowsOf(view, service.id, slot).some(({ state }) => state < TaskState.RUNNING))
+      this.#await(ANY, key());
     return {
       blocksPlacement: () => {
-        if (typeof slot !== 'number' || mountsOf(service.spec.task).length === 0) return false;
+        if (typeof slot !== 'number' || (!mayKeep && mountsOf(service.spec.task).length === 0))
+          return false;
         const isBlocked = dataPinOf(view, claimantOfSlot(service, slot)).problem !== '';
         if (isBlocked) this.#await(ANY, key());
         return isBlocked;
@@ -110,12 +116,13 @@ export class StartGate {
       mustStop: (row) => recordsOf(view, row).some(isHalted),
       isRepaired: (row) => this.#isRepaired(view, row, key),
       waitOf: (row, beside) => {
-        if (!writesSharableData(row.shared().spec)) return undefined;
+        if (!mayKeep && !writesSharableData(row.shared().spec)) return undefined;
         // Its slot is reconciled again when it has prepared.
         if (row.state < TaskState.READY) return SILENT;
         return (
           this.#waitForRecord(view, row, key()) ??
-          this.#waitForWriter(view, { row, service }, beside, key())
+          this.#waitForWriter(view, { row, service }, beside, key()) ??
+          waitForLastWrites(view, service, row, beside)
         );
       },
     };
@@ -222,9 +229,7 @@ export function withGateLabel(view: View, row: TaskRow, task: Task | undefined):
 }
 
 const recordsOf = (view: View, row: TaskRow): readonly VolumeRecord[] =>
-  localVolumesOf(row.shared().spec).length === 0
-    ? []
-    : bindingsOf(view, claimantOf(row)).flatMap(({ record }) => record?.value ?? []);
+  bindingsOf(view, claimantOf(row)).flatMap(({ record }) => record?.value ?? []);
 
 const SILENT: VolumeWait = { text: '', untilMs: Infinity, isMisplaced: false };
 

@@ -16,6 +16,7 @@ import { hasEnded, isWanted, lastReportMs } from '../services/core/tasks.ts';
 import { eachTask, type Part } from '../rows.ts';
 import { hasPrepared } from './evidence.ts';
 import { type Edit, enlist, nextEdit } from './observe.ts';
+import { anonymousRecords, volumeMountsOf } from '../../volumes/node-data/kept-volumes.ts';
 
 /** Precedes the id of a tentative record in a key. Any other key is the id of a service. */
 const TENTATIVE = 'tentative ';
@@ -60,7 +61,7 @@ export class Volumes implements Controller {
     enqueue(serviceId);
     if (this.#tentative.size === 0) return;
     const claimant = claimantOf(row);
-    for (const { source } of localVolumesOf(claimant.spec)) {
+    for (const { source } of this.#leading.store.view((view) => volumeMountsOf(view, claimant))) {
       for (const id of this.#tentative.get(volumeNameOf(source, claimant).name) ?? [])
         enqueue(TENTATIVE + id);
     }
@@ -85,6 +86,11 @@ export class Volumes implements Controller {
   }
 
   #onResource(change: Change, enqueue: Enqueue): void {
+    const serviceId = anonymousRecords.of(change)?.value.serviceId;
+    if (serviceId !== undefined && change.action === 'create' && !this.#services.has(serviceId)) {
+      this.#services.set(serviceId, undefined);
+      enqueue(serviceId);
+    }
     const record = volumeRecords.of(change);
     if (record !== undefined) {
       const { id, value } = record;
@@ -178,11 +184,13 @@ export class Volumes implements Controller {
 /** Whether a task on the home is about to use the volume, or has created it. */
 function isInUse(view: View, { name, home, since, users }: VolumeRecord): boolean {
   const mountsOf = (claimant: Claimant): VolumeName[] =>
-    localVolumesOf(claimant.spec)
+    volumeMountsOf(view, claimant)
       .map(({ source }) => volumeNameOf(source, claimant))
       .filter((each) => each.name === name);
   const hasCreated = (row: TaskRow): boolean =>
-    hasPrepared(row) && lastReportMs(row) >= millisOf(since) && writtenNamesOf(row).includes(name);
+    hasPrepared(row) &&
+    lastReportMs(row) >= millisOf(since) &&
+    writtenNamesOf(view, row).includes(name);
   const uses = (row: TaskRow): boolean =>
     row.desiredState < TaskState.REMOVE &&
     isSameMachine(view, home?.nodeId ?? '', row.nodeId) &&

@@ -9,7 +9,11 @@ import type { Change, Store, TaskChange, Transaction } from '../../store/transac
 import type { TaskRow } from '../../store/view.ts';
 import { claimantOf } from '../../volumes/bindings.ts';
 import { keptVersionsOf } from '../../../shared/model/mount-labels.ts';
-import { bindRecords, serviceMountsRecords } from '../../volumes/node-data/stored.ts';
+import {
+  bindRecords,
+  serviceMountsRecords,
+  mountsRecordOf,
+} from '../../volumes/node-data/stored.ts';
 import { volumePolicies, volumeRecords } from '../../volumes/stored.ts';
 import { hasAnonymousVolumes } from './anonymous.ts';
 import { taskPinOf } from './task-pin.ts';
@@ -19,6 +23,7 @@ import type { VolumeInventory } from '../../volumes/inventory.ts';
 import { containerLabelsOf, joinsOf } from '../../../shared/model/host-access.ts';
 import { claimSources } from './source-pin.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
+import { anonymousRecords } from '../../volumes/node-data/kept-volumes.ts';
 
 type Model = Pick<TaskRow, 'serviceId' | 'shared'>;
 
@@ -120,6 +125,8 @@ export class WaitingTasks {
       if (change.kind === 'service') services.add(change.object.id);
       if ((bindRecords.of(change) ?? serviceMountsRecords.of(change)) !== undefined)
         hasBindRecords = true;
+      const kept = anonymousRecords.of(change);
+      if (kept !== undefined) services.add(kept.value.serviceId);
       const stored = volumeRecords.of(change) ?? volumePolicies.of(change);
       if (stored !== undefined) names.add(stored.value.name);
     }
@@ -139,6 +146,7 @@ export class WaitingTasks {
           (hasNodes && waiting.names.some(hasRecord)) ||
           (waiting.hasBinds && (hasNodes || hasBindRecords || services.size > 0)) ||
           services.has(waiting.serviceId) ||
+          (mountsRecordOf(view, waiting.serviceId)?.writtenTargets.length ?? 0) > 0 ||
           waiting.names.some((name) => names.has(name));
         const row = isConcerned ? view.tasks.get(id) : undefined;
         const pin = row && taskPinOf(view, row, this.#inventory);

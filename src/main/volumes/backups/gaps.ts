@@ -24,7 +24,7 @@ import { awaitsAfterRestore, backupStateOf, hookFailureOf } from '../backup-stat
 import { whyNotAutomatic } from '../leases/refusals.ts';
 import { isSameMachine } from '../machines.ts';
 import { placedTasks, type ServiceMount, serviceMounts } from '../mounts.ts';
-import { groupOf } from '../moves/groups.ts';
+import { failoverGroupOf } from '../moves/groups.ts';
 import { homeNodesOf, isLost, isUp } from '../moves/wishes.ts';
 import { nestedVolumeCause } from '../node-data/listing.ts';
 import { placeOf } from '../stored.ts';
@@ -146,7 +146,7 @@ function* ofAfterRestore(
 /** The leader soon stores each of these as an obstacle, which is the problem. */
 function* ofFailover(view: View, { id, record, hostname }: Tracked): Iterable<Gap> {
   const gap = { code: 'failover-unready', command: '', fromMs: Infinity } as const;
-  const cause = whyNotAutomatic(view, groupOf(view, { id, value: record }));
+  const cause = whyNotAutomatic(view, failoverGroupOf(view, { id, value: record }));
   if (cause !== undefined) yield { ...gap, reason: `it cannot fail over automatically: ${cause}` };
   if (isLost(view, record) && record.operation === undefined && leaseOf(record)?.armed !== true)
     yield { ...gap, reason: `automatic failover takes effect only when node ${hostname} is back` };

@@ -12,7 +12,7 @@ import type {
 import type { Transaction } from '../../store/transaction.ts';
 import type { View } from '../../store/view.ts';
 import { makeWay, refuseBusy, startOperation, targetOf, volumeOf } from './begin.ts';
-import { groupOf, type Volume } from './groups.ts';
+import { failoverGroupOf, type Volume } from './groups.ts';
 import { checkOn, currentChecks, whyNotPassed } from './start-checks.ts';
 import { isLost, isUp } from './wishes.ts';
 
@@ -67,7 +67,7 @@ export function planFailover(view: View, { id, nodeId }: FailOverVolumeRequest):
   targetOf(view, nodeId);
   refuseBusy(view, volume, FAILOVER);
   const { place: source } = newestCopy(view, volume);
-  const lost = groupOf(view, volume).filter((each) => needsFailover(view, each));
+  const lost = failoverGroupOf(view, volume).filter((each) => needsFailover(view, each));
   const copies = new Map<Volume, Fallback>();
   for (const each of lost) {
     const copy = fallbacksOf(each.value).find(({ place }) => place.nodeId === source.nodeId);

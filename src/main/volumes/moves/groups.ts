@@ -14,6 +14,7 @@ import { isOperated, type Operated } from './transitions.ts';
 import { constraintTest } from '../../../shared/model/constraints.ts';
 import { hostGroupOf } from '../host-groups.ts';
 import { tiesOf } from '../node-data/binds.ts';
+import { isExpendable } from '../node-data/kept-volumes.ts';
 
 export type Volume = Stored<VolumeRecord>;
 
@@ -28,7 +29,9 @@ export function slotsOf(view: View, { id, value }: Volume): readonly BoundSlot[]
   return value.users.flatMap((user) => {
     const service = view.services.byName(user.service);
     if (service === undefined) return [];
-    const isOwn = volumeNameOf(value.source, claimantOfSlot(service, user.slot)).scope === 'slot';
+    const isOwn =
+      isExpendable(view, value) ||
+      volumeNameOf(value.source, claimantOfSlot(service, user.slot)).scope === 'slot';
     const rows = isOwn ? [] : view.tasks.byService(service.id);
     const others = rows.filter((row) => row.desiredState < TaskState.REMOVE).map((row) => row.slot);
     return [...new Set([user.slot, ...others])].flatMap((slot) => {
@@ -77,6 +80,10 @@ export function groupOf(view: View, volume: Volume): readonly Volume[] {
   return [...group.values()].toSorted(byId);
 }
 
+/** Those of the group that a failover needs: an anonymous volume without copies does not prevent one (ANON9). */
+export const failoverGroupOf = (view: View, volume: Volume): readonly Volume[] =>
+  groupOf(view, volume).filter(({ id, value }) => id === volume.id || !isExpendable(view, value));
+
 export const byId = (a: Volume, b: Volume): number => (a.id < b.id ? -1 : 1);
 
 /** The records of one operation, ordered by id. */
@@ -96,4 +103,4 @@ export const writersOn = (view: View, nodeId: string, name: string): readonly Ta
   nodesOfMachine(view, nodeId)
     .flatMap(({ id }) => view.tasks.byNode(id))
     .filter(({ state }) => state >= TaskState.ASSIGNED && state <= TaskState.RUNNING)
-    .filter((row) => writtenNamesOf(row).includes(name));
+    .filter((row) => writtenNamesOf(view, row).includes(name));

@@ -5,7 +5,7 @@
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
 import type { Env } from '../../../shared/kit/env.ts';
 import { REPORTED_VOLUMES_MAX } from '../../../shared/lanes/volumes.ts';
-import { localVolumesOf } from '../../../shared/model/volumes.ts';
+import { mayHaveVolumes } from '../../../shared/model/volumes.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import {
@@ -67,7 +67,7 @@ type Report = {
 };
 
 const affectsJobs = (change: Change): boolean =>
-  (change.kind === 'service' && localVolumesOf(change.object.spec.task).length > 0) ||
+  (change.kind === 'service' && mayHaveVolumes(change.object.spec)) ||
   (volumeRecords.of(change) ??
     volumeDiscards.of(change) ??
     backupStates.of(change)?.value.drill) !== undefined;

@@ -29,7 +29,7 @@ import type { View } from '../../store/view.ts';
 import { backupStates } from '../backup-state.ts';
 import { isSameMachine } from '../machines.ts';
 import { settingsOf, volumeDiscards, volumeRecords } from '../stored.ts';
-import { byId, groupOf, slotsOfAll, type Volume } from './groups.ts';
+import { byId, failoverGroupOf, slotsOfAll, type Volume } from './groups.ts';
 import { checkOn, currentChecks, samplesOf, tasksToCheck } from './start-checks.ts';
 import {
   isInPlace,
@@ -198,7 +198,7 @@ function startCheckJobs(
         withLogin(view, isRepeat ? withLocalImage(task) : task),
       );
       const work = { case: 'pull', value: { tasks } } as const;
-      const members = groupOf(view, volume).map((member) =>
+      const members = failoverGroupOf(view, volume).map((member) =>
         jobVolume(member, { directory: expectedCopy(view, member, place) }),
       );
       const job = { id, operationId: '', volumes: members, work };

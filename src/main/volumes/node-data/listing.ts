@@ -13,11 +13,13 @@ import type { View } from '../../store/view.ts';
 import { isSameMachine, nodesOfMachine } from '../machines.ts';
 import { bindsOf, hostnameOf, tiesOf } from './binds.ts';
 import { keptFilesOf } from './kept-files.ts';
-import { anonymousDataOf, bindRecords, staysWithBinds } from './stored.ts';
+import { anonymousDataOf, bindRecords, staysWithBinds, writtenTargetsOf } from './stored.ts';
 import { isRun } from '../../../shared/model/runs.ts';
 import { printable } from '../../../shared/restic/output.ts';
 import { fileTiesOf } from './file-copies.ts';
 import { reportedDataOf } from '../locate.ts';
+import { keepsWrites } from '../../../shared/model/sent-masks.ts';
+import { isWatched } from './kept-volumes.ts';
 
 export function listServiceData(view: View): ServiceData[] {
   return [...view.services.all()].flatMap((service) => {
@@ -37,6 +39,13 @@ export function listServiceData(view: View): ServiceData[] {
     const running = (targets.length === 0 ? [] : view.tasks.byService(service.id)).filter(
       ({ state }) => state === TaskState.RUNNING,
     );
+    const areWatched = running.every((row) => isWatched(view, row));
+    const written = writtenTargetsOf(view, service);
+    const anonymousVolumes = targets.map((target): AnonymousVolume => {
+      const isKept = areWatched && keepsWrites(service.spec, target);
+      const isUnwritten = isKept && !written.includes(target);
+      return { target, inside: outerMountOf(service, target), isKept, isUnwritten };
+    });
     return {
       service: service.spec.annotations.name,
       stays: staysWithBinds(view, service),
@@ -45,7 +54,7 @@ export function listServiceData(view: View): ServiceData[] {
       keptFiles,
       stateFiles,
       changedFiles,
-      anonymousVolumes: targets.map((target) => anonymousVolume(service, target)),
+      anonymousVolumes,
       nodeIds: [...new Set(running.map(({ nodeId }) => nodeId))],
     };
   });
@@ -95,7 +104,7 @@ export function nestedVolumeCause(
 ): string | undefined {
   for (const service of services.flatMap((each) => view.services.byName(each) ?? [])) {
     const target = anonymousDataOf(view, service).find(
-      (each) => anonymousVolume(service, each).inside === name,
+      (each) => outerMountOf(service, each) === name,
     );
     const owner = service.spec.annotations.name;
     if (target !== undefined)
@@ -104,9 +113,9 @@ export function nestedVolumeCause(
   return undefined;
 }
 
-function anonymousVolume(service: Service, target: string): AnonymousVolume {
+function outerMountOf(service: Service, target: string): string {
   const [outer] = dataUses(claimantOfSlot(service, 1))
     .filter((use) => use.kind !== 'anonymous' && isWithin(target, use.target))
     .toSorted((a, b) => b.target.length - a.target.length);
-  return { target, inside: outer?.name ?? '' };
+  return outer?.name ?? '';
 }

@@ -7,10 +7,15 @@ import {
   dataBindsOf,
   MOUNT_REPORT_LIMITS,
   VOLUMES_LOST_LABEL,
+  ANONYMOUS,
 } from '../../../shared/model/node-data.ts';
 import { invalidArgument } from '../../../shared/rpc/refusals.ts';
 import { containerOf } from '../../../shared/spec/edit.ts';
-import type { ReportMountsRequest, TaskMounts } from '../../../shared/wire/gen/mounts.ts';
+import {
+  type ReportMountsRequest,
+  ServiceMountsRecord,
+  type TaskMounts,
+} from '../../../shared/wire/gen/mounts.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
 import type { Transaction } from '../../store/transaction.ts';
@@ -20,7 +25,10 @@ import { afterStart, bindsOf, pathOf, writeBindRecord } from './binds.ts';
 import { noteKeptFiles } from './kept-files.ts';
 import { keptVersionsOf } from '../../../shared/model/mount-labels.ts';
 import { timestampOf } from '../../../shared/model/time.ts';
-import { mountsRecordOf, updateMountsRecord } from './stored.ts';
+import { mountsRecordOf, updateMountsRecord, writtenTargetsOf } from './stored.ts';
+import { keepsWrites } from '../../../shared/model/sent-masks.ts';
+import { recordWritten } from './attach.ts';
+import { isJob } from '../../../shared/model/checks/service-checks.ts';
 
 const { tasks: TASKS_MAX, targets: TARGETS_MAX, pathLength: LENGTH_MAX } = MOUNT_REPORT_LIMITS;
 
@@ -30,6 +38,7 @@ const isTooLarge = (found: TaskMounts): boolean =>
     found.portableTargets,
     found.anonymousTargets,
     found.keptFiles,
+    found.writtenVolumes.map(({ target }) => target),
     found.changedFiles.map(({ path }) => path),
   ].some((paths) => paths.length > TARGETS_MAX || paths.some(({ length }) => length > LENGTH_MAX));
 
@@ -50,17 +59,27 @@ export function believeMounts(
   for (const found of tasks) {
     const row = tx.tasks.get(found.taskId);
     const service = tx.services.get(row?.serviceId ?? '');
-    if (row?.nodeId !== nodeId || row.desiredState === TaskState.REMOVE || !service) continue;
+    if (row?.nodeId !== nodeId || !service) continue;
+    if (hasLostData(tx, { row, service, found })) noteLoss(tx, row);
+    // A service that is being stopped gets its data back at its next start.
+    believeWrites(tx, { row, service, found }, { newId, nowMs });
+    if (row.desiredState === TaskState.REMOVE) continue;
     believeBinds(tx, { row, service, found }, newId);
     believeImageVolumes(tx, { row, service, found }, newId);
     believeChangedFiles(tx, { row, service, found }, newId, nowMs());
-    if (found.lostVolumes && found.anonymousTargets.length > 0) noteLoss(tx, row);
     noteKeptFiles(tx, found);
   }
 }
 
 export const hasLostVolumes = (row: TaskRow): boolean =>
   VOLUMES_LOST_LABEL in row.toTask().annotations.labels;
+
+/** A replica's volumes with data have records, and so do not depend on its last container. */
+function hasLostData(tx: Transaction, { row, service, found }: Report): boolean {
+  if (!found.lostVolumes) return false;
+  if (!found.isWatched) return found.anonymousTargets.length > 0;
+  return row.slot === 0 && writtenTargetsOf(tx, service).length > 0;
+}
 
 function noteLoss(tx: Transaction, row: TaskRow): void {
   if (hasLostVolumes(row)) return;
@@ -71,6 +90,35 @@ function noteLoss(tx: Transaction, row: TaskRow): void {
 
 const union = (a: readonly string[], b: readonly string[]): string[] =>
   [...new Set([...a, ...b])].slice(-TARGETS_MAX).toSorted();
+
+function believeWrites(
+  tx: Transaction,
+  { row, service, found }: Report,
+  env: Pick<Env, 'newId' | 'nowMs'>,
+): void {
+  const { spec: task, serviceAnnotations: annotations } = row.shared();
+  const isKept = (target: string): boolean =>
+    !isJob(service.spec) && keepsWrites({ annotations, task }, target);
+  const known = mountsRecordOf(tx, service.id) ?? ServiceMountsRecord.create();
+  if (found.anonymousTargets.some(isKept)) {
+    const others = known.unwatchedNodeIds.filter((id) => id !== row.nodeId);
+    const unwatchedNodeIds = found.isWatched ? others : [...others, row.nodeId].toSorted();
+    updateMountsRecord(tx, service.id, { unwatchedNodeIds }, env.newId);
+  }
+  const written = found.writtenVolumes.filter(
+    ({ target, volume }) => ANONYMOUS.test(volume) && target.startsWith('/') && isKept(target),
+  );
+  if (written.length === 0) return;
+  const targets = written.map(({ target }) => target);
+  const ofImage = targets.filter((target) => !anonymousTargetsOf(task).includes(target));
+  const change = {
+    writtenTargets: union(known.writtenTargets, targets),
+    writtenImageVolumes: union(known.writtenImageVolumes, ofImage),
+  };
+  updateMountsRecord(tx, service.id, change, env.newId);
+  // The task of a global service never leaves its node.
+  if (row.slot !== 0) for (const volume of written) recordWritten(tx, row, volume, env);
+}
 
 function believeBinds(tx: Transaction, { row, service, found }: Report, newId: () => string): void {
   const claimant = claimantOf(row);

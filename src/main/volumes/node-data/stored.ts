@@ -14,7 +14,7 @@ import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { RecordKind } from '../../store/record-kind.ts';
 import type { Transaction } from '../../store/transaction.ts';
 import type { View } from '../../store/view.ts';
-import { masksSentPath } from '../../../shared/model/sent-masks.ts';
+import { masksSentPath, keepsWrites } from '../../../shared/model/sent-masks.ts';
 
 /** By the name of the service, so that a service that is created again finds its directories. */
 export const bindRecords = new RecordKind('bind', BindRecord, ({ service }) => service);
@@ -93,9 +93,10 @@ export function anonymousVolumesOf(
   if (isJob || runtime?.case !== 'container') return [];
   const asked = anonymousTargetsOf(spec.task);
   const record = mountsRecordOf(view, id);
-  if (record === undefined || (!ofAnyImage && record.image !== runtime.value.image)) return asked;
+  if (record === undefined) return asked;
+  const ofImage = ofAnyImage || record.image === runtime.value.image ? record.imageVolumes : [];
   const mounted = new Set(mountsOf(spec.task).map(({ target }) => cleanPath(target)));
-  return [...asked, ...record.imageVolumes.filter((path) => !mounted.has(path))];
+  return [...asked, ...new Set([...ofImage, ...record.writtenImageVolumes]).difference(mounted)];
 }
 
 /** Those of the current image that may hold data to keep. */
@@ -103,3 +104,11 @@ export const anonymousDataOf = (view: View, service: Service): readonly string[]
   anonymousVolumesOf(view, service, { ofAnyImage: false }).filter(
     (target) => !masksSentPath(service.spec.task, target),
   );
+
+/** Those that a task has written to, and that are kept (ANON6). */
+export function writtenTargetsOf(view: View, service: Service): readonly string[] {
+  const written = mountsRecordOf(view, service.id)?.writtenTargets ?? [];
+  return anonymousVolumesOf(view, service, { ofAnyImage: true }).filter(
+    (target) => written.includes(target) && keepsWrites(service.spec, target),
+  );
+}

@@ -1,6 +1,6 @@
 /** What this node has found in its tasks' containers, and the reports of it to each leader (BIND2, ANON4). */
 import { MOUNT_REPORT_LIMITS, type MountFacts } from '../../../shared/model/node-data.ts';
-import type { TaskMounts } from '../../../shared/wire/gen/mounts.ts';
+import { TaskMounts } from '../../../shared/wire/gen/mounts.ts';
 
 export class TaskMountReports {
   /** By task ID, oldest first. */
@@ -9,7 +9,7 @@ export class TaskMountReports {
   #onChange: (() => void) | undefined;
 
   add(taskId: string, facts: MountFacts): void {
-    this.#tasks.set(taskId, { taskId, changedFiles: [], ...facts });
+    this.#tasks.set(taskId, TaskMounts.create({ taskId, ...facts }));
     this.#unsent.add(taskId);
     this.#onChange?.();
   }

@@ -7,7 +7,7 @@ import { invalidArgument } from '../../rpc/refusals.ts';
 import type { PlannedAction, PlannedChange } from '../../wire/gen/consequences.ts';
 import type { Service } from '../../wire/gen/objects.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
-import { discarded, lostVolumes, NOT_MOVED } from './discarded.ts';
+import { discarded, lostVolumes, NOT_MOVED, removedVolumes } from './discarded.ts';
 import { drained } from './drain.ts';
 import { elsewhere } from './elsewhere.ts';
 import { boundServices, type Facts, type Finding, type Version, versionOf } from './facts.ts';
@@ -113,7 +113,7 @@ function* ofServices(facts: Facts, change: PlannedChange): Iterable<Finding> {
     else if (action?.verb === 'remove') {
       removed.push(current(service));
       yield* replacedFiles(facts, current(service));
-      yield* lostVolumes(facts, service, 'Removing the service deletes that data');
+      yield* removedVolumes(facts, service);
     } else if (action !== undefined) add(specAfter(service, action), action.verb === 'rollback');
   }
   const touched = new Set([...updates.keys(), ...removed.map(({ name }) => name)]);

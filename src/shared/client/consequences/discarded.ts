@@ -1,6 +1,6 @@
-/** Data in anonymous volumes, which goes with its container (ANON4). */
+/** Data in anonymous volumes, which goes with its container unless it is kept (ANON4). */
 import { isJob } from '../../model/checks/service-checks.ts';
-import { type DataUse, isWithin } from '../../model/data.ts';
+import { type DataUse, isWithin, dataKindOf } from '../../model/data.ts';
 import { replacesRunningTasks } from '../../model/dirty.ts';
 import { isSameContainer, namedVolumeText, protectionText } from '../../model/node-data.ts';
 import { storedImageOf } from '../../model/stored-images.ts';
@@ -10,13 +10,19 @@ import { originOf } from '../build-origin.ts';
 import { type Facts, type Finding, taskCount, type Version, versionOf, warning } from './facts.ts';
 import { displacesTask, introduced, type Update } from './update.ts';
 import { asksForOverlap } from '../../model/data-sharing.ts';
-import { masksSentPath } from '../../model/sent-masks.ts';
+import { masksSentPath, keepsWrites } from '../../model/sent-masks.ts';
+import { cleanPath, mountsOf } from '../../model/docker-socket.ts';
+import { isStopped } from '../../model/stopped.ts';
+import { overlapWarning } from './second-writer.ts';
 
 export const NOT_MOVED = 'A task that moves to another node starts without that data';
 export const AT_RISK =
   'That data is not backed up, and is lost when the service is updated, stopped or removed, or starts on another node, as during a reboot';
 
-function whereKept(service: string, { target, inside }: AnonymousVolume): string {
+function whereKept(
+  service: string,
+  { target, inside }: Pick<AnonymousVolume, 'target' | 'inside'>,
+): string {
   const outer = inside.startsWith('/') ? `the bind mount ${inside}` : `volume ${inside}`;
   return `service ${service} keeps ${target} in an anonymous volume${inside === '' ? '' : `, not in ${outer}`}`;
 }
@@ -41,22 +47,75 @@ function findingOf({ name, uses }: Version, { target }: DataUse, effect: string)
 const holdsData = (spec: Version['spec'], { kind, writes, target }: DataUse): boolean =>
   kind === 'anonymous' && writes && !isJob(spec) && !masksSentPath(spec.task, target);
 
+/** The service's anonymous volumes that outlast its containers. An older leader lists none. */
+const keptVolumesOf = (facts: Facts, { spec }: Service): readonly AnonymousVolume[] =>
+  facts
+    .binds()
+    ?.find(({ service }) => service === spec.annotations.name)
+    ?.anonymousVolumes.filter(({ isKept }) => isKept) ?? [];
+
 /** For a change that ends containers of the service. A job's volumes last for one run by design. */
 export function lostVolumes(facts: Facts, service: Service, effect: string): Finding[] {
   const version = versionOf(service.spec, service, facts);
   const uses = version.uses.filter((use) => holdsData(service.spec, use));
   if (uses.length === 0 || facts.nodeIdsOf(service).length === 0) return [];
-  return uses.map((use) => findingOf(version, use, effect));
+  const kept = keptVolumesOf(facts, service).map(({ target }) => target);
+  return uses
+    .filter(({ target }) => !kept.includes(target))
+    .map((use) => findingOf(version, use, effect));
+}
+
+function writtenUses(facts: Facts, service: Service): readonly DataUse[] {
+  const { uses } = versionOf(service.spec, service, facts);
+  return uses.filter(
+    (use) =>
+      holdsData(service.spec, use) &&
+      keptVolumesOf(facts, service).some(
+        ({ target, isUnwritten }) => target === use.target && !isUnwritten,
+      ),
+  );
+}
+
+export function removedVolumes(facts: Facts, service: Service): Finding[] {
+  const version = versionOf(service.spec, service, facts);
+  const effect =
+    'That data stays on its node, but a service that is created again starts without it';
+  return [
+    ...lostVolumes(facts, service, 'Removing the service deletes that data'),
+    ...writtenUses(facts, service).map((use) => findingOf(version, use, effect)),
+  ];
+}
+
+const overlaps = ({ after: { spec: to }, isRollback }: Update, from: Version['spec']): boolean =>
+  asksForOverlap(isRollback ? to.rollback : to.update) && replacesRunningTasks(from, to);
+
+/** What a change can still do to data that is kept. A global service's data passes from container to container. */
+function* ofWritten(update: Update, stored: Service): Iterable<Finding> {
+  const { facts, after } = update;
+  for (const use of writtenUses(facts, stored)) {
+    const { target } = use;
+    const mount = mountsOf(after.spec.task).find((each) => cleanPath(each.target) === target);
+    const isMounted =
+      mount === undefined ? use.mount === undefined : dataKindOf(mount) === 'anonymous';
+    const isOverlap = overlaps(update, stored.spec);
+    const isPassedOn =
+      stored.spec.mode?.case !== 'global' || (!isOverlap && !isStopped(after.spec));
+    if (!isMounted || !isPassedOn || !keepsWrites(after.spec, target)) {
+      const effect =
+        'After this change, that data stays on its node, but the service starts without it';
+      yield { ...findingOf(versionOf(stored.spec, stored, facts), use, effect), dangerous: true };
+    } else if (isOverlap) {
+      yield { ...overlapWarning(after.name, use), dangerous: false };
+    } else if (taskCount(after.spec) > 0 && taskCount(after.spec) < taskCount(stored.spec)) {
+      const effect = 'The data of the replicas that this change removes stays on their nodes';
+      yield { ...findingOf(after, use, effect), dangerous: false };
+    }
+  }
 }
 
 function effectOf(update: Update, from: Version['spec']): string | undefined {
   const to = update.after.spec;
-  const overlaps = asksForOverlap(update.isRollback ? to.rollback : to.update);
-  if (
-    taskCount(to) === 0 ||
-    !isSameContainer(from.task, to.task) ||
-    (overlaps && replacesRunningTasks(from, to))
-  )
+  if (taskCount(to) === 0 || !isSameContainer(from.task, to.task) || overlaps(update, from))
     return 'This change discards that data';
   if (taskCount(to) < taskCount(from))
     return 'This change discards the data of the replicas that it removes';
@@ -71,6 +130,8 @@ export function* discarded(update: Update): Iterable<Finding> {
     const dangerous = storedImageOf(stored.spec.task) === undefined && !originOf(stored.spec);
     for (const finding of lostVolumes(facts, stored, effect)) yield { ...finding, dangerous };
   }
+  if (stored !== undefined) yield* ofWritten(update, stored);
   for (const use of introduced(update, holdsData))
-    if (use.mount !== undefined) yield { ...findingOf(after, use, AT_RISK), dangerous: false };
+    if (use.mount !== undefined && !keepsWrites(after.spec, use.target))
+      yield { ...findingOf(after, use, AT_RISK), dangerous: false };
 }

@@ -23,13 +23,14 @@ export const overlappingTasks = (update: Update): Finding[] =>
       runs(spec) &&
       [spec.update, spec.rollback].some(asksForOverlap) &&
       !hasSeveralWriters(spec, use, mode),
-  ).map((use) => {
-    const { name } = update.after;
-    const text =
-      `service ${name} has order start-first, so the old and the new task write to ` +
-      `${dataText(use)} at the same time during an update. Use stop-first for a database`;
-    return warning('second-writer', name, use.name, text);
-  });
+  ).map((use) => overlapWarning(update.after.name, use));
+
+export function overlapWarning(name: string, use: DataUse): Finding {
+  const text =
+    `service ${name} has order start-first, so the old and the new task write to ` +
+    `${dataText(use)} at the same time during an update. Use stop-first for a database`;
+  return warning('second-writer', name, use.name, text);
+}
 
 /** A single writer gets replicas on the same files. A service with a route is expected to allow that. */
 export function furtherReplicas(update: Update): Finding[] {

@@ -4,6 +4,7 @@ import type Docker from 'dockerode';
 import { TASK_ID_LABEL } from '../../model/names.ts';
 import { TemporaryError } from '../tasks/errors.ts';
 import { call, ignoring } from './calls.ts';
+import { writtenAmong } from './written-volumes.ts';
 
 const RETRY_MS = 200;
 
@@ -16,13 +17,20 @@ export async function removeEndedTasks(
 ): Promise<void> {
   const filters = { volume: [volume], status, label: [TASK_ID_LABEL] };
   const ended = await call(() => docker.listContainers({ all: true, filters, abortSignal }));
-  for (const { Id } of ended) await remove(docker.getContainer(Id), abortSignal);
+  for (const { Id, Mounts } of ended) {
+    const withVolumes = (await writtenAmong(docker, Mounts)).length === 0;
+    await remove(docker.getContainer(Id), withVolumes, abortSignal);
+  }
 }
 
-async function remove(container: Docker.Container, abortSignal: AbortSignal): Promise<void> {
+async function remove(
+  container: Docker.Container,
+  withVolumes: boolean,
+  abortSignal: AbortSignal,
+): Promise<void> {
   for (;;) {
     try {
-      const removal = call(() => container.remove({ v: true }));
+      const removal = call(() => container.remove({ v: withVolumes }));
       await ignoring([404, 409], removal);
       return;
     } catch (error) {

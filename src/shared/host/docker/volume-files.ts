@@ -12,7 +12,7 @@ import {
 /** A volume with more files and directories than this is not measured. */
 const MEASURED_ENTRIES_MAX = 5000;
 
-const isFileError = (error: unknown): error is Error & { readonly code: unknown } =>
+export const isFileError = (error: unknown): error is Error & { readonly code: unknown } =>
   error instanceof Error && 'code' in error;
 
 /**
@@ -70,7 +70,7 @@ async function diskBytes(path: string, counted: Set<bigint>): Promise<number> {
 }
 
 /** Does not follow symbolic links. */
-async function* walk(root: string): AsyncGenerator<string> {
+export async function* walk(root: string): AsyncGenerator<string> {
   const directories = [root];
   for (const directory of directories) {
     for await (const entry of await opendir(directory)) {

@@ -169,7 +169,7 @@ export const SERVICE_KEYS: Readonly<Record<string, KeySupport>> = {
   ),
   volumes: rule(
     differs(
-      '[Named volumes](volumes.md) and [bind mounts](volumes.md#bind-mounts) are local to a node. An [anonymous volume](volumes.md#anonymous-volumes) survives a restart, but not an update. A remote deploy [replaces relative paths](remote.md#relative-bind-mounts). `z` and `Z` relabel a bind mount on nodes with SELinux',
+      '[Named volumes](volumes.md) and [bind mounts](volumes.md#bind-mounts) are local to a node. An [anonymous volume](volumes.md#anonymous-volumes) is kept once a container has written to it. A remote deploy [replaces relative paths](remote.md#relative-bind-mounts). `z` and `Z` relabel a bind mount on nodes with SELinux',
     ),
   ),
   tmpfs: rule(

@@ -2492,6 +2492,18 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['portable_paths', 'portablePaths', 5, 'string', 'repeated'],
     ['sources', 'sources', 120, 'skein.v1.SourceUse', 'repeated'],
     ['changed_files', 'changedFiles', 121, 'skein.v1.FileCopy', 'repeated'],
+    ['written_targets', 'writtenTargets', 130, 'string', 'repeated'],
+    ['unwatched_node_ids', 'unwatchedNodeIds', 131, 'string', 'repeated'],
+    ['written_image_volumes', 'writtenImageVolumes', 132, 'string', 'repeated'],
+  ],
+  'skein.v1.AnonymousRecord': [
+    ['service_id', 'serviceId', 1, 'string', 'optional'],
+    ['slot', 'slot', 2, 'uint64', 'optional'],
+    ['target', 'target', 3, 'string', 'optional'],
+    ['volume', 'volume', 4, 'string', 'optional'],
+    ['is_declared', 'isDeclared', 5, 'bool', 'optional'],
+    ['is_detached', 'isDetached', 6, 'bool', 'optional'],
+    ['left_at', 'leftAt', 7, 'google.protobuf.Timestamp', 'optional'],
   ],
   'skein.v1.SourceUse': [
     ['path', 'path', 1, 'string', 'optional'],
@@ -2525,6 +2537,12 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['lost_volumes', 'lostVolumes', 5, 'bool', 'optional'],
     ['kept_files', 'keptFiles', 115, 'string', 'repeated'],
     ['changed_files', 'changedFiles', 120, 'skein.v1.ChangedFile', 'repeated'],
+    ['is_watched', 'isWatched', 130, 'bool', 'optional'],
+    ['written_volumes', 'writtenVolumes', 131, 'skein.v1.WrittenVolume', 'repeated'],
+  ],
+  'skein.v1.WrittenVolume': [
+    ['target', 'target', 1, 'string', 'optional'],
+    ['volume', 'volume', 2, 'string', 'optional'],
   ],
   'skein.v1.ChangedFile': [
     ['target', 'target', 1, 'string', 'optional'],
@@ -2541,6 +2559,8 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
   'skein.v1.AnonymousVolume': [
     ['target', 'target', 1, 'string', 'optional'],
     ['inside', 'inside', 2, 'string', 'optional'],
+    ['is_kept', 'isKept', 130, 'bool', 'optional'],
+    ['is_unwritten', 'isUnwritten', 131, 'bool', 'optional'],
   ],
   'skein.v1.ServiceData': [
     ['service', 'service', 1, 'string', 'optional'],

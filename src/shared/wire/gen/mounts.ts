@@ -18,9 +18,14 @@ export type ServiceMountsRecord = {
   readonly portablePaths: readonly string[];
   readonly sources: readonly SourceUse[];
   readonly changedFiles: readonly FileCopy[];
+  readonly writtenTargets: readonly string[];
+  readonly unwatchedNodeIds: readonly string[];
+  readonly writtenImageVolumes: readonly string[];
 };
 
-const KNOWN_ServiceMountsRecord: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 120, 121]);
+const KNOWN_ServiceMountsRecord: ReadonlySet<number> = new Set([
+  1, 2, 3, 4, 5, 120, 121, 130, 131, 132,
+]);
 export const ServiceMountsRecord: Codec<ServiceMountsRecord> = {
   name: 'skein.v1.ServiceMountsRecord',
   create(init: Init<ServiceMountsRecord> = {}): ServiceMountsRecord {
@@ -32,12 +37,27 @@ export const ServiceMountsRecord: Codec<ServiceMountsRecord> = {
       portablePaths: [...(init.portablePaths ?? [])],
       sources: (init.sources ?? []).map((v) => SourceUse.create(v)),
       changedFiles: (init.changedFiles ?? []).map((v) => FileCopy.create(v)),
+      writtenTargets: [...(init.writtenTargets ?? [])],
+      unwatchedNodeIds: [...(init.unwatchedNodeIds ?? [])],
+      writtenImageVolumes: [...(init.writtenImageVolumes ?? [])],
     };
   },
   encode: (message) => encodeWith(ServiceMountsRecord.write, message),
   decode: (bytes) => decodeWith('skein.v1.ServiceMountsRecord', ServiceMountsRecord.read, bytes),
   write(w: Writer, m: ServiceMountsRecord): void {
     let mark = 0;
+    for (let i = m.writtenImageVolumes.length - 1; i >= 0; i -= 1) {
+      w.string(m.writtenImageVolumes[i]!);
+      w.varint(1058);
+    }
+    for (let i = m.unwatchedNodeIds.length - 1; i >= 0; i -= 1) {
+      w.string(m.unwatchedNodeIds[i]!);
+      w.varint(1050);
+    }
+    for (let i = m.writtenTargets.length - 1; i >= 0; i -= 1) {
+      w.string(m.writtenTargets[i]!);
+      w.varint(1042);
+    }
     for (let i = m.changedFiles.length - 1; i >= 0; i -= 1) {
       mark = w.length;
       FileCopy.write(w, m.changedFiles[i]!);
@@ -80,6 +100,9 @@ export const ServiceMountsRecord: Codec<ServiceMountsRecord> = {
     const _portablePaths: string[] = [];
     const _sources: SourceUse[] = [];
     const _changedFiles: FileCopy[] = [];
+    const _writtenTargets: string[] = [];
+    const _unwatchedNodeIds: string[] = [];
+    const _writtenImageVolumes: string[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -106,6 +129,15 @@ export const ServiceMountsRecord: Codec<ServiceMountsRecord> = {
           _changedFiles.push(FileCopy.read(r, (inner = r.nested(end))));
           r.leave(inner);
           break;
+        case 1042:
+          _writtenTargets.push(r.string());
+          break;
+        case 1050:
+          _unwatchedNodeIds.push(r.string());
+          break;
+        case 1058:
+          _writtenImageVolumes.push(r.string());
+          break;
         default:
           r.skip(tag, KNOWN_ServiceMountsRecord);
       }
@@ -118,6 +150,118 @@ export const ServiceMountsRecord: Codec<ServiceMountsRecord> = {
       portablePaths: _portablePaths,
       sources: _sources,
       changedFiles: _changedFiles,
+      writtenTargets: _writtenTargets,
+      unwatchedNodeIds: _unwatchedNodeIds,
+      writtenImageVolumes: _writtenImageVolumes,
+    };
+  },
+};
+
+export type AnonymousRecord = {
+  readonly serviceId: string;
+  readonly slot: number;
+  readonly target: string;
+  readonly volume: string;
+  readonly isDeclared: boolean;
+  readonly isDetached: boolean;
+  readonly leftAt: Timestamp | undefined;
+};
+
+const KNOWN_AnonymousRecord: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7]);
+export const AnonymousRecord: Codec<AnonymousRecord> = {
+  name: 'skein.v1.AnonymousRecord',
+  create(init: Init<AnonymousRecord> = {}): AnonymousRecord {
+    return {
+      serviceId: init.serviceId ?? '',
+      slot: init.slot ?? 0,
+      target: init.target ?? '',
+      volume: init.volume ?? '',
+      isDeclared: init.isDeclared ?? false,
+      isDetached: init.isDetached ?? false,
+      leftAt: init.leftAt === undefined ? undefined : Timestamp.create(init.leftAt),
+    };
+  },
+  encode: (message) => encodeWith(AnonymousRecord.write, message),
+  decode: (bytes) => decodeWith('skein.v1.AnonymousRecord', AnonymousRecord.read, bytes),
+  write(w: Writer, m: AnonymousRecord): void {
+    let mark = 0;
+    if (m.leftAt !== undefined) {
+      mark = w.length;
+      Timestamp.write(w, m.leftAt);
+      w.close(mark);
+      w.varint(58);
+    }
+    if (m.isDetached !== false) {
+      w.bool(m.isDetached);
+      w.varint(48);
+    }
+    if (m.isDeclared !== false) {
+      w.bool(m.isDeclared);
+      w.varint(40);
+    }
+    if (m.volume !== '') {
+      w.string(m.volume);
+      w.varint(34);
+    }
+    if (m.target !== '') {
+      w.string(m.target);
+      w.varint(26);
+    }
+    if (m.slot !== 0) {
+      w.varint(m.slot);
+      w.varint(16);
+    }
+    if (m.serviceId !== '') {
+      w.string(m.serviceId);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): AnonymousRecord {
+    let inner = 0;
+    let _serviceId: string = '';
+    let _slot: number = 0;
+    let _target: string = '';
+    let _volume: string = '';
+    let _isDeclared: boolean = false;
+    let _isDetached: boolean = false;
+    let _leftAt: Timestamp | undefined;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _serviceId = r.string();
+          break;
+        case 16:
+          _slot = r.varint();
+          break;
+        case 26:
+          _target = r.string();
+          break;
+        case 34:
+          _volume = r.string();
+          break;
+        case 40:
+          _isDeclared = r.bool();
+          break;
+        case 48:
+          _isDetached = r.bool();
+          break;
+        case 58:
+          _leftAt = Timestamp.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
+        default:
+          r.skip(tag, KNOWN_AnonymousRecord);
+      }
+    }
+    return {
+      serviceId: _serviceId,
+      slot: _slot,
+      target: _target,
+      volume: _volume,
+      isDeclared: _isDeclared,
+      isDetached: _isDetached,
+      leftAt: _leftAt,
     };
   },
 };
@@ -425,9 +569,11 @@ export type TaskMounts = {
   readonly lostVolumes: boolean;
   readonly keptFiles: readonly string[];
   readonly changedFiles: readonly ChangedFile[];
+  readonly isWatched: boolean;
+  readonly writtenVolumes: readonly WrittenVolume[];
 };
 
-const KNOWN_TaskMounts: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 115, 120]);
+const KNOWN_TaskMounts: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 115, 120, 130, 131]);
 export const TaskMounts: Codec<TaskMounts> = {
   name: 'skein.v1.TaskMounts',
   create(init: Init<TaskMounts> = {}): TaskMounts {
@@ -439,12 +585,24 @@ export const TaskMounts: Codec<TaskMounts> = {
       lostVolumes: init.lostVolumes ?? false,
       keptFiles: [...(init.keptFiles ?? [])],
       changedFiles: (init.changedFiles ?? []).map((v) => ChangedFile.create(v)),
+      isWatched: init.isWatched ?? false,
+      writtenVolumes: (init.writtenVolumes ?? []).map((v) => WrittenVolume.create(v)),
     };
   },
   encode: (message) => encodeWith(TaskMounts.write, message),
   decode: (bytes) => decodeWith('skein.v1.TaskMounts', TaskMounts.read, bytes),
   write(w: Writer, m: TaskMounts): void {
     let mark = 0;
+    for (let i = m.writtenVolumes.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      WrittenVolume.write(w, m.writtenVolumes[i]!);
+      w.close(mark);
+      w.varint(1050);
+    }
+    if (m.isWatched !== false) {
+      w.bool(m.isWatched);
+      w.varint(1040);
+    }
     for (let i = m.changedFiles.length - 1; i >= 0; i -= 1) {
       mark = w.length;
       ChangedFile.write(w, m.changedFiles[i]!);
@@ -485,6 +643,8 @@ export const TaskMounts: Codec<TaskMounts> = {
     let _lostVolumes: boolean = false;
     const _keptFiles: string[] = [];
     const _changedFiles: ChangedFile[] = [];
+    let _isWatched: boolean = false;
+    const _writtenVolumes: WrittenVolume[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -510,6 +670,13 @@ export const TaskMounts: Codec<TaskMounts> = {
           _changedFiles.push(ChangedFile.read(r, (inner = r.nested(end))));
           r.leave(inner);
           break;
+        case 1040:
+          _isWatched = r.bool();
+          break;
+        case 1050:
+          _writtenVolumes.push(WrittenVolume.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_TaskMounts);
       }
@@ -522,6 +689,57 @@ export const TaskMounts: Codec<TaskMounts> = {
       lostVolumes: _lostVolumes,
       keptFiles: _keptFiles,
       changedFiles: _changedFiles,
+      isWatched: _isWatched,
+      writtenVolumes: _writtenVolumes,
+    };
+  },
+};
+
+export type WrittenVolume = {
+  readonly target: string;
+  readonly volume: string;
+};
+
+const KNOWN_WrittenVolume: ReadonlySet<number> = new Set([1, 2]);
+export const WrittenVolume: Codec<WrittenVolume> = {
+  name: 'skein.v1.WrittenVolume',
+  create(init: Init<WrittenVolume> = {}): WrittenVolume {
+    return {
+      target: init.target ?? '',
+      volume: init.volume ?? '',
+    };
+  },
+  encode: (message) => encodeWith(WrittenVolume.write, message),
+  decode: (bytes) => decodeWith('skein.v1.WrittenVolume', WrittenVolume.read, bytes),
+  write(w: Writer, m: WrittenVolume): void {
+    if (m.volume !== '') {
+      w.string(m.volume);
+      w.varint(18);
+    }
+    if (m.target !== '') {
+      w.string(m.target);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): WrittenVolume {
+    let _target: string = '';
+    let _volume: string = '';
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _target = r.string();
+          break;
+        case 18:
+          _volume = r.string();
+          break;
+        default:
+          r.skip(tag, KNOWN_WrittenVolume);
+      }
+    }
+    return {
+      target: _target,
+      volume: _volume,
     };
   },
 };
@@ -715,20 +933,32 @@ export const BoundDirectory: Codec<BoundDirectory> = {
 export type AnonymousVolume = {
   readonly target: string;
   readonly inside: string;
+  readonly isKept: boolean;
+  readonly isUnwritten: boolean;
 };
 
-const KNOWN_AnonymousVolume: ReadonlySet<number> = new Set([1, 2]);
+const KNOWN_AnonymousVolume: ReadonlySet<number> = new Set([1, 2, 130, 131]);
 export const AnonymousVolume: Codec<AnonymousVolume> = {
   name: 'skein.v1.AnonymousVolume',
   create(init: Init<AnonymousVolume> = {}): AnonymousVolume {
     return {
       target: init.target ?? '',
       inside: init.inside ?? '',
+      isKept: init.isKept ?? false,
+      isUnwritten: init.isUnwritten ?? false,
     };
   },
   encode: (message) => encodeWith(AnonymousVolume.write, message),
   decode: (bytes) => decodeWith('skein.v1.AnonymousVolume', AnonymousVolume.read, bytes),
   write(w: Writer, m: AnonymousVolume): void {
+    if (m.isUnwritten !== false) {
+      w.bool(m.isUnwritten);
+      w.varint(1048);
+    }
+    if (m.isKept !== false) {
+      w.bool(m.isKept);
+      w.varint(1040);
+    }
     if (m.inside !== '') {
       w.string(m.inside);
       w.varint(18);
@@ -741,6 +971,8 @@ export const AnonymousVolume: Codec<AnonymousVolume> = {
   read(r: Reader, end: number): AnonymousVolume {
     let _target: string = '';
     let _inside: string = '';
+    let _isKept: boolean = false;
+    let _isUnwritten: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -750,6 +982,12 @@ export const AnonymousVolume: Codec<AnonymousVolume> = {
         case 18:
           _inside = r.string();
           break;
+        case 1040:
+          _isKept = r.bool();
+          break;
+        case 1048:
+          _isUnwritten = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_AnonymousVolume);
       }
@@ -757,6 +995,8 @@ export const AnonymousVolume: Codec<AnonymousVolume> = {
     return {
       target: _target,
       inside: _inside,
+      isKept: _isKept,
+      isUnwritten: _isUnwritten,
     };
   },
 };

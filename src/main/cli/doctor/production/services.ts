@@ -8,7 +8,12 @@ import {
   specDataUses,
 } from '../../../../shared/model/data.ts';
 import { DATA_LABEL, replicasShare, SHARED } from '../../../../shared/model/data-sharing.ts';
-import { BIND_LABEL, bindModeOf, protectionText } from '../../../../shared/model/node-data.ts';
+import {
+  BIND_LABEL,
+  bindModeOf,
+  protectionText,
+  ANONYMOUS,
+} from '../../../../shared/model/node-data.ts';
 import { isStopped } from '../../../../shared/model/stopped.ts';
 import { volumeNameOf } from '../../../../shared/model/volume-names.ts';
 import { isSticky, localVolumesOf } from '../../../../shared/model/volumes.ts';
@@ -110,7 +115,8 @@ function* ofTasks(facts: Facts, service: Service, data: ServiceData | undefined)
   if (host === undefined) return;
   // The volume's own finding says when the service is back.
   const followsVolume = facts.volumes.some(
-    ({ record, usedBy }) => isSticky(record?.mode) && usedBy.includes(name),
+    ({ name: volume, record, usedBy }) =>
+      !ANONYMOUS.test(volume) && isSticky(record?.mode) && usedBy.includes(name),
   );
   if (hosts.length > 1 || followsVolume) return;
   const lack = secondHostFix(facts, host, [service]);

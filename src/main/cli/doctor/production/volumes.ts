@@ -28,6 +28,7 @@ import { ofCaptures } from './captures.ts';
 import type { Facts } from './facts.ts';
 import type { Finding, Fix, Verdict } from './finding.ts';
 import { secondHostFix } from './services.ts';
+import { ANONYMOUS } from '../../../../shared/model/node-data.ts';
 
 type Volume = NamedVolume & {
   readonly record: VolumeRecord;
@@ -190,6 +191,8 @@ export function* ofVolumes(facts: Facts): Iterable<Finding> {
   for (const volume of facts.volumes) {
     const { name, record, nodeIds, usedBy } = volume;
     if (record === undefined || record.state === VolumeRecordState.NEW) continue;
+    // Its service has a finding, which advises a named volume.
+    if (ANONYMOUS.test(name) && volume.settings === undefined) continue;
     const [host = volume.hostname] = facts.hosts.of(nodeIds);
     const services = facts.services.filter(({ spec }) => usedBy.includes(spec.annotations.name));
     const stacks = new Set(

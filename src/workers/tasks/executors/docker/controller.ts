@@ -13,7 +13,7 @@ import {
   type PortStatus,
   TaskState,
 } from '../../../../shared/wire/gen/types.ts';
-import type { Cancellation } from '../../../../shared/host/tasks/cancellation.ts';
+import { Cancellation } from '../../../../shared/host/tasks/cancellation.ts';
 import { raiseContainerScore, taskOomScore } from '../../../../shared/host/oom-score.ts';
 import { whyOf } from '../../../../shared/kit/why.ts';
 import {
@@ -27,7 +27,12 @@ import {
 import type { LogOptions, LogRecord } from '../../../../shared/host/tasks/output.ts';
 import type { Controller } from '../executor.ts';
 import { ingressPorts } from '../../../../shared/host/tasks/ingress-ports.ts';
-import { removeContainer, requireSoleUser } from './anonymous-volumes.ts';
+import {
+  removeContainer,
+  requireSoleUser,
+  keepableAmong,
+  missedVolumes,
+} from './anonymous-volumes.ts';
 import { call, EngineError, ignoring } from '../../../../shared/host/docker/calls.ts';
 import { confirmingEnd } from './confirm-end.ts';
 import { jsonLogOf } from '../../../../shared/host/docker/logs.ts';
@@ -58,7 +63,9 @@ import {
   MOUNT_REPORT_LIMITS,
   type MountFacts,
   VOLUMES_LOST_LABEL,
+  DATA_FROM_LABEL,
 } from '../../../../shared/model/node-data.ts';
+import { WriteWatch } from './write-watch.ts';
 
 const UNHEALTHY = `${CAUSE_WORDS.unhealthyContainer} container`;
 const PAUSED = `${CAUSE_WORDS.paused}; run "docker unpause" on its node`;
@@ -86,6 +93,9 @@ export class DockerController implements Controller {
   #readiness: Readiness | undefined;
   #wasSeenRunning = false;
   #hasReportedMounts = false;
+  /** The container whose written volumes this one was to take over is gone. */
+  #lacksPredecessor = false;
+  #writes: Promise<WriteWatch | undefined> | undefined;
   #hasReportedLaunch = false;
   #hasReportedCheck = false;
   #changes: ChangeWatch | undefined;
@@ -179,6 +189,7 @@ export class DockerController implements Controller {
     if (
       createdId === undefined ||
       this.#creation.inherits ||
+      DATA_FROM_LABEL in this.#task.annotations.labels ||
       this.#spec.mounts.some(isSocketMount)
     ) {
       await this.#startExisting(cancellation);
@@ -228,8 +239,24 @@ export class DockerController implements Controller {
     throw new CancelledError();
   }
 
-  async #startExisting(cancellation: Cancellation): Promise<void> {
+  /** The task's container, created again if it has yet to start and lacks data of the previous task (ANON7). */
+  async #withWrittenVolumes(cancellation: Cancellation): Promise<Inspected> {
+    const { docker } = this.#parts;
     const found = await this.#existing(cancellation);
+    if (found.State.StartedAt !== NEVER) return found;
+    const own = keepableAmong(found.Mounts, this.#task, this.#spec);
+    const missed = await missedVolumes(docker, this.#task, own, cancellation);
+    this.#lacksPredecessor = missed === undefined;
+    if (missed === undefined || missed.length === 0) return found;
+    await removeContainer(docker, { ...found, Labels: found.Config.Labels });
+    this.#creation.writtenVolumes = [...this.#creation.writtenVolumes, ...missed];
+    // Not canceled: an update of the task would leave it without a container.
+    await this.#creation.run(this.#task, new Cancellation());
+    return this.#existing(cancellation);
+  }
+
+  async #startExisting(cancellation: Cancellation): Promise<void> {
+    const found = await this.#withWrittenVolumes(cancellation);
     this.#containerId = found.Id;
     if (found.State.StartedAt === NEVER) {
       await requireSoleUser(
@@ -350,6 +377,7 @@ export class DockerController implements Controller {
   }
 
   close(): void {
+    void this.#writes?.then((watch) => watch?.stop());
     this.#changes?.check();
     this.#changes?.stop();
     this.#health.stop();
@@ -514,7 +542,8 @@ export class DockerController implements Controller {
   }
 
   /** The task does not wait for this, because a file system may hang. */
-  async #reportMounts({ Mounts, Config }: Inspected): Promise<void> {
+  async #reportMounts(container: Inspected): Promise<void> {
+    const { Mounts, Config } = container;
     const { onMounts, log } = this.#parts;
     this.#hasReportedMounts = true;
     if (onMounts === undefined) return;
@@ -524,18 +553,28 @@ export class DockerController implements Controller {
       localTargets: [],
       portableTargets: [],
       anonymousTargets: [],
-      lostVolumes: VOLUMES_LOST_LABEL in Config.Labels,
+      lostVolumes: this.#lacksPredecessor || VOLUMES_LOST_LABEL in Config.Labels,
       keptFiles: this.#archives.keptFiles,
     };
     const report = (found: Partial<MountFacts>): void =>
       onMounts(this.#task.id, (facts = { ...facts, ...found }));
+    const volumes = keepableAmong(Mounts, this.#task, this.#spec)
+      .filter(({ Destination }) => Destination.length <= MOUNT_REPORT_LIMITS.pathLength)
+      .slice(0, MOUNT_REPORT_LIMITS.targets);
+    this.#writes = WriteWatch.open({
+      container,
+      volumes,
+      onWritten: (writtenVolumes) => report({ writtenVolumes }),
+      onError: warn,
+    });
     try {
       const kept = this.#creation.writableFiles(this.#task).slice(0, MOUNT_REPORT_LIMITS.targets);
       if (kept.length > 0)
         this.#changes = new ChangeWatch(kept, (changedFiles) => report({ changedFiles }), warn);
       this.#changes?.check();
       const found = await mountFactsOf(this.#spec, Mounts);
-      if (found !== undefined || facts.keptFiles.length > 0) report({ ...found });
+      const isWatched = (await this.#writes) !== undefined;
+      if (found !== undefined || facts.keptFiles.length > 0) report({ ...found, isWatched });
     } catch (error) {
       warn(error);
     }
@@ -551,9 +590,23 @@ export class DockerController implements Controller {
     });
   }
 
+  /** After a reboot, a task may end without this worker having seen its container run. */
+  async #reportLastWrites(): Promise<void> {
+    if (!this.#hasReportedMounts && hasComposeDefaults(this.#task.serviceAnnotations)) {
+      const found = await this.container.inspect();
+      const hasVolumes =
+        found !== undefined && keepableAmong(found.Mounts, this.#task, this.#spec).length > 0;
+      if (hasVolumes && found.State.StartedAt !== NEVER) void this.#reportMounts(found);
+    }
+    await (await this.#writes)?.finish();
+  }
+
   /** Precedes the report of the task's end, which a failure here must not prevent. Removing the task tries again (SENT6). */
   async #leaveVolumes(hasCompleted: boolean): Promise<void> {
     const { docker, log } = this.#parts;
+    await this.#reportLastWrites().catch((error: unknown) =>
+      log.warn({ taskId: this.#task.id, error: whyOf(error) }, "cannot examine a task's mounts"),
+    );
     try {
       await this.#archives.leave(docker, () => this.container.inspect(), hasCompleted);
     } catch (error) {

@@ -12,7 +12,8 @@ import { readHostDns } from '../../../../shared/host/dns.ts';
 import type { Cancellation } from '../../../../shared/host/tasks/cancellation.ts';
 import { FatalError } from '../../../../shared/host/tasks/errors.ts';
 import { filesOf, type TaskFile } from '../task-files.ts';
-import { withInheritedVolumes } from './anonymous-volumes.ts';
+import type { ContainerMount } from '../../../../shared/host/docker/written-volumes.ts';
+import { withInheritedVolumes, withVolumes } from './anonymous-volumes.ts';
 import { call, EngineError, ignoring } from '../../../../shared/host/docker/calls.ts';
 import { createContainer } from '../../../../shared/host/docker/client.ts';
 import { withDns } from './dns-settings.ts';
@@ -33,6 +34,8 @@ export class Creation {
   hasCreated = false;
   /** Whether the created container takes over anonymous volumes. */
   inherits = false;
+  /** The previous task's volumes with data, for a container that is created again with them. */
+  writtenVolumes: readonly ContainerMount[] = [];
   readonly #parts: DockerParts;
   readonly #spec: ContainerSpec;
   readonly #sources: PayloadSources;
@@ -53,7 +56,10 @@ export class Creation {
       withBridgeNames(task, this.#spec),
       this.#parts.askForSocket,
     );
-    const spec = await withInheritedVolumes(this.#parts.docker, task, own, cancellation);
+    const spec = withVolumes(
+      await withInheritedVolumes(this.#parts.docker, task, own, cancellation),
+      this.writtenVolumes,
+    );
     this.inherits = spec !== own;
     if (images.acceptsLocal(task, this.#spec)) {
       try {

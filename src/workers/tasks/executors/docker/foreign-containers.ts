@@ -7,13 +7,13 @@ import { COMPANION } from '../../../../shared/model/companion.ts';
 import { type DataUse, dataUses } from '../../../../shared/model/data.ts';
 import { REPORTED_CONTAINERS_MAX, sharesWrites } from '../../../../shared/stack/foreign-data.ts';
 import { TASK_ID_LABEL } from '../../../../shared/model/names.ts';
-import { MOUNT_REPORT_LIMITS } from '../../../../shared/model/node-data.ts';
+import { MOUNT_REPORT_LIMITS, ANONYMOUS } from '../../../../shared/model/node-data.ts';
 import { type InspectedVolume, localDataOf } from '../../../../shared/model/pool.ts';
 import { Task } from '../../../../shared/wire/gen/objects.ts';
 import { type Annotations, type Mount, MountType } from '../../../../shared/wire/gen/types.ts';
 import type { ForeignContainer, ForeignMount } from '../../../../shared/wire/gen/volumes.ts';
 import type { Init } from '../../../../shared/wire/runtime.ts';
-import { ANONYMOUS, type ContainerMount } from './anonymous-volumes.ts';
+import type { ContainerMount } from '../../../../shared/host/docker/written-volumes.ts';
 import { dataPathsOf } from './mount-facts.ts';
 
 const PROJECT_LABEL = 'com.docker.compose.project';

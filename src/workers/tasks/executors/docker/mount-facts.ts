@@ -5,7 +5,8 @@ import { boundDirectoryOf, isWithin } from '../../../../shared/model/data.ts';
 import { cleanPath } from '../../../../shared/model/docker-socket.ts';
 import { MOUNT_REPORT_LIMITS, type MountFacts } from '../../../../shared/model/node-data.ts';
 import type { ContainerSpec } from '../../../../shared/wire/gen/specs.ts';
-import { type ContainerMount, isAnonymous } from './anonymous-volumes.ts';
+import type { ContainerMount } from '../../../../shared/host/docker/written-volumes.ts';
+import { isAnonymous } from './anonymous-volumes.ts';
 
 /** Undefined if this process cannot see the source, as when its engine runs in a virtual machine. */
 export async function kindOfSource(

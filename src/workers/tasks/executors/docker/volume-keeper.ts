@@ -1,4 +1,4 @@
-/** Lists, watches and deletes the engine's named volumes for the node's reports and orders (VAPI9, VAPI11, FOR3). */
+/** Lists, watches and deletes the engine's named and kept anonymous volumes for the node's reports and orders (VAPI9, VAPI11, FOR3). */
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import {
@@ -23,10 +23,11 @@ import { Pool } from '../../../../shared/host/pool/pool.ts';
 import { configuredPool, removeVolume } from '../../../../shared/host/pool/volumes.ts';
 import { TASK_ID_LABEL } from '../../../../shared/model/names.ts';
 import { type LocalData, localDataOf, pooledDataPath } from '../../../../shared/model/pool.ts';
-import { ANONYMOUS } from './anonymous-volumes.ts';
 import { eventOf } from './events.ts';
 import { listForeignContainers, useOfVolume } from './foreign-containers.ts';
 import { previewArchive } from './sent/preview.ts';
+import { ANONYMOUS } from '../../../../shared/model/node-data.ts';
+import { isMarkedWritten } from '../../../../shared/host/docker/written-volumes.ts';
 
 const CALL_TIMEOUT_MS = 30_000;
 const MEASURE_EVERY_MS = 60_000;
@@ -108,7 +109,8 @@ export class VolumeKeeper {
     const listed: NodeVolume[] = [];
     const volumes = (await this.#volumes()).slice(0, REPORTED_VOLUMES_MAX + 1);
     for (const { name, isLocal, isPooled, key, stack, path, marker } of volumes) {
-      const isMeasured = withSizes && (marker !== undefined || (isLocal && stack !== ''));
+      const isMeasured =
+        withSizes && (marker !== undefined || ANONYMOUS.test(name) || (isLocal && stack !== ''));
       // A move or a failover creates an empty volume, and fills it a moment later.
       const isKnown = this.#sizes.has(name) && this.#sizes.get(name) !== 0;
       if (isMeasured && !isKnown) this.#sizes.set(name, await measure(path));
@@ -171,10 +173,11 @@ export class VolumeKeeper {
     const volumes: Volume[] = [];
     for (const found of listed.Volumes ?? []) {
       const { Name: name, Labels } = found;
-      if (ANONYMOUS.test(name) || DIRECTORY_LABEL in (Labels ?? {})) continue;
+      if (DIRECTORY_LABEL in (Labels ?? {})) continue;
       if (name.startsWith(UNPACKED_VOLUME_PREFIX)) continue;
       const data = localDataOf(found);
       const [isLocal, path] = [data !== undefined, data?.path ?? found.Mountpoint];
+      if (ANONYMOUS.test(name) && !(await isMarkedWritten(path))) continue;
       const stack = stackOf({ spec: { annotations: { labels: Labels ?? {} } } }) ?? '';
       volumes.push({
         name,

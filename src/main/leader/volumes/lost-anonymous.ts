@@ -1,0 +1,113 @@
+/** Lets a slot start without its anonymous volumes when their node does not come back (ANON9). */
+import { constraintTest } from '../../../shared/model/constraints.ts';
+import { type Claimant, claimantOfSlot } from '../../../shared/model/data.ts';
+import { isAvailable, isGivenUp, NODE_MESSAGE } from '../../../shared/model/node-status.ts';
+import { millisOf } from '../../../shared/model/time.ts';
+import { isSticky } from '../../../shared/model/volumes.ts';
+import type { AnonymousRecord } from '../../../shared/wire/gen/mounts.ts';
+import type { Node } from '../../../shared/wire/gen/objects.ts';
+import type { Controller, Leading } from '../../store/controller.ts';
+import type { View } from '../../store/view.ts';
+import { bindingsOf } from '../../volumes/bindings.ts';
+import { hostGroupOf } from '../../volumes/host-groups.ts';
+import { isSameMachine } from '../../volumes/machines.ts';
+import { homeNodesOf, isUp } from '../../volumes/moves/wishes.ts';
+import { leaveBehind } from '../../volumes/node-data/attach.ts';
+import { tiesOf } from '../../volumes/node-data/binds.ts';
+import {
+  anonymousRecords,
+  isExpendable,
+  volumeRecordOf,
+} from '../../volumes/node-data/kept-volumes.ts';
+import { isDrained, isWanted } from '../services/core/tasks.ts';
+
+/** A host that was shut down cleanly is probably rebooting. */
+const REBOOT_MS = 5 * 60_000;
+/** Enough for a virtual machine to come back from a crash. */
+const SILENCE_MS = 60_000;
+/** While a node is down, many kinds of change can let a slot leave it. */
+const POLL_MS = 1000;
+
+/** Until when tasks wait for the anonymous volumes of a node that is down. */
+export const awaitedUntilMs = ({ meta, status }: Node): number =>
+  millisOf(meta.updatedAt) +
+  (status.message === NODE_MESSAGE.hostShutdown ? REBOOT_MS : SILENCE_MS);
+
+/** The nodes of the data that a task does not start without. Undefined for a volume that was reset. */
+function essentialHomesOf(view: View, task: Claimant): readonly (string | undefined)[] {
+  const volumes = bindingsOf(view, task)
+    .flatMap(({ record }) => record?.value ?? [])
+    .filter((record) => isSticky(record.mode) && !isExpendable(view, record));
+  return [...volumes, ...tiesOf(view, task)].map(({ home }) => home?.nodeId);
+}
+
+function verdictOn(
+  view: View,
+  kept: AnonymousRecord,
+  nowMs: number,
+): 'keep' | 'wait' | 'leave' | 'forget' {
+  const service = view.services.get(kept.serviceId);
+  if (service === undefined) return 'forget';
+  // The entry of a removed volume stays, so that a repeated report does not record that volume again.
+  const record = volumeRecordOf(view, kept);
+  if (kept.isDetached || record?.home === undefined) return 'keep';
+  const { nodeId } = record.home;
+  const nodes = homeNodesOf(view, record);
+  if (nodes.some(isUp)) return 'keep';
+  const isNeeded = view.tasks.bySlot(service.id, kept.slot).some(isWanted);
+  if (!isNeeded || !isExpendable(view, record) || record.staysDuringDrain) return 'wait';
+  const group = hostGroupOf(view, service).map((member) => claimantOfSlot(member, 1));
+  const homes = [claimantOfSlot(service, kept.slot), ...group].flatMap((task) =>
+    essentialHomesOf(view, task),
+  );
+  // The task goes where its other data is, as after a failover.
+  if (homes.length > 0)
+    return homes.some((id = '') => isSameMachine(view, nodeId, id)) ? 'wait' : 'leave';
+  const matches = constraintTest(service.spec.task.placement?.constraints ?? []);
+  const isOver = nodes.every(
+    (node) => isDrained(node) || (isGivenUp(node) && nowMs >= awaitedUntilMs(node)),
+  );
+  return isOver && [...view.nodes.all()].some((node) => isAvailable(node) && matches(node))
+    ? 'leave'
+    : 'wait';
+}
+
+export function lostAnonymousVolumes({ store, env, log }: Leading): Controller {
+  const ids = new Set<string>();
+  return {
+    name: 'anonymous volumes',
+    ignoresTasks: true,
+    onChanges(changes, enqueue) {
+      let concernsAll = false;
+      for (const change of changes) {
+        const { id } = anonymousRecords.of(change) ?? {};
+        if (id !== undefined) {
+          ids.add(id);
+          enqueue(id);
+        }
+        const isRemoval = change.action === 'remove';
+        if (change.kind === 'node') concernsAll ||= isRemoval || !isUp(change.object);
+        else if (change.kind === 'service') concernsAll ||= isRemoval;
+      }
+      if (concernsAll) for (const id of ids) enqueue(id);
+    },
+    *reconcile(id) {
+      const kept = store.head((view) => anonymousRecords.get(view, id));
+      if (kept === undefined) {
+        ids.delete(id);
+        return undefined;
+      }
+      const verdict = store.head((view) => verdictOn(view, kept.value, env.nowMs()));
+      if (verdict === 'forget') yield (tx) => anonymousRecords.remove(tx, id);
+      if (verdict === 'leave') {
+        const { serviceId, volume } = kept.value;
+        log.warn(
+          { serviceId, volume },
+          'starting a task without its anonymous volume, whose node is lost',
+        );
+        yield (tx) => leaveBehind(tx, kept, env.nowMs());
+      }
+      return verdict === 'wait' ? env.nowMs() + POLL_MS : undefined;
+    },
+  };
+}

@@ -1,0 +1,176 @@
+/** The anonymous volumes of a Compose service on two real engines. Each test continues from the one before. */
+import assert from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { after, before, describe, test } from 'node:test';
+import type { Daemon } from '../support/daemon.ts';
+import { type DockerEngine, whyNoEngine } from '../support/dockerd.ts';
+import { Lab } from '../support/lab.ts';
+import { until } from '../support/until.ts';
+
+const LIMIT_MS = 180_000;
+
+/** Like Redis, it writes to /dump only when it stops. */
+const PROGRAM = 'trap "test -e /save && echo saved >/dump/file; exit" TERM; sleep 9999 & wait';
+
+type Host = { readonly name: string; readonly engine: DockerEngine; readonly daemon: Daemon };
+
+let lab: Lab;
+let hosts: readonly Host[];
+
+async function skein(...args: readonly string[]): Promise<string> {
+  const { code, stdout, stderr } = await lab.skein(...args);
+  assert.equal(code, 0, `skein ${args.join(' ')}: ${stdout}${stderr}`);
+  return stdout + stderr;
+}
+
+async function buildImage(engine: DockerEngine, version: number): Promise<void> {
+  const fill = `for dir in /static /app/node_modules; do mkdir -p $dir; echo ${version} >$dir/file; done`;
+  await engine.docker('run', `--name=v${version}`, '--network=none', 'busybox', 'sh', '-c', fill);
+  await engine.docker(
+    'commit',
+    '--change=VOLUME /data /dump /static',
+    `v${version}`,
+    `images.invalid/blog:${version}`,
+  );
+}
+
+/** The worker takes each SIGTERM for a shutdown of its host. */
+async function startHost(name: string): Promise<Host> {
+  const { engine, namespace } = await lab.startEngine(`engine-${name}`);
+  const bin = lab.folder(`bin-${name}`);
+  writeFileSync(join(bin, 'systemctl'), '#!/bin/sh\necho stopping\n', { mode: 0o755 });
+  const boot = `mount -t tmpfs none /run && mkdir -p /run/systemd/system && PATH=${bin}:$PATH exec "$@"`;
+  const prefix = [...namespace.prefix, 'unshare', '--mount', 'sh', '-c', boot, 'sh'];
+  const daemon = await lab.startWorkerIn(
+    prefix,
+    name,
+    '--executor=docker',
+    `--engine-addr=unix://${engine.socketPath}`,
+  );
+  for (const version of [1, 2]) await buildImage(engine, version);
+  await lab.swarm.readyNode(name, LIMIT_MS);
+  return { name, engine, daemon };
+}
+
+function deploy(version: number): Promise<string> {
+  const blog = {
+    image: `images.invalid/blog:${version}`,
+    pull_policy: 'never',
+    command: ['sh', '-c', PROGRAM],
+    restart: 'always',
+    volumes: ['/declared', '/app/node_modules'],
+    deploy: { placement: { constraints: ['node.role==worker'] } },
+  };
+  const path = join(lab.folder('site'), 'compose.yaml');
+  writeFileSync(path, JSON.stringify({ services: { blog } }));
+  return skein('stack', 'deploy', '-c', path, 'site');
+}
+
+const running = (among = hosts): Promise<{ host: Host; id: string }> =>
+  until('the service runs', LIMIT_MS, async () => {
+    for (const host of among) {
+      const id = (await host.engine.docker('ps', '-q', '--filter=name=site_blog')).trim();
+      if (id !== '') return { host, id };
+    }
+    return false;
+  });
+
+async function inside(script: string, among = hosts): Promise<string> {
+  const { host, id } = await running(among);
+  return (await host.engine.inside(id, 'sh', '-c', script)).trim();
+}
+
+const problems = async (): Promise<string> => (await lab.skein('problems')).stdout;
+
+const others = (host: Host): readonly Host[] => hosts.filter((each) => each !== host);
+
+async function assertData(among = hosts): Promise<void> {
+  assert.equal(
+    await inside('cat /data/file /declared/file /dump/file', among),
+    'photo\nrow\nsaved',
+  );
+}
+
+async function powerOn({ name, engine, daemon }: Host): Promise<void> {
+  await engine.restart();
+  daemon.start();
+  await lab.swarm.readyNode(name, LIMIT_MS);
+}
+
+describe('anonymous volumes', { skip: whyNoEngine() ?? false }, () => {
+  before(async () => {
+    lab = new Lab();
+    await lab.startManager();
+    hosts = await Promise.all(['a', 'b'].map(startHost));
+    await deploy(1);
+  });
+  after(() => lab[Symbol.dispose]());
+
+  test('[ANON6] [ANON7] an update keeps what was written, and the rest follows the image', async () => {
+    await inside(
+      'echo photo >/data/file; echo row >/declared/file; touch /save /app/node_modules/cache',
+    );
+    assert.doesNotMatch(await deploy(2), /keeps \/(data|declared|dump|static)/);
+    await assertData();
+    assert.equal(await inside('cat /static/file /app/node_modules/file'), '2\n2');
+  });
+
+  test('[ANON6] a rollback keeps the data', async () => {
+    await skein('stack', 'rollback', 'site');
+    await assertData();
+    assert.equal(await inside('cat /static/file'), '1');
+  });
+
+  test('[ANON6] the data outlives all containers of a stopped service', async () => {
+    const { engine } = (await running()).host;
+    await skein('service', 'stop', 'site_blog');
+    await until(
+      'the containers are gone',
+      LIMIT_MS,
+      async () => (await engine.docker('ps', '-aq', '--filter=name=site_blog')).trim() === '',
+    );
+    await skein('service', 'start', 'site_blog');
+    await assertData();
+  });
+
+  test('[ANON9] the task waits for a reboot', async () => {
+    const { host } = await running();
+    await host.daemon.stop();
+    await host.engine.stop();
+    await until('the task waits', LIMIT_MS, async () =>
+      /waiting for volume.*host was shut down/.test(
+        await skein('service', 'ps', '--no-trunc', 'site_blog'),
+      ),
+    );
+    await powerOn(host);
+    await assertData([host]);
+  });
+
+  test('[ANON6] a drain moves the data', async () => {
+    const { host } = await running();
+    await skein('node', 'drain', host.name);
+    await assertData(others(host));
+    await skein('node', 'update', '--availability=active', host.name);
+  });
+
+  test('[ANON9] [ANON10] without its host the task starts empty, and the command of the problem returns to the data', async () => {
+    const { host } = await running();
+    await host.daemon.kill();
+    await host.engine.stop();
+    assert.equal(await inside('ls /data; echo later >/data/file', others(host)), '');
+    await powerOn(host);
+    const [command] = await until(
+      'the problem is listed',
+      LIMIT_MS,
+      async () => /volume adopt \w+ \w+/.exec(await problems()) ?? false,
+    );
+    await skein(...command.split(' '), '--yes');
+    await assertData([host]);
+    await until(
+      'the problem has ended',
+      LIMIT_MS,
+      async () => !(await problems()).includes('volume adopt'),
+    );
+  });
+});
