@@ -8,6 +8,7 @@ import { warningText } from '../src/shared/client/consequences/check.ts';
 import { deployStack } from '../src/shared/client/deploy/testing/deploy.ts';
 import type { Action } from '../src/shared/console/protocol.ts';
 import { serviceJson } from '../src/shared/docker-api/to-docker.ts';
+import type { ServiceMountsRecord } from '../src/shared/wire/gen/mounts.ts';
 import { Service } from '../src/shared/wire/gen/objects.ts';
 import { VolumeMode } from '../src/shared/wire/gen/volume_records.ts';
 import { act, checkAction } from '../src/workers/http/console/actions.ts';
@@ -19,6 +20,8 @@ import {
   withOlderLeader,
 } from './support/data-lab.ts';
 import { type DockerApi, serveDockerApi } from './support/docker-api.ts';
+import { updateMountsRecord } from '../src/main/volumes/node-data/stored.ts';
+import { realEnv } from '../src/main/env.ts';
 
 /** A mount at /data, as a Compose file and `--mount` write it. */
 type Mount = { readonly entry: string; readonly volumes: object; readonly flag: string };
@@ -69,6 +72,8 @@ type Change = {
   readonly outcomes: string;
   /** Matches every warning and refusal. */
   readonly says?: RegExp;
+  /** The outcomes where the change creates a service with Compose's defaults, if they differ. */
+  readonly composeOutcomes?: string;
   /** These clients warn where the others refuse. */
   readonly lenient?: readonly Client[];
   readonly file?: (cell: Cell) => object;
@@ -148,7 +153,13 @@ const SAFE = { outcomes: 'safe safe safe safe safe' };
 const START_FIRST = { deploy: { update_config: { order: 'start-first' } } };
 
 const CHANGES: Readonly<Record<string, Change>> = {
-  'a new service': { ...create('db'), ...DISCARDS, earlier: () => [], says: /not backed up/ },
+  'a new service': {
+    ...create('db'),
+    ...DISCARDS,
+    earlier: () => [],
+    says: /not backed up/,
+    composeOutcomes: SAFE.outcomes,
+  },
   'a new variable': { ...edit({ environment: ['A=1'] }, '--env-add', 'A=1'), ...DISCARDS },
   'start-first': {
     ...edit(START_FIRST, '--update-order', 'start-first'),
@@ -185,6 +196,7 @@ const CHANGES: Readonly<Record<string, Change>> = {
   'a rename that keeps the old service': {
     ...create('pg'),
     outcomes: 'refused refused refused warned refused',
+    composeOutcomes: 'refused refused refused safe refused',
     lenient: ['command', 'docker'],
     says: /together with service s_db|not backed up/,
   },
@@ -332,17 +344,22 @@ const DRIVERS: Readonly<Record<Client, Driver>> = {
       : throughDocker(change, cell).then((texts) => texts.forEach(warn)),
 };
 
+/** @param reported by default, the node cannot keep anonymous volumes */
 async function prepare(
   api: DockerApi,
   change: Change,
   mount: (name: string) => Mount,
+  reported: Partial<ServiceMountsRecord> = { unwatchedNodeIds: ['node1'] },
 ): Promise<Cell> {
   const [old, other] = [mount('old'), mount('new')];
   await emptyCluster();
   let id = '';
   for (const more of change.earlier?.(old) ?? [{}])
     id = (await deployStack(api.cluster, stackOfFile(fileOf(old, more)))).services[0]?.id ?? '';
-  if (id !== '') await runOn(service, change.nodeIds ?? ['node1'], change.mode);
+  if (id !== '') {
+    await runOn(service, change.nodeIds ?? ['node1'], change.mode);
+    await socket.store.update((tx) => updateMountsRecord(tx, id, reported, realEnv.newId));
+  }
   return { api, old, other, id };
 }
 
@@ -368,6 +385,29 @@ async function outcomeOf(client: Client, change: Change, cell: Cell): Promise<st
 describe('each mount through each client', () => {
   useCluster();
 
+  test('[ANON6] only a few changes warn about an anonymous volume that is kept', async () => {
+    await using api = await serveDockerApi(socket.path);
+    const says = /stays on (its node|their nodes)|at the same time/;
+    const warned: string[] = [];
+    for (const [title, change] of Object.entries(CHANGES)) {
+      const cell = await prepare(api, change, MOUNTS['anonymous'] ?? assert.fail(), {
+        writtenTargets: ['/data'],
+      });
+      const outcome = await outcomeOf('library', { ...change, says }, cell);
+      if (outcome === 'warned') warned.push(title);
+      else assert.equal(outcome, 'safe', title);
+    }
+    assert.deepEqual(warned, [
+      'an update after start-first',
+      'another source',
+      'a removed mount',
+      'a restart with start-first',
+      'scaling down on shared data',
+      'scaling down on split data',
+      'a removal',
+    ]);
+  });
+
   for (const [title, change] of Object.entries(CHANGES)) {
     test(`[CHG1] ${title}`, async () => {
       await using api = await serveDockerApi(socket.path);
@@ -375,9 +415,11 @@ describe('each mount through each client', () => {
         const outcomes: string[] = [];
         for (const mount of Object.values(MOUNTS))
           outcomes.push(await outcomeOf(client, change, await prepare(api, change, mount)));
+        const isCompose = client !== 'command' && client !== 'docker';
+        const strict = (isCompose ? change.composeOutcomes : undefined) ?? change.outcomes;
         const expected = change.lenient?.includes(client)
-          ? change.outcomes.replaceAll('refused', 'warned')
-          : change.outcomes;
+          ? strict.replaceAll('refused', 'warned')
+          : strict;
         assert.deepEqual({ [client]: outcomes }, { [client]: expected.split(' ') });
       }
     });

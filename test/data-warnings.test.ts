@@ -304,7 +304,7 @@ describe('the check of a change', () => {
 
   test('[CHG5] a token gets the results of its own stack, and an operator checks no spec', async () => {
     const file = {
-      services: { db: db(['/data', '/srv/d:/d', 'v:/v']) },
+      services: { db: db(['/app/node_modules', '/srv/d:/d', 'v:/v']) },
       volumes: { v: { external: true } },
     };
     await deployFile(file, 'other');

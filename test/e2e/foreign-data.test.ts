@@ -326,7 +326,13 @@ describe(
       async () => {
         await deploy('anon', {
           mounts: ['/data'],
-          keys: { deploy: { ...ON_A.deploy, restart_policy: { condition: 'none' } } },
+          keys: {
+            deploy: {
+              ...ON_A.deploy,
+              restart_policy: { condition: 'none' },
+              labels: { 'com.skein.defaults': 'swarm' },
+            },
+          },
         });
         const first = await runs('anon');
         await engine.docker(
