@@ -14,7 +14,7 @@ import type { TaskRow, View } from '../../store/view.ts';
 import { policyModeOf, settingsOf, volumeRecords } from '../stored.ts';
 import { mountsRecordOf, writtenTargetsOf } from './stored.ts';
 
-export type ServiceSlot = Pick<AnonymousRecord, 'serviceId' | 'slot'>;
+type ServiceSlot = Pick<AnonymousRecord, 'serviceId' | 'slot'>;
 
 const keyOf = ({ serviceId, slot }: ServiceSlot): string => `${serviceId}.${slot}`;
 
