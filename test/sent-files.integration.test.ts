@@ -61,6 +61,35 @@ test('[REM17] a file that leaves Git to be ignored stays, and a tracked one besi
   assert.deepEqual(volume.files(), { users: '1', readme: '2', row: 'real' });
 });
 
+test('[REM17] a changed build that a cache holds back gets a warning, and changed data does not', async (t) => {
+  const { laptop, volume } = await openSentLab(t);
+  laptop.write({ '../.gitignore': 'data\nbuild\n', 'data/orders': '1', 'build/page': '1' });
+  laptop.commit();
+  await laptop.deploy();
+  volume.write({ 'data/orders': 'real', 'build/cache/a': '1' });
+  laptop.write({ 'data/orders': 'test', source: '1' });
+  assert.doesNotMatch((await laptop.deploy()).text, /Warning/);
+  laptop.write({ 'build/page': '2' });
+  assert.match(
+    (await laptop.deploy()).text,
+    /Warning: .* your changes to \.\/app\/build\/page, because/,
+  );
+});
+
+test('[CHG15] a rollback that cannot undo an ignored file is dangerous', async (t) => {
+  const { laptop, clone, volume, rollback } = await openSentLab(t);
+  laptop.write({ '../.gitignore': '.env\n', '.env': '1', page: '1' });
+  laptop.commit();
+  await laptop.deploy();
+  laptop.write({ '.env': '2' });
+  await laptop.deploy();
+  assert.deepEqual([(await rollback()).dangers, volume.files()['.env']], [[], '1']);
+  laptop.write({ page: '2' });
+  laptop.commit();
+  for (const from of [clone(), laptop]) await from.deploy();
+  assert.match((await rollback()).dangers.join(), /does not undo changes to \.\/app\/\.env:/);
+});
+
 test('[CHG15] without Git, a deletion is dangerous once containers write to the directory', async (t) => {
   const { laptop, volume } = await openSentLab(t);
   laptop.write({ a: '1', b: '1', c: '1' });

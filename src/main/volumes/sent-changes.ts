@@ -1,13 +1,23 @@
 /** The leader's part in the plan of a sent directory: what is deployed, and what an archive would change (SENT9). */
-import type { Finding } from '../../shared/client/consequences/facts.ts';
-import { sentFileDangers, sentFileDetails } from '../../shared/client/consequences/sent-files.ts';
+import { type Finding, warning } from '../../shared/client/consequences/facts.ts';
+import {
+  pathsIn,
+  pathsText,
+  sentFileDangers,
+  sentFileDetails,
+} from '../../shared/client/consequences/sent-files.ts';
 import { SENT_LABEL } from '../../shared/client/deploy/versions.ts';
-import { EMPTY_DIRECTORY, packArchive, readOutline } from '../../shared/host/file-archive.ts';
+import {
+  EMPTY_DIRECTORY,
+  packArchive,
+  readOutline,
+  unpackArchive,
+} from '../../shared/host/file-archive.ts';
 import { whyOf } from '../../shared/kit/why.ts';
 import { hasMountAbility } from '../../shared/model/mount-labels.ts';
 import { hasRuntime } from '../../shared/model/node-fit.ts';
 import { ARCHIVE_LIMITS, archivesOf } from '../../shared/model/sent-archives.ts';
-import { changedDirectories } from '../../shared/model/sent-directories.ts';
+import { changedDirectories, sentDirectoriesOf } from '../../shared/model/sent-directories.ts';
 import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import { ofStack, stackOf } from '../../shared/stack/labels.ts';
 import {
@@ -38,6 +48,16 @@ const rollbacksIn = (view: View, { specs, actions, deploy }: PlannedChange): Tra
     return verb === 'rollback' && previousSpec ? { before: spec, after: previousSpec } : [];
   }),
 ];
+
+/** The ignored paths of one outline of which the other has no file. */
+function ignoredPathsOnlyIn(outline: Uint8Array, other: Uint8Array): ReadonlySet<string> {
+  const known = new Set(unpackArchive(other).map(({ path }) => path));
+  const files = unpackArchive(outline).filter(({ kind }) => kind !== 'directory');
+  const shared = new Set(
+    files.flatMap(({ path, ignoredAs }) => (known.has(path) ? ignoredAs : [])),
+  );
+  return new Set(files.flatMap(({ ignoredAs }) => ignoredAs ?? [])).difference(shared);
+}
 
 export class SentArchives {
   readonly #store: Pick<Store, 'view'>;
@@ -94,33 +114,52 @@ export class SentArchives {
   async rollbackFindings(change: PlannedChange): Promise<Finding[]> {
     const findings = new Map<string, readonly Finding[]>();
     for (const { before, after } of this.#store.view((view) => rollbacksIn(view, change))) {
-      const [service, stack = ''] = [after.annotations.name, stackOf({ spec: after })];
+      const stack = stackOf({ spec: after }) ?? '';
       if (change.stack !== '' && stack !== change.stack) continue;
-      for (const { source: volume, parts } of changedDirectories(before, after)) {
-        if (findings.has(volume) || !volume.startsWith(`${stack}_dir-`)) continue;
-        const archive =
-          parts.length > 0
-            ? await this.#read(stack, parts)
-            : { source: `volume ${volume}`, outline: packArchive([EMPTY_DIRECTORY]) };
-        if (archive === undefined) continue;
-        const preview = await this.preview({ volume, outline: archive.outline, ignoredPaths: [] });
-        const note = {
-          code: 'bind-source',
-          severity: 'note',
-          service,
-          data: volume,
-          dangerous: false,
-        } as const;
-        findings.set(volume, [
-          ...sentFileDangers({ service, volume, name: archive.source }, preview),
-          ...sentFileDetails(preview.changes).map((text) => ({
-            ...note,
-            text: `in ${archive.source}, the rollback will ${text}`,
-          })),
-        ]);
+      for (const { source: volume } of changedDirectories(before, after)) {
+        if (!findings.has(volume) && volume.startsWith(`${stack}_dir-`))
+          findings.set(volume, await this.#rollbackOf(stack, volume, { before, after }));
       }
     }
     return [...findings.values()].flat();
+  }
+
+  async #rollbackOf(
+    stack: string,
+    volume: string,
+    { before, after }: Transition,
+  ): Promise<Finding[]> {
+    const archiveIn = (spec: ServiceSpec) =>
+      this.#read(
+        stack,
+        sentDirectoriesOf(spec).find(({ source }) => source === volume)?.parts ?? [],
+      );
+    const [current, restored] = [before && (await archiveIn(before)), await archiveIn(after)];
+    const [service, name] = [after.annotations.name, (restored ?? current)?.source];
+    if (name === undefined) return [];
+    const outline = restored?.outline ?? packArchive([EMPTY_DIRECTORY]);
+    const lacking = current ? ignoredPathsOnlyIn(current.outline, outline) : new Set<string>();
+    const preview = await this.preview({ volume, outline, ignoredPaths: [...lacking] });
+    const staying = [...lacking.difference(new Set(pathsIn(preview.changes, 'heldBack')))];
+    const findings = [...sentFileDangers({ service, volume, name }, preview)];
+    if (staying.length > 0) {
+      const text =
+        `the rollback does not undo changes to ${pathsText(staying.map((path) => (path === '' ? name : `${name}/${path}`)))}: Git ignores that, ` +
+        'and the earlier release was deployed without it. To undo them, deploy from a machine that has the earlier files';
+      findings.push(warning('replaced', service, volume, text));
+    }
+    for (const detail of sentFileDetails(preview.changes)) {
+      const text = `in ${name}, the rollback will ${detail}`;
+      findings.push({
+        code: 'bind-source',
+        severity: 'note',
+        service,
+        data: volume,
+        text,
+        dangerous: false,
+      });
+    }
+    return findings;
   }
 
   /** Undefined unless the parts are secrets of this stack. */

@@ -13,6 +13,7 @@ import {
   outlineOf,
   parentOf,
 } from '../../../shared/host/file-archive.ts';
+import type { SentChanges } from '../../../shared/wire/gen/consequences.ts';
 import type { BindSource } from './bind-sources.ts';
 import { GitIgnores } from './git-ignores.ts';
 import { needsAnyUser } from './local-access.ts';
@@ -69,6 +70,29 @@ const hasContent = (entries: readonly ArchiveEntry[], withDirectories: boolean):
     .slice(1)
     .some(({ path, kind }) => (kind === 'directory' ? withDirectories : !isPlaceholder(path)));
 
+const listed = (tree: LocalTree, paths: Iterable<string>): string =>
+  pathsText(Array.from(paths, (path) => tree.shown(path)).toSorted());
+
+function* omissionsOf(tree: LocalTree, held: ReadonlySet<string>): Iterable<string> {
+  const { localData } = tree;
+  if (held.size > 0)
+    yield `hold back what Git ignores, because containers have written there: ${listed(tree, held)}`;
+  for (const [why, paths] of Map.groupBy(localData.keys(), (path) => localData.get(path)))
+    yield `skip ${listed(tree, paths)}: it ${why}; to take it along, load a dump with "skein exec"`;
+}
+
+/** A file that changes only on this machine is no data of production, so the services may run an old build. */
+function staleWarnings(tree: LocalTree, changes: readonly SentChanges[]): readonly string[] {
+  const stale = [...new Map(changes.flatMap(({ intact }) => Object.entries(intact)))]
+    .filter(([path, digest]) => tree.differsAt(path, digest))
+    .map(([path]) => tree.shown(path));
+  if (stale.length === 0) return [];
+  return [
+    `the services do not get your changes to ${pathsText(stale)}, because containers have written to that ignored directory. ` +
+      'If it is a build, mount it by itself with ":ro", and a volume at the path in it that they write to',
+  ];
+}
+
 /** @param mayWait whether an ignored path can be left out if it cannot be sent */
 async function planContent(
   source: BindSource,
@@ -76,8 +100,6 @@ async function planContent(
   mayWait: (ignoredPath: string) => boolean,
 ): Promise<Content> {
   const tree = archives.volumeTree(source, git);
-  const listed = (paths: Iterable<string>): string =>
-    pathsText(Array.from(paths, (path) => tree.shown(path)).toSorted());
   const deployed = stored.archives.of(source).flatMap(({ outline }) => outline);
   if (kind === 'missing') tree.addEmpty();
   else await tree.addSource();
@@ -99,8 +121,9 @@ async function planContent(
   const { entries } = tree;
   const warnings = Array.from(
     waiting,
-    ([cause, paths]) => `the ignored files of ${listed(paths)} are not sent: ${cause}`,
+    ([cause, paths]) => `the ignored files of ${listed(tree, paths)} are not sent: ${cause}`,
   );
+  warnings.push(...staleWarnings(tree, found?.changes ?? []));
   const spared = await sparedPaths(tree, git, deployed, pathsIn(found?.changes ?? [], 'deleted'));
   const isSent = stored.hasArchive(source) || hasContent(entries, stored.isWhole(source));
   const archive = isSent ? archives.archiveOf(tree, spared) : undefined;
@@ -108,14 +131,7 @@ async function planContent(
   for (const path of pathsIn(preview?.changes ?? [], 'heldBack'))
     if (tree.ignored.has(path)) held.add(path);
   const omissions = [
-    ...(held.size > 0
-      ? [`hold back what Git ignores, because containers have written there: ${listed(held)}`]
-      : []),
-    ...Array.from(
-      Map.groupBy(tree.localData.keys(), (path) => tree.localData.get(path)),
-      ([why, paths]) =>
-        `skip ${listed(paths)}: it ${why}; to take it along, load a dump with "skein exec"`,
-    ),
+    ...omissionsOf(tree, held),
     ...(!isSent && hasContent(entries, true)
       ? ['its empty directories are sent with its first file']
       : []),
@@ -125,7 +141,7 @@ async function planContent(
   const details = [
     `${sendText(archive)}; what services write there is not copied back`,
     ...(sent.size > 0
-      ? [`send what Git ignores, until a container writes there: ${listed(sent)}`]
+      ? [`send what Git ignores, until a container writes there: ${listed(tree, sent)}`]
       : []),
     ...sentFileDetails(preview.changes),
     ...(needsAnyUser(source) && deployed.length === 0 && hasContent(entries, false)

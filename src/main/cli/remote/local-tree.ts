@@ -3,7 +3,9 @@ import * as fs from 'node:fs';
 import { join, posix } from 'node:path';
 import {
   type ArchiveEntry,
+  dataDigestOf,
   EMPTY_DIRECTORY,
+  isEntryPath,
   modeBitsOf,
   parentOf,
 } from '../../../shared/host/file-archive.ts';
@@ -96,6 +98,19 @@ export class LocalTree {
       for (const path of this.ignored.get(ignoredPath) ?? []) this.addAll(path, ignoredPath);
     } catch (error) {
       [this.#used, this.#entries.length] = [used, length];
+      throw error;
+    }
+  }
+
+  /** Whether this machine has a readable file with another digest at the path. */
+  differsAt(path: string, digest: string): boolean {
+    const at = join(this.source.path, path);
+    try {
+      const stats = fs.lstatSync(at);
+      if (!isEntryPath(path) || !stats.isFile() || stats.size > ARCHIVE_LIMITS.bytes) return false;
+      return dataDigestOf(fs.readFileSync(at)).toString('hex') !== digest;
+    } catch (error) {
+      if (['ENOENT', 'ENOTDIR', 'EACCES'].includes(String(codeOf(error)))) return false;
       throw error;
     }
   }

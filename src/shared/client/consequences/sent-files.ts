@@ -6,7 +6,7 @@ import { type Finding, warning } from './facts.ts';
 
 const PATHS_SHOWN = 8;
 
-type PathList = Exclude<keyof SentChanges, 'hasWrites'>;
+type PathList = Exclude<keyof SentChanges, 'hasWrites' | 'intact'>;
 
 /** The paths in this list of any node. */
 export const pathsIn = (changes: readonly Partial<SentChanges>[], list: PathList): string[] =>

@@ -2,7 +2,9 @@
 import {
   decodeWith,
   EMPTY_BYTES,
+  ENTRY,
   encodeWith,
+  setEntry,
   type Init,
   type Codec,
   type Reader,
@@ -710,9 +712,10 @@ export type SentChanges = {
   readonly restored: readonly string[];
   readonly heldBack: readonly string[];
   readonly hasWrites: boolean;
+  readonly intact: Readonly<Record<string, string>>;
 };
 
-const KNOWN_SentChanges: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6]);
+const KNOWN_SentChanges: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7]);
 export const SentChanges: Codec<SentChanges> = {
   name: 'skein.v1.SentChanges',
   create(init: Init<SentChanges> = {}): SentChanges {
@@ -723,11 +726,21 @@ export const SentChanges: Codec<SentChanges> = {
       restored: [...(init.restored ?? [])],
       heldBack: [...(init.heldBack ?? [])],
       hasWrites: init.hasWrites ?? false,
+      intact: { ...init.intact },
     };
   },
   encode: (message) => encodeWith(SentChanges.write, message),
   decode: (bytes) => decodeWith('skein.v1.SentChanges', SentChanges.read, bytes),
   write(w: Writer, m: SentChanges): void {
+    for (const [k, v] of Object.entries(m.intact)) {
+      const entry = w.length;
+      w.string(v);
+      w.varint(18);
+      w.string(k);
+      w.varint(10);
+      w.close(entry);
+      w.varint(58);
+    }
     if (m.hasWrites !== false) {
       w.bool(m.hasWrites);
       w.varint(48);
@@ -754,12 +767,14 @@ export const SentChanges: Codec<SentChanges> = {
     }
   },
   read(r: Reader, end: number): SentChanges {
+    let inner = 0;
     const _replaced: string[] = [];
     const _deleted: string[] = [];
     const _conflicts: string[] = [];
     const _restored: string[] = [];
     const _heldBack: string[] = [];
     let _hasWrites: boolean = false;
+    const _intact: Record<string, string> = {};
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -781,6 +796,20 @@ export const SentChanges: Codec<SentChanges> = {
         case 48:
           _hasWrites = r.bool();
           break;
+        case 58: {
+          inner = r.nested(end);
+          let k = '';
+          let v: string = '';
+          while (r.position < inner) {
+            const t = r.tag();
+            if (t === 10) k = r.string();
+            else if (t === 18) v = r.string();
+            else r.skip(t, ENTRY);
+          }
+          r.leave(inner);
+          setEntry(_intact, k, v);
+          break;
+        }
         default:
           r.skip(tag, KNOWN_SentChanges);
       }
@@ -792,6 +821,7 @@ export const SentChanges: Codec<SentChanges> = {
       restored: _restored,
       heldBack: _heldBack,
       hasWrites: _hasWrites,
+      intact: _intact,
     };
   },
 };

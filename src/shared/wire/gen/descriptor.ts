@@ -1959,6 +1959,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['restored', 'restored', 4, 'string', 'repeated'],
     ['held_back', 'heldBack', 5, 'string', 'repeated'],
     ['has_writes', 'hasWrites', 6, 'bool', 'optional'],
+    ['intact', 'intact', 7, 'map<string,string>', 'map'],
   ],
   'skein.v1.SentPreview': [
     ['changes', 'changes', 1, 'skein.v1.SentChanges', 'repeated'],

@@ -2,7 +2,12 @@
 import type { Stats } from 'node:fs';
 import * as fs from 'node:fs/promises';
 import { posix } from 'node:path';
-import { dataDigestOf, type Outline, parentOf } from '../../../../../shared/host/file-archive.ts';
+import {
+  dataDigestOf,
+  isBelowAny,
+  type Outline,
+  parentOf,
+} from '../../../../../shared/host/file-archive.ts';
 import { ifExists } from '../../../../../shared/host/files.ts';
 import { ARCHIVE_LIMITS, STATE_DIRECTORY } from '../../../../../shared/model/sent-archives.ts';
 import { ABSENT, contentOf, isAsSent, type Manifest } from './manifest.ts';
@@ -10,6 +15,8 @@ import type { OpenDirectory } from './open-directory.ts';
 
 /** More empty files and directories than this are not just the mount points that the engine has created. */
 const MOUNT_POINTS_MAX = 100;
+
+const INTACT_MAX = 2000;
 
 export const childrenOf = (paths: Iterable<string>): ReadonlyMap<string, readonly string[]> =>
   Map.groupBy(
@@ -65,6 +72,24 @@ export class ContainerWrites {
       if (!known.has(line)) await fs.appendFile(this.#memory, `\n${line}`, { mode: 0o600 });
     }
     return held;
+  }
+
+  /** The digests of the sent files below these paths that no container has changed. Those near the top come first. */
+  async intactBelow(paths: ReadonlySet<string>): Promise<Record<string, string>> {
+    const sent = [...this.#sent.keys()]
+      .filter((path) => !this.#wanted.has(path) && isBelowAny(path, paths))
+      .toSorted((a, b) => a.split('/').length - b.split('/').length);
+    const intact = new Map<string, string>();
+    for (const [parent, children] of childrenOf(sent.slice(0, INTACT_MAX))) {
+      await using directory = await this.#root.descend(parent);
+      for (const path of children) {
+        const data = await directory?.read(posix.basename(path), ARCHIVE_LIMITS.bytes);
+        const digest = data && dataDigestOf(data);
+        if (digest && isAsSent(this.#sent.get(path), contentOf('file', digest)))
+          intact.set(path, digest.toString('hex'));
+      }
+    }
+    return Object.fromEntries(intact);
   }
 
   /** Whether a container has created, changed or deleted anything at or below this path. */

@@ -223,7 +223,8 @@ export class SentVolume implements AsyncDisposable {
     const heldBack = await writes.heldBack(ignoredPaths);
     const changes = await new Merge(sent, outline, heldBack).run(this.#root);
     const hasWrites = changes.deleted.length > 0 && (await writes.existAt(''));
-    return { ...changes, heldBack: [...heldBack], hasWrites };
+    const intact = await writes.intactBelow(heldBack.intersection(new Set(ignoredPaths)));
+    return { ...changes, heldBack: [...heldBack], hasWrites, intact };
   }
 
   #writes(sent: Manifest['sent'], outline: Outline): ContainerWrites {
