@@ -67,7 +67,7 @@ describe('a split volume', () => {
         () => false,
       ),
     );
-    assert.deepEqual(await order, { name: 'up', recordId: '', paths: [] });
+    assert.deepEqual(await order, { name: 'up', recordId: '', paths: [], archive: undefined });
     assert.match((await lines('volume:ls')).slice(1).join('\n'), /^up +m1 .* ready$/);
   });
 });

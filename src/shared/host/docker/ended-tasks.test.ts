@@ -7,7 +7,7 @@ const IN_PROGRESS = { statusCode: 409, message: 'removal of container abc is alr
 
 const engineThatAnswers = (errors: object[]): Docker =>
   Object.assign(new Docker({ socketPath: '/nonexistent' }), {
-    listContainers: async () => [{ Id: 'abc' }],
+    listContainers: async () => [{ Id: 'abc', Mounts: [] }],
     getContainer: () => ({
       remove: () => Promise.reject(Object.assign(new Error('no such container'), errors.shift())),
     }),
