@@ -90,6 +90,22 @@ test('[CHG15] a rollback that cannot undo an ignored file is dangerous', async (
   assert.match((await rollback()).dangers.join(), /does not undo changes to \.\/app\/\.env:/);
 });
 
+test("[SENT8] a rollback to a release of version 0.3 leaves production's data", async (t) => {
+  const { laptop, volume, state, rollback } = await openSentLab(t);
+  state.isLeaderOlder = true;
+  for (const text of ['1', '2']) {
+    laptop.write({ page: text, 'data/orders': text });
+    await laptop.deploy();
+  }
+  state.isLeaderOlder = false;
+  volume.write({ 'data/orders': 'real' });
+  laptop.write({ '../.gitignore': 'data\n' });
+  laptop.commit();
+  await laptop.deploy();
+  assert.deepEqual((await rollback()).dangers, []);
+  assert.deepEqual(volume.files(), { page: '1', 'data/orders': 'real' });
+});
+
 test('[CHG15] without Git, a deletion is dangerous once containers write to the directory', async (t) => {
   const { laptop, volume } = await openSentLab(t);
   laptop.write({ a: '1', b: '1', c: '1' });

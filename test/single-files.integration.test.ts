@@ -16,6 +16,7 @@ import { realEnv } from '../src/main/env.ts';
 import { knownDataUses, locate } from '../src/main/volumes/locate.ts';
 import { updateMountsRecord } from '../src/main/volumes/node-data/stored.ts';
 import { apply } from '../src/shared/client/deploy/apply.ts';
+import { withProductionFiles } from '../src/shared/client/deploy/production-files.ts';
 import { claimantOfSlot, type DataKind, possibleDataUses } from '../src/shared/model/data.ts';
 import { keptVersionsOf, OWNER_LABEL } from '../src/shared/model/mount-labels.ts';
 import { containerOf } from '../src/shared/spec/edit.ts';
@@ -94,7 +95,7 @@ async function open(t: TestContext) {
         .map((use) => locate(view, task, use))
         .map(({ home, stays }) => [home?.nodeId, stays]);
     });
-  return { root, store, service, secret, checkout, reportWrite, homes };
+  return { root, store, service, secret, checkout, reportWrite, homes, socketPath: socket.path };
 }
 
 test('[REM30] [BIND12] an ignored file follows the project until a container has written to it', async (t) => {
@@ -142,6 +143,17 @@ for (const [kind, f] of Object.entries({ empty: '', small: 'key', large: randomB
     await assert.rejects(checkout({ '.gitignore': '' }).deploy(web), /does not exist/);
   });
 }
+
+test('[REM30] a rollback keeps an ignored file once a container has written to it', async (t) => {
+  const { checkout, service, reportWrite, socketPath } = await open(t);
+  for (const f of ['one', 'two']) await checkout({ '.gitignore': 'f', f }).deploy();
+  const { spec, previousSpec = assert.fail() } = service();
+  const restored = () =>
+    withCluster(socketPath, (cluster) => withProductionFiles(cluster, [previousSpec], [spec]));
+  assert.deepEqual(await restored(), [previousSpec]);
+  await reportWrite();
+  assert.deepEqual(await restored(), [spec]);
+});
 
 test('[REM30] an ignored database in WAL mode is held back without a report', async (t) => {
   const { checkout } = await open(t);

@@ -22,6 +22,7 @@ import { implement, type Implementation } from '../rpc/service.ts';
 import { IGNORE_TASKS } from '../store/interest.ts';
 import type { Change, Store } from '../store/transaction.ts';
 import { heldBy } from './held.ts';
+import { NodeStatusState } from '../../shared/wire/gen/types.ts';
 import { VolumeStorage } from '../../shared/wire/gen/volume_records.ts';
 import type { StorageOf, VolumeHolder, VolumeInventory } from './inventory.ts';
 import { believeMarkers, isGone } from './markers.ts';
@@ -178,6 +179,8 @@ export class NodeVolumes implements VolumeInventory {
   }
 
   async preview(nodeId: string, archive: PlannedArchive): Promise<SentChanges | string> {
+    const node = this.#store.view((view) => view.nodes.get(nodeId));
+    if (node?.status.state === NodeStatusState.DOWN) return 'the node is down';
     const { error, changes } = await this.#order(nodeId, { archive }, ORDER_TIMEOUT_MS);
     return error || (changes ?? SentChanges.create());
   }
@@ -232,6 +235,8 @@ export class NodeVolumes implements VolumeInventory {
   #onChanges(changes: readonly Change[]): void {
     let isAnyGone = false;
     for (const change of changes) {
+      if (change.kind === 'node' && change.object.status.state === NodeStatusState.DOWN)
+        this.#giveUp(change.object.id);
       if (change.kind !== 'node' || (change.action !== 'remove' && !isGone(change.object)))
         continue;
       this.#reports.delete(change.object.id);
@@ -240,6 +245,12 @@ export class NodeVolumes implements VolumeInventory {
     }
     // A listener of the store must not write to it.
     if (isAnyGone) setImmediate(() => void this.#believeAll());
+  }
+
+  /** The stream of a host without power stays open for a long time. */
+  #giveUp(nodeId: string): void {
+    for (const order of this.#pending.values())
+      if (order.nodeId === nodeId) order.complete({ error: 'the node is down' });
   }
 
   async #believeAll(): Promise<void> {

@@ -39,6 +39,29 @@ export async function contentAt(
   return after?.ino === stats.ino && after.ctimeMs === stats.ctimeMs ? content : undefined;
 }
 
+const linesOf = async (memory: string): Promise<ReadonlySet<string>> =>
+  new Set((await ifExists(fs.readFile(memory, 'utf8')))?.split('\n'));
+
+/** An archive of version 0.3 does not say what Git ignores, so a rollback to it relies on what later deploys have found. */
+export async function withKnownIgnores(
+  outline: Outline,
+  sent: Manifest['sent'],
+  memory: string,
+): Promise<Outline> {
+  if (outline[0]?.spared !== undefined) return outline;
+  const known = await linesOf(memory);
+  const heldAs = (path: string): string | undefined => {
+    if (known.has(JSON.stringify(path))) return path;
+    return path === '' ? undefined : heldAs(parentOf(path));
+  };
+  return outline.map((entry) => {
+    const { path, kind } = entry;
+    const ignoredAs =
+      heldAs(path) ?? (kind !== 'directory' && sent.get(path)?.isSpared ? path : undefined);
+    return path === '' || ignoredAs === undefined ? entry : { ...entry, ignoredAs };
+  });
+}
+
 export class ContainerWrites {
   readonly #root: OpenDirectory;
   readonly #sent: Manifest['sent'];
@@ -63,7 +86,7 @@ export class ContainerWrites {
       ...others,
       ...this.#outline.flatMap(({ ignoredAs }) => ignoredAs ?? []),
     ]);
-    const known = new Set((await ifExists(fs.readFile(this.#memory, 'utf8')))?.split('\n'));
+    const known = await linesOf(this.#memory);
     const held = new Set<string>();
     for (const path of paths) {
       const line = JSON.stringify(path);

@@ -13,7 +13,7 @@ import { ifExists } from '../../../../../shared/host/files.ts';
 import { run } from '../../../../../shared/host/run.ts';
 import { DEFAULT_ORIGIN, type Owner } from '../../../../../shared/model/sent-archives.ts';
 import type { SentChanges } from '../../../../../shared/wire/gen/consequences.ts';
-import { ContainerWrites } from './container-writes.ts';
+import { ContainerWrites, withKnownIgnores } from './container-writes.ts';
 import { changeOwner, FileWriter } from './file-writer.ts';
 import { HeldArchives } from './held-archives.ts';
 import {
@@ -217,9 +217,9 @@ export class SentVolume implements AsyncDisposable {
    * What an update to this archive would do (SENT9). It changes nothing in the volume.
    * @param ignoredPaths further ignored paths to examine, which the archive lacks
    */
-  async preview(outline: Outline, ignoredPaths: readonly string[]): Promise<SentChanges> {
+  async preview(planned: Outline, ignoredPaths: readonly string[]): Promise<SentChanges> {
     const { sent } = (await this.#manifests.read()).manifest;
-    const writes = this.#writes(sent, outline);
+    const { outline, writes } = await this.#examine(sent, planned);
     const heldBack = await writes.heldBack(ignoredPaths);
     const changes = await new Merge(sent, outline, heldBack).run(this.#root);
     const hasWrites = changes.deleted.length > 0 && (await writes.existAt(''));
@@ -227,13 +227,10 @@ export class SentVolume implements AsyncDisposable {
     return { ...changes, heldBack: [...heldBack], hasWrites, intact };
   }
 
-  #writes(sent: Manifest['sent'], outline: Outline): ContainerWrites {
-    return new ContainerWrites(
-      this.#root,
-      sent,
-      outline,
-      join(dirname(this.#path), 'skein-held-back'),
-    );
+  async #examine(sent: Manifest['sent'], wanted: Outline) {
+    const memory = join(dirname(this.#path), 'skein-held-back');
+    const outline = await withKnownIgnores(wanted, sent, memory);
+    return { outline, writes: new ContainerWrites(this.#root, sent, outline, memory) };
   }
 
   /** Stores the manifest, after applying the archive's entries if there are any. */
@@ -249,8 +246,8 @@ export class SentVolume implements AsyncDisposable {
     await fs.mkdir(staging, { recursive: true, mode: 0o700 });
     try {
       if (entries !== undefined) {
-        const outline = outlineOf(entries);
-        const heldBack = await this.#writes(next.sent, outline).heldBack();
+        const { outline, writes } = await this.#examine(next.sent, outlineOf(entries));
+        const heldBack = await writes.heldBack();
         const writer = new FileWriter(this.#root, entries, staging, this.#base);
         const merge = new Merge(next.sent, outline, heldBack, writer);
         await this.#manifests.write({ ...next, archive: '', sent: merge.during }, staging);
