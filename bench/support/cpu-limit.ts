@@ -1,6 +1,7 @@
 /** Limits a running process to a part of a core, with a cgroup. */
-import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { run } from '../../test/support/run.ts';
 import { Undo } from '../../test/support/undo.ts';
 import { CannotRun } from '../kit/cannot-run.ts';
 
@@ -20,7 +21,8 @@ export function limitCpu(pid: number, percent: number): Disposable {
     mkdirSync(limited);
     undo.add('remove the cgroup', () => {
       if (existsSync(`/proc/${pid}`)) moveTo(join(ROOT, original));
-      rmdirSync(limited);
+      // After Ctrl-C the process is exiting, and its threads stay in the cgroup for a moment.
+      run('timeout', '10', 'sh', '-c', 'until rmdir "$0"; do sleep 0.1; done', limited);
     });
     const quotaFile = join(limited, IS_V1 ? 'cpu.cfs_quota_us' : 'cpu.max');
     writeFileSync(quotaFile, `${(PERIOD_US * percent) / 100}`);
