@@ -76,18 +76,62 @@ test('[REM17] a changed build that a cache holds back gets a warning, and change
   );
 });
 
-test('[CHG15] a rollback that cannot undo an ignored file is dangerous', async (t) => {
+test("[REM20] a rollback to a clone's release restores the ignored files that ran with it", async (t) => {
   const { laptop, clone, volume, rollback } = await openSentLab(t);
-  laptop.write({ '../.gitignore': '.env\n', '.env': '1', page: '1' });
+  laptop.write({ '../.gitignore': '.env\ndist\n', 'only/.env': 'good', 'dist/a': 'old' });
   laptop.commit();
   await laptop.deploy();
-  laptop.write({ '.env': '2' });
+  for (const [page, built] of [{ 'dist/a': 'good' }, {}, {}].entries()) {
+    laptop.write({ page: String(page) });
+    laptop.commit();
+    const ci = clone();
+    ci.write(built);
+    await ci.deploy();
+  }
+  laptop.write({ 'dist/a': 'good' });
+  assert.equal((await laptop.deploy()).isChanged, false);
+  laptop.write({ 'only/.env': 'bad', 'dist/a': 'bad', 'new/.env': '1' });
   await laptop.deploy();
-  assert.deepEqual([(await rollback()).dangers, volume.files()['.env']], [[], '1']);
-  laptop.write({ page: '2' });
+  await volume.move();
+  assert.match((await rollback()).dangers.join(), /does not undo changes to \.\/app\/new\/\.env:/);
+  assert.deepEqual(volume.files(), {
+    page: '2',
+    'only/.env': 'good',
+    'dist/a': 'good',
+    'new/.env': '1',
+  });
+});
+
+test("[SENT8] a copy of the project without Git leaves what is known to be production's", async (t) => {
+  const { laptop, volume } = await openSentLab(t);
+  laptop.write({ '../.gitignore': 'data\n', 'data/orders': '1' });
   laptop.commit();
-  for (const from of [clone(), laptop]) await from.deploy();
-  assert.match((await rollback()).dangers.join(), /does not undo changes to \.\/app\/\.env:/);
+  await laptop.deploy();
+  volume.write({ 'data/orders': 'real' });
+  laptop.remove('../.git');
+  laptop.write({ 'data/orders': 'test', page: '1' });
+  assert.match((await laptop.deploy()).text, /hold back/);
+  assert.deepEqual(volume.files(), { 'data/orders': 'real', page: '1' });
+});
+
+test('[SENT3] a written file outlasts its deletion from the project, and the rollback of that', async (t) => {
+  const { laptop, volume, rollback } = await openSentLab(t);
+  laptop.write({ a: '1' });
+  await laptop.deploy();
+  volume.write({ a: 'real' });
+  laptop.remove('a');
+  await laptop.deploy();
+  assert.deepEqual([(await rollback()).dangers, volume.files()], [[], { a: 'real' }]);
+});
+
+test('[CHG16] a clone without its submodule is dangerous', async (t) => {
+  const { laptop, clone } = await openSentLab(t);
+  laptop.write({ 'theme/css/a': '1' });
+  for (const words of ['init', 'add .', 'commit --no-gpg-sign -m theme'])
+    laptop.git('-C', 'app/theme', ...words.split(' '));
+  laptop.commit();
+  await laptop.deploy();
+  assert.match((await clone().deploy()).dangers.join(), /checkout lacks: .*theme\/css\/a/);
 });
 
 test("[SENT8] a rollback to a release of version 0.3 leaves production's data", async (t) => {

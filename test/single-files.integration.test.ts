@@ -155,6 +155,26 @@ test('[REM30] a rollback keeps an ignored file once a container has written to i
   assert.deepEqual(await restored(), [spec]);
 });
 
+test('[CHG16] a read-only directory follows a new build, but a missing build is dangerous', async (t) => {
+  const { checkout } = await open(t);
+  const deploy = (files: object) =>
+    checkout({ '.gitignore': 'dist\n.env', 'site/.env': '1', ...files }).deploy({
+      volumes: ['./site:/s:ro'],
+    });
+  await deploy({ 'site/dist/1/a.js': '1', 'site/dist/1.js': '1', 'site/page': '1' });
+  assert.match(await deploy({ 'site/dist/2.js': '1' }), /delete dist/);
+  await assert.rejects(deploy({}), /dangerous/);
+});
+
+test('[CHG16] a stack that is deployed again names the file that it had written', async (t) => {
+  const { checkout, store } = await open(t);
+  const changedFiles = [
+    FileCopy.create({ secretId: 'gone', nodeId: 'a', path: '/kept', key: 'shop:./f' }),
+  ];
+  await store.update((tx) => updateMountsRecord(tx, 'removed', { changedFiles }, realEnv.newId));
+  await assert.rejects(checkout({ '.gitignore': 'f', f: 'test' }).deploy(), /dangerous/);
+});
+
 test('[REM30] an ignored database in WAL mode is held back without a report', async (t) => {
   const { checkout } = await open(t);
   const f = `${SQLITE}\0\0\u0002`;

@@ -15,6 +15,7 @@ import { reportedDataOf } from './locate.ts';
 import { nodesOfMachine } from './machines.ts';
 import { listFormerData, listServiceData } from './node-data/listing.ts';
 import { copyText, reachableCopiesOf } from './node-data/file-copies.ts';
+import { formerFiles } from './node-data/former-files.ts';
 import { leftFiles } from './moves/left-files.ts';
 import { newSourcesOf, pathsToExamine, sourceFindings } from './node-data/source-findings.ts';
 import { SentArchives } from './sent-changes.ts';
@@ -106,7 +107,12 @@ export function consequencesService(context: Context): Implementation {
         const facts = factsOf(view, context, change.stack);
         const ofCompose = composeRefusals(view, nodes, facts, change);
         return {
-          found: [...ofCompose, ...consequences(facts, change), ...leftFiles(view, facts, change)],
+          found: [
+            ...ofCompose,
+            ...consequences(facts, change),
+            ...leftFiles(view, facts, change),
+            ...formerFiles(view, change),
+          ],
           sources: newSourcesOf(view, facts, change),
         };
       });

@@ -16,6 +16,7 @@ import {
 import { whyOf } from '../../shared/kit/why.ts';
 import { hasMountAbility } from '../../shared/model/mount-labels.ts';
 import { hasRuntime } from '../../shared/model/node-fit.ts';
+import { jobTest } from '../../shared/model/releases.ts';
 import { ARCHIVE_LIMITS, archivesOf } from '../../shared/model/sent-archives.ts';
 import { changedDirectories, sentDirectoriesOf } from '../../shared/model/sent-directories.ts';
 import { Code, RpcError } from '../../shared/rpc/errors.ts';
@@ -33,6 +34,9 @@ import type { Store } from '../store/transaction.ts';
 import type { View } from '../store/view.ts';
 import type { VolumeInventory } from './inventory.ts';
 import { volumeRecords } from './stored.ts';
+
+/** An archive with those that it carries. */
+const BYTES_MAX = 2 * ARCHIVE_LIMITS.compressedBytes;
 
 type Transition = { readonly before: ServiceSpec | undefined; readonly after: ServiceSpec };
 
@@ -70,10 +74,16 @@ export class SentArchives {
     this.#nodes = nodes;
   }
 
-  /** The different archives of a stack's services. */
+  /** The different archives of a stack's services, the newest first. Jobs come last, because they keep a failed release's. */
   async list(stack: string): Promise<DeployedArchive[]> {
-    const all = this.#store
-      .view((view) => ofStack(stack, [...view.services.all()]))
+    const services = this.#store.view((view) => ofStack(stack, [...view.services.all()]));
+    const isJob = jobTest(services.map(({ spec }) => spec));
+    const all = services
+      .toSorted(
+        (a, b) =>
+          Number(isJob(a.spec)) - Number(isJob(b.spec)) ||
+          (b.specVersion?.index ?? 0) - (a.specVersion?.index ?? 0),
+      )
       .map(({ spec }) => spec.task.runtime)
       .flatMap((runtime) =>
         runtime?.case === 'container' ? [...archivesOf(runtime.value).values()] : [],
@@ -173,19 +183,17 @@ export class SentArchives {
     const specs = ofStack(stack, stored).map(({ spec }) => spec);
     const source = specs[0]?.annotations.labels[SENT_LABEL];
     const bytes = specs.reduce((sum, { data }) => sum + data.length, 0);
-    if (
-      source === undefined ||
-      specs.length < parts.length ||
-      bytes > ARCHIVE_LIMITS.compressedBytes
-    )
-      return undefined;
+    if (source === undefined || specs.length < parts.length || bytes > BYTES_MAX) return undefined;
     const outline = this.#reading.then(() =>
       readOutline(Buffer.concat(specs.map(({ data }) => data))),
     );
     this.#reading = Promise.allSettled([outline]);
-    const secretNames = specs.map(({ annotations }) => annotations.name);
+    const [secretIds, partBytes] = [
+      stored.map(({ id }) => id),
+      specs.map(({ data }) => data.length),
+    ];
     try {
-      return { source, secretNames, bytes, outline: packArchive(await outline) };
+      return { source, secretIds, partBytes, outline: packArchive(await outline) };
     } catch (error) {
       throw new RpcError(
         Code.FAILED_PRECONDITION,

@@ -1,10 +1,29 @@
 /**
  * The archive of a sent directory or file. Before compression with zstd, it is one line of JSON that lists the
- * entries, followed by the content of the files. Releases store it, so the format must stay readable.
+ * entries, followed by the content of the files, and by the earlier archives that it carries. Releases store it, so
+ * the format must stay readable.
  */
 import { createHash } from 'node:crypto';
 import { constants, createZstdDecompress, zstdCompressSync, zstdDecompressSync } from 'node:zlib';
 import { ARCHIVE_LIMITS, type Owner, STATE_DIRECTORY } from '../model/sent-archives.ts';
+
+/** An earlier archive that follows this one, and supplies the entries of these ignored paths. */
+export type Carried = {
+  readonly paths: readonly string[];
+  /** The number of its secrets, and the size of its files. */
+  readonly parts: number;
+  readonly bytes: number;
+};
+
+type About = {
+  /** Paths that the archive leaves out, but that must not be deleted. */
+  readonly spared: readonly string[];
+  readonly carried: readonly Carried[];
+  /** The size of its own files. */
+  readonly bytes: number;
+  /** Git could not be asked, so no entry is marked as ignored. */
+  readonly lacksGit: boolean;
+};
 
 export type ArchiveEntry = {
   /** Empty for the first entry, which is the source itself. A directory precedes its entries. */
@@ -15,8 +34,8 @@ export type ArchiveEntry = {
   readonly owner?: Partial<Owner>;
   /** If Git ignores the entry: the ignored path that it belongs to, which is its own or that of a directory. */
   readonly ignoredAs?: string;
-  /** On the first entry: paths that the archive leaves out, but that must not be deleted. Version 0.3 has no such list. */
-  readonly spared?: readonly string[];
+  /** On the first entry, except in an archive of version 0.3. */
+  readonly about?: About;
   /** A file's content, or a link's target. */
   readonly data: Uint8Array;
 };
@@ -34,6 +53,8 @@ export const EMPTY_DIRECTORY: ArchiveEntry = {
 /** Room for the list of entries. */
 export const LIST_BYTES_MAX = 16 * 2 ** 20;
 
+export const CARRIED_MAX = 4;
+
 const DIGEST_BYTES = 16;
 
 /** The permissions, and a directory's set-group-ID and sticky bits. */
@@ -41,8 +62,8 @@ export const modeBitsOf = (kind: ArchiveEntry['kind']): number =>
   kind === 'directory' ? 0o3777 : 0o777;
 
 export function listLineOf(entries: readonly ArchiveEntry[]): Buffer {
-  const list = entries.map(({ path, kind, mode, data, owner, ignoredAs, spared }) => {
-    const fields = [path, kind, mode, data.length, owner?.uid, owner?.gid, ignoredAs, spared];
+  const list = entries.map(({ path, kind, mode, data, owner, ignoredAs, about }) => {
+    const fields = [path, kind, mode, data.length, owner?.uid, owner?.gid, ignoredAs, about];
     return fields.slice(0, fields.findLastIndex((field) => field !== undefined) + 1);
   });
   return Buffer.from(`${JSON.stringify(list)}\n`);
@@ -77,6 +98,47 @@ const isCount = (value: unknown): value is number =>
 const isKind = (value: unknown): value is ArchiveEntry['kind'] =>
   value === 'directory' || value === 'file' || value === 'link';
 
+type Fields = Readonly<Record<string, unknown>>;
+
+const isFields = (value: unknown): value is Fields => typeof value === 'object' && value !== null;
+const listOf = (value: unknown): readonly unknown[] => (Array.isArray(value) ? value : []);
+const countOf = (value: unknown): number => (isCount(value) ? value : 0);
+
+const parseAbout = ({ spared, carried, bytes, lacksGit }: Fields): About => ({
+  spared: listOf(spared).filter(isArchivePath),
+  carried: listOf(carried)
+    .filter(isFields)
+    .slice(0, CARRIED_MAX)
+    .map((each) => ({
+      paths: listOf(each['paths']).filter(isArchivePath),
+      parts: countOf(each['parts']),
+      bytes: countOf(each['bytes']),
+    })),
+  bytes: countOf(bytes),
+  lacksGit: lacksGit === true,
+});
+
+/** Adds the entries that an earlier archive has for these ignored paths, with their directories. */
+export function withCarried(
+  entries: readonly ArchiveEntry[],
+  earlier: readonly ArchiveEntry[],
+  { paths }: Carried,
+): readonly ArchiveEntry[] {
+  const [all, carried, directories] = [
+    new Map(entries.map((entry) => [entry.path, entry])),
+    new Set(paths),
+    new Set<string>(),
+  ];
+  for (const path of paths) for (let at = path; at !== ''; at = parentOf(at)) directories.add(at);
+  for (const entry of earlier) {
+    const { path, ignoredAs } = entry;
+    const isWanted = ignoredAs === undefined ? directories.has(path) : carried.has(ignoredAs);
+    if (isWanted && all.get(parentOf(path))?.kind === 'directory') all.getOrInsert(path, entry);
+  }
+  if (all.size > ARCHIVE_LIMITS.entries) throw new Error('the archive has too many entries');
+  return [...all.values()];
+}
+
 type Listed = { readonly entry: Omit<ArchiveEntry, 'data'>; readonly size: number };
 
 function parseList(line: string, bytesMax: number): readonly Listed[] {
@@ -87,7 +149,7 @@ function parseList(line: string, bytesMax: number): readonly Listed[] {
   let bytes = 0;
   return list.map((item: unknown, index) => {
     const fields: readonly unknown[] = Array.isArray(item) ? item : [];
-    const [path, kind, mode, size, uid, gid, ignoredAs, spared] = fields;
+    const [path, kind, mode, size, uid, gid, ignoredAs, about] = fields;
     const isValid =
       typeof path === 'string' &&
       isKind(kind) &&
@@ -105,7 +167,7 @@ function parseList(line: string, bytesMax: number): readonly Listed[] {
       mode: mode & modeBitsOf(kind),
       ...(isCount(gid) && { owner: { ...(isCount(uid) && { uid }), gid } }),
       ...(isArchivePath(ignoredAs) && { ignoredAs }),
-      ...(Array.isArray(spared) && { spared: spared.filter(isArchivePath) }),
+      ...(isFields(about) && { about: parseAbout(about) }),
     };
     return { entry, size };
   });
@@ -115,12 +177,20 @@ function parseList(line: string, bytesMax: number): readonly Listed[] {
 export function unpackArchive(archive: Uint8Array): readonly ArchiveEntry[] {
   const maxOutputLength = ARCHIVE_LIMITS.bytes + LIST_BYTES_MAX;
   const bytes = zstdDecompressSync(archive, { maxOutputLength });
-  let offset = bytes.subarray(0, LIST_BYTES_MAX).indexOf('\n') + 1;
-  const list = parseList(bytes.toString('utf8', 0, offset), bytes.length - offset);
-  return list.map(({ entry, size }) => ({
-    ...entry,
-    data: bytes.subarray(offset, (offset += size)),
-  }));
+  let offset = 0;
+  const next = (): readonly ArchiveEntry[] => {
+    const length = bytes.subarray(offset, offset + LIST_BYTES_MAX).indexOf('\n') + 1;
+    const line = bytes.toString('utf8', offset, (offset += length));
+    return parseList(line, bytes.length - offset).map(({ entry, size }) => ({
+      ...entry,
+      data: bytes.subarray(offset, (offset += size)),
+    }));
+  };
+  let entries = next();
+  // An outline has the carried entries in its own list.
+  for (const carried of offset < bytes.length ? (entries[0]?.about?.carried ?? []) : [])
+    entries = withCarried(entries, next(), carried);
+  return entries;
 }
 
 export const dataDigestOf = (data: Uint8Array | string): Buffer =>
@@ -141,9 +211,9 @@ export async function readOutline(archive: Uint8Array): Promise<Outline> {
     if (next.done === true) throw new Error('the archive is incomplete');
     return next.value;
   };
-  try {
+  let piece: Buffer = Buffer.alloc(0);
+  const nextOutline = async (): Promise<Outline> => {
     const line: Buffer[] = [];
-    let piece = await nextPiece();
     for (let bytes = 0; !piece.includes('\n'); piece = await nextPiece()) {
       if ((bytes += piece.length) > LIST_BYTES_MAX) throw new Error('the archive is too large');
       line.push(piece);
@@ -163,6 +233,12 @@ export async function readOutline(archive: Uint8Array): Promise<Outline> {
       piece = piece.subarray(left);
       outline.push({ ...entry, data: hash.digest().subarray(0, DIGEST_BYTES) });
     }
+    return outline;
+  };
+  try {
+    let outline = await nextOutline();
+    for (const carried of outline[0]?.about?.carried ?? [])
+      outline = withCarried(outline, await nextOutline(), carried);
     return outline;
   } finally {
     stream.destroy();

@@ -12,7 +12,8 @@ const GENERATED =
 
 /** Tools write caches beside the dependencies, which must not keep the next image's from arriving. */
 const isGenerated = (spec: TaskSpec, target: string): boolean =>
-  GENERATED.test(target) && anonymousTargetsOf(spec).includes(target);
+  target.endsWith('/node_modules') ||
+  (GENERATED.test(target) && anonymousTargetsOf(spec).includes(target));
 
 /** Whether what a container writes to the anonymous volume at this path is to outlast it (ANON6). */
 export const keepsWrites = (
@@ -20,10 +21,14 @@ export const keepsWrites = (
   target: string,
 ): boolean => hasComposeDefaults(annotations) && !isGenerated(task, target);
 
-/** Whether the spec declares an anonymous volume at this path only to hide that part of a sent directory. */
-export function masksSentPath(spec: TaskSpec, target: string): boolean {
-  const { runtime } = spec;
-  if (runtime?.case !== 'container' || !isGenerated(spec, target)) return false;
+/** Whether the anonymous volume at this path only holds an image's dependencies. With Swarm's defaults, only one in a sent directory counts. */
+export function followsImage(
+  { annotations, task }: Pick<ServiceSpec, 'annotations' | 'task'>,
+  target: string,
+): boolean {
+  const { runtime } = task;
+  if (runtime?.case !== 'container' || !isGenerated(task, target)) return false;
+  if (hasComposeDefaults(annotations)) return true;
   const sent = [
     ...archivesOf(runtime.value).keys(),
     ...runtime.value.mounts

@@ -16,6 +16,7 @@ import {
 import type { SentChanges } from '../../../shared/wire/gen/consequences.ts';
 import type { BindSource } from './bind-sources.ts';
 import { GitIgnores } from './git-ignores.ts';
+import { incompleteCheckout } from './incomplete-checkout.ts';
 import { needsAnyUser } from './local-access.ts';
 import { type LocalArchives, type SentArchive, sendText } from './local-archives.ts';
 import { isPlaceholder, MissingSource, type SourceKind, Unsendable } from './local-files.ts';
@@ -31,6 +32,9 @@ export type Content = {
   readonly warnings?: readonly string[];
   readonly dangers?: readonly Finding[];
 };
+
+const FOR_ANY_USER =
+  'any user can create files there; if a program that drops root must change a sent file in place, run "chmod a+w" on it';
 
 type Context = {
   readonly stored: StoredBinds;
@@ -70,6 +74,13 @@ const hasContent = (entries: readonly ArchiveEntry[], withDirectories: boolean):
     .slice(1)
     .some(({ path, kind }) => (kind === 'directory' ? withDirectories : !isPlaceholder(path)));
 
+const sourceOutlineOf = ({ entries }: LocalTree): Outline =>
+  outlineOf(entries).map((entry) =>
+    entry.path === ''
+      ? { ...entry, about: { spared: [], carried: [], bytes: 0, lacksGit: false } }
+      : entry,
+  );
+
 const listed = (tree: LocalTree, paths: Iterable<string>): string =>
   pathsText(Array.from(paths, (path) => tree.shown(path)).toSorted());
 
@@ -93,7 +104,34 @@ function staleWarnings(tree: LocalTree, changes: readonly SentChanges[]): readon
   ];
 }
 
-/** @param mayWait whether an ignored path can be left out if it cannot be sent */
+/**
+ * Returns the warnings about the paths that are left out.
+ * @param failure why a node has not said what it holds back
+ * @param mayWait whether an ignored path can be left out if it cannot be sent
+ */
+function addIgnored(
+  tree: LocalTree,
+  held: ReadonlySet<string>,
+  failure: string | undefined,
+  mayWait: (ignoredPath: string) => boolean,
+): string[] {
+  const waiting = new Map<string, string[]>();
+  for (const path of tree.ignored.keys().filter((each) => !held.has(each))) {
+    try {
+      if (failure === undefined || !mayWait(path)) tree.addIgnored(path);
+      else
+        waiting.getOrInsert(`cannot check what containers have written: ${failure}`, []).push(path);
+    } catch (error) {
+      if (!(error instanceof Unsendable) || !mayWait(path)) throw error;
+      waiting.getOrInsert(error.message, []).push(path);
+    }
+  }
+  return Array.from(
+    waiting,
+    ([cause, paths]) => `the ignored files of ${listed(tree, paths)} are not sent: ${cause}`,
+  );
+}
+
 async function planContent(
   source: BindSource,
   { stored, archives, git, kind }: Context,
@@ -103,35 +141,25 @@ async function planContent(
   const deployed = stored.archives.of(source).flatMap(({ outline }) => outline);
   if (kind === 'missing') tree.addEmpty();
   else await tree.addSource();
-  const found =
-    git && (await stored.preview(source, outlineOf(tree.entries), [...tree.ignored.keys()]));
+  const ignored = new Set([
+    ...tree.ignored.keys(),
+    ...deployed.flatMap(({ ignoredAs }) => ignoredAs ?? []),
+  ]);
+  const lacksGit = git === undefined && stored.hasWriter(source);
+  const found = git && (await stored.preview(source, sourceOutlineOf(tree), [...ignored]));
   const held = new Set(pathsIn(found?.changes ?? [], 'heldBack'));
-  const waiting = new Map<string, string[]>();
-  for (const path of tree.ignored.keys().filter((each) => !held.has(each))) {
-    try {
-      const [failure] = mayWait(path) ? (found?.failures ?? []) : [];
-      if (failure === undefined) tree.addIgnored(path);
-      else
-        waiting.getOrInsert(`cannot check what containers have written: ${failure}`, []).push(path);
-    } catch (error) {
-      if (!(error instanceof Unsendable) || !mayWait(path)) throw error;
-      waiting.getOrInsert(error.message, []).push(path);
-    }
-  }
+  const warnings = addIgnored(tree, held, found?.failures[0], mayWait);
   const { entries } = tree;
-  const warnings = Array.from(
-    waiting,
-    ([cause, paths]) => `the ignored files of ${listed(tree, paths)} are not sent: ${cause}`,
-  );
   warnings.push(...staleWarnings(tree, found?.changes ?? []));
   const spared = await sparedPaths(tree, git, deployed, pathsIn(found?.changes ?? [], 'deleted'));
   const isSent = stored.hasArchive(source) || hasContent(entries, stored.isWhole(source));
-  const archive = isSent ? archives.archiveOf(tree, spared) : undefined;
+  const archive = isSent
+    ? archives.archiveOf(tree, { spared, heldBack: held, lacksGit })
+    : undefined;
   const preview = archive && (await stored.preview(source, archive.outline, []));
-  for (const path of pathsIn(preview?.changes ?? [], 'heldBack'))
-    if (tree.ignored.has(path)) held.add(path);
+  for (const path of pathsIn(preview?.changes ?? [], 'heldBack')) held.add(path);
   const omissions = [
-    ...omissionsOf(tree, held),
+    ...omissionsOf(tree, lacksGit ? held : held.intersection(tree.ignored)),
     ...(!isSent && hasContent(entries, true)
       ? ['its empty directories are sent with its first file']
       : []),
@@ -145,14 +173,15 @@ async function planContent(
       : []),
     ...sentFileDetails(preview.changes),
     ...(needsAnyUser(source) && deployed.length === 0 && hasContent(entries, false)
-      ? [
-          'any user can create files there; if a program that drops root must change a sent file in place, run "chmod a+w" on it',
-        ]
+      ? [FOR_ANY_USER]
       : []),
   ];
   const { name, uses } = source;
   const directory = { name, service: uses[0]?.service ?? '', volume: stored.volumeOf(source) };
-  const dangers = sentFileDangers({ ...directory, lacksGit: git === undefined }, preview);
+  const dangers = [
+    ...sentFileDangers({ ...directory, lacksGit: git === undefined }, preview),
+    ...(git ? await incompleteCheckout(source, git, pathsIn(preview.changes, 'deleted')) : []),
+  ];
   return { archive, details, omissions, warnings, dangers };
 }
 

@@ -1,6 +1,7 @@
 /** Decides what becomes of a stack's relative bind mounts, whose sources the nodes do not have (REM4 to REM8, REM12 to REM14). */
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import type { Finding } from '../../../shared/client/consequences/facts.ts';
+import { pathsIn, sentFileDetails } from '../../../shared/client/consequences/sent-files.ts';
 import type { Change, DesiredStack } from '../../../shared/client/deploy/steps.ts';
 import { ARCHIVES_CONSTRAINT, isPart } from '../../../shared/model/sent-archives.ts';
 import { containerOf, withContainer, withPlacement } from '../../../shared/spec/edit.ts';
@@ -15,6 +16,8 @@ import { namesText } from '../present/plan.ts';
 import { type BindSource, bindSources, isWithin, isWriter, placeOf } from './bind-sources.ts';
 import { withDirectoryCopies } from './directory-copies.ts';
 import { directoryVolume } from './directory-volumes.ts';
+import { GitIgnores } from './git-ignores.ts';
+import { incompleteCheckout } from './incomplete-checkout.ts';
 import {
   archiveReplacement,
   LocalArchives,
@@ -161,7 +164,7 @@ class Binds {
       looksLikeFile(name) ||
       (!isWritten && EXTENSION.test(name));
     if (kind === 'missing' && !exists && isExpected) throw new MissingSource();
-    if (!exists && !isWritten) this.#send(source, kind);
+    if (!exists && !isWritten) await this.#sendDirectory(source, kind);
     else if (this.#keepsData(source)) await this.#useVolume(source, kind);
   }
 
@@ -237,7 +240,15 @@ class Binds {
     return { entries: files.map((file) => ({ path: file.path, file })), archive };
   }
 
-  #send(source: BindSource, kind: SourceKind, single?: SingleFile): void {
+  async #sendDirectory(source: BindSource, kind: SourceKind): Promise<void> {
+    const deleted = this.#send(source, kind);
+    if (deleted.length === 0) return;
+    const git = await GitIgnores.of(source, (text) => this.warnings.push(text));
+    if (git !== undefined) this.dangers.push(...(await incompleteCheckout(source, git, deleted)));
+  }
+
+  /** Returns the files that the services lose. */
+  #send(source: BindSource, kind: SourceKind, single?: SingleFile): readonly string[] {
     const { name, uses } = source;
     const { entries, archive } = single?.held ?? this.#read(source, kind);
     const files = entries.flatMap(({ file }) => file ?? []);
@@ -251,7 +262,7 @@ class Binds {
         ? ((single ?? directory)?.labelled(payload, small) ?? payload)
         : payload,
     );
-    const changes = directory?.details(payloads) ?? archive?.details ?? [];
+    const changes = directory?.changes(payloads) ?? archive?.changes ?? [];
     // A file that is also sent with its directory has one secret, and its own mount decides about that.
     for (const payload of payloads)
       if (single !== undefined || !this.payloads.has(payload.name))
@@ -263,7 +274,10 @@ class Binds {
       this.#replacements.set(use.mount, replacement);
       const before = this.#stored.sentCount(use);
       const isNew = before === 0 && this.#stored.mountAt(use)?.type !== MountType.TMPFS;
-      return { isNew, differs: changes.length > 0 || before !== replacement.secrets.length };
+      return {
+        isNew,
+        differs: sentFileDetails(changes).length > 0 || before !== replacement.secrets.length,
+      };
     });
     if (single && small) this.mountOptions.push(...single.options(small));
     else if (archive === undefined) this.mountOptions.push(...privateFileOptions(source, entries));
@@ -274,7 +288,7 @@ class Binds {
         (kind === 'missing'
           ? 'use an empty directory: it is missing on this machine'
           : sendText(archive ?? { entries: files, skipped: [] })),
-      ...changes,
+      ...sentFileDetails(changes),
       ...(single && plain.length === 0 ? single.details : []),
       ...uses.map((use) =>
         isWriter(use) && !plain.includes(use)
@@ -306,6 +320,7 @@ class Binds {
           : 'unchanged';
     const secrets = payloads.map((payload) => payload.name);
     this.#decisions.push({ change: { action, kind: 'mount', name, details }, secrets });
+    return pathsIn(changes, 'deleted');
   }
 
   #privacyNotes(

@@ -24,6 +24,9 @@ async function git(cwd: string, args: readonly string[], input = ''): Promise<re
   }
 }
 
+/** A sibling that no pattern names. Git ignores it only in a directory whose new files are all ignored, as with `uploads/*`. */
+export const probeOf = (path: string): string => posix.join(parentOf(path), 'q7x0k2');
+
 const hasRepository = (directory: string): boolean =>
   existsSync(join(directory, '.git')) ||
   (dirname(directory) !== directory && hasRepository(dirname(directory)));
@@ -67,7 +70,7 @@ export class GitIgnores {
     } catch (error) {
       if (!(error instanceof RunError)) throw error;
       const [cause] = error.message.split('\n');
-      warn(`cannot ask Git what it ignores in ${name}, so all its files count as source: ${cause}`);
+      warn(`cannot ask Git what it ignores in ${name}, so it is sent as without Git: ${cause}`);
       return undefined;
     }
   }

@@ -1,15 +1,21 @@
 /** Packs a directory or a large file of this machine, and turns the archive into secrets (REM12). */
-import { sentFileDetails } from '../../../shared/client/consequences/sent-files.ts';
 import { SENT_LABEL } from '../../../shared/client/deploy/versions.ts';
-import { type ArchiveEntry, type Outline, outlineOf } from '../../../shared/host/file-archive.ts';
+import {
+  type ArchiveEntry,
+  type Outline,
+  outlineOf,
+  withCarried,
+} from '../../../shared/host/file-archive.ts';
 import { bytesEqual, deepEqual } from '../../../shared/kit/deep-equal.ts';
 import { sizeText } from '../../../shared/kit/size-text.ts';
 import { ARCHIVE_LIMITS, partTarget } from '../../../shared/model/sent-archives.ts';
 import type { DesiredPayload } from '../../../shared/stack/cluster-file.ts';
+import type { SentChanges } from '../../../shared/wire/gen/consequences.ts';
 import { SecretReference } from '../../../shared/wire/gen/types.ts';
 import { namesText } from '../present/plan.ts';
 import { type Part, stableParts, wholeParts } from './archive-parts.ts';
 import { type BindSource, type BindUse, secretNameOf } from './bind-sources.ts';
+import { archivesIn, carriedFrom } from './carried-archives.ts';
 import type { GitIgnores } from './git-ignores.ts';
 import { inOlderForm, originAt, withAccess } from './local-access.ts';
 import { programOfFile } from './local-data.ts';
@@ -25,16 +31,18 @@ export type SentArchive = {
   readonly entries: readonly ArchiveEntry[];
   /** None if the services keep an archive that is deployed. */
   readonly payloads: readonly DesiredPayload[];
-  /** The secrets of that archive. */
-  readonly deployedNames?: readonly string[];
+  /** The stored secrets that follow those. */
+  readonly deployedIds?: readonly string[];
   /** The paths that are left out, as far as the user should know. */
   readonly skipped: readonly string[];
-  /** Lines of the plan about the files that change. */
-  readonly details?: readonly string[];
+  /** What it changes in a read-only directory. */
+  readonly changes?: readonly Partial<SentChanges>[];
 };
 
-export const partNames = ({ deployedNames, payloads }: SentArchive): readonly string[] =>
-  deployedNames ?? payloads.map(({ name }) => name);
+const partNames = ({ deployedIds = [], payloads }: SentArchive): readonly string[] => [
+  ...payloads.map(({ name }) => name),
+  ...deployedIds,
+];
 
 export const partReferences = (archive: SentArchive, target: string): SecretReference[] =>
   partNames(archive).map((secretName, index) => {
@@ -79,7 +87,7 @@ function suffices(deployed: Outline, wanted: Outline, spared: ReadonlySet<string
     return deepEqual(old.owner, owner) && !hasBecomeSource;
   };
   return (
-    (deployed[0]?.spared === undefined ? inOlderForm(wanted) : wanted).every(isSame) &&
+    (deployed[0]?.about === undefined ? inOlderForm(wanted) : wanted).every(isSame) &&
     deployed.every(({ path }) => after.has(path) || spared.has(path))
   );
 }
@@ -95,8 +103,15 @@ function changesBetween(deployed: Outline, wanted: Outline) {
   };
 }
 
-const bytesOf = (parts: readonly Part[]): number =>
+const bytesOf = (parts: readonly Pick<Part, 'data'>[]): number =>
   parts.reduce((sum, { data }) => sum + data.length, 0);
+
+type Omitted = {
+  /** The deployed paths that stay, although the tree lacks them. */
+  readonly spared?: readonly string[];
+  readonly heldBack?: ReadonlySet<string>;
+  readonly lacksGit?: boolean;
+};
 
 /** Packs the sources of one stack. A source that is refused takes nothing of the limits. */
 export class LocalArchives {
@@ -115,11 +130,11 @@ export class LocalArchives {
     if (program !== undefined) throw new LocalData(`${name} looks like data of ${program}`);
     const tree = new LocalTree(source, { used: this.#used });
     tree.addAll();
-    const archive = this.archiveOf(tree, []);
+    const archive = this.archiveOf(tree, {});
     const changes = this.#stored.archives
       .of(source)
       .map(({ outline }) => changesBetween(outline, archive.outline));
-    return { ...archive, details: sentFileDetails(changes) };
+    return { ...archive, changes };
   }
 
   volumeTree(source: BindSource, git: GitIgnores | undefined): LocalTree {
@@ -128,12 +143,11 @@ export class LocalArchives {
 
   /**
    * The services keep a deployed archive that gives them the same files, so that they do not restart.
-   * @param spared the paths that it may have beyond those
    * @throws Unsendable
    */
   archiveOf(
     tree: LocalTree,
-    spared: readonly string[],
+    { spared = [], heldBack = new Set(), lacksGit = false }: Omitted,
   ): SentArchive & { readonly outline: Outline } {
     const { source, entries, skipped } = tree;
     const [deployed, local] = [this.#stored.archives.of(source), outlineOf(entries)];
@@ -141,19 +155,26 @@ export class LocalArchives {
       suffices(outline, withAccess(source, local, outline), new Set(spared)),
     );
     if (same !== undefined) {
-      this.#take(tree, same.bytes);
+      this.#take(
+        tree,
+        (archivesIn(same)[0]?.partBytes ?? []).reduce((sum, bytes) => sum + bytes, 0),
+      );
       return {
         entries,
         skipped,
         payloads: [],
-        deployedNames: same.secretNames,
+        deployedIds: same.secretIds,
         outline: same.outline,
       };
     }
     const { uid, gid } = originAt(source);
+    const [last] = deployed;
+    const earlier = carriedFrom(last, { outline: local, bytes: bytesOf(entries) }, heldBack);
+    const carried = earlier.map(({ paths, parts, bytes }) => ({ paths, parts, bytes }));
+    const about = { spared, carried, bytes: bytesOf(entries), lacksGit };
     const completed = (list: readonly ArchiveEntry[]): readonly ArchiveEntry[] =>
-      withAccess(source, list, deployed[0]?.outline ?? []).map((entry) =>
-        entry.path === '' ? { owner: { uid, gid }, ...entry, spared } : entry,
+      withAccess(source, list, last?.outline ?? []).map((entry) =>
+        entry.path === '' ? { owner: { uid, gid }, ...entry, about } : entry,
       );
     // An older manager cannot say what is deployed, so only the same bytes avoid a restart.
     const parts = this.#stored.archives.areKnown
@@ -168,7 +189,17 @@ export class LocalArchives {
       driver: undefined,
       templateDriver: undefined,
     }));
-    return { entries, skipped, payloads, outline: completed(local) };
+    const outline = carried.reduce(
+      (all, each) => withCarried(all, last?.outline ?? [], each),
+      completed(local),
+    );
+    return {
+      entries,
+      skipped,
+      payloads,
+      outline,
+      deployedIds: earlier.flatMap(({ secretIds }) => secretIds),
+    };
   }
 
   #partsOf(entries: readonly ArchiveEntry[]): readonly Part[] {

@@ -12,16 +12,13 @@ import {
 import { codeOf } from '../../../shared/kit/why.ts';
 import { ARCHIVE_LIMITS, STATE_DIRECTORY } from '../../../shared/model/sent-archives.ts';
 import type { BindSource } from './bind-sources.ts';
-import type { GitIgnores } from './git-ignores.ts';
+import { type GitIgnores, probeOf } from './git-ignores.ts';
 import { HAS_OWNERS } from './local-access.ts';
 import { programOfDirectory, programOfFile } from './local-data.ts';
 import { isChannel, NEVER_SENT, reading, Unsendable } from './local-files.ts';
 import { isCovered } from './sent-files.ts';
 
 const NOTHING = new Uint8Array(0);
-
-/** A sibling that no pattern names. Git ignores it only in a directory whose new files are all ignored, as with `uploads/*`. */
-const probeOf = (path: string): string => posix.join(parentOf(path), 'q7x0k2');
 
 export type Size = { readonly entries: number; readonly bytes: number };
 

@@ -1,10 +1,10 @@
 /** Compares a read-only directory that is sent as a secret for each file with what is deployed (REM6). */
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
-import { sentFileDetails } from '../../../shared/client/consequences/sent-files.ts';
 import { holds, SENT_LABEL } from '../../../shared/client/deploy/versions.ts';
 import { ANY_OWNER, OWNER_LABEL } from '../../../shared/model/mount-labels.ts';
 import type { DesiredPayload } from '../../../shared/stack/cluster-file.ts';
+import type { SentChanges } from '../../../shared/wire/gen/consequences.ts';
 import { type BindSource, isWithin } from './bind-sources.ts';
 import { HAS_OWNERS } from './local-access.ts';
 import { isCovered } from './sent-files.ts';
@@ -31,8 +31,7 @@ export class SmallDirectory {
     this.#deployed = new Map(labels.map((each) => [this.#pathOf(each), each]));
   }
 
-  /** The plan's lines about the files that change. */
-  details(payloads: readonly DesiredPayload[]): readonly string[] {
+  changes(payloads: readonly DesiredPayload[]): readonly Partial<SentChanges>[] {
     const wanted = new Map(payloads.map(({ labels, data }) => [this.#pathOf(labels), data]));
     const [replaced, deleted]: [string[], string[]] = [[], []];
     for (const [path, labels] of this.#deployed) {
@@ -40,7 +39,7 @@ export class SmallDirectory {
       if (data === undefined) deleted.push(path);
       else if (!holds(labels, data)) replaced.push(path);
     }
-    return sentFileDetails([{ replaced, deleted }]);
+    return [{ replaced, deleted }];
   }
 
   /** A private file keeps the owner with which it was first sent, so that a program that drops root can read it. */

@@ -5,7 +5,7 @@ import { type Outline, packArchive, unpackArchive } from '../../../shared/host/f
 import type { DeployedArchive, SentPreview } from '../../../shared/wire/gen/consequences.ts';
 import type { BindSource } from './bind-sources.ts';
 
-type StoredArchive = Omit<DeployedArchive, 'outline'> & { readonly outline: Outline };
+export type StoredArchive = Omit<DeployedArchive, 'outline'> & { readonly outline: Outline };
 
 const UNCHECKED: SentPreview = {
   changes: [],

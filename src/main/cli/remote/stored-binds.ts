@@ -148,13 +148,15 @@ export class StoredBinds {
   lacks(
     { service, target }: BindUse,
     {
-      deployedNames,
+      deployedIds,
       payloads,
-    }: { readonly deployedNames?: readonly string[]; readonly payloads: readonly unknown[] },
+    }: { readonly deployedIds?: readonly string[]; readonly payloads: readonly unknown[] },
   ): boolean {
     const parts = archivesOf(this.#containers.get(service) ?? { secrets: [] }).get(target) ?? [];
     if (!this.archives.areKnown) return parts.length !== payloads.length;
-    return parts.map(({ secretName }) => secretName).join() !== deployedNames?.join();
+    return (
+      payloads.length > 0 || parts.map(({ secretId }) => secretId).join() !== deployedIds?.join()
+    );
   }
 
   /** Whether a service gets files in the source's volume. */

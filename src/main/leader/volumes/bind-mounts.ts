@@ -2,7 +2,7 @@
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
 import { concurrencyOf, sharesData } from '../../../shared/model/data-sharing.ts';
 import { dataBindsOf } from '../../../shared/model/node-data.ts';
-import type { BindRecord } from '../../../shared/wire/gen/mounts.ts';
+import { type BindRecord, ServiceMountsRecord } from '../../../shared/wire/gen/mounts.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
 import type { Change } from '../../store/transaction.ts';
@@ -92,7 +92,13 @@ export class BindMounts implements Controller {
 function forgetService(view: View, serviceId: string): Write | undefined {
   const [record] = serviceMountsRecords.find(view, serviceId);
   if (record === undefined || view.services.get(serviceId) !== undefined) return undefined;
-  return (tx) => serviceMountsRecords.remove(tx, record.id);
+  // A deploy that creates the service again must learn where its written files are (CHG16).
+  const changedFiles = record.value.changedFiles.filter(({ key }) => key !== '');
+  if (changedFiles.length === 0) return (tx) => serviceMountsRecords.remove(tx, record.id);
+  const rest = ServiceMountsRecord.create({ serviceId, changedFiles });
+  return deepEqual(rest, record.value)
+    ? undefined
+    : (tx) => serviceMountsRecords.update(tx, record.id, rest);
 }
 
 function nextWrite(view: View, name: string, newId: () => string): Write | undefined {

@@ -1,6 +1,7 @@
 /** Stores what nodes have found in the containers of their tasks (BIND2, ANON4). */
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
 import type { Env } from '../../../shared/kit/env.ts';
+import { possibleDataUses } from '../../../shared/model/data.ts';
 import { cleanPath } from '../../../shared/model/docker-socket.ts';
 import {
   anonymousTargetsOf,
@@ -22,6 +23,7 @@ import type { Transaction } from '../../store/transaction.ts';
 import type { TaskRow } from '../../store/view.ts';
 import { claimantOf } from '../bindings.ts';
 import { afterStart, bindsOf, pathOf, writeBindRecord } from './binds.ts';
+import { forgetFormerCopies, holdsData } from './former-files.ts';
 import { noteKeptFiles } from './kept-files.ts';
 import { keptVersionsOf } from '../../../shared/model/mount-labels.ts';
 import { timestampOf } from '../../../shared/model/time.ts';
@@ -151,17 +153,31 @@ function believeChangedFiles(
   if (found.changedFiles.length === 0) return;
   const { nodeId } = row;
   const known = mountsRecordOf(tx, service.id)?.changedFiles ?? [];
-  const added = keptVersionsOf(row.shared().spec).flatMap(({ target, secretId }) => {
-    const path = found.changedFiles.find((file) => file.target === target)?.path;
-    const isKnown = known.some((copy) => copy.secretId === secretId && copy.nodeId === nodeId);
-    return path === undefined || isKnown
-      ? []
-      : { secretId, nodeId, path, since: timestampOf(nowMs) };
+  const added = possibleDataUses(claimantOf(row)).flatMap(({ target, file, key }) => {
+    const path = found.changedFiles.find((each) => each.target === target)?.path;
+    if (file === undefined || path === undefined) return [];
+    const { secretId } = file;
+    const old = known.find((copy) => copy.secretId === secretId && copy.nodeId === nodeId);
+    return {
+      secretId,
+      nodeId,
+      path,
+      since: timestampOf(nowMs),
+      ...old,
+      key: holdsData(tx, file) ? key : '',
+    };
   });
+  const others = known.filter(
+    (copy) => copy.nodeId !== nodeId || added.every(({ secretId }) => secretId !== copy.secretId),
+  );
+  forgetFormerCopies(
+    tx,
+    added.map(({ key }) => key),
+  );
   const versions = [service.spec, service.previousSpec]
     .flatMap((spec) => (spec === undefined ? [] : keptVersionsOf(spec.task)))
     .map(({ secretId }) => secretId);
-  const changedFiles = [...known, ...added].filter(({ secretId }) => versions.includes(secretId));
+  const changedFiles = [...others, ...added].filter(({ secretId }) => versions.includes(secretId));
   updateMountsRecord(tx, service.id, { changedFiles }, newId);
 }
 

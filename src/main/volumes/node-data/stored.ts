@@ -14,7 +14,7 @@ import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { RecordKind } from '../../store/record-kind.ts';
 import type { Transaction } from '../../store/transaction.ts';
 import type { View } from '../../store/view.ts';
-import { masksSentPath, keepsWrites } from '../../../shared/model/sent-masks.ts';
+import { followsImage, keepsWrites } from '../../../shared/model/sent-masks.ts';
 
 /** By the name of the service, so that a service that is created again finds its directories. */
 export const bindRecords = new RecordKind('bind', BindRecord, ({ service }) => service);
@@ -102,7 +102,7 @@ export function anonymousVolumesOf(
 /** Those of the current image that may hold data to keep. */
 export const anonymousDataOf = (view: View, service: Service): readonly string[] =>
   anonymousVolumesOf(view, service, { ofAnyImage: false }).filter(
-    (target) => !masksSentPath(service.spec.task, target),
+    (target) => !followsImage(service.spec, target),
   );
 
 /** Those that a task has written to, and that are kept (ANON6). */

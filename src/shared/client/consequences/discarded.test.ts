@@ -8,7 +8,7 @@ import { consequences } from './compare.ts';
 import { specFacts } from './facts.ts';
 
 /** The warnings of creating and of removing a service with a volume at /src, and an anonymous one. */
-function warnings(target: string, isSent: boolean): number {
+function warnings(target: string, isSent: boolean, defaults = 'swarm'): number {
   const labels = isSent ? { [DIRECTORY_ORIGIN_LABEL]: '0:0:755' } : {};
   const mounts = [
     { type: MountType.VOLUME, source: 'src', target: '/src', volumeOptions: { labels } },
@@ -16,7 +16,7 @@ function warnings(target: string, isSent: boolean): number {
   ];
   const service = Service.create({
     spec: {
-      annotations: { name: 'a' },
+      annotations: { name: 'a', labels: { 'com.skein.defaults': defaults } },
       mode: { case: 'replicated', value: { replicas: 1n } },
       task: { runtime: { case: 'container', value: { mounts } } },
     },
@@ -33,4 +33,5 @@ test('[ANON4] an anonymous volume that only hides dependencies in a sent directo
   assert.equal(warnings('/src/uploads', true), 2);
   assert.equal(warnings('/other/node_modules', true), 2);
   assert.equal(warnings('/src/node_modules', false), 2);
+  assert.equal(warnings('/other/node_modules', false, 'compose'), 0);
 });

@@ -10,7 +10,7 @@ import { originOf } from '../build-origin.ts';
 import { type Facts, type Finding, taskCount, type Version, versionOf, warning } from './facts.ts';
 import { displacesTask, introduced, type Update } from './update.ts';
 import { asksForOverlap } from '../../model/data-sharing.ts';
-import { masksSentPath, keepsWrites } from '../../model/sent-masks.ts';
+import { followsImage, keepsWrites } from '../../model/sent-masks.ts';
 import { cleanPath, mountsOf } from '../../model/docker-socket.ts';
 import { isStopped } from '../../model/stopped.ts';
 import { overlapWarning } from './second-writer.ts';
@@ -45,7 +45,7 @@ function findingOf({ name, uses }: Version, { target }: DataUse, effect: string)
 }
 
 const holdsData = (spec: Version['spec'], { kind, writes, target }: DataUse): boolean =>
-  kind === 'anonymous' && writes && !isJob(spec) && !masksSentPath(spec.task, target);
+  kind === 'anonymous' && writes && !isJob(spec) && !followsImage(spec, target);
 
 /** The service's anonymous volumes that outlast its containers. An older leader lists none. */
 const keptVolumesOf = (facts: Facts, { spec }: Service): readonly AnonymousVolume[] =>

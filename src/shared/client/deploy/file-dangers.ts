@@ -42,7 +42,8 @@ export function* fileDangers(draft: Draft, objects: PlannedObjects): Iterable<Fi
     changedDirectories(stored.get(spec.annotations.name), spec),
   );
   for (const danger of desired.sentFileDangers ?? [])
-    if (directories.some(({ source }) => source === danger.data)) yield danger;
+    if (danger.data === '' || directories.some(({ source }) => source === danger.data))
+      yield danger;
   for (const spec of services) {
     const { name } = spec.annotations;
     const [before, after] = [stored.get(name), changed.get(name)];

@@ -25,7 +25,7 @@ export type DesiredStack = Pick<
 > & {
   /** The built services that run a commit which the deploying checkout lacks. */
   readonly aheadOfCheckout?: readonly string[];
-  /** The dangers of sending files to directories' volumes, which are their `data`. */
+  /** The dangers of sending files. One with a volume as its `data` counts only if that volume gets other files. */
   readonly sentFileDangers?: readonly Finding[];
   /** Set if the deploy is limited to some services of the files. */
   readonly selection?: {

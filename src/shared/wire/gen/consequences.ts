@@ -532,9 +532,9 @@ export const ListSentArchivesRequest: Codec<ListSentArchivesRequest> = {
 
 export type DeployedArchive = {
   readonly source: string;
-  readonly secretNames: readonly string[];
+  readonly secretIds: readonly string[];
   readonly outline: Uint8Array;
-  readonly bytes: number;
+  readonly partBytes: readonly number[];
 };
 
 const KNOWN_DeployedArchive: ReadonlySet<number> = new Set([1, 2, 3, 4]);
@@ -543,24 +543,24 @@ export const DeployedArchive: Codec<DeployedArchive> = {
   create(init: Init<DeployedArchive> = {}): DeployedArchive {
     return {
       source: init.source ?? '',
-      secretNames: [...(init.secretNames ?? [])],
+      secretIds: [...(init.secretIds ?? [])],
       outline: init.outline ?? EMPTY_BYTES,
-      bytes: init.bytes ?? 0,
+      partBytes: [...(init.partBytes ?? [])],
     };
   },
   encode: (message) => encodeWith(DeployedArchive.write, message),
   decode: (bytes) => decodeWith('skein.v1.DeployedArchive', DeployedArchive.read, bytes),
   write(w: Writer, m: DeployedArchive): void {
-    if (m.bytes !== 0) {
-      w.varint(m.bytes);
+    for (let i = m.partBytes.length - 1; i >= 0; i -= 1) {
+      w.varint(m.partBytes[i]!);
       w.varint(32);
     }
     if (m.outline.length > 0) {
       w.bytes(m.outline);
       w.varint(26);
     }
-    for (let i = m.secretNames.length - 1; i >= 0; i -= 1) {
-      w.string(m.secretNames[i]!);
+    for (let i = m.secretIds.length - 1; i >= 0; i -= 1) {
+      w.string(m.secretIds[i]!);
       w.varint(18);
     }
     if (m.source !== '') {
@@ -569,10 +569,11 @@ export const DeployedArchive: Codec<DeployedArchive> = {
     }
   },
   read(r: Reader, end: number): DeployedArchive {
+    let inner = 0;
     let _source: string = '';
-    const _secretNames: string[] = [];
+    const _secretIds: string[] = [];
     let _outline: Uint8Array = EMPTY_BYTES;
-    let _bytes: number = 0;
+    const _partBytes: number[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -580,13 +581,18 @@ export const DeployedArchive: Codec<DeployedArchive> = {
           _source = r.string();
           break;
         case 18:
-          _secretNames.push(r.string());
+          _secretIds.push(r.string());
           break;
         case 26:
           _outline = r.bytes();
           break;
         case 32:
-          _bytes = r.uint32();
+          _partBytes.push(r.uint32());
+          break;
+        case 34:
+          inner = r.nested(end);
+          while (r.position < inner) _partBytes.push(r.uint32());
+          r.leave(inner);
           break;
         default:
           r.skip(tag, KNOWN_DeployedArchive);
@@ -594,9 +600,9 @@ export const DeployedArchive: Codec<DeployedArchive> = {
     }
     return {
       source: _source,
-      secretNames: _secretNames,
+      secretIds: _secretIds,
       outline: _outline,
-      bytes: _bytes,
+      partBytes: _partBytes,
     };
   },
 };

@@ -1940,9 +1940,9 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
   'skein.v1.ListSentArchivesRequest': [['stack', 'stack', 1, 'string', 'optional']],
   'skein.v1.DeployedArchive': [
     ['source', 'source', 1, 'string', 'optional'],
-    ['secret_names', 'secretNames', 2, 'string', 'repeated'],
+    ['secret_ids', 'secretIds', 2, 'string', 'repeated'],
     ['outline', 'outline', 3, 'bytes', 'optional'],
-    ['bytes', 'bytes', 4, 'uint32', 'optional'],
+    ['part_bytes', 'partBytes', 4, 'uint32', 'repeated'],
   ],
   'skein.v1.ListSentArchivesResponse': [
     ['archives', 'archives', 1, 'skein.v1.DeployedArchive', 'repeated'],
@@ -2518,6 +2518,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['node_id', 'nodeId', 2, 'string', 'optional'],
     ['path', 'path', 3, 'string', 'optional'],
     ['since', 'since', 4, 'google.protobuf.Timestamp', 'optional'],
+    ['key', 'key', 5, 'string', 'optional'],
   ],
   'skein.v1.BindRecord': [
     ['service', 'service', 1, 'string', 'optional'],

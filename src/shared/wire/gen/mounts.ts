@@ -353,9 +353,10 @@ export type FileCopy = {
   readonly nodeId: string;
   readonly path: string;
   readonly since: Timestamp | undefined;
+  readonly key: string;
 };
 
-const KNOWN_FileCopy: ReadonlySet<number> = new Set([1, 2, 3, 4]);
+const KNOWN_FileCopy: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
 export const FileCopy: Codec<FileCopy> = {
   name: 'skein.v1.FileCopy',
   create(init: Init<FileCopy> = {}): FileCopy {
@@ -364,12 +365,17 @@ export const FileCopy: Codec<FileCopy> = {
       nodeId: init.nodeId ?? '',
       path: init.path ?? '',
       since: init.since === undefined ? undefined : Timestamp.create(init.since),
+      key: init.key ?? '',
     };
   },
   encode: (message) => encodeWith(FileCopy.write, message),
   decode: (bytes) => decodeWith('skein.v1.FileCopy', FileCopy.read, bytes),
   write(w: Writer, m: FileCopy): void {
     let mark = 0;
+    if (m.key !== '') {
+      w.string(m.key);
+      w.varint(42);
+    }
     if (m.since !== undefined) {
       mark = w.length;
       Timestamp.write(w, m.since);
@@ -395,6 +401,7 @@ export const FileCopy: Codec<FileCopy> = {
     let _nodeId: string = '';
     let _path: string = '';
     let _since: Timestamp | undefined;
+    let _key: string = '';
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -411,6 +418,9 @@ export const FileCopy: Codec<FileCopy> = {
           _since = Timestamp.read(r, (inner = r.nested(end)));
           r.leave(inner);
           break;
+        case 42:
+          _key = r.string();
+          break;
         default:
           r.skip(tag, KNOWN_FileCopy);
       }
@@ -420,6 +430,7 @@ export const FileCopy: Codec<FileCopy> = {
       nodeId: _nodeId,
       path: _path,
       since: _since,
+      key: _key,
     };
   },
 };

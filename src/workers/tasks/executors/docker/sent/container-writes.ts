@@ -1,5 +1,5 @@
 /** Finds the ignored paths of a volume under which a container has written (SENT8). */
-import type { Stats } from 'node:fs';
+import { lstatSync, type Stats } from 'node:fs';
 import * as fs from 'node:fs/promises';
 import { posix } from 'node:path';
 import {
@@ -10,7 +10,7 @@ import {
 } from '../../../../../shared/host/file-archive.ts';
 import { ifExists } from '../../../../../shared/host/files.ts';
 import { ARCHIVE_LIMITS, STATE_DIRECTORY } from '../../../../../shared/model/sent-archives.ts';
-import { ABSENT, contentOf, isAsSent, type Manifest } from './manifest.ts';
+import { ABSENT, contentOf, isAsSent, type Manifest, type PathRecord } from './manifest.ts';
 import type { OpenDirectory } from './open-directory.ts';
 
 /** More empty files and directories than this are not just the mount points that the engine has created. */
@@ -35,20 +35,23 @@ export async function contentAt(
     return contentOf('link', dataDigestOf(await fs.readlink(parent.at(name), 'buffer')));
   const data = await parent.read(name, ARCHIVE_LIMITS.bytes);
   const content = data && contentOf('file', dataDigestOf(data));
-  const after = await ifExists(fs.lstat(parent.at(name)));
+  const after = lstatSync(parent.at(name), { throwIfNoEntry: false });
   return after?.ino === stats.ino && after.ctimeMs === stats.ctimeMs ? content : undefined;
 }
+
+const isIgnored = (record: PathRecord | undefined): boolean =>
+  record?.isSpared === true && record.overrides === undefined;
 
 const linesOf = async (memory: string): Promise<ReadonlySet<string>> =>
   new Set((await ifExists(fs.readFile(memory, 'utf8')))?.split('\n'));
 
-/** An archive of version 0.3 does not say what Git ignores, so a rollback to it relies on what later deploys have found. */
+/** An archive of version 0.3, or of a machine without Git, does not say what Git ignores. Other deploys may have. */
 export async function withKnownIgnores(
   outline: Outline,
   sent: Manifest['sent'],
   memory: string,
 ): Promise<Outline> {
-  if (outline[0]?.spared !== undefined) return outline;
+  if (outline[0]?.about?.lacksGit === false) return outline;
   const known = await linesOf(memory);
   const heldAs = (path: string): string | undefined => {
     if (known.has(JSON.stringify(path))) return path;
@@ -57,8 +60,8 @@ export async function withKnownIgnores(
   return outline.map((entry) => {
     const { path, kind } = entry;
     const ignoredAs =
-      heldAs(path) ?? (kind !== 'directory' && sent.get(path)?.isSpared ? path : undefined);
-    return path === '' || ignoredAs === undefined ? entry : { ...entry, ignoredAs };
+      heldAs(path) ?? (kind !== 'directory' && isIgnored(sent.get(path)) ? path : undefined);
+    return path === '' || ignoredAs === undefined ? entry : { ignoredAs, ...entry };
   });
 }
 

@@ -69,7 +69,7 @@ export class Merge {
         ignoredAs !== undefined && heldBack.has(ignoredAs) ? path : [],
       ),
     );
-    const spared = held.union(new Set(outline[0]?.spared));
+    const spared = held.union(new Set(outline[0]?.about?.spared));
     this.#before = before;
     this.#writer = writer;
     this.#entries = new Map(
@@ -177,8 +177,12 @@ export class Merge {
         // A rename replaces a file without a moment in which it is missing.
         const isRenamed = put !== undefined && entry?.kind !== 'directory';
         if (this.#writer && !stats.isDirectory() && !isRenamed) await fs.unlink(parent.at(name));
-      } else if (record === undefined) return false;
-      else if (found === wanted || old?.overrides?.includes(wanted) === true) {
+      } else if (record === undefined) {
+        // The file also stays when a rollback brings the path back.
+        if (!stats.isDirectory())
+          this.after.set(path, { signatures: [ABSENT], isSpared: true, overrides });
+        return false;
+      } else if (found === wanted || old?.overrides?.includes(wanted) === true) {
         this.after.set(path, { ...record, overrides });
         return false;
       } else {
