@@ -13,6 +13,7 @@ import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { type Mount, MountType } from '../../../shared/wire/gen/types.ts';
 import { CommandError } from '../command-error.ts';
 import { namesText } from '../present/plan.ts';
+import { groupWarnings, privacyNotes } from './access-notes.ts';
 import { type BindSource, bindSources, isWithin, isWriter, placeOf } from './bind-sources.ts';
 import { withDirectoryCopies } from './directory-copies.ts';
 import { directoryVolume } from './directory-volumes.ts';
@@ -37,8 +38,6 @@ import {
 import { withNestedMounts } from './nested-sources.ts';
 import {
   isCovered,
-  isPrivate,
-  needsItsGroup,
   payloadsOf,
   privateFileOptions,
   type Replacement,
@@ -296,16 +295,10 @@ class Binds {
           : `read-only at ${placeOf(use)}${isWriter(use) ? ', although it has no ":ro"' : ''}`,
       ),
     ];
-    details.push(...this.#privacyNotes(source, kind, entries, archive));
-    const grouped = entries.find(needsItsGroup);
-    if (
-      grouped !== undefined &&
-      (plain.length > 0 || !payloads.some(({ labels }) => OWNER_LABEL in labels))
-    ) {
-      this.warnings.push(
-        `${grouped.path === '' ? name : `${name}/${grouped.path}`} is sent without its group, so only root and the container's user can read it; for others, run "chmod o+r"`,
-      );
-    }
+    if (archive !== undefined || !uses.every(this.#stored.hasComposeDefaults))
+      details.push(...privacyNotes(name, entries, archive !== undefined && kind !== 'file'));
+    if (plain.length > 0 || !payloads.some(({ labels }) => OWNER_LABEL in labels))
+      this.warnings.push(...groupWarnings(name, entries));
     if (!single?.held && plain.some(isWriter) && files.some(({ data }) => holdsState(name, data))) {
       this.warnings.push(
         `${name} is sent as a read-only file. If a service must write to it, mount a named volume at its directory`,
@@ -321,22 +314,6 @@ class Binds {
     const secrets = payloads.map((payload) => payload.name);
     this.#decisions.push({ change: { action, kind: 'mount', name, details }, secrets });
     return pathsIn(changes, 'deleted');
-  }
-
-  #privacyNotes(
-    { name, uses }: BindSource,
-    kind: SourceKind,
-    entries: readonly LocalEntry[],
-    archive: SentArchive | undefined,
-  ): readonly string[] {
-    const hidden = entries.find(isPrivate);
-    const isOwned =
-      archive === undefined && uses.every((use) => this.#stored.hasComposeDefaults(use));
-    if (hidden === undefined || isOwned) return [];
-    const user = archive && kind !== 'file' ? 'their owner' : 'a numeric "user"';
-    return [
-      `private files, such as ${hidden.path || name}, can be read only by root or ${user}; for others, run "chmod o+r"`,
-    ];
   }
 
   /** On one host, a mount of a directory also shows what is written to the directories inside it. */
