@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { containerOf } from '../../shared/spec/edit.ts';
-import { BindRecord } from '../../shared/wire/gen/mounts.ts';
+import { BindRecord, ReportMountsRequest } from '../../shared/wire/gen/mounts.ts';
 import { Task } from '../../shared/wire/gen/objects.ts';
-import { TaskState } from '../../shared/wire/gen/types.ts';
+import { NodeDescription, NodeStatusState, TaskState } from '../../shared/wire/gen/types.ts';
 import { FakeTerminal } from '../cli/testing/control-socket.ts';
 import { realEnv } from '../env.ts';
 import { leftAnonymousVolumes } from '../problems/anonymous-volumes.ts';
@@ -14,6 +14,8 @@ import {
   updateMountsRecord,
 } from '../volumes/node-data/stored.ts';
 import { fails, run, socket, useCluster } from './testing/typed.ts';
+import { believeMounts } from '../volumes/node-data/reports.ts';
+import { RUNTIME_PLUGIN } from '../../shared/model/plugins.ts';
 
 async function deploy(service: string, volumes = '{}'): Promise<string> {
   const input = `services: { db: { ${service} } }\nvolumes: ${volumes}`;
@@ -160,5 +162,68 @@ describe('data outside named volumes', () => {
     const fixed = 'image: postgres, volumes: ["data:/pg", "db-data:/pg/data"]';
     await deploy(fixed, '{ data: , db-data: }');
     assert.doesNotMatch(await deploy(fixed, '{ data: , db-data: }'), /anonymous/);
+  });
+});
+
+/** Replaces the task of `s_db` with one that has written to this anonymous volume. */
+async function wroteOn(nodeId: string, volume: string): Promise<void> {
+  await deploy('image: redis, volumes: [/data]');
+  await socket.store.update((tx) => {
+    const node = tx.nodes.get(nodeId) ?? assert.fail();
+    const engine = { plugins: [{ type: RUNTIME_PLUGIN, name: 'docker' }] };
+    tx.nodes.update({
+      ...node,
+      description: NodeDescription.create({ ...node.description, engine }),
+    });
+    const { id: serviceId, spec } = tx.services.byName('s_db') ?? assert.fail();
+    for (const { id } of tx.tasks.byService(serviceId)) tx.tasks.remove(id);
+    const state = TaskState.RUNNING;
+    const task = Task.create({
+      id: `${nodeId}-task`,
+      serviceId,
+      serviceAnnotations: spec.annotations,
+      slot: 1,
+      nodeId,
+      spec: spec.task,
+      desiredState: state,
+      status: { state },
+    });
+    tx.tasks.create(task);
+    const tasks = [{ taskId: task.id, writtenVolumes: [{ target: '/data', volume }] }];
+    believeMounts(tx, nodeId, ReportMountsRequest.create({ tasks }), realEnv);
+  });
+}
+
+const setState = (nodeId: string, state: NodeStatusState) =>
+  socket.store.update((tx) => {
+    const node = tx.nodes.get(nodeId) ?? assert.fail();
+    tx.nodes.update({ ...node, status: { ...node.status, state } });
+  });
+
+describe('kept anonymous volumes', () => {
+  useCluster();
+  const [first, interim] = ['a'.repeat(64), 'b'.repeat(64)];
+
+  test('[ANON12] the advice for a new named volume mounts the volume with the data', async () => {
+    await wroteOn('node2', first);
+    const named = 'image: redis, volumes: ["data:/data"]';
+    const warning = await deploy(named, '{ data: {} }');
+    assert.doesNotMatch(warning, /add "/);
+    const [, definition] = /for \/data as "(.*)"/.exec(warning) ?? assert.fail(warning);
+    await deploy('image: redis, volumes: [/data]');
+    assert.doesNotMatch(await deploy(named, `{ data: ${definition} }`), /Warning/);
+    const { spec } = socket.store.view((view) => view.services.byName('s_db')) ?? assert.fail();
+    assert.equal(containerOf(spec).mounts[0]?.source, first);
+  });
+
+  test('[ANON10] [ANON11] adopt is refused while the node is down, and then names the interim volume', async () => {
+    await wroteOn('node2', first);
+    await wroteOn('node1', interim);
+    await setState('node2', NodeStatusState.DOWN);
+    await fails('volume:adopt', ['--yes', first, 'w1'], /the node is down/);
+    await setState('node2', NodeStatusState.READY);
+    const { stderr } = await run('volume:adopt', ['--yes', first, 'w1']);
+    assert.match(stderr, /meantime stays in volume b{64} on node m1/);
+    assert.match((await run('volume:ls', [])).stdout, /b{64} .*\(was s_db\)/);
   });
 });

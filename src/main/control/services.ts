@@ -60,6 +60,7 @@ import { withRouteFallbacks } from '../../shared/model/route-fallbacks.ts';
 import { isRun } from '../../shared/model/runs.ts';
 import { refuseUnfenceable } from '../volumes/leases/refusals.ts';
 import { hasSucceeded, withNextRun } from '../releases/jobs.ts';
+import { inheritVolumes } from '../volumes/node-data/attach.ts';
 
 const { ROLLBACK_STARTED, ROLLBACK_COMPLETED } = UpdateStatusUpdateState;
 
@@ -101,6 +102,7 @@ export function createService(
     });
     inWords({ NAME_CONFLICT: nameTaken(spec) }, () => tx.services.create(service));
     noteNewBinds(tx, service, undefined, env.newId);
+    inheritVolumes(tx, service, env.newId);
     return found(tx.services.get(service.id), 'service', service.id);
   });
 }

@@ -57,15 +57,19 @@ export function isSameContainer({ runtime: a }: TaskSpec, { runtime: b }: TaskSp
 }
 
 /** The lines of a Compose file that give a service's anonymous volume a name. */
-export function namedVolumeText(service: string, target: string): string {
+export function namedVolumeText(service: string, target: string, existing?: string): string {
   // A deploy puts the stack's name in front again.
   const name =
     `${service.replace(/^[^_]+_(?=[a-z0-9])/i, '')}-${target.split('/').at(-1)}`.replaceAll(
       /[^\w.-]/g,
       '-',
     );
-  return `add ${JSON.stringify(`${name}:${target}`)} to the service's volumes and "${name}:" to the top-level volumes`;
+  const definition = existing === undefined ? '' : ` ${externalVolumeText(existing)}`;
+  return `add ${JSON.stringify(`${name}:${target}`)} to the service's volumes and "${name}:${definition}" to the top-level volumes`;
 }
+
+/** The definition of a top-level volume in a Compose file that refers to an existing volume. */
+export const externalVolumeText = (name: string): string => `{ external: true, name: '${name}' }`;
 
 export const protectionText = (service: string, target: string): string =>
   `To keep it, ${namedVolumeText(service, target)}. The new volume starts empty, so copy existing data out first with "skein cp"`;

@@ -503,11 +503,9 @@ async function withWatchedVolume(options: Options = COMPOSE) {
   const opened = await withImageVolume(undefined, options);
   const { cluster, report, running } = opened;
   await report({ anonymousTargets: ['/data'], isWatched: true });
-  const write = ({ engine, container } = running()) => {
-    engine.volumes.set(VOLUME, 'written');
-    const tasks = [
-      { taskId: container.task.id, writtenVolumes: [{ target: '/data', volume: VOLUME }] },
-    ];
+  const write = ({ engine, container } = running(), volume = VOLUME) => {
+    engine.volumes.set(volume, 'written');
+    const tasks = [{ taskId: container.task.id, writtenVolumes: [{ target: '/data', volume }] }];
     return cluster.write((tx) =>
       believeMounts(tx, engine.id, ReportMountsRequest.create({ tasks }), realEnv),
     );
@@ -570,6 +568,48 @@ test('[ANON10] data that is reported too late is left behind, until a user adopt
   );
   await pass(20);
   assert.deepEqual([left(), where(), mounted()], [[], [home], [VOLUME]]);
+});
+
+test('[ANON10] what the interim task writes as an adoption stops it is kept, and is no problem', async () => {
+  const { cluster, running, pass, write, set, home, mounted, left } = await withWatchedVolume();
+  const old = running();
+  await set(home, DRAIN);
+  await set(home, ACTIVE);
+  await write(old);
+  const [interim, volume] = [running(), 'b'.repeat(64)];
+  await cluster.write((tx) =>
+    adoptVolume(tx, cluster.records(VOLUME)[0]?.id ?? '', home, EPOCH_MS),
+  );
+  await write(interim, volume);
+  await pass(20);
+  assert.deepEqual([left(), mounted(), cluster.records(volume).length], [[], [VOLUME], 1]);
+});
+
+test('[ANON11] a service that is created again gets its volume back, and one of another name does not', async () => {
+  const { cluster, deploy, crowd, write, where, running, home, mounted } =
+    await withWatchedVolume();
+  await write();
+  await cluster.remove('db');
+  await deploy('renamed', COMPOSE);
+  assert.deepEqual(mountsOf(running('renamed').container.task.spec), []);
+  await crowd(home);
+  await deploy('db', COMPOSE);
+  assert.deepEqual([where(), mounted()], [[home], [VOLUME]]);
+});
+
+test('[ANON12] a renamed service can mount the volume by name, and the old service still gets it back', async () => {
+  const { cluster, deploy, crowd, write, where, home, mounted } = await withWatchedVolume();
+  await write();
+  await cluster.remove('db');
+  await crowd(home);
+  await deploy('renamed', {
+    ...COMPOSE,
+    mounts: [{ type: MountType.VOLUME, source: VOLUME, target: '/data' }],
+  });
+  assert.deepEqual(where('renamed'), [home]);
+  await cluster.remove('renamed');
+  await deploy('db', COMPOSE);
+  assert.deepEqual([where(), mounted()], [[home], [VOLUME]]);
 });
 
 test('[ANON9] an anonymous volume moves with a named one, but does not prevent its failover', async () => {

@@ -28,6 +28,7 @@ import {
   failedChecksOf,
   isFailoverReady,
 } from '../../../shared/model/volume-failover.ts';
+import { ANONYMOUS } from '../../../shared/model/node-data.ts';
 
 /** A volume, or with `kept` one of its directories on other nodes. */
 export type VolumeRow = NamedVolume & {
@@ -136,7 +137,7 @@ export const VOLUME_COLUMNS: readonly Column<VolumeRow>[] = [
   { title: 'node', cell: ({ hostname }) => hostname },
   { title: 'mode', cell: ({ mode }) => modeName(mode) },
   { title: 'size', cell: ({ size }) => (size === undefined ? '' : sizeText(size.bytes)) },
-  { title: 'used by', cell: ({ usedBy }) => usedBy.join(', '), wraps: 'in column' },
+  { title: 'used by', cell: usersText, wraps: 'in column' },
   { title: 'copy', cell: copyText },
   { title: 'backup', cell: backupText },
   { title: 'state', cell: stateText },
@@ -249,4 +250,10 @@ export function volumeJson(volume: VolumeRow): Json {
     warnings: volume.protectionWarnings,
     ...protectionJson(volume),
   };
+}
+
+/** The name of an unused anonymous volume does not say whose data it has. */
+function usersText({ name, usedBy, record }: NamedVolume): string {
+  const former = usedBy.length === 0 && ANONYMOUS.test(name) ? record?.users[0] : undefined;
+  return former === undefined ? usedBy.join(', ') : `(was ${former.service})`;
 }

@@ -6,7 +6,10 @@ import { withCluster } from '../../cli/connection.ts';
 import { findLiveNode } from '../../../shared/client/lookup.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { requireFeature } from '../../../shared/client/features.ts';
-import { findTrackedVolume } from '../../cli/volume/lookup.ts';
+import { findTrackedVolume, listVolumes } from '../../cli/volume/lookup.ts';
+import { ANONYMOUS } from '../../../shared/model/node-data.ts';
+import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
+import { warningsOf } from '../../cli/present/plan.ts';
 
 export class VolumeAdoptCommand extends ClientCommand {
   static override summary = "Use the copy of a volume on another node as the volume's data";
@@ -42,10 +45,33 @@ export class VolumeAdoptCommand extends ClientCommand {
       const isMove = hostname !== '' && !nodeIds.includes(node.id);
       const unused = isMove ? ` The data on node ${hostname} is kept but no longer used.` : '';
       await confirm(flags, `Tasks will use volume ${name} as it is on node ${args.node}.${unused}`);
+      const before = ANONYMOUS.test(name) ? await listVolumes(cluster) : undefined;
       await cluster.volumes.Adopt({ id, nodeId: node.id });
+      if (before !== undefined) {
+        const notes = interimNotes(id, before, await listVolumes(cluster));
+        this.terminal.err(warningsOf(notes.map((note) => ({ note }))));
+      }
       return this.print(args.volume);
     });
   }
+}
+
+/** Where the data stays that a service wrote while it ran without the adopted anonymous volume. */
+function interimNotes(
+  adoptedId: string,
+  before: readonly NamedVolume[],
+  after: readonly NamedVolume[],
+): readonly string[] {
+  const [service] = after.find(({ id }) => id === adoptedId)?.usedBy ?? [];
+  if (service === undefined) return [];
+  const used = new Set(before.filter(({ usedBy }) => usedBy.includes(service)).map(({ id }) => id));
+  if (used.has(adoptedId)) return [];
+  const places = after
+    .filter(({ id, usedBy }) => used.has(id) && !usedBy.includes(service))
+    .map(({ name, hostname }) => `volume ${name} on node ${hostname}`);
+  const where =
+    places.join(' and ') || `a volume that "skein volume ls" will list with "(was ${service})"`;
+  return [`any data that service ${service} wrote in the meantime stays in ${where}`];
 }
 
 async function adoptDirectory(

@@ -20,6 +20,7 @@ import {
   volumeRecordOf,
 } from '../../volumes/node-data/kept-volumes.ts';
 import { isDrained, isWanted } from '../services/core/tasks.ts';
+import { volumeRecords } from '../../volumes/stored.ts';
 
 /** A host that was shut down cleanly is probably rebooting. */
 const REBOOT_MS = 5 * 60_000;
@@ -47,9 +48,10 @@ function verdictOn(
   nowMs: number,
 ): 'keep' | 'wait' | 'leave' | 'forget' {
   const service = view.services.get(kept.serviceId);
-  if (service === undefined) return 'forget';
-  // The entry of a removed volume stays, so that a repeated report does not record that volume again.
   const record = volumeRecordOf(view, kept);
+  // The service may be created again (ANON11).
+  if (service === undefined) return record === undefined ? 'forget' : 'keep';
+  // The entry of a removed volume stays, so that a repeated report does not record that volume again.
   if (kept.isDetached || record?.home === undefined) return 'keep';
   const { nodeId } = record.home;
   const nodes = homeNodesOf(view, record);
@@ -87,7 +89,8 @@ export function lostAnonymousVolumes({ store, env, log }: Leading): Controller {
         }
         const isRemoval = change.action === 'remove';
         if (change.kind === 'node') concernsAll ||= isRemoval || !isUp(change.object);
-        else if (change.kind === 'service') concernsAll ||= isRemoval;
+        else if (change.kind === 'service' || volumeRecords.of(change) !== undefined)
+          concernsAll ||= isRemoval;
       }
       if (concernsAll) for (const id of ids) enqueue(id);
     },

@@ -1,4 +1,4 @@
-/** Decides which of the anonymous volumes with data a slot uses (ANON6, ANON10). */
+/** Decides which of the anonymous volumes with data a slot uses (ANON6, ANON10, ANON11). */
 import type { Env } from '../../../shared/kit/env.ts';
 import { anonymousTargetsOf } from '../../../shared/model/node-data.ts';
 import { timestampOf } from '../../../shared/model/time.ts';
@@ -17,9 +17,14 @@ import { isSameMachine } from '../machines.ts';
 import { placeOf, volumeRecords } from '../stored.ts';
 import { anonymousRecords, anonymousRecordsOf, volumeRecordOf } from './kept-volumes.ts';
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
+import type { Service } from '../../../shared/wire/gen/objects.ts';
+import { updateMountsRecord } from './stored.ts';
 
 /** Limits what a faulty node can make the leader store. */
 const RECORDS_PER_SLOT_MAX = 256;
+
+/** On a task that `volume adopt` has stopped. The user has chosen other data than what it writes. */
+const INTERIM_LABEL = 'com.skein.interim';
 
 const ATTACHED = { isDetached: false, leftAt: undefined } as const;
 
@@ -60,15 +65,16 @@ export function recordWritten(
   const rival = records.find(
     (each) => each !== known && each.value.target === target && !each.value.isDetached,
   );
-  const isUsed = !isSuperseded(tx, row) && (isLive(row) || rival === undefined);
+  const isInterim = INTERIM_LABEL in row.toTask().annotations.labels;
+  const isUsed = !isInterim && !isSuperseded(tx, row) && (isLive(row) || rival === undefined);
   const isDeclared = anonymousTargetsOf(row.shared().spec).includes(target);
   const record = { serviceId, slot, target, volume, isDeclared, ...ATTACHED };
   if (known === undefined) {
     if (records.length >= RECORDS_PER_SLOT_MAX || volumeRecords.find(tx, volume).length > 0) return;
     volumeRecords.create(tx, newId(), firstRecord(tx, row, volume, nowMs()));
     const id = newId();
-    anonymousRecords.create(tx, id, record);
-    if (!isUsed) leaveBehind(tx, { id, value: record }, nowMs());
+    anonymousRecords.create(tx, id, { ...record, isDetached: isInterim });
+    if (!isUsed && !isInterim) leaveBehind(tx, { id, value: record }, nowMs());
   } else {
     if (!isUsed || !isLive(row) || deepEqual(known.value, record)) return;
     anonymousRecords.update(tx, known.id, record);
@@ -92,13 +98,16 @@ function firstRecord(view: View, row: TaskRow, name: string, nowMs: number): Vol
   });
 }
 
+export const detachedRecordOf = (view: View, volume: string): Stored<AnonymousRecord> | undefined =>
+  anonymousRecords.all(view).find(({ value }) => value.volume === volume && value.isDetached);
+
 /**
  * Gives a detached volume back to its slot, together with the slot's others on that node.
  * @returns the tasks that must be replaced; none for any other volume
  */
 export function attachAgain(tx: Transaction, volume: string, nodeId: string): readonly TaskRow[] {
-  const chosen = anonymousRecords.all(tx).find(({ value }) => value.volume === volume);
-  if (chosen?.value.isDetached !== true) return [];
+  const chosen = detachedRecordOf(tx, volume);
+  if (chosen === undefined) return [];
   const records = anonymousRecordsOf(tx, chosen.value);
   const near = records
     .filter(({ value }) => isSameMachine(tx, nodeId, volumeRecordOf(tx, value)?.home?.nodeId ?? ''))
@@ -110,5 +119,36 @@ export function attachAgain(tx: Transaction, volume: string, nodeId: string): re
     if (isDetached !== value.isDetached)
       anonymousRecords.update(tx, id, { ...value, isDetached, leftAt: undefined });
   }
-  return tx.tasks.bySlot(chosen.value.serviceId, chosen.value.slot).filter(isLive);
+  const { serviceId, slot } = chosen.value;
+  for (const row of tx.tasks.bySlot(serviceId, slot).filter(isLive)) {
+    const task = row.toTask();
+    const labels = { ...task.annotations.labels, [INTERIM_LABEL]: 'true' };
+    tx.tasks.update({ ...task, annotations: { ...task.annotations, labels } });
+  }
+  return tx.tasks.bySlot(serviceId, slot).filter(isLive);
 }
+
+/** Gives a new service the volumes of a removed service with the same name and stack (ANON11). */
+export function inheritVolumes(tx: Transaction, service: Service, newId: () => string): void {
+  const former = anonymousRecords.all(tx).filter(({ value }) => {
+    const record = volumeRecordOf(tx, value);
+    return (
+      tx.services.get(value.serviceId) === undefined &&
+      record?.users[0]?.service === service.spec.annotations.name &&
+      record.stack === (stackOf(service) ?? '')
+    );
+  });
+  if (former.length === 0) return;
+  for (const { id, value } of former) {
+    anonymousRecords.remove(tx, id);
+    anonymousRecords.create(tx, newId(), { ...value, serviceId: service.id });
+  }
+  const change = {
+    writtenTargets: targetsOf(former),
+    writtenImageVolumes: targetsOf(former.filter(({ value }) => !value.isDeclared)),
+  };
+  updateMountsRecord(tx, service.id, change, newId);
+}
+
+const targetsOf = (records: readonly Stored<AnonymousRecord>[]): string[] =>
+  [...new Set(records.map(({ value }) => value.target))].toSorted();

@@ -64,10 +64,14 @@ export function volumeMountsOf(view: View, task: Claimant): readonly Mount[] {
   return kept.length === 0 ? localVolumesOf(task.spec) : [...localVolumesOf(task.spec), ...kept];
 }
 
-/** Whether tasks start without this volume when its node is lost: it is anonymous, and no user has set anything for it (ANON9). */
+const namesVolume = (service: Service | undefined, name: string): boolean =>
+  service !== undefined && mountsOf(service.spec.task).some(({ source }) => source === name);
+
+/** Whether tasks start without this volume when its node is lost: it is anonymous, and no user has set anything for it or mounted it by name (ANON9). */
 export const isExpendable = (view: View, record: VolumeRecord): boolean =>
   ANONYMOUS.test(record.name) &&
   (settingsOf(view, record) ?? policyModeOf(view, record.name, record.source)) === undefined &&
+  !record.users.some(({ service }) => namesVolume(view.services.byName(service), record.name)) &&
   record.users.some(({ service, slot }) =>
     anonymousRecordsOf(view, { serviceId: view.services.byName(service)?.id ?? '', slot }).some(
       ({ value }) => value.volume === record.name,

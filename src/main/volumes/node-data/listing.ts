@@ -19,7 +19,8 @@ import { printable } from '../../../shared/restic/output.ts';
 import { fileTiesOf } from './file-copies.ts';
 import { reportedDataOf } from '../locate.ts';
 import { keepsWrites } from '../../../shared/model/sent-masks.ts';
-import { isWatched } from './kept-volumes.ts';
+import { isWatched, keptMountsOf, keptSlotsOf } from './kept-volumes.ts';
+import { cleanPath } from '../../../shared/model/docker-socket.ts';
 
 export function listServiceData(view: View): ServiceData[] {
   return [...view.services.all()].flatMap((service) => {
@@ -41,10 +42,16 @@ export function listServiceData(view: View): ServiceData[] {
     );
     const areWatched = running.every((row) => isWatched(view, row));
     const written = writtenTargetsOf(view, service);
+    const kept = keptSlotsOf(view, service).flatMap((slot) =>
+      keptMountsOf(view, claimantOfSlot(service, slot)),
+    );
     const anonymousVolumes = targets.map((target): AnonymousVolume => {
       const isKept = areWatched && keepsWrites(service.spec, target);
       const isUnwritten = isKept && !written.includes(target);
-      return { target, inside: outerMountOf(service, target), isKept, isUnwritten };
+      const names = kept.flatMap((mount) =>
+        cleanPath(mount.target) === target ? mount.source : [],
+      );
+      return { target, names, inside: outerMountOf(service, target), isKept, isUnwritten };
     });
     return {
       service: service.spec.annotations.name,

@@ -2,7 +2,12 @@
 import { isJob } from '../../model/checks/service-checks.ts';
 import { type DataUse, isWithin, dataKindOf } from '../../model/data.ts';
 import { replacesRunningTasks } from '../../model/dirty.ts';
-import { isSameContainer, namedVolumeText, protectionText } from '../../model/node-data.ts';
+import {
+  externalVolumeText,
+  isSameContainer,
+  namedVolumeText,
+  protectionText,
+} from '../../model/node-data.ts';
 import { storedImageOf } from '../../model/stored-images.ts';
 import type { AnonymousVolume } from '../../wire/gen/mounts.ts';
 import type { Service } from '../../wire/gen/objects.ts';
@@ -14,6 +19,7 @@ import { followsImage, keepsWrites } from '../../model/sent-masks.ts';
 import { cleanPath, mountsOf } from '../../model/docker-socket.ts';
 import { isStopped } from '../../model/stopped.ts';
 import { overlapWarning } from './second-writer.ts';
+import type { Mount } from '../../wire/gen/types.ts';
 
 export const NOT_MOVED = 'A task that moves to another node starts without that data';
 export const AT_RISK =
@@ -31,17 +37,17 @@ function whereKept(
 export const anonymousText = (service: string, volume: AnonymousVolume, effect: string): string =>
   `${whereKept(service, volume)}. ${effect}. ${protectionText(service, volume.target)}`;
 
-function findingOf({ name, uses }: Version, { target }: DataUse, effect: string): Finding {
+function findingOf(
+  { name, uses }: Version,
+  { target }: DataUse,
+  effect: string,
+  advice = `To keep such data, ${namedVolumeText(name, target)}. The new volume starts empty`,
+): Finding {
   const [outer] = uses
     .filter((use) => use.kind !== 'anonymous' && isWithin(target, use.target))
     .toSorted((a, b) => b.target.length - a.target.length);
   const where = whereKept(name, { target, inside: outer?.name ?? '' });
-  return warning(
-    'discarded',
-    name,
-    target,
-    `${where}. ${effect}. To keep such data, ${namedVolumeText(name, target)}`,
-  );
+  return warning('discarded', name, target, `${where}. ${effect}. ${advice}`);
 }
 
 const holdsData = (spec: Version['spec'], { kind, writes, target }: DataUse): boolean =>
@@ -76,13 +82,49 @@ function writtenUses(facts: Facts, service: Service): readonly DataUse[] {
   );
 }
 
+const namesOf = (facts: Facts, service: Service, { target }: DataUse): readonly string[] =>
+  keptVolumesOf(facts, service).find((volume) => volume.target === target)?.names ?? [];
+
+/**
+ * How to keep using the data of a kept volume. A new named volume would be empty.
+ *
+ * @param mount what the change mounts at that path
+ */
+function reuseText(
+  service: string,
+  target: string,
+  names: readonly string[],
+  mount?: Mount,
+): string {
+  const [name] = names;
+  const kind = mount && dataKindOf(mount);
+  if (name !== undefined && names.length === 1) {
+    if (kind === 'volume')
+      return `To keep using that data, define the top-level volume for ${target} as "${externalVolumeText(name)}"`;
+    if (mount === undefined)
+      return `To mount that data by name, ${namedVolumeText(service, target, name)}`;
+  }
+  const where =
+    name === undefined ? '' : `It is in ${names.map((each) => `volume ${each}`).join(', ')}. `;
+  return `${where}To keep using it, copy it out with "skein cp" before this change, and back in afterwards`;
+}
+
 export function removedVolumes(facts: Facts, service: Service): Finding[] {
   const version = versionOf(service.spec, service, facts);
   const effect =
-    'That data stays on its node, but a service that is created again starts without it';
+    service.spec.mode?.case === 'global'
+      ? 'That data stays on its node, but a service that is created again starts without it'
+      : 'That data stays on its node until "skein volume rm", and only a service of the same name gets it back';
   return [
     ...lostVolumes(facts, service, 'Removing the service deletes that data'),
-    ...writtenUses(facts, service).map((use) => findingOf(version, use, effect)),
+    ...writtenUses(facts, service).map((use) =>
+      findingOf(
+        version,
+        use,
+        effect,
+        reuseText(version.name, use.target, namesOf(facts, service, use)),
+      ),
+    ),
   ];
 }
 
@@ -95,6 +137,9 @@ function* ofWritten(update: Update, stored: Service): Iterable<Finding> {
   for (const use of writtenUses(facts, stored)) {
     const { target } = use;
     const mount = mountsOf(after.spec.task).find((each) => cleanPath(each.target) === target);
+    const names = namesOf(facts, stored, use);
+    // From now on it is a named volume.
+    if (names.length === 1 && mount?.source === names[0]) continue;
     const isMounted =
       mount === undefined ? use.mount === undefined : dataKindOf(mount) === 'anonymous';
     const isOverlap = overlaps(update, stored.spec);
@@ -103,12 +148,16 @@ function* ofWritten(update: Update, stored: Service): Iterable<Finding> {
     if (!isMounted || !isPassedOn || !keepsWrites(after.spec, target)) {
       const effect =
         'After this change, that data stays on its node, but the service starts without it';
-      yield { ...findingOf(versionOf(stored.spec, stored, facts), use, effect), dangerous: true };
+      const advice = reuseText(after.name, target, names, mount);
+      yield {
+        ...findingOf(versionOf(stored.spec, stored, facts), use, effect, advice),
+        dangerous: true,
+      };
     } else if (isOverlap) {
       yield { ...overlapWarning(after.name, use), dangerous: false };
     } else if (taskCount(after.spec) > 0 && taskCount(after.spec) < taskCount(stored.spec)) {
       const effect = 'The data of the replicas that this change removes stays on their nodes';
-      yield { ...findingOf(after, use, effect), dangerous: false };
+      yield { ...findingOf(after, use, effect, 'Scale up again to get it back'), dangerous: false };
     }
   }
 }

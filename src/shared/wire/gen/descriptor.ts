@@ -2563,6 +2563,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['inside', 'inside', 2, 'string', 'optional'],
     ['is_kept', 'isKept', 130, 'bool', 'optional'],
     ['is_unwritten', 'isUnwritten', 131, 'bool', 'optional'],
+    ['names', 'names', 132, 'string', 'repeated'],
   ],
   'skein.v1.ServiceData': [
     ['service', 'service', 1, 'string', 'optional'],

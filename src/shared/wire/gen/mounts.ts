@@ -946,9 +946,10 @@ export type AnonymousVolume = {
   readonly inside: string;
   readonly isKept: boolean;
   readonly isUnwritten: boolean;
+  readonly names: readonly string[];
 };
 
-const KNOWN_AnonymousVolume: ReadonlySet<number> = new Set([1, 2, 130, 131]);
+const KNOWN_AnonymousVolume: ReadonlySet<number> = new Set([1, 2, 130, 131, 132]);
 export const AnonymousVolume: Codec<AnonymousVolume> = {
   name: 'skein.v1.AnonymousVolume',
   create(init: Init<AnonymousVolume> = {}): AnonymousVolume {
@@ -957,11 +958,16 @@ export const AnonymousVolume: Codec<AnonymousVolume> = {
       inside: init.inside ?? '',
       isKept: init.isKept ?? false,
       isUnwritten: init.isUnwritten ?? false,
+      names: [...(init.names ?? [])],
     };
   },
   encode: (message) => encodeWith(AnonymousVolume.write, message),
   decode: (bytes) => decodeWith('skein.v1.AnonymousVolume', AnonymousVolume.read, bytes),
   write(w: Writer, m: AnonymousVolume): void {
+    for (let i = m.names.length - 1; i >= 0; i -= 1) {
+      w.string(m.names[i]!);
+      w.varint(1058);
+    }
     if (m.isUnwritten !== false) {
       w.bool(m.isUnwritten);
       w.varint(1048);
@@ -984,6 +990,7 @@ export const AnonymousVolume: Codec<AnonymousVolume> = {
     let _inside: string = '';
     let _isKept: boolean = false;
     let _isUnwritten: boolean = false;
+    const _names: string[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -999,6 +1006,9 @@ export const AnonymousVolume: Codec<AnonymousVolume> = {
         case 1048:
           _isUnwritten = r.bool();
           break;
+        case 1058:
+          _names.push(r.string());
+          break;
         default:
           r.skip(tag, KNOWN_AnonymousVolume);
       }
@@ -1008,6 +1018,7 @@ export const AnonymousVolume: Codec<AnonymousVolume> = {
       inside: _inside,
       isKept: _isKept,
       isUnwritten: _isUnwritten,
+      names: _names,
     };
   },
 };
