@@ -304,7 +304,11 @@ describe('the check of a change', () => {
 
   test('[CHG5] a token gets the results of its own stack, and an operator checks no spec', async () => {
     const file = {
-      services: { db: db(['/app/node_modules', '/srv/d:/d', 'v:/v']) },
+      services: {
+        db: db(['/cache', '/srv/d:/d', 'v:/v'], {
+          deploy: { labels: ['com.skein.defaults=swarm'] },
+        }),
+      },
       volumes: { v: { external: true } },
     };
     await deployFile(file, 'other');
