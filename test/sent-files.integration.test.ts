@@ -150,6 +150,18 @@ test("[SENT8] a rollback to a release of version 0.3 leaves production's data", 
   assert.deepEqual(volume.files(), { page: '1', 'data/orders': 'real' });
 });
 
+test('[SENT8] a rollback and a deploy name the files that stay in a build', async (t) => {
+  const { laptop, rollback } = await openSentLab(t);
+  laptop.write({ '../.gitignore': 'dist\n', 'dist/a': '1' });
+  laptop.commit();
+  await laptop.deploy();
+  laptop.write({ 'dist/new': '1' });
+  await laptop.deploy();
+  laptop.remove('dist/new');
+  for (const release of [laptop.deploy, rollback, laptop.deploy])
+    assert.match((await release()).text, /keep dist\/new: /);
+});
+
 test('[CHG15] without Git, a deletion is dangerous once containers write to the directory', async (t) => {
   const { laptop, volume } = await openSentLab(t);
   laptop.write({ a: '1', b: '1', c: '1' });

@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { LabNetwork } from '../support/lab-network.ts';
 import { bootLaptop, SETUP, whyNoLaptop } from '../support/laptop.ts';
 import { Undo } from '../support/undo.ts';
+import { until } from '../support/until.ts';
 
 /** It goes on writing for a while after it is asked to stop. */
 const SERVER = `echo start-$V >>/data/app.db
@@ -33,7 +34,8 @@ test('single files are sent and protected', { skip: whyNoLaptop() }, async (t) =
     stack: 'app',
     images: ['redis'],
   });
-  const { address } = await addServer('h1', 'redis');
+  const server = await addServer('h1', 'redis');
+  const { address } = server;
   await skein('cluster', 'init', `ssh://root@${address}`, ...SETUP);
   await laptop.sh(FILL);
   await laptop.write('server.sh', SERVER);
@@ -85,6 +87,18 @@ test('single files are sent and protected', { skip: whyNoLaptop() }, async (t) =
       assert.equal(await rows(), 'start-1 stop-1 start-2 stop-2 start-3');
     },
   );
+
+  await t.test('[BIND13] a worker that has restarted still reports writes', async () => {
+    await server.sh('systemctl restart skein-manager');
+    await until('the file is written', 120_000, () => inside('web', 'echo c=3 | tee -a /app.ini'));
+    await laptop.sh('echo a=2 >app.ini');
+    await until('the plan warns', 60_000, async () =>
+      (await laptop.try('./skein', 'stack', 'diff', '--resolve-image=never')).stderr.includes(
+        'has changed ./app.ini',
+      ),
+    );
+    await laptop.sh('echo a=1 >app.ini');
+  });
 
   await t.test('[REM31] their owner can use them in a container that starts as root', async () => {
     assert.equal(await inside('web', 'echo b=2 >>/app.ini; cat /key', '1234'), 'secret');

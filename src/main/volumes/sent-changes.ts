@@ -1,6 +1,7 @@
 /** The leader's part in the plan of a sent directory: what is deployed, and what an archive would change (SENT9). */
 import { type Finding, warning } from '../../shared/client/consequences/facts.ts';
 import {
+  leftoverDetails,
   pathsIn,
   pathsText,
   sentFileDangers,
@@ -158,7 +159,10 @@ export class SentArchives {
         'and the earlier release was deployed without it. To undo them, deploy from a machine that has the earlier files';
       findings.push(warning('replaced', service, volume, text));
     }
-    for (const detail of sentFileDetails(preview.changes)) {
+    for (const detail of [
+      ...sentFileDetails(preview.changes),
+      ...leftoverDetails(pathsIn(preview.changes, 'leftovers')),
+    ]) {
       const text = `in ${name}, the rollback will ${detail}`;
       findings.push({
         code: 'bind-source',

@@ -1,6 +1,7 @@
 /** Decides which files of a directory go into its volume: the source always, and an ignored path until it is production's (REM17). */
 import type { Finding } from '../../../shared/client/consequences/facts.ts';
 import {
+  leftoverDetails,
   pathsIn,
   pathsText,
   sentFileDangers,
@@ -166,6 +167,10 @@ async function planContent(
   ];
   if (archive === undefined || preview === undefined) return { omissions, warnings };
   const sent = new Set(entries.flatMap(({ ignoredAs }) => ignoredAs ?? [])).difference(held);
+  const leftovers = [...pathsIn(preview.changes, 'leftovers'), ...spared].filter((path) =>
+    isBelowAny(path, sent),
+  );
+  omissions.push(...leftoverDetails([...new Set(leftovers)]));
   const details = [
     `${sendText(archive)}; what services write there is not copied back`,
     ...(sent.size > 0

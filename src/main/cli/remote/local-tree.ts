@@ -102,6 +102,7 @@ export class LocalTree {
   /** Whether this machine has a readable file with another digest at the path. */
   differsAt(path: string, digest: string): boolean {
     const at = join(this.source.path, path);
+    if (this.source.uses.every((use) => isCovered(use, path))) return false;
     try {
       const stats = fs.lstatSync(at);
       if (!isEntryPath(path) || !stats.isFile() || stats.size > ARCHIVE_LIMITS.bytes) return false;

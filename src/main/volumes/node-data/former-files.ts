@@ -1,16 +1,12 @@
 /** The single files that removed services have written to, which stay on their nodes (CHG16). */
 import { type Finding, warning } from '../../../shared/client/consequences/facts.ts';
 import { claimantOfSlot, possibleDataUses } from '../../../shared/model/data.ts';
-import { IGNORED_LABEL, type KeptVersion } from '../../../shared/model/mount-labels.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';
 import type { PlannedChange } from '../../../shared/wire/gen/consequences.ts';
 import type { Transaction } from '../../store/transaction.ts';
 import type { View } from '../../store/view.ts';
 import { copyText } from './file-copies.ts';
 import { serviceMountsRecords } from './stored.ts';
-
-export const holdsData = (view: View, { isState, secretId }: KeptVersion): boolean =>
-  isState || view.secrets.get(secretId)?.spec.annotations.labels[IGNORED_LABEL] === 'true';
 
 const formerRecords = (view: View) =>
   serviceMountsRecords

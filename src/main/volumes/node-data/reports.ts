@@ -23,7 +23,7 @@ import type { Transaction } from '../../store/transaction.ts';
 import type { TaskRow } from '../../store/view.ts';
 import { claimantOf } from '../bindings.ts';
 import { afterStart, bindsOf, pathOf, writeBindRecord } from './binds.ts';
-import { forgetFormerCopies, holdsData } from './former-files.ts';
+import { forgetFormerCopies } from './former-files.ts';
 import { noteKeptFiles } from './kept-files.ts';
 import { keptVersionsOf } from '../../../shared/model/mount-labels.ts';
 import { timestampOf } from '../../../shared/model/time.ts';
@@ -164,7 +164,7 @@ function believeChangedFiles(
       path,
       since: timestampOf(nowMs),
       ...old,
-      key: holdsData(tx, file) ? key : '',
+      key,
     };
   });
   const others = known.filter(

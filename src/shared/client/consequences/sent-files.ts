@@ -24,6 +24,14 @@ export const sentFileDetails = (changes: readonly Partial<SentChanges>[]): reado
     "bring back a container's version of": pathsIn(changes, 'restored'),
   }).flatMap(([verb, paths]) => (paths.length > 0 ? `${verb} ${pathsText(paths)}` : []));
 
+/** A program that loads a whole directory would still find these. */
+export const leftoverDetails = (paths: readonly string[]): readonly string[] =>
+  paths.length === 0
+    ? []
+    : [
+        `keep ${pathsText(paths)}: ignored files are never deleted, unless their directory is mounted with ":ro"`,
+      ];
+
 type Directory = {
   readonly service: string;
   readonly volume: string;

@@ -719,9 +719,10 @@ export type SentChanges = {
   readonly heldBack: readonly string[];
   readonly hasWrites: boolean;
   readonly intact: Readonly<Record<string, string>>;
+  readonly leftovers: readonly string[];
 };
 
-const KNOWN_SentChanges: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7]);
+const KNOWN_SentChanges: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8]);
 export const SentChanges: Codec<SentChanges> = {
   name: 'skein.v1.SentChanges',
   create(init: Init<SentChanges> = {}): SentChanges {
@@ -733,11 +734,16 @@ export const SentChanges: Codec<SentChanges> = {
       heldBack: [...(init.heldBack ?? [])],
       hasWrites: init.hasWrites ?? false,
       intact: { ...init.intact },
+      leftovers: [...(init.leftovers ?? [])],
     };
   },
   encode: (message) => encodeWith(SentChanges.write, message),
   decode: (bytes) => decodeWith('skein.v1.SentChanges', SentChanges.read, bytes),
   write(w: Writer, m: SentChanges): void {
+    for (let i = m.leftovers.length - 1; i >= 0; i -= 1) {
+      w.string(m.leftovers[i]!);
+      w.varint(66);
+    }
     for (const [k, v] of Object.entries(m.intact)) {
       const entry = w.length;
       w.string(v);
@@ -781,6 +787,7 @@ export const SentChanges: Codec<SentChanges> = {
     const _heldBack: string[] = [];
     let _hasWrites: boolean = false;
     const _intact: Record<string, string> = {};
+    const _leftovers: string[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -816,6 +823,9 @@ export const SentChanges: Codec<SentChanges> = {
           setEntry(_intact, k, v);
           break;
         }
+        case 66:
+          _leftovers.push(r.string());
+          break;
         default:
           r.skip(tag, KNOWN_SentChanges);
       }
@@ -828,6 +838,7 @@ export const SentChanges: Codec<SentChanges> = {
       heldBack: _heldBack,
       hasWrites: _hasWrites,
       intact: _intact,
+      leftovers: _leftovers,
     };
   },
 };

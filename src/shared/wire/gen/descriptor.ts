@@ -1960,6 +1960,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['held_back', 'heldBack', 5, 'string', 'repeated'],
     ['has_writes', 'hasWrites', 6, 'bool', 'optional'],
     ['intact', 'intact', 7, 'map<string,string>', 'map'],
+    ['leftovers', 'leftovers', 8, 'string', 'repeated'],
   ],
   'skein.v1.SentPreview': [
     ['changes', 'changes', 1, 'skein.v1.SentChanges', 'repeated'],

@@ -36,7 +36,7 @@ import {
 import { call, EngineError, ignoring } from '../../../../shared/host/docker/calls.ts';
 import { confirmingEnd } from './confirm-end.ts';
 import { jsonLogOf } from '../../../../shared/host/docker/logs.ts';
-import { ChangeWatch } from './file-mounts.ts';
+import { ChangeWatch, keptFilesIn } from './file-mounts.ts';
 import { mountFactsOf } from './mount-facts.ts';
 import { withBindHint } from './mounts.ts';
 import { ContainerHealth } from './container-health.ts';
@@ -568,7 +568,7 @@ export class DockerController implements Controller {
       onError: warn,
     });
     try {
-      const kept = this.#creation.writableFiles(this.#task).slice(0, MOUNT_REPORT_LIMITS.targets);
+      const kept = keptFilesIn(Mounts, this.#spec).slice(0, MOUNT_REPORT_LIMITS.targets);
       if (kept.length > 0)
         this.#changes = new ChangeWatch(kept, (changedFiles) => report({ changedFiles }), warn);
       this.#changes?.check();

@@ -2,9 +2,7 @@
 import { IncomingMessage } from 'node:http';
 import { join } from 'node:path';
 import type Docker from 'dockerode';
-import { hasMountLabel } from '../../../../shared/model/mount-labels.ts';
 import type { PayloadSources } from '../../../../shared/model/templates.ts';
-import type { ChangedFile } from '../../../../shared/wire/gen/mounts.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import type { ContainerSpec } from '../../../../shared/wire/gen/specs.ts';
 import { MountType } from '../../../../shared/wire/gen/types.ts';
@@ -17,7 +15,7 @@ import { withInheritedVolumes, withVolumes } from './anonymous-volumes.ts';
 import { call, EngineError, ignoring } from '../../../../shared/host/docker/calls.ts';
 import { createContainer } from '../../../../shared/host/docker/client.ts';
 import { withDns } from './dns-settings.ts';
-import { keptAmong, targetOf, withOwners, writeFileMounts } from './file-mounts.ts';
+import { targetOf, withOwners, writeFileMounts } from './file-mounts.ts';
 import { type FileMount, makesSource } from './mounts.ts';
 import { requireCpuset } from './host-settings.ts';
 import { imageReference } from '../../../../shared/host/docker/images.ts';
@@ -162,13 +160,6 @@ export class Creation {
     const { docker } = this.#parts;
     const owned = await withOwners(files, this.#spec, { docker, container }, cancellation);
     return owned === files ? mounts : writeFileMounts(this.#parts, task, this.#spec, owned);
-  }
-
-  writableFiles(task: Task): readonly ChangedFile[] {
-    if (!hasMountLabel(this.#spec.labels, 'file')) return [];
-    return keptAmong(this.#parts, task, this.#spec, filesOf(this.#spec, this.#sources)).map(
-      ({ file, path }) => ({ target: targetOf(file), path }),
-    );
   }
 }
 

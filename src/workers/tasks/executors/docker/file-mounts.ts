@@ -2,6 +2,7 @@
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import type Docker from 'dockerode';
+import type { ContainerMount } from '../../../../shared/host/docker/written-volumes.ts';
 import type { Cancellation } from '../../../../shared/host/tasks/cancellation.ts';
 import {
   ANY_OWNER,
@@ -69,7 +70,18 @@ export async function withOwners(
   });
 }
 
-export function keptAmong(
+/** Read from the container, because a worker that has restarted may not have the secrets yet. */
+export const keptFilesIn = (
+  mounts: readonly ContainerMount[],
+  { labels }: ContainerSpec,
+): readonly ChangedFile[] =>
+  mounts
+    .filter(
+      ({ Type, Destination }) => Type === 'bind' && keptFileAt(labels, Destination) !== undefined,
+    )
+    .map(({ Destination: target, Source: path }) => ({ target, path }));
+
+function keptAmong(
   { keptFiles }: Parts,
   task: Task,
   { labels }: ContainerSpec,

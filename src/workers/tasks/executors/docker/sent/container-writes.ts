@@ -100,6 +100,20 @@ export class ContainerWrites {
     return held;
   }
 
+  /** The sent files that the archive lacks, in those of its ignored paths that are not held back. */
+  leftovers(heldBack: ReadonlySet<string>): string[] {
+    const following = new Set(this.#outline.flatMap(({ ignoredAs }) => ignoredAs ?? [])).difference(
+      heldBack,
+    );
+    return [...this.#sent]
+      .filter(
+        ([path, record]) =>
+          isIgnored(record) && !this.#wanted.has(path) && !this.#children.has(path),
+      )
+      .flatMap(([path]) => (isBelowAny(path, following) ? path : []))
+      .slice(0, ARCHIVE_LIMITS.entries);
+  }
+
   /** The digests of the sent files below these paths that no container has changed. Those near the top come first. */
   async intactBelow(paths: ReadonlySet<string>): Promise<Record<string, string>> {
     const sent = [...this.#sent.keys()]

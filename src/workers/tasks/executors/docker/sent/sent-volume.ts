@@ -224,7 +224,13 @@ export class SentVolume implements AsyncDisposable {
     const changes = await new Merge(sent, outline, heldBack).run(this.#root);
     const hasWrites = changes.deleted.length > 0 && (await writes.existAt(''));
     const intact = await writes.intactBelow(heldBack.intersection(new Set(ignoredPaths)));
-    return { ...changes, heldBack: [...heldBack], hasWrites, intact };
+    return {
+      ...changes,
+      heldBack: [...heldBack],
+      hasWrites,
+      intact,
+      leftovers: writes.leftovers(heldBack),
+    };
   }
 
   async #examine(sent: Manifest['sent'], wanted: Outline) {
