@@ -113,7 +113,7 @@ function* ofServices(facts: Facts, change: PlannedChange): Iterable<Finding> {
     else if (action?.verb === 'remove') {
       removed.push(current(service));
       yield* replacedFiles(facts, current(service));
-      yield* removedVolumes(facts, service);
+      yield* removedVolumes(facts, service, change.specs);
     } else if (action !== undefined) add(specAfter(service, action), action.verb === 'rollback');
   }
   const touched = new Set([...updates.keys(), ...removed.map(({ name }) => name)]);

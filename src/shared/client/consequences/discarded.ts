@@ -109,7 +109,19 @@ function reuseText(
   return `${where}To keep using it, copy it out with "skein cp" before this change, and back in afterwards`;
 }
 
-export function removedVolumes(facts: Facts, service: Service): Finding[] {
+/** @param successors the specs of the same change, which may mount the volumes by name */
+export function removedVolumes(
+  facts: Facts,
+  service: Service,
+  successors: readonly Version['spec'][],
+): Finding[] {
+  const mounted = new Set(
+    successors.flatMap(({ task }) => mountsOf(task)).map(({ source }) => source),
+  );
+  const left = writtenUses(facts, service).filter((use) => {
+    const names = namesOf(facts, service, use);
+    return names.length === 0 || names.some((name) => !mounted.has(name));
+  });
   const version = versionOf(service.spec, service, facts);
   const effect =
     service.spec.mode?.case === 'global'
@@ -117,7 +129,7 @@ export function removedVolumes(facts: Facts, service: Service): Finding[] {
       : 'That data stays on its node until "skein volume rm", and only a service of the same name gets it back';
   return [
     ...lostVolumes(facts, service, 'Removing the service deletes that data'),
-    ...writtenUses(facts, service).map((use) =>
+    ...left.map((use) =>
       findingOf(
         version,
         use,

@@ -1,5 +1,6 @@
 /** What a drain does to the data on its node (VAPI18, BIND7). */
 import { isOnNode, dataText } from '../../model/data.ts';
+import { ANONYMOUS } from '../../model/node-data.ts';
 import { isSticky, modeName } from '../../model/volumes.ts';
 import type { PlannedDrain } from '../../wire/gen/consequences.ts';
 import { NodeSpecAvailability } from '../../wire/gen/specs.ts';
@@ -40,6 +41,9 @@ const isOnlyHere = (facts: Facts, { nodeId }: PlannedDrain, nodeIds: readonly st
 
 function* ofVolume(volume: NamedVolume, moves: boolean): Iterable<Finding> {
   const { name, hostname, mode, nodeIds } = volume;
+  const orEmpty = ANONYMOUS.test(name)
+    ? '. While the node is down, it may start without this anonymous volume'
+    : '';
   const waits = `stops and waits until node ${hostname} is active again`;
   const services = boundServices(volume);
   for (const service of services) {
@@ -48,7 +52,7 @@ function* ofVolume(volume: NamedVolume, moves: boolean): Iterable<Finding> {
           'note',
           service,
           name,
-          `service ${service} moves to another node with volume ${name}. If the volume cannot move, the service ${waits}`,
+          `service ${service} moves to another node with volume ${name}. If the volume cannot move, the service ${waits}${orEmpty}`,
         )
       : left(
           'warning',
