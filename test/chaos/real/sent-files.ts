@@ -19,7 +19,7 @@ export const DEPLOY_FILES: Operation = {
     }).services;
     async function deploy(source: string, text: string): Promise<void> {
       const file = join(project, 'compose.yaml');
-      const services = { web: { ...web, volumes: web.volumes.with(-1, `${source}:/data`) } };
+      const services = { web: { ...web, volumes: [web.volumes[0], `${source}:/data`] } };
       writeFileSync(file, JSON.stringify({ services, volumes: VOLUMES }));
       for (const path of ['page', 'data/orders']) writeFileSync(join(project, 'site', path), text);
       await step.command(host, 'stack', 'deploy', '--resolve-image=never', '-c', file, stack);
