@@ -81,7 +81,7 @@ export class EdgeService {
           checkRoutes(context, serviceId, signal),
           withVisits ? countVisits(context, serviceId, signal) : [],
         ]);
-        return { ...checked, visits };
+        return { ...checked, visits, brokenRequests: [] };
       },
       ListEntryNodes: async ({ probe }, _caller, { signal }) => ({
         nodes: this.#list(),

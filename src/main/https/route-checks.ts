@@ -22,7 +22,7 @@ const TIMEOUT_MS = 25_000;
 /** The counts are only for a warning, so a silent node must not delay a deploy. */
 const COUNTS_MS = 500;
 
-type Checked = Omit<ListRouteChecksResponse, 'visits'>;
+type Checked = Pick<ListRouteChecksResponse, 'checks' | 'node'>;
 
 type Context = {
   readonly store: Pick<Store, 'view'>;

@@ -54,7 +54,7 @@ async function setUp() {
       const checks = site.isUnchecked
         ? []
         : [{ route: 'shop.test', status: site.checkStatus, error: '', redirectedTo: '' }];
-      return ListRouteChecksResponse.encode({ node: 'a', checks, visits: [] });
+      return ListRouteChecksResponse.encode({ node: 'a', checks, visits: [], brokenRequests: [] });
     }
     const outages = site.isUnreachable ? [{ serviceId: 'web', port: 80 }] : [];
     const nodes = ['a', 'b'].map((nodeId) => ({ nodeId, listeners: [{ port: 80 }], outages }));

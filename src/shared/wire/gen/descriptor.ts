@@ -2230,6 +2230,15 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['checks', 'checks', 1, 'skein.v1.RouteCheck', 'repeated'],
     ['node', 'node', 2, 'string', 'optional'],
     ['visits', 'visits', 50, 'skein.v1.Visits', 'repeated'],
+    ['broken_requests', 'brokenRequests', 51, 'skein.v1.BrokenRequest', 'repeated'],
+  ],
+  'skein.v1.BrokenRequest': [
+    ['method', 'method', 1, 'string', 'optional'],
+    ['path', 'path', 2, 'string', 'optional'],
+    ['status', 'status', 3, 'uint32', 'optional'],
+    ['first_age_ms', 'firstAgeMs', 4, 'uint64', 'optional'],
+    ['last_age_ms', 'lastAgeMs', 5, 'uint64', 'optional'],
+    ['confirmed', 'confirmed', 6, 'bool', 'optional'],
   ],
   'skein.v1.Visits': [
     ['node_id', 'nodeId', 1, 'string', 'optional'],

@@ -1944,9 +1944,10 @@ export type ListRouteChecksResponse = {
   readonly checks: readonly RouteCheck[];
   readonly node: string;
   readonly visits: readonly Visits[];
+  readonly brokenRequests: readonly BrokenRequest[];
 };
 
-const KNOWN_ListRouteChecksResponse: ReadonlySet<number> = new Set([1, 2, 50]);
+const KNOWN_ListRouteChecksResponse: ReadonlySet<number> = new Set([1, 2, 50, 51]);
 export const ListRouteChecksResponse: Codec<ListRouteChecksResponse> = {
   name: 'skein.v1.ListRouteChecksResponse',
   create(init: Init<ListRouteChecksResponse> = {}): ListRouteChecksResponse {
@@ -1954,6 +1955,7 @@ export const ListRouteChecksResponse: Codec<ListRouteChecksResponse> = {
       checks: (init.checks ?? []).map((v) => RouteCheck.create(v)),
       node: init.node ?? '',
       visits: (init.visits ?? []).map((v) => Visits.create(v)),
+      brokenRequests: (init.brokenRequests ?? []).map((v) => BrokenRequest.create(v)),
     };
   },
   encode: (message) => encodeWith(ListRouteChecksResponse.write, message),
@@ -1961,6 +1963,12 @@ export const ListRouteChecksResponse: Codec<ListRouteChecksResponse> = {
     decodeWith('skein.v1.ListRouteChecksResponse', ListRouteChecksResponse.read, bytes),
   write(w: Writer, m: ListRouteChecksResponse): void {
     let mark = 0;
+    for (let i = m.brokenRequests.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      BrokenRequest.write(w, m.brokenRequests[i]!);
+      w.close(mark);
+      w.varint(410);
+    }
     for (let i = m.visits.length - 1; i >= 0; i -= 1) {
       mark = w.length;
       Visits.write(w, m.visits[i]!);
@@ -1983,6 +1991,7 @@ export const ListRouteChecksResponse: Codec<ListRouteChecksResponse> = {
     const _checks: RouteCheck[] = [];
     let _node: string = '';
     const _visits: Visits[] = [];
+    const _brokenRequests: BrokenRequest[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1997,6 +2006,10 @@ export const ListRouteChecksResponse: Codec<ListRouteChecksResponse> = {
           _visits.push(Visits.read(r, (inner = r.nested(end))));
           r.leave(inner);
           break;
+        case 410:
+          _brokenRequests.push(BrokenRequest.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_ListRouteChecksResponse);
       }
@@ -2005,6 +2018,100 @@ export const ListRouteChecksResponse: Codec<ListRouteChecksResponse> = {
       checks: _checks,
       node: _node,
       visits: _visits,
+      brokenRequests: _brokenRequests,
+    };
+  },
+};
+
+export type BrokenRequest = {
+  readonly method: string;
+  readonly path: string;
+  readonly status: number;
+  readonly firstAgeMs: number;
+  readonly lastAgeMs: number;
+  readonly confirmed: boolean;
+};
+
+const KNOWN_BrokenRequest: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6]);
+export const BrokenRequest: Codec<BrokenRequest> = {
+  name: 'skein.v1.BrokenRequest',
+  create(init: Init<BrokenRequest> = {}): BrokenRequest {
+    return {
+      method: init.method ?? '',
+      path: init.path ?? '',
+      status: init.status ?? 0,
+      firstAgeMs: init.firstAgeMs ?? 0,
+      lastAgeMs: init.lastAgeMs ?? 0,
+      confirmed: init.confirmed ?? false,
+    };
+  },
+  encode: (message) => encodeWith(BrokenRequest.write, message),
+  decode: (bytes) => decodeWith('skein.v1.BrokenRequest', BrokenRequest.read, bytes),
+  write(w: Writer, m: BrokenRequest): void {
+    if (m.confirmed !== false) {
+      w.bool(m.confirmed);
+      w.varint(48);
+    }
+    if (m.lastAgeMs !== 0) {
+      w.varint(m.lastAgeMs);
+      w.varint(40);
+    }
+    if (m.firstAgeMs !== 0) {
+      w.varint(m.firstAgeMs);
+      w.varint(32);
+    }
+    if (m.status !== 0) {
+      w.varint(m.status);
+      w.varint(24);
+    }
+    if (m.path !== '') {
+      w.string(m.path);
+      w.varint(18);
+    }
+    if (m.method !== '') {
+      w.string(m.method);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): BrokenRequest {
+    let _method: string = '';
+    let _path: string = '';
+    let _status: number = 0;
+    let _firstAgeMs: number = 0;
+    let _lastAgeMs: number = 0;
+    let _confirmed: boolean = false;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _method = r.string();
+          break;
+        case 18:
+          _path = r.string();
+          break;
+        case 24:
+          _status = r.uint32();
+          break;
+        case 32:
+          _firstAgeMs = r.varint();
+          break;
+        case 40:
+          _lastAgeMs = r.varint();
+          break;
+        case 48:
+          _confirmed = r.bool();
+          break;
+        default:
+          r.skip(tag, KNOWN_BrokenRequest);
+      }
+    }
+    return {
+      method: _method,
+      path: _path,
+      status: _status,
+      firstAgeMs: _firstAgeMs,
+      lastAgeMs: _lastAgeMs,
+      confirmed: _confirmed,
     };
   },
 };
