@@ -1,6 +1,6 @@
 /**
- * How a service with a route is updated if its spec does not say (SVC70). The spec stores only a label, so the order
- * follows every later change of its mounts and ports, whichever client makes it.
+ * How a service with a route (SVC70) or with Compose's defaults (SVC90) is updated if its spec does not say. The spec
+ * stores only a label, so the order follows every later change of its mounts and ports, whichever client makes it.
  */
 import type { ServiceSpec } from '../wire/gen/specs.ts';
 import {
@@ -43,9 +43,15 @@ function withLabel(spec: ServiceSpec, value: string): ServiceSpec {
   return { ...spec, annotations: { ...spec.annotations, labels } };
 }
 
-const isRouted = ({ mode, annotations }: ServiceSpec): boolean =>
-  (mode?.case === 'replicated' || mode?.case === 'global') &&
-  routedPorts(annotations.labels).length > 0;
+const hasUpdates = ({ mode }: ServiceSpec): boolean =>
+  mode?.case === 'replicated' || mode?.case === 'global';
+
+const isRouted = (spec: ServiceSpec): boolean =>
+  hasUpdates(spec) && routedPorts(spec.annotations.labels).length > 0;
+
+/** Only its running tasks show whether such a service is a server. */
+const isUnroutedCompose = (spec: ServiceSpec): boolean =>
+  hasComposeDefaults(spec.annotations) && hasUpdates(spec) && !isRouted(spec);
 
 const wantsDefaults = (spec: ServiceSpec): boolean => spec.update === undefined && isRouted(spec);
 
@@ -76,7 +82,9 @@ export function updateConfigOf(
   spec: ServiceSpec,
   part: 'update' | 'rollback',
 ): UpdateConfig | undefined {
-  if (spec[part] !== undefined || !isLabelled(spec) || !wantsDefaults(spec)) return spec[part];
+  if (spec[part] !== undefined || spec.update !== undefined) return spec[part];
+  if (isUnroutedCompose(spec)) return EXCLUSIVE[part];
+  if (!isLabelled(spec) || !isRouted(spec)) return undefined;
   return (canOverlap(spec) ? OVERLAPPING : EXCLUSIVE)[part];
 }
 
@@ -84,9 +92,14 @@ export function updateConfigOf(
 export const isRoutedDefault = (config: UpdateConfig | undefined): boolean =>
   config === OVERLAPPING.update || config === OVERLAPPING.rollback;
 
+/** Whether the failure action is `rollback` without the user having chosen that. */
+export const rollsBackByDefault = (spec: ServiceSpec): boolean =>
+  updateConfigOf(spec, 'update')?.failureAction === ROLLBACK &&
+  (spec.update === undefined || labelOf(spec) === ROUTED_ACTION);
+
 /** For a spec whose author has named no failure action. A stored update config cannot show that. */
 export function withImpliedRollback(spec: ServiceSpec): ServiceSpec {
-  if (spec.update === undefined || !isRouted(spec)) return spec;
+  if (spec.update === undefined || !(isRouted(spec) || isUnroutedCompose(spec))) return spec;
   return withLabel({ ...spec, update: { ...spec.update, failureAction: ROLLBACK } }, ROUTED_ACTION);
 }
 
@@ -96,6 +109,10 @@ function withoutImpliedRollback(spec: ServiceSpec): ServiceSpec {
   const update = { ...spec.update, failureAction: PAUSE };
   return { ...spec, update, annotations: { ...spec.annotations, labels } };
 }
+
+/** For comparing with the stored spec: an older service gets the implied action only with another change. */
+export const withStoredAction = (spec: ServiceSpec, stored: ServiceSpec): ServiceSpec =>
+  isUnroutedCompose(stored) && !isLabelled(stored) ? withoutImpliedRollback(spec) : spec;
 
 /** Adds the label, unless the stored service already has a route and Swarm's defaults. */
 export function withRoutedDefaults(spec: ServiceSpec, stored?: ServiceSpec): ServiceSpec {

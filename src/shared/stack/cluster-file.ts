@@ -131,6 +131,8 @@ export type ComposeOnly = {
   readonly exposed: readonly string[];
   /** Unless Skein builds the image for it. */
   readonly platform: string | undefined;
+  /** It has an `update_config` without a `failure_action`. */
+  readonly omitsFailureAction: boolean;
 };
 
 /**

@@ -4,6 +4,7 @@ import { withCluster } from '../../../main/cli/connection.ts';
 import { openControlSocket } from '../../../main/cli/testing/control-socket.ts';
 import { DEFAULTS_LABEL, hasComposeDefaults } from '../../model/compose-defaults.ts';
 import { EXPOSE_LABEL } from '../../model/named-places.ts';
+import { rollsBackByDefault } from '../../model/routed-updates.ts';
 import { containerOf } from '../../spec/edit.ts';
 import type { Cluster } from '../cluster.ts';
 import { deployFile, storedSpec } from './testing/compose-project.ts';
@@ -68,4 +69,32 @@ test("[MNG65] a proxy's site exposes its ports", () =>
       [await exposed('plain'), await exposed('site')],
       [undefined, '3000,4000,9000'],
     );
+  }));
+
+const updated = (config: object, image = 'a') => ({ image, deploy: { update_config: config } });
+
+test('[SVC90] a service without a route is rolled back by default, unless it names an action', () =>
+  inCluster(async (cluster) => {
+    const services = {
+      plain: { image: 'a' },
+      partial: updated({ parallelism: 2 }),
+      paused: updated({ failure_action: 'pause' }),
+      named: updated({ failure_action: 'rollback' }),
+      swarm: withLabel('swarm').services.web,
+    };
+    await deployFile(cluster, { services });
+    const byDefault = [];
+    for (const key of Object.keys(services))
+      if (rollsBackByDefault(await storedSpec(cluster, key))) byDefault.push(key);
+    assert.deepEqual(byDefault, ['plain', 'partial']);
+    assert.deepEqual((await deployFile(cluster, { services })).steps, []);
+  }));
+
+test('[SVC90] an update config that was stored without the default gets it at its next change', () =>
+  inCluster(async (cluster) => {
+    const deploy = (api: object) => deployFile(cluster, { services: { api } });
+    await deploy(updated({ parallelism: 2, failure_action: 'pause' }));
+    assert.deepEqual((await deploy(updated({ parallelism: 2 }))).steps, []);
+    await deploy(updated({ parallelism: 2 }, 'b'));
+    assert.ok(rollsBackByDefault(await storedSpec(cluster, 'api')));
   }));

@@ -5,6 +5,7 @@ import {
   hasComposeDefaults,
 } from '../../model/compose-defaults.ts';
 import { featureRefusal } from '../../model/features.ts';
+import { withImpliedRollback } from '../../model/routed-updates.ts';
 import { DOCKER_LABEL } from '../../stack/labels.ts';
 import type { ManagerFeatures } from '../../wire/gen/operations.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
@@ -20,9 +21,15 @@ import { withLiteralBraces } from './own-templates.ts';
 /** Keeps what the file sets. It must not depend on the cluster's state, or an unchanged deploy would restart tasks. */
 type Default = (spec: ServiceSpec, draft: Draft) => ServiceSpec;
 
+const withDefaultAction: Default = (spec, { desired }) =>
+  desired.composeOnly?.[spec.annotations.name]?.omitsFailureAction === true
+    ? withImpliedRollback(spec)
+    : spec;
+
 const DEFAULTS: readonly Default[] = [
   withLiteralBraces,
   withDefaultRestart,
+  withDefaultAction,
   withStableHostname,
   withDomainName,
   withLinkedNeeds,

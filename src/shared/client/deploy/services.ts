@@ -27,7 +27,11 @@ import { keepStoredForm } from './stored-form.ts';
 import { changesRouting, routeConflict, usesProxyPorts } from '../../model/checks/route-checks.ts';
 import { checkMovedRoutes, releasingRoutes } from './routes.ts';
 import { withRouteFallbacks } from '../../model/route-fallbacks.ts';
-import { olderDefaultsWarnings, withRoutedDefaults } from '../../model/routed-updates.ts';
+import {
+  olderDefaultsWarnings,
+  withRoutedDefaults,
+  withStoredAction,
+} from '../../model/routed-updates.ts';
 import { changeOf, earlierWriters } from './data-change.ts';
 import { withRunLabels } from '../../model/job-runs.ts';
 import { Jobs } from './jobs.ts';
@@ -115,7 +119,8 @@ function transitionsOf(
       byName.set(subject.name.toLowerCase(), after);
       transitions.set(after.id, { role: 'created', before: undefined, after });
     } else if (draft.claim(subject, holder)) {
-      const kept = updateOf(holder, withStoredDataLabels(spec, holder.spec));
+      const asStored = withStoredAction(withStoredDataLabels(spec, holder.spec), holder.spec);
+      const kept = updateOf(holder, asStored);
       const isKept = kept.role === 'unchanged' && !data.isRegrouped(spec);
       transitions.set(
         holder.id,

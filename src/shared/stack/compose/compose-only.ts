@@ -35,11 +35,22 @@ export function composeOnlyIn(
     const ipv4Ports = ipv4PortsOf(service);
     const isBuilt = entriesOf(service).has('build') && !entriesOf(service).has('image');
     const platform = (!isBuilt && textOf(service, 'platform')) || undefined;
+    const update = treeAt(service, ['deploy', 'update_config']);
+    const omitsFailureAction = update !== undefined && !textOf(update, 'failure_action');
     if (
+      omitsFailureAction ||
       links.length + addresses.length + exposed.length + ipv4Ports.length > 0 ||
       (domainName ?? platform) !== undefined
     )
-      found.set(name, { links, domainName, addresses, exposed, ipv4Ports, platform });
+      found.set(name, {
+        links,
+        domainName,
+        addresses,
+        exposed,
+        ipv4Ports,
+        platform,
+        omitsFailureAction,
+      });
   }
   return Object.fromEntries(found);
 }
