@@ -551,3 +551,15 @@ test('a Compose server without restarts left is told how to start again', () => 
     assert.match(problem, /To start it again, run "skein service restart web"$/);
   }
 });
+
+test('the wait for an old task is excused for its grace period, while it delays the new one', () => {
+  const old = { id: 'old', state: RUNNING, desired: SHUTDOWN, old: true };
+  const held = check([old, { id: 'new', state: READY, desired: READY }]);
+  const convergence = new Convergence();
+  assert.match(convergence.observe(held, 1000).problem, /^web.1: the old task is stopping.* 10s/);
+  assert.equal(convergence.observe(held, 9000).excusedUntilMs, 11_000);
+  assert.equal(convergence.observe(held, 11_000).excusedUntilMs, undefined);
+  const started = check([old, { id: 'new', state: TaskState.STARTING }]);
+  for (const seen of [started, { ...held, downNodes: new Map([['node1', 'timeout']]) }])
+    assert.equal(new Convergence().observe(seen, 0).excusedUntilMs, undefined);
+});

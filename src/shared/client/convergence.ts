@@ -8,8 +8,9 @@
 import { hasDefaultRestart, NOT_RESTARTED } from '../model/default-restart.ts';
 import { needsOf } from '../model/depends-on.ts';
 import { awaitsFirstRun, scheduleOf } from '../model/schedule.ts';
+import { stopGraceOf } from '../model/service-defaults.ts';
 import { isServer } from '../model/servers.ts';
-import { durationMs, millisOf } from '../model/time.ts';
+import { durationMs, durationText, millisOf } from '../model/time.ts';
 import type { Service, Task } from '../wire/gen/objects.ts';
 import {
   RestartPolicyRestartCondition,
@@ -69,6 +70,8 @@ export type Judgement = {
   readonly waitsFor?: readonly string[];
   /** When the outcome changes if nothing else does. */
   readonly recheckAtMs?: number | undefined;
+  /** While a new task waits for an old one to stop, the end of its grace period. A `Deadline` does not count that wait. */
+  readonly excusedUntilMs?: number | undefined;
   /** The failed task that is the problem. Tasks of earlier versions of the service do not count. */
   readonly failedTask?: Task | undefined;
   /** Of the tasks of the newest spec that have been started, the one with the lowest slot. */
@@ -130,6 +133,8 @@ export class Convergence {
   #lastFailure: Diagnosis | undefined;
   /** When each task was first seen to serve, by its node's clock. */
   readonly #servingSinceMs = new Map<string, number>();
+  /** When each old task was first seen to delay its replacement. */
+  readonly #drainingSinceMs = new Map<string, number>();
   #outliveMs = 0;
   #readySinceMs: number | undefined;
   #inVainSinceMs: number | undefined;
@@ -176,12 +181,31 @@ export class Convergence {
     }
     if (!count.complete || isOpen) {
       this.#readySinceMs = undefined;
-      return { ...base, outcome: 'waiting', recheckAtMs: blocked && giveUpAtMs };
+      const drain = this.#drainOf(seen, current, nowMs);
+      const problem = base.problem || (drain.problem ?? '');
+      return { ...base, ...drain, problem, outcome: 'waiting', recheckAtMs: blocked && giveUpAtMs };
     }
     this.#readySinceMs ??= nowMs;
     const hold = count.isFinal ? 0 : this.#options.stableMs + this.#outliveMs;
     const outcome = nowMs - this.#readySinceMs >= hold ? 'converged' : 'waiting';
     return { ...base, ...causeOf(undefined), outcome, recheckAtMs: this.#readySinceMs + hold };
+  }
+
+  /** The wait for old tasks that were told to stop, in slots whose new task has not started. */
+  #drainOf(seen: Observation, current: readonly Task[], nowMs: number): Partial<Judgement> {
+    const slotOf = slotsOf(seen.service);
+    const held = new Set(current.filter((task) => isLive(task) && !wasStarted(task)).map(slotOf));
+    // Observed tasks come without their specs.
+    const grace = stopGraceOf((seen.service.previousSpec ?? seen.service.spec).task);
+    let drain: Partial<Judgement> = {};
+    for (const task of seen.tasks) {
+      const drains = !isMeantToRun(task) && isUp(task, undefined) && held.has(slotOf(task));
+      if (!drains || seen.downNodes.has(task.nodeId)) continue;
+      const excusedUntilMs = this.#drainingSinceMs.getOrInsert(task.id, nowMs) + durationMs(grace);
+      const problem = `${slotName(task)}: the old task is stopping, which may take ${durationText(grace)} (stop_grace_period)`;
+      if (excusedUntilMs > (drain.excusedUntilMs ?? nowMs)) drain = { excusedUntilMs, problem };
+    }
+    return drain;
   }
 
   #isToRun(service: Service): boolean {

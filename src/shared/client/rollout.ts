@@ -9,6 +9,7 @@ import {
   type Judgement,
   type Observation,
 } from './convergence.ts';
+import { Deadline } from './deadline.ts';
 import { diagnoseEmptyGlobal } from './diagnose-placement.ts';
 import { type DiagnosedObject, type Diagnosis, taskObject } from './diagnosis.ts';
 import { ClientError } from './errors.ts';
@@ -38,7 +39,7 @@ export type RolloutTarget = {
 };
 
 export type RolloutOptions = {
-  /** 0, the default, waits without a limit. */
+  /** 0, the default, waits without a limit. The wait for an old task within its stop grace period does not count. */
   readonly timeoutMs?: number;
   /** Holds back `converged` events until the other services have ended, and judges those services again then. */
   readonly rechecks?: boolean;
@@ -131,7 +132,7 @@ const keyOf = (name: string): string => name.toLowerCase();
 class Rollout {
   readonly #cluster: Cluster;
   readonly #signal: AbortSignal | undefined;
-  readonly #deadlineMs: number;
+  readonly #deadline: Deadline;
   readonly #rollsBackRoutes: boolean;
   readonly #lastCheck: LastCheck;
   /** By service ID. */
@@ -153,12 +154,12 @@ class Rollout {
     this.#rollsBackRoutes = rollsBackRoutes;
     this.#lastCheck = new LastCheck(cluster, signal);
     this.#early = rechecks ? [] : undefined;
-    this.#deadlineMs = timeoutMs > 0 ? cluster.clock.nowMs() + timeoutMs : Infinity;
+    this.#deadline = new Deadline(timeoutMs, cluster.clock.nowMs());
     for (const service of services) this.#follow(service, true);
   }
 
   leftMs(): number {
-    return this.#deadlineMs - this.#cluster.clock.nowMs();
+    return this.#deadline.atMs - this.#cluster.clock.nowMs();
   }
 
   async *events(): AsyncGenerator<RolloutEvent, void> {
@@ -180,7 +181,7 @@ class Rollout {
         outage.over();
       } catch (error) {
         if (!isGone(error)) throw error;
-        outage.goesOn(error, clock.nowMs() >= this.#deadlineMs);
+        outage.goesOn(error, clock.nowMs() >= this.#deadline.atMs);
         wakeAtMs = clock.nowMs() + POLL_MS;
       }
       if (!this.#open.values().some(({ isTarget }) => isTarget)) {
@@ -189,7 +190,7 @@ class Rollout {
         this.#early = undefined;
         continue;
       }
-      await changes.next(Math.min(wakeAtMs, this.#deadlineMs) - clock.nowMs());
+      await changes.next(Math.min(wakeAtMs, this.#deadline.atMs) - clock.nowMs());
     }
   }
 
@@ -216,12 +217,14 @@ class Rollout {
   async *#round(): AsyncGenerator<RolloutEvent, number> {
     const { control, clock } = this.#cluster;
     const judged: Judged[] = [];
+    this.#deadline.resume(clock.nowMs());
     for await (const [id, seen] of observeServices(control, [...this.#open.keys()])) {
       this.#signal?.throwIfAborted();
       const followed = this.#open.get(id);
       if (followed === undefined) continue;
       if (seen !== undefined) {
         const judgement = followed.convergence.observe(seen, clock.nowMs());
+        this.#deadline.excuse(judgement.excusedUntilMs);
         const digest = followed.routes.undone ? undefined : followed.service.digest;
         const progress = unlessSuperseded(judgement, seen.service, digest);
         followed.warning = diagnoseEmptyGlobal(seen.service, seen.tasks);
@@ -234,7 +237,7 @@ class Rollout {
         throw new ClientError('not-found', message);
       } else this.#open.delete(id);
     }
-    const isLate = clock.nowMs() >= this.#deadlineMs;
+    const isLate = clock.nowMs() >= this.#deadline.atMs;
     const wasWaiting = judged.some(isWaiting);
     const areLast = isLate || this.#early === undefined || !wasWaiting;
     const routed = await this.#withRoutes(judged, areLast);

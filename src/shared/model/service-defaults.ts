@@ -79,3 +79,6 @@ function updateWithDefaults(update: UpdateConfig | undefined): UpdateConfig {
   if (update === undefined) return DEFAULT_UPDATE_CONFIG;
   return { ...update, monitor: update.monitor ?? DEFAULT_UPDATE_CONFIG.monitor };
 }
+
+export const stopGraceOf = ({ runtime }: TaskSpec): Duration =>
+  (runtime?.case === 'container' && runtime.value.stopGracePeriod) || DEFAULT_STOP_GRACE_PERIOD;
