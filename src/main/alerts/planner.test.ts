@@ -106,6 +106,20 @@ test('[ALR2] a node that is down represents its tasks', () => {
   assert.deepEqual(all.changes, [['+earlier'], ['+node'], ['-node']]);
 });
 
+test('[ALR2] the alert of a node names the services that have not recovered elsewhere', () => {
+  const world = new World();
+  for (const id of ['n1', 'n2'])
+    world.add(id, { code: 'node-down', objectId: id, reason: 'heartbeat failure' });
+  for (const key of ['db', 'api', 'web']) world.add(key, { kind: 'service', downNodeIds: ['n1'] });
+  world.run(2 * MINUTE);
+  world.problems.delete('web');
+  world.run(5 * MINUTE);
+  assert.deepEqual(
+    world.received.flatMap(({ firing }) => firing.map(({ reason }) => reason)),
+    ['heartbeat failure; services that are down or lack replicas: api, db', 'heartbeat failure'],
+  );
+});
+
 test('[ALR3] a flapping problem is sent, but only a few times, also across elections', () => {
   for (const [onMs, offMs, most] of [
     [10_000, 10_000, 1],

@@ -170,9 +170,13 @@ export class Planner {
     const due = lasting.filter(({ lastMs }) => lastMs === nowMs);
     if (nowMs < this.#windowEndMs || due.length + resolved.length === 0) return undefined;
     this.#windowEndMs = undefined;
+    const covered = [...this.#seen.values()].flatMap(({ problem, isCovered, lastMs }) =>
+      isCovered && lastMs === nowMs && problem.kind === 'service' ? problem : [],
+    );
     const firing = due
       .toSorted((a, b) => a.sinceMs - b.sinceMs)
       .slice(0, room)
+      .map((seen) => ({ ...seen, problem: withServices(seen.problem, covered) }))
       .map((seen, index) => itemOf(seen, flapsOf(state, seen, nowMs), index < DETAILED_MAX));
     const omitted = due.length - firing.length;
     const message = this.#message({ type: 'problems', firing, resolved, omitted });
@@ -189,6 +193,16 @@ export class Planner {
   #message(fields: Partial<AlertMessage>): AlertMessage {
     return AlertMessage.create({ id: this.#newId(), createdMs: this.#observedMs, ...fields });
   }
+}
+
+/** A node's problem names the services whose problems it represents (ALR2). */
+function withServices(problem: Problem, covered: readonly Problem[]): Problem {
+  if (problem.code !== 'node-down') return problem;
+  const affected = covered.filter(({ downNodeIds }) => downNodeIds.includes(problem.objectId));
+  const names = [...new Set(affected.map(({ name }) => name))].toSorted();
+  if (names.length === 0) return problem;
+  const reason = `${problem.reason}; services that are down or lack replicas: ${names.join(', ')}`;
+  return { ...problem, reason };
 }
 
 function flapsOf({ recent }: AlertState, { problem }: Seen, nowMs: number): number {
