@@ -4,9 +4,9 @@ import { Help } from '@oclif/core';
 
 /** Commands as they are typed. Each is also in a group, by itself or through its topic. */
 export const DAILY_COMMANDS: readonly string[] = [
-  'stack deploy',
+  'deploy',
   'stack diff',
-  'stack rollback',
+  'rollback',
   'problems',
   'service ls',
   'service ps',
@@ -20,7 +20,7 @@ export const DAILY_COMMANDS: readonly string[] = [
 
 /** Every visible top-level command and topic is in exactly one group. */
 export const GROUPS: Readonly<Record<string, readonly string[]>> = {
-  Applications: ['stack', 'service', 'secret', 'config'],
+  Applications: ['deploy', 'rollback', 'stack', 'service', 'secret', 'config'],
   Images: ['build', 'image', 'registry'],
   Traffic: ['route', 'cert', 'dns', 'network'],
   Data: ['volume', 'backup'],

@@ -55,6 +55,7 @@ function commandNames(before: readonly string[]): readonly string[] {
 
 /** What the next argument names: an object of the command's topic, but for the node of `volume adopt` and `move`. */
 function kindOfArgument(id: Id, words: readonly string[]): string {
+  if (id === 'deploy' || id === 'rollback') return 'stack';
   if (id.startsWith('backup:')) return id.startsWith('backup:target:') ? 'target' : 'volume';
   const given = words
     .slice(2)

@@ -56,6 +56,7 @@ export const COMMANDS = {
   'context:rm': () => import('./context/rm.ts').then((m) => m.ContextRmCommand),
   'context:use': () => import('./context/use.ts').then((m) => m.ContextUseCommand),
   cp: () => import('./cp.ts').then((m) => m.CpCommand),
+  deploy: () => import('./deploy.ts').then((m) => m.DeployCommand),
   'dial-stdio': () => import('./dial-stdio.ts').then((m) => m.DialStdioCommand),
   'dns:adopt': () => import('./dns/adopt.ts').then((m) => m.DnsAdoptCommand),
   'dns:ls': () => import('./dns/ls.ts').then((m) => m.DnsLsCommand),
@@ -105,6 +106,7 @@ export const COMMANDS = {
   'registry:login': () => import('./registry/login.ts').then((m) => m.RegistryLoginCommand),
   'registry:logout': () => import('./registry/logout.ts').then((m) => m.RegistryLogoutCommand),
   'registry:ls': () => import('./registry/ls.ts').then((m) => m.RegistryLsCommand),
+  rollback: () => import('./rollback.ts').then((m) => m.RollbackCommand),
   'route:ls': () => import('./route/ls.ts').then((m) => m.RouteLsCommand),
   'route:maintenance': () =>
     import('./route/maintenance.ts').then((m) => m.RouteMaintenanceCommand),

@@ -60,6 +60,7 @@ const WITHOUT_DECLARATION = [
   'logs service',
   // These select among the services of the files that they read.
   'build ...',
+  'deploy --service',
   'stack:deploy --service',
   'stack:diff --service',
   // It is for a node without managers, so it cannot ask which volumes exist.

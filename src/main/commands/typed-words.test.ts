@@ -31,6 +31,12 @@ test('a word that names nothing is told with what was probably meant', () => {
     ['servic ls', '"servic" is not a command; did you mean service?'],
     ['help nod', '"nod" is not a command; did you mean node?'],
     ['swarm join', '"swarm" is not a command; did you mean cluster?'],
+    ['deplyo', /did you mean deploy\?$/],
+    ['rolback', /did you mean rollback\?$/],
+    ['status', /did you mean problems, stack ps or cluster status\?$/],
+    ['scale web=2', /did you mean service scale\?$/],
+    ['histroy', /did you mean stack history\?$/],
+    ['frobnicate', /available commands: alert, /],
     ['upgrade', /install the new version and restart the nodes/],
     ['task frobnicate', '"frobnicate" is not a command of task; available commands: inspect, ls'],
   ] as const) {

@@ -4,10 +4,11 @@ import { nearest } from '../../shared/spec/syntax/words.ts';
 import { COMMANDS, HIDDEN_COMMANDS } from './index.ts';
 
 const SYNONYMS: Readonly<Record<string, string>> = { list: 'ls', remove: 'rm', log: 'logs' };
-/** What Docker has under another name. */
-const DOCKER: Readonly<Record<string, string>> = {
-  swarm: 'cluster',
-};
+/** Commands of other tools that have another name here. */
+const EQUIVALENTS: ReadonlyMap<string, readonly string[]> = new Map([
+  ['swarm', ['cluster']],
+  ['status', ['problems', 'stack ps', 'cluster status']],
+]);
 
 const UPGRADE =
   'there is no upgrade command: install the new version and restart the nodes one at a time, ' +
@@ -30,7 +31,8 @@ export function commandWords(typed: readonly string[]): readonly string[] {
   if (first.startsWith('-')) return typed;
   if (isCommand(first)) return second === '-h' ? [first, '--help', ...rest] : typed;
   if (first === 'upgrade') throw new CommandError(UPGRADE, ExitCode.USAGE);
-  if (commandsOf([first]).length === 0) throw notFound(first, firstWords(), '');
+  if (commandsOf([first]).length === 0)
+    throw notFound(first, firstWords(), '', suggestionsFor(first));
   return wordsIn([first], typed.slice(1));
 }
 
@@ -50,9 +52,24 @@ const firstWords = (): readonly string[] =>
     (word) => !HIDDEN_COMMANDS.includes(word),
   );
 
-function notFound(word: string, known: readonly string[], where: string): CommandError {
-  const docker = where === '' && Object.hasOwn(DOCKER, word) ? DOCKER[word] : undefined;
-  const meant = docker ?? nearest(word, known);
+/** The word may be misspelled, or a subcommand without its topic, such as `scale`. */
+function suggestionsFor(word: string): readonly string[] {
+  const names = Object.keys(COMMANDS).map((id) => id.split(':'));
+  const verbs = names.flatMap((name) => name[1] ?? []);
+  const meant = nearest(word, [...firstWords(), ...EQUIVALENTS.keys(), ...verbs]);
+  if (meant === undefined) return [];
+  if (firstWords().includes(meant)) return [meant];
+  const topics = new Set(names.flatMap(([topic, verb]) => (verb === meant ? topic : [])));
+  return EQUIVALENTS.get(meant) ?? Array.from(topics, (topic) => `${topic} ${meant}`);
+}
+
+function notFound(
+  word: string,
+  known: readonly string[],
+  where: string,
+  suggestions: readonly string[] = [],
+): CommandError {
+  const meant = suggestions.join(', ').replace(/, (?=[^,]*$)/, ' or ') || nearest(word, known);
   const hint =
     meant === undefined ? `available commands: ${known.join(', ')}` : `did you mean ${meant}?`;
   return new CommandError(`"${word}" is not a command${where}; ${hint}`, ExitCode.USAGE);

@@ -11,6 +11,8 @@ const config = await Config.load(join(import.meta.dirname, '..', '..', '..', '..
 type Name = Extract<
   keyof typeof COMMANDS,
   | `${'stack' | 'service' | 'task' | 'volume' | 'network' | 'config'}:${string}`
+  | 'deploy'
+  | 'rollback'
   | 'cp'
   | 'exec'
   | 'logs'
