@@ -3,7 +3,7 @@ import { scopedName, serviceKey } from '../../shared/model/stack-names.ts';
 import { Flags } from '@oclif/core';
 import { withBuildLabel } from '../../shared/client/build-origin.ts';
 import type { Cluster } from '../../shared/client/cluster.ts';
-import { isSuccessful, listReleases } from '../../shared/client/deploy/releases.ts';
+import { commitText, isSuccessful, listReleases } from '../../shared/client/deploy/releases.ts';
 import { requireFeature } from '../../shared/client/features.ts';
 import { parseStoredImage } from '../../shared/model/stored-images.ts';
 import { containerOf, withContainer, withPlacement } from '../../shared/spec/edit.ts';
@@ -12,11 +12,12 @@ import type { DesiredCluster } from '../../shared/stack/cluster-file.ts';
 import type { Release } from '../../shared/wire/gen/releases.ts';
 import type { ServiceSpec } from '../../shared/wire/gen/specs.ts';
 import { CommandError } from './command-error.ts';
+import type { GitState } from './git-state.ts';
 import { registryOfImage } from '../../shared/model/registries.ts';
 
 export const imagesFromFlag = Flags.string({
   description:
-    'Build nothing, and use the images of the newest release of another stack, or of the release STACK:NUMBER',
+    "Build nothing, and use the images of another stack's release of this Git commit, or of the release STACK:NUMBER",
   exclusive: ['build', 'no-build', 'push'],
   parse: async (text) => {
     if (/^[^:]+(?::\d+)?$/.test(text)) return text;
@@ -24,19 +25,48 @@ export const imagesFromFlag = Flags.string({
   },
 });
 
-/** An older successful release is never chosen silently: it would be other code than the user expects. */
-export async function promotedRelease(cluster: Cluster, source: string): Promise<Release> {
+const imagesOf = (release: Release | undefined): string | undefined =>
+  release?.services.map(({ image }) => image).join();
+
+/** The release, or why there is none. An older one would be other code than the user expects. */
+function newestRelease([newest]: readonly Release[]): Release | string {
+  if (newest === undefined) return 'release not found';
+  if (isSuccessful(newest)) return newest;
+  return `its newest release, ${newest.number}, has the outcome ${newest.outcome}`;
+}
+
+/** The newest successful release of the checkout's commit, or why there is none. */
+function releaseOfCommit(releases: readonly Release[], git: GitState): Release | string {
+  // A rollback has the commit of its target, but its jobs keep the images of a later release.
+  const isMixed = (release: Release): boolean =>
+    release.restores > 0 &&
+    imagesOf(release) !== imagesOf(releases.find(({ number }) => number === release.restores));
+  const own = releases.filter((each) => each.commit === git.commit && !isMixed(each));
+  const successful = own.filter(isSuccessful);
+  // From a changed checkout, the user may mean a release with those changes, so it is not skipped.
+  const release = successful.find(({ dirty }) => git.dirty || !dirty) ?? successful[0];
+  if (release?.dirty === true)
+    return `its release ${release.number} had uncommitted changes, so deploy a clean checkout there first`;
+  if (release !== undefined) return release;
+  if (own[0] === releases[0]) return newestRelease(releases);
+  return `it has no successful release of this checkout's commit, ${commitText({ ...git, dirty: false })}, so deploy that commit there first`;
+}
+
+/** @param git undefined outside a Git checkout */
+export async function promotedRelease(
+  cluster: Cluster,
+  source: string,
+  git: GitState | undefined,
+): Promise<Release> {
   const [stack = '', number] = source.split(':');
   const releases = await listReleases(cluster, stack);
   if (releases.length === 0) await requireFeature(cluster, 'releases');
-  const release = releases.find((each) => number === undefined || each.number === Number(number));
-  if (release !== undefined && (number !== undefined || isSuccessful(release))) return release;
-  const cause =
-    release === undefined
-      ? 'release not found'
-      : `its newest release, ${release.number}, has the outcome ${release.outcome}`;
+  const implied = git === undefined ? newestRelease(releases) : releaseOfCommit(releases, git);
+  const named = releases.find((each) => each.number === Number(number)) ?? 'release not found';
+  const found = number === undefined ? implied : named;
+  if (typeof found !== 'string') return found;
   throw new CommandError(
-    `cannot use the images of ${source}: ${cause}; choose ${stack}:NUMBER from "skein stack history ${stack}"`,
+    `cannot use the images of ${source}: ${found}; to name a release, choose ${stack}:NUMBER from "skein stack history ${stack}"`,
   );
 }
 

@@ -127,10 +127,16 @@ export class StackDeployCommand extends ClientCommand {
     git: GitState | undefined,
   ): Promise<Release | undefined> {
     if (from === undefined) return undefined;
-    const release = await promotedRelease(cluster, from);
+    const release = await promotedRelease(cluster, from, git);
     this.terminal.err(`Images: ${releaseText(release)}\n`);
     if (git !== undefined && release.commit !== '' && release.commit !== git.commit) {
       this.terminal.err(`Note: the Compose files are of another commit, ${commitText(git)}\n`);
+    } else if (git?.dirty === true && !release.dirty) {
+      this.terminal.err("Note: the images do not have this checkout's uncommitted changes\n");
+    } else if (git === undefined && release.commit !== '' && !from.includes(':')) {
+      this.terminal.err(
+        `Warning: cannot check the images' commit: Git finds no checkout here; name the release as ${from}:NUMBER\n`,
+      );
     }
     return release;
   }

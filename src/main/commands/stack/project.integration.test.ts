@@ -47,6 +47,63 @@ test('the stack commands need no arguments', async (t) => {
   }
 });
 
+test('deploy and rollback work without the word stack', async (t) => {
+  const { run, write, running } = await enter(t);
+  for (const image of ['db:1', 'db:2']) {
+    const services = { db: { image, deploy: { replicas: 0 } } };
+    await write('compose.yaml', JSON.stringify({ name: 'blog', services }));
+    await run('deploy', ['--resolve-image=never']);
+    assert.equal(running('blog_db'), image);
+  }
+  await run('rollback');
+  assert.equal(running('blog_db'), 'db:1');
+});
+
+const inGit = (...words: readonly string[]) =>
+  execFileSync('git', ['-c', 'user.name=test', '-c', 'user.email=test@example.com', ...words]);
+
+test("[CHG18] a promotion takes the checkout's commit, or refuses", async (t) => {
+  const { run, write, running } = await enter(t);
+  const deploy = (...words: string[]) => run('deploy', ['--resolve-image=never', ...words]);
+  const stage = async (image: string) => {
+    await write('staged.yaml', `services: { db: { image: "${image}", deploy: { replicas: 0 } } }`);
+    await deploy('-c', 'staged.yaml', 'staging');
+  };
+  const promoted = async (source = 'staging') => {
+    await deploy('--images-from', source, 'live');
+    return running('live_db');
+  };
+  const commit = async (text: string) => {
+    await write('README', text);
+    inGit('add', 'README');
+    inGit('commit', '-qm', text);
+  };
+  await write('compose.yaml', 'services: { db: { build: ., deploy: { replicas: 0 } } }');
+  await stage('db:0');
+  assert.equal(await promoted(), 'db:0', 'without Git');
+  inGit('init', '-qb', 'main');
+  await commit('one');
+  await assert.rejects(promoted(), /no successful release of this checkout's .*staging:NUMBER/);
+  await stage('db:1');
+  inGit('checkout', '-qb', 'experiment');
+  await commit('experiment');
+  await stage('db:branch');
+  inGit('checkout', '-q', 'main');
+  assert.equal(await promoted(), 'db:1');
+
+  await write('README', 'uncommitted');
+  assert.equal(await promoted(), 'db:1');
+  await stage('db:dirty');
+  await assert.rejects(promoted(), /release 4 had uncommitted changes/);
+  assert.equal(await promoted('staging:4'), 'db:dirty');
+  inGit('checkout', '-q', 'README');
+  assert.equal(await promoted(), 'db:1');
+
+  await commit('this commit changes no service');
+  await stage('db:dirty');
+  assert.equal(await promoted(), 'db:dirty');
+});
+
 test('env files replace .env, override each other, and can name the stack', async (t) => {
   const { run, write, running } = await enter(t);
   await write('.env', 'A=dot\nTAG=dot');

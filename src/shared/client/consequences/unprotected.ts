@@ -54,6 +54,32 @@ function routerOf(specs: readonly ServiceSpec[]): (place: Route) => Route | unde
 
 const serves = (route: Route | undefined): route is Route => route?.redirect === '';
 
+type Router = ReturnType<typeof routerOf>;
+
+/** The protected route above a path that is itself public. */
+function bypassedBy(place: Route, routeOf: Router): Route | undefined {
+  const own = routeOf(place);
+  if (!serves(own) || isProtected(own)) return undefined;
+  const segments = place.path.split('/');
+  return segments
+    .map((_, count) => routeOf({ ...place, path: segments.slice(0, count).join('/') || '/' }))
+    .findLast((route) => route !== undefined && isProtected(route));
+}
+
+/** Paths that stay public when a route above them gets its protection, whichever service has them. */
+function* leftOpen(spec: ServiceSpec, oldRouteOf: Router, newRouteOf: Router): Iterable<Finding> {
+  const service = spec.annotations.name;
+  for (const place of routesOf(spec).filter(({ path }) => path !== '/')) {
+    const [above, old] = [bypassedBy(place, newRouteOf), oldRouteOf(place)];
+    if (above === undefined || bypassedBy(place, oldRouteOf) !== undefined) continue;
+    // That is reported as the loss of its protection.
+    if (old !== undefined && isProtected(old)) continue;
+    const [name, key] = [routeName(place), hasAuth(above) ? 'auth' : 'allow'];
+    const text = `route ${name} is public, although ${routeName(above)} has ${key}; add ${key} to this route of service ${service} too`;
+    yield warning('unprotected', service, name, text);
+  }
+}
+
 /** @param others the services that the change leaves alone, to which requests may go */
 export function* unprotected(
   changed: readonly Sides[],
@@ -65,6 +91,7 @@ export function* unprotected(
   ];
   if (changed.every(({ before, after }) => [before, after].flatMap(routesOf).length === 0)) return;
   const [oldRouteOf, newRouteOf] = [routerOf(all('before')), routerOf(all('after'))];
+  for (const spec of all('after')) yield* leftOpen(spec, oldRouteOf, newRouteOf);
   for (const { before, after, isRollback } of changed) {
     const own = routesOf(before).filter(serves);
     const wasPrivate = own.length > 0 && own.every(isProtected);

@@ -82,6 +82,30 @@ test('[CHG7] a route that admits more clients is a danger, and other changes of 
     );
   }));
 
+test('[CHG7] a public path below a protected route is a danger once, in any stack', () =>
+  inCluster(async (cluster) => {
+    const [auth, api] = ['a.test:80,auth-basic=staff', ['a.test/api:80']];
+    const open =
+      /^unprotected: route a.test\/api is public, although a.test has auth;.* s_api too$/;
+    assert.match(await dangersOf(cluster, routed({ web: [auth], api })), open);
+    await deployStack(cluster, routed({ web: ['a.test:80'], api }));
+    assert.match(await dangersOf(cluster, routed({ web: [auth], api })), open);
+    for (const routes of [
+      { web: [auth], api: ['a.test/api:80,auth-basic=staff'] },
+      { web: ['a.test:80', 'a.test/admin:80,auth-basic=staff'], api },
+    ])
+      assert.equal(await dangersOf(cluster, routed(routes)), '');
+    await deployStack(cluster, routed({ web: [auth], api }));
+    assert.equal(await dangersOf(cluster, routed({ web: [auth], api: ['a.test/api:81'] })), '');
+
+    const file = 'services: { docs: { image: docs, x-skein: { routes: ["a.test/docs:80"] } } }';
+    const other = readStack({ name: 'other', files: { 'compose.yaml': file } });
+    assert.match(await dangersOf(cluster, other), /^unprotected: route a.test\/docs .* public$/);
+    await deployStack(cluster, routed({ web: ['a.test:80'] }));
+    await deployStack(cluster, other);
+    assert.match(await dangersOf(cluster, routed({ web: [auth] })), /service other_docs too$/);
+  }));
+
 test('[CHG7] an update or a rollback of one service warns before it opens a route', () =>
   inCluster(async (cluster) => {
     for (const route of ['a.test:80', 'a.test:80,allow=::1'])
