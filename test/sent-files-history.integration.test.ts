@@ -35,6 +35,8 @@ async function live(t: TestContext, steps: readonly (readonly [string, string])[
   laptop.commit();
   /** The source of each release that has changed the service. */
   const releases: Files[] = [];
+  /** The volume's files after each of those. */
+  const results: Files[] = [];
   /** What containers wrote last to a path, with the versions of the source that it has stood in for. */
   const written = new Map<string, Set<string | undefined>>();
   const productions = new Set<string>();
@@ -56,7 +58,8 @@ async function live(t: TestContext, steps: readonly (readonly [string, string])[
       }
       if (productions.has(topOf(path))) assert.equal(now, old, why);
       if (!SOURCE.includes(path)) {
-        assert.ok(old === undefined || now !== undefined, `deleted: ${why}`);
+        const isUndone = !isDeploy && !(path in results.at(-2)!) && !productions.has(topOf(path));
+        if (old !== undefined) assert.equal(now === undefined, isUndone, `deletion: ${why}`);
         if (isDeploy && path in source && !productions.has(topOf(path)))
           assert.equal(now, source[path], why);
       } else if (now !== source[path]) {
@@ -66,7 +69,9 @@ async function live(t: TestContext, steps: readonly (readonly [string, string])[
       }
       if (old === now) written.get(now!)?.add(source[path]);
     }
-    if (isChanged) releases.push(source);
+    if (!isChanged) return;
+    releases.push(source);
+    results.push(after);
   }
 
   await release(laptop.files(), laptop.deploy, true);

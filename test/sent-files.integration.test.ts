@@ -93,13 +93,24 @@ test("[REM20] a rollback to a clone's release restores the ignored files that ra
   laptop.write({ 'only/.env': 'bad', 'dist/a': 'bad', 'new/.env': '1' });
   await laptop.deploy();
   await volume.move();
-  assert.match((await rollback()).dangers.join(), /does not undo changes to \.\/app\/new\/\.env:/);
+  assert.deepEqual((await rollback()).dangers, []);
   assert.deepEqual(volume.files(), {
     page: '2',
     'only/.env': 'good',
     'dist/a': 'good',
-    'new/.env': '1',
   });
+});
+
+test('[CHG15] a rollback that cannot undo an ignored path is dangerous', async (t) => {
+  const { laptop, state, rollback } = await openSentLab(t);
+  state.isLeaderOlder = true;
+  laptop.write({ page: '1' });
+  await laptop.deploy();
+  state.isLeaderOlder = false;
+  laptop.write({ '../.gitignore': '.env\n', '.env': 'bad' });
+  laptop.commit();
+  await laptop.deploy();
+  assert.match((await rollback()).dangers.join(), /does not undo changes to \.\/app\/\.env:/);
 });
 
 test("[SENT8] a copy of the project without Git leaves what is known to be production's", async (t) => {
@@ -150,16 +161,45 @@ test("[SENT8] a rollback to a release of version 0.3 leaves production's data", 
   assert.deepEqual(volume.files(), { page: '1', 'data/orders': 'real' });
 });
 
-test('[SENT8] a rollback and a deploy name the files that stay in a build', async (t) => {
-  const { laptop, rollback } = await openSentLab(t);
-  laptop.write({ '../.gitignore': 'dist\n', 'dist/a': '1' });
+test('[SENT8] a deploy names the files that stay in a build, and a rollback deletes only later ones', async (t) => {
+  const { laptop, volume, rollback } = await openSentLab(t);
+  laptop.write({ '../.gitignore': 'dist\ndata\n', 'dist/a': '1', 'dist/old': '1' });
   laptop.commit();
   await laptop.deploy();
-  laptop.write({ 'dist/new': '1' });
+  laptop.remove('dist/old');
+  for (const version of ['1', '2', '3']) {
+    laptop.write({ 'dist/a': version });
+    assert.match((await laptop.deploy()).text, /keep dist\/old: /);
+  }
+  laptop.write({ 'dist/plugins/crash': '1', 'data/seed': '1' });
   await laptop.deploy();
-  laptop.remove('dist/new');
-  for (const release of [laptop.deploy, rollback, laptop.deploy])
-    assert.match((await release()).text, /keep dist\/new: /);
+  volume.write({ 'data/order': 'real' });
+  await volume.move();
+  const { text, dangers } = await rollback();
+  assert.match(text, /delete dist\/plugins, dist\/plugins\/crash\n.*keep dist\/old: /s);
+  assert.deepEqual(dangers, []);
+  assert.deepEqual(volume.files(), {
+    'dist/a': '3',
+    'dist/old': '1',
+    'data/seed': '1',
+    'data/order': 'real',
+  });
+  await rollback();
+  assert.equal(volume.files()['dist/plugins/crash'], '1');
+});
+
+test('[SENT8] a deploy from a machine whose clock is behind deletes no ignored file', async (t) => {
+  const { laptop, volume } = await openSentLab(t);
+  laptop.write({ '../.gitignore': 'media\n', 'media/a': '1', 'media/b': '1' });
+  laptop.commit();
+  await laptop.deploy();
+  t.mock.timers.enable({ apis: ['Date'], now: Date.now() - 86_400_000 });
+  laptop.remove('media/b');
+  for (const version of ['2', '3']) {
+    laptop.write({ 'media/a': version });
+    await laptop.deploy();
+  }
+  assert.deepEqual(volume.files(), { 'media/a': '3', 'media/b': '1' });
 });
 
 test('[CHG15] without Git, a deletion is dangerous once containers write to the directory', async (t) => {
