@@ -54,10 +54,16 @@ const rollbacksIn = (view: View, { specs, actions, deploy }: PlannedChange): Tra
   }),
 ];
 
-/** The ignored paths of one outline of which the other has no file. */
-function ignoredPathsOnlyIn(outline: Uint8Array, other: Uint8Array): ReadonlySet<string> {
+/** The ignored paths of one outline of which the other has no file, apart from files that are deleted. */
+function ignoredPathsOnlyIn(
+  outline: Uint8Array,
+  other: Uint8Array,
+  deleted?: ReadonlySet<string>,
+): ReadonlySet<string> {
   const known = new Set(unpackArchive(other).map(({ path }) => path));
-  const files = unpackArchive(outline).filter(({ kind }) => kind !== 'directory');
+  const files = unpackArchive(outline).filter(
+    ({ kind, path }) => kind !== 'directory' && deleted?.has(path) !== true,
+  );
   const shared = new Set(
     files.flatMap(({ path, ignoredAs }) => (known.has(path) ? ignoredAs : [])),
   );
@@ -151,7 +157,11 @@ export class SentArchives {
     const outline = restored?.outline ?? packArchive([EMPTY_DIRECTORY]);
     const lacking = current ? ignoredPathsOnlyIn(current.outline, outline) : new Set<string>();
     const preview = await this.preview({ volume, outline, ignoredPaths: [...lacking] });
-    const staying = [...lacking.difference(new Set(pathsIn(preview.changes, 'heldBack')))];
+    const heldBack = new Set(pathsIn(preview.changes, 'heldBack'));
+    const deleted = pathsIn(preview.changes, 'deleted');
+    const staying = current
+      ? [...ignoredPathsOnlyIn(current.outline, outline, new Set(deleted)).difference(heldBack)]
+      : [];
     const findings = [...sentFileDangers({ service, volume, name }, preview)];
     if (staying.length > 0) {
       const text =

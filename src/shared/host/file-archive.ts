@@ -23,6 +23,8 @@ type About = {
   readonly bytes: number;
   /** Git could not be asked, so no entry is marked as ignored. */
   readonly lacksGit: boolean;
+  /** When it was packed, if Git was asked. A deploy's archive is always later than those that it replaces. */
+  readonly packedMs?: number;
 };
 
 export type ArchiveEntry = {
@@ -104,7 +106,7 @@ const isFields = (value: unknown): value is Fields => typeof value === 'object' 
 const listOf = (value: unknown): readonly unknown[] => (Array.isArray(value) ? value : []);
 const countOf = (value: unknown): number => (isCount(value) ? value : 0);
 
-const parseAbout = ({ spared, carried, bytes, lacksGit }: Fields): About => ({
+const parseAbout = ({ spared, carried, bytes, lacksGit, packedMs }: Fields): About => ({
   spared: listOf(spared).filter(isArchivePath),
   carried: listOf(carried)
     .filter(isFields)
@@ -116,7 +118,10 @@ const parseAbout = ({ spared, carried, bytes, lacksGit }: Fields): About => ({
     })),
   bytes: countOf(bytes),
   lacksGit: lacksGit === true,
+  ...(typeof packedMs === 'number' && { packedMs }),
 });
+
+export const packedMsOf = (outline: Outline): number | undefined => outline[0]?.about?.packedMs;
 
 /** Adds the entries that an earlier archive has for these ignored paths, with their directories. */
 export function withCarried(

@@ -155,7 +155,7 @@ async function planContent(
   const spared = await sparedPaths(tree, git, deployed, pathsIn(found?.changes ?? [], 'deleted'));
   const isSent = stored.hasArchive(source) || hasContent(entries, stored.isWhole(source));
   const archive = isSent
-    ? archives.archiveOf(tree, { spared, heldBack: held, lacksGit })
+    ? archives.archiveOf(tree, { spared, heldBack: held, lacksGit, hasIgnores: git !== undefined })
     : undefined;
   const preview = archive && (await stored.preview(source, archive.outline, []));
   for (const path of pathsIn(preview?.changes ?? [], 'heldBack')) held.add(path);

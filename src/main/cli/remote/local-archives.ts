@@ -4,6 +4,7 @@ import {
   type ArchiveEntry,
   type Outline,
   outlineOf,
+  packedMsOf,
   withCarried,
 } from '../../../shared/host/file-archive.ts';
 import { bytesEqual, deepEqual } from '../../../shared/kit/deep-equal.ts';
@@ -111,6 +112,8 @@ type Omitted = {
   readonly spared?: readonly string[];
   readonly heldBack?: ReadonlySet<string>;
   readonly lacksGit?: boolean;
+  /** Git says which paths are ignored. */
+  readonly hasIgnores?: boolean;
 };
 
 /** Packs the sources of one stack. A source that is refused takes nothing of the limits. */
@@ -147,12 +150,16 @@ export class LocalArchives {
    */
   archiveOf(
     tree: LocalTree,
-    { spared = [], heldBack = new Set(), lacksGit = false }: Omitted,
+    { spared = [], heldBack = new Set(), lacksGit = false, hasIgnores = false }: Omitted,
   ): SentArchive & { readonly outline: Outline } {
     const { source, entries, skipped } = tree;
     const [deployed, local] = [this.#stored.archives.of(source), outlineOf(entries)];
-    const same = deployed.find(({ outline }) =>
-      suffices(outline, withAccess(source, local, outline), new Set(spared)),
+    const times = deployed.map(({ outline }) => packedMsOf(outline) ?? 0);
+    // A node takes an earlier archive for a rollback, which can delete ignored files.
+    const same = deployed.find(
+      ({ outline }) =>
+        (packedMsOf(outline) ?? Infinity) >= (times[0] ?? 0) &&
+        suffices(outline, withAccess(source, local, outline), new Set(spared)),
     );
     if (same !== undefined) {
       this.#take(
@@ -171,7 +178,14 @@ export class LocalArchives {
     const [last] = deployed;
     const earlier = carriedFrom(last, { outline: local, bytes: bytesOf(entries) }, heldBack);
     const carried = earlier.map(({ paths, parts, bytes }) => ({ paths, parts, bytes }));
-    const about = { spared, carried, bytes: bytesOf(entries), lacksGit };
+    const packedMs = Math.max(Date.now(), ...times.map((ms) => ms + 1));
+    const about = {
+      spared,
+      carried,
+      bytes: bytesOf(entries),
+      lacksGit,
+      ...(hasIgnores && { packedMs }),
+    };
     const completed = (list: readonly ArchiveEntry[]): readonly ArchiveEntry[] =>
       withAccess(source, list, last?.outline ?? []).map((entry) =>
         entry.path === '' ? { owner: { uid, gid }, ...entry, about } : entry,

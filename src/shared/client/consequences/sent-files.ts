@@ -29,7 +29,7 @@ export const leftoverDetails = (paths: readonly string[]): readonly string[] =>
   paths.length === 0
     ? []
     : [
-        `keep ${pathsText(paths)}: ignored files are never deleted, unless their directory is mounted with ":ro"`,
+        `keep ${pathsText(paths)}: an ignored file is deleted only by a rollback to before it was sent, or if its directory is mounted with ":ro"`,
       ];
 
 type Directory = {

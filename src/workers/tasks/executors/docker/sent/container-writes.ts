@@ -10,7 +10,14 @@ import {
 } from '../../../../../shared/host/file-archive.ts';
 import { ifExists } from '../../../../../shared/host/files.ts';
 import { ARCHIVE_LIMITS, STATE_DIRECTORY } from '../../../../../shared/model/sent-archives.ts';
-import { ABSENT, contentOf, isAsSent, type Manifest, type PathRecord } from './manifest.ts';
+import {
+  ABSENT,
+  addedAfter,
+  contentOf,
+  isAsSent,
+  type Manifest,
+  type PathRecord,
+} from './manifest.ts';
 import type { OpenDirectory } from './open-directory.ts';
 
 /** More empty files and directories than this are not just the mount points that the engine has created. */
@@ -83,10 +90,11 @@ export class ContainerWrites {
     this.#memory = memory;
   }
 
-  /** Among the archive's ignored paths and these others, those that have become production's. */
+  /** Among the ignored paths that the archive can change and these others, those that have become production's. */
   async heldBack(others: readonly string[] = []): Promise<ReadonlySet<string>> {
     const paths = new Set([
       ...others,
+      ...addedAfter(this.#outline, this.#sent).values(),
       ...this.#outline.flatMap(({ ignoredAs }) => ignoredAs ?? []),
     ]);
     const known = await linesOf(this.#memory);
@@ -100,12 +108,12 @@ export class ContainerWrites {
     return held;
   }
 
-  /** The sent files that the archive lacks, in those of its ignored paths that are not held back. */
-  leftovers(heldBack: ReadonlySet<string>): string[] {
+  /** The sent files that stay although the archive lacks them, in those of its ignored paths that are not held back. */
+  leftovers(heldBack: ReadonlySet<string>, staying: Manifest['sent']): string[] {
     const following = new Set(this.#outline.flatMap(({ ignoredAs }) => ignoredAs ?? [])).difference(
       heldBack,
     );
-    return [...this.#sent]
+    return [...staying]
       .filter(
         ([path, record]) =>
           isIgnored(record) && !this.#wanted.has(path) && !this.#children.has(path),

@@ -4,6 +4,8 @@ import {
   dataDigestOf,
   isArchivePath,
   isEntryPath,
+  type Outline,
+  packedMsOf,
 } from '../../../../../shared/host/file-archive.ts';
 import { type Owner, STATE_DIRECTORY } from '../../../../../shared/model/sent-archives.ts';
 
@@ -24,8 +26,10 @@ export type Claim = Owner & { readonly service: string; readonly rank: number };
 export type PathRecord = {
   /** Of what was sent. After an incomplete update it may be any of several. */
   readonly signatures: readonly string[];
-  /** Git ignores the path, or an archive has spared it. It is not deleted. */
+  /** Git ignores the path, or an archive has spared it. No deploy deletes it. */
   readonly isSpared?: true;
+  /** For an entry that has been ignored since it was first sent: the time of that archive, and its ignored path. */
+  readonly added?: { readonly ms: number; readonly ignoredAs: string };
   /** Set if the file is a container's, whatever its content: the sent contents whose place it takes. */
   readonly overrides?: readonly string[];
 };
@@ -72,6 +76,16 @@ export function recordOf({ kind, mode, data, owner, ignoredAs }: ArchiveEntry): 
   return { signatures: [signature], ...(ignoredAs !== undefined && { isSpared: true }) };
 }
 
+/** The ignored entries that later archives have added, each with its ignored path. Only a rollback finds any. */
+export function addedAfter(outline: Outline, sent: Manifest['sent']): ReadonlyMap<string, string> {
+  const packedMs = packedMsOf(outline) ?? Infinity;
+  return new Map(
+    [...sent].flatMap(([path, { added }]) =>
+      added !== undefined && added.ms > packedMs ? [[path, added.ignoredAs]] : [],
+    ),
+  );
+}
+
 export const signaturesIn = (record: PathRecord | undefined): readonly string[] =>
   record?.signatures ?? [ABSENT];
 
@@ -85,10 +99,10 @@ export const isAsSent = (record: PathRecord | undefined, content: string | undef
 export const manifestText = (manifest: Manifest): string =>
   JSON.stringify({
     ...manifest,
-    sent: Array.from(manifest.sent, ([path, { signatures, isSpared, overrides }]) => [
+    sent: Array.from(manifest.sent, ([path, { signatures, isSpared, overrides, added }]) => [
       path,
       signatures,
-      { isSpared, overrides },
+      { isSpared, overrides, added },
     ]),
   });
 
@@ -113,10 +127,12 @@ function parseRecord(value: unknown): readonly (readonly [string, PathRecord])[]
   const [path, signatures, more]: readonly unknown[] = Array.isArray(value) ? value : [];
   if (!isText(path) || !isTexts(signatures)) return [];
   if (!isArchivePath(originalPathOf(path) ?? path)) return [];
-  const { isSpared, overrides } = isFields(more) ? more : {};
+  const { isSpared, overrides, added } = isFields(more) ? more : {};
+  const { ms, ignoredAs } = isFields(added) ? added : {};
   const flags = {
     ...(isSpared === true && ({ isSpared } as const)),
     ...(isTexts(overrides) && { overrides }),
+    ...(typeof ms === 'number' && isArchivePath(ignoredAs) && { added: { ms, ignoredAs } }),
   };
   return [[path, { signatures, ...flags }]];
 }

@@ -9,6 +9,7 @@ import {
   type ArchiveEntry,
   isBelowAny,
   type Outline,
+  packedMsOf,
   parentOf,
 } from '../../../../../shared/host/file-archive.ts';
 import { ifExists } from '../../../../../shared/host/files.ts';
@@ -17,6 +18,7 @@ import { childrenOf, contentAt } from './container-writes.ts';
 import type { FileWriter } from './file-writer.ts';
 import {
   ABSENT,
+  addedAfter,
   contentsIn,
   isAsSent,
   type Manifest,
@@ -39,12 +41,25 @@ function addWithParents(paths: Set<string>, path: string): void {
   for (let at = path; !paths.has(at); at = parentOf(at)) paths.add(at);
 }
 
+function nextRecord(
+  old: PathRecord | undefined,
+  entry: ArchiveEntry,
+  outline: Outline,
+): PathRecord {
+  const [{ ignoredAs }, ms] = [entry, old === undefined ? packedMsOf(outline) : old.added?.ms];
+  return {
+    ...recordOf(entry),
+    ...(ms !== undefined && ignoredAs !== undefined && { added: { ms, ignoredAs } }),
+  };
+}
+
 export class Merge {
   /** What the manifest must say before the first change, so that an interrupted update can be continued or undone. */
   readonly during = new Map<string, PathRecord>();
   /** Complete once the merge has run. */
   readonly after = new Map<string, PathRecord>();
   readonly #before: Manifest['sent'];
+  readonly #outline: Outline;
   readonly #entries: ReadonlyMap<string, ArchiveEntry>;
   readonly #children: ReadonlyMap<string, readonly string[]>;
   readonly #changed = new Set<string>();
@@ -70,6 +85,12 @@ export class Merge {
       ),
     );
     const spared = held.union(new Set(outline[0]?.about?.spared));
+    const undone = new Set(
+      [...addedAfter(outline, before)].flatMap(([path, ignoredAs]) =>
+        heldBack.has(ignoredAs) ? [] : path,
+      ),
+    );
+    this.#outline = outline;
     this.#before = before;
     this.#writer = writer;
     this.#entries = new Map(
@@ -82,10 +103,13 @@ export class Merge {
       const [old, entry] = [before.get(path), this.#entries.get(path)];
       if (entry !== undefined)
         this.after.set(path, {
-          ...recordOf(entry),
+          ...nextRecord(old, entry, outline),
           ...(old?.overrides && { overrides: old.overrides }),
         });
-      else if (old !== undefined && (old.isSpared || isBelowAny(path, spared)))
+      else if (
+        old !== undefined &&
+        (undone.has(path) ? spared.has(path) : old.isSpared || isBelowAny(path, spared))
+      )
         this.after.set(path, { ...old, isSpared: true });
       const next = this.after.get(path);
       const signatures = union(signaturesIn(old), signaturesIn(next));
@@ -158,7 +182,7 @@ export class Merge {
   ): Promise<boolean> {
     const name = posix.basename(path);
     const [old, entry] = [this.#before.get(path), this.#entries.get(path)];
-    const record = entry && recordOf(entry);
+    const record = entry && nextRecord(old, entry, this.#outline);
     const [wanted = ABSENT] = contentsIn(record);
     const kept = this.#kept
       .get(path)

@@ -221,7 +221,8 @@ export class SentVolume implements AsyncDisposable {
     const { sent } = (await this.#manifests.read()).manifest;
     const { outline, writes } = await this.#examine(sent, planned);
     const heldBack = await writes.heldBack(ignoredPaths);
-    const changes = await new Merge(sent, outline, heldBack).run(this.#root);
+    const merge = new Merge(sent, outline, heldBack);
+    const changes = await merge.run(this.#root);
     const hasWrites = changes.deleted.length > 0 && (await writes.existAt(''));
     const intact = await writes.intactBelow(heldBack.intersection(new Set(ignoredPaths)));
     return {
@@ -229,7 +230,7 @@ export class SentVolume implements AsyncDisposable {
       heldBack: [...heldBack],
       hasWrites,
       intact,
-      leftovers: writes.leftovers(heldBack),
+      leftovers: writes.leftovers(heldBack, merge.after),
     };
   }
 
