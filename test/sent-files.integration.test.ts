@@ -74,6 +74,9 @@ test('[REM17] a changed build that a cache holds back gets a warning, and change
     (await laptop.deploy()).text,
     /Warning: .* your changes to \.\/app\/build\/page, because/,
   );
+  const volumes = '["./app:/app", "./app/build:/app/build:ro"]';
+  laptop.write({ '../compose.yaml': `services: { web: { image: a, volumes: ${volumes} } }` });
+  assert.doesNotMatch((await laptop.deploy()).text, /your changes/);
 });
 
 test("[REM20] a rollback to a clone's release restores the ignored files that ran with it", async (t) => {

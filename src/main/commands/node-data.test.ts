@@ -216,6 +216,20 @@ describe('kept anonymous volumes', () => {
     assert.equal(containerOf(spec).mounts[0]?.source, first);
   });
 
+  test('[ANON12] a rename warns, unless the new service mounts the volume by name', async () => {
+    await wroteOn('node2', first);
+    const planned = async (definition: string): Promise<string> => {
+      const input = `services: { cache: { image: redis, volumes: ["data:/data"] } }\nvolumes: { data: ${definition} }`;
+      const argv = ['--dry-run', '--prune', '--resolve-image', 'never', '-c', '-', 's'];
+      return (await run('stack:deploy', argv, new FakeTerminal({ input }))).stderr;
+    };
+    assert.match(await planned('{}'), /only a service of the same name/);
+    assert.doesNotMatch(
+      await planned(`{ external: true, name: ${first} }`),
+      /only a service of the same name/,
+    );
+  });
+
   test('[ANON10] [ANON11] adopt is refused while the node is down, and then names the interim volume', async () => {
     await wroteOn('node2', first);
     await wroteOn('node1', interim);
