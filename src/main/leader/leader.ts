@@ -15,7 +15,7 @@ import { AutoRebalance } from './rebalance/auto.ts';
 import { type RoleGroup, Roles } from './roles/roles.ts';
 import { schedule } from './schedule/schedule.ts';
 import type { EarlyOptions } from './services/early-placement.ts';
-import type { Puller } from './services/slot-pulls.ts';
+import type { NodeCalls } from './services/slots.ts';
 import { Services } from './services/services.ts';
 import { ThreadSharing } from './thread-sharing.ts';
 import type { VolumeWork } from './volume-moves/context.ts';
@@ -30,11 +30,11 @@ import { lostAnonymousVolumes } from './volumes/lost-anonymous.ts';
 export const controllersOf = (
   leading: Leading,
   work: VolumeWork = NO_VOLUME_WORK,
-  puller?: Puller,
+  calls?: NodeCalls,
   early?: EarlyOptions,
 ): readonly Controller[] => [
   constraints(leading),
-  new Services(leading, puller, early),
+  new Services(leading, calls, early),
   schedule(leading),
   runs(leading),
   releases(leading),
@@ -54,7 +54,7 @@ export type Outside = {
   readonly reachability: Reachability;
   readonly inventory: VolumeInventory;
   readonly volumeWork: VolumeWork;
-  readonly puller: Puller;
+  readonly nodeCalls: NodeCalls;
 };
 
 /** One term's controllers, with names for those that other components call. */
@@ -74,7 +74,7 @@ export function managerControllers(leading: Leading, outside: Outside): ManagerC
   const nodes = new Nodes(leading, outside.reachability);
   const early = { placement, allocation: allocation.drafts };
   const all = [
-    ...controllersOf(leading, outside.volumeWork, outside.puller, early),
+    ...controllersOf(leading, outside.volumeWork, outside.nodeCalls, early),
     new Certificates(leading, outside.signer),
     new RootRotations(leading),
     new ShorterLives(leading),

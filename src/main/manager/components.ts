@@ -42,6 +42,7 @@ import { type SecretDrivers, secretDrivers } from '../plugins/secret-drivers.ts'
 import { ProblemsService } from '../problems/service.ts';
 import { StoredLogs } from '../telemetry/stored-logs.ts';
 import type { RegistriesContext } from '../images/registries/context.ts';
+import { portInspector } from '../mesh/task-ports.ts';
 import { AdvancePulls } from '../images/registries/advance-pulls.ts';
 import { homesOf } from '../leader/volumes/data-pin.ts';
 import { MixedImages } from '../images/registries/mixed-images.ts';
@@ -504,9 +505,12 @@ export class ManagerComponents {
           shown: () => security.credentials.certificatePem,
           authorities: this.#authorities,
         },
-        puller: {
-          canPull: (nodeId) => this.#pulls.canPull(nodeId),
-          pull: (nodeId, service) => this.#pulls.pull(nodeId, service, loop.signal),
+        nodeCalls: {
+          inspectPorts: portInspector(this.links),
+          puller: {
+            canPull: (nodeId) => this.#pulls.canPull(nodeId),
+            pull: (nodeId, service) => this.#pulls.pull(nodeId, service, loop.signal),
+          },
         },
         inventory: this.#nodeVolumes,
         volumeWork: {

@@ -13,6 +13,7 @@ import {
 import { deepEqual } from '../../shared/kit/deep-equal.ts';
 import type { OpenTask } from '../../shared/lanes/mesh.ts';
 import type { RunningContainer } from '../../shared/lanes/telemetry.ts';
+import { isLoopback } from '../../shared/model/engines.ts';
 import { isUp } from '../../shared/model/task-condition.ts';
 import { millisOf } from '../../shared/model/time.ts';
 import type { EdgeService } from '../../shared/wire/gen/edge.ts';
@@ -41,6 +42,7 @@ type ByPort = ReadonlyMap<number, readonly Listener[]> | undefined;
 
 type Entry = {
   readonly task: ProbedTask;
+  readonly host: string;
   pace: Pace;
   dueMs: number;
   confirmAtMs: number;
@@ -115,7 +117,13 @@ export class PortProbe {
       const runningSinceMs = turns.nowMs() - ageMs;
       const task = new ProbedTask({ task: stored, address, isContainer, runningSinceMs });
       task.setRouted(this.#routed.get(task.serviceId));
-      const entry: Entry = { task, pace: 'eager', dueMs: Infinity, confirmAtMs: 0 };
+      const entry: Entry = {
+        task,
+        host: address.host,
+        pace: 'eager',
+        dueMs: Infinity,
+        confirmAtMs: 0,
+      };
       this.#entries.set(taskId, entry);
       this.#checkSoon(entry);
     }
@@ -146,6 +154,18 @@ export class PortProbe {
       entry.task.setRouted(routed.get(serviceId));
       this.#checkSoon(entry);
     }
+  }
+
+  /** Undefined if a running task shares its network with the host or another task, whose listeners would pass for its own. */
+  async ownNetworkOf(taskId: string): Promise<{ host: string; namespace: Namespace } | undefined> {
+    const host = this.#entries.get(taskId)?.host ?? '';
+    const namespace = await this.#namespaceOf(taskId);
+    if (host === '' || isLoopback(host) || namespace === undefined) return undefined;
+    for (const [id, other] of this.#entries) {
+      if (other.host === '' && (await this.#namespaceOf(id))?.key === namespace.key)
+        return undefined;
+    }
+    return { host, namespace };
   }
 
   readonly watch = (changed: () => void): void => {

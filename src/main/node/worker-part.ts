@@ -42,6 +42,7 @@ import { readExecutorHistory } from './executor/record.ts';
 import { MeshFile } from '../mesh/mesh-file.ts';
 import { type MeshSettings, NodeMesh } from '../mesh/node.ts';
 import { PortProbe } from '../mesh/port-probe.ts';
+import { taskPortsService } from '../mesh/task-ports.ts';
 import { withOffer, withRefusals } from './offer.ts';
 import type { NodeOptions } from './options.ts';
 import { PeersFile } from './peers-file.ts';
@@ -258,6 +259,7 @@ export class WorkerPart implements Component {
     }));
     return this.#components.start({
       name: 'port probe',
+      services: runsContainers ? [taskPortsService(probe)] : [],
       stop: () => probe.stop(),
       onStatuses: (updates) => probe.statuses(updates),
       onRunning: (taskId, container) => probe.running(taskId, container),

@@ -61,6 +61,7 @@ const PLACES: Readonly<Record<ServiceName, Places>> = {
   Releases: { tcp: 'leader', socket: 'leader' },
   EngineImages: { tcp: 'here', socket: 'here' },
   ImagePulls: { tcp: 'here', socket: 'here' },
+  TaskPorts: { tcp: 'here', socket: 'here' },
   Routes: { tcp: 'leader', socket: 'leader' },
   Edge: { tcp: 'leader', socket: 'leader' },
   Alerts: { tcp: 'leader', socket: 'leader' },

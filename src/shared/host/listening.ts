@@ -1,10 +1,12 @@
-/** The TCP addresses on which a container or this host listens, from the kernel's tables. Nothing connects to them. */
+/** The TCP addresses on which a container or this host listens, and its clients, from the kernel's tables. Nothing connects to them. */
+import { existsSync } from 'node:fs';
 import { open, readFile, readlink } from 'node:fs/promises';
 import { SocketAddress } from 'node:net';
 import { listenerSockets } from './tcp-sockets.ts';
 
 const LISTEN = '0A';
 const ROW = /^ *\d+: ([\dA-F]{8}|[\dA-F]{32}):([\dA-F]{4}) \S+ (\w+)/gm;
+const CONNECTION = /^ *\d+: (\w+):(\w+) (\w+):(\w+) (?!0A)/;
 /** Docker Engine's DNS server, which listens in every container. */
 const ENGINE_DNS = '127.0.0.11';
 
@@ -111,4 +113,38 @@ export async function readListeners(namespace: Namespace): Promise<Listeners> {
     found: tables === undefined ? undefined : parse(tables),
     wasCostly: tables !== undefined,
   };
+}
+
+/** The ports that other containers can reach, in ascending order. */
+export function reachablePorts(listeners: readonly Listener[]): number[] {
+  const reachable = listeners.filter(({ host }) => host !== '[::1]' && !host.startsWith('127.'));
+  return [...new Set(reachable.map(({ port }) => port))].toSorted((a, b) => a - b);
+}
+
+async function hasAcceptedConnections({ pid }: Namespace): Promise<boolean> {
+  const rows = (await readFile(`/proc/${pid}/net/snmp`, 'utf8')).match(/^Tcp:.*/gm) ?? [];
+  const [names = [], values = []] = rows.map((row) => row.split(' '));
+  return Number(values[names.indexOf('PassiveOpens')]) > 0;
+}
+
+/**
+ * Whether others connect to these ports. The kernel lists a closed connection for a minute. Of earlier ones it has only
+ * a count, which proves nothing if the container connects to itself, as a health check does.
+ */
+export async function clientsOf(
+  namespace: Namespace,
+  ports: readonly number[],
+): Promise<'current' | 'earlier' | 'none'> {
+  const isServed = (hex = ''): boolean => ports.includes(Number.parseInt(hex, 16));
+  const tables = ['tcp', 'tcp6'].map((name) => `/proc/${namespace.pid}/net/${name}`);
+  let callsItself = false;
+  for (const path of tables.filter((each) => existsSync(each))) {
+    await using file = await open(path);
+    for await (const line of file.readLines({ autoClose: false })) {
+      const [, host, port, peer, peerPort] = CONNECTION.exec(line) ?? [];
+      if (host === peer) callsItself ||= isServed(port) || isServed(peerPort);
+      else if (isServed(port)) return 'current';
+    }
+  }
+  return !callsItself && (await hasAcceptedConnections(namespace)) ? 'earlier' : 'none';
 }

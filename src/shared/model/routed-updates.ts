@@ -50,7 +50,7 @@ const isRouted = (spec: ServiceSpec): boolean =>
   hasUpdates(spec) && routedPorts(spec.annotations.labels).length > 0;
 
 /** Only its running tasks show whether such a service is a server. */
-const isUnroutedCompose = (spec: ServiceSpec): boolean =>
+export const isUnroutedCompose = (spec: ServiceSpec): boolean =>
   hasComposeDefaults(spec.annotations) && hasUpdates(spec) && !isRouted(spec);
 
 const wantsDefaults = (spec: ServiceSpec): boolean => spec.update === undefined && isRouted(spec);
@@ -91,6 +91,10 @@ export function updateConfigOf(
 /** Whether a result of `updateConfigOf` is start-first without the user having chosen that. */
 export const isRoutedDefault = (config: UpdateConfig | undefined): boolean =>
   config === OVERLAPPING.update || config === OVERLAPPING.rollback;
+
+/** Whether this result of `updateConfigOf` is stop-first only until the old task proves to be an HTTP server (SVC91). */
+export const overlapsIfServer = (spec: ServiceSpec, config: UpdateConfig | undefined): boolean =>
+  (config === EXCLUSIVE.update || config === EXCLUSIVE.rollback) && canOverlap(spec);
 
 /** Whether the failure action is `rollback` without the user having chosen that. */
 export const rollsBackByDefault = (spec: ServiceSpec): boolean =>

@@ -1,4 +1,5 @@
 /** Collects the steps for slots of one service into one write. */
+import { type Succession, successionLabels } from '../../../shared/model/succession.ts';
 import { timestampOf } from '../../../shared/model/time.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
@@ -34,6 +35,7 @@ export class Batch {
   #changesMax: number | undefined;
   #steps: Exclude<Step, { readonly kind: 'create' }>[] = [];
   #creations = new Map<TaskState, SlotKey[]>();
+  readonly #successors: { slot: SlotKey; desired: TaskState; succession: Succession }[] = [];
   #changes = 0;
 
   constructor({ env }: Leading, service: Service) {
@@ -54,11 +56,12 @@ export class Batch {
     return tasksPerWrite(ServiceSpec.encode(this.#service.spec).length);
   }
 
-  add(slot: SlotKey, steps: readonly Step[]): void {
+  add(slot: SlotKey, steps: readonly Step[], succession?: Succession): void {
     for (const step of steps) {
       this.#changes += 1;
-      if (step.kind === 'create') this.#create(slot, step.desired);
-      else this.#steps.push(step);
+      if (step.kind !== 'create') this.#steps.push(step);
+      else if (succession === undefined) this.#create(slot, step.desired);
+      else this.#successors.push({ slot, desired: step.desired, succession });
     }
   }
 
@@ -72,6 +75,7 @@ export class Batch {
   take(): Write {
     const steps = this.#steps;
     const creations = this.#creations;
+    const successors = this.#successors.splice(0);
     this.#steps = [];
     this.#creations = new Map();
     this.#changes = 0;
@@ -85,6 +89,8 @@ export class Batch {
         else this.#hold(tx, step);
       }
       for (const [desired, slots] of creations) this.#createTasks(tx, slots, desired);
+      for (const { slot, desired, succession } of successors)
+        this.#createTasks(tx, [slot], desired, { labels: successionLabels(succession) });
     };
   }
 
@@ -111,14 +117,19 @@ export class Batch {
     const spec = { ...this.#service.spec, task, annotations, endpoint: row.endpoint()?.spec };
     const specVersion = row.specVersion < 0 ? undefined : { index: row.specVersion };
     const slot = slotOf(row, { isGlobal: isGlobal(this.#service) });
-    this.#createTasks(tx, [slot], TaskState.READY, { ...this.#service, spec, specVersion });
+    this.#createTasks(tx, [slot], TaskState.READY, {
+      service: { ...this.#service, spec, specVersion },
+    });
   }
 
   #createTasks(
     tx: Transaction,
     slots: readonly SlotKey[],
     desired: TaskState,
-    service = this.#service,
+    {
+      service = this.#service,
+      labels = {},
+    }: { service?: Service; labels?: Record<string, string> } = {},
   ): void {
     const [cluster] = tx.clusters.all();
     const now = timestampOf(this.#env.nowMs());
@@ -129,6 +140,7 @@ export class Batch {
         ? { id, slot, nodeId: '', name }
         : { id, slot: 0, nodeId: slot, name };
     });
-    tx.tasks.createMany(taskTemplate(service, cluster, desired, now), rows);
+    const template = taskTemplate(service, cluster, desired, now);
+    tx.tasks.createMany({ ...template, annotations: { labels } }, rows);
   }
 }

@@ -1,26 +1,20 @@
-/** The rules that a service's spec does not show: exceptions to the default order with a route (SVC70), and its image's volumes (ANON8). */
+/** The rules that a service's spec does not show: exceptions to the default order (SVC70, SVC91), and its image's volumes (ANON8). */
 import { mayOverlap } from '../../../shared/model/data-sharing.ts';
 import { claimantOfSlot, type DataUse } from '../../../shared/model/data.ts';
 import { isSameContainer } from '../../../shared/model/node-data.ts';
-import { isRoutedDefault } from '../../../shared/model/routed-updates.ts';
+import { isRoutedDefault, overlapsIfServer } from '../../../shared/model/routed-updates.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import type { TaskRow, View } from '../../store/view.ts';
 import { knownDataUses, policyOf } from '../../volumes/locate.ts';
 import { configOf, type Rules } from './core/rules.ts';
+import { blockageOf } from './core/stall.ts';
 import { isWanted } from './core/tasks.ts';
 import { mayKeepVolumes } from '../volumes/anonymous.ts';
 import { isWatched } from '../../volumes/node-data/kept-volumes.ts';
 import { writtenTargetsOf } from '../../volumes/node-data/stored.ts';
 
-/** The old task stops first if the new one needs its ports on the host's network, or takes over data that only one may write to. */
-export function rulesOfSlot(
-  view: View,
-  service: Service,
-  ofSpec: Rules,
-  rows: readonly TaskRow[],
-): Rules {
-  const rules = mayKeepVolumes(view, service) ? { ...ofSpec, writesData: true } : ofSpec;
-  if (!rules.startsFirst || !isRoutedDefault(configOf(service))) return rules;
+/** Whether the new task needs the old one's ports on the host's network, or takes over data that only one may write to. */
+function mustStopFirst(view: View, service: Service, rows: readonly TaskRow[]): boolean {
   const { task } = service.spec;
   const isOnHost = task.networks.some(
     ({ target }) => view.networks.get(target)?.spec.annotations.name === 'host',
@@ -35,5 +29,29 @@ export function rulesOfSlot(
     (use) => isTakenOver(use) && !mayOverlap(service.spec, use, undefined, policyOf(view, use)),
   );
   const hasData = writtenTargetsOf(view, service).length > 0;
-  return isOnHost || hasOneWriter || hasData ? { ...rules, startsFirst: false } : rules;
+  return isOnHost || hasOneWriter || hasData;
+}
+
+/** Whether the slot is updated start-first if its old task is an HTTP server. */
+export const mayOverlapAsServer = (
+  view: View,
+  service: Service,
+  rows: readonly TaskRow[],
+): boolean =>
+  overlapsIfServer(service.spec, configOf(service)) && !mustStopFirst(view, service, rows);
+
+export function rulesOfSlot(
+  view: View,
+  service: Service,
+  ofSpec: Rules,
+  { rows, isHttp }: { readonly rows: readonly TaskRow[]; readonly isHttp: boolean },
+): Rules {
+  const rules = mayKeepVolumes(view, service) ? { ...ofSpec, writesData: true } : ofSpec;
+  if (isHttp && mayOverlapAsServer(view, service, rows)) {
+    const blockage = blockageOf(rows, ({ nodeId }) => view.nodes.get(nodeId));
+    return { ...rules, startsFirst: blockage?.lacks !== 'room beside the old task' };
+  }
+  const isException =
+    rules.startsFirst && isRoutedDefault(configOf(service)) && mustStopFirst(view, service, rows);
+  return isException ? { ...rules, startsFirst: false } : rules;
 }

@@ -1,5 +1,6 @@
 /** Drives an update through a service's slots, and a job through its completions. */
 import { REPLICAS_MAX } from '../../../shared/model/limits.ts';
+import { isUnroutedCompose, rollsBackByDefault } from '../../../shared/model/routed-updates.ts';
 import { missingReferences } from '../../../shared/model/spec-references.ts';
 import { timestampOf } from '../../../shared/model/time.ts';
 import { stallOf } from '../../../shared/model/update-stall.ts';
@@ -7,11 +8,14 @@ import type { Service } from '../../../shared/wire/gen/objects.ts';
 import type { ReplicatedJob } from '../../../shared/wire/gen/specs.ts';
 import { TaskState, UpdateStatusUpdateState } from '../../../shared/wire/gen/types.ts';
 import type { Enqueue, Write } from '../../store/controller.ts';
+import type { TaskRow } from '../../store/view.ts';
 import { reportedAtMs } from './core/monitor-period.ts';
 import { planRollout, type RolloutStatus } from './core/rollout.ts';
-import { isLost, isWanted } from './core/tasks.ts';
+import { hasFinished, isLost, isWanted, newestFirst } from './core/tasks.ts';
+import { rolloutKey } from './keys.ts';
+import { isAwaited } from './waits.ts';
 import type { Record } from './records.ts';
-import { eachTask, type Part } from '../rows.ts';
+import { eachTask, type Part, rowsOf } from '../rows.ts';
 import { isUpdating, type Slots } from './slots.ts';
 import { checkStall, reportStall } from './stall.ts';
 
@@ -38,7 +42,12 @@ export function* leadRollout(
     }
     const nowMs = leading.env.nowMs();
     const missing = leading.store.head((view) => missingReferences(service.previousSpec, view));
-    const known = { running, reportedAtMs: allReportedAtMs(slots, record, nowMs), missing };
+    const known = {
+      running,
+      reportedAtMs: allReportedAtMs(slots, record, nowMs),
+      missing,
+      wouldRunAgain: wouldRunAgain(slots, service, record),
+    };
     const { begin, status, againMs } = planRollout(service, record.ledger, nowMs, known);
     const waitsForTasks =
       isUpdating(service) &&
@@ -50,6 +59,8 @@ export function* leadRollout(
     else if (stallOf(service.updateStatus) !== undefined)
       yield* reportStall(slots, service, undefined);
     else if (begin.length > 0) {
+      const wake = (): void => enqueue(rolloutKey(serviceId));
+      if (!slots.predecessors.areKnown(service, record, begin, wake)) return undefined;
       record.ledger.beginWave(begin);
       yield* slots.reconcileAll(service, begin, enqueue, { mayBegin: true });
     } else {
@@ -57,6 +68,21 @@ export function* leadRollout(
       return againMs;
     }
   }
+}
+
+/** Whether a rollback that nobody has asked for would repeat finished work, such as the previous migration (SVC90). */
+function wouldRunAgain(slots: Slots, service: Service, { ledger }: Record): boolean {
+  const { id, spec } = service;
+  if (ledger.failed.size === 0 || !isUnroutedCompose(spec) || !rollsBackByDefault(spec))
+    return false;
+  const { isFresh } = slots.rulesOf(service);
+  return slots.leading.store.head((view) => {
+    const isOld = (row: TaskRow): boolean => !isFresh(row, view.nodes.get(row.nodeId));
+    const replaced = [...ledger.failed.keys()].flatMap(
+      (slot) => newestFirst(rowsOf(view, id, slot)).find(isOld) ?? [],
+    );
+    return replaced.some(hasFinished) || isAwaited(view, service);
+  });
 }
 
 /** When all unobserved nodes will have reported. Removes those that have from the ledger. */

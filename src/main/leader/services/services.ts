@@ -34,8 +34,7 @@ import {
 import { isOf } from './records.ts';
 import { leadRollout } from './rollout.ts';
 import type { Part } from '../rows.ts';
-import type { Puller } from './slot-pulls.ts';
-import { isUpdating, Slots } from './slots.ts';
+import { isUpdating, type NodeCalls, Slots } from './slots.ts';
 import { surveyService } from './survey.ts';
 import { Waits } from './waits.ts';
 import { writesSharableData } from '../../../shared/model/data.ts';
@@ -54,13 +53,13 @@ export class Services implements Controller {
   readonly #global = new Set<string>();
 
   /** @param early without it, every task is created before it is placed */
-  constructor(leading: Leading, puller?: Puller, early?: EarlyOptions) {
+  constructor(leading: Leading, calls?: NodeCalls, early?: EarlyOptions) {
     this.#leading = leading;
     this.#waits = new Waits(leading);
     this.#slots = new Slots(
       leading,
       this.#waits,
-      puller,
+      calls,
       early && new EarlyPlacement(leading, early),
     );
   }

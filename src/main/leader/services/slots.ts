@@ -29,6 +29,8 @@ import { isOf, Records } from './records.ts';
 import { type Part, rowsOf } from '../rows.ts';
 import { isAwaited, type Waits } from './waits.ts';
 import { type Puller, SlotPulls } from './slot-pulls.ts';
+import { type InspectPorts, Predecessors } from './predecessors.ts';
+import type { Succession } from '../../../shared/model/succession.ts';
 import { rulesOfSlot } from './default-order.ts';
 import { hasDefaultRestart } from '../../../shared/model/default-restart.ts';
 import { isServer } from '../../../shared/model/servers.ts';
@@ -46,6 +48,12 @@ export type Asked = {
   readonly gate?: Gate;
 };
 
+/** The leader's calls to nodes during an update. */
+export type NodeCalls = {
+  readonly puller?: Puller | undefined;
+  readonly inspectPorts?: InspectPorts | undefined;
+};
+
 const { UPDATING, ROLLBACK_STARTED } = UpdateStatusUpdateState;
 
 export const isUpdating = ({ updateStatus }: Service): boolean =>
@@ -57,14 +65,16 @@ export class Slots {
   readonly probeSlots = new ProbeSlots();
   readonly startGate: StartGate;
   readonly pulls: SlotPulls;
+  readonly predecessors: Predecessors;
   readonly early: EarlyPlacement | undefined;
   readonly #rules = new WeakCache<Service, Rules>();
   readonly #waits: Waits;
   #ledSinceMs: number | undefined;
 
-  constructor(leading: Leading, waits: Waits, puller?: Puller, early?: EarlyPlacement) {
+  constructor(leading: Leading, waits: Waits, calls: NodeCalls = {}, early?: EarlyPlacement) {
     this.early = early;
-    this.pulls = new SlotPulls(puller);
+    this.pulls = new SlotPulls(calls.puller);
+    this.predecessors = new Predecessors(leading, calls.inspectPorts);
     this.leading = leading;
     this.#waits = waits;
     this.startGate = new StartGate(leading.store);
@@ -104,9 +114,14 @@ export class Slots {
     let probesFail = this.#probesFail(service);
     let checked = 0;
     for (const slot of slots) {
-      const plan = this.#plan(service, slot, asked, { probesFail, enqueue });
+      const { plan, succession } = this.#plan(service, slot, asked, { probesFail, enqueue });
       if (plan.againMs !== undefined) enqueue(slotKey(service.id, slot), plan.againMs);
-      batch.add(slot, plan.steps);
+      // A later restart waits for no ports, because the release may have dropped them.
+      batch.add(
+        slot,
+        plan.steps,
+        asked.mayBegin === true || isUpdating(service) ? succession : undefined,
+      );
       checked += 1;
       if (!batch.isFull && checked % SLOTS_AT_ONCE !== 0) continue;
       this.#enqueueRollout(service, enqueue);
@@ -169,7 +184,7 @@ export class Slots {
     slot: SlotKey,
     asked: Asked,
     { probesFail, enqueue }: { readonly probesFail: boolean; readonly enqueue: Enqueue },
-  ): SlotPlan {
+  ): { readonly plan: SlotPlan; readonly succession: Succession | undefined } {
     const { store, env } = this.leading;
     const rules = this.rulesOf(service);
     const obstacle = this.#waits.obstacle(service);
@@ -182,6 +197,9 @@ export class Slots {
       const mayBegin = asked.mayBegin === true;
       const volumes = this.startGate.ofSlot(view, service, slot, () => slotKey(service.id, slot));
       const isOneShot = !rules.isJob && rows.some(hasFinished) && isAwaited(view, service);
+      const record = this.records.get(service);
+      const succession = this.predecessors.successionIn(view, { service, rules, record }, rows);
+      const isHttp = succession?.isHttp === true;
       const plan = planSlot(
         {
           rows,
@@ -196,14 +214,14 @@ export class Slots {
           isOneShot,
           ledSinceMs: this.ledSinceMs,
         },
-        rulesOfSlot(view, service, rules, rows),
+        rulesOfSlot(view, service, rules, { rows, isHttp }),
         env.nowMs(),
         mayBegin,
       );
       const isFresh = (row: TaskRow): boolean => rules.isFresh(row, nodeOf(row));
       if (rules.isJob) this.#noteJob(service, slot, plan);
-      else this.#note(service, slot, { rows, gate, isFresh, mayBegin, isOneShot, plan });
-      return plan;
+      else this.#note(service, slot, { rows, gate, isFresh, mayBegin, isOneShot, isHttp, plan });
+      return { plan, succession };
     });
   }
 
@@ -247,7 +265,8 @@ export class Slots {
     else ledger.dueFirst.delete(slot);
     if (service.updateStatus === undefined) return;
     const { monitorMs, startsFirst } = this.rulesOf(service);
-    const prefersOld = startsFirst && routedPorts(service.spec.annotations.labels).length > 0;
+    const prefersOld =
+      found.isHttp || (startsFirst && routedPorts(service.spec.annotations.labels).length > 0);
     const { isOver } = plan;
     const sinceMs = millisOf(service.updateStatus.startedAt);
     const isDefault = rows.some(hasFinished) && hasDefaultRestart(service.spec);
@@ -292,5 +311,6 @@ type Found = {
   readonly isFresh: (row: TaskRow) => boolean;
   readonly mayBegin: boolean;
   readonly isOneShot: boolean;
+  readonly isHttp: boolean;
   readonly plan: SlotPlan;
 };

@@ -25,6 +25,7 @@ import {
 import { hasStarted } from './evidence.ts';
 import { isRoutedDefault } from '../../../shared/model/routed-updates.ts';
 import { hasComposeDefaults } from '../../../shared/model/compose-defaults.ts';
+import { successionOf } from '../../../shared/model/succession.ts';
 import { keepsWrites } from '../../../shared/model/sent-masks.ts';
 import { isWatched } from '../../volumes/node-data/kept-volumes.ts';
 import { awaitedUntilMs } from './lost-anonymous.ts';
@@ -77,7 +78,8 @@ function predecessorAmong(
   const last = earlier.find((other) => hasData(other) && (!isRollback || isAlike(other)));
   if (last === undefined || !isAlike(last)) return undefined;
   const config = configOf(service);
-  const startsFirst = asksForOverlap(config) && (!isRoutedDefault(config) || isWatched(view, last));
+  const isDefault = isRoutedDefault(config) || successionOf(row)?.isHttp === true;
+  const startsFirst = isDefault ? isWatched(view, last) : asksForOverlap(config);
   // Both would run at once.
   return startsFirst && isWanted(last) && !hasEnded(last) ? undefined : last;
 }

@@ -3233,6 +3233,15 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['public_key', 'publicKey', 2, 'string', 'optional'],
     ['unresponsive', 'unresponsive', 3, 'bool', 'optional'],
   ],
+  'skein.v1.InspectPortsRequest': [
+    ['task_id', 'taskId', 1, 'string', 'optional'],
+    ['tries_http', 'triesHttp', 2, 'bool', 'optional'],
+  ],
+  'skein.v1.InspectPortsResponse': [
+    ['ports', 'ports', 1, 'uint32', 'repeated'],
+    ['is_http_server', 'isHttpServer', 2, 'bool', 'optional'],
+    ['is_in_use', 'isInUse', 3, 'bool', 'optional'],
+  ],
   'skein.v1.CreateRunRequest': [
     ['service_id', 'serviceId', 1, 'string', 'optional'],
     ['command', 'command', 2, 'string', 'repeated'],

@@ -3204,3 +3204,118 @@ export const WireGuardPeer: Codec<WireGuardPeer> = {
     };
   },
 };
+
+export type InspectPortsRequest = {
+  readonly taskId: string;
+  readonly triesHttp: boolean;
+};
+
+const KNOWN_InspectPortsRequest: ReadonlySet<number> = new Set([1, 2]);
+export const InspectPortsRequest: Codec<InspectPortsRequest> = {
+  name: 'skein.v1.InspectPortsRequest',
+  create(init: Init<InspectPortsRequest> = {}): InspectPortsRequest {
+    return {
+      taskId: init.taskId ?? '',
+      triesHttp: init.triesHttp ?? false,
+    };
+  },
+  encode: (message) => encodeWith(InspectPortsRequest.write, message),
+  decode: (bytes) => decodeWith('skein.v1.InspectPortsRequest', InspectPortsRequest.read, bytes),
+  write(w: Writer, m: InspectPortsRequest): void {
+    if (m.triesHttp !== false) {
+      w.bool(m.triesHttp);
+      w.varint(16);
+    }
+    if (m.taskId !== '') {
+      w.string(m.taskId);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): InspectPortsRequest {
+    let _taskId: string = '';
+    let _triesHttp: boolean = false;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _taskId = r.string();
+          break;
+        case 16:
+          _triesHttp = r.bool();
+          break;
+        default:
+          r.skip(tag, KNOWN_InspectPortsRequest);
+      }
+    }
+    return {
+      taskId: _taskId,
+      triesHttp: _triesHttp,
+    };
+  },
+};
+
+export type InspectPortsResponse = {
+  readonly ports: readonly number[];
+  readonly isHttpServer: boolean;
+  readonly isInUse: boolean;
+};
+
+const KNOWN_InspectPortsResponse: ReadonlySet<number> = new Set([1, 2, 3]);
+export const InspectPortsResponse: Codec<InspectPortsResponse> = {
+  name: 'skein.v1.InspectPortsResponse',
+  create(init: Init<InspectPortsResponse> = {}): InspectPortsResponse {
+    return {
+      ports: [...(init.ports ?? [])],
+      isHttpServer: init.isHttpServer ?? false,
+      isInUse: init.isInUse ?? false,
+    };
+  },
+  encode: (message) => encodeWith(InspectPortsResponse.write, message),
+  decode: (bytes) => decodeWith('skein.v1.InspectPortsResponse', InspectPortsResponse.read, bytes),
+  write(w: Writer, m: InspectPortsResponse): void {
+    if (m.isInUse !== false) {
+      w.bool(m.isInUse);
+      w.varint(24);
+    }
+    if (m.isHttpServer !== false) {
+      w.bool(m.isHttpServer);
+      w.varint(16);
+    }
+    for (let i = m.ports.length - 1; i >= 0; i -= 1) {
+      w.varint(m.ports[i]!);
+      w.varint(8);
+    }
+  },
+  read(r: Reader, end: number): InspectPortsResponse {
+    let inner = 0;
+    const _ports: number[] = [];
+    let _isHttpServer: boolean = false;
+    let _isInUse: boolean = false;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 8:
+          _ports.push(r.uint32());
+          break;
+        case 10:
+          inner = r.nested(end);
+          while (r.position < inner) _ports.push(r.uint32());
+          r.leave(inner);
+          break;
+        case 16:
+          _isHttpServer = r.bool();
+          break;
+        case 24:
+          _isInUse = r.bool();
+          break;
+        default:
+          r.skip(tag, KNOWN_InspectPortsResponse);
+      }
+    }
+    return {
+      ports: _ports,
+      isHttpServer: _isHttpServer,
+      isInUse: _isInUse,
+    };
+  },
+};

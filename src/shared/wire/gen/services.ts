@@ -399,6 +399,8 @@ import { CarryRequest, CarryResponse } from './replication.ts';
 import {
   ConfirmNetworksRequest,
   ConfirmNetworksResponse,
+  InspectPortsRequest,
+  InspectPortsResponse,
   ListPortsRequest,
   ListPortsResponse,
   ListProbesRequest,
@@ -2408,6 +2410,16 @@ export const SERVICES = {
       responseStream: false,
       roles: ['swarm-manager'],
       access: 'viewer',
+    },
+  },
+  TaskPorts: {
+    InspectPorts: {
+      path: '/skein.v1.TaskPorts/InspectPorts',
+      request: InspectPortsRequest,
+      response: InspectPortsResponse,
+      requestStream: false,
+      responseStream: false,
+      roles: ['swarm-manager'],
     },
   },
   Runs: {

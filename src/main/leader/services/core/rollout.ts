@@ -38,14 +38,17 @@ export type Known = {
   readonly reportedAtMs: number;
   /** Describes what the previous spec refers to that no longer exists; empty if nothing is missing. */
   readonly missing: string;
+  /** The previous version runs once, so the update pauses instead of returning to it. */
+  readonly wouldRunAgain: boolean;
 };
 
 export function planRollout(
   service: Service,
   ledger: Ledger,
   nowMs: number,
-  { running, reportedAtMs, missing }: Known,
+  known: Known,
 ): RolloutPlan {
+  const { running, reportedAtMs } = known;
   const state = service.updateStatus?.state ?? UNKNOWN;
   if (state === PAUSED || state === ROLLBACK_PAUSED) return NOTHING;
   if (state === UNKNOWN) {
@@ -53,7 +56,7 @@ export function planRollout(
     return ledger.due.size === 0 ? NOTHING : { ...NOTHING, status: begins };
   }
   const isUnderWay = state === UPDATING || state === ROLLBACK_STARTED;
-  const failure = isUnderWay ? failureStatus(service, ledger, missing) : undefined;
+  const failure = isUnderWay ? failureStatus(service, ledger, known) : undefined;
   if (failure !== undefined) return { ...NOTHING, status: failure };
   const busy = ledger.busy.size - ledger.harmless(running);
   if (ledger.due.size > 0) return nextSlots(service, ledger, { nowMs, busy });
@@ -94,7 +97,7 @@ function nextSlots(
 function failureStatus(
   service: Service,
   ledger: Ledger,
-  missing: string,
+  { missing, wouldRunAgain }: Known,
 ): RolloutStatus | undefined {
   const config = configOf(service);
   const action = config?.failureAction ?? UpdateConfigFailureAction.PAUSE;
@@ -105,7 +108,11 @@ function failureStatus(
   if (service.updateStatus?.state === ROLLBACK_STARTED) {
     return { state: ROLLBACK_PAUSED, message: `rollback paused ${cause}` };
   }
-  if (action !== UpdateConfigFailureAction.ROLLBACK || service.previousSpec === undefined) {
+  if (
+    action !== UpdateConfigFailureAction.ROLLBACK ||
+    service.previousSpec === undefined ||
+    wouldRunAgain
+  ) {
     return { state: PAUSED, message: `update paused ${cause}` };
   }
   return missing === ''

@@ -12,6 +12,7 @@ import type { Transaction } from '../../../store/transaction.ts';
 import type { TaskRow, View } from '../../../store/view.ts';
 import { isGlobal } from '../core/rules.ts';
 import { slotOf } from '../core/survey.ts';
+import type { InspectPorts } from '../predecessors.ts';
 import type { Puller } from '../slot-pulls.ts';
 import { controllersOf } from '../../leader.ts';
 import { LeaderLab } from '../../testing/lab.ts';
@@ -41,6 +42,7 @@ export class Fleet extends LeaderLab {
   prepares = true;
   /** For the next leader. */
   puller: Puller | undefined;
+  inspectPorts: InspectPorts | undefined;
   /** Whether tasks stop when they are told to. */
   stops = true;
   /** Tasks that were made. */
@@ -71,7 +73,7 @@ export class Fleet extends LeaderLab {
 
   /** A manager begins to lead with all that a leader runs. */
   begin(): void {
-    this.lead((leading) => controllersOf(leading, undefined, this.puller));
+    this.lead((leading) => controllersOf(leading, undefined, this));
   }
 
   wake(): void {

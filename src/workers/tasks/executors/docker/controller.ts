@@ -42,7 +42,11 @@ import { withBindHint } from './mounts.ts';
 import { ContainerHealth } from './container-health.ts';
 import { tryEnter } from '../../../../shared/host/docker/pause-gate.ts';
 import { GRACE_MS, portsOf } from './settings.ts';
-import { containerAddress, containerPorts } from '../../../../shared/host/docker/reach.ts';
+import {
+  containerAddress,
+  containerPorts,
+  hasBridgesHere,
+} from '../../../../shared/host/docker/reach.ts';
 import { socketLinks } from './socket-mounts.ts';
 import { Unchanged, type Watched } from './unchanged.ts';
 import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
@@ -56,6 +60,8 @@ import { volumesOf } from './volumes.ts';
 import { outcomeOf } from '../outcome.ts';
 import { TaskArchives } from './sent/task-archives.ts';
 import { Readiness } from './readiness.ts';
+import { SuccessionWait } from './succession-wait.ts';
+import { successionOf } from '../../../../shared/model/succession.ts';
 import { awaitedPorts, checkTimeoutMsOf } from '../../../../shared/model/readiness.ts';
 import type { Watch } from './events.ts';
 import { Joins } from './joins.ts';
@@ -90,7 +96,7 @@ export class DockerController implements Controller {
   #inspecting: Promise<Inspected | undefined> | undefined;
   /** No attempt to prepare the task is known. A crash can lose the record of one. */
   #isNew: boolean;
-  #readiness: Readiness | undefined;
+  #readiness: Readiness | SuccessionWait | undefined;
   #wasSeenRunning = false;
   #hasReportedMounts = false;
   /** The container whose written volumes this one was to take over is gone. */
@@ -226,9 +232,20 @@ export class DockerController implements Controller {
     if ((this.#spec.healthcheck?.test[0] ?? 'NONE') !== 'NONE') throw new TemporaryError('');
   }
 
+  async #portWait(): Promise<Readiness | SuccessionWait | undefined> {
+    const { annotations, serviceAnnotations } = this.#task;
+    const clock = () => this.#parts.events.clockOf(this.container.name);
+    if (awaitedPorts(serviceAnnotations.labels).length > 0)
+      return new Readiness(this.#task, clock());
+    const succession = successionOf({ label: (key) => annotations.labels[key] });
+    if (succession === undefined) return undefined;
+    const isHttp = succession.isHttp && (await hasBridgesHere(this.#parts.docker));
+    return new SuccessionWait({ ...succession, isHttp }, serviceAnnotations.labels, clock());
+  }
+
   async #awaitPorts(cancellation: Cancellation): Promise<void> {
-    if (awaitedPorts(this.#task.serviceAnnotations.labels).length === 0) return;
-    this.#readiness ??= new Readiness(this.#task, this.#parts.events.clockOf(this.container.name));
+    this.#readiness ??= await this.#portWait();
+    if (this.#readiness === undefined) return;
     while (!cancellation.cancelled) {
       const found = await this.#until(() => true, cancellation);
       const { Running, ExitCode, Health } = found.State;
