@@ -10,40 +10,29 @@ import {
   withServiceLabel,
 } from '../../shared/model/job-runs.ts';
 import { awaitedJobs, migrationTest } from '../../shared/model/releases.ts';
+import { runOutcome, RunSlots, runsToEnd } from '../../shared/model/run-outcome.ts';
 import { scheduleOf } from '../../shared/model/schedule.ts';
 import { isStopped } from '../../shared/model/stopped.ts';
 import { stackOf } from '../../shared/stack/labels.ts';
 import type { Service } from '../../shared/wire/gen/objects.ts';
 import type { ServiceSpec } from '../../shared/wire/gen/specs.ts';
-import { RestartPolicyRestartCondition, TaskState } from '../../shared/wire/gen/types.ts';
 import type { Transaction } from '../store/transaction.ts';
 import type { TaskRow, View } from '../store/view.ts';
-
-const { ANY } = RestartPolicyRestartCondition;
-
-const runsToEnd = (spec: ServiceSpec): boolean =>
-  isJob(spec) || (spec.task.restart?.condition ?? ANY) !== ANY;
-
-const slots = (some: readonly TaskRow[], key: 'slot' | 'nodeId'): number =>
-  new Set(some.map((row) => row[key])).size;
 
 /** Whether every slot of the current run has completed. */
 export function hasSucceeded(view: View, service: Service): boolean {
   const { id, spec, jobStatus } = service;
-  const { mode } = spec;
   const isDirty = dirtyTest(service);
   const isOfRun = (row: TaskRow): boolean =>
     isJob(spec)
       ? row.jobIteration === (jobStatus?.jobIteration.index ?? 0)
       : !isDirty(row, view.nodes.get(row.nodeId));
-  const rows = view.tasks
-    .byService(id)
-    .filter((row) => row.desiredState < TaskState.REMOVE && isOfRun(row));
-  const done = rows.filter(({ state }) => state === TaskState.COMPLETE);
-  if (mode?.case === 'replicatedJob') return slots(done, 'slot') >= mode.value.totalCompletions;
-  if (mode?.case === 'replicated')
-    return slots(done, 'slot') >= Math.max(1, Number(mode.value.replicas));
-  return done.length > 0 && slots(done, 'nodeId') === slots(rows, 'nodeId');
+  const slots = new RunSlots(spec);
+  for (const row of view.tasks.byService(id)) slots.add(row, isOfRun(row));
+  const completed = slots.completed.size;
+  // A stopped service has no replicas, which is no success.
+  if (completed === 0 && !isJob(spec)) return false;
+  return runOutcome(spec, { completed, unfinished: slots.unfinished.size }) === 'completed';
 }
 
 /** Lets no further task of an unfinished run start. The spec keeps its version, so the run stays the same (RLS10). */

@@ -7,6 +7,7 @@
  */
 import { hasDefaultRestart, NOT_RESTARTED } from '../model/default-restart.ts';
 import { needsOf } from '../model/depends-on.ts';
+import { runOutcome, RunSlots, runsToEnd, totalSlotsOf } from '../model/run-outcome.ts';
 import { awaitsFirstRun, scheduleOf } from '../model/schedule.ts';
 import { stopGraceOf } from '../model/service-defaults.ts';
 import { isServer } from '../model/servers.ts';
@@ -263,9 +264,9 @@ export class Convergence {
     const last = lastOfSlot(seen, current, count);
     if (last === undefined) return undefined;
     const hasExited = last.status.state === TaskState.COMPLETE;
-    const runsToEnd = isJob(seen.service) || this.#options.awaitsCompletion === true;
+    const isRun = isJob(seen.service) || this.#options.awaitsCompletion === true;
     const advised = (cause: Diagnosis): Diagnosis =>
-      runsToEnd ? cause : withRestartAdvice(seen.service, cause);
+      isRun ? cause : withRestartAdvice(seen.service, cause);
     if (hasExited && hasDefaultRestart(seen.service.spec))
       return advised(stopped(last, NOT_RESTARTED));
     const why = hasExited ? 'exited' : 'was removed from its node';
@@ -287,8 +288,8 @@ export class Convergence {
   /** Whether a slot fails repeatedly. A job with `maxAttempts` gets all of them: the last may succeed. */
   #keepsFailing({ service }: Observation, current: readonly Task[]): boolean {
     const { maxAttempts = 0, window } = service.spec.task.restart ?? {};
-    const runsToEnd = isJob(service) || this.#options.awaitsCompletion === true;
-    if (runsToEnd && maxAttempts > 0 && durationMs(window) === 0) return false;
+    const isRun = isJob(service) || this.#options.awaitsCompletion === true;
+    if (isRun && maxAttempts > 0 && durationMs(window) === 0) return false;
     const isFine = (task: Task): boolean =>
       isServing(task, undefined) ||
       (isMeantToRun(task) && isJob(service) && task.status.state === TaskState.COMPLETE);
@@ -332,8 +333,8 @@ function lastOfSlot(
         millisOf(other.meta.createdAt) <= millisOf(task.meta.createdAt) &&
         !(isLive(other) && upToDate.has(other.id)),
     );
-  const runsToEnd = isJob(service) || isOneOff(service);
-  const isDone = ({ status }: Task): boolean => runsToEnd && status.state === TaskState.COMPLETE;
+  const isRun = isJob(service) || isOneOff(service);
+  const isDone = ({ status }: Task): boolean => isRun && status.state === TaskState.COMPLETE;
   // Ignore a global service's task that was stopped because its node is no longer eligible.
   const counts = (task: Task): boolean =>
     !isGlobal(service) ||
@@ -360,20 +361,18 @@ type Count = {
 const NOTHING_ASKED: Count = { ready: 0, wanted: 0, complete: true, isFinal: true };
 
 function counted(seen: Observation, current: readonly Task[], awaitsCompletion: boolean): Count {
-  const { mode } = seen.service.spec;
-  if (mode?.case === 'replicatedJob') {
-    const wanted = Number(mode.value.totalCompletions);
-    const ready = seen.completedTasks;
-    return { ready, wanted, complete: ready >= wanted, isFinal: true };
-  }
-  if (mode?.case === 'globalJob') {
-    const ready = seen.completedTasks;
-    const wanted = ready + seen.desiredTasks;
-    return { ready, wanted, complete: seen.desiredTasks === 0, isFinal: ready > 0 };
+  const { spec } = seen.service;
+  const { mode } = spec;
+  if (isJob(seen.service)) {
+    const { completedTasks: ready, desiredTasks: unfinished } = seen;
+    const wanted = totalSlotsOf(spec) ?? ready + unfinished;
+    const isFinal = runOutcome(spec, { completed: ready, unfinished }) === 'completed';
+    // A global job for which no node is eligible has nothing to wait for.
+    return { ready, wanted, complete: isFinal || wanted === 0, isFinal };
   }
   const live = current.filter(isLive);
   const running = awaitsCompletion ? 0 : live.filter((task) => serves(task, seen)).length;
-  const done = completedSlots(seen.service, withoutSuperseded(seen, current)).size;
+  const done = completedSlots(seen.service, seen.tasks, (task) => isCurrent(task, seen));
   const older = seen.tasks.filter((task) => isMeantToRun(task) && !seen.upToDate.has(task.id));
   const isKept = (task: Task): boolean =>
     mode?.case === 'global' && seen.pausedNodes.has(task.nodeId);
@@ -392,19 +391,6 @@ function counted(seen: Observation, current: readonly Task[], awaitsCompletion: 
   };
 }
 
-/** A service that returns to an earlier spec still has that spec's completed tasks, but runs again. */
-function withoutSuperseded(seen: Observation, current: readonly Task[]): readonly Task[] {
-  if (!current.some(({ status }) => status.state === TaskState.COMPLETE)) return current;
-  const slotOf = slotsOf(seen.service);
-  const kept = seen.tasks.filter(({ desiredState }) => desiredState < TaskState.REMOVE);
-  const slots = Map.groupBy(kept, slotOf);
-  const isNewest = (task: Task): boolean =>
-    (slots.get(slotOf(task)) ?? []).every(
-      (other) => millisOf(other.meta.createdAt) <= millisOf(task.meta.createdAt),
-    );
-  return current.filter((task) => isLive(task) || isNewest(task));
-}
-
 const serves = (task: Task, { downNodes }: Observation): boolean =>
   isServing(task, undefined) && !downNodes.has(task.nodeId);
 
@@ -412,24 +398,18 @@ const runningOlder = (seen: Observation): number =>
   seen.tasks.filter((task) => !seen.upToDate.has(task.id) && serves(task, seen)).length;
 
 /** Whether a service is neither a job nor a server, and does not restart a task that exits successfully. */
-export function isOneOff(service: Service): boolean {
-  const { ANY } = RestartPolicyRestartCondition;
-  return (
-    !isJob(service) &&
-    !isServer(service.spec) &&
-    (service.spec.task.restart?.condition ?? ANY) !== ANY
-  );
-}
+export const isOneOff = (service: Service): boolean =>
+  !isJob(service) && !isServer(service.spec) && runsToEnd(service.spec);
 
-/** Slots whose task has completed and is not run again. @param current the tasks that have the newest spec */
-export function completedSlots(service: Service, current: readonly Task[]): ReadonlySet<string> {
-  if (!isOneOff(service)) return new Set();
-  const slotOf = slotsOf(service);
-  const slots = new Set(
-    current.filter(({ status }) => status.state === TaskState.COMPLETE).map(slotOf),
-  );
-  for (const task of current.filter(isLive)) slots.delete(slotOf(task));
-  return slots;
+/** How many slots have completed and are not run again. @param isOfRun whether a task has the newest spec */
+export function completedSlots(
+  service: Service,
+  tasks: readonly Task[],
+  isOfRun: (task: Task) => boolean,
+): number {
+  const slots = new RunSlots(service.spec);
+  if (isOneOff(service)) for (const task of tasks) slots.add(task, isOfRun(task));
+  return slots.completed.size;
 }
 
 const waitsInVain = (task: Task): boolean =>

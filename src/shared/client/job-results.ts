@@ -1,5 +1,6 @@
 /** A job's last result and its next run, for the lists of the CLI and the console. Pure. */
 import { isAbandoned } from '../model/job-runs.ts';
+import { runOutcome } from '../model/run-outcome.ts';
 import { scheduleOf } from '../model/schedule.ts';
 import { isStopped } from '../model/stopped.ts';
 import { taskCondition } from '../model/task-condition.ts';
@@ -60,7 +61,11 @@ export function lastRunOf(service: Service, status: Status, all: readonly Task[]
   if (status.runningTasks > 0) return run('running');
   const completed = tasks.filter((task) => task.status.state === TaskState.COMPLETE);
   const succeeded = run('succeeded', latest(completed, reportedMs));
-  if (status.completedTasks >= Math.max(1, completionsOf(service, status))) return succeeded;
+  const isComplete = (count: number): boolean => {
+    const unfinished = completionsOf(service, status) - count;
+    return count > 0 && runOutcome(service.spec, { completed: count, unfinished }) === 'completed';
+  };
+  if (isComplete(status.completedTasks)) return succeeded;
   const isHalted = isStopped(service.spec) || isAbandoned(service.spec);
   if (newest === undefined) {
     if (isHalted) return run('stopped');
@@ -84,7 +89,7 @@ export function lastRunOf(service: Service, status: Status, all: readonly Task[]
   if (scheduleOf(service.spec) !== undefined) return succeeded;
   if (!isHalted) return run('waiting');
   const isThisRun = runOf(newest) === (service.jobStatus?.jobIteration.index ?? runOf(newest));
-  return isThisRun && done.size >= completionsOf(service, status) ? succeeded : run('stopped');
+  return isThisRun && isComplete(done.size) ? succeeded : run('stopped');
 }
 
 /** Undefined for a job without a schedule, and for one that is stopped. */

@@ -80,7 +80,7 @@ export async function serviceRows(
       const counted = statusOf.get(service.id);
       const status =
         counted !== undefined && mayBeDone(service, counted)
-          ? { ...counted, completedTasks: completedSlots(service, tasks).size }
+          ? { ...counted, completedTasks: completedSlots(service, tasks, () => true) }
           : counted;
       const hasRuns =
         status !== undefined &&

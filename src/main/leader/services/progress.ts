@@ -32,5 +32,5 @@ export function* readProgress(
     failures.push(failure);
     if (at % SLOTS_AT_ONCE === SLOTS_AT_ONCE - 1) yield undefined;
   }
-  return { progress, outcome: progress.outcome(service, failures) };
+  return { progress, outcome: progress.outcome(failures) };
 }

@@ -5,6 +5,7 @@
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
 import { circleOf, circleText, type Need, needsOf } from '../../../shared/model/depends-on.ts';
 import { isUndone } from '../../../shared/model/job-runs.ts';
+import { runsToEnd } from '../../../shared/model/run-outcome.ts';
 import { isServing } from '../../../shared/model/task-condition.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
@@ -12,7 +13,7 @@ import type { Change } from '../../store/transaction.ts';
 import type { TaskRow, View } from '../../store/view.ts';
 import type { Leading, Enqueue } from '../../store/controller.ts';
 import { obstacleOf, type DependencyState, waitText } from './core/obstacle.ts';
-import { type Progress, runsToEnd } from './core/progress.ts';
+import type { Progress } from './core/progress.ts';
 import { rulesOf } from './core/rules.ts';
 import { serviceKey, waitKey } from './keys.ts';
 import { readProgress } from './progress.ts';
@@ -169,7 +170,7 @@ export class Waits {
     const { progress, outcome } = yield* readProgress(this.#leading, other, isEnough);
     const { runs, hasStarted } = progress;
     const rules = rulesOf(other);
-    const ends = runsToEnd(other, rules);
+    const ends = runsToEnd(other.spec);
     // A stopped service has no replicas, all of which have completed.
     const isOver = rules.isHalted ? outcome.kind === 'open' && !progress.isBusy : rules.isStopped;
     if (condition === 'completed' && isOver)

@@ -1,4 +1,5 @@
 /** How many tasks a service should have, and how many of a job's have completed. */
+import { RunSlots } from '../../../../shared/model/run-outcome.ts';
 import { wasInterrupted } from '../../../../shared/model/task-cause.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
@@ -6,8 +7,8 @@ import type { TaskRow, View } from '../../../store/view.ts';
 import type { SlotKey } from './ledger.ts';
 import { restartOf } from './restart.ts';
 import { type Rules, rulesOf } from './rules.ts';
-import { gateOf, slotOf } from './survey.ts';
-import { endedByItself, hasEnded, isWanted, newestFirst } from './tasks.ts';
+import { gateOf } from './survey.ts';
+import { endedByItself, isWanted, newestFirst } from './tasks.ts';
 
 export function desiredAndCompleted(
   view: View,
@@ -24,7 +25,9 @@ export function desiredAndCompleted(
     (task) =>
       task.desiredState < TaskState.REMOVE && (!rules.isJob || rules.isFresh(task, undefined)),
   );
-  const completed = rules.isJob ? completedSlots(present, rules) : new Set<SlotKey>();
+  const slots = new RunSlots(service.spec);
+  if (rules.isJob) for (const task of present) slots.add(task, true);
+  const { completed } = slots;
   const completedTasks = completed.size;
   if (mode.case === 'replicatedJob') {
     return { desiredTasks: asNumber(mode.value.maxConcurrent), completedTasks };
@@ -33,18 +36,6 @@ export function desiredAndCompleted(
     desiredTasks: wantedNodes(view, present, rules).difference(completed).size,
     completedTasks,
   };
-}
-
-/**
- * The slots that have completed and have no active task. A node that was down may report a
- * completion late.
- */
-function completedSlots(tasks: readonly TaskRow[], rules: Rules): ReadonlySet<SlotKey> {
-  const slots = new Set<SlotKey>();
-  for (const task of tasks) if (task.state === TaskState.COMPLETE) slots.add(slotOf(task, rules));
-  for (const task of tasks)
-    if (isWanted(task) && !hasEnded(task)) slots.delete(slotOf(task, rules));
-  return slots;
 }
 
 /** The nodes where a task is meant to run, or would be if it had not ended permanently. */

@@ -2,15 +2,16 @@
 import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
 import { supervisesFully } from '../../../../shared/model/container-supervision.ts';
 import { hasHealthCheck } from '../../../../shared/model/readiness.ts';
+import { runOutcome, RunSlots } from '../../../../shared/model/run-outcome.ts';
 import { taskCause } from '../../../../shared/model/task-cause.ts';
 import { isServing } from '../../../../shared/model/task-condition.ts';
 import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
-import { RestartPolicyRestartCondition, TaskState } from '../../../../shared/wire/gen/types.ts';
+import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../store/view.ts';
 import { restartOf } from './restart.ts';
 import type { SlotKey } from './ledger.ts';
 import type { Rules } from './rules.ts';
-import { gateOf, slotOf } from './survey.ts';
+import { gateOf } from './survey.ts';
 import { endedByItself, hasEnded, isDead, isWanted, newestFirst } from './tasks.ts';
 
 /** The outcome of tasks that run to completion. */
@@ -19,12 +20,6 @@ export type Outcome =
   | { readonly kind: 'completed' }
   /** No further attempt follows. */
   | { readonly kind: 'failed'; readonly err: string };
-
-const { ANY } = RestartPolicyRestartCondition;
-
-/** Whether a task that exits successfully is finished rather than restarted. */
-export const runsToEnd = ({ spec }: Service, { isJob }: Pick<Rules, 'isJob'>): boolean =>
-  isJob || (spec.task.restart?.condition ?? ANY) !== ANY;
 
 /** A task with a health check is STARTING from just before its container starts until it is healthy. */
 function hasStarted({ spec }: Service, row: TaskRow, node: Node | undefined): boolean {
@@ -48,12 +43,12 @@ export class Progress {
   isBusy = false;
   readonly #rules: Rules;
   readonly #service: Service;
-  readonly #done = new Set<SlotKey>();
-  readonly #newest = new Map<SlotKey, TaskRow>();
+  readonly #slots: RunSlots;
 
   constructor(service: Service, rules: Rules) {
     this.#rules = rules;
     this.#service = service;
+    this.#slots = new RunSlots(service.spec);
   }
 
   meet(row: TaskRow, node: Node | undefined): void {
@@ -61,14 +56,7 @@ export class Progress {
     const isFresh = this.#rules.isFresh(row, node);
     if (this.#rules.isJob && !isFresh) return;
     if (this.#isDropped(row, node)) return;
-    const slot = slotOf(row, this.#rules);
-    const known = this.#newest.get(slot);
-    const isNewest = known === undefined || newestFirst([known, row])[0] === row;
-    if (isNewest) this.#newest.set(slot, row);
-    const isDone = isFresh && row.state === TaskState.COMPLETE;
-    // A service that returns to an earlier spec still has that spec's old tasks. A job's are of another run.
-    if (isDone && (isNewest || this.#rules.isJob)) this.#done.add(slot);
-    else if (isNewest && !this.#rules.isJob) this.#done.delete(slot);
+    this.#slots.add(row, isFresh);
     if (!isWanted(row) || hasEnded(row)) return;
     this.isBusy = true;
     // Without the node: a task that is kept on an unreachable node still gets traffic.
@@ -86,7 +74,7 @@ export class Progress {
 
   /** Slots that have not completed; their newest task decides whether they restart. */
   get unsure(): readonly SlotKey[] {
-    return [...this.#newest.keys()].filter((slot) => !this.#done.has(slot));
+    return [...this.#slots.unfinished];
   }
 
   /**
@@ -94,22 +82,13 @@ export class Progress {
    *
    * @param failures the errors of the `unsure` slots that have failed permanently
    */
-  outcome({ spec: { mode } }: Service, failures: readonly string[]): Outcome {
-    const done = this.#done.size;
-    if (this.isBusy || failures.length < this.unsure.length) return { kind: 'open' };
-    const wanted = wantedOf(mode) ?? Math.max(1, done + failures.length);
-    if (done >= wanted) return { kind: 'completed' };
-    const [err] = failures;
-    return err === undefined || done + failures.length < wanted
-      ? { kind: 'open' }
-      : { kind: 'failed', err };
+  outcome(failures: readonly string[]): Outcome {
+    const unfinished = this.#slots.unfinished.size;
+    if (this.isBusy || failures.length < unfinished) return { kind: 'open' };
+    const counts = { completed: this.#slots.completed.size, unfinished, failed: failures.length };
+    const kind = runOutcome(this.#service.spec, counts);
+    return kind === 'failed' ? { kind, err: failures[0] ?? '' } : { kind };
   }
-}
-
-/** The desired number of slots; undefined for global modes. */
-function wantedOf(mode: Service['spec']['mode']): number | undefined {
-  if (mode?.case === 'replicated') return Number(mode.value.replicas);
-  return mode?.case === 'replicatedJob' ? Number(mode.value.totalCompletions) : undefined;
 }
 
 /** The error of a permanently failed slot; undefined if a task is active or will follow. */
