@@ -20,13 +20,13 @@ test('the ordinary application serves every upload through every node', { skip }
   using undo = new Undo();
   const { laptop, addServer, skein, describe } = await bootLaptop(undo, new LabNetwork(undo), {
     stack: 'app',
-    images: ['node'],
+    images: ['node', 'nginx'],
   });
   const servers = await Promise.all(
     ['h1', 'h2', 'h3'].map((name) => addServer(name, 'postgres', 'redis')),
   );
   for (const [index, { address }] of servers.entries()) {
-    const command = index === 0 ? ['cluster', 'init'] : ['node', 'add'];
+    const command = index === 0 ? ['cluster', 'init'] : ['node', 'nginx', 'add'];
     await skein(...command, `ssh://root@${address}`, ...SETUP);
   }
   await copyApp(laptop);
@@ -61,7 +61,7 @@ test('the ordinary application serves every upload through every node', { skip }
   }
 
   let release = 1;
-  /** The old worker's job ends only after an upload to the new web service. */
+  /** The old worker's job ends only after an upload to the new API. */
   async function deployWhileBusy(...flags: readonly string[]): Promise<void> {
     release += 1;
     const job = `archive-${release}.part1`;
@@ -69,7 +69,7 @@ test('the ordinary application serves every upload through every node', { skip }
       until(
         `the worker is ${state}`,
         WAIT_MS,
-        async () => (await visitors.request('/worker')) === `${state}:${job}`,
+        async () => (await visitors.request('/api/worker')) === `${state}:${job}`,
       );
     async function finishJob(): Promise<void> {
       await workerIs('stopping');
@@ -92,8 +92,8 @@ test('the ordinary application serves every upload through every node', { skip }
     await step('a deploy of one replica does not wait for the busy worker', 1, () =>
       deployWhileBusy(),
     );
-  await step('web is scaled to three in the file', 3, async () => {
-    await overrideServices(laptop, { web: { scale: 3 } });
+  await step('the API is scaled to three in the file', 3, async () => {
+    await overrideServices(laptop, { api: { scale: 3 } });
     await withoutFailures(() => skein(...DEPLOY, ...SCALED));
   });
   await step('a deploy of three replicas does not wait either, and fails no upload', 3, () =>
@@ -104,8 +104,8 @@ test('the ordinary application serves every upload through every node', { skip }
     await skein('node', 'drain', node);
     assert.notEqual(await home(), node);
   });
-  await step('web is scaled back', 1, () =>
-    withoutFailures(() => skein('service', 'scale', 'app_web=1')),
+  await step('the API is scaled back', 1, () =>
+    withoutFailures(() => skein('service', 'scale', 'app_api=1')),
   );
 
   await visitors.stop();
@@ -115,7 +115,7 @@ test('the ordinary application serves every upload through every node', { skip }
     await t.test('the nightly job is a job, and counts the uploads', async () => {
       assert.match(await skein('service', 'ls', '--filter=name=app_report'), /replicated.job/);
       await skein('service', 'restart', 'app_report');
-      const reports = await visitors.request<[string][]>('/reports');
+      const reports = await visitors.request<[string][]>('/api/reports');
       assert.deepEqual(reports.at(-1), [String((await visitors.processed()).size)]);
     });
   assert.equal(await skein('problems', '--format=json'), '');
@@ -125,7 +125,7 @@ const noCompose = skip ?? (!hasCompose() && NO_COMPOSE);
 
 longTest('it also runs under Docker Compose', { skip: noCompose }, async () => {
   using undo = new Undo();
-  const images = ['node', 'postgres', 'redis'];
+  const images = ['node', 'nginx', 'postgres', 'redis'];
   const { laptop } = await bootLaptop(undo, new LabNetwork(undo), { stack: 'app', images });
   await laptop.sh(
     'mkdir -p .docker/cli-plugins; ln -s "$1/bin/docker-compose" .docker/cli-plugins',
@@ -133,7 +133,7 @@ longTest('it also runs under Docker Compose', { skip: noCompose }, async () => {
   );
   await copyApp(laptop);
   // Compose ignores the route.
-  await overrideServices(laptop, { web: { ports: ['80:8000'] } });
+  await overrideServices(laptop, { front: { ports: ['80:80'] } });
   await laptop.sh('cd app; docker compose up --detach');
   await using visitors = new Visitors([laptop.address]);
   await until('uploads are acknowledged', WAIT_MS, () => visitors.acknowledged.length >= 3);
@@ -143,6 +143,6 @@ longTest('it also runs under Docker Compose', { skip: noCompose }, async () => {
   await until(
     'the report is written',
     WAIT_MS,
-    async () => (await visitors.request<unknown[]>('/reports')).length === 1,
+    async () => (await visitors.request<unknown[]>('/api/reports')).length === 1,
   );
 });

@@ -1,30 +1,37 @@
-/** An application without any setting for Skein takes good and bad releases during uploads. */
+/** An application without any setting for Skein takes good and bad releases under load. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { WAIT_MS } from '../support/hosts.ts';
 import { LabNetwork } from '../support/lab-network.ts';
 import { bootLaptop, SETUP, whyNoLaptop } from '../support/laptop.ts';
-import { copyApp, overrideServices, setRelease } from '../support/ordinary-app/app.ts';
+import { copyApp, overrideServices, setFrontRelease, setRelease } from '../support/ordinary-app/app.ts';
 import { Visitors } from '../support/ordinary-app/visitors.ts';
 import { Undo } from '../support/undo.ts';
 import { until } from '../support/until.ts';
 
 const RELEASES = [
   { release: 'good', code: 0, ends: /app\.test/ },
+  { release: 'slow', code: 0, ends: /app\.test/ },
   { release: 'migrated', code: 0, ends: /app\.test/ },
   { release: 'locked', code: 1, says: /lock timeout[^]*job app_migrate has failed/ },
   { release: 'crashing', code: 5, says: /cannot find a module/ },
-  { release: 'erring', code: 5, says: /\b500\b/ },
+  { release: 'erring', code: 1, says: /\b500\b/ },
+];
+
+const APIS = [
+  { title: 'one replica without a volume', replicas: 1, hasVolume: false },
+  { title: 'one replica with a volume', replicas: 1, hasVolume: true },
+  { title: 'two replicas on three hosts', replicas: 2, hasVolume: true },
 ];
 
 const skip = whyNoLaptop();
 
-for (const replicas of [1, 2]) {
-  test(`five releases of the ordinary application, ${replicas} of web`, { skip }, async (t) => {
+for (const { title, replicas, hasVolume } of APIS) {
+  test(`releases of the ordinary application's API: ${title}`, { skip }, async (t) => {
     using undo = new Undo();
     const { laptop, addServer, skein, describe } = await bootLaptop(undo, new LabNetwork(undo), {
       stack: 'app',
-      images: ['node'],
+      images: ['node', 'nginx'],
     });
     const names = ['h1', 'h2', 'h3'].slice(0, replicas === 1 ? 1 : 3);
     const servers = await Promise.all(names.map((name) => addServer(name, 'postgres', 'redis')));
@@ -33,7 +40,8 @@ for (const replicas of [1, 2]) {
       await skein(...command, `ssh://root@${address}`, ...SETUP);
     }
     await copyApp(laptop);
-    await overrideServices(laptop, { web: { scale: replicas } });
+    if (hasVolume) await overrideServices(laptop, { api: { scale: replicas } });
+    else await laptop.write('app/compose.override.yaml', 'services: { api: { volumes: !reset [] } }');
     const files = ['-c', 'app/compose.yaml', '-c', 'app/compose.override.yaml'];
     // There is no registry.
     const deploy = ['stack', 'deploy', '--resolve-image=never', ...files];
@@ -46,24 +54,38 @@ for (const replicas of [1, 2]) {
     async function assertState(): Promise<void> {
       const pages = await visitors.pages();
       assert.deepEqual(new Set(pages.map(({ release }) => release)), new Set([serving]));
-      assert.deepEqual((await visitors.request<string[][]>('/migrations')).flat(), migrated);
+      assert.equal(await visitors.request('/release.json'), serving, 'the front end');
+      assert.deepEqual((await visitors.request<string[][]>('/api/migrations')).flat(), migrated);
+    }
+
+    /** Only visitors see the errors, and their requests must not roll anything back. */
+    async function rollBackByHand(): Promise<void> {
+      await until('a problem names the path', WAIT_MS, async () =>
+        (await laptop.try('./skein', 'problems', '--format=json')).stdout.includes('/api/status'),
+      );
+      await assert.rejects(visitors.request('/api/status'), /: 500 /);
+      assert.equal(await visitors.request('/release.json'), 'erring');
+      await skein('stack', 'rollback', 'app');
     }
 
     for (const { release, code, ends = /\S/, says = /\S/ } of RELEASES) {
+      if (!hasVolume && ['migrated', 'locked'].includes(release)) continue;
       await t.test(`the release "${release}" exits with ${code}`, async (subtest) => {
         const before = visitors.failures.length;
         await setRelease(laptop, release);
-        const result = await laptop.try('./skein', ...deploy);
+        await setFrontRelease(laptop, release);
+        const result = await visitors.browseDuring(() => laptop.try('./skein', ...deploy));
         const output = result.stderr + result.stdout;
         subtest.diagnostic(output);
         if (result.code !== code)
           assert.fail(`exit code ${result.code}\n${output}${await describe()}`);
         if (code === 0) serving = release;
         if (release !== 'locked') migrated.push(release);
+        if (release === 'erring') await visitors.browseDuring(rollBackByHand);
         await assertState();
         const failures = visitors.failures.slice(before);
-        subtest.diagnostic(`${failures.length} uploads failed`);
-        if (replicas > 1 && release !== 'erring') assert.deepEqual(failures, []);
+        subtest.diagnostic(`${failures.length} requests failed`);
+        if (release !== 'erring') assert.deepEqual(failures, []);
         const lines = output.trimEnd().split('\n');
         assert.ok(lines.length <= (code === 0 ? 15 : 30), output);
         assert.match(lines.at(-1) ?? '', ends);
@@ -73,7 +95,7 @@ for (const replicas of [1, 2]) {
       await t.test('the old release survives a crash, and its schema stays', async () => {
         await visitors.upload('unlock');
         for (const server of servers)
-          await server.sh('docker ps -qf name=app_web | xargs -r docker kill');
+          await server.sh('docker ps -qf name=app_api | xargs -r docker kill');
         await until('the old release serves again', WAIT_MS, async () => {
           const pages = await visitors.pages();
           return new Set(pages.map(({ replica }) => replica)).size === replicas;
@@ -83,8 +105,9 @@ for (const replicas of [1, 2]) {
       });
     }
     await visitors.stop();
+    await assertState();
+    if (!hasVolume) return;
     await visitors.assertServed();
     await visitors.assertProcessed();
-    await assertState();
   });
 }

@@ -56,7 +56,7 @@ async function startCluster(): Promise<void> {
       await shell(`cp ${template}/*.ext4 '${host.directory}'`);
       await host.powerOn();
       await host.shell(
-        `for image in node redis; do docker load -i ${imagesDirectory()}/$image.tar; done`,
+        `for image in node redis nginx; do docker load -i ${imagesDirectory()}/$image.tar; done`,
       );
     }),
   );
@@ -88,10 +88,10 @@ async function deploy(): Promise<void> {
   process.chdir(options.work);
   await copyApp({ write, sh: async (script, ...args) => run('sh', '-ec', script, 'sh', ...args) });
   await skein(...DEPLOY);
-  // A web service that fails together with the database would start with a new pool.
-  const web = await homeOf('uploads');
-  if ((await homeOf('pgdata')) === web)
-    await skein(`volume move app_pgdata ${hosts.find((host) => host !== web)?.name}`);
+  // An API that fails together with the database would start with a new pool.
+  const api = await homeOf('uploads');
+  if ((await homeOf('pgdata')) === api)
+    await skein(`volume move app_pgdata ${hosts.find((host) => host !== api)?.name}`);
   await write('app/compose.override.yaml', JSON.stringify({ volumes: VOLUMES }));
   await skein(...DEPLOY, '-c app/compose.override.yaml');
   await until('all volumes are protected', WAIT_MS, async () => {
@@ -122,9 +122,9 @@ async function failDatabase(): Promise<void> {
   const survivors = hosts.filter((host) => host !== victim);
   const addresses = survivors.map(({ address }) => address);
   manager = survivors[0] ?? assert.fail();
-  const web = await homeOf('uploads');
+  const api = await homeOf('uploads');
   const clients = () =>
-    Promise.all(['app_web', 'app_worker'].map(async (name) => (await web.inspect(name)).Id));
+    Promise.all(['app_api', 'app_worker'].map(async (name) => (await api.inspect(name)).Id));
   const before = await clients();
   await using visitors = new Visitors(addresses);
   await Promise.all(Array.from({ length: 4 }, () => visitors.assertServed()));

@@ -8,6 +8,7 @@ import { WAIT_MS } from '../hosts.ts';
 import { until } from '../until.ts';
 
 const PAUSE_MS = 1000;
+const BROWSE_PAUSE_MS = 100;
 const MAX_UPLOADS = 2000;
 
 type Page = { readonly release: string; readonly replica: string };
@@ -17,7 +18,7 @@ const contentOf = (name: string): string => `${name}\n`.repeat(100);
 
 export class Visitors implements AsyncDisposable {
   readonly acknowledged: string[] = [];
-  /** One line for each upload of the stream that failed. Such an upload may or may not be stored. */
+  /** One line for each request of a stream that failed. Such an upload may or may not be stored. */
   readonly failures: string[] = [];
   readonly #addresses: readonly string[];
   readonly #agent = new Agent({ keepAlive: true, timeout: 2000 });
@@ -59,19 +60,37 @@ export class Visitors implements AsyncDisposable {
   }
 
   async upload(name = `file-${(this.#count += 1)}`, address?: string): Promise<void> {
-    await this.request(`/uploads/${name}`, address, contentOf(name));
+    await this.request(`/api/uploads/${name}`, address, contentOf(name));
     this.acknowledged.push(name);
   }
 
-  /** The home page, often enough through each node to reach every replica. */
+  /** The API's status, often enough through each node to reach every replica. */
   pages(): Promise<Page[]> {
     const addresses = this.#addresses.flatMap((each) => Array.from({ length: 12 }, () => each));
-    return Promise.all(addresses.map((address) => this.request<Page>('/', address)));
+    return Promise.all(addresses.map((address) => this.request<Page>('/api/status', address)));
+  }
+
+  /** Reads a static file and calls the API ten times a second while `action` runs, without waiting for responses. */
+  async browseDuring<T>(action: () => Promise<T>): Promise<T> {
+    const visits: Promise<unknown>[] = [];
+    const timer = setInterval(() => {
+      const address = this.#addresses[visits.length % this.#addresses.length];
+      const requests = ['/release.json', '/api/status'].map((path) =>
+        this.request(path, address).catch((error: unknown) => this.failures.push(String(error))),
+      );
+      visits.push(Promise.all(requests));
+    }, BROWSE_PAUSE_MS);
+    try {
+      return await action();
+    } finally {
+      clearInterval(timer);
+      await Promise.all(visits);
+    }
   }
 
   /** What the worker has recorded, by the upload's name. */
   async processed(): Promise<Map<string, Processed>> {
-    const rows = await this.request<[string, string | null, string | null][]>('/uploads');
+    const rows = await this.request<[string, string | null, string | null][]>('/api/uploads');
     return new Map(rows.map(([name, sha256, release]) => [name, { sha256, release }]));
   }
 
@@ -82,7 +101,7 @@ export class Visitors implements AsyncDisposable {
     await Promise.all(
       this.#addresses.map(async (address) => {
         for (const name of names)
-          assert.equal(await this.request(`/uploads/${name}`, address), contentOf(name));
+          assert.equal(await this.request(`/api/uploads/${name}`, address), contentOf(name));
       }),
     );
   }

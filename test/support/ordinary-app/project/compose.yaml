@@ -14,13 +14,18 @@ x-app: &app
     redis: { condition: service_started }
 
 services:
-  web:
+  front:
+    build: ./front
+    restart: unless-stopped
+    depends_on: [api]
+    x-skein:
+      routes: [{ host: app.test, port: 80, tls: 'off' }]
+
+  api:
     <<: *app
-    command: node web.mjs
+    command: node api.mjs
     restart: unless-stopped
     volumes: ['uploads:/uploads']
-    x-skein:
-      routes: [{ host: app.test, port: 8000, tls: 'off' }]
 
   worker:
     <<: *app

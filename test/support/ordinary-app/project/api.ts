@@ -2,17 +2,21 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { createServer, type IncomingMessage } from 'node:http';
 import { hostname } from 'node:os';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { query } from './pool.ts';
 import { redis } from './redis.ts';
 
 const release = await readFile('release', 'utf8');
 if (release === 'crashing') throw new Error('cannot find a module');
+if (release === 'slow') await sleep(15_000);
 if (release === 'migrated') await query('SELECT owner FROM uploads LIMIT 0');
 
 async function respond(request: IncomingMessage): Promise<unknown> {
-  const { method, url = '' } = request;
-  if (release === 'erring') throw new Error('a bug on every page');
-  if (url === '/') return { release, replica: hostname() };
+  const { method } = request;
+  const [, url] = /^\/api(\/.*)/.exec(request.url ?? '') ?? [];
+  if (url === undefined) return undefined;
+  if (release === 'erring') throw new Error('a bug in every call');
+  if (url === '/status') return { release, replica: hostname() };
   if (url === '/worker') return (await redis('GET worker')) ?? null;
   if (url === '/uploads') return query('SELECT name, sha256, release FROM uploads');
   if (url === '/migrations') return query('SELECT release FROM migrations ORDER BY at');
