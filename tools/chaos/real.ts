@@ -24,6 +24,7 @@ const { values } = parseArgs({
     jobs: { type: 'string', default: '1' },
     minutes: { type: 'string', default: '5' },
     steps: { type: 'string' },
+    only: { type: 'string', default: '' },
     measure: { type: 'boolean', default: false },
     failover: { type: 'boolean', default: false },
     'keep-logs': { type: 'boolean', default: false },
@@ -56,9 +57,12 @@ const runs = given
       name: `seed-${seed}`,
       minutes,
       traits: traitsOf(seed),
-      steps: planOf(seed, Math.ceil(minutes * STEPS_PER_MINUTE)),
+      steps: planOf(seed, Math.ceil(minutes * STEPS_PER_MINUTE)).filter((text) => text.startsWith(values.only)),
     }));
 
+const empty = runs.find(({ steps }) => steps.length === 0);
+if (values.only !== '' && empty !== undefined)
+  throw new Error(`cannot run ${empty.name}: none of its steps begins with "${values.only}"`);
 const obstacle = whyNoRealChaos();
 if (obstacle !== undefined) throw new Error(`cannot start the hosts: ${obstacle}`);
 if (runs.some(({ steps }) => startsOnLastRelease(steps))) await lastRelease();

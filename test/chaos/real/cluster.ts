@@ -195,6 +195,7 @@ export class Cluster {
       entryPoints: {
         'web/web': `${app}/web.ts`,
         'web/migrate': `${app}/migrate.ts`,
+        'probe/api': `${app}/api.ts`,
         'probe/probe': `${app}/probe.ts`,
         'probe/single': `${app}/single.ts`,
       },

@@ -8,6 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { NodeStatusState } from '../../../src/shared/wire/gen/types.ts';
 import type { Finished } from '../../support/run.ts';
 import { until } from '../../support/until.ts';
+import { APP_DEPLOYS } from './app-deploys.ts';
 import type { Cluster } from './cluster.ts';
 import { assertRecorded, assertRelease, DEPLOYS } from './deploys.ts';
 import { FAILOVER_OPERATIONS } from './failovers.ts';
@@ -415,4 +416,5 @@ export const OPERATIONS = {
   },
   ...FAILOVER_OPERATIONS,
   ...HAZARDS,
+  ...APP_DEPLOYS,
 } as const satisfies Record<string, Operation>;

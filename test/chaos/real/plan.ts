@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { Dice } from '../../compose/dice.ts';
+import { APP_RELEASES } from './app-deploys.ts';
 import { DEPLOYS } from './deploys.ts';
 import { DISK_FAILOVERS, FAILOVERS } from './failovers.ts';
 import { type Fault, FAULTS } from './faults.ts';
@@ -151,6 +152,18 @@ export function traitsOf(seed: number): Trait[] {
   ];
 }
 
+/** The deploy loses its client, the leader, or both. */
+function pickAppDeploy(seed: number, dice: Dice): string {
+  const name = `app-${inTurn(seed, APP_RELEASES)}`;
+  const delay = dice.between(0, 6);
+  const loss = dice.pick([`kill-skein@leader:${delay}`, `power-cut@leader:${delay}:8`]);
+  return inTurn(seed, [
+    `${name}-killed@follower`,
+    `${name}@follower+${loss}`,
+    `${name}-killed@follower+${loss}`,
+  ]);
+}
+
 /** The steps that come first, so that a short run has them too. Each hazard needs the trait of the same turn. */
 function openingOf(seed: number, dice: Dice): string[] {
   const hazard = inTurn(seed, [
@@ -168,7 +181,7 @@ function openingOf(seed: number, dice: Dice): string[] {
   const opening = steps.toSpliced(dice.between(1, 2), 0, hazard);
   const deploy = pickStep(dice, [inTurn(seed, Object.entries(DEPLOYS))]);
   const ofPools = ['fill-pool@db:0:25', `switch-pool@leader+power-cut@db:${dice.between(1, 8)}:8`];
-  return [...opening, deploy, ...(volumePoolsOf(seed).length > 0 ? ofPools : [])];
+  return [...opening, deploy, ...(volumePoolsOf(seed).length > 0 ? ofPools : []), pickAppDeploy(seed, dice)];
 }
 
 /** The random part of a seed's steps. */
