@@ -4,6 +4,7 @@ import { withCluster } from '../../../main/cli/connection.ts';
 import { openControlSocket } from '../../../main/cli/testing/control-socket.ts';
 import { DEFAULTS_LABEL } from '../../model/compose-defaults.ts';
 import { hasDefaultRestart } from '../../model/default-restart.ts';
+import { timestampOf } from '../../model/time.ts';
 import { readStack } from '../../stack/in-memory.ts';
 import { Node, Task } from '../../wire/gen/objects.ts';
 import { RestartPolicyRestartCondition, TaskState } from '../../wire/gen/types.ts';
@@ -143,13 +144,14 @@ test('[MNG19] wrong values are refused with the right ones', () => {
   assert.throws(() => stackOf({ web: { image, deploy } }), /not valid; use compose or swarm/);
 });
 
-test('[MNG9] a deploy starts the ended services that the stack needs', () =>
+test('[MNG9] a deploy starts the services that have failed, and the servers that have exited', () =>
   inCluster(async (cluster, socket) => {
     const { FAILED, COMPLETE, SHUTDOWN } = TaskState;
     const ends = {
       db: [{ image, restart: 'no' }, FAILED],
       front: [{ image, ports: ['80:80'] }, COMPLETE],
       seed: [{ image }, COMPLETE],
+      worker: [{ image }, COMPLETE],
       lone: [{ image, restart: 'no' }, FAILED],
       web: [{ image, depends_on: ['db', 'seed'] }, FAILED],
     } as const;
@@ -158,15 +160,27 @@ test('[MNG9] a deploy starts the ended services that the stack needs', () =>
     await socket.store.update((tx) => {
       for (const [id, [, state]] of Object.entries(ends)) {
         const serviceId = tx.services.byName(`s_${id}`)?.id ?? '';
+        const timestamp = timestampOf(Date.now() + (id === 'worker' ? 3_600_000 : 0));
         tx.tasks.create(
-          Task.create({ id, serviceId, slot: 1, desiredState: SHUTDOWN, status: { state } }),
+          Task.create({
+            id,
+            serviceId,
+            slot: 1,
+            desiredState: SHUTDOWN,
+            status: { state, timestamp },
+          }),
         );
       }
     });
     const { changes } = await deployFile(cluster, { services });
     const started = changes.filter(({ details = [] }) => details.join().startsWith('start again'));
-    assert.deepEqual(started.map(({ name }) => name).toSorted(), ['s_db', 's_front']);
-    assert.equal(changes.filter(({ action }) => action !== 'unchanged').length, 2);
+    assert.deepEqual(started.map(({ name }) => name).toSorted(), [
+      's_db',
+      's_front',
+      's_lone',
+      's_worker',
+    ]);
+    assert.equal(changes.filter(({ action }) => action !== 'unchanged').length, 4);
   }));
 
 test('[MNG9] [MNG16] a service that only a deploy restarts gets the note about its container', () =>
