@@ -4,7 +4,12 @@ import { test } from 'node:test';
 import { WAIT_MS } from '../support/hosts.ts';
 import { LabNetwork } from '../support/lab-network.ts';
 import { bootLaptop, SETUP, whyNoLaptop } from '../support/laptop.ts';
-import { copyApp, overrideServices, setFrontRelease, setRelease } from '../support/ordinary-app/app.ts';
+import {
+  copyApp,
+  overrideServices,
+  setFrontRelease,
+  setRelease,
+} from '../support/ordinary-app/app.ts';
 import { Visitors } from '../support/ordinary-app/visitors.ts';
 import { Undo } from '../support/undo.ts';
 import { until } from '../support/until.ts';
@@ -41,7 +46,8 @@ for (const { title, replicas, hasVolume } of APIS) {
     }
     await copyApp(laptop);
     if (hasVolume) await overrideServices(laptop, { api: { scale: replicas } });
-    else await laptop.write('app/compose.override.yaml', 'services: { api: { volumes: !reset [] } }');
+    else
+      await laptop.write('app/compose.override.yaml', 'services: { api: { volumes: !reset [] } }');
     const files = ['-c', 'app/compose.yaml', '-c', 'app/compose.override.yaml'];
     // There is no registry.
     const deploy = ['stack', 'deploy', '--resolve-image=never', ...files];

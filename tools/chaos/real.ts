@@ -57,7 +57,9 @@ const runs = given
       name: `seed-${seed}`,
       minutes,
       traits: traitsOf(seed),
-      steps: planOf(seed, Math.ceil(minutes * STEPS_PER_MINUTE)).filter((text) => text.startsWith(values.only)),
+      steps: planOf(seed, Math.ceil(minutes * STEPS_PER_MINUTE)).filter((text) =>
+        text.startsWith(values.only),
+      ),
     }));
 
 const empty = runs.find(({ steps }) => steps.length === 0);

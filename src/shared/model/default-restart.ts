@@ -9,5 +9,12 @@ export const hasDefaultRestart = ({ annotations, task }: ServiceSpec): boolean =
   RESTART_DEFAULT_LABEL in annotations.labels &&
   task.restart?.condition === RestartPolicyRestartCondition.ON_FAILURE;
 
+/**
+ * A task without `restart` that exits with 0 after this long was probably a server (MNG15). A service that runs once has
+ * a health check only by inheritance.
+ */
+export const serverRunMs = (hasHealthCheck: boolean): number =>
+  hasHealthCheck ? 60_000 : 1_800_000;
+
 export const NOT_RESTARTED =
   'exited with code 0, which is final for a service without "restart"; set "restart: always" if it is a server';

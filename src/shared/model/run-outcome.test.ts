@@ -5,7 +5,9 @@ import { TaskState } from '../wire/gen/types.ts';
 import { runOutcome, RunSlots } from './run-outcome.ts';
 
 const { RUNNING, COMPLETE, FAILED, SHUTDOWN, REMOVE } = TaskState;
-const JOB = ServiceSpec.create({ mode: { case: 'replicatedJob', value: { totalCompletions: 2n } } });
+const JOB = ServiceSpec.create({
+  mode: { case: 'replicatedJob', value: { totalCompletions: 2n } },
+});
 const GLOBAL_JOB = ServiceSpec.create({ mode: { case: 'globalJob', value: {} } });
 const ONCE = ServiceSpec.create({ mode: { case: 'replicated', value: { replicas: 1n } } });
 

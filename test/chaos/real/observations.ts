@@ -75,7 +75,15 @@ export type Disturbance = Effect & {
 export type Placement = { readonly always: readonly string[]; readonly ever: readonly string[] };
 
 /** What an operation changes. Two operations run together only if they change different things. */
-export type Subject = 'web' | 'single' | 'database' | 'nodes' | 'configs' | 'runs' | 'files' | 'app';
+export type Subject =
+  | 'web'
+  | 'single'
+  | 'database'
+  | 'nodes'
+  | 'configs'
+  | 'runs'
+  | 'files'
+  | 'app';
 
 /** When a database's container started, and when Postgres logged that it accepts connections. */
 export type DatabaseStart = {

@@ -94,7 +94,15 @@ test('any five consecutive seeds have each of the five deploys in their first fi
 
 test('any five consecutive seeds deploy each API behind nginx, and lose the client, the leader and both', () => {
   const steps = plans.map((plan) => plan.find((text) => text.startsWith('app-')));
-  const choices = [/good/, /slow/, /crashing/, /errors/, /killed@\w+$/m, /killed.*leader/, /^app-\w+@.*leader/m];
+  const choices = [
+    /good/,
+    /slow/,
+    /crashing/,
+    /errors/,
+    /killed@\w+$/m,
+    /killed.*leader/,
+    /^app-\w+@.*leader/m,
+  ];
   for (let first = 0; first + 5 <= steps.length; first += 1)
     for (const choice of choices) assert.match(steps.slice(first, first + 5).join('\n'), choice);
 });

@@ -181,7 +181,12 @@ function openingOf(seed: number, dice: Dice): string[] {
   const opening = steps.toSpliced(dice.between(1, 2), 0, hazard);
   const deploy = pickStep(dice, [inTurn(seed, Object.entries(DEPLOYS))]);
   const ofPools = ['fill-pool@db:0:25', `switch-pool@leader+power-cut@db:${dice.between(1, 8)}:8`];
-  return [...opening, deploy, ...(volumePoolsOf(seed).length > 0 ? ofPools : []), pickAppDeploy(seed, dice)];
+  return [
+    ...opening,
+    deploy,
+    ...(volumePoolsOf(seed).length > 0 ? ofPools : []),
+    pickAppDeploy(seed, dice),
+  ];
 }
 
 /** The random part of a seed's steps. */

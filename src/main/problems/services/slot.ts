@@ -1,4 +1,5 @@
 /** Decides whether one slot of a service has a problem. Pure: it reads the slot's tasks, their nodes and the time. */
+import { serverRunMs } from '../../../shared/model/default-restart.ts';
 import type { ProblemCode } from '../../../shared/model/problems.ts';
 import { durationMs } from '../../../shared/model/time.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
@@ -37,11 +38,6 @@ const LOOP = {
   holdMinMs: 30_000,
   holdMaxMs: 600_000,
 } as const;
-
-/** A task without `restart` that exits with 0 after this long was probably a server (MNG15). */
-const SERVER_MS = 1_800_000;
-/** The same with a health check, which a service that runs once has only by inheritance. */
-const CHECKED_SERVER_MS = 60_000;
 
 export type Finding = {
   readonly code: ProblemCode;
@@ -252,7 +248,7 @@ function holdMsOf([last, ...earlier]: readonly TaskRow[], before: TaskRow | unde
 /** A task that did not fail, and that its restart policy does not replace although the service wants one. */
 function stoppedOf(slot: Attempts): Finding | undefined {
   const { head, attempts, rules } = slot;
-  const serverMs = slot.hasHealthCheck ? CHECKED_SERVER_MS : SERVER_MS;
+  const serverMs = serverRunMs(slot.hasHealthCheck);
   const isServer =
     slot.isServer || (slot.hasDefaultRestart && ranMs(head, attempts[1]) >= serverMs);
   const isDone = rules.isJob ? head.state === TaskState.COMPLETE : hasFinished(head) && !isServer;

@@ -27,7 +27,7 @@ const conditionOf = (spec: ServiceSpec): RestartPolicyRestartCondition | undefin
     ? (spec.task.restart?.condition ?? ANY)
     : undefined;
 
-/** By its policy, or by a deploy (MNG9). */
+/** By its policy, or by a deploy (MNG9) if it looks like a server. */
 function mayRestart(spec: ServiceSpec, { desired }: Draft): boolean {
   const policy = conditionOf(spec);
   if (policy !== NONE) return policy !== undefined;

@@ -1,7 +1,10 @@
-/** Finds the services that have ended permanently although the stack needs them. A deploy starts them again, as Compose does (MNG9). */
+/** Finds the services that have ended permanently without finishing their work. A deploy starts them again, as Compose does (MNG9). */
 import { hasComposeDefaults } from '../../model/compose-defaults.ts';
-import { needsOf } from '../../model/depends-on.ts';
+import { hasDefaultRestart, serverRunMs } from '../../model/default-restart.ts';
+import { isAbandoned } from '../../model/job-runs.ts';
+import { hasHealthCheck } from '../../model/readiness.ts';
 import { awaitedJobs } from '../../model/releases.ts';
+import { runsToEnd } from '../../model/run-outcome.ts';
 import { isServer } from '../../model/servers.ts';
 import { millisOf } from '../../model/time.ts';
 import { BRIEF } from '../../rpc/brief.ts';
@@ -10,22 +13,18 @@ import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { RestartPolicyRestartCondition, TaskState } from '../../wire/gen/types.ts';
 import type { Control } from '../cluster.ts';
 
-const { ANY, NONE } = RestartPolicyRestartCondition;
+const givesUp = ({ task: { restart } }: ServiceSpec): boolean =>
+  restart?.condition === RestartPolicyRestartCondition.NONE || (restart?.maxAttempts ?? 0) > 0;
 
-/** The states in which the service's last task is not replaced, and leaves the stack incomplete. */
-function finalStates(spec: ServiceSpec, isNeeded: boolean): readonly TaskState[] {
-  const { condition = ANY, maxAttempts = 0 } = spec.task.restart ?? {};
-  const givesUp = condition === NONE || maxAttempts > 0;
-  return [
-    ...(givesUp && (isNeeded || isServer(spec)) ? [TaskState.FAILED] : []),
-    ...(condition !== ANY && isServer(spec) ? [TaskState.COMPLETE] : []),
-  ];
-}
-
-function hasEndedIn(tasks: readonly Task[], states: readonly TaskState[]): boolean {
+function hasEndedEarly(spec: ServiceSpec, tasks: readonly Task[]): boolean {
   const [last] = tasks.toSorted((a, b) => millisOf(b.meta.createdAt) - millisOf(a.meta.createdAt));
-  const isOver = tasks.every(({ status }) => status.state >= TaskState.COMPLETE);
-  return isOver && last !== undefined && states.includes(last.status.state);
+  if (last === undefined || tasks.some(({ status }) => status.state < TaskState.COMPLETE))
+    return false;
+  const { state, timestamp } = last.status;
+  if (state === TaskState.FAILED) return givesUp(spec);
+  const ranMs = millisOf(timestamp) - millisOf(last.meta.createdAt);
+  const ranLong = hasDefaultRestart(spec) && ranMs >= serverRunMs(hasHealthCheck(spec));
+  return state === TaskState.COMPLETE && runsToEnd(spec) && (isServer(spec) || ranLong);
 }
 
 /** Their IDs. Awaited jobs have their own rule (RLS9). */
@@ -35,14 +34,11 @@ export async function readEndedServices(
   desired: readonly ServiceSpec[],
 ): Promise<readonly string[]> {
   const awaited = new Set(desired.flatMap(awaitedJobs));
-  const needs = desired.flatMap(({ annotations }) => needsOf(annotations.labels));
-  const needed = new Set(needs.map(({ name }) => name));
-  const candidates = stored.flatMap(({ id, spec }) => {
+  const candidates = stored.filter(({ spec }) => {
     const { annotations, mode } = spec;
     const mayRun = mode?.case === 'replicated' && mode.value.replicas > 0n;
-    if (!mayRun || !hasComposeDefaults(annotations) || awaited.has(annotations.name)) return [];
-    const states = finalStates(spec, needed.has(annotations.name));
-    return states.length === 0 ? [] : { id, states };
+    if (!mayRun || !hasComposeDefaults(annotations) || awaited.has(annotations.name)) return false;
+    return !isAbandoned(spec) && (runsToEnd(spec) || givesUp(spec));
   });
   if (candidates.length === 0) return [];
   const { statuses } = await control.ListServiceStatuses({
@@ -52,7 +48,7 @@ export async function readEndedServices(
   if (serviceIds.length === 0) return [];
   const { tasks } = await control.ListTasks({ filters: { serviceIds } }, { metadata: BRIEF });
   const byService = Map.groupBy(tasks, ({ serviceId }) => serviceId);
-  return candidates.flatMap(({ id, states }) =>
-    hasEndedIn(byService.get(id) ?? [], states) ? id : [],
+  return candidates.flatMap(({ id, spec }) =>
+    hasEndedEarly(spec, byService.get(id) ?? []) ? id : [],
   );
 }
