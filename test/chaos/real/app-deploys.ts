@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { containerOf } from '../../../src/shared/spec/edit.ts';
-import { imagesDirectory } from '../../support/images.ts';
 import { until } from '../../support/until.ts';
 import type { Cluster } from './cluster.ts';
 import type { Host } from './lab/host.ts';
@@ -99,9 +98,7 @@ async function assertServed({ cluster, stack }: App, { serves }: Release): Promi
 
 async function run(app: App, release: Release, isKilled: boolean): Promise<void> {
   const { step, cluster, host, stack } = app;
-  await Promise.all(
-    cluster.hosts.map((each) => each.shell(`docker load -i ${imagesDirectory()}/nginx.tar`)),
-  );
+  await cluster.loadImage('nginx');
   await step.command(host, ...prepare(app, FIRST));
   step.afterwards(() => step.command(host, 'stack', 'rm', stack));
   using visitors = visit(cluster, stack);
