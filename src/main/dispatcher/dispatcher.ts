@@ -42,6 +42,7 @@ import type { View } from '../store/view.ts';
 import { assignmentsMessage } from './assignment-message.ts';
 import { type Delta, isNothing, NodeAssignments } from './core/assignments.ts';
 import { withDoubtedExit } from './core/engine-exits.ts';
+import { withWaitingExit } from './core/waiting-exits.ts';
 import { type Asking, DrivenSecrets } from './driven-secrets.ts';
 import { WakeFlag } from '../kit/wake-flag.ts';
 import { REAL_TURNS, type Turns } from '../kit/turns.ts';
@@ -298,7 +299,7 @@ export class Dispatcher {
           throw new RpcError(Code.PERMISSION_DENIED, 'cannot update a task not assigned this node');
         }
         if (row === undefined || status === undefined) continue;
-        const stored = withDoubtedExit(view, row, status, times);
+        const stored = withWaitingExit(view, row, withDoubtedExit(view, row, status, times), nowMs);
         reports.push({ taskId, nodeId, status: stored, place: row.place });
       }
     });

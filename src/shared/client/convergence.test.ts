@@ -563,3 +563,14 @@ test('the wait for an old task is excused for its grace period, while it delays 
   for (const seen of [started, { ...held, downNodes: new Map([['node1', 'timeout']]) }])
     assert.equal(new Convergence().observe(seen, 0).excusedUntilMs, undefined);
 });
+
+test('[MNG84] exits during the start of another service do not count as failures', () => {
+  const convergence = new Convergence();
+  convergence.observe(check([]), 0);
+  const after = (err: string): Judgement => {
+    const tasks = [1, 2, 3].map((at) => ({ id: err + at, state: FAILED, desired: SHUTDOWN, err }));
+    return convergence.observe(check(tasks), 1000);
+  };
+  assert.equal(after(`${CAUSE_WORDS.nonZeroExit}${CAUSE_WORDS.duringStart}db`).outcome, 'waiting');
+  assert.equal(after(CAUSE_WORDS.nonZeroExit).outcome, 'failed');
+});

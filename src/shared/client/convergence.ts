@@ -22,7 +22,13 @@ import { diagnoseTask, type TaskDiagnoser } from './diagnose-task.ts';
 import { dataAfterRollback, diagnoseUpdate } from './diagnose-update.ts';
 import { type Diagnosis, serviceObject, skeinCommand, taskObject } from './diagnosis.ts';
 import { slotName } from './task-order.ts';
-import { awaitsService, hasStartedLate, taskCause, wasInterrupted } from '../model/task-cause.ts';
+import {
+  awaitsService,
+  exitedWaiting,
+  hasStartedLate,
+  taskCause,
+  wasInterrupted,
+} from '../model/task-cause.ts';
 import { isServing, isUp, taskCondition } from '../model/task-condition.ts';
 import { isAbandoned } from '../model/job-runs.ts';
 import { isStopped } from '../model/stopped.ts';
@@ -128,6 +134,8 @@ export class Convergence {
   readonly #states = new Map<string, { readonly state: TaskState; readonly error: string }>();
   /** Failures seen since this began, by slot. */
   readonly #failures = new Map<string, Set<string>>();
+  /** These, and the tasks that exited while they waited for another service. */
+  readonly #exited = new Set<string>();
   /** Tasks that failed before the wait began, and do not count. */
   #earlier: ReadonlySet<string> | undefined;
   /** Of the latest failure that was counted; the task may have left the history since. */
@@ -241,12 +249,14 @@ export class Convergence {
       if (!hasFailed(task) || this.#earlier?.has(task.id) === true) continue;
       if (wasInterrupted(task.status)) continue;
       const slot = slotOf(task);
-      if (this.#failures.get(slot)?.has(task.id) !== true) {
+      if (!this.#exited.has(task.id)) {
+        this.#exited.add(task.id);
         const livedMs = atMs - (this.#servingSinceMs.get(task.id) ?? atMs);
         const outliveMs = Math.min(OUTLIVE.factor * livedMs, OUTLIVE.msMax);
         this.#outliveMs = Math.max(this.#outliveMs, outliveMs);
         this.#readySinceMs = undefined;
       }
+      if (exitedWaiting(task.status)) continue;
       this.#lastFailure = diagnoseTask(task) ?? stopped(task, 'failed');
       this.#failures.set(slot, (this.#failures.get(slot) ?? new Set()).add(task.id));
     }

@@ -2,6 +2,7 @@
  * An update's state for each slot that it affects. It is a cache that reconciling the slots
  * rebuilds, except for how long each ended task had run.
  */
+import { exitedWaiting } from '../../../../shared/model/task-cause.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../store/view.ts';
 import { endedByItself, hasFinished, isWanted, lastReportMs, neverRan } from './tasks.ts';
@@ -16,6 +17,8 @@ export type Try = {
   readonly settledMs: number | undefined;
   /** Whether it ended unexpectedly within the monitor period. */
   readonly hasFailed: boolean;
+  /** The tasks that exited while they waited for another service, and so are no attempts (MNG84). */
+  readonly waited: readonly string[];
 };
 
 export class Ledger {
@@ -100,7 +103,8 @@ export class Ledger {
   }
 
   /** Records a slot's attempt. A slot fails at most once, and not after the monitor period. */
-  note(slot: SlotKey, { taskId, settledMs, hasFailed }: Try, monitorMs: number): void {
+  note(slot: SlotKey, { taskId, settledMs, hasFailed, waited }: Try, monitorMs: number): void {
+    if (waited.includes(this.#settled.get(slot)?.taskId ?? '')) this.#settled.delete(slot);
     if (settledMs === undefined) {
       if (!this.#settled.has(slot)) this.busy.add(slot);
       return;
@@ -163,14 +167,16 @@ export class Ledger {
     { sinceMs, ledSinceMs, monitorMs, isFresh, isOver, prefersOld, isOneShot, mustServe }: TryRules,
   ): Try | undefined {
     const tries = rows.filter((row) => row.createdAtMs >= sinceMs && isFresh(row));
-    const tried = tries.findLast(endedByItself) ?? tries[0];
+    const waited = isOver ? [] : tries.filter(exitedWaiting).map(({ id }) => id);
+    const isEnd = (row: TaskRow): boolean => endedByItself(row) && !waited.includes(row.id);
+    const tried = tries.findLast(isEnd) ?? tries[0];
     if (tried === undefined) return undefined;
     // A short history may have lost the old task of an earlier leader's attempt. The attempt still
     // counts, unless it is unplaced.
     const isInherited = tried.createdAtMs < ledSinceMs && tried.state >= TaskState.ASSIGNED;
     if (rows.every(isFresh) && !this.has(slot) && !isInherited) return undefined;
     const endMs = lastReportMs(tried);
-    const hasEnded = endedByItself(tried);
+    const hasEnded = isEnd(tried);
     const received = this.#ends.get(slot);
     const atMostMs = neverRan(tried) ? 0 : endMs - tried.createdAtMs;
     const ranMs = received?.taskId === tried.id ? received.ranMs : atMostMs;
@@ -182,6 +188,7 @@ export class Ledger {
     const isEarly = ranMs <= monitorMs || (prefersOld && hasOld);
     return {
       taskId: tried.id,
+      waited,
       settledMs: hasEnded || isOver || tried.state === TaskState.RUNNING ? endMs : undefined,
       hasFailed: isLost || (hasEnded && !isMeant && isEarly),
     };
