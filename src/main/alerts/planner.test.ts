@@ -88,6 +88,16 @@ test('[ALR1] problems that last are sent together and once, and so are their rec
   assert.deepEqual(world.changes.slice(1), [['-a', '-b']]);
 });
 
+test('[ALR1] failing requests are sent within a minute, unless the alert has another delay', () => {
+  const [usual, late] = [new World(), new World({ after: durationOf(5 * MINUTE) })];
+  for (const world of [usual, late]) {
+    world.add('other');
+    world.add('errors', { code: 'route-errors' });
+    world.run(45_000);
+  }
+  assert.deepEqual([usual.changes, late.changes], [[['+errors']], []]);
+});
+
 test('[ALR2] a node that is down represents its tasks', () => {
   const [all, some] = [new World(), new World({ only: ['crashing'] })];
   for (const world of [all, some]) {

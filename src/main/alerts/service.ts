@@ -12,6 +12,7 @@ import {
   type MuteAlertRequest,
 } from '../../shared/wire/gen/alerts.ts';
 import type { View } from '../store/view.ts';
+import { AFTER_DEFAULT_MS } from './core/planner.ts';
 import type { AlertsContext, Send } from './context.ts';
 import { delivered } from './core/state.ts';
 import { settingsProblem } from './settings.ts';
@@ -26,7 +27,6 @@ import {
 } from './stored.ts';
 
 const ALERTS_MAX = 20;
-const AFTER_DEFAULT_MS = 120_000;
 const MUTE_DAYS_MAX = 30;
 
 function existing(view: View, name: string): AlertEntry {

@@ -75,13 +75,14 @@ export class EdgeService {
       Report: (report, { nodeId }) => (this.#report(nodeId, report), {}),
       ListRouteChecks: async ({ serviceId, withVisits }, _caller, { signal }) => {
         this.#feed.requireLeader();
-        const { checkRoutes, countVisits } = await import('./route-checks.ts');
+        const { checkRoutes, countVisits, findBroken } = await import('./route-checks.ts');
         const context = { store, links, entryIds: [...this.#entryIds] };
-        const [checked, visits] = await Promise.all([
+        const [checked, visits, brokenRequests] = await Promise.all([
           checkRoutes(context, serviceId, signal),
           withVisits ? countVisits(context, serviceId, signal) : [],
+          withVisits ? findBroken(context, serviceId) : [],
         ]);
-        return { ...checked, visits, brokenRequests: [] };
+        return { ...checked, visits, brokenRequests };
       },
       ListEntryNodes: async ({ probe }, _caller, { signal }) => ({
         nodes: this.#list(),

@@ -10,6 +10,7 @@ import {
   type EdgeNode,
   type EdgeOutage,
   EdgeUpdate,
+  type GetResponseSamplesRequest,
   type RequestCounts,
   EdgeRoute,
   type RouteCheck,
@@ -114,8 +115,8 @@ export class EdgeThread {
     return this.#calls.call('check', EdgeRoute.encode(route));
   }
 
-  samples(serviceIds: readonly string[]): Promise<readonly ServiceSamples[]> {
-    return this.#calls.call('samples', serviceIds);
+  samples(request: GetResponseSamplesRequest): Promise<readonly ServiceSamples[]> {
+    return this.#calls.call('samples', request);
   }
 
   #counted(counts: readonly RequestCounts[]): void {

@@ -15,7 +15,7 @@ const POLLS_MAX = 120;
 /** Nodes report their listeners, but not which routes they have received. */
 const DELIVERY_MS = 1000;
 
-function expectedIn(view: View): string[] {
+export function readyEntryIds(view: View): string[] {
   const isEntry = entryNodeTest(clusterSpecIn(view));
   return [...view.nodes.all()]
     .filter(
@@ -46,7 +46,7 @@ async function readiness({ store, entryNodes }: CertificatesContext): Promise<Re
     problem: http.some(({ error }) => error === '')
       ? undefined
       : `no entry node listens for HTTP, which the authority's challenge needs${cause}`,
-    haveAllReported: store.view(expectedIn).every((id) => reported.has(id)),
+    haveAllReported: store.view(readyEntryIds).every((id) => reported.has(id)),
   };
 }
 

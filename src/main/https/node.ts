@@ -63,8 +63,8 @@ export class NodeEdge {
       const checks = await Promise.all(routes.map((route) => thread.check(route)));
       return { node: '', checks, visits: [], brokenRequests: [] };
     },
-    GetResponseSamples: async ({ serviceIds }) => ({
-      services: (await this.#thread?.samples(serviceIds)) ?? [],
+    GetResponseSamples: async (request) => ({
+      services: (await this.#thread?.samples(request)) ?? [],
     }),
     GetRequestCounts: () => ({ services: this.#thread?.counts ?? [], shed: this.#overload.counts }),
   });

@@ -13,7 +13,9 @@ import type { NodeLinks } from '../link/node-links.ts';
 import type { Store } from '../store/transaction.ts';
 import type { View } from '../store/view.ts';
 import { routesOf } from '../../shared/model/http-routes.ts';
+import { type Broken, brokenRequests } from '../../shared/model/broken-requests.ts';
 import { totalsOf } from './request-totals.ts';
+import { responseSamples } from './response-samples.ts';
 
 /** One entry node may be cut off from the tasks, which says nothing about the release. */
 const NODES_TRIED = 3;
@@ -98,16 +100,23 @@ export async function checkRoutes(
   return failed ?? { checks: [], node: '' };
 }
 
+const readyIds = ({ store, entryIds }: Context): string[] =>
+  store.view((view) =>
+    entryIds.filter((id) => view.nodes.get(id)?.status.state === NodeStatusState.READY),
+  );
+
+export async function findBroken(context: Context, serviceId: string): Promise<Broken[]> {
+  const wanted = { serviceIds: [serviceId], names: [] };
+  return brokenRequests(await responseSamples(context.links, readyIds(context), wanted), serviceId);
+}
+
 export async function countVisits(
-  { store, links, entryIds }: Context,
+  context: Context,
   serviceId: string,
   signal: AbortSignal,
 ): Promise<Visits[]> {
-  const ready = store.view((view) =>
-    entryIds.filter((id) => view.nodes.get(id)?.status.state === NodeStatusState.READY),
-  );
-  const { answers } = await links.askAll(
-    ready,
+  const { answers } = await context.links.askAll(
+    readyIds(context),
     'NodeEdge',
     (node, options) => node.GetRequestCounts({}, options),
     { timeoutMs: COUNTS_MS, signal },

@@ -48,6 +48,7 @@ import { homesOf } from '../leader/volumes/data-pin.ts';
 import { MixedImages } from '../images/registries/mixed-images.ts';
 import { registriesJobs, registriesService } from '../images/registries/component.ts';
 import { readEdgeSupply } from '../https/supply.ts';
+import { readyEntryIds } from '../https/entry-nodes.ts';
 import { responseSamples } from '../https/response-samples.ts';
 import { EdgeService } from '../https/edge-service.ts';
 import { MeshService } from '../mesh/service.ts';
@@ -257,7 +258,7 @@ export class ManagerComponents {
       wallMs: env.nowMs,
       turns: REAL_TURNS,
       mixedImages: () => images.find([]),
-      responseSamples: (nodeIds, serviceIds) => responseSamples(this.links, nodeIds, serviceIds),
+      responseSamples: (nodeIds, wanted) => responseSamples(this.links, nodeIds, wanted),
       hosts: async () => (await this.usage.hosts(env.nowMs)).answers,
     });
   }
@@ -282,6 +283,8 @@ export class ManagerComponents {
       },
       requireSupport: (feature) => gate.require([{ feature, of: 'managers' }]),
     });
+    const responsesOf = (serviceIds: readonly string[]) =>
+      responseSamples(this.links, store.view(readyEntryIds), { serviceIds, names: [] });
     const consequences = consequencesService({
       store,
       nodes: this.#nodeVolumes,
@@ -308,7 +311,10 @@ export class ManagerComponents {
         name: 'registries',
         services: [registriesService(this.#registries(), { pulls: this.#pulls, homesOf })],
       },
-      { name: 'releases', services: [releasesService({ store, env, hasImage })] },
+      {
+        name: 'releases',
+        services: [releasesService({ store, env, hasImage, responsesOf })],
+      },
       {
         name: 'backups API',
         services: [this.#backups.implementation, this.#drills.implementation],

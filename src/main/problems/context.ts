@@ -1,5 +1,5 @@
 /** What sources of problems may use of their manager. */
-import type { ServiceSamples } from '../../shared/wire/gen/edge.ts';
+import type { GetResponseSamplesRequest, ServiceSamples } from '../../shared/wire/gen/edge.ts';
 import type { MixedImage } from '../../shared/wire/gen/registries.ts';
 import type { Turns } from '../kit/turns.ts';
 import type { Log } from '../log.ts';
@@ -29,10 +29,10 @@ export type ProblemsContext = {
   readonly call: (call: LocalCall) => Promise<void>;
   /** Asks the nodes which tags mean different images to the tasks of a service. */
   readonly mixedImages: () => Promise<readonly MixedImage[]>;
-  /** Asks entry nodes for the recent responses of these services, and of every other with errors. */
+  /** Asks entry nodes for the recent responses of the wanted services, and of every other with errors. */
   readonly responseSamples: (
     nodeIds: readonly string[],
-    serviceIds: readonly string[],
+    wanted: GetResponseSamplesRequest,
   ) => Promise<readonly ServiceSamples[]>;
   /** The reports of the nodes that answer, by node ID. */
   readonly hosts: () => Promise<ReadonlyMap<string, HostReport>>;

@@ -5,6 +5,7 @@ import {
   LOSSES_REASON,
   routeName,
   routesOf,
+  TIMEOUT_ADVICE,
   TIMEOUTS_REASON,
 } from '../../shared/model/http-routes.ts';
 import { isBackend } from '../../shared/model/task-condition.ts';
@@ -108,7 +109,7 @@ export const unreachableRoutes = (context: Context): ProblemSource => ({
 
 function outageText({ port, reason }: EdgeOutage): string {
   if (reason === TIMEOUTS_REASON)
-    return `504, because ${reason} on port ${port}; check whether the program hangs or its container is paused`;
+    return `504, because ${reason} on port ${port}; check whether the program hangs or its container is paused; ${TIMEOUT_ADVICE}`;
   if (reason === LOSSES_REASON)
     return `502, because ${reason} on port ${port}; check the service's log`;
   return `503, because no task accepts them on port ${port}: ${reason}; check that the program listens on that port and on all addresses, and that a Docker Engine node has its companion`;

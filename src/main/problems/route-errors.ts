@@ -1,91 +1,94 @@
-/** Services that answer a lasting high share of their requests with 5xx, or not at all (PRB50, PRB51, PRB52). */
+/** Services whose requests worked before and now keep failing, or that fail as a whole (PRB50 to PRB52, PRB90). */
+import { isSuccessful } from '../../shared/client/deploy/releases.ts';
 import { checkedText } from '../../shared/client/diagnose-routes.ts';
 import { skeinCommand } from '../../shared/client/diagnosis.ts';
-import { labelledRoutes } from '../../shared/model/http-routes.ts';
+import { labelledRoutes, TIMEOUT_ADVICE } from '../../shared/model/http-routes.ts';
 import { awaitedPorts } from '../../shared/model/readiness.ts';
-import { sampleHash, SAMPLES } from '../../shared/model/response-samples.ts';
+import { CLIENT_CLOSED } from '../../shared/model/request-log.ts';
+import { FAILING, SAMPLES } from '../../shared/model/response-samples.ts';
 import { isBackend } from '../../shared/model/task-condition.ts';
 import { millisOf } from '../../shared/model/time.ts';
 import { Code, RpcError } from '../../shared/rpc/errors.ts';
-import type { ResponseSample, RouteCheck, ServiceSamples } from '../../shared/wire/gen/edge.ts';
+import { stackOf } from '../../shared/stack/labels.ts';
+import type { ServiceSamples } from '../../shared/wire/gen/edge.ts';
 import type { Service } from '../../shared/wire/gen/objects.ts';
 import { SERVICES } from '../../shared/wire/gen/services.ts';
+import { type Broken, brokenRequests } from '../../shared/model/broken-requests.ts';
+import { blamedRelease } from '../releases/blame.ts';
+import { servicesOf } from '../releases/snapshot.ts';
+import { releasesOf } from '../releases/stored.ts';
+import type { View } from '../store/view.ts';
 import { ask } from './ask.ts';
 import { censusOf } from './conditions/census.ts';
 import type { ProblemsContext } from './context.ts';
 import { reportedEntryNodes } from './entry-nodes.ts';
-import {
-  areNearlyAllFailed,
-  failedOf,
-  hasRecovered,
-  isWidespread,
-  lastingErrors,
-  pathsOf,
-  shareOf,
-} from './error-share.ts';
+import { areWidespread, LATEST, prevailingErrors } from './error-share.ts';
 import { InheritedProblems } from './inherited.ts';
 import { aboutService } from './services/describe.ts';
 import type { Found, ProblemSource, SourceReport } from './source.ts';
 
-/** After the samples last showed it, if Skein's own request succeeds. */
-const FORGET_MS = 30 * 60_000;
 const POLL_MS = { usual: 10_000, afterUpdate: 500 } as const;
+const NAMED_MAX = 5;
 
 type Context = Pick<ProblemsContext, 'store' | 'call' | 'nowMs' | 'responseSamples'>;
-type Samples = readonly ResponseSample[];
 
 type Listed = {
   readonly found: Found;
-  /** Empty if the problem is known only from an alert. */
-  readonly failedPaths: ReadonlySet<number>;
-  /** When the samples last showed the problem. */
-  readonly confirmedMs: number;
-  /** When Skein's own request last failed; 0 if not since the problem began. */
-  readonly checkFailedMs: number;
+  /** Of the broken requests. Empty if none is known to have worked. */
+  readonly names: readonly string[];
+  /** When a request last failed. */
+  readonly failedMs: number;
+  /** Skein's own request has failed too, so its success shows a repair. Unknown for an inherited problem. */
+  readonly checkFailed?: boolean;
 };
 
-/** Skein's own requests. Both fields are empty if they could not be made. */
-type Check = {
-  /** Completes "Skein's own request". */
-  readonly failure?: string;
-  readonly passed: readonly RouteCheck[];
-};
-
-const countOf = (samples: Samples, key: 'client' | 'path'): string => {
-  const { size } = new Set(failedOf(samples).map((each) => each[key]));
-  return `${size} ${key}${size === 1 ? '' : 's'}`;
-};
+/** Skein's own requests. It is empty if they could not be made. `failure` completes "Skein's own request". */
+type Check = { readonly failure?: string; readonly hasPassed?: boolean };
 
 function problemOf(service: Service, reason: string): Found {
   const about = aboutService(service);
   return { ...about, code: 'route-errors', reason, command: skeinCommand('logs', about.name) };
 }
 
-function shownProblem(
-  service: Service,
-  lasting: Samples,
-  hangs: boolean,
-  { failure }: Check,
-): Found {
-  const result = `a 5xx status${hangs ? ' or no response' : ''}`;
-  const share = `${Math.round(100 * shareOf(lasting))}% of a sample of requests got ${result}`;
-  const own = failure === undefined ? '' : `; Skein's own request ${failure}`;
-  const reason = `${share}, for ${countOf(lasting, 'path')} and ${countOf(lasting, 'client')}${own}`;
-  // A route that still answers in part does not fail, so its service is only degraded.
-  return { ...problemOf(service, reason), ...(!areNearlyAllFailed(lasting) && { routes: [] }) };
+function brokenProblem(view: View, service: Service, broken: Broken[], nowMs: number): Found {
+  const stack = stackOf(service) ?? '';
+  const [blamed] = broken.flatMap((each) => blamedRelease(view, stack, each, nowMs)?.release ?? []);
+  const since = blamed ? `release ${blamed.number} ` : '';
+  const named = broken
+    .slice(0, NAMED_MAX)
+    .map(({ name, status }) => `${name} (${status || 'no response'})`);
+  const more = broken.length > NAMED_MAX ? ', and others' : '';
+  const advice = broken.some(({ timedOut }) => timedOut) ? `; ${TIMEOUT_ADVICE}` : '';
+  const reason = `requests that worked before ${since}keep failing: ${named.join(', ')}${more}${advice}`;
+  const [newest, ...earlier] = releasesOf(view, stack).map(({ release }) => release);
+  const good = newest?.number === blamed?.number ? earlier.find(isSuccessful) : undefined;
+  const logged = broken.some(({ status }) => status > 0) ? '5xx' : String(CLIENT_CLOSED);
+  const command = good
+    ? skeinCommand('stack', 'rollback', stack, String(good.number))
+    : skeinCommand('logs', '--requests', '--status', logged, service.spec.annotations.name);
+  return { ...problemOf(service, reason), command };
 }
 
 const inheritedProblem = (service: Service, nowMs: number): Listed => ({
   found: problemOf(service, 'requests kept failing, and are not known to succeed again'),
-  failedPaths: new Set(),
-  confirmedMs: nowMs,
-  checkFailedMs: 0,
+  names: [],
+  failedMs: nowMs,
 });
 
-const updatedMsOf = (service: Service | undefined): number =>
-  millisOf(service?.updateStatus?.completedAt);
+/** Any service of the stack may be the one that was repaired. */
+function updatedMsOf(view: View, serviceId: string): number {
+  const service = view.services.get(serviceId);
+  const stack = service && stackOf(service);
+  const all = stack === undefined ? [service] : servicesOf(view, stack);
+  return Math.max(0, ...all.map((each) => millisOf(each?.updateStatus?.completedAt)));
+}
 
-const pathOf = ({ route }: RouteCheck): number => sampleHash(/\/.*/.exec(route)?.[0] ?? '/');
+function worksAgain({ names, failedMs }: Listed, part: ServiceSamples, nowMs: number): boolean {
+  const isLater = (ageMs: number): boolean => nowMs - ageMs > failedMs;
+  return names.length === 0
+    ? part.samples.some(({ failed, ageMs }) => !failed && isLater(ageMs))
+    : part.requests.some(({ name, goodAgeMs }) => names.includes(name) && isLater(goodAgeMs));
+}
 
 export class RouteErrors implements ProblemSource {
   readonly subject = 'the responses of routes';
@@ -93,7 +96,7 @@ export class RouteErrors implements ProblemSource {
   readonly needsLeader = true;
   readonly #context: Context;
   readonly #inherited = new InheritedProblems('route-errors');
-  /** By service ID. Samples expire, so only this keeps a problem when the requests stop. */
+  /** By service ID. This keeps a problem when its samples expire, or an entry node restarts. */
   #listed = new Map<string, Listed>();
   /** When a service's problem ended. The samples from before that must not bring it back. */
   readonly #endedMs = new Map<string, number>();
@@ -107,7 +110,7 @@ export class RouteErrors implements ProblemSource {
   /** The deploy of a fix waits for the next report. */
   get pollMs(): number {
     const isOutdated = this.#context.store.view((view) =>
-      this.#updatedMs.entries().some(([id, ms]) => updatedMsOf(view.services.get(id)) > ms),
+      this.#updatedMs.entries().some(([id, ms]) => updatedMsOf(view, id) > ms),
     );
     return isOutdated ? POLL_MS.afterUpdate : POLL_MS.usual;
   }
@@ -121,7 +124,12 @@ export class RouteErrors implements ProblemSource {
       for (const service of this.#inherited.take(view).flatMap((id) => view.services.get(id) ?? []))
         this.#listed.getOrInsert(service.id, inheritedProblem(service, nowMs()));
     });
-    const samples = await this.#samples(nodes.map(({ nodeId }) => nodeId));
+    const nodeIds = nodes.map(({ nodeId }) => nodeId);
+    const parts = await this.#context.responseSamples(nodeIds, {
+      serviceIds: [...this.#listed.keys()],
+      names: [...this.#listed.values()].flatMap(({ names }) => names),
+    });
+    const samples = Map.groupBy(parts, ({ serviceId }) => serviceId);
     for (const id of this.#endedMs.keys()) if (!samples.has(id)) this.#endedMs.delete(id);
     // `route-unreachable` describes these.
     const down = new Set(
@@ -132,13 +140,14 @@ export class RouteErrors implements ProblemSource {
         const service = view.services.get(id);
         if (service === undefined || censusOf(service, view).isIdle) return [];
         if (labelledRoutes(service.spec.annotations.labels).length === 0) return [];
-        return { service, isReached: !down.has(id) && view.tasks.byService(id).some(isBackend) };
+        const isReached = !down.has(id) && view.tasks.byService(id).some(isBackend);
+        return { service, isReached, updatedMs: updatedMsOf(view, id) };
       }),
     );
     const judged = await Promise.all(
-      routed.map(async ({ service, isReached }) =>
+      routed.map(async ({ service, isReached, updatedMs }) =>
         isReached
-          ? this.#judge(service, samples.get(service.id) ?? [])
+          ? this.#judge(service, samples.get(service.id) ?? [], updatedMs)
           : this.#listed.get(service.id),
       ),
     );
@@ -146,84 +155,79 @@ export class RouteErrors implements ProblemSource {
     this.#updatedMs = new Map(
       routed
         .filter(({ service }) => this.#listed.has(service.id))
-        .map(({ service }) => [service.id, updatedMsOf(service)]),
+        .map(({ service, updatedMs }) => [service.id, updatedMs]),
     );
     return { found: Array.from(this.#listed.values(), ({ found }) => found) };
   }
 
-  /** From all nodes, for the services that have errors on any. */
-  async #samples(nodeIds: readonly string[]): Promise<ReadonlyMap<string, ServiceSamples[]>> {
-    if (nodeIds.length === 0) return new Map();
-    const listed = [...this.#listed.keys()];
-    let all = await this.#context.responseSamples(nodeIds, listed);
-    const ids = new Set([...listed, ...all.map(({ serviceId }) => serviceId)]);
-    if (nodeIds.length > 1 && ids.size > listed.length)
-      all = await this.#context.responseSamples(nodeIds, [...ids]);
-    return Map.groupBy(all, ({ serviceId }) => serviceId);
-  }
-
-  async #judge(service: Service, parts: readonly ServiceSamples[]): Promise<Listed | undefined> {
+  async #judge(
+    service: Service,
+    parts: readonly ServiceSamples[],
+    updatedMs: number,
+  ): Promise<Listed | undefined> {
     const nowMs = this.#context.nowMs();
     const listed = this.#listed.get(service.id);
-    const updatedMs = updatedMsOf(service);
-    const since = (fromMs: number, all: Samples): Samples =>
-      all.filter(({ ageMs }) => nowMs - ageMs >= fromMs);
-    const answered = since(
-      updatedMs,
-      parts.flatMap((part) => part.samples),
+    const maxAgeMs = nowMs - Math.max(updatedMs, this.#endedMs.get(service.id) ?? 0);
+    const broken = brokenRequests(parts, service.id).filter(
+      ({ confirmed, lastAgeMs }) => confirmed && lastAgeMs < maxAgeMs,
     );
-    const abandoned = since(
-      updatedMs,
-      parts.flatMap((part) => part.abandoned),
-    );
-    const withAbandoned = [...answered, ...abandoned.map((each) => ({ ...each, failed: true }))];
-    const lastingOf = (all: Samples): Samples | undefined =>
-      lastingErrors(since(this.#endedMs.get(service.id) ?? 0, all));
-    if (listed === undefined && lastingOf(withAbandoned) === undefined) return undefined;
+    const sampled = (key: 'samples' | 'abandoned') =>
+      parts.flatMap((part) => part[key]).filter(({ ageMs }) => ageMs < maxAgeMs);
+    const hung = sampled('abandoned').map((each) => ({ ...each, failed: true }));
+    const withHung = prevailingErrors([...sampled('samples'), ...hung]);
+    const needsCheck =
+      withHung.length > 0 || (listed !== undefined && listed.checkFailed !== false);
+    const { failure, hasPassed = false } = needsCheck ? await this.#check(service) : {};
+    const checkFails = failure !== undefined;
+    // Clients also leave long polls and slow pages, so that counts only if Skein's own request fails too.
+    const errors = checkFails ? withHung : prevailingErrors(sampled('samples'));
+    const isRepaired = listed?.checkFailed === true && hasPassed;
+    const isDown = checkFails ? errors.length > 0 : !isRepaired && areWidespread(errors);
+    const answersSome =
+      !checkFails && sampled('samples').some(({ failed, ageMs }) => !failed && ageMs < LATEST.ms);
 
-    const check = await this.#check(service);
-    const checkFailedMs = check.failure === undefined ? (listed?.checkFailedMs ?? 0) : nowMs;
-    const checkFails = checkFailedMs > 0 && check.passed.length === 0;
-    // Clients also leave long polls and slow pages, so that counts only if Skein's own request has just failed too.
-    const hangs = abandoned.length > 0 && (checkFails || nowMs - checkFailedMs < SAMPLES.periodMs);
-    const samples = hangs ? withAbandoned : answered;
-    const onceGoodPaths = new Set(parts.flatMap((part) => part.onceGoodPaths));
-    const lasting = lastingOf(samples);
-    const isShown = lasting !== undefined && isWidespread(lasting, { checkFails, onceGoodPaths });
-    const known = isShown
-      ? {
-          found: shownProblem(service, lasting, hangs, check),
-          failedPaths: pathsOf(failedOf(lasting)),
-          confirmedMs: nowMs,
-        }
-      : listed;
-    if (known === undefined) return undefined;
-
-    const { failedPaths, confirmedMs } = known;
-    const showsRepair = (passed: RouteCheck): boolean =>
-      checkFailedMs > 0 ||
-      (failedPaths.size === 0 ? passed.status < 400 : failedPaths.has(pathOf(passed)));
-    const isRepaired =
-      !checkFails &&
-      (check.passed.some(showsRepair) || confirmedMs < Math.max(updatedMs, nowMs - FORGET_MS));
-    if (!hasRecovered(samples, { checkFails, onceGoodPaths, failedPaths, isRepaired }))
-      return { ...known, checkFailedMs };
+    if (broken.length > 0 || isDown) {
+      const problem =
+        broken.length > 0
+          ? this.#context.store.view((view) => brokenProblem(view, service, broken, nowMs))
+          : problemOf(service, 'most requests get a 5xx status or no response');
+      const ages =
+        broken.length > 0
+          ? broken.flatMap(({ firstAgeMs, lastAgeMs }) => [firstAgeMs, lastAgeMs])
+          : errors.map(({ ageMs }) => ageMs);
+      const found = {
+        ...problem,
+        sinceMs: nowMs - Math.max(...ages),
+        ...(checkFails && { reason: `${problem.reason}; Skein's own request ${failure}` }),
+        // A route that still answers in part does not fail, so its service is only degraded.
+        ...((!isDown || answersSome) && { routes: [] }),
+      };
+      const names = broken.map(({ name }) => name);
+      const checkFailed = checkFails || (names.length === 0 && listed?.checkFailed === true);
+      return { found, names, failedMs: nowMs - Math.min(...ages), checkFailed };
+    }
+    if (listed === undefined) return undefined;
+    const isOver =
+      parts.some((part) => worksAgain(listed, part, nowMs)) ||
+      (listed.checkFailed !== false && hasPassed) ||
+      (!checkFails && listed.failedMs <= Math.max(updatedMs, nowMs - FAILING.forgetMs));
+    if (!isOver) return listed;
     this.#endedMs.set(service.id, nowMs);
     return undefined;
   }
 
   async #check({ id: serviceId, spec }: Service): Promise<Check> {
-    if (awaitedPorts(spec.annotations.labels).length === 0) return { passed: [] };
+    if (awaitedPorts(spec.annotations.labels).length === 0) return {};
     try {
       const method = SERVICES.Edge.ListRouteChecks;
       const { checks } = await ask(this.#context, method, { serviceId }, SAMPLES.hangMs);
       const failed = checks.find(({ status }) => status >= 500);
-      if (failed === undefined) return { passed: checks };
-      return { failure: `for ${checkedText(failed)} got ${failed.status}`, passed: [] };
+      if (failed === undefined) return { hasPassed: checks.length > 0 };
+      return { failure: `for ${checkedText(failed)} got ${failed.status}` };
     } catch (error) {
       if (!(error instanceof RpcError)) throw error;
-      if (error.code !== Code.DEADLINE_EXCEEDED) return { passed: [] };
-      return { failure: `got no response in ${SAMPLES.hangMs / 1000} seconds`, passed: [] };
+      if (error.code !== Code.DEADLINE_EXCEEDED) return {};
+      return { failure: `got no response in ${SAMPLES.hangMs / 1000} seconds` };
     }
   }
 }

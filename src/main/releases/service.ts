@@ -17,6 +17,7 @@ import {
 } from '../../shared/wire/gen/releases.ts';
 import type { Transaction } from '../store/transaction.ts';
 import type { View } from '../store/view.ts';
+import { failBlamed } from './blame.ts';
 import type { ReleasesContext } from './context.ts';
 import { abandonJob, undoJob } from './jobs.ts';
 import { liveLock, requireLock } from './locks.ts';
@@ -160,6 +161,7 @@ export async function begin(
   const { commit, dirty } =
     store.view((view) => RELEASE.get(view, releaseKey({ stack, number: restores })))?.release ??
     request;
+  await failBlamed(context, request);
   await endEarlierJobs(context, request);
   await store.update((tx) => recordPrevious(context, tx, request));
   // Also here, because a client may never finish its release.

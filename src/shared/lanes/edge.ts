@@ -5,6 +5,7 @@
 import type {
   EdgeListener,
   EdgeOutage,
+  GetResponseSamplesRequest,
   RequestCounts,
   RouteCheck,
   ServiceSamples,
@@ -54,8 +55,8 @@ export type GatewayCalls = {
 export type EdgeCalls = GatewayCalls & {
   /** Requests a route, a `skein.v1.EdgeRoute`, from its service's tasks. */
   check(route: Uint8Array): RouteCheck;
-  /** Of these services, and of every other with recent errors. */
-  samples(serviceIds: readonly string[]): readonly ServiceSamples[];
+  /** Of the requested services, and of every other with recent errors. */
+  samples(request: GetResponseSamplesRequest): readonly ServiceSamples[];
 };
 
 /** A request has had no response from this node. The main thread passes this on to the mesh thread. */

@@ -17,6 +17,7 @@ export const DEFAULT_PORT = 80;
 
 /** The reason that an entry node reports for a port whose tasks accept requests, and never respond. */
 export const TIMEOUTS_REASON = 'the tasks do not respond in time';
+export const TIMEOUT_ADVICE = `if the requests need longer, raise the route's "timeout"`;
 /** The same for tasks that close the connection, or do not speak HTTP. */
 export const LOSSES_REASON = 'the tasks send no valid response';
 

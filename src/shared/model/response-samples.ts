@@ -1,16 +1,26 @@
-/** What proxies and managers both know about the samples of a service's responses (EDG66). */
+/** What proxies and managers both know about the records of a service's responses (EDG66, EDG90). */
 
 export const SAMPLES = {
-  periodMs: 30_000,
-  periods: 10,
+  periodMs: 10_000,
+  periods: 30,
   /** For each service on each entry node. */
-  perPeriod: 24,
+  perPeriod: 8,
   /** So that one client can neither fill a period nor hide the others. */
   perClient: 4,
   /** A request without any response for this long hangs. */
   hangMs: 5000,
-  /** How many paths that have succeeded are remembered. */
-  goodPaths: 256,
+} as const;
+
+export const FAILING = {
+  /** Requests keep failing if so many in a row have failed, over this time. */
+  times: 3,
+  ms: 10_000,
+  /** So many clients are not one scanner. */
+  clients: 3,
+  /** How many failing requests of a service are reported. */
+  reported: 20,
+  /** After the last failure, if nothing shows a recovery. */
+  forgetMs: 86_400_000,
 } as const;
 
 /** FNV-1a of a client's address or a path. They are only compared. */

@@ -76,7 +76,7 @@ export class Edge {
       {
         finish: (id) => this.#gateway.finish(id),
         check: (route) => checkRoute(this.#context, this.#router.routes, EdgeRoute.decode(route)),
-        samples: (serviceIds) => this.#recorder.samples.read(serviceIds, performance.now()),
+        samples: (request) => this.#recorder.samples.read(request, performance.now()),
       },
     );
     this.#shares = new Shares(limits.requests);

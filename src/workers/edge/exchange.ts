@@ -193,6 +193,10 @@ export class Exchange implements Receiver, IncomingEvents {
   /** Repeats only what no task has seen, or what is safe to repeat (EDG8). */
   onFailure(failure: Failure, reason: string): void {
     const { destinations, limits } = this.#context;
+    if (failure === 'timeout') {
+      const seconds = this.#request.timeoutMs / 1000;
+      return this.#fail(failure, `no response within the route's "timeout" of ${seconds}s`);
+    }
     if (failure === 'lost') this.#losses += 1;
     const isUnsent = failure === 'unsent' && this.#stopBody === undefined;
     const isSafe = failure === 'lost' && isRepeatable(this.#request) && this.#losses < limits.sends;

@@ -57,3 +57,15 @@ for (const version of VERSIONS) {
     ]);
   });
 }
+
+test("[RQL1] the log of a 504 names the route's timeout", async () => {
+  await using edge = await TestEdge.start(cluster);
+  await edge.task(() => undefined);
+  const routes = [{ host: 'shop.test', path: '/', serviceId: 's', port: 80, timeoutMs: 100 }];
+  edge.update({ table: { routes, requestLog: true } });
+  assert.equal((await edge.client('HTTP/2').fetch('/report')).status, 504);
+  const batch = () => edge.received.find((message) => message.t === 'requests');
+  await until('it is logged', TIMEOUT_MS, () => batch() !== undefined);
+  const record = decodeRecord(Buffer.from(batch()?.lines ?? []));
+  assert.equal(record?.error, `no response within the route's "timeout" of 0.1s`);
+});

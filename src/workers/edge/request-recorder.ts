@@ -55,10 +55,10 @@ export class RequestRecorder {
         if (trace.serviceId === '') return;
         const nowMs = performance.now();
         this.#counter.add(trace.serviceId, trace.status, nowMs - trace.startMs);
-        this.samples.add(trace, address, client.target, nowMs);
+        this.samples.add(client, address, nowMs);
       },
       onEnd: () => {
-        if (trace.status === 0) this.samples.end(client, address, performance.now());
+        if (trace.status === 0) this.samples.add(client, address, performance.now());
         if (this.#isLogging) this.#log(lineOf(client, address), services.get(trace.serviceId));
       },
     };

@@ -16,6 +16,9 @@ import { FLAP_MEMORY_MS, OPEN_MAX } from './state.ts';
 import { clip } from './text.ts';
 
 const RETRY = { firstMs: 5000, maxMs: 300_000 } as const;
+export const AFTER_DEFAULT_MS = 120_000;
+/** Replaces the default timing for failing requests, which no restart is about to repair. */
+const URGENT = { afterMs: 30_000, windowMs: 5000 } as const;
 export const GIVE_UP_MS = 86_400_000;
 export const FLAP_HOLD_MAX_MS = 1_800_000;
 
@@ -154,19 +157,22 @@ export class Planner {
 
   #compose(state: AlertState): Action | undefined {
     const nowMs = this.#observedMs;
-    const { afterMs, windowMs } = this.#timing;
+    const timingFor = ({ code }: Problem): Omit<Timing, 'holdMs'> =>
+      code === 'route-errors' && this.#timing.afterMs === AFTER_DEFAULT_MS ? URGENT : this.#timing;
     const resolved = state.open.flatMap((item) => this.#recoveryOf(item) ?? []);
     const room = OPEN_MAX - state.open.length + resolved.length;
     const open = new Set(state.open.map(({ key }) => key));
     const lasting = [...this.#seen.values()].filter(
       ({ problem, sinceMs, lastMs, isCovered }) =>
-        !isCovered && !open.has(problem.key) && lastMs - sinceMs >= afterMs,
+        !isCovered && !open.has(problem.key) && lastMs - sinceMs >= timingFor(problem).afterMs,
     );
     if (resolved.length === 0 && (lasting.length === 0 || room <= 0)) {
       this.#windowEndMs = undefined;
       return undefined;
     }
-    this.#windowEndMs ??= nowMs + windowMs;
+    this.#windowEndMs ??= nowMs + this.#timing.windowMs;
+    for (const { problem } of lasting)
+      this.#windowEndMs = Math.min(this.#windowEndMs, nowMs + timingFor(problem).windowMs);
     const due = lasting.filter(({ lastMs }) => lastMs === nowMs);
     if (nowMs < this.#windowEndMs || due.length + resolved.length === 0) return undefined;
     this.#windowEndMs = undefined;

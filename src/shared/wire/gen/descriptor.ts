@@ -2267,7 +2267,10 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['by_latency', 'byLatency', 3, 'uint64', 'repeated'],
     ['latency_sum_ms', 'latencySumMs', 4, 'double', 'optional'],
   ],
-  'skein.v1.GetResponseSamplesRequest': [['service_ids', 'serviceIds', 1, 'string', 'repeated']],
+  'skein.v1.GetResponseSamplesRequest': [
+    ['service_ids', 'serviceIds', 1, 'string', 'repeated'],
+    ['names', 'names', 2, 'string', 'repeated'],
+  ],
   'skein.v1.GetResponseSamplesResponse': [
     ['services', 'services', 1, 'skein.v1.ServiceSamples', 'repeated'],
   ],
@@ -2276,6 +2279,19 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['samples', 'samples', 2, 'skein.v1.ResponseSample', 'repeated'],
     ['abandoned', 'abandoned', 45, 'skein.v1.ResponseSample', 'repeated'],
     ['once_good_paths', 'onceGoodPaths', 46, 'uint32', 'repeated'],
+    ['requests', 'requests', 47, 'skein.v1.KnownRequest', 'repeated'],
+  ],
+  'skein.v1.KnownRequest': [
+    ['name', 'name', 1, 'string', 'optional'],
+    ['good_age_ms', 'goodAgeMs', 2, 'uint64', 'optional'],
+    ['clients', 'clients', 3, 'uint32', 'repeated'],
+    ['first_age_ms', 'firstAgeMs', 4, 'uint64', 'optional'],
+    ['last_age_ms', 'lastAgeMs', 5, 'uint64', 'optional'],
+    ['status', 'status', 6, 'uint32', 'optional'],
+    ['timed_out', 'timedOut', 7, 'bool', 'optional'],
+    ['in_row', 'inRow', 8, 'uint64', 'optional'],
+    ['repeats', 'repeats', 9, 'uint64', 'optional'],
+    ['familiar', 'familiar', 10, 'bool', 'optional'],
   ],
   'skein.v1.ResponseSample': [
     ['client', 'client', 1, 'uint32', 'optional'],

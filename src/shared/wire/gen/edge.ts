@@ -2505,20 +2505,26 @@ export const RequestCounts: Codec<RequestCounts> = {
 
 export type GetResponseSamplesRequest = {
   readonly serviceIds: readonly string[];
+  readonly names: readonly string[];
 };
 
-const KNOWN_GetResponseSamplesRequest: ReadonlySet<number> = new Set([1]);
+const KNOWN_GetResponseSamplesRequest: ReadonlySet<number> = new Set([1, 2]);
 export const GetResponseSamplesRequest: Codec<GetResponseSamplesRequest> = {
   name: 'skein.v1.GetResponseSamplesRequest',
   create(init: Init<GetResponseSamplesRequest> = {}): GetResponseSamplesRequest {
     return {
       serviceIds: [...(init.serviceIds ?? [])],
+      names: [...(init.names ?? [])],
     };
   },
   encode: (message) => encodeWith(GetResponseSamplesRequest.write, message),
   decode: (bytes) =>
     decodeWith('skein.v1.GetResponseSamplesRequest', GetResponseSamplesRequest.read, bytes),
   write(w: Writer, m: GetResponseSamplesRequest): void {
+    for (let i = m.names.length - 1; i >= 0; i -= 1) {
+      w.string(m.names[i]!);
+      w.varint(18);
+    }
     for (let i = m.serviceIds.length - 1; i >= 0; i -= 1) {
       w.string(m.serviceIds[i]!);
       w.varint(10);
@@ -2526,11 +2532,15 @@ export const GetResponseSamplesRequest: Codec<GetResponseSamplesRequest> = {
   },
   read(r: Reader, end: number): GetResponseSamplesRequest {
     const _serviceIds: string[] = [];
+    const _names: string[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
         case 10:
           _serviceIds.push(r.string());
+          break;
+        case 18:
+          _names.push(r.string());
           break;
         default:
           r.skip(tag, KNOWN_GetResponseSamplesRequest);
@@ -2538,6 +2548,7 @@ export const GetResponseSamplesRequest: Codec<GetResponseSamplesRequest> = {
     }
     return {
       serviceIds: _serviceIds,
+      names: _names,
     };
   },
 };
@@ -2591,9 +2602,10 @@ export type ServiceSamples = {
   readonly samples: readonly ResponseSample[];
   readonly abandoned: readonly ResponseSample[];
   readonly onceGoodPaths: readonly number[];
+  readonly requests: readonly KnownRequest[];
 };
 
-const KNOWN_ServiceSamples: ReadonlySet<number> = new Set([1, 2, 45, 46]);
+const KNOWN_ServiceSamples: ReadonlySet<number> = new Set([1, 2, 45, 46, 47]);
 export const ServiceSamples: Codec<ServiceSamples> = {
   name: 'skein.v1.ServiceSamples',
   create(init: Init<ServiceSamples> = {}): ServiceSamples {
@@ -2602,12 +2614,19 @@ export const ServiceSamples: Codec<ServiceSamples> = {
       samples: (init.samples ?? []).map((v) => ResponseSample.create(v)),
       abandoned: (init.abandoned ?? []).map((v) => ResponseSample.create(v)),
       onceGoodPaths: [...(init.onceGoodPaths ?? [])],
+      requests: (init.requests ?? []).map((v) => KnownRequest.create(v)),
     };
   },
   encode: (message) => encodeWith(ServiceSamples.write, message),
   decode: (bytes) => decodeWith('skein.v1.ServiceSamples', ServiceSamples.read, bytes),
   write(w: Writer, m: ServiceSamples): void {
     let mark = 0;
+    for (let i = m.requests.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      KnownRequest.write(w, m.requests[i]!);
+      w.close(mark);
+      w.varint(378);
+    }
     for (let i = m.onceGoodPaths.length - 1; i >= 0; i -= 1) {
       w.varint(m.onceGoodPaths[i]!);
       w.varint(368);
@@ -2635,6 +2654,7 @@ export const ServiceSamples: Codec<ServiceSamples> = {
     const _samples: ResponseSample[] = [];
     const _abandoned: ResponseSample[] = [];
     const _onceGoodPaths: number[] = [];
+    const _requests: KnownRequest[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -2657,6 +2677,10 @@ export const ServiceSamples: Codec<ServiceSamples> = {
           while (r.position < inner) _onceGoodPaths.push(r.uint32());
           r.leave(inner);
           break;
+        case 378:
+          _requests.push(KnownRequest.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_ServiceSamples);
       }
@@ -2666,6 +2690,150 @@ export const ServiceSamples: Codec<ServiceSamples> = {
       samples: _samples,
       abandoned: _abandoned,
       onceGoodPaths: _onceGoodPaths,
+      requests: _requests,
+    };
+  },
+};
+
+export type KnownRequest = {
+  readonly name: string;
+  readonly goodAgeMs: number;
+  readonly clients: readonly number[];
+  readonly firstAgeMs: number;
+  readonly lastAgeMs: number;
+  readonly status: number;
+  readonly timedOut: boolean;
+  readonly inRow: number;
+  readonly repeats: number;
+  readonly familiar: boolean;
+};
+
+const KNOWN_KnownRequest: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 10]);
+export const KnownRequest: Codec<KnownRequest> = {
+  name: 'skein.v1.KnownRequest',
+  create(init: Init<KnownRequest> = {}): KnownRequest {
+    return {
+      name: init.name ?? '',
+      goodAgeMs: init.goodAgeMs ?? 0,
+      clients: [...(init.clients ?? [])],
+      firstAgeMs: init.firstAgeMs ?? 0,
+      lastAgeMs: init.lastAgeMs ?? 0,
+      status: init.status ?? 0,
+      timedOut: init.timedOut ?? false,
+      inRow: init.inRow ?? 0,
+      repeats: init.repeats ?? 0,
+      familiar: init.familiar ?? false,
+    };
+  },
+  encode: (message) => encodeWith(KnownRequest.write, message),
+  decode: (bytes) => decodeWith('skein.v1.KnownRequest', KnownRequest.read, bytes),
+  write(w: Writer, m: KnownRequest): void {
+    if (m.familiar !== false) {
+      w.bool(m.familiar);
+      w.varint(80);
+    }
+    if (m.repeats !== 0) {
+      w.varint(m.repeats);
+      w.varint(72);
+    }
+    if (m.inRow !== 0) {
+      w.varint(m.inRow);
+      w.varint(64);
+    }
+    if (m.timedOut !== false) {
+      w.bool(m.timedOut);
+      w.varint(56);
+    }
+    if (m.status !== 0) {
+      w.varint(m.status);
+      w.varint(48);
+    }
+    if (m.lastAgeMs !== 0) {
+      w.varint(m.lastAgeMs);
+      w.varint(40);
+    }
+    if (m.firstAgeMs !== 0) {
+      w.varint(m.firstAgeMs);
+      w.varint(32);
+    }
+    for (let i = m.clients.length - 1; i >= 0; i -= 1) {
+      w.varint(m.clients[i]!);
+      w.varint(24);
+    }
+    if (m.goodAgeMs !== 0) {
+      w.varint(m.goodAgeMs);
+      w.varint(16);
+    }
+    if (m.name !== '') {
+      w.string(m.name);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): KnownRequest {
+    let inner = 0;
+    let _name: string = '';
+    let _goodAgeMs: number = 0;
+    const _clients: number[] = [];
+    let _firstAgeMs: number = 0;
+    let _lastAgeMs: number = 0;
+    let _status: number = 0;
+    let _timedOut: boolean = false;
+    let _inRow: number = 0;
+    let _repeats: number = 0;
+    let _familiar: boolean = false;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _name = r.string();
+          break;
+        case 16:
+          _goodAgeMs = r.varint();
+          break;
+        case 24:
+          _clients.push(r.uint32());
+          break;
+        case 26:
+          inner = r.nested(end);
+          while (r.position < inner) _clients.push(r.uint32());
+          r.leave(inner);
+          break;
+        case 32:
+          _firstAgeMs = r.varint();
+          break;
+        case 40:
+          _lastAgeMs = r.varint();
+          break;
+        case 48:
+          _status = r.uint32();
+          break;
+        case 56:
+          _timedOut = r.bool();
+          break;
+        case 64:
+          _inRow = r.varint();
+          break;
+        case 72:
+          _repeats = r.varint();
+          break;
+        case 80:
+          _familiar = r.bool();
+          break;
+        default:
+          r.skip(tag, KNOWN_KnownRequest);
+      }
+    }
+    return {
+      name: _name,
+      goodAgeMs: _goodAgeMs,
+      clients: _clients,
+      firstAgeMs: _firstAgeMs,
+      lastAgeMs: _lastAgeMs,
+      status: _status,
+      timedOut: _timedOut,
+      inRow: _inRow,
+      repeats: _repeats,
+      familiar: _familiar,
     };
   },
 };
