@@ -36,7 +36,11 @@ import { DOCKER_LABEL } from '../src/shared/stack/labels.ts';
 import { ListAlertsResponse } from '../src/shared/wire/gen/alerts.ts';
 import { ListBackupTargetsResponse } from '../src/shared/wire/gen/backups.ts';
 import { ListDnsHostsResponse, ListDnsProvidersResponse } from '../src/shared/wire/gen/dns.ts';
-import { type EdgeListener, ListEntryNodesResponse } from '../src/shared/wire/gen/edge.ts';
+import {
+  type EdgeListener,
+  ListEntryNodesResponse,
+  ServiceSamples,
+} from '../src/shared/wire/gen/edge.ts';
 import { GetMetricsRequest } from '../src/shared/wire/gen/metrics.ts';
 import { Node, Service, Task } from '../src/shared/wire/gen/objects.ts';
 import { NodeStatusState, TaskState } from '../src/shared/wire/gen/types.ts';
@@ -315,8 +319,14 @@ const ERRORS = Array.from({ length: 24 }, (_, at) => ({
   ageMs: at * 5000,
 }));
 
-const sampled = (samples: typeof ERRORS): Partial<ProblemsContext> => ({
-  responseSamples: async () => [{ serviceId: WEB.id, samples, abandoned: [], onceGoodPaths: [] }],
+/** Every second request for a page that used to work has failed for two minutes. */
+const HALF = { name: 'GET /', clients: [1], familiar: true, repeats: 60, firstAgeMs: 120_000 };
+
+const sampled = (
+  samples: typeof ERRORS,
+  requests: (typeof HALF)[] = [],
+): Partial<ProblemsContext> => ({
+  responseSamples: async () => [ServiceSamples.create({ serviceId: WEB.id, samples, requests })],
 });
 
 const TABLE: Readonly<Record<string, Row>> = {
@@ -464,7 +474,10 @@ const TABLE: Readonly<Record<string, Row>> = {
     release: 'true',
   },
   'one of two tasks answers 5xx': {
-    tracker: sampled(ERRORS.map((each, at) => ({ ...each, failed: at % 2 === 0 }))),
+    tracker: sampled(
+      ERRORS.map((each, at) => ({ ...each, failed: at % 2 === 0 })),
+      [HALF],
+    ),
     traffic: 'a b',
     names: 'a b',
     state: 'degraded',

@@ -4,34 +4,77 @@ import { test } from 'node:test';
 import { SAMPLES } from '../../shared/model/response-samples.ts';
 import { timestampOf } from '../../shared/model/time.ts';
 import { Code, RpcError } from '../../shared/rpc/errors.ts';
-import { ListEntryNodesResponse, ListRouteChecksResponse } from '../../shared/wire/gen/edge.ts';
-import { Service, Task } from '../../shared/wire/gen/objects.ts';
+import {
+  type GetResponseSamplesRequest,
+  ListEntryNodesResponse,
+  ListRouteChecksResponse,
+} from '../../shared/wire/gen/edge.ts';
+import { Node, Service, Task } from '../../shared/wire/gen/objects.ts';
+import {
+  BeginReleaseRequest,
+  LockStackRequest,
+  StoredRelease,
+} from '../../shared/wire/gen/releases.ts';
 import { SERVICES } from '../../shared/wire/gen/services.ts';
-import { TaskState, UpdateStatus } from '../../shared/wire/gen/types.ts';
-import { type Ended, ResponseSampler } from '../../workers/edge/response-sampler.ts';
-import { open } from '../store/testing/store-kit.ts';
+import { NodeRole, NodeStatusState, TaskState, UpdateStatus } from '../../shared/wire/gen/types.ts';
+import type { Visit } from '../../workers/edge/known-requests.ts';
+import { ResponseSampler } from '../../workers/edge/response-sampler.ts';
+import { realEnv } from '../env.ts';
+import { findBroken } from '../https/route-checks.ts';
+import { responseSamples } from '../https/response-samples.ts';
+import type { NodeLinks } from '../link/node-links.ts';
+import { lock } from '../releases/locks.ts';
+import { begin } from '../releases/service.ts';
+import { RELEASE, releaseKey, releasesOf } from '../releases/stored.ts';
+import { openMemoryStore } from '../store/testing/memory-log.ts';
 import { effectOf } from './conditions/effects.ts';
 import { RouteErrors } from './route-errors.ts';
 import { putSentProblem } from './testing/sent.ts';
 
 /** In place of a status: no response comes, and the client leaves after ten seconds. */
 const HANGS = 0;
-const abandoned = (target: string, nowMs: number): Ended => ({
-  trace: { serviceId: 'web', status: 0, startMs: nowMs - 10_000 },
-  target,
-  headers: {},
-  hasBody: false,
-  upgradeTo: undefined,
-});
 
-type Request = readonly [client: number, path: string, status: number, isOwn?: boolean];
+/** `target` may begin with a method. */
+type Request = readonly [client: number, target: string, status: number, isOwn?: boolean];
+
+function visitOf([, text, status, isOwn = false]: Request, nowMs: number): Visit {
+  const [target = '', method = 'GET'] = text.split(' ').toReversed();
+  const trace = {
+    serviceId: 'web',
+    status,
+    isOwn,
+    startMs: nowMs - (status === HANGS ? 10_000 : 0),
+  };
+  return { trace, method, target, headers: {}, hasBody: method === 'POST', upgradeTo: undefined };
+}
+
 /** The requests of one of the steps of 10 seconds. */
 type Traffic = (step: number) => readonly Request[];
 
+const linksTo = (samplers: readonly ResponseSampler[], nowMs: () => number) =>
+  // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- only this call is made
+  ({
+    askAll: async (ids: string[], _service: string, ask: (node: unknown) => unknown) => {
+      const answers = ids.map((id) => {
+        const GetResponseSamples = (request: GetResponseSamplesRequest) => ({
+          services: samplers[id === 'a' ? 0 : 1]?.read(request, nowMs()),
+        });
+        return [id, ask({ GetResponseSamples })] as const;
+      });
+      return { answers: new Map(answers) };
+    },
+  }) as unknown as NodeLinks;
+
 async function setUp() {
-  const { store } = open();
+  let nowMs = 1e9;
+  const env = { ...realEnv, nowMs: () => nowMs };
+  const { store } = openMemoryStore(env);
   await store.update((tx) => {
-    const labels = { 'com.skein.route.0': 'shop.test:80' };
+    const labels = { 'com.skein.route.0': 'shop.test:80', 'com.docker.stack.namespace': 'shop' };
+    for (const id of ['a', 'b'])
+      tx.nodes.create(
+        Node.create({ id, role: NodeRole.MANAGER, status: { state: NodeStatusState.READY } }),
+      );
     tx.services.create(
       Service.create({
         id: 'web',
@@ -45,9 +88,11 @@ async function setUp() {
     const task = { id: 't', serviceId: 'web', nodeId: 'a', desiredState: state, status: { state } };
     tx.tasks.create(Task.create(task));
   });
-  const samplers = [new ResponseSampler(), new ResponseSampler()] as const;
+  const samplers = [new ResponseSampler(), new ResponseSampler()];
+  const links = linksTo(samplers, env.nowMs);
+  const responsesOf = (serviceIds: readonly string[]) =>
+    responseSamples(links, ['a', 'b'], { serviceIds, names: [] });
   const site = { checkStatus: 200, isUnreachable: false, isUnchecked: false };
-  let nowMs = 1e9;
   const response = (path: string): Uint8Array => {
     if (path === SERVICES.Edge.ListRouteChecks.path) {
       if (site.checkStatus === HANGS) throw new RpcError(Code.DEADLINE_EXCEEDED, 'no response');
@@ -65,20 +110,27 @@ async function setUp() {
       store,
       nowMs: () => nowMs,
       call: ({ path, write }) => write(Buffer.from(response(path))),
-      responseSamples: async (_nodeIds, ids) => samplers.flatMap((each) => each.read(ids, nowMs)),
+      responseSamples: (nodeIds, wanted) => responseSamples(links, nodeIds, wanted),
     });
   const source = newSource();
+  /** Spreads the requests over this time. */
+  const send = (requests: readonly Request[], ms: number): void => {
+    for (const [at, request] of requests.entries()) {
+      const [client] = request;
+      const atMs = nowMs + (ms * (at + 0.5)) / requests.length;
+      samplers[client % 2]?.add(
+        visitOf(request, atMs),
+        `10.0.${client >> 8}.${client & 255}`,
+        atMs,
+      );
+    }
+    nowMs += ms;
+  };
   /** Returns one character for each step: `x` if the problem is listed after it. */
   const run = async (minutes: number, traffic: Traffic): Promise<string> => {
     let listed = '';
     for (let step = 0; step < minutes * 6; step++) {
-      for (const [client, path, status, isOwn = false] of traffic(step)) {
-        const sampler = samplers[client % 2 === 0 ? 0 : 1];
-        const address = `10.0.${client >> 8}.${client & 255}`;
-        if (status === HANGS) sampler.end(abandoned(path, nowMs), address, nowMs);
-        else sampler.add({ serviceId: 'web', status, isOwn }, address, path, nowMs);
-      }
-      nowMs += 10_000;
+      send(traffic(step), 10_000);
       listed += (await source.read()).found.length > 0 ? 'x' : '-';
     }
     return listed;
@@ -95,7 +147,34 @@ async function setUp() {
     site,
     source,
     run,
-    samples: () => samplers[0].read(['web'], nowMs)[0]?.samples ?? [],
+    send,
+    samplers,
+    problem: async () => (await source.read()).found[0] ?? assert.fail('no problem is listed'),
+    broken: () => findBroken({ store, links, entryIds: ['a', 'b'] }, 'web'),
+    samples: () => samplers[0]?.read({ serviceIds: ['web'], names: [] }, nowMs)[0]?.samples ?? [],
+    addRelease: (number: number) => {
+      const release = {
+        stack: 'shop',
+        number,
+        time: timestampOf(nowMs),
+        outcome: 'succeeded',
+        restorable: true,
+      };
+      return store.update((tx) =>
+        RELEASE.put(tx, env.newId, StoredRelease.create({ release }), releaseKey(release)),
+      );
+    },
+    /** Returns the outcomes of the earlier releases, the newest first. */
+    beginRelease: async () => {
+      const context = { store, env, responsesOf, hasImage: () => false };
+      const request = { stack: 'shop', lockId: 'lock', action: 'deploy', changed: ['web'] };
+      await lock(context, LockStackRequest.create(request));
+      await begin(context, BeginReleaseRequest.create(request));
+      return store
+        .view((view) => releasesOf(view, 'shop'))
+        .slice(1)
+        .map(({ release }) => release.outcome);
+    },
   };
 }
 
@@ -122,7 +201,7 @@ test('[PRB50] [EDG66] no single visitor, path or short outage is a problem', asy
       [step + 2, '/broken', 500],
     ],
     'a maintenance page': (step) => times(50, (at) => [step + at, `/${at}`, 503, true]),
-    'errors for 40 seconds': (step) => crowd(step >= 8 && step < 12 ? 500 : 200)(step),
+    'errors for under 10 seconds': (step) => crowd(step === 8 ? 500 : 200)(step),
   };
   for (const [name, traffic] of Object.entries(cases)) {
     const { run, samples } = await setUp();
@@ -141,7 +220,7 @@ test('[PRB50] [PRB51] lasting errors are listed, stay without requests, and end 
     const { site, run } = await setUp();
     await run(2, traffic(200));
     site.checkStatus = checkStatus;
-    assert.match(await run(4, traffic(500)), /^-{5,12}x+$/, name);
+    assert.match(await run(4, traffic(500)), /^-{1,6}x+$/, name);
     assert.match(await run(10, silence), /^x+$/, name);
     assert.match(await run(2, traffic(500)), /^x+$/, name);
     site.checkStatus = 200;
@@ -157,7 +236,7 @@ test('[PRB51] a crawler on a broken URL does not keep the problem', async () => 
   assert.match(await run(8, () => [[1, '/broken', 500]]), /^x{0,9}-+$/);
 });
 
-test('[PRB50] the problem makes routes fail, and does not begin during an outage', async () => {
+test('[PRB90] the problem makes routes fail, and does not begin during an outage', async () => {
   const { site, source, run } = await setUp();
   Object.assign(site, { checkStatus: 500, isUnreachable: true });
   assert.match(await run(2, crowd(502)), /^-+$/);
@@ -166,7 +245,7 @@ test('[PRB50] the problem makes routes fail, and does not begin during an outage
   const [found] = (await source.read()).found;
   assert.match(
     found?.reason ?? '',
-    /^100% of a sample .* for 7 paths and \d+ clients; Skein's own request for shop.test got 500$/,
+    /^most requests get a 5xx .*; Skein's own request for shop.test got 500$/,
   );
   assert.equal(effectOf({ ...(found ?? assert.fail()), isProblem: true }), 'fails-routes');
   assert.equal(found?.routes, undefined);
@@ -177,34 +256,35 @@ const oneClient =
   () =>
     Object.entries(statuses).map(([path, status]) => [1, path, status]);
 
-test("[PRB50] abandoned requests are a problem only if Skein's own request hangs too", async () => {
+test("[PRB90] abandoned requests that never worked are a problem only if Skein's own request hangs too", async () => {
   const { site, source, run } = await setUp();
   assert.match(await run(6, crowd(HANGS)), /^-+$/, 'long polls');
   await run(6, silence);
   site.checkStatus = HANGS;
   assert.match(await run(3, oneClient({ '/': HANGS, '/a': 200 })), /^-+$/, 'one slow page');
   await run(6, silence);
-  assert.match(await run(3, () => times(8, (at) => [at, '/', HANGS])), /^-{5,9}x+$/);
+  assert.match(await run(3, () => times(8, (at) => [at, '/', HANGS])), /^-{2,4}x+$/);
   const [found] = (await source.read()).found;
-  assert.match(found?.reason ?? '', /^100% .* or no response, .* got no response in 5 seconds$/);
+  assert.match(found?.reason ?? '', /^most .* or no response; .* got no response in 5 seconds$/);
   assert.equal(found?.routes, undefined);
   site.checkStatus = 200;
   assert.match(await run(3, crowd(200)), /^x{0,6}-+$/);
 });
 
-const abandonedCount = (request: Ended): number => {
+const abandonedCount = (request: Visit): number => {
   const sampler = new ResponseSampler();
-  sampler.end(request, '10.0.0.1', 0);
+  sampler.add(request, '10.0.0.1', 0);
+  const parts = sampler.read({ serviceIds: [], names: [] }, 0);
   assert.deepEqual(
-    sampler.read([], 0).flatMap(({ samples }) => samples),
+    parts.flatMap(({ samples }) => samples),
     [],
   );
-  return sampler.read([], 0).flatMap((each) => each.abandoned).length;
+  return parts.flatMap((each) => each.abandoned).length;
 };
 
 test('[EDG66] uploads, streams and impatient clients are not sampled as abandoned', () => {
-  const hung = abandoned('/', 0);
-  const others: Partial<Ended>[] = [
+  const hung = visitOf([1, '/', HANGS], 0);
+  const others: Partial<Visit>[] = [
     { hasBody: true },
     { upgradeTo: 'websocket' },
     { headers: { accept: 'text/event-stream' } },
@@ -223,7 +303,7 @@ test('[PRB50] from one address, paths that worked and now fail are a problem', a
   site.checkStatus = 404;
   assert.match(await run(6, api(500)), /^-+$/, 'they have never worked');
   await run(6, api(200));
-  assert.match(await run(12, api(500)), /^-{5,12}x+$/);
+  assert.match(await run(12, api(500)), /^--x+$/);
   assert.equal((await newSource().read()).found.length, 1);
   assert.match(await run(6, api(200)), /^x{0,9}-+$/);
 });
@@ -277,4 +357,134 @@ test('[PRB51] an update that repairs the site ends the problem at the next reque
   assert.ok(source.pollMs < pollMs);
   assert.deepEqual((await source.read()).found, []);
   assert.equal(source.pollMs, pollMs);
+});
+
+const word = (at: number): string =>
+  String(at).replaceAll(/\d/g, (digit) => 'abcdefghij'.charAt(Number(digit)));
+const orders =
+  (status: number): Traffic =>
+  () =>
+    times(10, () => [1, '/api/orders', status]);
+
+test('[PRB50] [EDG90] requests that stop working are named, whatever else still works', async () => {
+  let id = 0;
+  const cases: Record<string, (status: number) => Traffic> = {
+    'GET /api/orders (502)': (status) => (step) => [
+      ...times(600, (at) => [1, `/static/${word(at)}.js`, 200]),
+      ...orders(status)(step),
+    ],
+    'POST /cart (502)': (status) =>
+      oneClient({ '/cart': 200, 'OPTIONS /cart': 204, 'POST /cart': status }),
+    'GET /v1/orders/* (502)': (status) => () => [[1, `/v1/orders/${id++}?key=k${id}`, status]],
+    'POST /sign-up (502)': (status) => () => times(3, () => [id++, 'POST /sign-up', status]),
+    'GET /me (502)': (status) => () => [status, 401, 302, 404].map((each) => [1, '/me', each]),
+    'GET /hook/*/*/* (502)': (status) =>
+      oneClient({ '/hook/xKqPzRtw/a81f3c/\u001B[2J<b>': status }),
+    'GET /slow (no response)': (status) => oneClient({ '/slow': status === 200 ? 200 : HANGS }),
+    'GET /half (502)': (status) => () => times(10, (at) => [1, '/half', at % 2 ? 200 : status]),
+    [`GET /report (504); if the requests need longer, raise the route's "timeout"`]:
+      (status) => () => [status === 200 ? [1, '/report', 200] : [1, '/report', 504, true]],
+  };
+  for (const [named, traffic] of Object.entries(cases)) {
+    const { run, problem } = await setUp();
+    await run(1, traffic(200));
+    assert.match(await run(2, traffic(502)), /^-{1,3}x+$/, named);
+    const { reason, routes } = await problem();
+    assert.deepEqual([reason, routes], [`requests that worked before keep failing: ${named}`, []]);
+    assert.match(await run(1, traffic(200)), /^x?-+$/, named);
+  }
+});
+
+test('[PRB50] a deploy sees a suspicion at once, and its confirmation ten seconds later', async () => {
+  const { send, broken } = await setUp();
+  const after = async (seconds: number, status: number) => {
+    send(
+      times(seconds, (at) => [at, '/api', status]),
+      seconds * 1000,
+    );
+    return (await broken()).map(({ method, path, confirmed }) => `${method} ${path} ${confirmed}`);
+  };
+  assert.deepEqual(await after(4, 200), []);
+  assert.deepEqual(await after(1, 500), ['GET /api false']);
+  assert.deepEqual(await after(9, 500), ['GET /api false']);
+  assert.deepEqual(await after(1, 500), ['GET /api true']);
+  assert.deepEqual(await after(12, 200), []);
+});
+
+test('[PRB50] a scanner raises nothing on paths that work for others, nor do rare errors', async () => {
+  const usual = oneClient({ '/find?q=a': 200, 'POST /cart': 200, '/orders/1': 200 });
+  const cases: Record<string, Traffic> = {
+    "bad queries from the visitors' address": () => times(9, (at) => [1, `/find?q=${at}'`, 500]),
+    'bad IDs on a quiet site': () => times(9, (at) => [3, `/orders/${at}'`, 500]),
+    'bad bodies after a good one': (step) =>
+      times(9, (at) => [3, 'POST /cart', step + at === 0 ? 200 : 500]),
+    'bad bodies while another node has successes': () =>
+      times(9, (at) => (at === 4 ? [2, 'POST /cart', 200] : [1, 'POST /cart', 500])),
+    'one error in ten': () => times(50, (at) => [1, '/orders/1', at % 10 ? 200 : 500]),
+  };
+  for (const [name, traffic] of Object.entries(cases)) {
+    const { run } = await setUp();
+    await run(1, usual);
+    assert.match(await run(3, traffic), /^-+$/, name);
+  }
+});
+
+test('[EDG90] a flood of working paths is bounded, and hides neither old nor new ones', async () => {
+  const { send, run, problem, samplers } = await setUp();
+  await run(1, orders(200));
+  const flood = times(6000, (at) => [3, `/${word(at >> 1)}`, 200]);
+  send([...flood, [1, '/new', 200]], 1000);
+  const names = flood.map(([, path]) => `GET ${path}`);
+  assert.equal(samplers[1]?.read({ serviceIds: ['web'], names }, 2e9)[0]?.requests.length, 1248);
+  await run(1, oneClient({ '/api/orders': 500, '/new': 500 }));
+  assert.match((await problem()).reason, /orders \(500\), GET \/new/);
+});
+
+test('[PRB90] a site that has never worked is a problem for many visitors, although its home page works', async () => {
+  const { run } = await setUp();
+  assert.match(await run(2, crowd(500)), /^-{1,3}x+$/);
+});
+
+test('[PRB51] the problem outlasts silence and a restart, until a success, an update or the next day', async () => {
+  const ends: ((lab: Awaited<ReturnType<typeof setUp>>) => unknown)[] = [
+    ({ send }) => send([[2, '/api/orders', 200]], 1000),
+    ({ completeUpdate }) => completeUpdate(),
+    ({ send }) => send([], 86_400_000),
+  ];
+  for (const end of ends) {
+    for (const restarts of [false, true]) {
+      const lab = await setUp();
+      await lab.run(1, orders(200));
+      await lab.run(1, orders(500));
+      if (restarts) lab.samplers[1] = new ResponseSampler();
+      assert.match(await lab.run(40, monitor), /^x+$/);
+      await end(lab);
+      assert.match(await lab.run(1, monitor), /^-+$/);
+    }
+  }
+});
+
+test('[RLS90] a release is blamed only for failures that began with it and have not ended', async () => {
+  for (const story of ['broken', 'recovered', 'broken later']) {
+    const { run, problem, addRelease, beginRelease } = await setUp();
+    await addRelease(1);
+    await run(1, api(200));
+    await addRelease(2);
+    await run(5, story === 'broken later' ? api(200) : silence);
+    await run(1, api(500));
+    const { reason, command } = await problem();
+    assert.deepEqual(
+      [reason.includes('before release 2'), command],
+      story === 'broken later'
+        ? [false, 'skein logs --requests --status 5xx web']
+        : [true, 'skein stack rollback shop 1'],
+    );
+    // The other paths are not requested again.
+    if (story === 'recovered') await run(1, oneClient({ '/a': 200 }));
+    assert.deepEqual(
+      await beginRelease(),
+      [story === 'broken' ? 'failed' : 'succeeded', 'succeeded'],
+      story,
+    );
+  }
 });
