@@ -200,6 +200,12 @@ const setState = (nodeId: string, state: NodeStatusState) =>
     tx.nodes.update({ ...node, status: { ...node.status, state } });
   });
 
+const renamePlan = async (definition: string): Promise<string> => {
+  const input = `services: { cache: { image: redis, volumes: ["data:/data"] } }\nvolumes: { data: ${definition} }`;
+  const argv = ['--dry-run', '--prune', '--resolve-image', 'never', '-c', '-', 's'];
+  return (await run('stack:deploy', argv, new FakeTerminal({ input }))).stderr;
+};
+
 describe('kept anonymous volumes', () => {
   useCluster();
   const [first, interim] = ['a'.repeat(64), 'b'.repeat(64)];
@@ -218,14 +224,9 @@ describe('kept anonymous volumes', () => {
 
   test('[ANON12] a rename warns, unless the new service mounts the volume by name', async () => {
     await wroteOn('node2', first);
-    const planned = async (definition: string): Promise<string> => {
-      const input = `services: { cache: { image: redis, volumes: ["data:/data"] } }\nvolumes: { data: ${definition} }`;
-      const argv = ['--dry-run', '--prune', '--resolve-image', 'never', '-c', '-', 's'];
-      return (await run('stack:deploy', argv, new FakeTerminal({ input }))).stderr;
-    };
-    assert.match(await planned('{}'), /only a service of the same name/);
+    assert.match(await renamePlan('{}'), /only a service of the same name/);
     assert.doesNotMatch(
-      await planned(`{ external: true, name: ${first} }`),
+      await renamePlan(`{ external: true, name: ${first} }`),
       /only a service of the same name/,
     );
   });
