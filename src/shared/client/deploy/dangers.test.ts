@@ -153,7 +153,7 @@ test('[CHG8] a value that an unset variable empties is a danger, and is not show
       assert.match(said, expected);
       assert.doesNotMatch(said, /hunter2/);
       // An empty value is a choice.
-      const empty = { '.env': 'PASSWORD=\n', 'local.env': '' };
+      const empty = { '.env': 'PASSWORD=\n', 'local.env': 'TOKEN=\n' };
       assert.equal(await dangersOf(cluster, project(web, empty, more)), '');
     }
     await deployStack(cluster, optional('production', 80));
