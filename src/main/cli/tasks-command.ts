@@ -5,6 +5,7 @@ import { ProjectCommand } from './project-command.ts';
 import type { Control } from '../../shared/client/cluster.ts';
 import { taskColumns, taskJson } from './present/tasks.ts';
 import { listTaskIds, listTasks, type TaskRow } from '../../shared/client/lists.ts';
+import { withoutHistory } from '../../shared/client/task-order.ts';
 import type { FilterWords } from './filters.ts';
 import { taskHints } from './present/diagnoses.ts';
 import { taskQueryOf } from './task-filters.ts';
@@ -14,6 +15,8 @@ type Selection = {
   readonly serviceIds?: readonly string[];
   /** Also tasks that are no longer meant to run. */
   readonly all: boolean;
+  /** Leaves most ended tasks out of the table in a terminal. */
+  readonly isBrief?: boolean;
 };
 
 export abstract class TasksCommand extends ProjectCommand {
@@ -23,7 +26,7 @@ export abstract class TasksCommand extends ProjectCommand {
   protected async showTasks(
     control: Control,
     flags: ListFlags,
-    { filters, ...selection }: Selection,
+    { filters, isBrief = false, ...selection }: Selection,
   ): Promise<readonly TaskRow[]> {
     const query = { ...(await taskQueryOf(control, filters)), ...selection };
     if (flags.quiet) {
@@ -31,13 +34,20 @@ export abstract class TasksCommand extends ProjectCommand {
       this.terminal.out(ids.map((id) => `${id}\n`).join(''));
       return [];
     }
-    const rows = await listTasks(control, query);
+    const all = await listTasks(control, query);
+    const isPlain = !flags['no-trunc'] && flags.format === 'table';
+    const rows =
+      isBrief && isPlain && this.terminal.columns !== undefined ? withoutHistory(all) : all;
     this.list(flags, {
       rows,
       id: ({ task }) => task.id,
       columns: taskColumns(realEnv.nowMs(), rows),
       json: taskJson,
     });
+    if (rows.length < all.length)
+      this.terminal.err(
+        `Showing ${rows.length} of ${all.length} tasks; --no-trunc lists the earlier ones too\n`,
+      );
     this.terminal.err(taskHints(rows));
     return rows;
   }

@@ -48,3 +48,22 @@ export function inOrder<Row extends { readonly task: TaskPosition }>(
       b.meta.version.index - a.meta.version.index,
   );
 }
+
+/** Of rows in order: the tasks that have not ended, and each slot's latest task and latest failure. */
+export function withoutHistory<Row extends { readonly task: TaskPosition }>(
+  rows: readonly Row[],
+): readonly Row[] {
+  const slots = Map.groupBy(
+    rows,
+    ({ task }) => `${task.serviceAnnotations.name} ${task.slot} ${slotNode(task)}`,
+  );
+  return [...slots.values()].flatMap((slot) => {
+    const failure = slot.find(
+      ({ task: { status } }) =>
+        status.state === TaskState.FAILED || status.state === TaskState.REJECTED,
+    );
+    return slot.filter(
+      (row, at) => at === 0 || row === failure || row.task.status.state <= TaskState.RUNNING,
+    );
+  });
+}

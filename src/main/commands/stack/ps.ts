@@ -12,7 +12,9 @@ import { updateNote } from '../../cli/present/diagnoses.ts';
 
 export class StackPsCommand extends TasksCommand {
   static override summary = 'List the tasks of a stack';
-  static override description = `Filters: ${TASK_FILTERS.join(', ')}.`;
+  static override description =
+    'In a terminal, the table has the current tasks and the latest failure of each replica. With --no-trunc, ' +
+    `--filter or --format, or in a pipe, earlier tasks are listed too. Filters: ${TASK_FILTERS.join(', ')}.`;
   static override examples = ['<%= config.bin %> <%= command.id %> shop'];
   static override args = { stack: stackArgument };
   static override flags = { ...listFlags, ...projectFlags };
@@ -25,7 +27,12 @@ export class StackPsCommand extends TasksCommand {
     await withCluster(socket, async ({ control }) => {
       const services = await stackServices(control, stack);
       const serviceIds = services.map(({ id }) => id);
-      await this.showTasks(control, flags, { filters, serviceIds, all: true });
+      await this.showTasks(control, flags, {
+        filters,
+        serviceIds,
+        all: true,
+        isBrief: flags.filter.length === 0,
+      });
       const migrations = await pausedMigrations(control, services);
       for (const service of services)
         this.terminal.err(updateNote(service, migrations.has(service.id)));

@@ -2,7 +2,12 @@
 import { RemovalCommand } from '../../cli/removal-command.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { removeStack } from '../../../shared/client/deploy/remove.ts';
-import { warnOn } from '../../cli/present/plan.ts';
+import { resuming } from '../../../shared/client/deploy/resume.ts';
+import { mountsOf } from '../../../shared/model/docker-socket.ts';
+import { ofStack } from '../../../shared/stack/labels.ts';
+import { MountType } from '../../../shared/wire/gen/types.ts';
+import { singleLine } from '../../cli/terminal-text.ts';
+import { namesText, warnOn } from '../../cli/present/plan.ts';
 import { lockOptions } from '../../cli/stack-release.ts';
 
 export class StackRmCommand extends RemovalCommand {
@@ -14,9 +19,17 @@ export class StackRmCommand extends RemovalCommand {
   protected override readonly kind = 'stack';
 
   protected override async remove(cluster: Cluster, reference: string): Promise<void> {
+    const { services } = await resuming(cluster, () => cluster.control.ListServices({}), {});
+    const volumes = ofStack(reference, services)
+      .flatMap(({ spec }) => mountsOf(spec.task))
+      .filter(({ type, source }) => type === MountType.VOLUME && source !== '');
     await removeStack(cluster, reference, {
       ...lockOptions(this.terminal),
       onWarnings: warnOn(this.terminal),
     });
+    const kept = [...new Set(volumes.map(({ source }) => source))].toSorted();
+    if (kept.length === 0) return;
+    const note = `Note: these volumes stay, with their data: ${namesText(kept)}. List them with "skein volume ls", and delete one with "skein volume rm"`;
+    this.terminal.err(`${singleLine(note)}\n`);
   }
 }
