@@ -64,6 +64,7 @@ export async function preparedStack(
   const desired = {
     ...written,
     services,
+    building: flags['no-build'] ? [] : (files.builds ?? []).map(({ service }) => service),
     aheadOfCheckout: await servicesAhead(cluster, files.builds ?? []),
   };
   return { desired, warnings, describe };

@@ -16,6 +16,7 @@ import { integerOf, SyntaxProblem } from '../spec/syntax/problem.ts';
 import { bytesOf, nanoCpusOf } from '../spec/syntax/quantities.ts';
 import { nearest } from '../spec/syntax/words.ts';
 import type { UnsetValue } from './unset.ts';
+import type { ServiceVariables } from './variable-uses.ts';
 import type { MountOptions } from './compose/mount-options.ts';
 import type { Build } from './build.ts';
 import { nameFrom } from './cluster-name.ts';
@@ -110,6 +111,7 @@ export type DesiredCluster = {
   readonly shortBindSources?: readonly string[];
   readonly mountOptions?: readonly MountOptions[];
   readonly unsetValues?: readonly UnsetValue[];
+  readonly serviceVariables?: readonly ServiceVariables[];
   /** By the service's name. */
   readonly composeOnly?: Readonly<Record<string, ComposeOnly>>;
   /** `x-skein.context` of a Compose file. */

@@ -12,6 +12,7 @@ import { Budget, FILE_BYTES_MAX, FILE_TOO_LARGE } from './source/limits.ts';
 import { isNames } from './source/shapes.ts';
 import type { SourcePosition, Problem } from './source/tree.ts';
 import { UnsetPlaces } from './unset.ts';
+import { VariableUses } from './variable-uses.ts';
 
 /** What reading a file needs of the machine. */
 export type FileContext = {
@@ -54,6 +55,7 @@ export class Outside {
   #dotEnvProblems: readonly Problem[] = [];
   readonly budget = new Budget();
   readonly unset = new UnsetPlaces();
+  readonly uses = new VariableUses();
   readonly relativeBinds = new Map<string, string>();
   /** The same for sources that start with `$PWD`. */
   readonly pwdBinds = new Map<string, string>();
@@ -86,10 +88,13 @@ export class Outside {
       hasShortForm: this.#notes !== undefined,
       missing: (name) => this.#unset(name, place),
       onOmitted: (name) => this.unset.add(place, name),
+      onUse: (name, fallback) =>
+        this.uses.add(place, { name, ...(fallback !== undefined && { fallback }) }),
       valueOf: (name) => {
         const value = lookup(name);
         if (name === 'PWD') this.#usedPwd = this.#ofProcess(name);
         for (const other of this.unset.behind(name, value)) this.unset.add(place, other);
+        for (const use of this.uses.behind(name, value)) this.uses.add(place, use);
         this.budget.spend(place, { text: value?.length ?? 0 });
         return value;
       },
@@ -107,7 +112,7 @@ export class Outside {
     if (!this.#reportedUnset.has(name)) {
       const text =
         `the variable ${name} is not set and is replaced by an empty string; set ` +
-        `it in the environment or in .env, or use \${${name}:-default}`;
+        `it in the environment or in .env, and write \${${name}:?} if it is required`;
       this.#notes.push({ ...place, text });
       this.#reportedUnset.add(name);
     }
@@ -208,7 +213,10 @@ export class Outside {
     if (isRaw) return rawVariablesOf(text, this.variablesAt(place, inherited).valueOf);
     const variablesAt = (at: SourcePosition, own: Lookup): Variables =>
       this.variablesAt(at, (key) => first(key) ?? own(key) ?? last(key));
-    const onValue = this.unset.define;
+    const onValue = (key: string, value: string, at: SourcePosition): void => {
+      this.unset.define(key, value, at);
+      this.uses.define(key, value, at);
+    };
     return variablesOf(text, variablesAt, { file, problems: this.#problems, onValue });
   }
 

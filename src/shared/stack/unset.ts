@@ -13,7 +13,8 @@ export type UnsetValue = {
   readonly missing: readonly string[];
 };
 
-const keyOf = ({ file, line, column }: SourcePosition): string => `${line}:${column}:${file}`;
+export const placeKey = ({ file, line, column }: SourcePosition): string =>
+  `${line}:${column}:${file}`;
 
 /** A message names only the first few. */
 const PER_PLACE_MAX = 10;
@@ -24,12 +25,12 @@ export class UnsetPlaces {
   readonly #derived = new Map<string, { value: string; missing: readonly string[] }>();
 
   add(place: SourcePosition, name: string): void {
-    const names = this.#byPlace.getOrInsertComputed(keyOf(place), () => new Set());
+    const names = this.#byPlace.getOrInsertComputed(placeKey(place), () => new Set());
     if (names.size < PER_PLACE_MAX) names.add(name);
   }
 
   at(place: SourcePosition): readonly string[] {
-    return this.#byPlace.size === 0 ? [] : [...(this.#byPlace.get(keyOf(place)) ?? [])];
+    return this.#byPlace.size === 0 ? [] : [...(this.#byPlace.get(placeKey(place)) ?? [])];
   }
 
   /** Call this for each line of an env file that sets a variable. */

@@ -4,9 +4,13 @@ import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { containerOf, withContainer } from '../../../shared/spec/edit.ts';
-import { Node, Service } from '../../../shared/wire/gen/objects.ts';
-import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
-import { type ControlSocketOptions, openControlSocket } from '../../cli/testing/control-socket.ts';
+import { Node, Service, Task } from '../../../shared/wire/gen/objects.ts';
+import { NodeStatusState, TaskState } from '../../../shared/wire/gen/types.ts';
+import {
+  type ControlSocketOptions,
+  FakeTerminal,
+  openControlSocket,
+} from '../../cli/testing/control-socket.ts';
 import { openProject } from '../testing/stack-project.ts';
 
 const FILE = 'name: blog\nservices: { db: { image: "db:${TAG:-0}", environment: [A, B] } }';
@@ -57,6 +61,58 @@ test('deploy and rollback work without the word stack', async (t) => {
   }
   await run('rollback');
   assert.equal(running('blog_db'), 'db:1');
+});
+
+test('stack rm names the volumes that stay', async (t) => {
+  const { run, deploy } = await enter(t);
+  await deploy(
+    '{ services: { db: { image: db, volumes: ["d:/d"] } }, volumes: { d: {} } }',
+    '-d',
+    'blog',
+  );
+  const { stdout, stderr } = await run('stack:rm', ['blog']);
+  assert.equal(stdout, 'blog\n');
+  assert.match(stderr, /volumes stay, with their data: blog_d\. .*skein volume rm/);
+  await deploy(FILE, '-d');
+  assert.equal((await run('stack:rm', ['blog'])).stderr, '');
+});
+
+test('stack ps leaves out earlier tasks only in a terminal, and keeps a failure', async (t) => {
+  const { run, store } = await enter(t);
+  await run('deploy', DEPLOY);
+  const { RUNNING, SHUTDOWN, FAILED } = TaskState;
+  await store.update((tx) => {
+    const serviceId = tx.services.byName('blog_db')?.id;
+    for (const [at, state] of [SHUTDOWN, FAILED, SHUTDOWN, RUNNING].entries()) {
+      const desiredState = state === RUNNING ? RUNNING : SHUTDOWN;
+      tx.tasks.create(
+        Task.create({ id: `task${at}`, serviceId, slot: 1, desiredState, status: { state } }),
+      );
+    }
+  });
+  const shown = (...words: string[]) => run('stack:ps', words, new FakeTerminal({ columns: 200 }));
+  const brief = await shown();
+  assert.deepEqual(brief.stdout.match(/^task\d/gm), ['task3', 'task1']);
+  assert.match(brief.stderr, /2 of 4 tasks; --no-trunc/);
+  for (const { stdout } of [
+    await run('stack:ps'),
+    await shown('--no-trunc'),
+    await shown('--format=json'),
+  ])
+    assert.equal(new Set(stdout.match(/task\d/g)).size, 4);
+});
+
+test('[CHG17] the variables of a release return with its rollback', async (t) => {
+  const { run, write } = await enter(t);
+  const strictly = () => run('deploy', [...DEPLOY, '--refuse-dangerous']);
+  await write('.env', 'TAG=7');
+  await strictly();
+  await write('.env', '');
+  await assert.rejects(strictly(), /dangerous/);
+  await run('deploy', DEPLOY);
+  await strictly();
+  await run('rollback', ['--detach', '1']);
+  await assert.rejects(strictly(), /dangerous/);
 });
 
 const inGit = (...words: readonly string[]) =>

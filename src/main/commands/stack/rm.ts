@@ -3,9 +3,8 @@ import { RemovalCommand } from '../../cli/removal-command.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { removeStack } from '../../../shared/client/deploy/remove.ts';
 import { resuming } from '../../../shared/client/deploy/resume.ts';
-import { mountsOf } from '../../../shared/model/docker-socket.ts';
+import { specDataUses } from '../../../shared/model/data.ts';
 import { ofStack } from '../../../shared/stack/labels.ts';
-import { MountType } from '../../../shared/wire/gen/types.ts';
 import { singleLine } from '../../cli/terminal-text.ts';
 import { namesText, warnOn } from '../../cli/present/plan.ts';
 import { lockOptions } from '../../cli/stack-release.ts';
@@ -21,13 +20,13 @@ export class StackRmCommand extends RemovalCommand {
   protected override async remove(cluster: Cluster, reference: string): Promise<void> {
     const { services } = await resuming(cluster, () => cluster.control.ListServices({}), {});
     const volumes = ofStack(reference, services)
-      .flatMap(({ spec }) => mountsOf(spec.task))
-      .filter(({ type, source }) => type === MountType.VOLUME && source !== '');
+      .flatMap(({ spec }) => specDataUses(spec))
+      .filter(({ kind }) => kind === 'volume');
     await removeStack(cluster, reference, {
       ...lockOptions(this.terminal),
       onWarnings: warnOn(this.terminal),
     });
-    const kept = [...new Set(volumes.map(({ source }) => source))].toSorted();
+    const kept = [...new Set(volumes.map(({ name }) => name))].toSorted();
     if (kept.length === 0) return;
     const note = `Note: these volumes stay, with their data: ${namesText(kept)}. List them with "skein volume ls", and delete one with "skein volume rm"`;
     this.terminal.err(`${singleLine(note)}\n`);

@@ -22,7 +22,7 @@ function isShortened(old = '', now = ''): boolean {
   return matched === now.length && now.length < old.length;
 }
 
-const environmentOf = (spec: ServiceSpec): ReadonlyMap<string, string> =>
+export const environmentOf = (spec: ServiceSpec): ReadonlyMap<string, string> =>
   new Map(
     containerOf(spec).env.map((entry) => {
       const [key = ''] = entry.split('=', 1);
@@ -30,19 +30,22 @@ const environmentOf = (spec: ServiceSpec): ReadonlyMap<string, string> =>
     }),
   );
 
-function listText(items: readonly string[]): string {
+export function listText(items: readonly string[]): string {
   const names = [...new Set(items)];
   const more = names.length - NAMED_MAX;
   return names.slice(0, NAMED_MAX).join(', ') + (more > 0 ? ` and ${more} more` : '');
 }
 
-/** @param payloadOf finds a secret or config by the name of its version */
+/** Finds a secret or config by the name of its version. */
+export type PayloadFinder = (kind: 'secret' | 'config', version: string) => Payload | undefined;
+
+/** @returns the names of the variables that it has reported */
 export function* emptied(
   before: ServiceSpec,
   after: ServiceSpec,
   unset: readonly UnsetValue[],
-  payloadOf: (kind: 'secret' | 'config', version: string) => Payload | undefined,
-): Iterable<Finding> {
+  payloadOf: PayloadFinder,
+): Generator<Finding, readonly string[]> {
   const { name } = after.annotations;
   const [old, now] = [environmentOf(before), environmentOf(after)];
   const lostBy = ({ kind, object, key = '' }: UnsetValue): readonly string[] => {
@@ -74,4 +77,5 @@ export function* emptied(
       : `service ${name} loses a deployed value in ${lost}, because ${subject} not set in the environment or in .env`;
     yield warning('emptied', name, '', text);
   }
+  return causes.flatMap((value) => (value.kind === 'env_file' ? lostBy(value) : value.missing));
 }

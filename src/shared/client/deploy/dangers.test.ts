@@ -160,6 +160,112 @@ test('[CHG8] a value that an unset variable empties is a danger, and is not show
     assert.equal(await dangersOf(cluster, optional('prod', 81)), '');
   }));
 
+/** As a client without the label deploys it. */
+const unrecorded = (desired: DesiredStack): DesiredStack => ({ ...desired, serviceVariables: [] });
+
+test('[CHG17] a variable that falls back to its default is a danger wherever it is used', () =>
+  inCluster(async (cluster) => {
+    const files = {
+      'app.env': 'URL=db://${V:-dev}@db',
+      'dev.env': 'A=dev',
+      'hunter2.env': 'A=hunter2',
+    };
+    const content = { c: { content: 'password ${V:-dev};' } };
+    for (const [web, where, value = 'hunter2', more] of [
+      [{ environment: { A: '${V:-dev}', B: '${OTHER:-1}' } }, 'A'],
+      [{ environment: ['A=db://${V:-dev}@db'] }, 'A'],
+      [{ environment: ['A=$DERIVED'] }, 'A'],
+      [{ environment: ['DERIVED'] }, 'DERIVED'],
+      [{ env_file: 'app.env' }, 'URL'],
+      [{ env_file: '${V:-dev}.env' }, 'its env_file'],
+      [{ command: 'serve -p ${V:-dev} -q' }, 'its command'],
+      [{ image: 'web:${V:-dev}' }, 'its image'],
+      [{ user: '${V:-root}' }, 'its user'],
+      [{ ports: ['${V:-0.0.0.0}:8080:80'] }, 'its ports', '127.0.0.1'],
+      [{ deploy: { replicas: '${V:-1}' } }, 'its deploy', '3'],
+      [{ 'x-skein': { routes: ['${V:-dev}.test:80'] } }, 'its x-skein'],
+      [{ configs: ['c'] }, 'config s_c', 'hunter2', { configs: content }],
+      [{ secrets: ['c'] }, 'secret s_c', 'hunter2', { secrets: content }],
+    ] as const) {
+      const given = (line: string) =>
+        project(web, { ...files, '.env': `${line}\nDERIVED=x\${V:-dev}` }, more);
+      const expected = `emptied: service s_web falls back to a default in ${where}, because V has no value in the environment or in .env`;
+      for (const deployed of [unrecorded(given(`V=${value}`)), given(`V=${value}`)]) {
+        await deployStack(cluster, project({}, {}));
+        await deployStack(cluster, deployed);
+        const { steps } = await planDeploy(cluster, given(`V=${value}`));
+        assert.deepEqual(
+          steps.filter(({ op }) => op === 'update'),
+          [],
+        );
+        for (const line of ['', 'V='])
+          assert.equal(await dangersOf(cluster, given(line)), expected);
+      }
+      const { spec } = await findService(cluster.control, 's_web');
+      assert.match(
+        spec.annotations.labels['skein.variables'] ?? '',
+        /^(?: ?(?:env_file|\w+:[A-Z]+))+$/,
+      );
+    }
+  }));
+
+const withDefault = (text: string, line = '', image = 'web'): DesiredStack =>
+  project({ image, command: `serve \${V:-${text}}` }, { '.env': line });
+
+test('[CHG17] an edited default, a new variable and a value that stays are no danger', () =>
+  inCluster(async (cluster) => {
+    for (const [deployed, next] of [
+      [withDefault('a'), withDefault('b')],
+      [withDefault('a', 'V=a'), withDefault('a', '', 'web:2')],
+      [withDefault('a', 'V=b'), withDefault('b', '', 'web:2')],
+      [withDefault('a', 'V=b'), withDefault('a', 'V=a')],
+      [unrecorded(withDefault('a')), project({ command: 'run ${V:-a}' }, {})],
+      [project({ command: 'serve' }, {}), withDefault('a')],
+    ] as const) {
+      await deployStack(cluster, project({}, {}));
+      await deployStack(cluster, deployed);
+      assert.equal(await dangersOf(cluster, next), '');
+    }
+  }));
+
+test('[CHG17] a key that an env_file lacks is a danger, and one deleted from environment is none', () =>
+  inCluster(async (cluster) => {
+    const [web, files] = [{ env_file: 'app.env' }, { 'app.env': 'A=1\nTOKEN=hunter2' }];
+    const older = project(web, { 'app.env': 'A=1' });
+    for (const deployed of [
+      unrecorded(project(web, files)),
+      project({ ...web, environment: ['B=1'] }, files),
+    ]) {
+      await deployStack(cluster, deployed);
+      assert.match(await dangersOf(cluster, older), /^emptied: service s_web loses TOKEN, which/);
+    }
+    assert.equal(await dangersOf(cluster, project(web, files)), '');
+    assert.match(await dangersOf(cluster, project({}, {})), /loses A, TOKEN, which/);
+  }));
+
+test('[CHG17] each service has its own record, and a new one is compared with the stack', () =>
+  inCluster(async (cluster) => {
+    const web = { image: 'web', environment: ['A=${V:-dev}'] };
+    await deployStack(cluster, stack({ services: { a: web, b: web } }, { '.env': 'V=hunter2' }));
+    const clone = stack({ services: { a: web, b: web, c: web } });
+    await deployStack(cluster, await limitedTo(cluster, clone, ['a']), false);
+    assert.deepEqual((await dangersOf(cluster, clone)).match(/s_\w/g), ['s_b', 's_c']);
+  }));
+
+test('[CHG17] a build argument counts if the deploy builds the image', () =>
+  inCluster(async (cluster) => {
+    for (const args of [['V'], ['A=${V:-dev}']]) {
+      const version = (image: string, line: string, building = ['s_web']) => ({
+        ...project({ image, build: { args } }, { '.env': line }),
+        building,
+      });
+      await deployStack(cluster, project({}, {}));
+      await deployStack(cluster, version('web:1', 'V=hunter2'));
+      assert.match(await dangersOf(cluster, version('web:2', '')), /in its build, because V/);
+      assert.equal(await dangersOf(cluster, version('web:2', '', [])), '');
+    }
+  }));
+
 test('[CHG9] a deploy that starts a stopped service is a danger, unless it leaves it out', () =>
   inCluster(async (cluster) => {
     const web = { image: 'web' };

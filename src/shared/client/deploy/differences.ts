@@ -8,6 +8,7 @@ import { BUILD_LABEL } from '../build-origin.ts';
 import { isFallbackLabel } from '../../model/http-routes.ts';
 import { PARTS_DIRECTORY } from '../../model/sent-archives.ts';
 import { parseStoredImage } from '../../model/stored-images.ts';
+import { VARIABLES_LABEL } from '../variables-label.ts';
 
 /** Of a spec's parts, those that say nothing to a reader. */
 const ABOVE = /^(?:task\.runtime\.container|task|mode\.\w+|annotations|endpoint)\./;
@@ -17,6 +18,7 @@ const FOLLOWING = new Set([
   'configId',
   'com.docker.stack.image',
   BUILD_LABEL,
+  VARIABLES_LABEL,
   GROUP_LABEL,
   GROUP_CONSTRAINTS_LABEL,
   RESTART_DEFAULT_LABEL,

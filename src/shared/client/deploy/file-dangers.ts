@@ -2,10 +2,12 @@
 import { changedDirectories } from '../../model/sent-directories.ts';
 import { emptied, type Payload } from '../consequences/emptied.ts';
 import type { Finding } from '../consequences/facts.ts';
+import { lostVariables } from '../consequences/lost-variables.ts';
 import { olderBuild } from '../consequences/older-build.ts';
 import { ownTags, tagMoved } from '../consequences/tag-moved.ts';
 import { type Draft, nameOf, type Stored } from './draft.ts';
 import type { PlannedObjects } from './resolving.ts';
+import { recordOf, variablesOf } from '../variables-label.ts';
 import { fileName } from './versions.ts';
 
 const byName = (all: readonly Stored[]) => new Map(all.map((each) => [nameOf(each), each]));
@@ -44,14 +46,24 @@ export function* fileDangers(draft: Draft, objects: PlannedObjects): Iterable<Fi
   for (const danger of desired.sentFileDangers ?? [])
     if (danger.data === '' || directories.some(({ source }) => source === danger.data))
       yield danger;
+  const variables = variablesOf(desired);
+  const ofStack = recordOf(draft.owned(current.services).map(({ spec }) => spec));
   for (const spec of services) {
     const { name } = spec.annotations;
     const [before, after] = [stored.get(name), changed.get(name)];
+    const unset = [name, ''].flatMap((key) => unsetOf.get(key) ?? []);
+    const reported = before && after ? yield* emptied(before, after, unset, payloadOf) : [];
+    const specs = { before, after: after ?? before ?? spec, desired: spec };
+    yield* lostVariables({
+      ...specs,
+      variables: variables.get(name),
+      ofStack,
+      payloadOf,
+      reported,
+    });
     if (before === undefined) continue;
     yield* olderBuild(before, spec, desired.aheadOfCheckout?.includes(name) === true);
     if (after === undefined) continue;
-    const unset = [name, ''].flatMap((key) => unsetOf.get(key) ?? []);
-    yield* emptied(before, after, unset, payloadOf);
     // Naming a service asks for its newest image.
     if (selection?.named.includes(name) !== true) yield* tagMoved(before, after, own);
   }

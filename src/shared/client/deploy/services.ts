@@ -36,6 +36,7 @@ import { changeOf, earlierWriters } from './data-change.ts';
 import { withRunLabels } from '../../model/job-runs.ts';
 import { Jobs } from './jobs.ts';
 import { runsOf } from './phases.ts';
+import { variablesOf, withRecord, withStoredRecord } from '../variables-label.ts';
 
 const { PAUSED, ROLLBACK_PAUSED } = UpdateStatusUpdateState;
 
@@ -100,11 +101,16 @@ function transitionsOf(
   const { services } = draft.current;
   const byName = byLowerName(services);
   const transitions = new Map<string, Transition>();
+  const variables = variablesOf(draft.desired);
+  const labelled = (spec: ServiceSpec): ServiceSpec =>
+    data.labelled(isRollback ? spec : withRecord(spec, variables.get(spec.annotations.name)));
   for (const desired of draft.desired.services) {
     const subject = { kind: 'service', name: desired.annotations.name } as const;
     const holder = byName.get(subject.name.toLowerCase());
     const asJob = jobs.withDefaults(desired, holder?.spec);
-    const meant = isRollback ? asJob : withComposeDefaults(draft, asJob, holder?.spec);
+    const meant = isRollback
+      ? asJob
+      : withComposeDefaults(draft, withStoredRecord(asJob, holder?.spec), holder?.spec);
     const spec = withRoutedDefaults(
       withRouteFallbacks(withSocketGuard(resolve(draft.labelled(meant)))),
       holder?.spec,
@@ -115,17 +121,14 @@ function transitionsOf(
     ) {
       draft.refuseThat('name-taken', subject, 'is defined twice');
     } else if (holder === undefined) {
-      const after = { ...Service.create({ id: draft.newId() }), spec: data.labelled(spec) };
+      const after = { ...Service.create({ id: draft.newId() }), spec: labelled(spec) };
       byName.set(subject.name.toLowerCase(), after);
       transitions.set(after.id, { role: 'created', before: undefined, after });
     } else if (draft.claim(subject, holder)) {
       const asStored = withStoredAction(withStoredDataLabels(spec, holder.spec), holder.spec);
       const kept = updateOf(holder, asStored);
       const isKept = kept.role === 'unchanged' && !data.isRegrouped(spec);
-      transitions.set(
-        holder.id,
-        jobs.withRun(isKept ? kept : updateOf(holder, data.labelled(spec))),
-      );
+      transitions.set(holder.id, jobs.withRun(isKept ? kept : updateOf(holder, labelled(spec))));
     }
   }
   for (const stored of [...draft.owned(services), ...services]) {

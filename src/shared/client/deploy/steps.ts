@@ -22,7 +22,10 @@ export type DesiredStack = Pick<
   | 'composeOnly'
   | 'mountOptions'
   | 'unsetValues'
+  | 'serviceVariables'
 > & {
+  /** The services whose images this deploy builds, or would build if it were no dry run. */
+  readonly building?: readonly string[];
   /** The built services that run a commit which the deploying checkout lacks. */
   readonly aheadOfCheckout?: readonly string[];
   /** The dangers of sending files. One with a volume as its `data` counts only if that volume gets other files. */

@@ -22,7 +22,8 @@ import { PROJECT_NAME, projectName } from './project-name.ts';
 import { Diagnostics } from './diagnostics.ts';
 import { entriesOf, itemsOf, textOf, withEach, wordOf } from './trees.ts';
 import { mountOptionsIn } from './mount-options.ts';
-import { unsetValuesIn } from './unset-values.ts';
+import { serviceVariablesIn } from './service-variables.ts';
+import { type ProjectTrees, unsetValuesIn } from './unset-values.ts';
 import { errorsIn } from './value-errors.ts';
 import { withIncludedContent, withVariableFiles } from './variable-files.ts';
 import { withStackNames } from './route-key.ts';
@@ -167,7 +168,6 @@ export function stackOf({
   const owner = { label: STACK_LABEL, value: stack };
   const composeOnly = composeOnlyIn(byName, stack);
   const mountOptions = mountOptionsIn(byName);
-  const unsetValues = unsetValuesIn({ stack, tree, written: active }, outside.unset);
   return {
     ...desired,
     services,
@@ -179,8 +179,20 @@ export function stackOf({
     ...(mountOptions.length > 0 && { mountOptions }),
     ...(builds.length > 0 && { builds }),
     ...(Object.keys(composeOnly).length > 0 && { composeOnly }),
-    ...(unsetValues.length > 0 && { unsetValues }),
+    ...variablesIn({ stack, tree, written: active }, outside),
     ...(context !== undefined && { context }),
+  };
+}
+
+function variablesIn(
+  project: ProjectTrees,
+  outside: Outside,
+): Pick<DesiredCluster, 'unsetValues' | 'serviceVariables'> {
+  const unsetValues = unsetValuesIn(project, outside.unset);
+  const serviceVariables = serviceVariablesIn(project, outside);
+  return {
+    ...(unsetValues.length > 0 && { unsetValues }),
+    ...(serviceVariables.length > 0 && { serviceVariables }),
   };
 }
 

@@ -5,14 +5,17 @@ import type { UnsetPlaces, UnsetValue } from '../unset.ts';
 import { nameInCluster } from './objects.ts';
 import { entriesOf, itemsOf, wordOf } from './trees.ts';
 
-type Project = {
+export type ProjectTrees = {
   readonly stack: string;
   readonly tree: Tree;
   /** The same before its env files were read. */
   readonly written: Tree;
 };
 
-export function unsetValuesIn({ stack, tree, written }: Project, unset: UnsetPlaces): UnsetValue[] {
+export function unsetValuesIn(
+  { stack, tree, written }: ProjectTrees,
+  unset: UnsetPlaces,
+): UnsetValue[] {
   const missingIn = (value: Tree | undefined): string[] => [
     ...new Set(itemsOf(value).flatMap(({ place }) => unset.at(place))),
   ];

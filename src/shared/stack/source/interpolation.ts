@@ -12,6 +12,8 @@ export type Variables = {
   readonly missing: (name: string) => string;
   /** Called for a variable that is not set and whose default is empty, as in `${NAME:-}`. */
   readonly onOmitted?: (name: string) => void;
+  /** Called for a variable that decides a text: by its value, or by the `fallback` that replaces it. */
+  readonly onUse?: (name: string, fallback?: string) => void;
   /**
    * Compose's files also have `$NAME`, and `$$` for a dollar sign. Without them only `${` begins a variable,
    * `$${` is that text itself, and every other dollar sign stays.
@@ -39,8 +41,7 @@ export function interpolated(text: string, variables: Variables): string {
       result += '$';
       at = dollar + 2;
     } else if (match.groups?.['name'] !== undefined) {
-      const { name } = match.groups;
-      result += variables.valueOf(name) ?? variables.missing(name);
+      result += valueOf(match.groups['name'], variables);
       at = dollar + match[0].length;
     } else {
       const end = closingBrace(text, dollar);
@@ -84,12 +85,19 @@ function valueOf(inside: string, variables: Variables): string {
   const { name = '', colon, sign, other = '' } = match?.groups ?? {};
   if (match === null) throw notVariable(`\${${inside}}`);
   const value = variables.valueOf(name);
+  // An empty value, or the default itself, is not missed later.
+  if (value && (sign !== '-' || value !== other)) variables.onUse?.(name);
+  if (value === undefined && (sign !== '-' || other === '')) variables.onUse?.(name, '');
   if (sign === undefined) return value ?? variables.missing(name);
   const isThere = value !== undefined && (colon === '' || value !== '');
   if (value === undefined && (sign === '+' || other === '')) variables.onOmitted?.(name);
   if (sign === '+') return isThere ? interpolated(other, variables) : '';
   if (isThere) return value;
-  if (sign === '-') return interpolated(other, variables);
+  if (sign === '-') {
+    const fallback = interpolated(other, variables);
+    if (other !== '') variables.onUse?.(name, fallback);
+    return fallback;
+  }
   const why = interpolated(other, variables);
   throw new SyntaxProblem(`the variable ${name} is required${why === '' ? '' : `: ${why}`}`);
 }

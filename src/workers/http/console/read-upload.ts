@@ -84,7 +84,7 @@ export function readUpload(input: DeployInput): ReadUpload {
     const errors = services.flatMap(relativeBinds).slice(0, PROBLEMS_MAX);
     const warnings = withOwnNames(problemLines(stack.notes));
     if (errors.length > 0) return { errors, warnings };
-    const { unsetValues = [], composeOnly, mountOptions = [] } = stack;
+    const { unsetValues = [], serviceVariables = [], composeOnly, mountOptions = [] } = stack;
     const desired = {
       owner,
       networks,
@@ -94,6 +94,7 @@ export function readUpload(input: DeployInput): ReadUpload {
       configs,
       services,
       unsetValues,
+      serviceVariables,
       ...(composeOnly && { composeOnly }),
       mountOptions,
     };

@@ -1,0 +1,55 @@
+/**
+ * Records in a service's label which variables were set for its spec (CHG17). As a part of the spec, the record
+ * stays true after a rollback or a deploy of other services. It has names, and no values.
+ */
+import { withServiceLabel } from '../model/job-runs.ts';
+import type { ServiceVariables } from '../stack/variable-uses.ts';
+import type { ServiceSpec } from '../wire/gen/specs.ts';
+
+/** Not below `com.skein.`, where an older manager refuses a deployer's unknown labels. */
+export const VARIABLES_LABEL = 'skein.variables';
+
+const WORDS_MAX = 500;
+
+/** `own:KEY` is a key of `environment` in a service that has an `env_file`. */
+type Word = `${'set' | 'unset' | 'own'}:${string}` | 'env_file';
+
+export type VariablesRecord = { readonly has: (word: Word) => boolean };
+
+export const recordOf = (specs: readonly ServiceSpec[]): VariablesRecord =>
+  new Set(
+    specs.flatMap(({ annotations }) => annotations.labels[VARIABLES_LABEL]?.split(' ') ?? []),
+  );
+
+/** By service. The variables of `build` count only for an image that this deploy builds. */
+export const variablesOf = ({
+  serviceVariables = [],
+  building = [],
+}: {
+  readonly serviceVariables?: readonly ServiceVariables[];
+  readonly building?: readonly string[];
+}): ReadonlyMap<string, ServiceVariables> =>
+  new Map(
+    serviceVariables.map((each) => {
+      const isBuilt = building.includes(each.service);
+      const settings = each.settings.filter(({ key }) => isBuilt || key !== 'build');
+      return [each.service, { ...each, settings }];
+    }),
+  );
+
+export function withRecord(
+  spec: ServiceSpec,
+  variables: ServiceVariables | undefined,
+): ServiceSpec {
+  const { settings = [], ownKeys } = variables ?? {};
+  const words = new Set<Word>(ownKeys && ['env_file']);
+  for (const { name, fallback } of settings.flatMap(({ uses }) => uses))
+    words.add(`${fallback === undefined ? 'set' : 'unset'}:${name}`);
+  for (const key of ownKeys ?? []) words.add(`own:${key}`);
+  const text = [...words].slice(0, WORDS_MAX).toSorted().join(' ');
+  return withServiceLabel(spec, VARIABLES_LABEL, text || undefined);
+}
+
+/** Another record alone is no change: an update would run a job again, and replace the rollback target. */
+export const withStoredRecord = (spec: ServiceSpec, stored: ServiceSpec | undefined): ServiceSpec =>
+  withServiceLabel(spec, VARIABLES_LABEL, stored?.annotations.labels[VARIABLES_LABEL]);
