@@ -231,10 +231,18 @@ export async function update(
 }
 
 async function expire({ store }: ReleasesContext, stack: string): Promise<void> {
-  const all = store.view((view) => releasesOf(view, stack)).map(({ release }) => release);
-  const good = all.find(({ outcome, restorable }) => outcome === 'succeeded' && restorable);
-  for (const release of all.slice(RELEASES.kept)) {
-    if (release !== good) await store.update((tx) => RELEASE.remove(tx, releaseKey(release)));
+  const all = store.view((view) => releasesOf(view, stack));
+  const [good, ...older] = all.filter(
+    ({ release }) => release.outcome === 'succeeded' && release.restorable,
+  );
+  // Commits that change nothing must not displace the target of a rollback.
+  const previous =
+    good?.release.changed.length === 0
+      ? older.find(({ digest }) => digest !== good.digest)
+      : undefined;
+  for (const { release } of all.slice(RELEASES.kept)) {
+    if (release !== good?.release && release !== previous?.release)
+      await store.update((tx) => RELEASE.remove(tx, releaseKey(release)));
   }
 }
 

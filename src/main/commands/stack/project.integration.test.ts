@@ -160,6 +160,20 @@ test("[CHG18] a promotion takes the checkout's commit, or refuses", async (t) =>
   assert.equal(await promoted(), 'db:dirty');
 });
 
+test('[RLS3] commits that change nothing leave a target for a rollback', async (t) => {
+  const { run, deploy, running } = await enter(t);
+  inGit('init', '-q');
+  for (let count = 0; count < 13; count += 1) {
+    inGit('commit', '--allow-empty', '-qm', String(count));
+    await deploy(
+      `services: { db: { image: "db:${Math.min(count, 1)}", deploy: { replicas: 0 } } }`,
+      'blog',
+    );
+  }
+  await run('rollback', ['blog']);
+  assert.equal(running('blog_db'), 'db:0');
+});
+
 test('env files replace .env, override each other, and can name the stack', async (t) => {
   const { run, write, running } = await enter(t);
   await write('.env', 'A=dot\nTAG=dot');
