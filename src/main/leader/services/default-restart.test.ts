@@ -16,7 +16,7 @@ import { Fleet } from './testing/fleet.ts';
 
 const { ACTIVE, DRAIN } = NodeSpecAvailability;
 const { READY, DOWN } = NodeStatusState;
-const { COMPLETED, PAUSED } = UpdateStatusUpdateState;
+const { COMPLETED, ROLLBACK_PAUSED, ROLLBACK_COMPLETED } = UpdateStatusUpdateState;
 
 const specWith = (task: Init<ServiceSpec>['task'] = {}, replicas = 1n): Init<ServiceSpec> => ({
   annotations: { labels: { [DEFAULTS_LABEL]: COMPOSE_DEFAULTS, [RESTART_DEFAULT_LABEL]: 'true' } },
@@ -82,8 +82,8 @@ test('[MNG14] exit code 0 repairs a service that kept failing, but not a server'
     // During the second attempt, and between two attempts.
     ['crash 3000', specWith(), 9500, COMPLETED],
     ['crash 3000', specWith(), 13_000, COMPLETED],
-    ['crash 3000', { ...specWith(), endpoint }, 13_000, PAUSED],
-    ['server', specWith(), 9500, PAUSED],
+    ['crash 3000', { ...specWith(), endpoint }, 13_000, ROLLBACK_PAUSED],
+    ['server', specWith(), 9500, ROLLBACK_COMPLETED],
   ] as const) {
     const fleet = new Fleet();
     await deploy(fleet, image, spec, afterMs);
