@@ -395,6 +395,24 @@ test("[MNG18] a stack's service is named if Swarm's defaults harm it", async () 
   );
 });
 
+test("[MNG18] an API behind a route is named if it has Swarm's defaults", async () => {
+  await using cluster = await openCluster();
+  const ofStack = '--label com.docker.stack.namespace=shop';
+  await cluster.service('api', ofStack, 'a', 'b');
+  await cluster.service('safe', `${ofStack} --label com.skein.defaults=compose`, 'a', 'b');
+  await cluster.service(
+    'web',
+    `${ofStack} --route shop.test:80 --depends-on api --depends-on safe`,
+    'a',
+    'b',
+  );
+  const found = (await cluster.findings()).filter(({ code }) => code === 'swarm-defaults');
+  assert.deepEqual(
+    found.map(({ name }) => name),
+    ['api'],
+  );
+});
+
 test('[MNG32] a service whose visitors look private is named, and its fix works', async () => {
   await using cluster = await openCluster(3, [{ type: 'ClientAddress', name: 'public' }]);
   await cluster.service('mail', '--publish 25:25', 'a', 'b');

@@ -288,6 +288,6 @@ export const ofServices = (facts: Facts): Iterable<Finding> =>
       ...ofOtherData(facts, service, data),
       ...ofOldDefault(facts, service, data),
       ...ofRetries(service),
-      ...[...ofSwarmDefaults(service, facts.repeating)].map((each) => ({ ...each, hosts: [] })),
+      ...[...ofSwarmDefaults(service, facts)].map((each) => ({ ...each, hosts: [] })),
     ].map((each): Finding => ({ ...each, kind: 'service', name, stack: stackOf(service) ?? '' }));
   });

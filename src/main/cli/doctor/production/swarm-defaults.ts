@@ -3,6 +3,8 @@ import type { Control } from '../../../../shared/client/cluster.ts';
 import { isJob } from '../../../../shared/model/checks/service-checks.ts';
 import { COMPOSE_DEFAULTS, DEFAULTS_LABEL } from '../../../../shared/model/compose-defaults.ts';
 import { isNamedVolume } from '../../../../shared/model/data.ts';
+import { needsOf } from '../../../../shared/model/depends-on.ts';
+import { routedPorts } from '../../../../shared/model/routed-ports.ts';
 import { isServer } from '../../../../shared/model/servers.ts';
 import { BRIEF } from '../../../../shared/rpc/brief.ts';
 import { containerOf } from '../../../../shared/spec/edit.ts';
@@ -43,9 +45,22 @@ function filesDataByHostname({ spec }: Service): boolean {
   );
 }
 
+function isBehindRoute({ spec: { annotations } }: Service, services: readonly Service[]): boolean {
+  const needs = services
+    .map(({ spec }) => spec.annotations.labels)
+    .flatMap((labels) => (routedPorts(labels).length > 0 ? needsOf(labels) : []));
+  return (
+    routedPorts(annotations.labels).length === 0 &&
+    needs.some(({ name, condition }) => name === annotations.name && condition !== 'completed')
+  );
+}
+
 export function* ofSwarmDefaults(
   service: Service,
-  repeating: ReadonlySet<string>,
+  {
+    repeating,
+    services,
+  }: { readonly repeating: ReadonlySet<string>; readonly services: readonly Service[] },
 ): Iterable<Verdict> {
   if (!hasOldDefaults(service)) return;
   const { name } = service.spec.annotations;
@@ -58,5 +73,8 @@ export function* ofSwarmDefaults(
   } else if (filesDataByHostname(service)) {
     const text = `service ${name} has Swarm's defaults, so each task has a new host name, under which RabbitMQ starts without its queues`;
     yield { ...fix, text, advice: `${change}, so let its queues empty first` };
+  } else if (service.spec.update === undefined && isBehindRoute(service, services)) {
+    const text = `service ${name} has Swarm's defaults, so its updates fail requests, and a release that crashes leaves it down`;
+    yield { ...fix, text, advice: change };
   }
 }
