@@ -33,7 +33,7 @@ services:
     stop_grace_period: 100ms
     deploy:
       labels: { note: "${MARKUP}" }
-      update_config: { monitor: 3s }
+      update_config: { monitor: 3s, failure_action: pause }
       rollback_config: { monitor: 100ms }
 volumes:
   data:

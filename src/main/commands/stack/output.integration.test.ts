@@ -26,7 +26,7 @@ const CRASH = { 'skein.sim.run-ms': '0', 'skein.sim.exit-code': '1' };
 const JOB = { 'skein.sim.run-ms': '0' };
 const QUICK = { update_config: { monitor: '100ms', parallelism: 0 } };
 /** A crash pauses an update only within its monitor period, also on a busy machine. */
-const PATIENT = { update_config: { monitor: '30s', parallelism: 0 } };
+const PATIENT = { update_config: { monitor: '30s', parallelism: 0, failure_action: 'pause' } };
 
 /** The shape of test/support/ordinary-app. */
 function ordinary(migrate: object = JOB): object {

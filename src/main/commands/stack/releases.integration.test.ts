@@ -32,7 +32,7 @@ after(async () => {
 const QUICK = 'deploy: { update_config: { monitor: 200ms } }';
 const CRASH = 'labels: { skein.sim.run-ms: "0", skein.sim.exit-code: "1" }';
 /** A crash pauses an update only within its monitor period, also on a busy machine. */
-const PATIENT = 'deploy: { update_config: { monitor: 30s } }';
+const PATIENT = 'deploy: { update_config: { monitor: 30s, failure_action: pause } }';
 const plain = (version: number, more = ''): string =>
   `services: { web: { image: "web:${version}", ${more === CRASH ? PATIENT : QUICK}, ${more} } }`;
 const routed = (route: string, monitor: string, more = ''): string =>
