@@ -191,6 +191,23 @@ test('[SENT8] a deploy names the files that stay in a build, and a rollback dele
   assert.equal(volume.files()['dist/plugins/crash'], '1');
 });
 
+test('[SENT8] a rollback to a release of version 0.3 deletes what a later deploy added to its build', async (t) => {
+  const { laptop, volume, state, rollback } = await openSentLab(t);
+  state.isLeaderOlder = true;
+  laptop.write({ 'dist/a': '1', 'media/.gitkeep': '' });
+  await laptop.deploy();
+  state.isLeaderOlder = false;
+  laptop.write({
+    '../.gitignore': 'dist\napp/media/*\n!.gitkeep\n',
+    'dist/crash': '1',
+    'media/a': '1',
+  });
+  laptop.commit();
+  await laptop.deploy();
+  assert.match((await rollback()).text, /delete dist\/crash/);
+  assert.deepEqual(volume.files(), { 'dist/a': '1', 'media/.gitkeep': '', 'media/a': '1' });
+});
+
 test('[SENT8] a deploy from a machine whose clock is behind deletes no ignored file', async (t) => {
   const { laptop, volume } = await openSentLab(t);
   laptop.write({ '../.gitignore': 'media\n', 'media/a': '1', 'media/b': '1' });

@@ -82,6 +82,10 @@ export const packArchive = (entries: readonly ArchiveEntry[]): Buffer =>
 
 export const parentOf = (path: string): string => path.slice(0, Math.max(path.lastIndexOf('/'), 0));
 
+export function addWithParents(paths: Set<string>, path: string): void {
+  for (let at = path; !paths.has(at); at = parentOf(at)) paths.add(at);
+}
+
 /** Whether the set has this path or one of its directories. */
 export const isBelowAny = (path: string, paths: ReadonlySet<string>): boolean =>
   paths.has(path) || (path !== '' && isBelowAny(parentOf(path), paths));

@@ -8,6 +8,7 @@ import {
   sentFileDetails,
 } from '../../../shared/client/consequences/sent-files.ts';
 import {
+  addWithParents,
   type ArchiveEntry,
   isBelowAny,
   type Outline,
@@ -213,8 +214,7 @@ export async function contentOf(
     if (deployed.length === 0 || unknown.length > (ignored?.size ?? 0)) throw new MissingSource();
   }
   const hasFiles = new Set<string>();
-  for (const { path } of files)
-    for (let at = path; !hasFiles.has(at); at = parentOf(at)) hasFiles.add(at);
+  for (const { path } of files) addWithParents(hasFiles, path);
   // A run on this machine may have filled a path without which the services have worked so far.
   const mayWait = (path: string): boolean =>
     exists && (!wasSent || (deployed.length > 0 && !hasFiles.has(path)));

@@ -158,7 +158,7 @@ export class LocalArchives {
     // A node takes an earlier archive for a rollback, which can delete ignored files.
     const same = deployed.find(
       ({ outline }) =>
-        (packedMsOf(outline) ?? Infinity) >= (times[0] ?? 0) &&
+        (packedMsOf(outline) ?? 0) >= (times[0] ?? 0) &&
         suffices(outline, withAccess(source, local, outline), new Set(spared)),
     );
     if (same !== undefined) {

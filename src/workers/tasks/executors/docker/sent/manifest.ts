@@ -1,5 +1,6 @@
 /** What a volume remembers about the archives that were applied to it. */
 import {
+  addWithParents,
   type ArchiveEntry,
   dataDigestOf,
   isArchivePath,
@@ -79,9 +80,15 @@ export function recordOf({ kind, mode, data, owner, ignoredAs }: ArchiveEntry): 
 /** The ignored entries that later archives have added, each with its ignored path. Only a rollback finds any. */
 export function addedAfter(outline: Outline, sent: Manifest['sent']): ReadonlyMap<string, string> {
   const packedMs = packedMsOf(outline) ?? Infinity;
+  // An archive of version 0.3 has no time. It counts as earlier, but only where it has ignored files itself.
+  const earlierAt = new Set<string>();
+  for (const { path, ignoredAs } of outline[0]?.about === undefined ? outline : [])
+    if (ignoredAs !== undefined) addWithParents(earlierAt, path);
   return new Map(
     [...sent].flatMap(([path, { added }]) =>
-      added !== undefined && added.ms > packedMs ? [[path, added.ignoredAs]] : [],
+      added !== undefined && (added.ms > packedMs || earlierAt.has(added.ignoredAs))
+        ? [[path, added.ignoredAs]]
+        : [],
     ),
   );
 }

@@ -6,6 +6,7 @@ import type { Stats } from 'node:fs';
 import * as fs from 'node:fs/promises';
 import { posix } from 'node:path';
 import {
+  addWithParents,
   type ArchiveEntry,
   isBelowAny,
   type Outline,
@@ -36,10 +37,6 @@ const NAME_BYTES_MAX = 255;
 type Changes = Record<'replaced' | 'deleted' | 'conflicts' | 'restored', string[]>;
 
 const union = (...lists: readonly (readonly string[])[]): string[] => [...new Set(lists.flat())];
-
-function addWithParents(paths: Set<string>, path: string): void {
-  for (let at = path; !paths.has(at); at = parentOf(at)) paths.add(at);
-}
 
 function nextRecord(
   old: PathRecord | undefined,
