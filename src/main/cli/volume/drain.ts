@@ -1,4 +1,5 @@
 /** Drains a node, and waits until its tasks and volumes have left. */
+import { ANONYMOUS } from '../../../shared/model/node-data.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { Code, unless } from '../../../shared/rpc/errors.ts';
 import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
@@ -100,8 +101,12 @@ function failureOf({ name, hostname, status, record }: NamedVolume): CommandErro
     status === NamedVolumeStatus.NODE_DOWN
       ? `node ${hostname} is down`
       : error || 'it was left on its node';
+  const effect =
+    status === NamedVolumeStatus.NODE_DOWN && ANONYMOUS.test(name)
+      ? 'It is anonymous, so its task may start without it'
+      : 'Its tasks wait';
   return new CommandError(
-    `cannot move volume ${name}: ${cause}. Its tasks wait. Fix that and drain the node again, or make ` +
+    `cannot move volume ${name}: ${cause}. ${effect}. Fix that and drain the node again, or make ` +
       `it active: skein node update --availability active ${hostname}`,
   );
 }
