@@ -289,6 +289,18 @@ test('[VIP10] attempts wait through a start, an unhealthy spell and a short outa
   assert.deepEqual(await after(5, task(32, true, 'db')), []);
 });
 
+test('[VIP10] attempts wait for a successor that starts at once, however slow it is', async (t) => {
+  let nowMs = 0;
+  t.mock.method(performance, 'now', () => nowMs);
+  const { kernel, left } = await serving(t);
+  const waiting = (kernel.sockets = [connection(3, undefined, 9000)]);
+  await left(fromLeader([task(10)], [task(30, true, 'db')]));
+  await left(fromLeader([task(10)], []));
+  await left(fromLeader([task(10)], [{ ...task(31, false, 'db'), starting: true }]));
+  nowMs += 40_000;
+  assert.deepEqual(await left(fromLeader([task(10)], [task(31, true, 'db')])), waiting);
+});
+
 test('[VIP11] a restart resets only the connections to tasks that have gone meanwhile', async (t) => {
   const { kernel, virtualIps, receive, left } = setUp(t);
   const others = [connection(2, 10), connection(2, 23), connection(23)];

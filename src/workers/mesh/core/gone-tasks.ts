@@ -68,9 +68,12 @@ export class GoneTasks {
     }
     for (const virtualIp of changed?.virtualIps ?? this.#outages.keys()) {
       const sinceMs = this.#outages.get(virtualIp);
-      if (sinceMs === undefined || isDown(virtualIp)) continue;
+      if (sinceMs === undefined) continue;
+      const isShort = nowMs - sinceMs < LONG_OUTAGE_MS;
+      const hasSuccessor = isShort && virtualIps.get(virtualIp)?.kind === 'starting';
+      if (isDown(virtualIp) && !hasSuccessor) continue;
       this.#outages.delete(virtualIp);
-      if (nowMs - sinceMs < LONG_OUTAGE_MS) continue;
+      if (isShort) continue;
       this.#pending().virtualIps.add(virtualIp);
       this.#pending().serving.add(virtualIp);
     }
