@@ -1,4 +1,5 @@
 /** A rollout in a few lines: the start of each changed service, and for a failure its log and the next step. */
+import type { Failure } from '../../shared/client/deploy/failures.ts';
 import type { Cluster } from '../../shared/client/cluster.ts';
 import type { Judgement } from '../../shared/client/convergence.ts';
 import { skeinCommand } from '../../shared/client/diagnosis.ts';
@@ -12,8 +13,6 @@ import type { Task } from '../../shared/wire/gen/objects.ts';
 import type { BriefTerminal } from './brief-terminal.ts';
 import { hintLine, lastLinesText } from './present/diagnoses.ts';
 import { namesText } from './present/plan.ts';
-
-export type Failure = Extract<RolloutEvent, { type: 'failed' }>;
 
 const STARTS_MAX = 5;
 const WAITS_SHOWN = 3;

@@ -2,31 +2,27 @@
 import { hostname } from 'node:os';
 import { Flags } from '@oclif/core';
 import type { Cluster } from '../../shared/client/cluster.ts';
+import { requireAccepted } from '../../shared/client/deploy/apply.ts';
 import {
-  type Applied,
-  removeKeptNetworks,
-  requireAccepted,
-} from '../../shared/client/deploy/apply.ts';
+  type Driven,
+  type PlannedRelease,
+  ReleaseDriver,
+  type ReleaseView,
+} from '../../shared/client/deploy/driver.ts';
+import { ReleaseError, RolloutError } from '../../shared/client/deploy/failures.ts';
 import type { LockOptions, StackLock } from '../../shared/client/deploy/lock.ts';
-import {
-  type ProtectionCheck,
-  protectionCheck,
-  undoneWarnings,
-} from '../../shared/client/deploy/protection.ts';
-import { applyRelease, type ReleaseOptions } from '../../shared/client/deploy/record.ts';
-import { isSuccessful, listReleases } from '../../shared/client/deploy/releases.ts';
 import { resuming } from '../../shared/client/deploy/resume.ts';
 import { planRollback, type Rollback } from '../../shared/client/deploy/rollback.ts';
-import type { DesiredStack, Plan } from '../../shared/client/deploy/steps.ts';
-import { deployWarnings, updatedSpecs } from '../../shared/client/deploy/warnings.ts';
-import { hasClientCode } from '../../shared/client/errors.ts';
+import type { Plan } from '../../shared/client/deploy/steps.ts';
+import { deployWarnings } from '../../shared/client/deploy/warnings.ts';
+import { ClientError } from '../../shared/client/errors.ts';
 import { whyOf } from '../../shared/kit/why.ts';
 import { RELEASES } from '../../shared/model/releases.ts';
 import { userName } from '../ssh/user-name.ts';
 import { hasNewRoutes, printPlan, printPlanWarnings } from './brief-plan.ts';
 import { briefErrorLines } from './brief-rollout.ts';
 import { briefOf, withStatus } from './brief-terminal.ts';
-import { asCommandError, CommandError, ExitCode } from './command-error.ts';
+import { asCommandError } from './command-error.ts';
 import { confirmDangers, type DangerFlags, refuseDangerousFlag, yesFlag } from './confirm.ts';
 import { printRouteAddresses } from './https/addresses.ts';
 import { namesText, summaryOf, warningsOf } from './present/plan.ts';
@@ -35,9 +31,8 @@ import { progressOn } from './progress.ts';
 import { waitFlags } from './service/flags.ts';
 import type { Terminal } from './terminal.ts';
 import { singleLine } from './terminal-text.ts';
-import { NotConverged, timeoutMsOf, waitForServices } from './wait.ts';
+import { showRollout, timeoutMsOf } from './wait.ts';
 import { requireApproved } from '../../shared/client/deploy/approval.ts';
-import { knownRisks } from '../../shared/client/data-notes.ts';
 
 export const releaseFlags = {
   message: Flags.string({
@@ -88,22 +83,29 @@ export async function preparedRollback(
   number: number | undefined,
 ): Promise<Rollback> {
   const rollback = await planRollback(cluster, stack, number);
-  const { desired, plan, release } = rollback;
-  requireAccepted(plan);
-  await requireApproved(cluster, plan);
-  const warnings = await deployWarnings(cluster, desired).beforeApply(plan);
-  terminal.err(`Rollback to ${releaseText(release)}\n`);
-  await printPlanWarnings(cluster, terminal, plan, warnings);
+  requireAccepted(rollback.plan);
+  await requireApproved(cluster, rollback.plan);
+  await printRollback(cluster, terminal, rollback);
   return rollback;
 }
 
-type Planned = Omit<ReleaseOptions, 'verify'> & { readonly desired: DesiredStack };
-type Result = Applied & { readonly checkProtection: ProtectionCheck };
+async function printRollback(
+  cluster: Cluster,
+  terminal: Terminal,
+  { desired, plan, release }: Rollback,
+): Promise<void> {
+  const warnings = await deployWarnings(cluster, desired).beforeApply(plan);
+  terminal.err(`Rollback to ${releaseText(release)}\n`);
+  await printPlanWarnings(cluster, terminal, plan, warnings);
+}
 
 /** Names the services that keep their changes although another was rolled back; empty if there are none. */
 function stillNewText(error: unknown, { changes, jobs = [] }: Plan): string {
-  if (!(error instanceof NotConverged) || error.rolledBack.length === 0) return '';
-  const others = new Set([...jobs, ...error.rolledBack]);
+  const rolledBack = (error instanceof RolloutError ? error.failures : []).flatMap((each) =>
+    each.error.code === 'rolled-back' ? each.service.name : [],
+  );
+  if (rolledBack.length === 0) return '';
+  const others = new Set([...jobs, ...rolledBack]);
   const names = changes
     .filter(({ kind, action }) => kind === 'service' && ['created', 'updated'].includes(action))
     .flatMap(({ name }) => (others.has(name) ? [] : name));
@@ -124,147 +126,90 @@ export class LockedStack {
     this.#terminal = terminal;
   }
 
-  async deploy(planned: Planned, isAtomic: boolean): Promise<void> {
-    const applied = await this.#release(planned).catch(async (error: unknown) => {
-      throw await this.#afterFailure(error, planned.plan, isAtomic);
-    });
-    if (!this.#flags.detach) {
-      const changes = await this.#resuming(() =>
-        removeKeptNetworks(this.#cluster, planned.desired, applied),
-      );
-      if (changes.length > 0) this.#terminal.err(summaryOf(changes));
-    }
-    await this.#finish(applied);
+  async deploy(planned: PlannedRelease, atomic: boolean): Promise<void> {
+    const driven = await this.#drive((driver) => driver.deploy(planned), atomic, planned.plan);
+    if (driven.removed.length > 0) this.#terminal.err(summaryOf(driven.removed));
+    await this.#finish(driven);
   }
 
   async rollBack(number: number | undefined): Promise<void> {
-    const applied = await this.#restore(number, this.#flags.message).catch((error: unknown) => {
-      throw this.#shortened(error);
-    });
-    await this.#finish(applied);
+    await this.#finish(await this.#drive((driver) => driver.rollBack(number)));
+  }
+
+  async #drive<T>(
+    work: (driver: ReleaseDriver) => Promise<T>,
+    atomic = false,
+    plan?: Plan,
+  ): Promise<T> {
+    const { detach: isDetached, timeout, message = '' } = this.#flags;
+    const display = briefOf(this.#terminal);
+    const options = { atomic, isDetached, message, display, timeoutMs: timeoutMsOf(timeout) };
+    try {
+      return await work(new ReleaseDriver(this.#cluster, this.#lock, options, this.#view(plan)));
+    } catch (error) {
+      if (!(error instanceof RolloutError || error instanceof ReleaseError)) throw error;
+      throw asCommandError(new ClientError(error.code, this.#linesOf(error)));
+    }
   }
 
   /** The release has stored the whole error by then. */
-  #shortened(error: unknown): unknown {
-    return error instanceof NotConverged && briefOf(this.#terminal) !== undefined
-      ? new CommandError(briefErrorLines(error.lines, error.services), error.exitCode)
-      : error;
+  #linesOf(error: unknown): readonly string[] {
+    const lines = whyOf(error).split('\n');
+    if (!(error instanceof RolloutError) || briefOf(this.#terminal) === undefined) return lines;
+    const services = error.failures.map(({ service }) => service);
+    return briefErrorLines(lines, services);
   }
 
-  #resuming<T>(work: () => Promise<T>): Promise<T> {
-    return resuming(this.#cluster, work, this.#lock);
-  }
-
-  async #restore(number: number | undefined, message = '', consent?: DangerFlags): Promise<Result> {
-    const { stack } = this.#lock;
-    const { release, ...planned } = await this.#resuming(() =>
-      preparedRollback(this.#cluster, this.#terminal, stack, number),
-    );
-    const replan = async () => (await planRollback(this.#cluster, stack, release.number)).plan;
-    return this.#release({ ...planned, replan, message, restores: release.number }, consent);
-  }
-
-  async #release(
-    { desired, ...planned }: Planned,
-    consent: DangerFlags = this.#flags,
-  ): Promise<Result> {
+  #view(deployed: Plan | undefined): ReleaseView {
     const [cluster, terminal] = [this.#cluster, this.#terminal];
-    const { detach, quiet, timeout, message = '' } = this.#flags;
-    const warnings = deployWarnings(cluster, desired);
-    const { signal, lockId } = this.#lock;
-    const wait = (services: Applied['services'], timeoutMs: number): Promise<void> =>
-      waitForServices(cluster, services, {
-        timeoutMs,
-        progress: progressOn(terminal, quiet),
-        signal,
-        rollsBackRoutes: true,
-        suggestsRollback: lockId !== undefined,
-      });
-    const verify = async ({ services }: Applied, timeoutMs: number): Promise<void> => {
-      terminal.err(warningsOf(await warnings.afterApply(services.map(({ id }) => id))));
-      terminal.err(warningsOf(await warnings.ofEntryNodes()));
-      if (detach) return;
-      await wait(services, timeoutMs).catch(async (error: unknown) => {
-        if (error instanceof NotConverged)
-          terminal.err(warningsOf(await undoneWarnings(cluster, updatedSpecs(planned.plan))));
-        throw error;
-      });
+    const { stack, lockId, signal } = this.#lock;
+    return {
+      applying: async ({ plan, restores, automatic }, work) => {
+        printPlan(terminal, plan, restores !== undefined);
+        await confirmDangers(plan, automatic ? { yes: true } : this.#flags, terminal, signal);
+        return withStatus(terminal, 'Applying the changes', work);
+      },
+      follow: (services, { timeoutMs = 0, ...options }) =>
+        showRollout(cluster, services, {
+          ...options,
+          timeoutMs,
+          progress: progressOn(terminal, this.#flags.quiet),
+          suggestsRollback: lockId !== undefined,
+        }),
+      warn: (warnings) => terminal.err(warningsOf(warnings)),
+      onFailed: () => briefOf(terminal)?.markFailed(),
+      onRollback: (rollback) => printRollback(cluster, terminal, rollback),
+      onUndo: ({ steps, warnings = [] }) => {
+        terminal.err(`Rolling back ${namesText([...new Set(steps.map(({ name }) => name))])}\n`);
+        terminal.err(warningsOf(warnings));
+      },
+      onLeft: (good, failed, error) => {
+        // A release has specs once all its changes are stored.
+        const mixed = deployed && failed?.restorable ? stillNewText(error, deployed) : '';
+        terminal.err(
+          `${mixed}To return to the last successful release: skein stack rollback ${stack} ${good.number}\n`,
+        );
+      },
+      linesOf: (error) => this.#linesOf(error),
     };
-    const checkProtection = await protectionCheck(cluster, desired.services);
-    const known = await this.#resuming(() => knownRisks(cluster, desired.services));
-    signal.throwIfAborted();
-    printPlan(terminal, planned.plan, planned.restores !== undefined);
-    await confirmDangers(planned.plan, consent, terminal, signal);
-    const { applied, release } = await withStatus(terminal, 'Applying the changes', () =>
-      applyRelease(cluster, this.#lock, {
-        message,
-        ...planned,
-        isDetached: detach,
-        display: briefOf(terminal),
-        timeoutMs: timeoutMsOf(timeout),
-        awaitPhase: ({ services, timeoutMs }) => wait(services, timeoutMs),
-        verify,
-      }),
-    );
-    terminal.err(warningsOf(await warnings.afterRollout(known)));
-    if (release !== undefined && !quiet && !detach && briefOf(terminal)?.hasFailed !== true)
-      terminal.err(`Recorded as release ${release.number}\n`);
-    return { ...applied, checkProtection };
   }
 
-  async #finish({ services, changes, checkProtection }: Result): Promise<void> {
+  async #finish({
+    applied: { services, changes },
+    release,
+    checkProtection,
+  }: Driven): Promise<void> {
     const { detach, quiet } = this.#flags;
+    if (release !== undefined && !quiet && !detach)
+      this.#terminal.err(`Recorded as release ${release.number}\n`);
     if (!detach) await withStatus(this.#terminal, 'Checking the routes', checkProtection);
     const count = services.length === 1 ? '1 service is' : `${services.length} services are`;
     if (!detach && !quiet) this.#terminal.err(`${this.#lock.stack}: ${count} up to date\n`);
     if (this.#flags.omitsAddresses === true) return;
     const ids = services.map(({ id }) => id);
     const isRepeat = briefOf(this.#terminal) !== undefined && !hasNewRoutes(changes);
-    await this.#resuming(() =>
-      printRouteAddresses(this.#cluster, ids, { detach, quiet, isRepeat }, this.#terminal),
-    );
-  }
-
-  /** Rolls back, or says how to. Returns the error with which the deploy ends. */
-  async #afterFailure(error: unknown, plan: Plan, isAtomic: boolean): Promise<unknown> {
-    const { stack, signal } = this.#lock;
-    const failure = asCommandError(this.#shortened(error));
-    const hasFailed =
-      error instanceof NotConverged ||
-      hasClientCode(error, 'failed') ||
-      hasClientCode(error, 'timeout');
-    if (failure === undefined || !hasFailed || signal.aborted) return error;
-    briefOf(this.#terminal)?.markFailed();
-    const releases = await this.#resuming(() => listReleases(this.#cluster, stack));
-    const good = releases.find(isSuccessful);
-    if (!isAtomic) {
-      if (good?.current === false) {
-        // A release has specs once all its changes are stored.
-        const mixed = releases[0]?.restorable === true ? stillNewText(error, plan) : '';
-        this.#terminal.err(
-          `${mixed}To return to the last successful release: skein stack rollback ${stack} ${good.number}\n`,
-        );
-      }
-      return this.#shortened(error);
-    }
-    const ending = (text: string, exitCode: ExitCode) =>
-      new CommandError([...failure.lines, ...text.split('\n')], exitCode);
-    if (good === undefined)
-      return ending(
-        `stack ${stack} was not rolled back: it has no successful release`,
-        failure.exitCode,
-      );
-    try {
-      await this.#restore(good.number, 'automatic rollback', { yes: true });
-      return ending(
-        `stack ${stack} was rolled back to release ${good.number}`,
-        ExitCode.ROLLED_BACK,
-      );
-    } catch (cause) {
-      return ending(
-        `the rollback to release ${good.number} did not finish: ${whyOf(this.#shortened(cause))}`,
-        ExitCode.FAILED,
-      );
-    }
+    const print = () =>
+      printRouteAddresses(this.#cluster, ids, { detach, quiet, isRepeat }, this.#terminal);
+    await resuming(this.#cluster, print, this.#lock);
   }
 }

@@ -1,5 +1,6 @@
 /** Shows a rollout on the terminal, and turns its result into an exit code. */
 import type { Cluster } from '../../shared/client/cluster.ts';
+import { type Failure, failuresIn, isConsequence } from '../../shared/client/deploy/failures.ts';
 import { skeinCommand } from '../../shared/client/diagnosis.ts';
 import {
   followRollout,
@@ -7,7 +8,7 @@ import {
   type RolloutTarget,
 } from '../../shared/client/rollout.ts';
 import { durationMsOf } from '../../shared/spec/syntax/quantities.ts';
-import { BriefRollout, type Failure } from './brief-rollout.ts';
+import { BriefRollout } from './brief-rollout.ts';
 import { asCommandError, CommandError } from './command-error.ts';
 import { forFlag } from './flag-map.ts';
 import { hintLine, lastLinesText } from './present/diagnoses.ts';
@@ -34,22 +35,15 @@ export function timeoutMsOf(text: string): number {
 /** One line for each service that did not converge. The exit code is that of the first. */
 export class NotConverged extends CommandError {
   readonly services: readonly Waited[];
-  /** The names of those that have returned to their previous spec. */
-  readonly rolledBack: readonly string[];
 
   constructor(failures: readonly Failure[]) {
     const texts = failures.map(({ error }) => error.message);
     super(texts, asCommandError(failures[0]?.error)?.exitCode);
     this.services = failures.map(({ service }) => service);
-    this.rolledBack = failures.flatMap(({ service, error }) =>
-      error.code === 'rolled-back' ? service.name : [],
-    );
   }
 }
 
 const LOGS_COMMAND = skeinCommand('service', 'logs');
-
-const isConsequence = ({ diagnosis }: Failure): boolean => diagnosis?.code === 'dependency-failed';
 
 /**
  * Waits for all of them at once. Ctrl-C ends the wait and changes nothing in the cluster.
@@ -59,9 +53,18 @@ const isConsequence = ({ diagnosis }: Failure): boolean => diagnosis?.code === '
 export async function waitForServices(
   cluster: Cluster,
   services: readonly Waited[],
-  { timeoutMs, progress, ...options }: WaitOptions,
+  options: WaitOptions,
 ): Promise<void> {
-  const failures = new Map<string, Failure>();
+  const failed = await showRollout(cluster, services, options);
+  if (failed.length > 0) throw new NotConverged(failed);
+}
+
+/** Like `waitForServices`, but it returns the failures. */
+export async function showRollout(
+  cluster: Cluster,
+  services: readonly Waited[],
+  { timeoutMs, progress, ...options }: WaitOptions,
+): Promise<readonly Failure[]> {
   const brief = progress.brief && new BriefRollout(progress.brief);
   /** The IDs of the services whose last failed task has an empty log. */
   const silent = new Set<string>();
@@ -71,15 +74,17 @@ export async function waitForServices(
     !isConsequence(failure) &&
     !leadsToEmptyLog(failure) &&
     (failure.diagnosis?.code !== 'update-paused' || options.suggestsRollback !== true);
+  let failed: readonly Failure[];
   try {
-    await untilInterrupted(async (interrupted) => {
+    failed = await untilInterrupted((interrupted) => {
       const signal = AbortSignal.any([interrupted, ...(options.signal ? [options.signal] : [])]);
-      for await (const event of followRollout(cluster, services, {
+      const events = followRollout(cluster, services, {
         timeoutMs,
         signal,
         rechecks: true,
         rollsBackRoutes: options.rollsBackRoutes === true,
-      })) {
+      });
+      return failuresIn(events, services, (event) => {
         if (event.type === 'converged' && event.warning !== undefined)
           progress.note(`Warning: ${event.service.name}: ${event.warning.message}\n`);
         if (event.type === 'task-failed') {
@@ -89,18 +94,13 @@ export async function waitForServices(
         }
         if (brief !== undefined) brief.take(event);
         else if (event.type !== 'failed' || hasHint(event)) show(event, progress);
-        if (event.type === 'failed') failures.set(event.service.id, event);
-      }
+      });
     });
   } finally {
     progress.end();
   }
-  // Causes come before their consequences, and so decide the exit code.
-  const failed = services
-    .flatMap(({ id }) => failures.get(id) ?? [])
-    .toSorted((a, b) => Number(isConsequence(a)) - Number(isConsequence(b)));
   await brief?.conclude(cluster, failed, failed.find(hasHint));
-  if (failed.length > 0) throw new NotConverged(failed);
+  return failed;
 }
 
 /** Runs `work` with a signal that the first Ctrl-C aborts. */

@@ -77,6 +77,7 @@ import { certificatesJob, certificatesService } from '../https/component.ts';
 import type { CertificatesContext } from '../https/context.ts';
 import { ask } from '../problems/ask.ts';
 import { releasesService } from '../releases/component.ts';
+import { releaseJudge } from '../releases/judge.ts';
 import { hasImage } from '../images/stored.ts';
 import { runHandlers } from '../control/runs.ts';
 import { LEASE_CALL_MS } from '../../shared/model/volume-failover.ts';
@@ -391,7 +392,16 @@ export class ManagerComponents {
       certificatesJob(this.#certificates(), term),
       this.#dns.job(term),
       this.alerts.job(term),
+      this.#releaseJudge(term),
     ];
+  }
+
+  #releaseJudge(term: JobTerm): Job {
+    const { store, clusterEnv, confirmRead, call: next } = this.#context;
+    const options = { store, nowMs: clusterEnv.nowMs, confirmRead, next };
+    const load = async () =>
+      (await import('./release-client.ts')).releaseClient(options, term.signal);
+    return releaseJudge(term, { load });
   }
 
   #registries(): RegistriesContext {

@@ -20,6 +20,7 @@ import { poolProblems } from './pools.ts';
 import { Ports } from './ports.ts';
 import { failingNftables, unusablePrograms } from './programs.ts';
 import { unreachableManagers } from './quorum.ts';
+import { failedReleases } from './releases.ts';
 import { replacedFiles } from './replaced-files.ts';
 import { RouteCertificates } from './route-certificates.ts';
 import { RouteErrors } from './route-errors.ts';
@@ -37,6 +38,7 @@ import { groupsApart } from './groups-apart.ts';
 
 const sourcesOf = (context: ProblemsContext, hosts: Hosts): readonly ProblemSource[] => [
   new ServiceProblems(context),
+  failedReleases(context),
   mixedImages(context),
   failingLogins(context),
   new DownNodes(context),

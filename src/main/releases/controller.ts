@@ -6,7 +6,7 @@ import type { Controller, Leading, Reconciliation } from '../store/controller.ts
 import type { View } from '../store/view.ts';
 import { abandonJob } from './jobs.ts';
 import { liveLock } from './locks.ts';
-import { LOCK, RELEASE, releaseKey, stackKey } from './stored.ts';
+import { checkOf, LOCK, RELEASE, releaseKey, stackKey } from './stored.ts';
 
 const KEY = 'releases';
 
@@ -32,6 +32,8 @@ export function releases({ store, env }: Leading): Controller {
         const [next] = store.head((view) =>
           RELEASE.all(view)
             .filter(({ openJobs }) => openJobs.length > 0)
+            // The leader waits for these jobs in the client's place.
+            .filter(({ release }) => checkOf(view, release)?.isApplied !== true)
             .map((stored) => ({ stored, atMs: goneAtMs(view, stored) }))
             .toSorted((a, b) => a.atMs - b.atMs),
         );

@@ -23,6 +23,9 @@ export function liveLock(view: View, stack: string, nowMs: number): StoredStackL
     : undefined;
 }
 
+/** The leader stores its own lock as expired, so that any command can take it. */
+export const isLeaders = ({ renewedAt }: StoredStackLock): boolean => millisOf(renewedAt) === 0;
+
 /** An expired lock stays valid until another client takes it. */
 export function requireLock(view: View, { stack, lockId }: LockedStackRequest): StoredStackLock {
   const stored = LOCK.get(view, stackKey(stack));

@@ -3,7 +3,11 @@ import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
 import { RELEASES } from '../../shared/model/releases.ts';
 import { Service } from '../../shared/wire/gen/objects.ts';
-import { BeginReleaseRequest, LockStackRequest } from '../../shared/wire/gen/releases.ts';
+import {
+  BeginReleaseRequest,
+  LockStackRequest,
+  UpdateReleaseRequest,
+} from '../../shared/wire/gen/releases.ts';
 import { realEnv } from '../env.ts';
 import { openMemoryStore } from '../store/testing/memory-log.ts';
 import { lock, unlock } from './locks.ts';
@@ -24,7 +28,8 @@ function setUp() {
       (await begin(context, BeginReleaseRequest.create({ stack, lockId, changed: ['web'] })))
         .release.number,
     report: async (lockId: string, number: number, outcome: string) =>
-      (await update(context, { stack, lockId, number, outcome, error: '' })).release,
+      (await update(context, UpdateReleaseRequest.create({ stack, lockId, number, outcome })))
+        .release,
     history: () =>
       list(context, stack).releases.map(({ number, outcome }) => `${number} ${outcome}`),
     addService: (name: string, owner: string, image = 'web') => {
@@ -86,7 +91,9 @@ test('[RLS3] [RLS6] the stack from before its first release outlasts any number 
     ...Array.from({ length: 10 }, (_, at) => `${13 - at} failed`),
     '1 succeeded',
   ]);
-  assert.deepEqual(get(context, { stack: 'shop', number: 1 }).missing, [`image ${image}`]);
+  assert.deepEqual(get(context, { stack: 'shop', number: 1, before: false }).missing, [
+    `image ${image}`,
+  ]);
 });
 
 test('a release that does not fit into a raft entry is recorded without its specs', async () => {

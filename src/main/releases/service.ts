@@ -1,4 +1,5 @@
 /** Stores, lists and expires releases. A transaction writes one release at most, since each may fill a raft entry. */
+import { labelledRoutes, routeName } from '../../shared/model/http-routes.ts';
 import { jobsSince, jobTest, OUTCOMES, RELEASES } from '../../shared/model/releases.ts';
 import { specReferences } from '../../shared/model/spec-references.ts';
 import { storedImageOf } from '../../shared/model/stored-images.ts';
@@ -7,7 +8,9 @@ import { failedPrecondition, found, invalidArgument } from '../../shared/rpc/ref
 import {
   type BeginReleaseRequest,
   type GetReleaseRequest,
-  type GetReleaseResponse,
+  GetReleaseResponse,
+  type Release,
+  type ReleasedPayload,
   type ListReleasesResponse,
   type LockedStackRequest,
   type LockedStackResponse,
@@ -15,27 +18,33 @@ import {
   StoredRelease,
   type UpdateReleaseRequest,
 } from '../../shared/wire/gen/releases.ts';
+import type { ServiceSpec } from '../../shared/wire/gen/specs.ts';
 import type { Transaction } from '../store/transaction.ts';
 import type { View } from '../store/view.ts';
 import { failBlamed } from './blame.ts';
+import { applied, changedByOthers, hasSwitched, newCheck, specsBefore } from './checks.ts';
 import type { ReleasesContext } from './context.ts';
 import { abandonJob, undoJob } from './jobs.ts';
-import { liveLock, requireLock } from './locks.ts';
-import { digestsOf, isRunning, servicesOf, specsOf, withSnapshot } from './snapshot.ts';
-import { RELEASE, releaseKey, releasesOf } from './stored.ts';
+import { isLeaders, liveLock, requireLock } from './locks.ts';
+import { digestsOf, isRunning, payloadsOf, servicesOf, specsOf, withSnapshot } from './snapshot.ts';
+import { CHECK, checkOf, RELEASE, releaseKey, releasesOf, stackKey } from './stored.ts';
 
 const NAME_LENGTH_MAX = 256;
 
 const clipped = (text: string, max: number = RELEASES.textLengthMax): string =>
   text.slice(0, max).toWellFormed();
 
-const storedRelease = (view: View, request: GetReleaseRequest): StoredRelease =>
+const storedRelease = (view: View, request: Pick<Release, 'stack' | 'number'>): StoredRelease =>
   found(RELEASE.get(view, releaseKey(request)), 'release', String(request.number));
 
-function put({ env }: ReleasesContext, tx: Transaction, stored: StoredRelease): ReleaseResponse {
+function put({ env }: ReleasesContext, tx: Transaction, stored: StoredRelease): void {
   RELEASE.put(tx, env.newId, stored, releaseKey(stored.release));
-  return { release: stored.release };
 }
+
+const responseOf = (view: View, { release }: StoredRelease): ReleaseResponse => ({
+  release,
+  check: checkOf(view, release)?.check,
+});
 
 export const list = ({ store, env }: ReleasesContext, stack: string): ListReleasesResponse =>
   store.view((view) => {
@@ -46,37 +55,80 @@ export const list = ({ store, env }: ReleasesContext, stack: string): ListReleas
       all.find(({ digest }) => digest === now.digest) ??
       all.find(({ unscaledDigest }) => unscaledDigest === now.unscaledDigest);
     const held = liveLock(view, stack, env.nowMs())?.lockId;
-    const releases = all.map(({ release, lockId, digest }) => ({
-      ...release,
-      outcome: release.outcome === 'deploying' && lockId !== held ? 'interrupted' : release.outcome,
-      current: digest === running?.digest,
-    }));
+    const releases = all.map(({ release, lockId, digest }) => {
+      const open = checkOf(view, release);
+      const checking = open !== undefined && hasSwitched(view, open);
+      const isLeft = release.outcome === 'deploying' && lockId !== held && !checking;
+      const outcome = isLeft ? 'interrupted' : release.outcome;
+      return { ...release, outcome, checking, current: digest === running?.digest };
+    });
     return { releases };
   });
 
-export const get = (
-  { store, hasImage }: ReleasesContext,
-  request: GetReleaseRequest,
-): GetReleaseResponse =>
-  store.view((view) => {
+function missingFor(
+  { hasImage }: ReleasesContext,
+  view: View,
+  restored: readonly ServiceSpec[],
+  known: readonly ReleasedPayload[],
+): string[] {
+  const needed = new Set(
+    restored.flatMap(specReferences).map(({ kind, name }) => `${kind} ${name}`),
+  );
+  const payloads = known
+    .filter(({ id }) => (view.secrets.get(id) ?? view.configs.get(id)) === undefined)
+    .map(({ kind, name }) => `${kind} ${name}`)
+    .filter((text) => needed.has(text));
+  const images = restored
+    .flatMap(({ task }) => storedImageOf(task) ?? [])
+    .filter(({ digest }) => !hasImage(view, digest))
+    .map(({ name, digest }) => `image ${name}@${digest}`);
+  return [...new Set([...payloads, ...images])];
+}
+
+function withoutJobs(specs: readonly ServiceSpec[]): ServiceSpec[] {
+  const runsWhenStored = jobTest(specs);
+  return specs.filter((spec) => !runsWhenStored(spec));
+}
+
+function getBefore(context: ReleasesContext, view: View, release: Release): GetReleaseResponse {
+  const open = checkOf(view, release);
+  if (open === undefined || !hasSwitched(view, open)) return GetReleaseResponse.create();
+  const specs = specsBefore(view, open);
+  const { changed } = open.check;
+  const restored = withoutJobs(specs.services).filter(({ annotations }) =>
+    changed.includes(annotations.name),
+  );
+  const missing = missingFor(context, view, restored, payloadsOf(view, restored));
+  return { specs, missing, check: open.check };
+}
+
+export const get = (context: ReleasesContext, request: GetReleaseRequest): GetReleaseResponse =>
+  context.store.view((view) => {
     const stored = storedRelease(view, request);
+    if (request.before) return getBefore(context, view, stored.release);
     if (!stored.release.restorable)
       throw failedPrecondition(`the specs of release ${request.number} were not stored`);
     const specs = specsOf(stored);
-    const runsWhenStored = jobTest(specs.services);
-    const restored = specs.services.filter((spec) => !runsWhenStored(spec));
-    const needed = new Set(
-      restored.flatMap(specReferences).map(({ kind, name }) => `${kind} ${name}`),
+    const missing = missingFor(context, view, withoutJobs(specs.services), stored.release.payloads);
+    return { specs, missing, check: undefined };
+  });
+
+/** Whether each route that answered before the release has just answered for the next deploy, or was removed. */
+const stillAnswers = (view: View, release: Release, { answered }: BeginReleaseRequest): boolean =>
+  release.answered.every(({ serviceId, route }) => {
+    const service = view.services.get(serviceId);
+    const routes = labelledRoutes(service?.spec.annotations.labels ?? {}).map(routeName);
+    const version = service?.specVersion?.index ?? 0;
+    return (
+      !routes.includes(route) ||
+      answered.some(
+        (now) =>
+          now.serviceId === serviceId &&
+          now.route === route &&
+          now.specVersion === version &&
+          !now.earlier,
+      )
     );
-    const payloads = stored.release.payloads
-      .filter(({ id }) => (view.secrets.get(id) ?? view.configs.get(id)) === undefined)
-      .map(({ kind, name }) => `${kind} ${name}`)
-      .filter((text) => needed.has(text));
-    const images = restored
-      .flatMap(({ task }) => storedImageOf(task) ?? [])
-      .filter(({ digest }) => !hasImage(view, digest))
-      .map(({ name, digest }) => `image ${name}@${digest}`);
-    return { specs, missing: [...new Set([...payloads, ...images])] };
   });
 
 /** Makes what runs before a deploy a target for rollbacks, if no client has recorded its outcome (RLS6). */
@@ -107,6 +159,7 @@ function recordPrevious(
   }
   if (newest.lockId === lockId || ['succeeded', 'failed'].includes(release.outcome)) return;
   if (unscaledDigest !== digestsOf(tx, stack).unscaledDigest || !isRunning(tx, stack)) return;
+  if (!stillAnswers(tx, release, request)) return;
   put(context, tx, { ...newest, release: { ...release, outcome: 'succeeded', error: '' } });
 }
 
@@ -166,11 +219,10 @@ export async function begin(
   await store.update((tx) => recordPrevious(context, tx, request));
   // Also here, because a client may never finish its release.
   await expire(context, stack);
-  return store.update((tx) => {
+  const begun = await store.update((tx) => {
     const { author } = requireLock(tx, request).holder;
     const [newest] = releasesOf(tx, stack);
-    if (newest?.lockId === lockId && newest.release.outcome === 'deploying')
-      return { release: newest.release };
+    if (newest?.lockId === lockId && newest.release.outcome === 'deploying') return newest;
     const jobs = request.jobs
       .slice(0, RELEASES.jobsMax)
       .map((name) => clipped(name, NAME_LENGTH_MAX));
@@ -186,21 +238,90 @@ export async function begin(
         .slice(0, RELEASES.changedMax)
         .map((name) => clipped(name, NAME_LENGTH_MAX)),
       restores,
+      automatic: request.automatic,
       jobs,
       answered: request.answered
         .filter(({ serviceId, route }) => serviceId.length + route.length <= NAME_LENGTH_MAX)
         .slice(0, RELEASES.changedMax),
       outcome: 'deploying',
     };
-    return put(context, tx, StoredRelease.create({ lockId, release, openJobs: jobs }));
+    const stored = StoredRelease.create({ lockId, release, openJobs: jobs });
+    put(context, tx, stored);
+    return stored;
   });
+  return store.update((tx) => {
+    requireLock(tx, request);
+    if (checkOf(tx, begun.release)?.lockId !== lockId) {
+      const open = request.check && newCheck(tx, begun, request.check);
+      if (open === undefined) CHECK.remove(tx, stackKey(stack));
+      else CHECK.put(tx, env.newId, open, stackKey(stack));
+    }
+    return responseOf(tx, begun);
+  });
+}
+
+function ownRelease(view: View, request: UpdateReleaseRequest): StoredRelease {
+  requireLock(view, request);
+  const stored = storedRelease(view, request);
+  if (stored.lockId === request.lockId) return stored;
+  throw failedPrecondition(`release ${request.number} belongs to another deploy`);
+}
+
+/** Comes before the release's own write, so that a failed release is never without the causes for its rollback. */
+function updateCheck(
+  { env }: ReleasesContext,
+  tx: Transaction,
+  request: UpdateReleaseRequest,
+): void {
+  const { release } = ownRelease(tx, request);
+  const open = checkOf(tx, release);
+  if (open === undefined || release.outcome === 'failed') return;
+  const key = stackKey(release.stack);
+  if (request.outcome === 'deploying' && !open.isApplied)
+    CHECK.put(tx, env.newId, applied(tx, open), key);
+  if (request.outcome !== 'failed') return;
+  const failures = request.failures.slice(0, RELEASES.jobsMax);
+  const check = { ...open.check, failures, superseded: changedByOthers(tx, open) };
+  CHECK.put(tx, env.newId, { ...open, check }, key);
+}
+
+function updateRelease(
+  context: ReleasesContext,
+  tx: Transaction,
+  request: UpdateReleaseRequest,
+): ReleaseResponse {
+  const { outcome, failures, undone } = request;
+  const stored = ownRelease(tx, request);
+  const { release } = stored;
+  const open = checkOf(tx, release);
+  const closes = release.outcome === 'failed' && outcome === 'failed' && failures.length === 0;
+  const isOpen = release.outcome === 'deploying' || (release.outcome === 'unverified' && open);
+  if (!isOpen && !closes) return responseOf(tx, stored);
+  // An election may have cut off the call that should have stored the specs.
+  const isApplied = outcome === 'deploying' || (outcome === 'succeeded' && open !== undefined);
+  const latest = isApplied && stored.digest === '' ? withSnapshot(tx, stored) : stored;
+  if (outcome === 'deploying') {
+    if (latest !== stored) put(context, tx, latest);
+    return responseOf(tx, latest);
+  }
+  const ended = {
+    ...latest,
+    openJobs: [],
+    unattended: isLeaders(requireLock(tx, request)) && !open?.check.superseded.length,
+    release: { ...latest.release, outcome, error: clipped(request.error), undone },
+  };
+  put(context, tx, ended);
+  const awaitsRollback = outcome === 'failed' && failures.length > 0 && release.restores === 0;
+  if (open !== undefined && outcome !== 'unverified' && !awaitsRollback)
+    CHECK.remove(tx, stackKey(release.stack));
+  return responseOf(tx, ended);
 }
 
 export async function update(
   context: ReleasesContext,
   request: UpdateReleaseRequest,
 ): Promise<ReleaseResponse> {
-  const { stack, number, lockId, outcome } = request;
+  const { stack, lockId, outcome } = request;
   if (!OUTCOMES.some((each) => each === outcome))
     throw invalidArgument(`invalid outcome; use ${OUTCOMES.join(', ')}`);
   const before = context.store.view((view) => RELEASE.get(view, releaseKey(request)));
@@ -211,23 +332,20 @@ export async function update(
     const all = context.store.view((view) => releasesOf(view, stack)).map(({ release }) => release);
     await abandonJobs(context, request, jobsSince({ number: restores }, all), undoJob);
   }
-  const response = await context.store.update((tx) => {
-    requireLock(tx, request);
-    const stored = storedRelease(tx, request);
-    if (stored.lockId !== lockId)
-      throw failedPrecondition(`release ${number} belongs to another deploy`);
-    const { release, digest } = stored;
-    if (release.outcome !== 'deploying') return { release };
-    if (outcome === 'deploying')
-      return digest === '' ? put(context, tx, withSnapshot(tx, stored)) : { release };
-    return put(context, tx, {
-      ...stored,
-      openJobs: [],
-      release: { ...release, outcome, error: clipped(request.error) },
-    });
-  });
+  await context.store.update((tx) => updateCheck(context, tx, request));
+  const response = await context.store.update((tx) => updateRelease(context, tx, request));
+  if (response.release.automatic && response.release.outcome === 'succeeded')
+    await context.store.update((tx) => markUndone(context, tx, response.release));
   await expire(context, stack);
   return response;
+}
+
+/** After the rollback of `--atomic`, which the leader may have finished for the client. */
+function markUndone(context: ReleasesContext, tx: Transaction, rollback: Release): void {
+  const failed = RELEASE.get(tx, releaseKey({ ...rollback, number: rollback.number - 1 }));
+  if (failed?.release.outcome !== 'failed') return;
+  const { unattended } = storedRelease(tx, rollback);
+  put(context, tx, { ...failed, unattended, release: { ...failed.release, undone: true } });
 }
 
 async function expire({ store }: ReleasesContext, stack: string): Promise<void> {
@@ -257,6 +375,7 @@ export async function removeAll(
       if (servicesOf(tx, stack).length > 0)
         throw failedPrecondition(`cannot remove the releases of stack ${stack}: it has services`);
       RELEASE.remove(tx, releaseKey(release));
+      CHECK.remove(tx, stackKey(stack));
     });
   }
   return {};

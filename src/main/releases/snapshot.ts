@@ -36,7 +36,7 @@ const withNetworkNames = (view: View, spec: ServiceSpec): ServiceSpec =>
   withNetworkTargets(spec, (id) => view.networks.get(id)?.spec.annotations.name ?? id);
 
 /** By stored spec: the digests with and without its replicas. */
-const knownDigests = new WeakMap<ServiceSpec, readonly string[]>();
+const knownDigests = new WeakMap<ServiceSpec, readonly [string, string]>();
 
 /** Leaves out what a rollback may not restore: forced restarts, registry logins and dependencies. */
 function comparedDigest(spec: ServiceSpec): string {
@@ -45,6 +45,15 @@ function comparedDigest(spec: ServiceSpec): string {
   const annotations = { ...spec.annotations, labels };
   return valueDigest(ServiceSpec.decode(ServiceSpec.encode({ ...plain, annotations })));
 }
+
+export const serviceDigests = (
+  view: View,
+  spec: ServiceSpec,
+): readonly [scaled: string, unscaled: string] =>
+  knownDigests.getOrInsertComputed(spec, () => {
+    const named = withNetworkNames(view, spec);
+    return [comparedDigest(named), comparedDigest({ ...startedSpec(named), mode: undefined })];
+  });
 
 export function digestsOf(
   view: View,
@@ -55,12 +64,7 @@ export function digestsOf(
   const pairs = specs
     // The digests of stored releases include an abandoned migration that nothing awaits.
     .filter((spec) => !runsWhenStored(withServiceLabel(spec, ABANDONED_LABEL, undefined)))
-    .map((spec) =>
-      knownDigests.getOrInsertComputed(spec, () => {
-        const named = withNetworkNames(view, spec);
-        return [named, { ...startedSpec(named), mode: undefined }].map(comparedDigest);
-      }),
-    );
+    .map((spec) => serviceDigests(view, spec));
   return {
     digest: valueDigest(pairs.map(([scaled]) => scaled)),
     unscaledDigest: valueDigest(pairs.map(([, unscaled]) => unscaled)),
@@ -83,7 +87,7 @@ export const isRunning = (view: View, stack: string): boolean =>
     );
   });
 
-function payloadsOf(view: View, specs: readonly ServiceSpec[]): ReleasedPayload[] {
+export function payloadsOf(view: View, specs: readonly ServiceSpec[]): ReleasedPayload[] {
   const payloads = specs
     .flatMap(specReferences)
     .filter(({ kind }) => kind !== 'network')
@@ -92,18 +96,21 @@ function payloadsOf(view: View, specs: readonly ServiceSpec[]): ReleasedPayload[
   return [...new Map(payloads.map((payload) => [payload.id, payload])).values()];
 }
 
+export function currentSpecs(view: View, stack: string): ReleaseSpecs {
+  const specs = servicesOf(view, stack).map(({ spec }) => spec);
+  const used = new Set(specs.flatMap(specReferences).map(({ id }) => id));
+  const networks = ofStack(stack, [...view.networks.all()]).filter(({ id }) => used.has(id));
+  return {
+    services: specs.map((spec) => withNetworkNames(view, spec)),
+    networks: networks.map(({ spec }) => spec),
+  };
+}
+
 /** The release with the specs that its stack has now. If they are too large, it gets only their digests. */
 export function withSnapshot(view: View, stored: StoredRelease): StoredRelease {
   const { release } = stored;
   const specs = servicesOf(view, release.stack).map(({ spec }) => spec);
-  const used = new Set(specs.flatMap(specReferences).map(({ id }) => id));
-  const networks = ofStack(release.stack, [...view.networks.all()]).filter(({ id }) =>
-    used.has(id),
-  );
-  const bytes = ReleaseSpecs.encode({
-    services: specs.map((spec) => withNetworkNames(view, spec)),
-    networks: networks.map(({ spec }) => spec),
-  });
+  const bytes = ReleaseSpecs.encode(currentSpecs(view, release.stack));
   const brief = { ...stored, ...digestsOf(view, release.stack) };
   if (bytes.length > RELEASES.specBytesMax) return brief;
   const services = specs.map((spec) => ({
@@ -124,5 +131,5 @@ export function withSnapshot(view: View, stored: StoredRelease): StoredRelease {
   return StoredRelease.encode(whole).length > RELEASES.storedBytesMax ? brief : whole;
 }
 
-export const specsOf = ({ specs }: StoredRelease): ReleaseSpecs =>
+export const specsOf = ({ specs }: Pick<StoredRelease, 'specs'>): ReleaseSpecs =>
   ReleaseSpecs.decode(zstdDecompressSync(specs));

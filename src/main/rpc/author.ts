@@ -11,6 +11,9 @@ const LENGTH_MAX = 200;
 export const authorHeaders = (author: string | undefined): Readonly<Record<string, string>> =>
   author === undefined ? {} : { [AUTHOR]: Buffer.from(author).toString('base64url') };
 
+export const tokenOfAuthor = (author: string): string | undefined =>
+  /^token (.+)$/.exec(author)?.[1];
+
 /** `token ci`, or `ana@laptop (SSH as root)`. Undefined for a command that runs on a manager's host. */
 export function authorOf(
   { token }: { readonly token?: string | undefined },

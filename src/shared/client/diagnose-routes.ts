@@ -1,7 +1,7 @@
 /** Whether a service whose tasks run also responds on its routes. */
 import { awaitedPorts } from '../model/readiness.ts';
 import { Code, RpcError } from '../rpc/errors.ts';
-import type { RouteCheck, Visits } from '../wire/gen/edge.ts';
+import type { BrokenRequest, RouteCheck } from '../wire/gen/edge.ts';
 import type { Service } from '../wire/gen/objects.ts';
 import type { Cluster } from './cluster.ts';
 import { type Diagnosis, serviceObject, skeinCommand } from './diagnosis.ts';
@@ -13,10 +13,10 @@ export type RouteFinding = { readonly diagnosis: Diagnosis; readonly check?: Rou
 export type RouteReport = {
   /** One for each route that answers 5xx, those that reach no task first. */
   readonly findings: readonly RouteFinding[];
-  readonly visits: readonly Visits[];
+  readonly brokenRequests: readonly BrokenRequest[];
 };
 
-const NOTHING: RouteReport = { findings: [], visits: [] };
+const NOTHING: RouteReport = { findings: [], brokenRequests: [] };
 
 /** What was requested, for a sentence. */
 export const checkedText = ({ route, redirectedTo }: RouteCheck): string =>
@@ -34,7 +34,7 @@ export async function diagnoseRoutes(
   const object = serviceObject(service);
   const command = skeinCommand('logs', object.name);
   try {
-    const { checks, node, visits } = await edge.ListRouteChecks(
+    const { checks, node, brokenRequests } = await edge.ListRouteChecks(
       { serviceId: service.id, withVisits: true },
       signal && { signal },
     );
@@ -48,14 +48,14 @@ export async function diagnoseRoutes(
         const code = isUnreachable(check) ? 'route-unreachable' : 'route-unconfirmed';
         return { check, diagnosis: { code, object, message, command } };
       });
-    return { findings, visits };
+    return { findings, brokenRequests };
   } catch (error) {
     if (isGone(error) || !(error instanceof RpcError) || signal?.aborted === true) throw error;
     if (error.code === Code.UNIMPLEMENTED) return NOTHING;
     const message = `cannot check its routes: ${error.message}`;
     return {
       findings: [{ diagnosis: { code: 'route-unconfirmed', object, message, command } }],
-      visits: [],
+      brokenRequests: [],
     };
   }
 }

@@ -33,6 +33,7 @@ export const DIAGNOSIS_CODES = [
   'route-unreachable',
   'route-unconfirmed',
   'route-errors',
+  'requests-failing',
   'network-split',
   'no-virtual-ips',
 ] as const;

@@ -21,6 +21,8 @@ const isToServe = ({ service, judgement }: Candidate): boolean =>
 
 const FAILURES: ReadonlySet<string> = new Set(['crashing', 'unhealthy', 'out-of-memory']);
 
+const isOfVisitors = ({ code }: Condition['causes'][number]): boolean => code === 'route-errors';
+
 function failureOf(service: Service, condition: Condition): Diagnosis | undefined {
   const { state, ready, endpoints, causes } = condition;
   // Its tasks have completed, unless one that ran has failed since.
@@ -38,7 +40,7 @@ function failureOf(service: Service, condition: Condition): Diagnosis | undefine
   const endpoint = ready === 0 ? undefined : (route ?? failing[0]);
   const [cause] = causes;
   return {
-    code: 'not-serving',
+    code: endpoint && causes.some(isOfVisitors) ? 'requests-failing' : 'not-serving',
     object,
     message: endpoint
       ? `${endpoint.kind} ${endpoint.name} fails: ${endpoint.reason}`
@@ -96,7 +98,7 @@ export class LastCheck {
       const diagnosis = condition && failureOf(service, condition);
       if (diagnosis === undefined) continue;
       const sinceMs = this.#failingSinceMs.getOrInsert(service.id, nowMs);
-      const hasErrors = condition?.causes.some(({ code }) => code === 'route-errors') === true;
+      const hasErrors = condition?.causes.some(isOfVisitors) === true;
       changed.set(service.id, {
         ...judgement,
         outcome:

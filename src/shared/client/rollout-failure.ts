@@ -22,7 +22,10 @@ export function failureOf(
   if (outcome === 'failed' && diagnosis?.code === 'route-unreachable') {
     return new ClientError('failed', `service ${name} runs, but does not respond${because}`);
   }
-  if (outcome === 'failed' && diagnosis?.code === 'route-errors') {
+  if (
+    outcome === 'failed' &&
+    (diagnosis?.code === 'route-errors' || diagnosis?.code === 'requests-failing')
+  ) {
     return new ClientError('failed', `service ${name} runs, but answers with errors${because}`);
   }
   if (outcome === 'failed' && diagnosis?.code === 'not-serving') {

@@ -8,13 +8,15 @@ import { UpdateStatusUpdateState } from '../wire/gen/types.ts';
 import type { Cluster } from './cluster.ts';
 import { isGone } from './outage.ts';
 
-/** For how long a repeated command uses the baseline of one that did not succeed. */
+/** For how long a repeated command may roll back what an earlier one has changed. */
 const REPEAT_MS = 3_600_000;
 
 export type RouteBaseline = {
   readonly answered: readonly AnsweredRoute[];
   /** The change is a rollback that the user asked for, so it is never undone. */
   readonly isRollback: boolean;
+  /** When it was taken. Visitors' requests that failed before do not count. */
+  readonly sinceMs?: number;
 };
 
 export type BaselineOptions = {
@@ -27,19 +29,26 @@ export type BaselineOptions = {
 export const isPrevious = (service: Service, { specVersion }: AnsweredRoute): boolean =>
   service.previousSpec !== undefined && (service.previousSpecVersion?.index ?? 0) === specVersion;
 
-/** After a killed or failed command, the tasks that run are not the old release any more. */
-function inherited(service: Service, releases: readonly Release[], nowMs: number): AnsweredRoute[] {
-  const [newest] = releases;
+/** The routes that answered under the last successful release, so that one broken release does not excuse the next. */
+function inherited(
+  service: Service,
+  [newest]: readonly Release[],
+  now: readonly AnsweredRoute[],
+  nowMs: number,
+): AnsweredRoute[] {
   if (newest === undefined || newest.outcome === 'succeeded') return [];
-  if (nowMs - millisOf(newest.time) > REPEAT_MS) return [];
+  const isRecent = nowMs - millisOf(newest.time) <= REPEAT_MS;
   const isReturning = service.updateStatus?.state === UpdateStatusUpdateState.ROLLBACK_STARTED;
-  return newest.answered.filter(
-    (route) =>
-      route.serviceId === service.id &&
-      (isReturning
-        ? route.specVersion === (service.specVersion?.index ?? 0)
-        : isPrevious(service, route)),
-  );
+  const mayReturnTo = (route: AnsweredRoute): boolean =>
+    isReturning
+      ? route.specVersion === (service.specVersion?.index ?? 0)
+      : isPrevious(service, route);
+  return newest.answered.flatMap((each) => {
+    if (each.serviceId !== service.id) return [];
+    if (isRecent && mayReturnTo(each)) return { ...each, earlier: true };
+    const answersNow = now.some(({ route }) => route === each.route);
+    return answersNow ? [] : { ...each, earlier: true, specVersion: 0 };
+  });
 }
 
 async function answeredNow({ edge }: Cluster, service: Service): Promise<AnsweredRoute[]> {
@@ -48,7 +57,12 @@ async function answeredNow({ edge }: Cluster, service: Service): Promise<Answere
     const { checks } = await edge.ListRouteChecks({ serviceId });
     return checks
       .filter(({ status }) => status < 500)
-      .map(({ route }) => ({ serviceId, specVersion: specVersion?.index ?? 0, route }));
+      .map(({ route }) => ({
+        serviceId,
+        specVersion: specVersion?.index ?? 0,
+        route,
+        earlier: false,
+      }));
   } catch (error) {
     if (isGone(error) || !(error instanceof RpcError)) throw error;
     // The check after the change warns if it cannot be made either.
@@ -73,13 +87,15 @@ export async function withRouteBaselines<T extends { readonly id: string }>(
   const running = new Set(
     statuses.flatMap((each) => (each.runningTasks > 0 ? each.serviceId : [])),
   );
-  const found = routed.map(async (service) => [
-    ...(running.has(service.id) ? await answeredNow(cluster, service) : []),
-    ...inherited(service, releases, clock.nowMs()),
-  ]);
+  const found = routed.map(async (service) => {
+    const now = running.has(service.id) ? await answeredNow(cluster, service) : [];
+    return [...now, ...inherited(service, releases, now, clock.nowMs())];
+  });
   const byService = Map.groupBy((await Promise.all(found)).flat(), ({ serviceId }) => serviceId);
   return targets.map((target) => {
     const answered = byService.get(target.id);
-    return answered === undefined ? target : { ...target, baseline: { answered, isRollback } };
+    return answered === undefined
+      ? target
+      : { ...target, baseline: { answered, isRollback, sinceMs: clock.nowMs() } };
   });
 }

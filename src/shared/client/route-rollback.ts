@@ -1,4 +1,4 @@
-/** Applies the failure action `rollback` after a failed route check, which the leader does not see (EDG63, EDG65). */
+/** Applies the failure action `rollback` after a failed route check (EDG63, EDG65). */
 import { replacesRunningTasks } from '../model/dirty.ts';
 import { routedPorts } from '../model/routed-ports.ts';
 import { updateConfigOf } from '../model/routed-updates.ts';
@@ -9,7 +9,7 @@ import { UpdateConfigFailureAction } from '../wire/gen/types.ts';
 import type { Cluster } from './cluster.ts';
 import { unchecked } from './service-writes.ts';
 
-export const wantsRollback = ({ spec }: Service): boolean =>
+export const wantsRollback = ({ spec }: Pick<Service, 'spec'>): boolean =>
   updateConfigOf(spec, 'update')?.failureAction === UpdateConfigFailureAction.ROLLBACK;
 
 /** Whether the last change moved a route to another port, and replaced no task. */

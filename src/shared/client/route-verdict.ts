@@ -2,6 +2,7 @@
 import { isUp } from '../model/task-condition.ts';
 import { RpcError } from '../rpc/errors.ts';
 import { DOCKER_LABEL } from '../stack/labels.ts';
+import type { BrokenRequest } from '../wire/gen/edge.ts';
 import type { AnsweredRoute } from '../wire/gen/releases.ts';
 import { UpdateStatusUpdateState } from '../wire/gen/types.ts';
 import type { Cluster } from './cluster.ts';
@@ -13,6 +14,7 @@ import { isGone } from './outage.ts';
 import { isPrevious, type RouteBaseline } from './route-baseline.ts';
 import { RouteDoubts } from './route-doubts.ts';
 import { hasMovedPort, rollBack, wantsRollback } from './route-rollback.ts';
+import { RouteVisitors } from './route-visitors.ts';
 
 const { ROLLBACK_STARTED, ROLLBACK_COMPLETED } = UpdateStatusUpdateState;
 
@@ -47,6 +49,8 @@ export class RouteVerdict {
   readonly #cluster: Cluster;
   readonly #options: RouteVerdictOptions;
   readonly #doubts = new RouteDoubts();
+  readonly #visitors: RouteVisitors;
+  #broken: { readonly requests: readonly BrokenRequest[]; readonly atMs: number } | undefined;
   #errors: Errors | undefined;
   #nextCheckMs = 0;
   #ready = 0;
@@ -54,6 +58,7 @@ export class RouteVerdict {
   constructor(cluster: Cluster, options: RouteVerdictOptions) {
     this.#cluster = cluster;
     this.#options = options;
+    this.#visitors = new RouteVisitors(options.baseline?.sinceMs ?? cluster.clock.nowMs());
   }
 
   async judge(seen: Observation, judgement: Judgement, moment: Moment): Promise<Judgement> {
@@ -73,26 +78,33 @@ export class RouteVerdict {
     if (!isLast && !isWatched) return judgement;
     const isDue = this.#cluster.clock.nowMs() >= this.#nextCheckMs;
     const failure =
-      isDue || (isLast && this.#errors === undefined)
-        ? await this.#check(seen, judgement, isLast)
-        : undefined;
+      isDue || (isLast && this.#errors === undefined) ? await this.#check(seen, isLast) : undefined;
     if (failure !== undefined) return this.#fail(seen, judgement, failure);
     const recheckAtMs = Math.min(
       this.#nextCheckMs,
       (outcome === 'waiting' ? judgement.recheckAtMs : undefined) ?? Infinity,
     );
-    if (this.#errors === undefined) return { ...judgement, recheckAtMs };
+    if (this.#errors === undefined)
+      return { ...judgement, ...(isLast && this.#ofVisitors(seen)), recheckAtMs };
     const { diagnosis } = this.#errors;
     return { ...judgement, outcome: 'waiting', problem: diagnosis.message, diagnosis, recheckAtMs };
   }
 
-  /** The baseline's entries for a route that describe this spec of the service, or the one before it. */
-  #answered({ service }: Observation, { check }: RouteFinding): AnsweredRoute[] {
-    return (this.#options.baseline?.answered ?? []).filter(
-      (each) =>
-        each.route === check?.route &&
-        (each.specVersion === (service.specVersion?.index ?? 0) || isPrevious(service, each)),
-    );
+  /** Their requests can fail a rollout, but never roll it back. */
+  #ofVisitors({ service }: Observation): Partial<Judgement> | undefined {
+    const verdict = this.#broken && this.#visitors.judge(this.#broken.requests, this.#broken.atMs);
+    if (verdict === undefined) return undefined;
+    const { outcome, message } = verdict;
+    const object = serviceObject(service);
+    const command = skeinCommand('logs', object.name);
+    const diagnosis: Diagnosis = { code: 'requests-failing', object, message, command };
+    if (outcome !== 'converged') return { outcome, problem: message, diagnosis };
+    this.warning ??= diagnosis;
+    return undefined;
+  }
+
+  #answered({ check }: RouteFinding): AnsweredRoute[] {
+    return (this.#options.baseline?.answered ?? []).filter(({ route }) => route === check?.route);
   }
 
   #doubt({ service }: Observation): Diagnosis | undefined {
@@ -108,14 +120,10 @@ export class RouteVerdict {
   }
 
   /** Returns the finding that fails the service, if there is one. */
-  async #check(
-    seen: Observation,
-    { ready, wanted }: Judgement,
-    isLast: boolean,
-  ): Promise<RouteFinding | undefined> {
+  async #check(seen: Observation, isLast: boolean): Promise<RouteFinding | undefined> {
     // A task that hangs has been failing since the request was sent.
     const sentMs = this.#cluster.clock.nowMs();
-    const { findings, visits } = await diagnoseRoutes(
+    const { findings, brokenRequests } = await diagnoseRoutes(
       this.#cluster,
       seen.service,
       this.#options.signal,
@@ -123,11 +131,10 @@ export class RouteVerdict {
     const nowMs = this.#cluster.clock.nowMs();
     this.#nextCheckMs = nowMs + CHECK_EVERY_MS;
     const [first] = findings;
-    const worse = findings.find((each) => this.#answered(seen, each).length > 0);
-    const isNew =
-      worse && this.#answered(seen, worse).some((each) => isPrevious(seen.service, each));
+    const worse = findings.find((each) => this.#answered(each).length > 0);
+    const isNew = worse && this.#answered(worse).some((each) => isPrevious(seen.service, each));
     this.#doubts.noteCheck(isNew === true, nowMs);
-    if (ready >= wanted) this.#doubts.noteVisits(visits);
+    this.#broken = { requests: brokenRequests, atMs: nowMs };
     this.warning = first?.diagnosis ?? this.#doubt(seen);
     if (isLast && first?.diagnosis.code === 'route-unreachable') return first;
     if (worse === undefined) {
@@ -141,7 +148,9 @@ export class RouteVerdict {
     const limitMs = check?.status === 500 ? CONFIRM.ms : CONFIRM.startingMs;
     if (checks + 1 < CONFIRM.checks || nowMs - sinceMs < limitMs) return undefined;
     if (diagnosis.code === 'route-unreachable') return worse;
-    const message = `${diagnosis.message}, repeatedly; it had no such error before this change`;
+    const isOld = this.#answered(worse).every(({ earlier }) => earlier) && !isNew;
+    const when = isOld ? 'in an earlier release' : 'before this change';
+    const message = `${diagnosis.message}, repeatedly; it had no such error ${when}`;
     return { ...worse, diagnosis: { ...diagnosis, code: 'route-errors', message } };
   }
 
@@ -158,7 +167,7 @@ export class RouteVerdict {
     };
     const hadAnswered =
       baseline?.isRollback === false &&
-      this.#answered(seen, finding).some((each) => isPrevious(service, each));
+      this.#answered(finding).some((each) => isPrevious(service, each));
     if (!hadAnswered && (acceptsRollback || !hasMovedPort(service))) return failed;
     if (!rollsBack || !wantsRollback(service)) {
       // A stack's deploy names the release to return to.

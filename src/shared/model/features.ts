@@ -239,6 +239,10 @@ const TABLE = {
     title: 'the end of the jobs of a failed deploy',
     without: 'such jobs are retried, and new tasks of the old release wait for them',
   },
+  'release-checks': {
+    title: 'the check of a release by the leader',
+    without: 'only a waiting command checks a release, and only --atomic rolls it back as a whole',
+  },
   'unlock-key': {
     title: 'unlock keys that the client generates',
     without: 'a new unlock key is printed only after the managers have begun to use it',

@@ -13,6 +13,7 @@ export const PROBLEM_CODES = [
   'stopped',
   'update-paused',
   'rolled-back',
+  'release-failed',
   'job-failed',
   'mixed-images',
   'registry-login',
@@ -87,6 +88,7 @@ export type ProblemCode = (typeof PROBLEM_CODES)[number];
 
 export type ProblemKind =
   | 'service'
+  | 'stack'
   | 'node'
   | 'volume'
   | 'registry'

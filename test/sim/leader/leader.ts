@@ -7,7 +7,7 @@ import { Dispatcher } from '../../../src/main/dispatcher/dispatcher.ts';
 import { Calls } from '../../../src/main/dispatcher/testing/calls.ts';
 import { Allocation, type Usage } from '../../../src/main/leader/allocation/allocation.ts';
 import type { LeaderClock } from '../../../src/main/leader/clock.ts';
-import type { Leading } from '../../../src/main/store/controller.ts';
+import type { Job, JobTerm, Leading } from '../../../src/main/store/controller.ts';
 import { controllersOf } from '../../../src/main/leader/leader.ts';
 import { LeaderLoop } from '../../../src/main/leader/loop.ts';
 import { Placement } from '../../../src/main/leader/placement/placement.ts';
@@ -15,7 +15,7 @@ import { DRAFTS } from '../../../src/main/leader/services/early-placement.ts';
 import { NO_VOLUME_WORK } from '../../../src/main/leader/volume-moves/volume-moves.ts';
 import type { Log } from '../../../src/main/log.ts';
 import { secretDrivers } from '../../../src/main/plugins/secret-drivers.ts';
-import { implement } from '../../../src/main/rpc/service.ts';
+import { implement, type Implementation } from '../../../src/main/rpc/service.ts';
 import { refusal } from '../../../src/main/store/refusals.ts';
 import { TermStore } from '../../../src/main/store/term-store.ts';
 import type { Store } from '../../../src/main/store/transaction.ts';
@@ -61,6 +61,10 @@ export class SimulatedLeader {
   readonly volumeJobs: Calls<'VolumeJobs'>;
   readonly control: Calls<'Control'>;
   readonly operator: Calls<'Operator'>;
+  /** `Control` and `Operator`. */
+  readonly services: readonly Implementation[];
+  /** Those of each term. */
+  jobs: (term: JobTerm) => readonly Job[] = () => [];
   readonly leases: LeaseBoard;
   /** For each node that has reported: where it keeps a volume. */
   readonly inventories = new Map<string, (name: string) => VolumeStorage>();
@@ -116,8 +120,12 @@ export class SimulatedLeader {
     });
     this.volumeJobs = new Calls('VolumeJobs', [this.#jobBoard.implementation]);
     const context = this.#controlContext();
-    this.control = new Calls('Control', [implement('Control', controlHandlers(context))]);
-    this.operator = new Calls('Operator', [implement('Operator', operatorHandlers(context))]);
+    this.services = [
+      implement('Control', controlHandlers(context)),
+      implement('Operator', operatorHandlers(context)),
+    ];
+    this.control = new Calls('Control', this.services);
+    this.operator = new Calls('Operator', this.services);
   }
 
   readonly storageOf: StorageOf = (nodeId, name) =>
@@ -205,7 +213,10 @@ export class SimulatedLeader {
     const early = { placement, allocation: allocation.drafts, limits: FEW_DRAFTS };
     const controllers = controllersOf(leading, work, undefined, early);
     const all = [...controllers, allocation, placement, nodes];
-    loop.start(all.map((controller) => watchedController(controller, this.#onCreate)));
+    loop.start(
+      all.map((controller) => watchedController(controller, this.#onCreate)),
+      this.jobs({ ...leading, signal: loop.signal }),
+    );
     await loop.open();
     // Leadership may have been lost meanwhile.
     if (store.signal.aborted) return;

@@ -28,6 +28,7 @@ export const releaseJson = (release: Release): Json => ({
   outcome: release.outcome,
   error: release.error || null,
   rollbackTo: release.restores || null,
+  rolledBack: release.undone,
   current: release.current,
   restorable: release.restorable,
   images: Object.fromEntries(release.services.map(({ name, image }) => [name, image])),

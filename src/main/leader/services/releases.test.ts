@@ -49,7 +49,9 @@ function clientOf(fleet: Fleet, lockId = 'a') {
       await done(begin(context, BeginReleaseRequest.create({ stack, lockId, ...more })));
     },
     report: (number: number, outcome: string) =>
-      done(update(context, { stack, lockId, number, outcome, error: '' })),
+      done(
+        update(context, { stack, lockId, number, outcome, error: '', failures: [], undone: false }),
+      ),
   };
 }
 

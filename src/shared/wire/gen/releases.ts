@@ -152,9 +152,10 @@ export type AnsweredRoute = {
   readonly serviceId: string;
   readonly specVersion: number;
   readonly route: string;
+  readonly earlier: boolean;
 };
 
-const KNOWN_AnsweredRoute: ReadonlySet<number> = new Set([1, 2, 3]);
+const KNOWN_AnsweredRoute: ReadonlySet<number> = new Set([1, 2, 3, 70]);
 export const AnsweredRoute: Codec<AnsweredRoute> = {
   name: 'skein.v1.AnsweredRoute',
   create(init: Init<AnsweredRoute> = {}): AnsweredRoute {
@@ -162,11 +163,16 @@ export const AnsweredRoute: Codec<AnsweredRoute> = {
       serviceId: init.serviceId ?? '',
       specVersion: init.specVersion ?? 0,
       route: init.route ?? '',
+      earlier: init.earlier ?? false,
     };
   },
   encode: (message) => encodeWith(AnsweredRoute.write, message),
   decode: (bytes) => decodeWith('skein.v1.AnsweredRoute', AnsweredRoute.read, bytes),
   write(w: Writer, m: AnsweredRoute): void {
+    if (m.earlier !== false) {
+      w.bool(m.earlier);
+      w.varint(560);
+    }
     if (m.route !== '') {
       w.string(m.route);
       w.varint(26);
@@ -184,6 +190,7 @@ export const AnsweredRoute: Codec<AnsweredRoute> = {
     let _serviceId: string = '';
     let _specVersion: number = 0;
     let _route: string = '';
+    let _earlier: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -196,6 +203,9 @@ export const AnsweredRoute: Codec<AnsweredRoute> = {
         case 26:
           _route = r.string();
           break;
+        case 560:
+          _earlier = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_AnsweredRoute);
       }
@@ -204,6 +214,261 @@ export const AnsweredRoute: Codec<AnsweredRoute> = {
       serviceId: _serviceId,
       specVersion: _specVersion,
       route: _route,
+      earlier: _earlier,
+    };
+  },
+};
+
+export type CheckedService = {
+  readonly name: string;
+  readonly acceptsRollback: boolean;
+  readonly awaitsCompletion: boolean;
+  readonly id: string;
+  readonly digest: string;
+};
+
+const KNOWN_CheckedService: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
+export const CheckedService: Codec<CheckedService> = {
+  name: 'skein.v1.CheckedService',
+  create(init: Init<CheckedService> = {}): CheckedService {
+    return {
+      name: init.name ?? '',
+      acceptsRollback: init.acceptsRollback ?? false,
+      awaitsCompletion: init.awaitsCompletion ?? false,
+      id: init.id ?? '',
+      digest: init.digest ?? '',
+    };
+  },
+  encode: (message) => encodeWith(CheckedService.write, message),
+  decode: (bytes) => decodeWith('skein.v1.CheckedService', CheckedService.read, bytes),
+  write(w: Writer, m: CheckedService): void {
+    if (m.digest !== '') {
+      w.string(m.digest);
+      w.varint(42);
+    }
+    if (m.id !== '') {
+      w.string(m.id);
+      w.varint(34);
+    }
+    if (m.awaitsCompletion !== false) {
+      w.bool(m.awaitsCompletion);
+      w.varint(24);
+    }
+    if (m.acceptsRollback !== false) {
+      w.bool(m.acceptsRollback);
+      w.varint(16);
+    }
+    if (m.name !== '') {
+      w.string(m.name);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): CheckedService {
+    let _name: string = '';
+    let _acceptsRollback: boolean = false;
+    let _awaitsCompletion: boolean = false;
+    let _id: string = '';
+    let _digest: string = '';
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _name = r.string();
+          break;
+        case 16:
+          _acceptsRollback = r.bool();
+          break;
+        case 24:
+          _awaitsCompletion = r.bool();
+          break;
+        case 34:
+          _id = r.string();
+          break;
+        case 42:
+          _digest = r.string();
+          break;
+        default:
+          r.skip(tag, KNOWN_CheckedService);
+      }
+    }
+    return {
+      name: _name,
+      acceptsRollback: _acceptsRollback,
+      awaitsCompletion: _awaitsCompletion,
+      id: _id,
+      digest: _digest,
+    };
+  },
+};
+
+export type ReleaseFailure = {
+  readonly service: string;
+  readonly cause: string;
+};
+
+const KNOWN_ReleaseFailure: ReadonlySet<number> = new Set([1, 2]);
+export const ReleaseFailure: Codec<ReleaseFailure> = {
+  name: 'skein.v1.ReleaseFailure',
+  create(init: Init<ReleaseFailure> = {}): ReleaseFailure {
+    return {
+      service: init.service ?? '',
+      cause: init.cause ?? '',
+    };
+  },
+  encode: (message) => encodeWith(ReleaseFailure.write, message),
+  decode: (bytes) => decodeWith('skein.v1.ReleaseFailure', ReleaseFailure.read, bytes),
+  write(w: Writer, m: ReleaseFailure): void {
+    if (m.cause !== '') {
+      w.string(m.cause);
+      w.varint(18);
+    }
+    if (m.service !== '') {
+      w.string(m.service);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): ReleaseFailure {
+    let _service: string = '';
+    let _cause: string = '';
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _service = r.string();
+          break;
+        case 18:
+          _cause = r.string();
+          break;
+        default:
+          r.skip(tag, KNOWN_ReleaseFailure);
+      }
+    }
+    return {
+      service: _service,
+      cause: _cause,
+    };
+  },
+};
+
+export type ReleaseCheck = {
+  readonly atomic: boolean;
+  readonly timeoutMs: number;
+  readonly services: readonly CheckedService[];
+  readonly changed: readonly string[];
+  readonly switched: readonly string[];
+  readonly continues: boolean;
+  readonly failures: readonly ReleaseFailure[];
+  readonly superseded: readonly string[];
+};
+
+const KNOWN_ReleaseCheck: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8]);
+export const ReleaseCheck: Codec<ReleaseCheck> = {
+  name: 'skein.v1.ReleaseCheck',
+  create(init: Init<ReleaseCheck> = {}): ReleaseCheck {
+    return {
+      atomic: init.atomic ?? false,
+      timeoutMs: init.timeoutMs ?? 0,
+      services: (init.services ?? []).map((v) => CheckedService.create(v)),
+      changed: [...(init.changed ?? [])],
+      switched: [...(init.switched ?? [])],
+      continues: init.continues ?? false,
+      failures: (init.failures ?? []).map((v) => ReleaseFailure.create(v)),
+      superseded: [...(init.superseded ?? [])],
+    };
+  },
+  encode: (message) => encodeWith(ReleaseCheck.write, message),
+  decode: (bytes) => decodeWith('skein.v1.ReleaseCheck', ReleaseCheck.read, bytes),
+  write(w: Writer, m: ReleaseCheck): void {
+    let mark = 0;
+    for (let i = m.superseded.length - 1; i >= 0; i -= 1) {
+      w.string(m.superseded[i]!);
+      w.varint(66);
+    }
+    for (let i = m.failures.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      ReleaseFailure.write(w, m.failures[i]!);
+      w.close(mark);
+      w.varint(58);
+    }
+    if (m.continues !== false) {
+      w.bool(m.continues);
+      w.varint(48);
+    }
+    for (let i = m.switched.length - 1; i >= 0; i -= 1) {
+      w.string(m.switched[i]!);
+      w.varint(42);
+    }
+    for (let i = m.changed.length - 1; i >= 0; i -= 1) {
+      w.string(m.changed[i]!);
+      w.varint(34);
+    }
+    for (let i = m.services.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      CheckedService.write(w, m.services[i]!);
+      w.close(mark);
+      w.varint(26);
+    }
+    if (m.timeoutMs !== 0) {
+      w.varint(m.timeoutMs);
+      w.varint(16);
+    }
+    if (m.atomic !== false) {
+      w.bool(m.atomic);
+      w.varint(8);
+    }
+  },
+  read(r: Reader, end: number): ReleaseCheck {
+    let inner = 0;
+    let _atomic: boolean = false;
+    let _timeoutMs: number = 0;
+    const _services: CheckedService[] = [];
+    const _changed: string[] = [];
+    const _switched: string[] = [];
+    let _continues: boolean = false;
+    const _failures: ReleaseFailure[] = [];
+    const _superseded: string[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 8:
+          _atomic = r.bool();
+          break;
+        case 16:
+          _timeoutMs = r.varint();
+          break;
+        case 26:
+          _services.push(CheckedService.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        case 34:
+          _changed.push(r.string());
+          break;
+        case 42:
+          _switched.push(r.string());
+          break;
+        case 48:
+          _continues = r.bool();
+          break;
+        case 58:
+          _failures.push(ReleaseFailure.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        case 66:
+          _superseded.push(r.string());
+          break;
+        default:
+          r.skip(tag, KNOWN_ReleaseCheck);
+      }
+    }
+    return {
+      atomic: _atomic,
+      timeoutMs: _timeoutMs,
+      services: _services,
+      changed: _changed,
+      switched: _switched,
+      continues: _continues,
+      failures: _failures,
+      superseded: _superseded,
     };
   },
 };
@@ -226,10 +491,13 @@ export type Release = {
   readonly current: boolean;
   readonly jobs: readonly string[];
   readonly answered: readonly AnsweredRoute[];
+  readonly undone: boolean;
+  readonly checking: boolean;
+  readonly automatic: boolean;
 };
 
 const KNOWN_Release: ReadonlySet<number> = new Set([
-  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 50,
+  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 50, 70, 71, 72,
 ]);
 export const Release: Codec<Release> = {
   name: 'skein.v1.Release',
@@ -252,12 +520,27 @@ export const Release: Codec<Release> = {
       current: init.current ?? false,
       jobs: [...(init.jobs ?? [])],
       answered: (init.answered ?? []).map((v) => AnsweredRoute.create(v)),
+      undone: init.undone ?? false,
+      checking: init.checking ?? false,
+      automatic: init.automatic ?? false,
     };
   },
   encode: (message) => encodeWith(Release.write, message),
   decode: (bytes) => decodeWith('skein.v1.Release', Release.read, bytes),
   write(w: Writer, m: Release): void {
     let mark = 0;
+    if (m.automatic !== false) {
+      w.bool(m.automatic);
+      w.varint(576);
+    }
+    if (m.checking !== false) {
+      w.bool(m.checking);
+      w.varint(568);
+    }
+    if (m.undone !== false) {
+      w.bool(m.undone);
+      w.varint(560);
+    }
     for (let i = m.answered.length - 1; i >= 0; i -= 1) {
       mark = w.length;
       AnsweredRoute.write(w, m.answered[i]!);
@@ -352,6 +635,9 @@ export const Release: Codec<Release> = {
     let _current: boolean = false;
     const _jobs: string[] = [];
     const _answered: AnsweredRoute[] = [];
+    let _undone: boolean = false;
+    let _checking: boolean = false;
+    let _automatic: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -410,6 +696,15 @@ export const Release: Codec<Release> = {
           _answered.push(AnsweredRoute.read(r, (inner = r.nested(end))));
           r.leave(inner);
           break;
+        case 560:
+          _undone = r.bool();
+          break;
+        case 568:
+          _checking = r.bool();
+          break;
+        case 576:
+          _automatic = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_Release);
       }
@@ -432,6 +727,9 @@ export const Release: Codec<Release> = {
       current: _current,
       jobs: _jobs,
       answered: _answered,
+      undone: _undone,
+      checking: _checking,
+      automatic: _automatic,
     };
   },
 };
@@ -500,9 +798,10 @@ export type StoredRelease = {
   readonly digest: string;
   readonly unscaledDigest: string;
   readonly openJobs: readonly string[];
+  readonly unattended: boolean;
 };
 
-const KNOWN_StoredRelease: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 55]);
+const KNOWN_StoredRelease: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 55, 70]);
 export const StoredRelease: Codec<StoredRelease> = {
   name: 'skein.v1.StoredRelease',
   create(init: Init<StoredRelease> = {}): StoredRelease {
@@ -513,12 +812,17 @@ export const StoredRelease: Codec<StoredRelease> = {
       digest: init.digest ?? '',
       unscaledDigest: init.unscaledDigest ?? '',
       openJobs: [...(init.openJobs ?? [])],
+      unattended: init.unattended ?? false,
     };
   },
   encode: (message) => encodeWith(StoredRelease.write, message),
   decode: (bytes) => decodeWith('skein.v1.StoredRelease', StoredRelease.read, bytes),
   write(w: Writer, m: StoredRelease): void {
     let mark = 0;
+    if (m.unattended !== false) {
+      w.bool(m.unattended);
+      w.varint(560);
+    }
     for (let i = m.openJobs.length - 1; i >= 0; i -= 1) {
       w.string(m.openJobs[i]!);
       w.varint(442);
@@ -552,6 +856,7 @@ export const StoredRelease: Codec<StoredRelease> = {
     let _digest: string = '';
     let _unscaledDigest: string = '';
     const _openJobs: string[] = [];
+    let _unattended: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -574,6 +879,9 @@ export const StoredRelease: Codec<StoredRelease> = {
         case 442:
           _openJobs.push(r.string());
           break;
+        case 560:
+          _unattended = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_StoredRelease);
       }
@@ -585,6 +893,137 @@ export const StoredRelease: Codec<StoredRelease> = {
       digest: _digest,
       unscaledDigest: _unscaledDigest,
       openJobs: _openJobs,
+      unattended: _unattended,
+    };
+  },
+};
+
+export type StoredCheck = {
+  readonly stack: string;
+  readonly number: number;
+  readonly time: Timestamp;
+  readonly lockId: string;
+  readonly check: ReleaseCheck;
+  readonly specs: Uint8Array;
+  readonly digests: readonly string[];
+  readonly switchDigest: string;
+  readonly isApplied: boolean;
+};
+
+const KNOWN_StoredCheck: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9]);
+export const StoredCheck: Codec<StoredCheck> = {
+  name: 'skein.v1.StoredCheck',
+  create(init: Init<StoredCheck> = {}): StoredCheck {
+    return {
+      stack: init.stack ?? '',
+      number: init.number ?? 0,
+      time: Timestamp.create(init.time),
+      lockId: init.lockId ?? '',
+      check: ReleaseCheck.create(init.check),
+      specs: init.specs ?? EMPTY_BYTES,
+      digests: [...(init.digests ?? [])],
+      switchDigest: init.switchDigest ?? '',
+      isApplied: init.isApplied ?? false,
+    };
+  },
+  encode: (message) => encodeWith(StoredCheck.write, message),
+  decode: (bytes) => decodeWith('skein.v1.StoredCheck', StoredCheck.read, bytes),
+  write(w: Writer, m: StoredCheck): void {
+    let mark = 0;
+    if (m.isApplied !== false) {
+      w.bool(m.isApplied);
+      w.varint(72);
+    }
+    if (m.switchDigest !== '') {
+      w.string(m.switchDigest);
+      w.varint(66);
+    }
+    for (let i = m.digests.length - 1; i >= 0; i -= 1) {
+      w.string(m.digests[i]!);
+      w.varint(58);
+    }
+    if (m.specs.length > 0) {
+      w.bytes(m.specs);
+      w.varint(50);
+    }
+    mark = w.length;
+    ReleaseCheck.write(w, m.check);
+    w.close(mark);
+    w.varint(42);
+    if (m.lockId !== '') {
+      w.string(m.lockId);
+      w.varint(34);
+    }
+    mark = w.length;
+    Timestamp.write(w, m.time);
+    w.close(mark);
+    w.varint(26);
+    if (m.number !== 0) {
+      w.varint(m.number);
+      w.varint(16);
+    }
+    if (m.stack !== '') {
+      w.string(m.stack);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): StoredCheck {
+    let inner = 0;
+    let _stack: string = '';
+    let _number: number = 0;
+    let _time: Timestamp | undefined;
+    let _lockId: string = '';
+    let _check: ReleaseCheck | undefined;
+    let _specs: Uint8Array = EMPTY_BYTES;
+    const _digests: string[] = [];
+    let _switchDigest: string = '';
+    let _isApplied: boolean = false;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _stack = r.string();
+          break;
+        case 16:
+          _number = r.uint32();
+          break;
+        case 26:
+          _time = Timestamp.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
+        case 34:
+          _lockId = r.string();
+          break;
+        case 42:
+          _check = ReleaseCheck.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
+        case 50:
+          _specs = r.bytes();
+          break;
+        case 58:
+          _digests.push(r.string());
+          break;
+        case 66:
+          _switchDigest = r.string();
+          break;
+        case 72:
+          _isApplied = r.bool();
+          break;
+        default:
+          r.skip(tag, KNOWN_StoredCheck);
+      }
+    }
+    return {
+      stack: _stack,
+      number: _number,
+      time: _time ?? Timestamp.create(),
+      lockId: _lockId,
+      check: _check ?? ReleaseCheck.create(),
+      specs: _specs,
+      digests: _digests,
+      switchDigest: _switchDigest,
+      isApplied: _isApplied,
     };
   },
 };
@@ -800,20 +1239,26 @@ export const ListReleasesResponse: Codec<ListReleasesResponse> = {
 export type GetReleaseRequest = {
   readonly stack: string;
   readonly number: number;
+  readonly before: boolean;
 };
 
-const KNOWN_GetReleaseRequest: ReadonlySet<number> = new Set([1, 2]);
+const KNOWN_GetReleaseRequest: ReadonlySet<number> = new Set([1, 2, 70]);
 export const GetReleaseRequest: Codec<GetReleaseRequest> = {
   name: 'skein.v1.GetReleaseRequest',
   create(init: Init<GetReleaseRequest> = {}): GetReleaseRequest {
     return {
       stack: init.stack ?? '',
       number: init.number ?? 0,
+      before: init.before ?? false,
     };
   },
   encode: (message) => encodeWith(GetReleaseRequest.write, message),
   decode: (bytes) => decodeWith('skein.v1.GetReleaseRequest', GetReleaseRequest.read, bytes),
   write(w: Writer, m: GetReleaseRequest): void {
+    if (m.before !== false) {
+      w.bool(m.before);
+      w.varint(560);
+    }
     if (m.number !== 0) {
       w.varint(m.number);
       w.varint(16);
@@ -826,6 +1271,7 @@ export const GetReleaseRequest: Codec<GetReleaseRequest> = {
   read(r: Reader, end: number): GetReleaseRequest {
     let _stack: string = '';
     let _number: number = 0;
+    let _before: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -835,6 +1281,9 @@ export const GetReleaseRequest: Codec<GetReleaseRequest> = {
         case 16:
           _number = r.uint32();
           break;
+        case 560:
+          _before = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_GetReleaseRequest);
       }
@@ -842,6 +1291,7 @@ export const GetReleaseRequest: Codec<GetReleaseRequest> = {
     return {
       stack: _stack,
       number: _number,
+      before: _before,
     };
   },
 };
@@ -849,21 +1299,29 @@ export const GetReleaseRequest: Codec<GetReleaseRequest> = {
 export type GetReleaseResponse = {
   readonly specs: ReleaseSpecs;
   readonly missing: readonly string[];
+  readonly check: ReleaseCheck | undefined;
 };
 
-const KNOWN_GetReleaseResponse: ReadonlySet<number> = new Set([1, 2]);
+const KNOWN_GetReleaseResponse: ReadonlySet<number> = new Set([1, 2, 70]);
 export const GetReleaseResponse: Codec<GetReleaseResponse> = {
   name: 'skein.v1.GetReleaseResponse',
   create(init: Init<GetReleaseResponse> = {}): GetReleaseResponse {
     return {
       specs: ReleaseSpecs.create(init.specs),
       missing: [...(init.missing ?? [])],
+      check: init.check === undefined ? undefined : ReleaseCheck.create(init.check),
     };
   },
   encode: (message) => encodeWith(GetReleaseResponse.write, message),
   decode: (bytes) => decodeWith('skein.v1.GetReleaseResponse', GetReleaseResponse.read, bytes),
   write(w: Writer, m: GetReleaseResponse): void {
     let mark = 0;
+    if (m.check !== undefined) {
+      mark = w.length;
+      ReleaseCheck.write(w, m.check);
+      w.close(mark);
+      w.varint(562);
+    }
     for (let i = m.missing.length - 1; i >= 0; i -= 1) {
       w.string(m.missing[i]!);
       w.varint(18);
@@ -877,6 +1335,7 @@ export const GetReleaseResponse: Codec<GetReleaseResponse> = {
     let inner = 0;
     let _specs: ReleaseSpecs | undefined;
     const _missing: string[] = [];
+    let _check: ReleaseCheck | undefined;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -887,6 +1346,10 @@ export const GetReleaseResponse: Codec<GetReleaseResponse> = {
         case 18:
           _missing.push(r.string());
           break;
+        case 562:
+          _check = ReleaseCheck.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_GetReleaseResponse);
       }
@@ -894,6 +1357,7 @@ export const GetReleaseResponse: Codec<GetReleaseResponse> = {
     return {
       specs: _specs ?? ReleaseSpecs.create(),
       missing: _missing,
+      check: _check,
     };
   },
 };
@@ -1104,9 +1568,13 @@ export type BeginReleaseRequest = {
   readonly restores: number;
   readonly jobs: readonly string[];
   readonly answered: readonly AnsweredRoute[];
+  readonly check: ReleaseCheck | undefined;
+  readonly automatic: boolean;
 };
 
-const KNOWN_BeginReleaseRequest: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 55, 50]);
+const KNOWN_BeginReleaseRequest: ReadonlySet<number> = new Set([
+  1, 2, 3, 4, 5, 6, 7, 55, 50, 70, 71,
+]);
 export const BeginReleaseRequest: Codec<BeginReleaseRequest> = {
   name: 'skein.v1.BeginReleaseRequest',
   create(init: Init<BeginReleaseRequest> = {}): BeginReleaseRequest {
@@ -1120,12 +1588,24 @@ export const BeginReleaseRequest: Codec<BeginReleaseRequest> = {
       restores: init.restores ?? 0,
       jobs: [...(init.jobs ?? [])],
       answered: (init.answered ?? []).map((v) => AnsweredRoute.create(v)),
+      check: init.check === undefined ? undefined : ReleaseCheck.create(init.check),
+      automatic: init.automatic ?? false,
     };
   },
   encode: (message) => encodeWith(BeginReleaseRequest.write, message),
   decode: (bytes) => decodeWith('skein.v1.BeginReleaseRequest', BeginReleaseRequest.read, bytes),
   write(w: Writer, m: BeginReleaseRequest): void {
     let mark = 0;
+    if (m.automatic !== false) {
+      w.bool(m.automatic);
+      w.varint(568);
+    }
+    if (m.check !== undefined) {
+      mark = w.length;
+      ReleaseCheck.write(w, m.check);
+      w.close(mark);
+      w.varint(562);
+    }
     for (let i = m.jobs.length - 1; i >= 0; i -= 1) {
       w.string(m.jobs[i]!);
       w.varint(442);
@@ -1176,6 +1656,8 @@ export const BeginReleaseRequest: Codec<BeginReleaseRequest> = {
     let _restores: number = 0;
     const _jobs: string[] = [];
     const _answered: AnsweredRoute[] = [];
+    let _check: ReleaseCheck | undefined;
+    let _automatic: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1207,6 +1689,13 @@ export const BeginReleaseRequest: Codec<BeginReleaseRequest> = {
           _answered.push(AnsweredRoute.read(r, (inner = r.nested(end))));
           r.leave(inner);
           break;
+        case 562:
+          _check = ReleaseCheck.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
+        case 568:
+          _automatic = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_BeginReleaseRequest);
       }
@@ -1221,6 +1710,8 @@ export const BeginReleaseRequest: Codec<BeginReleaseRequest> = {
       restores: _restores,
       jobs: _jobs,
       answered: _answered,
+      check: _check,
+      automatic: _automatic,
     };
   },
 };
@@ -1231,9 +1722,11 @@ export type UpdateReleaseRequest = {
   readonly number: number;
   readonly outcome: string;
   readonly error: string;
+  readonly failures: readonly ReleaseFailure[];
+  readonly undone: boolean;
 };
 
-const KNOWN_UpdateReleaseRequest: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
+const KNOWN_UpdateReleaseRequest: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 70, 71]);
 export const UpdateReleaseRequest: Codec<UpdateReleaseRequest> = {
   name: 'skein.v1.UpdateReleaseRequest',
   create(init: Init<UpdateReleaseRequest> = {}): UpdateReleaseRequest {
@@ -1243,11 +1736,24 @@ export const UpdateReleaseRequest: Codec<UpdateReleaseRequest> = {
       number: init.number ?? 0,
       outcome: init.outcome ?? '',
       error: init.error ?? '',
+      failures: (init.failures ?? []).map((v) => ReleaseFailure.create(v)),
+      undone: init.undone ?? false,
     };
   },
   encode: (message) => encodeWith(UpdateReleaseRequest.write, message),
   decode: (bytes) => decodeWith('skein.v1.UpdateReleaseRequest', UpdateReleaseRequest.read, bytes),
   write(w: Writer, m: UpdateReleaseRequest): void {
+    let mark = 0;
+    if (m.undone !== false) {
+      w.bool(m.undone);
+      w.varint(568);
+    }
+    for (let i = m.failures.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      ReleaseFailure.write(w, m.failures[i]!);
+      w.close(mark);
+      w.varint(562);
+    }
     if (m.error !== '') {
       w.string(m.error);
       w.varint(42);
@@ -1270,11 +1776,14 @@ export const UpdateReleaseRequest: Codec<UpdateReleaseRequest> = {
     }
   },
   read(r: Reader, end: number): UpdateReleaseRequest {
+    let inner = 0;
     let _stack: string = '';
     let _lockId: string = '';
     let _number: number = 0;
     let _outcome: string = '';
     let _error: string = '';
+    const _failures: ReleaseFailure[] = [];
+    let _undone: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1293,6 +1802,13 @@ export const UpdateReleaseRequest: Codec<UpdateReleaseRequest> = {
         case 42:
           _error = r.string();
           break;
+        case 562:
+          _failures.push(ReleaseFailure.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        case 568:
+          _undone = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_UpdateReleaseRequest);
       }
@@ -1303,26 +1819,36 @@ export const UpdateReleaseRequest: Codec<UpdateReleaseRequest> = {
       number: _number,
       outcome: _outcome,
       error: _error,
+      failures: _failures,
+      undone: _undone,
     };
   },
 };
 
 export type ReleaseResponse = {
   readonly release: Release;
+  readonly check: ReleaseCheck | undefined;
 };
 
-const KNOWN_ReleaseResponse: ReadonlySet<number> = new Set([1]);
+const KNOWN_ReleaseResponse: ReadonlySet<number> = new Set([1, 70]);
 export const ReleaseResponse: Codec<ReleaseResponse> = {
   name: 'skein.v1.ReleaseResponse',
   create(init: Init<ReleaseResponse> = {}): ReleaseResponse {
     return {
       release: Release.create(init.release),
+      check: init.check === undefined ? undefined : ReleaseCheck.create(init.check),
     };
   },
   encode: (message) => encodeWith(ReleaseResponse.write, message),
   decode: (bytes) => decodeWith('skein.v1.ReleaseResponse', ReleaseResponse.read, bytes),
   write(w: Writer, m: ReleaseResponse): void {
     let mark = 0;
+    if (m.check !== undefined) {
+      mark = w.length;
+      ReleaseCheck.write(w, m.check);
+      w.close(mark);
+      w.varint(562);
+    }
     mark = w.length;
     Release.write(w, m.release);
     w.close(mark);
@@ -1331,11 +1857,16 @@ export const ReleaseResponse: Codec<ReleaseResponse> = {
   read(r: Reader, end: number): ReleaseResponse {
     let inner = 0;
     let _release: Release | undefined;
+    let _check: ReleaseCheck | undefined;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
         case 10:
           _release = Release.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
+        case 562:
+          _check = ReleaseCheck.read(r, (inner = r.nested(end)));
           r.leave(inner);
           break;
         default:
@@ -1344,6 +1875,7 @@ export const ReleaseResponse: Codec<ReleaseResponse> = {
     }
     return {
       release: _release ?? Release.create(),
+      check: _check,
     };
   },
 };

@@ -4,7 +4,7 @@ import { SERVICES } from '../../../shared/wire/gen/services.ts';
 import { ApiError } from '../docker/errors.ts';
 import { parseJson } from '../docker/parse-json.ts';
 import { json, jsonLine, type Response, stream } from '../docker/responses.ts';
-import { encodeRequest } from '../lane-cluster.ts';
+import { encodeRequest } from '../../../shared/client/over-calls.ts';
 import { badRequest, failureOf } from './errors.ts';
 import type { ConsoleRequest, ConsoleRoute } from './handler.ts';
 import { fromJson, toJson } from './proto-json.ts';

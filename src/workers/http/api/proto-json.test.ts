@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Service } from '../../../shared/wire/gen/objects.ts';
-import { encodeRequest } from '../lane-cluster.ts';
+import { encodeRequest } from '../../../shared/client/over-calls.ts';
 import { fromJson, toJson } from './proto-json.ts';
 
 const read = (json: unknown): Service =>

@@ -1,15 +1,12 @@
 /** Applies a plan and follows its rollout. It runs to its end even if the page is closed. */
-import {
-  type Applied,
-  removeKeptNetworks,
-  requireCurrent,
-} from '../../../shared/client/deploy/apply.ts';
+import { requireCurrent } from '../../../shared/client/deploy/apply.ts';
 import type { Change, DesiredStack, Plan } from '../../../shared/client/deploy/steps.ts';
 import { ClientError } from '../../../shared/client/errors.ts';
 import {
   followRollout,
   type RolloutEvent,
   type RolloutOptions,
+  type RolloutTarget,
 } from '../../../shared/client/rollout.ts';
 import type {
   DeployedService,
@@ -24,17 +21,15 @@ import { frame, type FrameSource } from './event-stream.ts';
 import { clipped } from './rows.ts';
 import { checkedControl } from '../../../shared/client/features.ts';
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
-import { protectionCheck, undoneWarnings } from '../../../shared/client/deploy/protection.ts';
-import { deployWarnings, updatedSpecs } from '../../../shared/client/deploy/warnings.ts';
 import { type Warning, warningText } from '../../../shared/client/consequences/check.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { withStackLock } from '../../../shared/client/deploy/lock.ts';
 import { planDeploy } from '../../../shared/client/deploy/plan.ts';
-import { applyRelease } from '../../../shared/client/deploy/record.ts';
+import { ReleaseDriver, type ReleaseView } from '../../../shared/client/deploy/driver.ts';
+import { type Failure, failuresIn, RolloutError } from '../../../shared/client/deploy/failures.ts';
+import { whyOf } from '../../../shared/kit/why.ts';
 import { resuming } from '../../../shared/client/deploy/resume.ts';
 import { planRollback } from '../../../shared/client/deploy/rollback.ts';
-import { knownRisks } from '../../../shared/client/data-notes.ts';
-import type { StoredPhase } from '../../../shared/client/deploy/apply-phases.ts';
 
 /** As `skein stack deploy` waits by default. */
 const TIMEOUT_MS = 600_000;
@@ -79,6 +74,14 @@ function after(before: DeployedService, event: RolloutEvent): DeployedService {
   return { ...before, outcome: outcomeOf(event.error), reason, command };
 }
 
+/** The rows of the services have the details. */
+function summaryOf(error: unknown): string {
+  if (!(error instanceof RolloutError)) return whyOf(error);
+  const { failures } = error;
+  const more = failures.length > 1 ? `; ${failures.length} services did not converge` : '';
+  return clipped(failures[0]?.error.message ?? '') + more;
+}
+
 let running = 0;
 
 export class DeployRun implements FrameSource {
@@ -105,7 +108,7 @@ export class DeployRun implements FrameSource {
         const isResult = error instanceof ClientError && error.code !== 'unavailable';
         return frame(
           isResult
-            ? { type: 'result', outcome: outcomeOf(error), message }
+            ? { type: 'result', outcome: outcomeOf(error), message: summaryOf(error) }
             : { type: 'error', code, message },
         );
       })
@@ -149,24 +152,18 @@ export class DeployRun implements FrameSource {
       async (lock) => {
         // The plan is older than the lock. Refusing it is no release.
         await resuming(cluster, () => requireCurrent(cluster, plan));
-        const known = await resuming(cluster, () => knownRisks(cluster, desired.services));
-        const { signal } = lock;
-        const verify = (applied: Applied, timeoutMs: number) =>
-          this.#follow(cluster, { desired, plan, known }, applied, { timeoutMs, signal });
-        const awaitPhase = async ({ services, timeoutMs }: StoredPhase): Promise<void> => {
-          const error = await this.#converge(cluster, services, { timeoutMs, signal });
-          if (error !== undefined) throw error;
-        };
-        const checkProtection = await protectionCheck(cluster, desired.services);
-        const { applied } = await applyRelease(cluster, lock, {
+        const driver = new ReleaseDriver(
+          cluster,
+          lock,
+          { timeoutMs: TIMEOUT_MS },
+          this.#view(cluster),
+        );
+        const { applied, checkProtection } = await driver.deploy({
+          desired,
           plan,
           replan,
           restores,
-          timeoutMs: TIMEOUT_MS,
-          awaitPhase,
-          verify,
         });
-        if (prune) await resuming(cluster, () => removeKeptNetworks(cluster, desired, applied));
         await checkProtection();
         const { length } = applied.services;
         const count = length === 1 ? '1 service is' : `${length} services are`;
@@ -175,42 +172,32 @@ export class DeployRun implements FrameSource {
     );
   }
 
-  /** @throws ClientError if a service does not converge */
-  async #follow(
-    cluster: Cluster,
-    {
-      desired,
-      plan,
-      known,
-    }: Pick<Planned, 'desired' | 'plan'> & { readonly known: readonly Warning[] },
-    applied: Applied,
-    options: RolloutOptions,
-  ): Promise<void> {
-    this.#set('applied', frame({ type: 'applied', changes: applied.changes.map(changeRow) }));
-    const warnings = deployWarnings(cluster, desired);
-    this.#warn('entry nodes', await warnings.ofEntryNodes());
-    this.#warn('ports', await warnings.afterApply(applied.services.map(({ id }) => id)));
-    const error = await this.#converge(cluster, applied.services, options);
-    if (error !== undefined) {
-      this.#warn('routes', await undoneWarnings(cluster, updatedSpecs(plan)));
-      throw error;
-    }
-    this.#warn('volumes', await warnings.afterRollout(known));
+  #view(cluster: Cluster): ReleaseView {
+    let warnings = 0;
+    let hasFailed = false;
+    const warn = (more: readonly Warning[]) => this.#warn(`warnings ${(warnings += 1)}`, more);
+    return {
+      onApplied: ({ changes }) =>
+        this.#set('applied', frame({ type: 'applied', changes: changes.map(changeRow) })),
+      // The rows keep showing why the release has failed.
+      follow: (services, options) =>
+        hasFailed
+          ? failuresIn(followRollout(cluster, services, options), services)
+          : this.#follow(cluster, services, options),
+      warn,
+      onFailed: () => void (hasFailed = true),
+      onUndo: (plan) => warn([{ note: 'Rolling back the release' }, ...(plan.warnings ?? [])]),
+      linesOf: (error) => [summaryOf(error)],
+    };
   }
 
-  /** Returns the error if a service does not converge. */
-  async #converge(
+  #follow(
     cluster: Cluster,
-    targets: Applied['services'],
+    targets: readonly RolloutTarget[],
     options: RolloutOptions,
-  ): Promise<ClientError | undefined> {
+  ): Promise<readonly Failure[]> {
     const services = new Map<string, DeployedService>();
-    const failures: Extract<RolloutEvent, { type: 'failed' }>[] = [];
-    for await (const event of followRollout(cluster, targets, {
-      rollsBackRoutes: true,
-      rechecks: true,
-      ...options,
-    })) {
+    return failuresIn(followRollout(cluster, targets, options), targets, (event) => {
       const { name } = event.service;
       const empty = {
         name,
@@ -222,14 +209,9 @@ export class DeployRun implements FrameSource {
         output: null,
       };
       const service = after(services.get(name) ?? empty, event);
-      if (event.type === 'failed') failures.push(event);
-      if (deepEqual(service, services.get(name))) continue;
+      if (deepEqual(service, services.get(name))) return;
       services.set(name, service);
       this.#set(`service ${name}`, frame({ type: 'service', service }));
-    }
-    const cause = failures.find(({ diagnosis }) => diagnosis?.code !== 'dependency-failed');
-    const { error } = cause ?? failures[0] ?? {};
-    const more = failures.length > 1 ? `; ${failures.length} services did not converge` : '';
-    return error && new ClientError(error.code, clipped(error.message) + more);
+    });
   }
 }

@@ -10,7 +10,7 @@ import { TERMINAL_SOCKET, TERMINAL_WINDOW_BYTES } from '../../../shared/console/
 import { AccessRequest, AccessResponse } from '../../../shared/wire/gen/access.ts';
 import { SERVICES } from '../../../shared/wire/gen/services.ts';
 import type { Calls } from '../lane-calls.ts';
-import { encodeRequest } from '../lane-cluster.ts';
+import { encodeRequest } from '../../../shared/client/over-calls.ts';
 import { ConsoleServer } from '../api/server.ts';
 import { WEB_ROUTES, WEB_SOCKETS } from './routes.ts';
 import { SilentClients } from '../../../../test/support/silent-clients.ts';

@@ -16,7 +16,7 @@ import {
 import { SERVICES } from '../../../shared/wire/gen/services.ts';
 import { ApiError } from '../docker/errors.ts';
 import type { Calls } from '../lane-calls.ts';
-import { encodeRequest } from '../lane-cluster.ts';
+import { encodeRequest } from '../../../shared/client/over-calls.ts';
 import { badRequest, reportedFailure } from '../api/errors.ts';
 import type { ConsoleRequest, Upgrade } from '../api/handler.ts';
 import { Alarm } from './alarm.ts';

@@ -1,16 +1,20 @@
-/** The client library's `Cluster` over the lane to the main thread. */
+/** The client library's `Cluster` over calls within a manager's process. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Cluster } from '../../shared/client/cluster.ts';
-import { Code, RpcError } from '../../shared/rpc/errors.ts';
+import type { Cluster } from './cluster.ts';
+import { Code, RpcError } from '../rpc/errors.ts';
 import {
   type CallOptions,
   Encoded,
   type Method,
   type ServiceClient,
   type ServiceName,
-} from '../../shared/rpc/service.ts';
-import { SERVICES } from '../../shared/wire/gen/services.ts';
-import type { Calls } from './lane-calls.ts';
+} from '../rpc/service.ts';
+import { SERVICES } from '../wire/gen/services.ts';
+
+type Calls = {
+  /** @throws RpcError */
+  call(path: string, request: Uint8Array, options: CallOptions): AsyncIterable<Uint8Array>;
+};
 
 /** The codec of a method whose types only its caller knows. */
 type AnyCodec = { create(init: unknown): unknown; encode(message: unknown): Uint8Array };
@@ -54,7 +58,7 @@ function client(calls: Calls, service: ServiceName): unknown {
 }
 
 /** None of these services has a client stream. */
-export const clusterOverLane = (calls: Calls): Cluster => ({
+export const clusterOverCalls = (calls: Calls): Cluster => ({
   alerts: client(calls, 'Alerts'),
   authority: client(calls, 'CA'),
   backups: client(calls, 'Backups'),

@@ -1,0 +1,51 @@
+/** The client with which the leader finishes a deploy: calls of the manager's own API. */
+import { clusterOverCalls } from '../../shared/client/over-calls.ts';
+import { Code, RpcError } from '../../shared/rpc/errors.ts';
+import { SERVICES } from '../../shared/wire/gen/services.ts';
+import type { JudgeContext } from '../releases/judge.ts';
+import { takeOver } from '../releases/take-over.ts';
+import { authorHeaders, tokenOfAuthor } from '../rpc/author.ts';
+import type { LocalCall } from '../rpc/local-calls.ts';
+import { TokenGate, type TokenGateOptions } from '../tokens/gate.ts';
+
+/** A rollback for a token restores only what that token could restore by itself. */
+const WITH_TOKEN: ReadonlySet<string> = new Set([
+  SERVICES.Tokens.GetSpecApproval.path,
+  SERVICES.Operator.RollbackService.path,
+]);
+
+export function releaseClient(
+  options: TokenGateOptions,
+  signal: AbortSignal,
+): Awaited<ReturnType<JudgeContext['load']>> {
+  const gate = new TokenGate(options);
+  const send = async (token: string | undefined, call: LocalCall): Promise<void> =>
+    token !== undefined && WITH_TOKEN.has(call.path)
+      ? gate.call(await gate.named(token, '', signal), call)
+      : options.next(call);
+  const connect = (author: string, beforeCall: () => void) =>
+    clusterOverCalls({
+      async *call(path, request, given) {
+        beforeCall();
+        // Responses are collected, so the client has to poll.
+        if (path === SERVICES.Watch.Watch.path) throw new RpcError(Code.UNIMPLEMENTED, path);
+        const headers = Object.entries({ ...authorHeaders(author), ...given.metadata });
+        const responses: Uint8Array[] = [];
+        await send(tokenOfAuthor(author), {
+          path,
+          request,
+          metadata: headers.flatMap(([name, values]) =>
+            [values].flat().map((value) => [name, value] as const),
+          ),
+          signal: AbortSignal.any([
+            signal,
+            ...(given.signal ? [given.signal] : []),
+            ...(given.timeoutMs ? [AbortSignal.timeout(given.timeoutMs)] : []),
+          ]),
+          write: async (bytes) => void responses.push(bytes),
+        });
+        yield* responses;
+      },
+    });
+  return { takeOver, connect };
+}

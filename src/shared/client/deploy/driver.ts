@@ -1,0 +1,234 @@
+/** Takes a release from its plan to its outcome and its rollback: for the CLI, the console and the leader. */
+import { whyOf } from '../../kit/why.ts';
+import { RpcError } from '../../rpc/errors.ts';
+import type { Release, StoredCheck } from '../../wire/gen/releases.ts';
+import type { Cluster } from '../cluster.ts';
+import type { Warning } from '../consequences/check.ts';
+import { knownRisks } from '../data-notes.ts';
+import { ClientError, type ClientErrorCode, hasClientCode } from '../errors.ts';
+import { followRollout, type RolloutOptions, type RolloutTarget } from '../rollout.ts';
+import { type Applied, apply, removeKeptNetworks, requireAccepted } from './apply.ts';
+import { requireApproved } from './approval.ts';
+import { checkedTargets } from './baseline.ts';
+import { codedFailures, type Failure, failuresIn, ReleaseError, RolloutError } from './failures.ts';
+import type { StackLock } from './lock.ts';
+import { type ProtectionCheck, protectionCheck, undoneWarnings } from './protection.ts';
+import { applyRecorded, Recorder, type Released, type ReleaseOptions } from './record.ts';
+import { isSuccessful, listReleases } from './releases.ts';
+import { resuming } from './resume.ts';
+import { planRollback, type Rollback } from './rollback.ts';
+import type { Change, DesiredStack, Plan } from './steps.ts';
+import { planUndo, supersededText } from './undo.ts';
+import { deployWarnings, updatedSpecs } from './warnings.ts';
+
+export type PlannedRelease = Omit<ReleaseOptions, 'verify'> & { readonly desired: DesiredStack };
+
+export type DriverOptions = Pick<ReleaseOptions, 'display' | 'isDetached' | 'message'> & {
+  readonly timeoutMs: number;
+  /** Any failure returns the whole stack to its last successful release. */
+  readonly atomic?: boolean;
+};
+
+/** What a user sees of a release. The leader has none. */
+export type ReleaseView = {
+  /** Shows the plan, may ask about it, and then runs `work`. */
+  readonly applying?: (planned: PlannedRelease, work: () => Promise<Released>) => Promise<Released>;
+  readonly onApplied?: (applied: Applied) => void;
+  /** Runs `followRollout`, and shows its events. */
+  readonly follow?: (
+    services: readonly RolloutTarget[],
+    options: RolloutOptions,
+  ) => Promise<readonly Failure[]>;
+  readonly warn?: (warnings: readonly Warning[]) => void;
+  readonly onFailed?: () => void;
+  readonly onRollback?: (rollback: Rollback) => Promise<void>;
+  readonly onUndo?: (plan: Plan) => void;
+  /** The stack does not run its last successful release, and is left so. */
+  readonly onLeft?: (good: Release, failed: Release | undefined, error: unknown) => void;
+  /** The lines of an error, which it may shorten. */
+  readonly linesOf?: (error: unknown) => readonly string[];
+};
+
+export type Driven = Released & { readonly checkProtection: ProtectionCheck };
+
+/** What became of a failed release. */
+type Ending = { readonly lines: readonly string[]; readonly code?: ClientErrorCode };
+
+export class ReleaseDriver {
+  readonly #cluster: Cluster;
+  readonly #lock: StackLock;
+  readonly #options: DriverOptions;
+  readonly #view: ReleaseView;
+
+  constructor(cluster: Cluster, lock: StackLock, options: DriverOptions, view: ReleaseView = {}) {
+    this.#cluster = cluster;
+    this.#lock = lock;
+    this.#options = options;
+    this.#view = view;
+  }
+
+  /** Applies a deploy, or a rollback that is already planned. */
+  async deploy(planned: PlannedRelease): Promise<Driven & { readonly removed: readonly Change[] }> {
+    const recorder = new Recorder(this.#cluster, this.#lock);
+    const driven = await this.#release(planned, recorder).catch(async (error: unknown) => {
+      throw planned.restores ? error : await this.#afterFailure(recorder, error);
+    });
+    const prune = () => removeKeptNetworks(this.#cluster, planned.desired, driven.applied);
+    return { ...driven, removed: this.#options.isDetached ? [] : await this.#resuming(prune) };
+  }
+
+  /** @param number by default the previous successful release */
+  async rollBack(number: number | undefined, automatic = false): Promise<Driven> {
+    const [cluster, { stack }] = [this.#cluster, this.#lock];
+    const { release, ...planned } = await this.#resuming(async () => {
+      const rollback = await planRollback(cluster, stack, number);
+      await this.#requireAllowed(rollback.plan);
+      await this.#view.onRollback?.(rollback);
+      return rollback;
+    });
+    const replan = async () => (await planRollback(cluster, stack, release.number)).plan;
+    const why = automatic && { automatic, message: 'automatic rollback' };
+    const recorder = new Recorder(cluster, this.#lock);
+    return this.#release({ ...planned, ...why, replan, restores: release.number }, recorder);
+  }
+
+  /** Does what is left of a release whose client has gone (RLS13). */
+  async resume(release: Release, { check, isApplied }: StoredCheck): Promise<void> {
+    const recorder = new Recorder(this.#cluster, this.#lock, { release, check });
+    try {
+      if (release.outcome === 'failed') throw new ClientError('failed', release.error.split('\n'));
+      if (isApplied) await this.#wait(checkedTargets(release, check), check.timeoutMs);
+      else if (release.restores > 0) await this.rollBack(release.restores, release.automatic);
+      else throw new ClientError('failed', 'the deploy ended before it had stored all changes');
+      await recorder.update('succeeded');
+    } catch (error) {
+      await recorder.fail(error);
+      throw recorder.check === undefined ? error : await this.#afterFailure(recorder, error);
+    }
+  }
+
+  #resuming<T>(work: () => Promise<T>): Promise<T> {
+    return resuming(this.#cluster, work, this.#lock);
+  }
+
+  async #requireAllowed(plan: Plan): Promise<void> {
+    requireAccepted(plan);
+    await requireApproved(this.#cluster, plan);
+  }
+
+  async #wait(services: readonly RolloutTarget[], timeoutMs: number): Promise<void> {
+    const options = { timeoutMs, signal: this.#lock.signal, rechecks: true, rollsBackRoutes: true };
+    const failures = await (this.#view.follow?.(services, options) ??
+      failuresIn(followRollout(this.#cluster, services, options), services));
+    if (failures.length > 0) throw new RolloutError(failures);
+  }
+
+  async #release(planned: PlannedRelease, recorder: Recorder): Promise<Driven> {
+    const [cluster, view] = [this.#cluster, this.#view];
+    const { desired, plan } = planned;
+    const warnings = deployWarnings(cluster, desired);
+    const verify: ReleaseOptions['verify'] = async (applied, timeoutMs, others) => {
+      view.onApplied?.(applied);
+      view.warn?.(await warnings.afterApply(applied.services.map(({ id }) => id)));
+      view.warn?.(await warnings.ofEntryNodes());
+      if (this.#options.isDetached) return;
+      await this.#wait([...applied.services, ...others], timeoutMs).catch(
+        async (error: unknown) => {
+          if (error instanceof RolloutError)
+            view.warn?.(await undoneWarnings(cluster, updatedSpecs(plan)));
+          throw error;
+        },
+      );
+    };
+    const checkProtection = await protectionCheck(cluster, desired.services);
+    const known = await this.#resuming(() => knownRisks(cluster, desired.services));
+    this.#lock.signal.throwIfAborted();
+    const work = () =>
+      applyRecorded(cluster, this.#lock, recorder, {
+        ...this.#options,
+        ...planned,
+        check: { atomic: this.#options.atomic === true },
+        awaitPhase: ({ services, timeoutMs }) => this.#wait(services, timeoutMs),
+        verify,
+      });
+    const released = await (view.applying?.(planned, work) ?? work());
+    view.warn?.(await warnings.afterRollout(known));
+    return { ...released, checkProtection };
+  }
+
+  #linesOf(error: unknown): readonly string[] {
+    return this.#view.linesOf?.(error) ?? whyOf(error).split('\n');
+  }
+
+  /** Rolls back, or says how to. Returns the error with which the deploy ends. */
+  async #afterFailure(recorder: Recorder, error: unknown): Promise<unknown> {
+    const { stack, signal } = this.#lock;
+    const own = codedFailures(error);
+    if (!(error instanceof ClientError) || own.length === 0 || signal.aborted) return error;
+    this.#view.onFailed?.();
+    const findGood = async () =>
+      (await this.#resuming(() => listReleases(this.#cluster, stack))).find(isSuccessful);
+    const failures = recorder.check?.failures.length ? recorder.check.failures : own;
+    const isAtomic = this.#options.atomic && failures.some(({ cause }) => cause !== 'visitors');
+    const good = await findGood();
+    const ending = isAtomic
+      ? await this.#returnTo(good, recorder)
+      : good && (await this.#undo(recorder));
+    const { lines = [], code } = ending ?? {};
+    await recorder.close(code === 'rolled-back', lines);
+    const left = code === undefined ? await findGood() : undefined;
+    if (left?.current === false)
+      this.#view.onLeft?.(left, ending ? undefined : recorder.release, error);
+    if (lines.length === 0) return error;
+    return new ReleaseError(code ?? error.code, [...this.#linesOf(error), ...lines]);
+  }
+
+  /** After an interruption or an outage the check stays open, so that the leader finishes the rollback. */
+  #unfinished(what: string, cause: unknown): readonly string[] {
+    const isOpen = hasClientCode(cause, 'interrupted') || hasClientCode(cause, 'unavailable');
+    const isKnown = cause instanceof ClientError || cause instanceof RpcError;
+    if (isOpen || !isKnown || this.#lock.signal.aborted) throw cause;
+    return `${what}: ${this.#linesOf(cause).join('\n')}`.split('\n');
+  }
+
+  async #returnTo(good: Release | undefined, { check }: Recorder): Promise<Ending> {
+    const { stack } = this.#lock;
+    const refused = (why: string) => ({ lines: [`stack ${stack} was not rolled back: ${why}`] });
+    if (good === undefined) return refused('it has no successful release');
+    if (check?.superseded.length) return refused(supersededText(check));
+    try {
+      await this.rollBack(good.number, true);
+      const text = `stack ${stack} was rolled back to release ${good.number}`;
+      return { lines: [text], code: 'rolled-back' };
+    } catch (cause) {
+      const what = `the rollback to release ${good.number} did not finish`;
+      return { lines: this.#unfinished(what, cause), code: 'failed' };
+    }
+  }
+
+  async #undo({ release, check }: Recorder): Promise<Ending | undefined> {
+    if (release === undefined || check === undefined) return undefined;
+    let hasChanges = false;
+    try {
+      const undo = await this.#resuming(async () => {
+        await this.#lock.confirm();
+        const planned = await planUndo(this.#cluster, release);
+        if (planned === undefined) return undefined;
+        await this.#requireAllowed(planned.plan);
+        if (planned.plan.steps.length > 0 && !hasChanges) this.#view.onUndo?.(planned.plan);
+        hasChanges ||= planned.plan.steps.length > 0;
+        return { ...planned, ...(await apply(this.#cluster, planned.plan)) };
+      });
+      if (undo === undefined || (!hasChanges && undo.services.length + undo.left.length === 0))
+        return undefined;
+      if (hasChanges) await this.#wait(undo.services, this.#options.timeoutMs);
+      if (undo.left.length > 0) return { lines: undo.left };
+      const text = `release ${release.number} of stack ${release.stack} was rolled back`;
+      return { lines: hasChanges ? [text] : [], code: 'rolled-back' };
+    } catch (cause) {
+      return hasChanges
+        ? { lines: this.#unfinished('the rollback did not finish', cause), code: 'failed' }
+        : { lines: this.#unfinished(`cannot roll back release ${release.number}`, cause) };
+    }
+  }
+}

@@ -1,0 +1,116 @@
+/** Decides whether a failed release is undone without `--atomic`, and which of its services (RLS14, RLS15). */
+import { hasComposeDefaults } from '../../model/compose-defaults.ts';
+import { specDataUses } from '../../model/data.ts';
+import { jobTest } from '../../model/releases.ts';
+import { routedPorts } from '../../model/routed-ports.ts';
+import { storedImageOf } from '../../model/stored-images.ts';
+import { isJob } from '../../model/checks/service-checks.ts';
+import { containerOf } from '../../spec/edit.ts';
+import { ofStack } from '../../stack/labels.ts';
+import type { Release, ReleaseCheck } from '../../wire/gen/releases.ts';
+import type { ServiceSpec } from '../../wire/gen/specs.ts';
+import { originOf } from '../build-origin.ts';
+import type { Cluster } from '../cluster.ts';
+import { ClientError } from '../errors.ts';
+import { wantsRollback } from '../route-rollback.ts';
+import { planRestore } from './rollback.ts';
+import type { Plan } from './steps.ts';
+
+export type Undo = {
+  readonly plan: Plan;
+  /** A line for each service that stays on the failed release, with the reason. */
+  readonly left: readonly string[];
+};
+
+type Specs = ReadonlyMap<string, ServiceSpec>;
+
+const byName = (specs: readonly ServiceSpec[]): Specs =>
+  new Map(specs.map((spec) => [spec.annotations.name, spec]));
+
+/** A job has no failure action. */
+const allowsUndo = (spec: ServiceSpec | undefined): boolean =>
+  spec !== undefined &&
+  hasComposeDefaults(spec.annotations) &&
+  (isJob(spec) || wantsRollback({ spec }));
+
+/** Whether the release has caused a failure, and the failed services leave the reaction to the default. */
+function isToUndo({ failures, changed, continues }: ReleaseCheck, specs: Specs): boolean {
+  const caused = failures.filter(({ service, cause }) => {
+    if (cause === 'incomplete' || cause === 'new-errors') return true;
+    if (cause === 'old-errors') return continues;
+    return cause === 'tasks' && changed.includes(service);
+  });
+  return (
+    caused.length > 0 &&
+    caused.every(({ service }) => !changed.includes(service) || allowsUndo(specs.get(service))) &&
+    changed.some((name) => allowsUndo(specs.get(name)))
+  );
+}
+
+/** Such as a database, whose new version may have converted its files. The application is built, or has a route. */
+const mayHaveUpgradedData = (now: ServiceSpec, before: ServiceSpec): boolean =>
+  containerOf(now).image !== containerOf(before).image &&
+  specDataUses(now).some(({ writes }) => writes) &&
+  storedImageOf(now.task) === undefined &&
+  !originOf(now) &&
+  routedPorts(now.annotations.labels).length === 0;
+
+function whyLeft(
+  now: ServiceSpec | undefined,
+  before: ServiceSpec | undefined,
+): string | undefined {
+  if (now === undefined) return undefined;
+  if (!allowsUndo(now)) return "it has its own failure_action, or Swarm's defaults";
+  return before && mayHaveUpgradedData(now, before)
+    ? 'its earlier image may not read the data that the new one has written'
+    : undefined;
+}
+
+export const supersededText = ({ superseded }: ReleaseCheck): string =>
+  `another command has changed ${superseded.join(', ')} in the meantime`;
+
+/**
+ * Undefined if the release stays as it is.
+ *
+ * @throws ClientError `refused` if it should be undone, but cannot be
+ */
+export async function planUndo(
+  cluster: Cluster,
+  { stack, number }: Release,
+): Promise<Undo | undefined> {
+  const { specs, missing, check } = await cluster.releases.GetRelease({
+    stack,
+    number,
+    before: true,
+  });
+  const { services } = await cluster.control.ListServices({});
+  const now = byName(ofStack(stack, services).map(({ spec }) => spec));
+  const before = byName(specs.services);
+  if (check === undefined || !isToUndo(check, new Map([...before, ...now]))) return undefined;
+  const refusal = (text: string): ClientError => new ClientError('refused', text);
+  if (check.superseded.length > 0) throw refusal(supersededText(check));
+  if (missing.length > 0) throw refusal(`it needs ${missing.join(', ')}, which was removed`);
+  const all = [...before.values(), ...now.values()];
+  const jobs = byName(all.filter(jobTest(all)));
+  const changed = check.changed.filter((name) => !jobs.has(name));
+  const reasons = new Map<string, string>();
+  for (const name of changed) {
+    const reason = whyLeft(now.get(name), before.get(name));
+    if (reason !== undefined) reasons.set(name, reason);
+  }
+  for (;;) {
+    // A service that stays may need the new ones.
+    const undone = changed.filter(
+      (name) => !reasons.has(name) && (before.has(name) || reasons.size === 0),
+    );
+    const keep = new Set(byName(all).keys()).difference(new Set(undone));
+    const { plan } = await planRestore(cluster, stack, specs, keep);
+    const [danger] = plan.dangers ?? [];
+    if (danger === undefined) {
+      const left = Array.from(reasons, ([name, why]) => `${name} stays on the new release: ${why}`);
+      return { plan, left };
+    }
+    if (!undone.includes(danger.service)) throw refusal(danger.text);
+    reasons.set(danger.service, `its rollback needs your consent: ${danger.text}`);
+  }
+}

@@ -1,0 +1,65 @@
+/** A release has the same outcome whenever its client ends, and whenever another leader is elected. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { longTest } from '../../support/long.ts';
+import { api, type DeployOptions, Shop, web } from './shop.ts';
+
+const OLD = ['api:1', 'web:1'];
+const UNDONE = { running: OLD, history: ['succeeded', 'failed (rolled back)'] };
+const CASES = [
+  { tag: '2', atomic: false, running: ['api:2', 'web:2'], history: ['succeeded', 'succeeded'] },
+  { tag: 'crash', atomic: false, ...UNDONE },
+  { tag: '500', atomic: false, ...UNDONE },
+  {
+    tag: '500',
+    atomic: true,
+    ...UNDONE,
+    history: [...UNDONE.history, 'succeeded (rollback to 1)'],
+  },
+];
+
+const isWrite = (method: string): boolean => !/^(Get|List)/.test(method);
+
+for (const { tag, atomic, ...expected } of CASES) {
+  const name = `api:${tag}${atomic ? ' with --atomic' : ''}`;
+
+  const outcomeWith = async (options: (shop: Shop) => DeployOptions, seed = 1) => {
+    const shop = await Shop.open({}, BigInt(seed));
+    await shop.deploy({ web: web('2'), api: api(tag) }, { atomic, ...options(shop) });
+    await shop.settle();
+    return { running: shop.running, history: shop.history };
+  };
+
+  /** @param stride it tries every write, and one of so many reads */
+  const endAfterCalls = async (stride: number): Promise<void> => {
+    const calls: string[] = [];
+    const note = (method: string): boolean => calls.push(method) < 0;
+    assert.deepEqual(await outcomeWith(() => ({ endsAfter: note })), expected);
+    const switched = calls.indexOf('UpdateRelease');
+    for (const [at, method] of calls.entries()) {
+      if (at < switched || !(isWrite(method) || at % stride === 0)) continue;
+      let count = 0;
+      const outcome = await outcomeWith(() => ({ endsAfter: () => (count += 1) > at }));
+      assert.deepEqual(outcome, expected, `the client ended after call ${at}, ${method}`);
+    }
+  };
+
+  const electAt = async (times: readonly number[]): Promise<void> => {
+    for (const ms of times) {
+      for (const isDetached of [true, false]) {
+        const outcome = await outcomeWith(({ world, nodes }) => {
+          world.after(ms, nodes.stage.begin);
+          return { isDetached };
+        }, ms);
+        assert.deepEqual(outcome, expected, `election and seed ${ms}, detached: ${isDetached}`);
+      }
+    }
+  };
+
+  test(`[RLS13] ${name}: the client ends after each write`, () => endAfterCalls(100));
+  longTest(`[RLS13] ${name}: the client ends after each call`, () => endAfterCalls(1));
+  test(`[RLS13] ${name}: an election, with and without a client`, () => electAt([7000]));
+  longTest(`[RLS13] ${name}: an election at any time`, () =>
+    electAt(Array.from({ length: 40 }, (_, at) => 100 + at * 900)),
+  );
+}

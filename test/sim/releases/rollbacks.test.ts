@@ -1,0 +1,171 @@
+/** What the rollback of a failed release undoes, and what it leaves alone. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { withContainer } from '../../../src/shared/spec/edit.ts';
+import { api, Shop, web } from './shop.ts';
+
+const OLD = ['api:1', 'web:1'];
+const DETACH = { isDetached: true };
+
+async function setImage(shop: Shop, key: string, image: string): Promise<void> {
+  const { id, meta, spec } = shop.nodes.service(`shop_${key}`) ?? assert.fail(key);
+  const request = {
+    serviceId: id,
+    serviceVersion: meta.version,
+    spec: withContainer(spec, { image }),
+  };
+  await shop.nodes.during(shop.connect().control.UpdateService(request));
+}
+
+async function scale(shop: Shop, key: string, replicas: number): Promise<void> {
+  const serviceId = shop.nodes.service(`shop_${key}`)?.id;
+  await shop.nodes.during(shop.connect().operator.ScaleService({ serviceId, replicas }));
+}
+
+test('[RLS14] a failed release is undone as a whole, to the specs from just before it', async () => {
+  const shop = await Shop.open({ mail: { image: 'mail:1' } });
+  await scale(shop, 'web', 2);
+  await setImage(shop, 'mail', 'mail:fix');
+  await shop.settle();
+  const result = await shop.deploy({ web: web('2'), api: api('crash'), more: { image: 'more' } });
+  assert.match(
+    result,
+    /^rolled-back: service shop_api [^]*release 2 of stack shop was rolled back$/,
+  );
+  await shop.settle();
+  assert.deepEqual(shop.running, ['api:1', 'mail:fix', 'web:1', 'web:1']);
+  assert.deepEqual(await shop.problems(), []);
+});
+
+test('[RLS14] a deploy of only the API checks the route of the front end', async () => {
+  const shop = await Shop.open();
+  assert.match(await shop.deploy({ api: api('500') }), /^rolled-back: service shop_web runs, but/);
+  assert.equal(shop.image('api'), 'api:1');
+});
+
+test("[RLS14] an explicit failure action and Swarm's defaults prevent the rollback", async () => {
+  for (const deploy of [
+    { update_config: { failure_action: 'pause' } },
+    { labels: { 'com.skein.defaults': 'swarm' } },
+  ]) {
+    const shop = await Shop.open();
+    assert.match(await shop.deploy({ web: web('2'), api: { ...api('crash'), deploy } }), /^paused/);
+    await shop.settle();
+    assert.deepEqual([shop.image('web'), shop.history], ['web:2', ['succeeded', 'failed']]);
+  }
+});
+
+test('[RLS14] a first deploy and a timeout are not undone', async () => {
+  const shop = new Shop(1n);
+  await shop.nodes.open();
+  assert.match(await shop.deploy({ web: web('1'), api: api('crash') }), /^failed/);
+  assert.equal(shop.image('web'), 'web:1');
+  assert.equal(await shop.deploy({ web: web('1'), api: api('1') }), 'ok');
+  assert.match(
+    await shop.deploy({ web: web('2'), api: api('2') }, { timeoutMs: 1000 }),
+    /^timeout/,
+  );
+  await shop.settle();
+  assert.deepEqual(shop.running, ['api:2', 'web:2']);
+});
+
+test('[RLS14] a service that was broken before, and is not changed, causes no rollback', async () => {
+  const shop = await Shop.open();
+  const mail = {
+    image: 'mail:crash',
+    deploy: { update_config: { failure_action: 'pause' } },
+    restart: 'always',
+  };
+  await shop.deploy({ mail });
+  assert.match(await shop.deploy({ web: web('2'), mail }), /^failed: service shop_mail/);
+  assert.equal(shop.image('web'), 'web:2');
+});
+
+test('[RLS15] the new image of a database stays', async () => {
+  const db = { image: 'db:8', volumes: ['data:/data'] };
+  const shop = await Shop.open({ db });
+  const result = await shop.deploy({
+    web: web('2'),
+    api: api('crash'),
+    db: { ...db, image: 'db:9' },
+  });
+  assert.match(result, /shop_db stays on the new release: its earlier image may not read/);
+  await shop.settle();
+  assert.deepEqual(shop.running, ['api:1', 'db:9', 'web:1']);
+});
+
+test('[RLS15] a service whose rollback is dangerous stays', async () => {
+  const shop = await Shop.open();
+  const routes = [{ host: 'shop.test', port: 80, tls: 'off', allow: ['10.0.0.0/8'] }];
+  const result = await shop.deploy({
+    web: { ...web('2'), 'x-skein': { routes } },
+    api: api('crash'),
+  });
+  assert.match(result, /shop_web stays on the new release: its rollback needs your consent/);
+  assert.equal(shop.image('web'), 'web:2');
+});
+
+test('[RLS15] a later update prevents the rollback, and later scaling outlasts it', async () => {
+  const shop = await Shop.open();
+  await shop.deploy({ web: web('1'), api: api('500') }, DETACH);
+  await scale(shop, 'api', 2);
+  await shop.settle();
+  assert.deepEqual(shop.running, ['api:1', ...OLD]);
+  await shop.deploy({ web: web('2'), api: api('crash') }, { ...DETACH, atomic: true });
+  await setImage(shop, 'web', 'web:mine');
+  await shop.settle();
+  assert.equal(shop.image('web'), 'web:mine');
+});
+
+test('[RLS15] the leader rolls nothing back for a token that was removed', async () => {
+  const shop = await Shop.open();
+  await shop.deploy({ web: web('2'), api: api('crash') }, { ...DETACH, author: 'token ci' });
+  await shop.settle();
+  assert.equal(shop.image('web'), 'web:2');
+  assert.match(String(await shop.problems()), /cannot roll back release 2: .*token ci/);
+});
+
+test('[RLS13] [RLS16] a switch that its client has left half-done is undone, and reported', async () => {
+  const shop = await Shop.open();
+  const services = { web: web('2'), api: api('2') };
+  await shop.deploy(services, { endsAfter: (method) => method === 'UpdateService' });
+  await shop.settle();
+  assert.deepEqual(shop.running, OLD);
+  assert.deepEqual(await shop.problems(), [
+    'release 2 failed and was rolled back: the deploy ended before it had stored all changes',
+  ]);
+  assert.equal(await shop.deploy(services), 'ok');
+  assert.deepEqual(await shop.problems(), []);
+});
+
+test('[RLS13] a release whose client ends before the switch is only interrupted', async () => {
+  const shop = await Shop.open();
+  await shop.deploy({ api: api('2') }, { endsAfter: (method) => method === 'BeginRelease' });
+  await shop.settle();
+  assert.deepEqual([shop.running, shop.history], [OLD, ['succeeded', 'interrupted']]);
+});
+
+test('[RLS6] [RLS13] the next deploy does not wait for the check, and takes it over', async () => {
+  for (const [tag, running, history] of [
+    ['3', ['api:3', 'web:2'], ['unverified', 'succeeded']],
+    ['500-too', OLD, ['unverified', 'failed (rolled back)']],
+    ['crash', OLD, ['unverified', 'failed (rolled back)']],
+    ['500', OLD, ['failed (rolled back)']],
+  ] as const) {
+    const shop = await Shop.open();
+    await shop.deploy({ web: web('2'), api: api('500') }, DETACH);
+    await shop.world.pass(7000);
+    await shop.deploy({ web: web('2'), api: api(tag) });
+    await shop.settle();
+    assert.deepEqual([tag, shop.running, shop.history.slice(1)], [tag, running, history]);
+  }
+});
+
+test("[EDG68] [RLS7] visitors' requests fail only the release that broke them, and roll nothing back", async () => {
+  const shop = await Shop.open();
+  const result = await shop.deploy({ web: web('1'), api: api('paths') }, { atomic: true });
+  assert.match(result, /^failed: .* keep failing: GET \/api\/cart \(500\)$/);
+  await shop.settle();
+  assert.deepEqual([shop.image('api'), shop.history], ['api:paths', ['succeeded', 'failed']]);
+  assert.equal(await shop.deploy({ web: web('2'), api: api('paths') }), 'ok');
+});

@@ -1,0 +1,227 @@
+/**
+ * A front end and its API under a real leader in virtual time, deployed by the real client library.
+ * An image with `crash` in its tag exits after its start. One with `500` makes the front end's route answer 500, and
+ * one with `paths` fails only visitors' requests.
+ */
+import assert from 'node:assert/strict';
+import { callerOf } from '../../../src/main/dispatcher/testing/calls.ts';
+import { releaseClient } from '../../../src/main/manager/release-client.ts';
+import { failedReleases } from '../../../src/main/problems/releases.ts';
+import { releaseJudge } from '../../../src/main/releases/judge.ts';
+import { lock, unlock } from '../../../src/main/releases/locks.ts';
+import { begin, get, list, update } from '../../../src/main/releases/service.ts';
+import { encode } from '../../../src/main/rpc/calls.ts';
+import type { LocalCall } from '../../../src/main/rpc/local-calls.ts';
+import { implement, type Implementation } from '../../../src/main/rpc/service.ts';
+import { statusOf } from '../../../src/main/rpc/status.ts';
+import { StoreError } from '../../../src/main/store/transaction.ts';
+import type { Clock, Cluster } from '../../../src/shared/client/cluster.ts';
+import { type DriverOptions, ReleaseDriver } from '../../../src/shared/client/deploy/driver.ts';
+import { planDeploy } from '../../../src/shared/client/deploy/plan.ts';
+import { outcomeText } from '../../../src/shared/client/deploy/releases.ts';
+import { ClientError } from '../../../src/shared/client/errors.ts';
+import { FEATURE_NAMES } from '../../../src/shared/model/features.ts';
+import { RELEASES } from '../../../src/shared/model/releases.ts';
+import { millisOf } from '../../../src/shared/model/time.ts';
+import { Code, RpcError } from '../../../src/shared/rpc/errors.ts';
+import { containerOf } from '../../../src/shared/spec/edit.ts';
+import { readStack } from '../../../src/shared/stack/in-memory.ts';
+import { ListRouteChecksResponse } from '../../../src/shared/wire/gen/edge.ts';
+import type { Task } from '../../../src/shared/wire/gen/objects.ts';
+import { ManagerFeatures } from '../../../src/shared/wire/gen/operations.ts';
+import { alone } from '../leader/alone.ts';
+import { VolumeCluster } from '../volumes/cluster.ts';
+import { EPOCH_MS, World } from '../world.ts';
+
+const STACK = 'shop';
+const ROUTE = { 'x-skein': { routes: [{ host: 'shop.test', port: 80, tls: 'off' }] } };
+
+export const web = (tag: string): object => ({ image: `web:${tag}`, ...ROUTE });
+export const api = (tag: string): object => ({ image: `api:${tag}`, restart: 'always' });
+
+export type DeployOptions = Partial<DriverOptions> & {
+  readonly author?: string;
+  /** Is given each call that the client has made. True ends the client, without an unlock. */
+  readonly endsAfter?: (method: string) => boolean;
+};
+
+const imageOf = ({ spec: { runtime } }: Task): string =>
+  runtime?.case === 'container' ? runtime.value.image : '';
+
+class ClientEnded extends Error {}
+
+export class Shop {
+  readonly world: World;
+  readonly nodes: VolumeCluster;
+  readonly #context;
+  readonly #services: readonly Implementation[];
+
+  constructor(seed: bigint) {
+    const world = (this.world = new World(seed, undefined, EPOCH_MS));
+    const stage = alone(world);
+    this.nodes = new VolumeCluster(world, stage, 1);
+    for (const engine of this.nodes.engines) engine.isSkein = true;
+    this.nodes.onStart = (engine, container) => {
+      if (imageOf(container.task).includes('crash'))
+        world.after(300, () => engine.crash(container));
+    };
+    const context = { store: stage.store, env: world.env(stage.nowMs), hasImage: () => true };
+    this.#context = context;
+    const managers = [ManagerFeatures.create({ leader: true, features: FEATURE_NAMES })];
+    this.#services = [
+      ...stage.leader().services,
+      implement('Operations', { ListFeatures: () => ({ managers }) }),
+      implement('Edge', { ListRouteChecks: () => this.#checkRoute() }),
+      implement('Releases', {
+        ListReleases: ({ stack }) => list(context, stack),
+        GetRelease: (request) => get(context, request),
+        LockStack: (request) => lock(context, request),
+        UnlockStack: (request) => unlock(context, request),
+        BeginRelease: (request) => begin(context, request),
+        UpdateRelease: (request) => update(context, request),
+      }),
+    ];
+    stage.leader().jobs = (term) => [
+      releaseJudge(term, { load: async () => this.#client(this.#call, term.signal) }),
+    ];
+  }
+
+  /** With a first release that has succeeded. */
+  static async open(more: object = {}, seed = 1n): Promise<Shop> {
+    const shop = new Shop(seed);
+    await shop.nodes.open();
+    assert.equal(await shop.deploy({ web: web('1'), api: api('1'), ...more }), 'ok');
+    return shop;
+  }
+
+  /** The images of the containers that run. */
+  get running(): string[] {
+    return this.#containers.map(({ task }) => imageOf(task)).toSorted();
+  }
+
+  get history(): string[] {
+    return list(this.#context, STACK)
+      .releases.map((release) => outcomeText(release) + (release.checking ? ', checking' : ''))
+      .toReversed();
+  }
+
+  async problems(): Promise<string[]> {
+    return (await failedReleases(this.#context).read()).found.map(({ reason }) => reason);
+  }
+
+  image(key: string): string | undefined {
+    const service = this.nodes.service(`${STACK}_${key}`);
+    return service && containerOf(service.spec).image;
+  }
+
+  /** Lets the leader finish. */
+  settle(): Promise<void> {
+    return this.world.pass(150_000);
+  }
+
+  connect(next = this.#call): Cluster {
+    return this.#client(next, new AbortController().signal).connect('ana', () => undefined);
+  }
+
+  /** Resolves with `ok`, `ended`, or the code and text of the deploy's error. */
+  deploy(services: object, options: DeployOptions = {}): Promise<string> {
+    return this.nodes.during(this.#deploy(services, options));
+  }
+
+  async #deploy(
+    services: object,
+    { endsAfter, author, ...options }: DeployOptions,
+  ): Promise<string> {
+    const ended = new AbortController();
+    const { signal } = ended;
+    const cluster = this.connect(async (call) => {
+      signal.throwIfAborted();
+      await this.#call(call);
+      if (!signal.aborted && endsAfter?.(call.path.replace(/.*\//, '')))
+        ended.abort(new ClientEnded());
+    });
+    const { releases } = this.connect();
+    const request = { stack: STACK, lockId: this.#context.env.newId(), action: 'deploy', author };
+    assert.ok((await releases.LockStack(request)).locked, 'the deploy need not wait');
+    // `withStackLock` renews in real time.
+    const renew = (): void => {
+      if (signal.aborted) return;
+      void Promise.allSettled([releases.LockStack({ ...request, renew: true })]);
+      this.world.after(RELEASES.renewMs, renew);
+    };
+    renew();
+    const text = JSON.stringify({ services, volumes: { data: {} } });
+    const stack = readStack({ name: STACK, files: { 'compose.yaml': text } });
+    // The simulated engines have no network drivers.
+    const plain = stack.services.map((spec) => ({ ...spec, task: { ...spec.task, networks: [] } }));
+    const desired = { ...stack, networks: [], services: plain };
+    const replan = () => planDeploy(cluster, desired);
+    const held = { ...request, signal, confirm: () => Promise.resolve() };
+    try {
+      const driver = new ReleaseDriver(cluster, held, { timeoutMs: 600_000, ...options });
+      await driver.deploy({ desired, plan: await replan(), replan });
+      return 'ok';
+    } catch (error) {
+      if (signal.aborted) return 'ended';
+      if (!(error instanceof ClientError)) throw error;
+      return `${error.code}: ${error.message}`;
+    } finally {
+      if (!signal.aborted) await releases.UnlockStack(request);
+      ended.abort();
+    }
+  }
+
+  get #containers() {
+    return this.nodes.engines.flatMap(({ running }) => running);
+  }
+
+  #checkRoute(): ListRouteChecksResponse {
+    const status = this.running.some((image) => image.includes('500')) ? 500 : 200;
+    const brokenRequests = this.#containers
+      .filter(({ task }) => imageOf(task).includes('paths'))
+      .map((each) => Math.round(this.#context.env.nowMs() - millisOf(each.status.timestamp)))
+      .map((firstAgeMs) => {
+        const confirmed = firstAgeMs >= 10_000;
+        return { method: 'GET', path: '/api/cart', status: 500, firstAgeMs, confirmed };
+      });
+    const checks = [{ route: 'shop.test', status }];
+    return ListRouteChecksResponse.create({ checks, brokenRequests });
+  }
+
+  #client(next: (call: LocalCall) => Promise<void>, signal: AbortSignal) {
+    const { store, env } = this.#context;
+    const clock: Clock = {
+      nowMs: env.nowMs,
+      sleep: (ms, stop) =>
+        new Promise((resolve, reject) => {
+          stop?.throwIfAborted();
+          const onAbort = (): void => reject(stop?.reason);
+          stop?.addEventListener('abort', onAbort);
+          this.world.after(ms, () => {
+            stop?.removeEventListener('abort', onAbort);
+            resolve();
+          });
+        }),
+    };
+    const confirmRead = () => Promise.resolve();
+    const real = releaseClient({ store, nowMs: env.nowMs, confirmRead, next }, signal);
+    const connect: typeof real.connect = (...given) => ({ ...real.connect(...given), clock });
+    return { ...real, connect };
+  }
+
+  readonly #call = async ({ path, request, signal, write }: LocalCall): Promise<void> => {
+    const bound = this.#services
+      .flatMap(({ methods }) => methods)
+      .find(({ method }) => method.path === path);
+    if (bound === undefined) throw new RpcError(Code.UNIMPLEMENTED, path);
+    const { method, handler } = bound;
+    try {
+      const response = await handler(method.request.decode(request), callerOf('m1'), { signal });
+      await write(encode(method, response));
+    } catch (error) {
+      if (!(error instanceof StoreError)) throw error;
+      const { code, text } = statusOf(error);
+      throw new RpcError(code, text);
+    }
+  };
+}
