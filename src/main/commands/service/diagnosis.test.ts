@@ -17,7 +17,7 @@ import { rollbackCauseOf } from '../../../shared/model/rollback-cause.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { containerOf, withContainer } from '../../../shared/spec/edit.ts';
 import { readStack } from '../../../shared/stack/in-memory.ts';
-import { ListRouteChecksResponse, type Visits } from '../../../shared/wire/gen/edge.ts';
+import { ListRouteChecksResponse, BrokenRequest } from '../../../shared/wire/gen/edge.ts';
 import { LogMessage } from '../../../shared/wire/gen/logbroker.ts';
 import { Node, type Service, Task } from '../../../shared/wire/gen/objects.ts';
 import { Release } from '../../../shared/wire/gen/releases.ts';
@@ -351,14 +351,14 @@ async function setUpRouted(
     });
     await replaceTask();
   };
-  const site: { redirectedTo: string; visits: Visits[] } = { redirectedTo: '', visits: [] };
+  const site: { redirectedTo: string; broken: BrokenRequest[] } = { redirectedTo: '', broken: [] };
   const ListRouteChecks = async () => {
     const left = statuses[image()] ?? [];
     const status = (left.length > 1 ? left.shift() : left[0]) ?? assert.fail();
     const error = status === 504 ? 'no response' : '';
     if (status === 504) await lab.cluster.clock.sleep(10_000);
     const checks = [{ route: 'shop.test', status, error, redirectedTo: site.redirectedTo }];
-    return ListRouteChecksResponse.create({ node: 'h2', checks, visits: site.visits.splice(0, 1) });
+    return ListRouteChecksResponse.create({ node: 'h2', checks, brokenRequests: site.broken });
   };
   const cluster = { ...lab.cluster, edge: { ...lab.cluster.edge, ListRouteChecks } };
   const follow = async (followed: Parameters<typeof followRollout>[1]) => {
@@ -420,21 +420,22 @@ test('[EDG64] a release that hangs is rolled back, and the error names the path'
   assert.match(error, /rolled back: a request for shop.test, redirected to \/login, got 504/);
 });
 
-test("[EDG68] a rollout warns if most visitors' requests fail", async () => {
-  for (const [errors, expected] of [
-    [109, '9 of the last 10 requests from visitors got a 5xx status'],
-    [104, 'converged'],
+test("[EDG68] visitors' requests fail a rollout if they began to fail with it, and keep failing", async () => {
+  const suspected = /^visitors' requests that worked before this change have failed: GET \/cart/;
+  for (const [request, expected] of [
+    [{ confirmed: true }, /^failed,.* keep failing: GET \/cart \(500\)$/],
+    [{ confirmed: false }, suspected],
+    [{ confirmed: true, lastAgeMs: 60_000 }, suspected],
+    [{ confirmed: true, firstAgeMs: 60_000 }, /^converged$/],
   ] as const) {
-    // One failed check keeps the rollout open for further ones.
-    await using lab = await setUpRouted({ old: [404], new: [500, 404] });
+    await using lab = await setUpRouted({ old: [404], new: [404] });
     const followed = await withRouteBaselines(lab.cluster, lab.web);
     await lab.update('new');
-    lab.site.visits.push(
-      { nodeId: 'n2', requests: 100, errors: 100 },
-      { nodeId: 'n2', requests: 200, errors: 100 },
-      { nodeId: 'n2', requests: 210, errors },
+    lab.site.broken.push(
+      BrokenRequest.create({ method: 'GET', path: '/cart', status: 500, ...request }),
     );
-    assert.deepEqual(await lab.follow(followed), [expected]);
+    assert.match(String(await lab.follow(followed)), expected);
+    assert.equal(lab.image(), 'new');
   }
 });
 
@@ -482,10 +483,10 @@ test('[EDG65] a rollback says so if the previous version fails too', async () =>
   );
 });
 
-test('[EDG64] a repeated deploy keeps the baseline of the killed one, and a further change does not', async () => {
+test('[EDG64] a repeated deploy keeps the baseline of the killed one, and so does a further change', async () => {
   for (const [next, expected] of [
     [undefined, UNDONE],
-    ['newer', [AS_BEFORE]],
+    ['newer', KEPT.map((text) => text.replace('before this change', 'in an earlier release'))],
   ] as const) {
     await using lab = await setUpRouted({ old: [200], new: [500], newer: [500] });
     const [killed] = await withRouteBaselines(lab.cluster, lab.web);
