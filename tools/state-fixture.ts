@@ -203,7 +203,7 @@ async function addVolumes(a: StoredHost, b: StoredHost): Promise<void> {
 
 /**
  * A rollback that has skipped a job, an abandoned and a stopped job, a release that knows which routes answered before
- * it, and an unfinished update whose old task serves a route on its old port.
+ * it, one whose check is open, and an unfinished update whose old task serves a route on its old port.
  */
 async function addUpdates(a: StoredHost): Promise<void> {
   writeFileSync(join(HOME, 'jobs.yaml'), JOBS_STACK);
@@ -222,6 +222,10 @@ async function addUpdates(a: StoredHost): Promise<void> {
     sed s/false/true/ failed.yaml | skein stack deploy --resolve-image never -c - undone
     skein stack deploy --atomic --resolve-image never -c failed.yaml undone || true
     skein service inspect undone_job --format json | grep '"com.skein.abandoned-run":"undone"'
+    echo 'services: { web: { image: busybox, deploy: { replicas: 0 } } }' >open.yaml
+    skein stack deploy --resolve-image never -c open.yaml checked
+    sed 's/replicas: 0/placement: { constraints: [node.labels.absent==true] }/' open.yaml |
+      skein stack deploy --detach --timeout 0 --resolve-image never -c - checked
     skein service create -q --name nightly --resolve-image never --mode replicated-job --schedule @daily busybox true
     skein service stop nightly
     skein service create -q --name moved --resolve-image never --stop-grace-period 1s --replicas 2 \\

@@ -21,6 +21,7 @@ const OVERDUE_MS = 3_600_000;
 function claim({ env }: JobTerm, tx: Transaction, stack: string) {
   if (liveLock(tx, stack, env.nowMs()) !== undefined) return undefined;
   const key = stackKey(stack);
+  const expired = LOCK.get(tx, key);
   const [newest] = releasesOf(tx, stack);
   const open = newest && checkOf(tx, newest.release);
   if (
@@ -30,10 +31,11 @@ function claim({ env }: JobTerm, tx: Transaction, stack: string) {
     (newest.release.outcome !== 'failed' && newest.release.restores === 0 && !hasSwitched(tx, open))
   ) {
     CHECK.remove(tx, key);
+    if (expired !== undefined && isLeaders(expired)) LOCK.remove(tx, key);
     return undefined;
   }
   // A client that was only cut off may renew its lock and continue, unless it still has changes to store.
-  const mayReturn = open.isApplied && LOCK.get(tx, key)?.lockId === newest.lockId;
+  const mayReturn = open.isApplied && expired?.lockId === newest.lockId;
   const lockId = mayReturn ? newest.lockId : env.newId();
   const { release } = newest;
   const holder = { author: release.author, action: 'deploy', since: release.time };
