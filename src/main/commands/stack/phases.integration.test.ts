@@ -46,7 +46,7 @@ const pair = (version: number, labels: string): string => `
 services:
   worker:
     image: app:${version}
-    deploy: { labels: {}, update_config: { monitor: 200ms } }
+    deploy: { labels: {}, update_config: { monitor: 200ms, failure_action: pause } }
   web:
     image: app:${version}
     labels: { ${labels} }
@@ -156,8 +156,11 @@ describe('phases', { concurrency: true }, () => {
       pair(2, 'skein.sim.run-ms: "0", skein.sim.exit-code: "1"'),
     );
     const words = ['-c', file, '--resolve-image=never', 'mixed'];
-    await assert.rejects(project.run('stack:deploy', words, terminal), /was rolled back/);
-    assert.match(terminal.stderr, /^mixed_worker stays on the new release\. To return to /m);
+    await assert.rejects(
+      project.run('stack:deploy', words, terminal),
+      /was rolled back.*\nmixed_worker stays on the new release: /,
+    );
+    assert.match(terminal.stderr, /^To return to /m);
   });
 
   test('[RLS10] an attempt outlasts its deploy, and the next deploy and a rollback wait for it', async () => {
