@@ -191,6 +191,24 @@ describe('releases', { concurrency: true }, () => {
     assert.deepEqual(await outcomes('atomic'), ['failed', 'succeeded', 'failed', 'succeeded']);
   });
 
+  test('[RLS13] [RLS16] the leader checks a detached release, undoes it, and reports that', async () => {
+    await using project = await openProject(socket);
+    const isEnded = async (): Promise<boolean> =>
+      (await listReleases(cluster, 'alone'))[0]?.checking === false;
+    await project.deploy(plain(1), '--detach', 'alone');
+    await until('the first release is checked', TIMEOUT_MS, isEnded);
+    const broken = `services:
+      web: { image: "web:2", ${QUICK} }
+      new: { image: new, ${CRASH}, restart: "no" }`;
+    await project.deploy(broken, '--detach', 'alone');
+    await until('the second release is checked', TIMEOUT_MS, isEnded);
+    assert.deepEqual(await outcomes('alone'), ['succeeded', 'failed']);
+    assert.equal((await containerNamed('alone_web')).image, 'web:1');
+    const { problems } = await cluster.problems.ListProblems({ stack: 'alone' });
+    const { reason = '' } = problems.find(({ code }) => code === 'release-failed') ?? {};
+    assert.match(reason, /^release 2 failed and was rolled back: service alone_new /);
+  });
+
   test('[OPT15] an automatic rollback names the restriction that it undoes, and needs no second one', async () => {
     await using project = await openProject(socket);
     await project.deploy(routed('undone.test:80', '200ms'), 'undone');
