@@ -15,14 +15,13 @@ import { resuming } from '../../shared/client/deploy/resume.ts';
 import { planRollback, type Rollback } from '../../shared/client/deploy/rollback.ts';
 import type { Plan } from '../../shared/client/deploy/steps.ts';
 import { deployWarnings } from '../../shared/client/deploy/warnings.ts';
-import { ClientError } from '../../shared/client/errors.ts';
 import { whyOf } from '../../shared/kit/why.ts';
 import { RELEASES } from '../../shared/model/releases.ts';
 import { userName } from '../ssh/user-name.ts';
 import { hasNewRoutes, printPlan, printPlanWarnings } from './brief-plan.ts';
 import { briefErrorLines } from './brief-rollout.ts';
 import { briefOf, withStatus } from './brief-terminal.ts';
-import { asCommandError } from './command-error.ts';
+import { asCommandError, CommandError } from './command-error.ts';
 import { confirmDangers, type DangerFlags, refuseDangerousFlag, yesFlag } from './confirm.ts';
 import { printRouteAddresses } from './https/addresses.ts';
 import { namesText, summaryOf, warningsOf } from './present/plan.ts';
@@ -148,7 +147,7 @@ export class LockedStack {
       return await work(new ReleaseDriver(this.#cluster, this.#lock, options, this.#view(plan)));
     } catch (error) {
       if (!(error instanceof RolloutError || error instanceof ReleaseError)) throw error;
-      throw asCommandError(new ClientError(error.code, this.#linesOf(error)));
+      throw new CommandError(this.#linesOf(error), asCommandError(error)?.exitCode);
     }
   }
 

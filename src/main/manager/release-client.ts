@@ -5,6 +5,7 @@ import { SERVICES } from '../../shared/wire/gen/services.ts';
 import type { JudgeContext } from '../releases/judge.ts';
 import { takeOver } from '../releases/take-over.ts';
 import { authorHeaders, tokenOfAuthor } from '../rpc/author.ts';
+import { realClock } from '../rpc/cluster.ts';
 import type { LocalCall } from '../rpc/local-calls.ts';
 import { TokenGate, type TokenGateOptions } from '../tokens/gate.ts';
 
@@ -17,6 +18,7 @@ const WITH_TOKEN: ReadonlySet<string> = new Set([
 export function releaseClient(
   options: TokenGateOptions,
   signal: AbortSignal,
+  clock = realClock,
 ): Awaited<ReturnType<JudgeContext['load']>> {
   const gate = new TokenGate(options);
   const send = async (token: string | undefined, call: LocalCall): Promise<void> =>
@@ -24,28 +26,31 @@ export function releaseClient(
       ? gate.call(await gate.named(token, '', signal), call)
       : options.next(call);
   const connect = (author: string, beforeCall: () => void) =>
-    clusterOverCalls({
-      async *call(path, request, given) {
-        beforeCall();
-        // Responses are collected, so the client has to poll.
-        if (path === SERVICES.Watch.Watch.path) throw new RpcError(Code.UNIMPLEMENTED, path);
-        const headers = Object.entries({ ...authorHeaders(author), ...given.metadata });
-        const responses: Uint8Array[] = [];
-        await send(tokenOfAuthor(author), {
-          path,
-          request,
-          metadata: headers.flatMap(([name, values]) =>
-            [values].flat().map((value) => [name, value] as const),
-          ),
-          signal: AbortSignal.any([
-            signal,
-            ...(given.signal ? [given.signal] : []),
-            ...(given.timeoutMs ? [AbortSignal.timeout(given.timeoutMs)] : []),
-          ]),
-          write: async (bytes) => void responses.push(bytes),
-        });
-        yield* responses;
+    clusterOverCalls(
+      {
+        async *call(path, request, given) {
+          beforeCall();
+          // Responses are collected, so the client has to poll.
+          if (path === SERVICES.Watch.Watch.path) throw new RpcError(Code.UNIMPLEMENTED, path);
+          const headers = Object.entries({ ...authorHeaders(author), ...given.metadata });
+          const responses: Uint8Array[] = [];
+          await send(tokenOfAuthor(author), {
+            path,
+            request,
+            metadata: headers.flatMap(([name, values]) =>
+              [values].flat().map((value) => [name, value] as const),
+            ),
+            signal: AbortSignal.any([
+              signal,
+              ...(given.signal ? [given.signal] : []),
+              ...(given.timeoutMs ? [AbortSignal.timeout(given.timeoutMs)] : []),
+            ]),
+            write: async (bytes) => void responses.push(bytes),
+          });
+          yield* responses;
+        },
       },
-    });
+      clock,
+    );
   return { takeOver, connect };
 }

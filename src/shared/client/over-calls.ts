@@ -1,6 +1,5 @@
 /** The client library's `Cluster` over calls within a manager's process. */
-import { setTimeout as sleep } from 'node:timers/promises';
-import type { Cluster } from './cluster.ts';
+import type { Clock, Cluster } from './cluster.ts';
 import { Code, RpcError } from '../rpc/errors.ts';
 import {
   type CallOptions,
@@ -58,7 +57,7 @@ function client(calls: Calls, service: ServiceName): unknown {
 }
 
 /** None of these services has a client stream. */
-export const clusterOverCalls = (calls: Calls): Cluster => ({
+export const clusterOverCalls = (calls: Calls, clock: Clock): Cluster => ({
   alerts: client(calls, 'Alerts'),
   authority: client(calls, 'CA'),
   backups: client(calls, 'Backups'),
@@ -87,5 +86,5 @@ export const clusterOverCalls = (calls: Calls): Cluster => ({
   mounts: client(calls, 'Mounts'),
   volumes: client(calls, 'Volumes'),
   watch: client(calls, 'Watch'),
-  clock: { nowMs: () => Date.now(), sleep: (ms, signal) => sleep(ms, undefined, { signal }) },
+  clock,
 });

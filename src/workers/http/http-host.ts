@@ -25,7 +25,7 @@ import { ROUTES } from './docker/routes.ts';
 import { dockerServer } from './docker/server.ts';
 import { isKeptAlive } from './keep-alive.ts';
 import { LaneCalls } from './lane-calls.ts';
-import { clusterOverCalls } from '../../shared/client/over-calls.ts';
+import { clusterOverLane } from './lane-cluster.ts';
 import { WEB_SOCKETS } from './console/routes.ts';
 
 export class HttpHost {
@@ -50,7 +50,7 @@ export class HttpHost {
       routes: ROUTES,
       polls: this.#polls,
       context: {
-        cluster: clusterOverCalls(this.#calls),
+        cluster: clusterOverLane(this.#calls),
         engine: new LocalEngine(() => this.#engineSockets),
         node: () => this.#node,
         skeinVersion: version,

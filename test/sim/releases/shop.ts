@@ -203,10 +203,8 @@ export class Shop {
           });
         }),
     };
-    const confirmRead = () => Promise.resolve();
-    const real = releaseClient({ store, nowMs: env.nowMs, confirmRead, next }, signal);
-    const connect: typeof real.connect = (...given) => ({ ...real.connect(...given), clock });
-    return { ...real, connect };
+    const options = { store, nowMs: env.nowMs, confirmRead: () => Promise.resolve(), next };
+    return releaseClient(options, signal, clock);
   }
 
   readonly #call = async ({ path, request, signal, write }: LocalCall): Promise<void> => {

@@ -66,6 +66,8 @@ function whyLeft(
     : undefined;
 }
 
+const refusal = (text: string): ClientError => new ClientError('refused', text);
+
 export const supersededText = ({ superseded }: ReleaseCheck): string =>
   `another command has changed ${superseded.join(', ')} in the meantime`;
 
@@ -87,7 +89,6 @@ export async function planUndo(
   const now = byName(ofStack(stack, services).map(({ spec }) => spec));
   const before = byName(specs.services);
   if (check === undefined || !isToUndo(check, new Map([...before, ...now]))) return undefined;
-  const refusal = (text: string): ClientError => new ClientError('refused', text);
   if (check.superseded.length > 0) throw refusal(supersededText(check));
   if (missing.length > 0) throw refusal(`it needs ${missing.join(', ')}, which was removed`);
   const all = [...before.values(), ...now.values()];

@@ -11,7 +11,7 @@ import { NO_BODY, readBody } from '../docker/read-body.ts';
 import { json, jsonLine, type Response } from '../docker/responses.ts';
 import { pathPattern } from '../docker/router.ts';
 import type { LaneCalls } from '../lane-calls.ts';
-import { clusterOverCalls } from '../../../shared/client/over-calls.ts';
+import { clusterOverLane } from '../lane-cluster.ts';
 import { reportedFailure } from './errors.ts';
 import type { Route, SocketRoute } from './handler.ts';
 import { checkedUrl } from './origin.ts';
@@ -181,7 +181,7 @@ export class ConsoleServer {
       return await route.handlePublic({ ...common, body: await publicBodyOf(incoming) });
     }
     const calls = this.#options.calls.withToken(bearerOf(incoming));
-    const cluster = clusterOverCalls(calls);
+    const cluster = clusterOverLane(calls);
     const { token } = await cluster.tokens.Identify({}, { signal });
     this.#callers.identify(incoming.socket, token.id);
     if (route === undefined) {

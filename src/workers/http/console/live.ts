@@ -1,5 +1,5 @@
 /** A page's live stream: the cluster's status, and one view or a log search. */
-import { clusterOverCalls } from '../../../shared/client/over-calls.ts';
+import { clusterOverLane } from '../lane-cluster.ts';
 import { ApiError } from '../docker/errors.ts';
 import type { Response } from '../docker/responses.ts';
 import type { ClusterView } from '../../../shared/console/views.ts';
@@ -39,7 +39,7 @@ class Registry<View extends object> {
             `this manager serves its limit of ${VIEWS_MAX} different live views; close some pages first`,
           );
         }
-        const view = new SharedView(open, clusterOverCalls(trusted));
+        const view = new SharedView(open, clusterOverLane(trusted));
         view.ended.addEventListener('abort', () => this.#views.delete(key));
         return view;
       },

@@ -1,6 +1,6 @@
 /** The clients with which a page's views and logs are read. */
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import { clusterOverCalls } from '../../../shared/client/over-calls.ts';
+import { clusterOverLane } from '../lane-cluster.ts';
 import type { ConsoleRequest } from '../api/handler.ts';
 
 /**
@@ -10,7 +10,7 @@ import type { ConsoleRequest } from '../api/handler.ts';
  */
 export function readingCluster({ cluster, token, trusted }: ConsoleRequest): Cluster {
   if (token.stack === '') return cluster;
-  const { control, routes, certificates, edge } = clusterOverCalls(trusted);
+  const { control, routes, certificates, edge } = clusterOverLane(trusted);
   return {
     ...cluster,
     control: { ...cluster.control, ListNodes: control.ListNodes },

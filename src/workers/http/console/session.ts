@@ -4,7 +4,7 @@ import { millisOf } from '../../../shared/model/time.ts';
 import { type Access, grants, SESSION_NAME_PREFIX } from '../../../shared/model/tokens.ts';
 import type { ApiToken } from '../../../shared/wire/gen/tokens.ts';
 import { ApiError } from '../docker/errors.ts';
-import { clusterOverCalls } from '../../../shared/client/over-calls.ts';
+import { clusterOverLane } from '../lane-cluster.ts';
 import type { ConsoleRequest, PublicRequest } from '../api/handler.ts';
 
 /** Logins need no token and go to the leader, so only a few may wait there. */
@@ -17,7 +17,7 @@ export async function logIn({ trusted, signal }: PublicRequest, code: string): P
   }
   openLogins += 1;
   try {
-    return (await clusterOverCalls(trusted).logins.RedeemLoginCode({ code }, { signal })).bearer;
+    return (await clusterOverLane(trusted).logins.RedeemLoginCode({ code }, { signal })).bearer;
   } finally {
     openLogins -= 1;
   }
@@ -26,7 +26,7 @@ export async function logIn({ trusted, signal }: PublicRequest, code: string): P
 /** Without the request's signal: the session must end even if the page is closed at once. */
 export async function logOut({ token, trusted }: ConsoleRequest): Promise<void> {
   if (!token.name.startsWith(SESSION_NAME_PREFIX)) return;
-  await clusterOverCalls(trusted).logins.EndSessions({ id: token.id });
+  await clusterOverLane(trusted).logins.EndSessions({ id: token.id });
 }
 
 export function sessionOf(token: ApiToken): Session {

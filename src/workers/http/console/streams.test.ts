@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { ApiToken } from '../../../shared/wire/gen/tokens.ts';
-import { clusterOverCalls } from '../../../shared/client/over-calls.ts';
+import { clusterOverLane } from '../lane-cluster.ts';
 import { eventStream, SEND_MS, STREAMS_PER_TOKEN_MAX } from './event-stream.ts';
 import { SharedView } from './shared-view.ts';
 
-const cluster = clusterOverCalls({ call: () => assert.fail('no call is expected') });
+const cluster = clusterOverLane({ call: () => assert.fail('no call is expected') });
 
 test('[CNS6] pages share one read, and a page that fell behind gets one patch', async () => {
   const closed = new AbortController();
