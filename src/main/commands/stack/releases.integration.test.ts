@@ -72,7 +72,7 @@ services:
   web: { image: "web:${version}", ${QUICK}, depends_on: { migrate: { condition: service_completed_successfully } } }
 `;
 
-describe('releases', { concurrency: true }, () => {
+describe('releases', { concurrency: 10 }, () => {
   test('[RLS1] [RLS3] after three releases and a prune, a rollback without files restores the first', async () => {
     using docker = new FakeDocker(directory.path);
     await using project = await openProject(socket);
@@ -131,7 +131,12 @@ describe('releases', { concurrency: true }, () => {
     assert.match(stdout, new RegExp(`^3 .* ${commit}-dirty .* succeeded +version 3`, 'm'));
     assert.ok(!stdout.includes('\u001B'));
 
-    await project.deploy(shop(9), '--detach', '--images-from', 'shop:2', 'live');
+    // Its tasks never start, so the leader gives it no outcome.
+    const slow = shop(9).replace(
+      'build: .',
+      'build: ., labels: { skein.sim.prepare-ms: "600000" }',
+    );
+    await project.deploy(slow, '--detach', '--images-from', 'shop:2', 'live');
     assert.deepEqual(
       (await both('live')).map(({ image, env }) => [image, env]),
       deployed[1]?.map(({ image }) => [image, ['VERSION=9']]),
