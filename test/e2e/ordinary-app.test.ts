@@ -26,7 +26,7 @@ test('the ordinary application serves every upload through every node', { skip }
     ['h1', 'h2', 'h3'].map((name) => addServer(name, 'postgres', 'redis')),
   );
   for (const [index, { address }] of servers.entries()) {
-    const command = index === 0 ? ['cluster', 'init'] : ['node', 'nginx', 'add'];
+    const command = index === 0 ? ['cluster', 'init'] : ['node', 'add'];
     await skein(...command, `ssh://root@${address}`, ...SETUP);
   }
   await copyApp(laptop);
