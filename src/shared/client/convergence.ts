@@ -134,8 +134,6 @@ export class Convergence {
   readonly #states = new Map<string, { readonly state: TaskState; readonly error: string }>();
   /** Failures seen since this began, by slot. */
   readonly #failures = new Map<string, Set<string>>();
-  /** These, and the tasks that exited while they waited for another service. */
-  readonly #exited = new Set<string>();
   /** Tasks that failed before the wait began, and do not count. */
   #earlier: ReadonlySet<string> | undefined;
   /** Of the latest failure that was counted; the task may have left the history since. */
@@ -247,16 +245,14 @@ export class Convergence {
       const atMs = millisOf(task.status.timestamp);
       if (isServing(task, undefined)) this.#servingSinceMs.getOrInsert(task.id, atMs);
       if (!hasFailed(task) || this.#earlier?.has(task.id) === true) continue;
-      if (wasInterrupted(task.status)) continue;
+      if (wasInterrupted(task.status) || exitedWaiting(task.status)) continue;
       const slot = slotOf(task);
-      if (!this.#exited.has(task.id)) {
-        this.#exited.add(task.id);
+      if (this.#failures.get(slot)?.has(task.id) !== true) {
         const livedMs = atMs - (this.#servingSinceMs.get(task.id) ?? atMs);
         const outliveMs = Math.min(OUTLIVE.factor * livedMs, OUTLIVE.msMax);
         this.#outliveMs = Math.max(this.#outliveMs, outliveMs);
         this.#readySinceMs = undefined;
       }
-      if (exitedWaiting(task.status)) continue;
       this.#lastFailure = diagnoseTask(task) ?? stopped(task, 'failed');
       this.#failures.set(slot, (this.#failures.get(slot) ?? new Set()).add(task.id));
     }
