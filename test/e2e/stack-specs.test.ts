@@ -160,8 +160,8 @@ const OF_SKEIN = /: labels\.com\.skein\.depends-on\./;
 const isSame = (one: unknown, other: unknown): boolean =>
   JSON.stringify(one) === JSON.stringify(other);
 
-/** Ids, and the labels by which Skein knows versions and what a service waits for. */
-const OWN = /^(?:secretId|configId|com\.skein\..*)$/;
+/** Ids, and the labels by which Skein knows versions, variables and what a service waits for. */
+const OWN = /^(?:secretId|configId|skein\.variables|com\.skein\..*)$/;
 
 /** What Docker 25 and later store for an absent key; a deploy takes it for absent (TKO6). */
 function withoutOwn(key: string, value: unknown): unknown {
