@@ -117,7 +117,7 @@ test('[ALR2] a node that is down represents its tasks', () => {
 });
 
 test('[ALR2] the alert of a node names the services that have not recovered elsewhere', () => {
-  const world = new World();
+  const world = new World({ only: ['node-down'] });
   for (const id of ['n1', 'n2'])
     world.add(id, { code: 'node-down', objectId: id, reason: 'heartbeat failure' });
   for (const key of ['db', 'api', 'web']) world.add(key, { kind: 'service', downNodeIds: ['n1'] });

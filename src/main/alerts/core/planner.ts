@@ -79,6 +79,8 @@ export class Planner {
   readonly #seen = new Map<string, Seen>();
   /** Since when a problem that was seen or sent is known to be absent. */
   readonly #absent = new Map<string, number>();
+  /** The services' problems that nodes cause by being down, whichever codes the alert sends. */
+  #ofDownNodes: readonly Problem[] = [];
   #observedMs = 0;
   #windowEndMs: number | undefined;
   #attempts = 0;
@@ -93,6 +95,9 @@ export class Planner {
   /** To be called regularly, also while an action is being carried out. */
   observe({ alert, state, problems, isComplete }: Input, nowMs: number): void {
     this.#observedMs = nowMs;
+    this.#ofDownNodes = problems.filter(
+      ({ kind, downNodeIds }) => kind === 'service' && downNodeIds.length > 0,
+    );
     const wants = (code: string): boolean => alert.only.length === 0 || alert.only.includes(code);
     const present = new Set<string>();
     for (const problem of problems) {
@@ -176,13 +181,10 @@ export class Planner {
     const due = lasting.filter(({ lastMs }) => lastMs === nowMs);
     if (nowMs < this.#windowEndMs || due.length + resolved.length === 0) return undefined;
     this.#windowEndMs = undefined;
-    const covered = [...this.#seen.values()].flatMap(({ problem, isCovered, lastMs }) =>
-      isCovered && lastMs === nowMs && problem.kind === 'service' ? problem : [],
-    );
     const firing = due
       .toSorted((a, b) => a.sinceMs - b.sinceMs)
       .slice(0, room)
-      .map((seen) => ({ ...seen, problem: withServices(seen.problem, covered) }))
+      .map((seen) => ({ ...seen, problem: withServices(seen.problem, this.#ofDownNodes) }))
       .map((seen, index) => itemOf(seen, flapsOf(state, seen, nowMs), index < DETAILED_MAX));
     const omitted = due.length - firing.length;
     const message = this.#message({ type: 'problems', firing, resolved, omitted });
