@@ -83,3 +83,11 @@ test('[CNS9] input past a limit is refused with the limit', async () => {
   const { errors } = await readInThread(expanding, new AbortController().signal);
   assert.match(errors.join(), /expands to more than the limit of 2 MiB/);
 });
+
+test('[CHG17] the plan of an upload knows which variables take their defaults', () => {
+  const text = web('command: "${A:-a} ${B:-b}"');
+  const { desired } = readUpload(upload(text, { variables: { A: '1' } }));
+  assert.deepEqual(desired?.serviceVariables?.[0]?.settings, [
+    { key: 'command', uses: [{ name: 'A' }, { name: 'B', fallback: 'b' }] },
+  ]);
+});
