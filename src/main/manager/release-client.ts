@@ -1,5 +1,6 @@
 /** The client with which the leader finishes a deploy: calls of the manager's own API. */
 import { clusterOverCalls } from '../../shared/client/over-calls.ts';
+import { SESSION_NAME_PREFIX } from '../../shared/model/tokens.ts';
 import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import { SERVICES } from '../../shared/wire/gen/services.ts';
 import type { JudgeContext } from '../releases/judge.ts';
@@ -22,7 +23,8 @@ export function releaseClient(
 ): Awaited<ReturnType<JudgeContext['load']>> {
   const gate = new TokenGate(options);
   const send = async (token: string | undefined, call: LocalCall): Promise<void> =>
-    token !== undefined && WITH_TOKEN.has(call.path)
+    // A console session has an admin's rights.
+    token?.startsWith(SESSION_NAME_PREFIX) === false && WITH_TOKEN.has(call.path)
       ? gate.call(await gate.named(token, '', signal), call)
       : options.next(call);
   const connect = (author: string, beforeCall: () => void) =>

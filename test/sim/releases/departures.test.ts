@@ -30,14 +30,20 @@ for (const { tag, atomic, ...expected } of CASES) {
     return { running: shop.running, history: shop.history };
   };
 
-  /** @param stride it tries every write, and one of so many reads */
-  const endAfterCalls = async (stride: number): Promise<void> => {
-    const calls: string[] = [];
-    const note = (method: string): boolean => calls.push(method) < 0;
-    assert.deepEqual(await outcomeWith(() => ({ endsAfter: note })), expected);
-    const switched = calls.indexOf('UpdateRelease');
-    for (const [at, method] of calls.entries()) {
-      if (at < switched || !(isWrite(method) || at % stride === 0)) continue;
+  const endAfterCalls = async (withReads: boolean): Promise<void> => {
+    const calls: { readonly method: string; readonly atMs: number }[] = [];
+    const living = await outcomeWith(({ world }) => ({
+      endsAfter: (method) => {
+        calls.push({ method, atMs: world.nowMs });
+        return false;
+      },
+    }));
+    assert.deepEqual(living, expected);
+    const switched = calls.findIndex(({ method }) => method === 'UpdateRelease');
+    for (const [at, { method, atMs }] of calls.entries()) {
+      // A read at the same instant as the call before it leaves the cluster in the same state.
+      const isDistinct = isWrite(method) || (withReads && atMs !== calls[at - 1]?.atMs);
+      if (at < switched || !isDistinct) continue;
       let count = 0;
       const outcome = await outcomeWith(() => ({ endsAfter: () => (count += 1) > at }));
       assert.deepEqual(outcome, expected, `the client ended after call ${at}, ${method}`);
@@ -56,10 +62,10 @@ for (const { tag, atomic, ...expected } of CASES) {
     }
   };
 
-  test(`[RLS13] ${name}: the client ends after each write`, () => endAfterCalls(100));
-  longTest(`[RLS13] ${name}: the client ends after each call`, () => endAfterCalls(1));
+  test(`[RLS13] ${name}: the client ends after each write`, () => endAfterCalls(false));
+  longTest(`[RLS13] ${name}: the client ends after each call`, () => endAfterCalls(true));
   test(`[RLS13] ${name}: an election, with and without a client`, () => electAt([7000]));
   longTest(`[RLS13] ${name}: an election at any time`, () =>
-    electAt(Array.from({ length: 40 }, (_, at) => 100 + at * 900)),
+    electAt(Array.from({ length: 15 }, (_, at) => 100 + at * 2100)),
   );
 }

@@ -1,6 +1,8 @@
 /** What the rollback of a failed release undoes, and what it leaves alone. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { newBearer, secretFor } from '../../../src/main/tokens/stored.ts';
+import { SESSION_NAME_PREFIX } from '../../../src/shared/model/tokens.ts';
 import { withContainer } from '../../../src/shared/spec/edit.ts';
 import { api, Shop, web } from './shop.ts';
 
@@ -123,6 +125,17 @@ test('[RLS15] the leader rolls nothing back for a token that was removed', async
   await shop.settle();
   assert.equal(shop.image('web'), 'web:2');
   assert.match(String(await shop.problems()), /cannot roll back release 2: .*token ci/);
+});
+
+test('[RLS15] the leader rolls back for a deployer, and for a console session', async () => {
+  for (const name of ['ci', `${SESSION_NAME_PREFIX}ana`]) {
+    const shop = await Shop.open();
+    const { secret } = secretFor(newBearer(), { name: 'ci', role: 'deployer', stack: 'shop' });
+    await shop.nodes.write((tx) => tx.secrets.create(secret));
+    await shop.deploy({ web: web('2'), api: api('500') }, { ...DETACH, author: `token ${name}` });
+    await shop.settle();
+    assert.deepEqual(shop.running, OLD, String(await shop.problems()));
+  }
 });
 
 test('[RLS13] [RLS16] a switch that its client has left half-done is undone, and reported', async () => {

@@ -71,6 +71,7 @@ export class Shop {
     this.#services = [
       ...stage.leader().services,
       implement('Operations', { ListFeatures: () => ({ managers }) }),
+      implement('Tokens', { GetSpecApproval: () => ({ isRestricted: false }) }),
       implement('Edge', { ListRouteChecks: () => this.#checkRoute() }),
       implement('Releases', {
         ListReleases: ({ stack }) => list(context, stack),
