@@ -17,7 +17,7 @@ const WARM_UP_MS = 5000;
 const RELEASES = [
   { name: 'good', code: 0, outcome: 'succeeded', serves: 'good' },
   { name: 'slow', code: 0, outcome: 'succeeded', serves: 'slow' },
-  { name: 'crashing', code: ROLLED_BACK, outcome: 'rolled-back', serves: FIRST },
+  { name: 'crashing', code: ROLLED_BACK, outcome: 'failed', serves: FIRST },
   { name: 'errors', code: 1, outcome: 'failed', serves: 'errors' },
 ] as const;
 
@@ -104,14 +104,14 @@ async function run(app: App, release: Release, isKilled: boolean): Promise<void>
   using visitors = visit(cluster, stack);
   await sleep(WARM_UP_MS);
   await deploy(app, release, isKilled);
-  const outcome = await until('the release has an outcome', CONVERGE_MS, async () => {
+  const { outcome, undone } = await until('the release has an outcome', CONVERGE_MS, async () => {
     await sleep(500);
     const { releases } = await host.ask((client, options) =>
       client.releases.ListReleases({ stack }, options),
     );
-    return releases.find((each) => each.number === 2 && each.outcome !== 'deploying')?.outcome;
+    return releases.find((each) => each.number === 2 && !each.checking);
   });
-  assert.equal(outcome, release.outcome);
+  assert.deepEqual([outcome, undone], [release.outcome, release.serves === FIRST]);
   await step.claim(`both services serve "${release.serves}"`, () => assertServed(app, release));
   if (release.name === 'errors') {
     await until('the errors are a problem', CONVERGE_MS, async () => {
