@@ -1,6 +1,6 @@
-/** Tells the leader what a task serves, before an update replaces it (SVC91). */
+/** Tells the leader what a task serves (SVC91, SVC93). */
 import { clientsOf, reachablePorts, readListeners } from '../../shared/host/listening.ts';
-import { speaksHttp } from '../../shared/host/speaks-http.ts';
+import { answersRequests } from '../../shared/host/answers-requests.ts';
 import { SUCCESSION_PORTS_MAX } from '../../shared/model/succession.ts';
 import { type InspectPortsRequest, InspectPortsResponse } from '../../shared/wire/gen/routes.ts';
 import type { NodeLinks } from '../link/node-links.ts';
@@ -19,7 +19,7 @@ export const taskPortsService = (probe: Pick<PortProbe, 'ownNetworkOf'>): Implem
         return InspectPortsResponse.create();
       const clients = await clientsOf(network.namespace, ports);
       const isHttpServer =
-        triesHttp && clients !== 'none' && (await speaksHttp(network.host, ports));
+        triesHttp && clients !== 'none' && (await answersRequests(network.host, ports));
       return { ports, isHttpServer, isInUse: clients === 'current' };
     },
   });

@@ -14,6 +14,7 @@ import { mayOverlap } from './data-sharing.ts';
 import { dataKindOf, hostPathOf, specDataUses, type DataUse } from './data.ts';
 import { mountsOf } from './docker-socket.ts';
 import { containerLabelsOf, hostAccessOf } from './host-access.ts';
+import { startTimeoutMsOf } from './readiness.ts';
 import { routedPorts } from './routed-ports.ts';
 import { hasComposeDefaults } from './compose-defaults.ts';
 
@@ -94,7 +95,9 @@ export const isRoutedDefault = (config: UpdateConfig | undefined): boolean =>
 
 /** Whether this result of `updateConfigOf` is stop-first only until the old task proves to be an HTTP server (SVC91). */
 export const overlapsIfServer = (spec: ServiceSpec, config: UpdateConfig | undefined): boolean =>
-  (config === EXCLUSIVE.update || config === EXCLUSIVE.rollback) && canOverlap(spec);
+  (config === EXCLUSIVE.update || config === EXCLUSIVE.rollback) &&
+  startTimeoutMsOf(spec.annotations.labels) > 0 &&
+  canOverlap(spec);
 
 /** Whether the failure action is `rollback` without the user having chosen that. */
 export const rollsBackByDefault = (spec: ServiceSpec): boolean =>

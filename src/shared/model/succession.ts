@@ -9,7 +9,7 @@ export const SUCCESSION_PORTS_MAX = 64;
 
 export type Succession = {
   readonly ports: readonly number[];
-  /** The old task is an HTTP server, and keeps serving while the new one starts. */
+  /** The old task is an HTTP, gRPC or FastCGI server, and keeps serving while the new one starts. */
   readonly isHttp: boolean;
   /** The old task has clients and keeps serving, so a new one that listens on nothing fails. */
   readonly isRequired: boolean;

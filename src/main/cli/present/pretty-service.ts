@@ -3,14 +3,17 @@ import { printedLines } from '../../../shared/kit/message-lines.ts';
 import { preferenceText } from '../../../shared/model/preferences.ts';
 import { millisOf, durationText } from '../../../shared/model/time.ts';
 import type { Network, Service } from '../../../shared/wire/gen/objects.ts';
-import { type ContainerSpec, EndpointSpecResolutionMode } from '../../../shared/wire/gen/specs.ts';
+import {
+  type ContainerSpec,
+  EndpointSpecResolutionMode,
+  type ServiceSpec,
+} from '../../../shared/wire/gen/specs.ts';
 import {
   MountType,
   type PortConfig,
   PortConfigProtocol,
   PortConfigPublishMode,
   type Resources,
-  type UpdateConfig,
   UpdateConfigFailureAction,
   UpdateConfigUpdateOrder,
   UpdateStatusUpdateState,
@@ -25,7 +28,8 @@ import { hostAccessLines } from './pretty-host-access.ts';
 import { capitalized, entry, labelLines, section } from './pretty.ts';
 import { modeWord } from '../../../shared/client/service-text.ts';
 import { sizeText } from '../../../shared/kit/size-text.ts';
-import { updateConfigOf } from '../../../shared/model/routed-updates.ts';
+import { withDefaults } from '../../../shared/model/service-defaults.ts';
+import { overlapsIfServer, updateConfigOf } from '../../../shared/model/routed-updates.ts';
 
 function modeLines(service: Service): readonly string[] {
   const { mode } = service.spec;
@@ -74,18 +78,23 @@ function placementLines({ spec }: Service): readonly string[] {
 
 function updateLines(
   title: string,
-  config: UpdateConfig | undefined,
-  order: string,
+  spec: ServiceSpec,
+  part: 'update' | 'rollback',
+  stored: ServiceSpec,
 ): readonly string[] {
+  const config = updateConfigOf(spec, part);
   if (config === undefined) return [];
   const { parallelism, delay, failureAction, monitor, maxFailureRatio } = config;
+  const order = overlapsIfServer(stored, updateConfigOf(stored, part))
+    ? 'per task (start-first for an HTTP, gRPC or FastCGI server with clients where possible, else stop-first)'
+    : wordFor(UpdateConfigUpdateOrder, config.order);
   return section(title, [
     ...entry(1, 'Parallelism', parallelism),
     ...entry(1, 'Delay', delay.seconds + delay.nanos === 0 ? '' : durationText(delay)),
     ...entry(1, 'On failure', wordFor(UpdateConfigFailureAction, failureAction)),
     ...entry(1, 'Monitoring Period', monitor && durationText(monitor)),
     ...entry(1, 'Max failure ratio', maxFailureRatio),
-    ...entry(1, order, wordFor(UpdateConfigUpdateOrder, config.order)),
+    ...entry(1, `${capitalized(part)} order`, order),
   ]);
 }
 
@@ -145,13 +154,14 @@ type PrettyOptions = {
   readonly networks: readonly Network[];
   readonly nowMs: number;
   readonly condition?: Condition | undefined;
+  readonly showsDefaults?: boolean | undefined;
 };
 
 export function prettyService(
   service: Service,
-  { networks, nowMs, condition }: PrettyOptions,
+  { networks, nowMs, condition, showsDefaults }: PrettyOptions,
 ): string {
-  const { spec } = service;
+  const spec = showsDefaults === true ? withDefaults(service.spec) : service.spec;
   const { resources, logDriver } = spec.task;
   const names = new Map(networks.map((network) => [network.id, network.spec.annotations.name]));
   const attached = spec.task.networks.map(({ target }) => names.get(target) ?? target);
@@ -163,8 +173,8 @@ export function prettyService(
     ...(condition === undefined ? [] : conditionLines(condition)),
     ...statusLines(service, nowMs),
     ...placementLines(service),
-    ...updateLines('UpdateConfig', updateConfigOf(spec, 'update'), 'Update order'),
-    ...updateLines('RollbackConfig', updateConfigOf(spec, 'rollback'), 'Rollback order'),
+    ...updateLines('UpdateConfig', spec, 'update', service.spec),
+    ...updateLines('RollbackConfig', spec, 'rollback', service.spec),
     ...containerLines(containerOf(spec)),
     ...hostAccessLines(spec),
     ...section('Log Driver', [

@@ -29,14 +29,22 @@ export class ServiceInspectCommand extends InspectCommand {
   ): Promise<void> {
     const { control } = cluster;
     const { id: serviceId } = await findService(control, reference);
-    const insertDefaults = flags.defaults;
+    // The summary fills them in itself, because a spec with defaults no longer shows which order is decided per task.
+    const insertDefaults = flags.defaults && !flags.pretty;
     const { service } = await control.GetService({ serviceId, insertDefaults });
     const found = service ?? Service.create();
     if (flags.pretty) {
       const { networks } = await control.ListNetworks({});
       const conditions = await serviceConditions(cluster, { serviceIds: [serviceId] });
       const condition = conditions?.get(serviceId);
-      this.terminal.out(prettyService(found, { networks, nowMs: realEnv.nowMs(), condition }));
+      this.terminal.out(
+        prettyService(found, {
+          networks,
+          nowMs: realEnv.nowMs(),
+          condition,
+          showsDefaults: flags.defaults,
+        }),
+      );
     } else await this.show(flags, Service, found);
   }
 }

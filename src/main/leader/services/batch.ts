@@ -1,5 +1,9 @@
 /** Collects the steps for slots of one service into one write. */
-import { type Succession, successionLabels } from '../../../shared/model/succession.ts';
+import {
+  type Succession,
+  successionLabels,
+  successionOf,
+} from '../../../shared/model/succession.ts';
 import { timestampOf } from '../../../shared/model/time.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
@@ -31,6 +35,7 @@ export const taskName = ({ spec }: Service, slot: SlotKey, id: string): string =
 export class Batch {
   readonly #env: Leading['env'];
   readonly #service: Service;
+  readonly #portLabels: Record<string, string> | undefined;
   /** Computed only when there are several changes. */
   #changesMax: number | undefined;
   #steps: Exclude<Step, { readonly kind: 'create' }>[] = [];
@@ -38,7 +43,9 @@ export class Batch {
   readonly #successors: { slot: SlotKey; desired: TaskState; succession: Succession }[] = [];
   #changes = 0;
 
-  constructor({ env }: Leading, service: Service) {
+  /** @param portLabels for every task without a succession of its own */
+  constructor({ env }: Leading, service: Service, portLabels?: Record<string, string>) {
+    this.#portLabels = portLabels;
     this.#env = env;
     this.#service = service;
   }
@@ -81,7 +88,7 @@ export class Batch {
     this.#changes = 0;
     return (tx) => {
       for (const step of steps) {
-        if (step.kind === 'desire') tx.tasks.patch(step.taskId, { desiredState: step.state });
+        if (step.kind === 'desire') this.#desire(tx, step.taskId, step.state);
         else if (step.kind === 'message') tx.tasks.patch(step.taskId, { message: step.message });
         else if (step.kind === 'explain') tx.tasks.patch(step.taskId, { err: step.err });
         else if (step.kind === 'repeat') this.#repeat(tx, step.taskId);
@@ -92,6 +99,19 @@ export class Batch {
       for (const { slot, desired, succession } of successors)
         this.#createTasks(tx, [slot], desired, { labels: successionLabels(succession) });
     };
+  }
+
+  /** The task of a move is created elsewhere, so it gets the ports when it may start. */
+  #desire(tx: Transaction, taskId: string, desiredState: TaskState): void {
+    const row =
+      this.#portLabels && desiredState === TaskState.RUNNING ? tx.tasks.get(taskId) : undefined;
+    if (row === undefined || successionOf(row) !== undefined) {
+      tx.tasks.patch(taskId, { desiredState });
+      return;
+    }
+    const task = row.toTask();
+    const labels = { ...task.annotations.labels, ...this.#portLabels };
+    tx.tasks.update({ ...task, desiredState, annotations: { ...task.annotations, labels } });
   }
 
   /** `appliedAt` records when the wait began or ended. */
@@ -128,7 +148,7 @@ export class Batch {
     desired: TaskState,
     {
       service = this.#service,
-      labels = {},
+      labels = this.#portLabels ?? {},
     }: { service?: Service; labels?: Record<string, string> } = {},
   ): void {
     const [cluster] = tx.clusters.all();

@@ -53,6 +53,7 @@ export type Fill = {
   /** Whether the service still has this spec. */
   readonly isCurrent: () => boolean;
   readonly enqueue: Enqueue;
+  readonly labels?: Record<string, string> | undefined;
 };
 
 type Wave = Fill & {
@@ -144,11 +145,15 @@ export class EarlyPlacement {
     };
   }
 
-  #templateOf(head: View, { service, desired }: Fill): Init<Task> {
+  #templateOf(head: View, { service, desired, labels = {} }: Fill): Init<Task> {
     const [cluster] = head.clusters.all();
     const timestamp = timestampOf(this.#nowMs);
     const status = { state: TaskState.ASSIGNED, message: ASSIGNED_MESSAGE, timestamp };
-    return { ...taskTemplate(service, cluster, desired(), timestamp), status };
+    return {
+      ...taskTemplate(service, cluster, desired(), timestamp),
+      status,
+      annotations: { labels },
+    };
   }
 
   /** @returns the slots that got no task */

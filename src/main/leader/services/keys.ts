@@ -6,11 +6,13 @@ export type Subject =
   | { readonly kind: 'rollout'; readonly serviceId: string }
   | { readonly kind: 'slot'; readonly serviceId: string }
   | { readonly kind: 'node'; readonly nodeId: string; readonly isBack: boolean }
+  | { readonly kind: 'ports'; readonly serviceId: string }
   | { readonly kind: 'wait'; readonly serviceId: string };
 
 const ROLLOUT = 'rollout ';
 const NODE = 'node ';
 const BACK = 'back ';
+const PORTS = 'ports ';
 const WAIT = 'wait ';
 
 /** All slots of a service. */
@@ -29,6 +31,9 @@ export const backKey = (nodeId: string): string => `${BACK}${nodeId}`;
 /** A service's dependencies. */
 export const waitKey = (serviceId: string): string => `${WAIT}${serviceId}`;
 
+/** The ports that a service listens on. */
+export const portsKey = (serviceId: string): string => `${PORTS}${serviceId}`;
+
 /** The timeouts of early placement. */
 export const DRAFTS_KEY = 'drafts ';
 
@@ -36,6 +41,7 @@ export function subjectOf(key: string): Subject {
   if (key.startsWith(ROLLOUT)) return { kind: 'rollout', serviceId: key.slice(ROLLOUT.length) };
   if (key.startsWith(NODE)) return { kind: 'node', nodeId: key.slice(NODE.length), isBack: false };
   if (key.startsWith(BACK)) return { kind: 'node', nodeId: key.slice(BACK.length), isBack: true };
+  if (key.startsWith(PORTS)) return { kind: 'ports', serviceId: key.slice(PORTS.length) };
   if (key.startsWith(WAIT)) return { kind: 'wait', serviceId: key.slice(WAIT.length) };
   const dot = key.indexOf('.');
   if (dot === -1) return { kind: 'service', serviceId: key };

@@ -3,14 +3,21 @@ import { test } from 'node:test';
 import { successionOf } from '../../../shared/model/succession.ts';
 import { VIRTUAL_IP_PLUGIN } from '../../../shared/model/engines.ts';
 import type { InspectPortsResponse } from '../../../shared/wire/gen/routes.ts';
-import type { ContainerSpec, ServiceSpec } from '../../../shared/wire/gen/specs.ts';
+import {
+  type ContainerSpec,
+  NodeSpecAvailability,
+  type ServiceSpec,
+} from '../../../shared/wire/gen/specs.ts';
 import {
   MountType,
   NodeDescription,
   RestartPolicyRestartCondition,
+  NodeStatusState,
+  TaskState,
   UpdateStatusUpdateState,
 } from '../../../shared/wire/gen/types.ts';
 import type { Init } from '../../../shared/wire/runtime.ts';
+import { beginMove } from '../rebalance/begin.ts';
 import type { InspectPorts } from './predecessors.ts';
 import { Fleet } from './testing/fleet.ts';
 import { replicated } from './testing/words.ts';
@@ -127,4 +134,59 @@ test('[SVC90] a service that has finished is not run again by the default rollba
   await deploy(fleet, 'done 100', { task });
   await deploy(fleet, 'crash 0', { task });
   assert.equal(fleet.service?.updateStatus?.state, PAUSED);
+});
+
+async function crash(fleet: Fleet): Promise<void> {
+  fleet.endTask(fleet.wanted[0]!, TaskState.FAILED);
+  await fleet.pass(20_000);
+}
+
+test('[SVC93] added, restarted and moved tasks wait for the ports, even if no node answers any more', async () => {
+  const causes: Record<string, (fleet: Fleet) => unknown> = {
+    crash,
+    scale: (fleet) => deploy(fleet, 'good', { mode: replicated(2n) }),
+    drain: (fleet) => fleet.setNode('n1', NodeStatusState.READY, NodeSpecAvailability.DRAIN),
+    rebalance: ({ store, env, service, wanted }) => {
+      const move = { service: service!, slot: 1, taskId: wanted[0]!, nodeId: 'n2' };
+      void store.update((tx) => beginMove(tx, env, move));
+    },
+  };
+  for (const [title, cause] of Object.entries(causes)) {
+    let inspect = API;
+    const fleet = await running((...call) => inspect(...call));
+    assert.deepEqual(awaitedPorts(fleet), []);
+    inspect = () => new Promise(() => {});
+    fleet.addNode('n2');
+    await fleet.pass(20_000);
+    await cause(fleet);
+    await fleet.pass(20_000);
+    assert.deepEqual([awaitedPorts(fleet), fleet.running()], [[80], fleet.wanted.length], title);
+  }
+});
+
+test('[SVC93] the ports follow a slow start, a new leader and a release, and the questions end', async () => {
+  let inspect = WORKER;
+  let calls = 0;
+  const fleet = await running((...call) => {
+    calls += 1;
+    return inspect(...call);
+  });
+  inspect = API;
+  await fleet.pass(400_000);
+  calls = 0;
+  await fleet.pass(400_000);
+  assert.equal(calls, 0);
+  await crash(fleet);
+  assert.deepEqual(awaitedPorts(fleet), [80]);
+
+  await fleet.pass(400_000);
+  fleet.begin();
+  for (inspect of [() => undefined, CACHE]) await fleet.pass(10_000);
+  await crash(fleet);
+  assert.deepEqual(awaitedPorts(fleet), [6379]);
+
+  inspect = WORKER;
+  await deploy(fleet, 'next');
+  await crash(fleet);
+  assert.deepEqual(awaitedPorts(fleet), []);
 });

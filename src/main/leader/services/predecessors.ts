@@ -35,7 +35,7 @@ type Update = {
 /** By task ID; undefined while the node has not answered. */
 type Answers = Map<string, InspectPortsResponse | undefined>;
 
-const isObserved = ({ spec }: Service): boolean =>
+export const isObserved = ({ spec }: Service): boolean =>
   isUnroutedCompose(spec) && startTimeoutMsOf(spec.annotations.labels) > 0;
 
 const predecessorIn = (rows: readonly TaskRow[]): TaskRow | undefined =>
@@ -49,10 +49,16 @@ function successionAfter(
   const ports = answer.ports.slice(0, SUCCESSION_PORTS_MAX);
   if (ports.length === 0) return undefined;
   if (isHttp || rules.startsFirst) return { ports, isHttp, isRequired: isInUse };
+  return portsOnly(ports, service);
+}
+
+/** For a task that may be the only one of its service. */
+export function portsOnly(all: readonly number[], service: Service): Succession {
+  const ports = all.slice(0, SUCCESSION_PORTS_MAX);
   // A published port leads to no starting task, so it must not stay closed for the sake of another.
   const targets = new Set(service.spec.endpoint?.ports.map(({ targetPort }) => targetPort));
   const published = ports.filter((port) => targets.has(port));
-  return { ports: published.length > 0 ? published : ports, isHttp, isRequired: false };
+  return { ports: published.length > 0 ? published : ports, isHttp: false, isRequired: false };
 }
 
 export class Predecessors {
@@ -96,7 +102,7 @@ export class Predecessors {
     try {
       answers.set(taskId, await call);
     } catch (error) {
-      const text = "cannot read a task's ports; its replacement does not wait for them";
+      const text = "cannot read a task's ports; its replacement may get traffic before it listens";
       this.#leading.log.warn({ taskId, error: whyOf(error) }, text);
       answers.set(taskId, InspectPortsResponse.create());
     }

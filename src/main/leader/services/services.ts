@@ -113,8 +113,9 @@ export class Services implements Controller {
     if (isPlaced && row.desiredState === TaskState.READY) this.#enqueueSlot(row, enqueue);
     const hasRun = old.state === TaskState.RUNNING;
     if (hasEnded(row) && !hasEnded(old)) this.#enqueueSlot(row, enqueue, ranMsOf(row, old));
-    // A task preparing, starting or failing to be placed matters only to an update.
     const isStart = row.state === TaskState.RUNNING && !hasRun;
+    if (isStart) this.#slots.ports.askSoon(row.serviceId, enqueue);
+    // A task preparing, starting or failing to be placed matters only to an update.
     const hasReason = old.state === TaskState.PENDING && row.err !== old.err;
     if (
       (isStart || hasReason || hasJustPrepared(row, old)) &&
@@ -166,6 +167,7 @@ export class Services implements Controller {
       yield* this.#waits.reconcile(serviceId, enqueue);
       return undefined;
     }
+    if (subject.kind === 'ports') return yield* this.#slots.ports.reconcile(serviceId);
     if (subject.kind === 'rollout') return yield* leadRollout(this.#slots, serviceId, enqueue);
     if (subject.kind === 'service') {
       yield* this.#reconcileService(serviceId, enqueue);
@@ -184,6 +186,7 @@ export class Services implements Controller {
 
   *#reconcileService(serviceId: string, enqueue: Enqueue): Part {
     const service = this.#leading.store.head((view) => view.services.get(serviceId));
+    this.#slots.ports.onService(serviceId, service, enqueue);
     if (service === undefined) {
       this.#slots.records.forget(serviceId);
       this.#slots.probeSlots.forget(serviceId);

@@ -9,6 +9,7 @@ import type { Leading, Enqueue } from '../../store/controller.ts';
 import { StartGate } from '../volumes/start-gate.ts';
 import { Batch } from './batch.ts';
 import type { EarlyPlacement } from './early-placement.ts';
+import { KnownPorts } from './known-ports.ts';
 import { ProbeSlots } from './probe-slots.ts';
 import type { SlotKey } from './core/ledger.ts';
 import { type Gate, planSlot, type SlotPlan } from './core/plan-slot.ts';
@@ -66,6 +67,7 @@ export class Slots {
   readonly startGate: StartGate;
   readonly pulls: SlotPulls;
   readonly predecessors: Predecessors;
+  readonly ports: KnownPorts;
   readonly early: EarlyPlacement | undefined;
   readonly #rules = new WeakCache<Service, Rules>();
   readonly #waits: Waits;
@@ -75,6 +77,7 @@ export class Slots {
     this.early = early;
     this.pulls = new SlotPulls(calls.puller);
     this.predecessors = new Predecessors(leading, calls.inspectPorts);
+    this.ports = new KnownPorts(leading, calls.inspectPorts);
     this.leading = leading;
     this.#waits = waits;
     this.startGate = new StartGate(leading.store);
@@ -110,13 +113,13 @@ export class Slots {
     asked: Asked = {},
   ): Part {
     let service: Service | undefined = first;
-    let batch = new Batch(this.leading, service);
+    let batch = new Batch(this.leading, service, this.ports.labelsOf(service));
     let probesFail = this.#probesFail(service);
     let checked = 0;
     for (const slot of slots) {
       const { plan, succession } = this.#plan(service, slot, asked, { probesFail, enqueue });
       if (plan.againMs !== undefined) enqueue(slotKey(service.id, slot), plan.againMs);
-      // A later restart waits for no ports, because the release may have dropped them.
+      // A later restart waits for the known ports instead, because the release may have dropped these.
       batch.add(
         slot,
         plan.steps,
@@ -128,7 +131,7 @@ export class Slots {
       yield batch.isEmpty ? undefined : batch.take();
       service = this.current(service);
       if (service === undefined) return;
-      batch = new Batch(this.leading, service);
+      batch = new Batch(this.leading, service, this.ports.labelsOf(service));
       probesFail = this.#probesFail(service);
     }
     this.#enqueueRollout(service, enqueue);
@@ -158,7 +161,7 @@ export class Slots {
     if (this.rulesOf(service).isHalted) return;
     const desired = (): TaskState => this.#firstDesired(service);
     const isCurrent = (): boolean => this.current(service) !== undefined;
-    const fill = { service, desired, isCurrent, enqueue };
+    const fill = { service, desired, isCurrent, enqueue, labels: this.ports.labelsOf(service) };
     yield* this.fill(
       service,
       this.early === undefined ? slots : yield* this.early.place(fill, slots),
@@ -169,7 +172,7 @@ export class Slots {
   *fill(service: Service, slots: Iterable<SlotKey>): Part {
     if (this.rulesOf(service).isHalted) return;
     const desired = this.#firstDesired(service);
-    const batch = new Batch(this.leading, service);
+    const batch = new Batch(this.leading, service, this.ports.labelsOf(service));
     for (const slot of slots) {
       batch.add(slot, [{ kind: 'create', desired }]);
       if (!batch.isFull) continue;

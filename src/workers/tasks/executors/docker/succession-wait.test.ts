@@ -50,7 +50,7 @@ test('[SVC92] a release may drop a port, but not the last one while clients use 
 });
 
 test('[SVC92] the successor of an HTTP server must answer, and then last', async () => {
-  const replies = ['', '-ERR unknown command\r\n', 'HTTP/1.1 400 Bad Request\r\n\r\n'];
+  const replies = ['', '', '', '-ERR unknown command\r\n', 'HTTP/1.1 400 Bad Request\r\n\r\n'];
   const requests: string[] = [];
   await using server = createServer((socket) =>
     socket.once('data', (data) => {
@@ -62,6 +62,6 @@ test('[SVC92] the successor of an HTTP server must answer, and then last', async
   const address = server.address();
   assert.ok(typeof address === 'object' && address !== null);
   assert.equal(await endOf({ ports: [address.port], isHttp: true }, () => [address.port]), 5);
-  assert.equal(requests.length, 3);
+  assert.equal(requests.length, 5);
   assert.doesNotMatch(requests.join(''), /host:/i);
 });

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { containerAddress } from '../../../../shared/host/docker/reach.ts';
 import { namespaceOf, reachablePorts, readListeners } from '../../../../shared/host/listening.ts';
-import { speaksHttp } from '../../../../shared/host/speaks-http.ts';
+import { answersRequests } from '../../../../shared/host/answers-requests.ts';
 import { FatalError, TemporaryError } from '../../../../shared/host/tasks/errors.ts';
 import { START_TIMEOUT_LABEL, startTimeoutMsOf } from '../../../../shared/model/readiness.ts';
 import type { Succession } from '../../../../shared/model/succession.ts';
@@ -61,7 +61,8 @@ export class SuccessionWait {
     const closed = ports.find((port) => open?.includes(port) !== true);
     if (closed === undefined && !isHttp) return true;
     // Some servers listen before they load the application.
-    if (closed === undefined) this.#hasAnswered ||= host === '' || (await speaksHttp(host, ports));
+    if (closed === undefined)
+      this.#hasAnswered ||= host === '' || (await answersRequests(host, ports));
     const hasMoved = open === undefined || open.length >= ports.length;
     if (closed === undefined ? this.#hasAnswered : hasMoved) {
       this.#settledAtMs ??= this.#clock.now() + SETTLE_MS;
