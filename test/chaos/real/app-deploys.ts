@@ -98,7 +98,6 @@ async function assertServed({ cluster, stack }: App, { serves }: Release): Promi
 
 async function run(app: App, release: Release, isKilled: boolean): Promise<void> {
   const { step, cluster, host, stack } = app;
-  await cluster.loadImage('nginx');
   await step.command(host, ...prepare(app, FIRST));
   step.afterwards(() => step.command(host, 'stack', 'rm', stack));
   using visitors = visit(cluster, stack);

@@ -170,11 +170,6 @@ export class Cluster {
     this.clients.start(await skein('cert', 'root'), this.options.periodMs);
   }
 
-  async loadImage(name: string): Promise<void> {
-    const command = `docker load -i ${imagesDirectory()}/${name}.tar`;
-    await Promise.all(this.hosts.map((host) => host.shell(command)));
-  }
-
   /** The last release has no pools, so a run that starts on it gets them after the upgrade. */
   async createPools(): Promise<void> {
     const hosts = this.hosts.filter(({ name }) => hasVolumePool(this.options.traits, name));

@@ -56,7 +56,7 @@ async function startCluster(): Promise<void> {
       await shell(`cp ${template}/*.ext4 '${host.directory}'`);
       await host.powerOn();
       await host.shell(
-        `for image in node redis nginx; do docker load -i ${imagesDirectory()}/$image.tar; done`,
+        `for image in node redis; do docker load -i ${imagesDirectory()}/$image.tar; done`,
       );
     }),
   );

@@ -29,12 +29,12 @@ async function cached(
 /** The directory with two disks for a new host, and the files of Node's image in `node`. `host` must be off. */
 export function hostTemplate(host: Host): Promise<string> {
   const images = imagesDirectory();
-  return cached(`chaos-${basename(images)}`, async (draft) => {
+  return cached(`chaos-postgres-nginx-${basename(images)}`, async (draft) => {
     await shell(`cd '${host.directory}'
       for disk in skein docker; do truncate -s 4G $disk.ext4; mkfs.ext4 -q -m0 -J size=16 $disk.ext4; done
       mkdir ${draft}/node; tar -xOf ${images}/node.tar layer.tar | tar -xC ${draft}/node`);
     await host.powerOn();
-    await host.shell(`docker load -i ${images}/postgres.tar
+    await host.shell(`docker load -i ${images}/postgres.tar; docker load -i ${images}/nginx.tar
       tar -cC ${draft}/node --exclude=./usr . | docker import - local/base`);
     await host.docker.stop();
     // Docker does not sync the layers that it unpacks, and would keep empty files in them after a power cut.
