@@ -42,7 +42,7 @@ const isOnlyHere = (facts: Facts, { nodeId }: PlannedDrain, nodeIds: readonly st
 function* ofVolume(volume: NamedVolume, moves: boolean): Iterable<Finding> {
   const { name, hostname, mode, nodeIds } = volume;
   const orEmpty = ANONYMOUS.test(name)
-    ? '. While the node is down, it may start without this anonymous volume'
+    ? ', unless the node is down: then it may start without this anonymous volume'
     : '';
   const waits = `stops and waits until node ${hostname} is active again`;
   const services = boundServices(volume);
