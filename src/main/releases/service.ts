@@ -216,13 +216,22 @@ export async function begin(
     request;
   await failBlamed(context, request);
   await endEarlierJobs(context, request);
-  await store.update((tx) => recordPrevious(context, tx, request));
+  const isBegun = (stored: StoredRelease): boolean =>
+    stored.lockId === lockId && stored.release.outcome === 'deploying';
+  // A call that is repeated after an election continues where it was cut off.
+  if (
+    !store
+      .view((view) => releasesOf(view, stack))
+      .slice(0, 1)
+      .some(isBegun)
+  )
+    await store.update((tx) => recordPrevious(context, tx, request));
   // Also here, because a client may never finish its release.
   await expire(context, stack);
   const begun = await store.update((tx) => {
     const { author } = requireLock(tx, request).holder;
     const [newest] = releasesOf(tx, stack);
-    if (newest?.lockId === lockId && newest.release.outcome === 'deploying') return newest;
+    if (newest !== undefined && isBegun(newest)) return newest;
     const jobs = request.jobs
       .slice(0, RELEASES.jobsMax)
       .map((name) => clipped(name, NAME_LENGTH_MAX));
