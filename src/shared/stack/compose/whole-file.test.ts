@@ -154,7 +154,9 @@ test('Compose files are printed as one that means the same, to Docker too', () =
   }
   assert.ok(text.includes(`- ${FOLDER}/a:/a`), text);
   assert.doesNotMatch(text, /x-common|extends|reset/);
-  assert.deepEqual(readCompose([text], around), readCompose([COMPOSE], around));
+  // The printed file has values in place of its variables.
+  const { serviceVariables: _, ...expected } = readCompose([COMPOSE], around);
+  assert.deepEqual(readCompose([text], around), expected);
   assert.match(printed(COMPOSE, undefined, true), /D: \$\{TAG\}/);
 });
 
