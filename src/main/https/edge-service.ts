@@ -67,6 +67,7 @@ export class EdgeService {
     store: Pick<Store, 'view' | 'watch'>,
     readSupply: ReadEdgeSupply,
     links: Pick<NodeLinks, 'client' | 'askAll'>,
+    clusterNowMs: () => number = Date.now,
   ) {
     this.#store = store;
     this.#readSupply = readSupply;
@@ -80,7 +81,7 @@ export class EdgeService {
         const [checked, visits, brokenRequests] = await Promise.all([
           checkRoutes(context, serviceId, signal),
           withVisits ? countVisits(context, serviceId, signal) : [],
-          withVisits ? findBroken(context, serviceId) : [],
+          withVisits ? findBroken(context, serviceId, clusterNowMs) : [],
         ]);
         return { ...checked, visits, brokenRequests };
       },

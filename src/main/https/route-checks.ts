@@ -10,6 +10,7 @@ import {
 import { NodeStatusState, TaskState } from '../../shared/wire/gen/types.ts';
 import { nodeName } from '../link/no-link.ts';
 import type { NodeLinks } from '../link/node-links.ts';
+import { withBlame } from '../releases/blame.ts';
 import type { Store } from '../store/transaction.ts';
 import type { View } from '../store/view.ts';
 import { routesOf } from '../../shared/model/http-routes.ts';
@@ -105,9 +106,16 @@ const readyIds = ({ store, entryIds }: Context): string[] =>
     entryIds.filter((id) => view.nodes.get(id)?.status.state === NodeStatusState.READY),
   );
 
-export async function findBroken(context: Context, serviceId: string): Promise<Broken[]> {
+export async function findBroken(
+  context: Context,
+  serviceId: string,
+  nowMs: () => number,
+): Promise<Broken[]> {
   const wanted = { serviceIds: [serviceId], names: [] };
-  return brokenRequests(await responseSamples(context.links, readyIds(context), wanted), serviceId);
+  const parts = await responseSamples(context.links, readyIds(context), wanted);
+  return context.store.view((view) =>
+    brokenRequests(parts, serviceId).map((each) => withBlame(view, serviceId, each, nowMs())),
+  );
 }
 
 export async function countVisits(

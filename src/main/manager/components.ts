@@ -249,6 +249,14 @@ export class ManagerComponents {
     });
   }
 
+  #releases(): Implementation {
+    const { store, clusterEnv: env } = this.#context;
+    const problemsOf = (stack: string) => this.problems.list(stack);
+    const responsesOf = (serviceIds: readonly string[]) =>
+      responseSamples(this.links, store.view(readyEntryIds), { serviceIds, names: [] });
+    return releasesService({ store, env, hasImage, responsesOf, problemsOf });
+  }
+
   #newProblems(): ProblemsService {
     const { security, env, clusterEnv } = this.#context;
     const images = new MixedImages({ store: this.#context.store, links: this.links });
@@ -284,8 +292,6 @@ export class ManagerComponents {
       },
       requireSupport: (feature) => gate.require([{ feature, of: 'managers' }]),
     });
-    const responsesOf = (serviceIds: readonly string[]) =>
-      responseSamples(this.links, store.view(readyEntryIds), { serviceIds, names: [] });
     const consequences = consequencesService({
       store,
       nodes: this.#nodeVolumes,
@@ -312,10 +318,7 @@ export class ManagerComponents {
         name: 'registries',
         services: [registriesService(this.#registries(), { pulls: this.#pulls, homesOf })],
       },
-      {
-        name: 'releases',
-        services: [releasesService({ store, env, hasImage, responsesOf })],
-      },
+      { name: 'releases', services: [this.#releases()] },
       {
         name: 'backups API',
         services: [this.#backups.implementation, this.#drills.implementation],
@@ -341,7 +344,12 @@ export class ManagerComponents {
     const authority = new CertificateAuthority({ store, clusterId, env, log });
     const broker = new LogBroker(store, clusterEnv);
     const routes = this.#mesh;
-    const edge = new EdgeService(store, (view) => readEdgeSupply(view, env.nowMs()), this.links);
+    const edge = new EdgeService(
+      store,
+      (view) => readEdgeSupply(view, env.nowMs()),
+      this.links,
+      clusterEnv.nowMs,
+    );
     const companions = (this.#companions = new Companions({
       store,
       onMeshPort: (nodeId, port) => {

@@ -13,6 +13,7 @@ import { Node, Service, Task } from '../../shared/wire/gen/objects.ts';
 import {
   BeginReleaseRequest,
   LockStackRequest,
+  type Release,
   StoredRelease,
 } from '../../shared/wire/gen/releases.ts';
 import { SERVICES } from '../../shared/wire/gen/services.ts';
@@ -25,6 +26,7 @@ import { responseSamples } from '../https/response-samples.ts';
 import type { NodeLinks } from '../link/node-links.ts';
 import { lock } from '../releases/locks.ts';
 import { begin } from '../releases/service.ts';
+import { digestsOf } from '../releases/snapshot.ts';
 import { RELEASE, releaseKey, releasesOf } from '../releases/stored.ts';
 import { openMemoryStore } from '../store/testing/memory-log.ts';
 import { effectOf } from './conditions/effects.ts';
@@ -150,18 +152,27 @@ async function setUp() {
     send,
     samplers,
     problem: async () => (await source.read()).found[0] ?? assert.fail('no problem is listed'),
-    broken: () => findBroken({ store, links, entryIds: ['a', 'b'] }, 'web'),
+    broken: () => findBroken({ store, links, entryIds: ['a', 'b'] }, 'web', env.nowMs),
     samples: () => samplers[0]?.read({ serviceIds: ['web'], names: [] }, nowMs)[0]?.samples ?? [],
-    addRelease: (number: number) => {
+    addRelease: (number: number, more: Partial<Release> = {}, digest = String(number)) => {
+      const running = {
+        unscaledDigest: store.view((view) => digestsOf(view, 'shop')).unscaledDigest,
+      };
       const release = {
         stack: 'shop',
         number,
         time: timestampOf(nowMs),
         outcome: 'succeeded',
         restorable: true,
+        ...more,
       };
       return store.update((tx) =>
-        RELEASE.put(tx, env.newId, StoredRelease.create({ release }), releaseKey(release)),
+        RELEASE.put(
+          tx,
+          env.newId,
+          StoredRelease.create({ release, digest, ...running }),
+          releaseKey(release),
+        ),
       );
     },
     /** Returns the outcomes of the earlier releases, the newest first. */
@@ -366,7 +377,7 @@ const orders =
   () =>
     times(10, () => [1, '/api/orders', status]);
 
-test('[PRB50] [EDG90] requests that stop working are named, whatever else still works', async () => {
+test('[PRB50] [EDG90] [EDG91] requests that stop working are named, whatever else still works', async () => {
   let id = 0;
   const cases: Record<string, (status: number) => Traffic> = {
     'GET /api/orders (502)': (status) => (step) => [
@@ -376,6 +387,9 @@ test('[PRB50] [EDG90] requests that stop working are named, whatever else still 
     'POST /cart (502)': (status) =>
       oneClient({ '/cart': 200, 'OPTIONS /cart': 204, 'POST /cart': status }),
     'GET /v1/orders/* (502)': (status) => () => [[1, `/v1/orders/${id++}?key=k${id}`, status]],
+    'GET /api/p/* (502)': (status) => () => times(9, () => [1, `/api/p/a-${word(id++)}`, status]),
+    'GET /p/*/reviews (502)': (status) => () =>
+      times(9, () => [1, `/p/${word(id++)}/reviews`, status]),
     'POST /sign-up (502)': (status) => () => times(3, () => [id++, 'POST /sign-up', status]),
     'GET /me (502)': (status) => () => [status, 401, 302, 404].map((each) => [1, '/me', each]),
     'GET /hook/*/*/* (502)': (status) =>
@@ -486,5 +500,65 @@ test('[RLS90] a release is blamed only for failures that began with it and have 
       [story === 'broken' ? 'failed' : 'succeeded', 'succeeded'],
       story,
     );
+  }
+});
+
+const slugs =
+  (client: number, prefix: string, status: number): Traffic =>
+  (step) =>
+    times(9, (at) => [client, `${prefix}${word(step * 9 + at)}`, status]);
+
+test('[EDG91] neither a scanner nor a few new paths count against working siblings', async () => {
+  const cases: Record<string, readonly [before: Traffic, after: Traffic]> = {
+    'a scanner among slugs': [slugs(1, '/p/', 200), slugs(3, '/p/x', 500)],
+    'a site that answers any path': [slugs(3, '/', 200), slugs(3, '/x', 500)],
+    'one broken slug': [slugs(1, '/p/', 200), () => times(9, (at) => [at, '/p/x', 500])],
+    'fixed paths': [() => times(30, (at) => [1, `/api/${word(at)}`, 200]), slugs(1, '/api/x', 500)],
+  };
+  for (const [name, [before, after]] of Object.entries(cases)) {
+    const { run } = await setUp();
+    await run(1, before);
+    assert.match(await run(3, after), /^-+$/, name);
+  }
+});
+
+async function setUpBroken(second: Partial<Release> = {}) {
+  const lab = await setUp();
+  await lab.addRelease(1);
+  await lab.run(1, api(200));
+  await lab.addRelease(2, { changed: ['web'], ...second });
+  await lab.run(1, api(500));
+  return lab;
+}
+
+test('[RLS91] a release after a broken one is a rollback target only if the requests recover', async () => {
+  for (const [traffic, outcome] of [
+    [api(500), 'failed'],
+    [silence, 'unverified'],
+    [api(200), 'succeeded'],
+  ] as const) {
+    const { run, addRelease, beginRelease, broken, problem } = await setUpBroken({
+      outcome: 'failed',
+    });
+    await addRelease(3);
+    await run(1, traffic);
+    if (outcome === 'failed') {
+      const [first] = await broken();
+      assert.deepEqual([first?.release, first?.changedServices], [2, ['web']]);
+      assert.equal((await problem()).command, 'skein stack rollback shop 1');
+    }
+    assert.deepEqual(await beginRelease(), [outcome, 'failed', 'succeeded']);
+  }
+});
+
+test('[RLS90] requests that fail although the release was rolled back are not blamed on it', async () => {
+  for (const how of ['undone', 'rollback', 'revert']) {
+    const { run, addRelease, broken, problem } = await setUpBroken({ undone: how === 'undone' });
+    if (how === 'rollback') await addRelease(3, { restores: 1 });
+    if (how === 'revert') await addRelease(3, {}, '1');
+    await run(1, api(500));
+    const { reason, command } = await problem();
+    assert.doesNotMatch(`${reason} ${command}`, /release|rollback/, how);
+    assert.equal((await broken())[0]?.release, 0, how);
   }
 });

@@ -1,5 +1,4 @@
 /** Services whose requests worked before and now keep failing, or that fail as a whole (PRB50 to PRB52, PRB90). */
-import { isSuccessful } from '../../shared/client/deploy/releases.ts';
 import { checkedText } from '../../shared/client/diagnose-routes.ts';
 import { skeinCommand } from '../../shared/client/diagnosis.ts';
 import { labelledRoutes, TIMEOUT_ADVICE } from '../../shared/model/http-routes.ts';
@@ -13,10 +12,9 @@ import { stackOf } from '../../shared/stack/labels.ts';
 import type { ServiceSamples } from '../../shared/wire/gen/edge.ts';
 import type { Service } from '../../shared/wire/gen/objects.ts';
 import { SERVICES } from '../../shared/wire/gen/services.ts';
-import { type Broken, brokenRequests } from '../../shared/model/broken-requests.ts';
-import { blamedRelease } from '../releases/blame.ts';
+import { type Broken, brokenRequests, brokenText } from '../../shared/model/broken-requests.ts';
+import { blameForRequest, rollbackCommand } from '../releases/blame.ts';
 import { servicesOf } from '../releases/snapshot.ts';
-import { releasesOf } from '../releases/stored.ts';
 import type { View } from '../store/view.ts';
 import { ask } from './ask.ts';
 import { censusOf } from './conditions/census.ts';
@@ -52,19 +50,17 @@ function problemOf(service: Service, reason: string): Found {
 
 function brokenProblem(view: View, service: Service, broken: Broken[], nowMs: number): Found {
   const stack = stackOf(service) ?? '';
-  const [blamed] = broken.flatMap((each) => blamedRelease(view, stack, each, nowMs)?.release ?? []);
-  const since = blamed ? `release ${blamed.number} ` : '';
-  const named = broken
-    .slice(0, NAMED_MAX)
-    .map(({ name, status }) => `${name} (${status || 'no response'})`);
+  const [blame] = broken
+    .flatMap((each) => blameForRequest(view, stack, each, nowMs) ?? [])
+    .toSorted((a, b) => a.release.number - b.release.number);
+  const since = blame ? `release ${blame.release.number} ` : '';
+  const named = broken.slice(0, NAMED_MAX).map(brokenText);
   const more = broken.length > NAMED_MAX ? ', and others' : '';
   const advice = broken.some(({ timedOut }) => timedOut) ? `; ${TIMEOUT_ADVICE}` : '';
   const reason = `requests that worked before ${since}keep failing: ${named.join(', ')}${more}${advice}`;
-  const [newest, ...earlier] = releasesOf(view, stack).map(({ release }) => release);
-  const good = newest?.number === blamed?.number ? earlier.find(isSuccessful) : undefined;
   const logged = broken.some(({ status }) => status > 0) ? '5xx' : String(CLIENT_CLOSED);
-  const command = good
-    ? skeinCommand('stack', 'rollback', stack, String(good.number))
+  const command = blame?.good
+    ? rollbackCommand(blame.good)
     : skeinCommand('logs', '--requests', '--status', logged, service.spec.annotations.name);
   return { ...problemOf(service, reason), command };
 }

@@ -1,53 +1,116 @@
-/** Finds the release with which visitors' requests began to fail, and keeps rollbacks away from it (RLS90). */
-import { labelledRoutes } from '../../shared/model/http-routes.ts';
+/** Finds the release with which requests began to fail or a service to crash (RLS90 to RLS92). */
+import { isSuccessful } from '../../shared/client/deploy/releases.ts';
+import { skeinCommand } from '../../shared/client/diagnosis.ts';
+import type { Broken } from '../../shared/model/broken-requests.ts';
+import { wasInterrupted } from '../../shared/model/task-cause.ts';
 import { millisOf } from '../../shared/model/time.ts';
-import type { LockedStackRequest, StoredRelease } from '../../shared/wire/gen/releases.ts';
-import { type Broken, brokenRequests } from '../../shared/model/broken-requests.ts';
+import { stackOf } from '../../shared/stack/labels.ts';
+import type { Service } from '../../shared/wire/gen/objects.ts';
+import type { Release, StoredRelease } from '../../shared/wire/gen/releases.ts';
+import { TaskState } from '../../shared/wire/gen/types.ts';
 import type { View } from '../store/view.ts';
-import type { ReleasesContext } from './context.ts';
-import { requireLock } from './locks.ts';
-import { servicesOf } from './snapshot.ts';
-import { RELEASE, releaseKey, releasesOf } from './stored.ts';
+import { digestsOf } from './snapshot.ts';
+import { checkOf, RELEASE, releaseKey, releasesOf } from './stored.ts';
 
-/** A request that still worked this long after a deploy was not broken by it. */
-const SETTLED_MS = 30_000;
+/** What still worked this long after a deploy was not broken by it. */
+const SETTLED_MS = { request: 30_000, task: 120_000 } as const;
+const CRASHES: ReadonlySet<string> = new Set(['crashing', 'unhealthy', 'out-of-memory']);
+const SUSPECTS_MAX = 3;
 
-export function blamedRelease(
+export type Blame = {
+  readonly release: Release;
+  /** The releases after it, the newest first. */
+  readonly later: readonly Release[];
+  /** The last successful release before it. The stack does not run that one. */
+  readonly good: Release | undefined;
+};
+
+export const rollbackCommand = ({ stack, number }: Release): string =>
+  skeinCommand('stack', 'rollback', stack, String(number));
+
+/** A release's last write is that of its outcome. */
+export const endMsOf = (view: View, release: Release): number =>
+  millisOf(view.secrets.get(RELEASE.entry(view, releaseKey(release))?.id ?? '')?.meta.updatedAt);
+
+/** Undefined for a first release, and for one that was rolled back: what fails after that has another cause. */
+function blameAt(view: View, all: readonly StoredRelease[], index: number): Blame | undefined {
+  const release = all[index]?.release;
+  if (release === undefined || release.undone || index === all.length - 1) return undefined;
+  const good = all.slice(index + 1).find((each) => isSuccessful(each.release));
+  const later = all.slice(0, index).map((each) => each.release);
+  const hasRunGood = [digestsOf(view, release.stack), ...all.slice(0, index + 1)].some(
+    ({ digest }) => digest !== '' && digest === good?.digest,
+  );
+  const isLeft = later.some(
+    ({ restores, outcome }) => restores > 0 && restores < release.number && outcome !== 'failed',
+  );
+  return hasRunGood || isLeft ? undefined : { release, later, good: good?.release };
+}
+
+export function blameForRequest(
   view: View,
   stack: string,
   { firstAgeMs, goodAgeMs }: Broken,
   nowMs: number,
-): StoredRelease | undefined {
-  const workedMs = nowMs - Math.max(firstAgeMs, goodAgeMs);
-  const [suspect, previous] = releasesOf(view, stack).filter(
-    ({ release }) => millisOf(release.time) <= nowMs - firstAgeMs,
-  );
-  if (!suspect || !previous || workedMs < millisOf(previous.release.time)) return undefined;
-  // A release's last write is that of its outcome.
-  const secret = view.secrets.get(RELEASE.entry(view, releaseKey(suspect.release))?.id ?? '');
-  return workedMs <= millisOf(secret?.meta.updatedAt) + SETTLED_MS ? suspect : undefined;
+): Blame | undefined {
+  const failedMs = nowMs - firstAgeMs;
+  const workedMs = Math.min(failedMs, nowMs - goodAgeMs);
+  const all = releasesOf(view, stack);
+  const index = all.findIndex(({ release }) => millisOf(release.time) <= failedMs);
+  const blame = blameAt(view, all, index);
+  if (blame === undefined) return undefined;
+  const { release, good } = blame;
+  const endMs = checkOf(view, release) ? nowMs : endMsOf(view, release);
+  const beganWithDeploy = failedMs <= endMs;
+  const workedUntilDeploy =
+    workedMs >= millisOf(good?.time) && workedMs <= endMs + SETTLED_MS.request;
+  return beganWithDeploy || workedUntilDeploy ? blame : undefined;
 }
 
-/** Call before a release begins. Until then, the requests may recover, and no rollback returns to what runs. */
-export async function failBlamed(
-  { store, env, responsesOf }: ReleasesContext,
-  request: LockedStackRequest,
-): Promise<void> {
-  const serviceIds = store
-    .view((view) => servicesOf(view, request.stack))
-    .flatMap(({ id, spec }) => (labelledRoutes(spec.annotations.labels).length > 0 ? id : []));
-  if (serviceIds.length === 0 || responsesOf === undefined) return;
-  const parts = await responsesOf(serviceIds);
-  const nowMs = env.nowMs();
-  for (const broken of serviceIds.flatMap((id) => brokenRequests(parts, id))) {
-    if (!broken.confirmed) continue;
-    await store.update((tx) => {
-      requireLock(tx, request);
-      const stored = blamedRelease(tx, request.stack, broken, nowMs);
-      if (stored === undefined || ['deploying', 'failed'].includes(stored.release.outcome)) return;
-      const error = `${broken.name} worked before this release, and kept failing with it`;
-      const release = { ...stored.release, outcome: 'failed', error };
-      RELEASE.put(tx, env.newId, { ...stored, release }, releaseKey(release));
-    });
-  }
+/** Tells a rollout which release has broken the request, and whose logs may say why. */
+export function withBlame(view: View, serviceId: string, broken: Broken, nowMs: number): Broken {
+  const service = view.services.get(serviceId);
+  const stack = service && stackOf(service);
+  const blame = stack === undefined ? undefined : blameForRequest(view, stack, broken, nowMs);
+  if (blame === undefined) return broken;
+  const [newest] = releasesOf(view, blame.release.stack);
+  // A fix that has not stored all its changes yet cannot be expected to work.
+  if (newest?.release.outcome === 'deploying' && newest.digest === '') return broken;
+  const changedServices = blame.release.changed
+    .filter((name) => view.services.byName(name) !== undefined)
+    .filter((name) => !blame.release.jobs.includes(name))
+    .slice(0, SUSPECTS_MAX);
+  return { ...broken, release: blame.release.number, changedServices };
+}
+
+/** The release that last changed the service, if a slot has failed repeatedly since, also after the deploy. */
+export function crashSuspect(view: View, service: Service): Blame | undefined {
+  const stack = stackOf(service);
+  if (stack === undefined) return undefined;
+  const { name } = service.spec.annotations;
+  const all = releasesOf(view, stack).filter(({ release }) => !release.undone);
+  const index = all.findIndex(({ release }) => release.changed.includes(name));
+  const release = all[index]?.release;
+  if (release === undefined || release.outcome === 'deploying') return undefined;
+  const [beginMs, endMs] = [millisOf(release.time), endMsOf(view, release)];
+  const failed = view.tasks
+    .byService(service.id)
+    .filter((row) => row.state === TaskState.FAILED && !wasInterrupted(row))
+    .filter(({ createdAtMs }) => createdAtMs >= beginMs);
+  const isLoop = Map.groupBy(failed, ({ slot, nodeId }) => slot || nodeId)
+    .values()
+    .some((rows) => rows.length > 1 && rows.some((row) => row.appliedAtMs > endMs));
+  // If the specs differ, a command other than a deploy may be the cause.
+  if (!isLoop || all[0]?.unscaledDigest !== digestsOf(view, stack).unscaledDigest) return undefined;
+  return blameAt(view, all, index);
+}
+
+export function blameForCrashes(
+  view: View,
+  service: Service,
+  { code, sinceMs }: { readonly code: string; readonly sinceMs: number },
+): Blame | undefined {
+  const blame = CRASHES.has(code) ? crashSuspect(view, service) : undefined;
+  if (blame === undefined || sinceMs < millisOf(blame.release.time)) return undefined;
+  return sinceMs <= endMsOf(view, blame.release) + SETTLED_MS.task ? blame : undefined;
 }

@@ -21,7 +21,7 @@ import {
 import type { ServiceSpec } from '../../shared/wire/gen/specs.ts';
 import type { Transaction } from '../store/transaction.ts';
 import type { View } from '../store/view.ts';
-import { failBlamed } from './blame.ts';
+import { failBlamed } from './fail-blamed.ts';
 import { applied, changedByOthers, hasSwitched, newCheck, specsBefore } from './checks.ts';
 import type { ReleasesContext } from './context.ts';
 import { abandonJob, undoJob } from './jobs.ts';
@@ -159,6 +159,8 @@ function recordPrevious(
   }
   if (newest.lockId === lockId || ['succeeded', 'failed'].includes(release.outcome)) return;
   if (unscaledDigest !== digestsOf(tx, stack).unscaledDigest || !isRunning(tx, stack)) return;
+  // Its error names requests that are not known to work (RLS91).
+  if (release.outcome === 'unverified' && release.error !== '') return;
   if (!stillAnswers(tx, release, request)) return;
   put(context, tx, { ...newest, release: { ...release, outcome: 'succeeded', error: '' } });
 }

@@ -58,7 +58,7 @@ export class RouteVerdict {
   constructor(cluster: Cluster, options: RouteVerdictOptions) {
     this.#cluster = cluster;
     this.#options = options;
-    this.#visitors = new RouteVisitors(options.baseline?.sinceMs ?? cluster.clock.nowMs());
+    this.#visitors = new RouteVisitors(options.baseline, cluster.clock.nowMs());
   }
 
   async judge(seen: Observation, judgement: Judgement, moment: Moment): Promise<Judgement> {
@@ -94,9 +94,10 @@ export class RouteVerdict {
   #ofVisitors({ service }: Observation): Partial<Judgement> | undefined {
     const verdict = this.#broken && this.#visitors.judge(this.#broken.requests, this.#broken.atMs);
     if (verdict === undefined) return undefined;
-    const { outcome, message } = verdict;
+    const { outcome, message, changedServices } = verdict;
     const object = serviceObject(service);
-    const command = skeinCommand('logs', object.name);
+    const logged = changedServices.length > 0 ? changedServices : [object.name];
+    const command = skeinCommand('logs', ...logged);
     const diagnosis: Diagnosis = { code: 'requests-failing', object, message, command };
     if (outcome !== 'converged') return { outcome, problem: message, diagnosis };
     this.warning ??= diagnosis;

@@ -7,6 +7,9 @@ const INTERMITTENT = { times: 15, ms: 30_000 } as const;
 
 export type Broken = BrokenRequest & Pick<KnownRequest, 'name' | 'goodAgeMs' | 'timedOut'>;
 
+export const brokenText = ({ method, path, status }: BrokenRequest): string =>
+  `${method} ${path} (${status || 'no response'})`;
+
 function judge(all: readonly KnownRequest[]): Broken | [] {
   const goodAgeMs = Math.min(...all.map((each) => each.goodAgeMs));
   const failing = all
@@ -27,7 +30,9 @@ function judge(all: readonly KnownRequest[]): Broken | [] {
     sum('repeats') >= INTERMITTENT.times && oldestMs - lastAgeMs >= INTERMITTENT.ms;
   const [method = '', path = ''] = name.split(' ');
   const ages = { goodAgeMs, firstAgeMs: failsAlways ? rowAgeMs : oldestMs, lastAgeMs };
-  return { name, method, path, status, timedOut, ...ages, confirmed: failsAlways || failsOften };
+  const confirmed = failsAlways || failsOften;
+  const unblamed = { release: 0, changedServices: [] };
+  return { name, method, path, status, timedOut, ...ages, confirmed, ...unblamed };
 }
 
 /** The confirmed ones first. */

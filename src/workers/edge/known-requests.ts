@@ -4,6 +4,7 @@ import { loggedPath } from '../../shared/model/request-log.ts';
 import { FAILING, sampleHash, SAMPLES } from '../../shared/model/response-samples.ts';
 import { KnownRequest } from '../../shared/wire/gen/edge.ts';
 import type { Incoming } from './incoming.ts';
+import { PathPatterns } from './path-patterns.ts';
 import type { Trace } from './trace.ts';
 
 const MAX = { kept: 1000, recent: 250, segments: 6, segmentLength: 24, examples: 8 } as const;
@@ -63,6 +64,7 @@ export class KnownRequests {
   readonly #kept = new Map<string, Entry>();
   /** The others, the oldest first. */
   readonly #recent = new Map<string, Entry>();
+  readonly #patterns = new PathPatterns();
   #sweptMs = 0;
   #failedMs = -Infinity;
   /** When a request that kept failing last worked again. */
@@ -70,6 +72,18 @@ export class KnownRequests {
 
   succeeded(visit: Visit, address: string, nowMs: number): void {
     const name = nameOf(visit);
+    if (this.#find(name) === undefined) {
+      for (const pattern of this.#patterns.succeeded(name))
+        this.#noteSuccess(pattern, visit, address, nowMs);
+    }
+    this.#noteSuccess(name, visit, address, nowMs);
+  }
+
+  #find(name: string): Entry | undefined {
+    return this.#kept.get(name) ?? this.#recent.get(name);
+  }
+
+  #noteSuccess(name: string, visit: Visit, address: string, nowMs: number): void {
     const entry = this.#kept.get(name) ?? this.#admit(name, nowMs);
     const { failures } = entry;
     if (failures !== undefined) {
@@ -84,12 +98,13 @@ export class KnownRequests {
     if (nowMs - entry.exampleMs < EXAMPLE_EVERY_MS) return;
     entry.exampleMs = nowMs;
     entry.examples = [exampleOf(visit, address), ...entry.examples].slice(0, MAX.examples);
+    if (entry.examples.length === REGULAR_EXAMPLES) this.#patterns.repeated(name);
   }
 
   failed(visit: Visit, address: string, nowMs: number): void {
     const { status, isOwn } = visit.trace;
     const name = nameOf(visit);
-    const entry = this.#kept.get(name) ?? this.#recent.get(name);
+    const entry = this.#find(name) ?? this.#find(this.#patterns.failed(name) ?? name);
     if (entry === undefined || (status === 0 && nowMs - entry.slowMs < HOUR_MS)) return;
     const { client, target, form } = exampleOf(visit, address);
     if (!entry.examples.some((each) => each.form === form)) return;

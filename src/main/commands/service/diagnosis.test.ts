@@ -425,6 +425,15 @@ test("[EDG68] visitors' requests fail a rollout if they began to fail with it, a
   for (const [request, expected] of [
     [{ confirmed: true }, /^failed,.* keep failing: GET \/cart \(500\)$/],
     [{ confirmed: false }, suspected],
+    [{ confirmed: true, status: 0 }, /^failed,.* GET \/cart \(no response\)$/],
+    [
+      { confirmed: true, firstAgeMs: 60_000, release: 2 },
+      /^failed,.* before release 2 keep failing/,
+    ],
+    [
+      { confirmed: true, firstAgeMs: 90_000, lastAgeMs: 60_000, release: 2 },
+      /^visitors.* release 2 have failed/,
+    ],
     [{ confirmed: true, lastAgeMs: 60_000 }, suspected],
     [{ confirmed: true, firstAgeMs: 60_000 }, /^converged$/],
   ] as const) {

@@ -5,7 +5,7 @@ import type { AnsweredRoute, Release, ReleaseCheck } from '../../wire/gen/releas
 import type { Cluster } from '../cluster.ts';
 import type { RolloutTarget } from '../rollout.ts';
 import { withRouteBaselines } from '../route-baseline.ts';
-import { serviceConditions } from '../service-conditions.ts';
+import { type Condition, serviceConditions } from '../service-conditions.ts';
 import { nameOf } from './draft.ts';
 import { listReleases } from './releases.ts';
 import type { Plan, PlannedService } from './steps.ts';
@@ -18,6 +18,12 @@ export type Baseline = {
   /** Whether the newest release is still to be checked. */
   readonly isChecking: boolean;
 };
+
+/** Failing requests are no reason to leave a service out: the release may be meant to repair them. */
+const isCheckable = (condition: Condition | undefined): boolean =>
+  condition === undefined ||
+  condition.state === 'serving' ||
+  (condition.state === 'degraded' && condition.causes.every(({ code }) => code === 'route-errors'));
 
 export async function takeBaseline(
   cluster: Cluster,
@@ -38,7 +44,7 @@ export async function takeBaseline(
   return {
     plan: { ...plan, services: all.filter(({ id }) => planned.has(id)) },
     answered: all.flatMap(({ baseline }) => baseline?.answered ?? []),
-    others: routed.filter(({ id }) => (conditions?.get(id)?.state ?? 'serving') === 'serving'),
+    others: routed.filter(({ id }) => isCheckable(conditions?.get(id))),
     isChecking: releases[0]?.checking === true && releases[0].outcome !== 'failed',
   };
 }

@@ -2239,6 +2239,8 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['first_age_ms', 'firstAgeMs', 4, 'uint64', 'optional'],
     ['last_age_ms', 'lastAgeMs', 5, 'uint64', 'optional'],
     ['confirmed', 'confirmed', 6, 'bool', 'optional'],
+    ['release', 'release', 7, 'uint32', 'optional'],
+    ['changed_services', 'changedServices', 8, 'string', 'repeated'],
   ],
   'skein.v1.Visits': [
     ['node_id', 'nodeId', 1, 'string', 'optional'],

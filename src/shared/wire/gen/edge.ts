@@ -2030,9 +2030,11 @@ export type BrokenRequest = {
   readonly firstAgeMs: number;
   readonly lastAgeMs: number;
   readonly confirmed: boolean;
+  readonly release: number;
+  readonly changedServices: readonly string[];
 };
 
-const KNOWN_BrokenRequest: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6]);
+const KNOWN_BrokenRequest: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8]);
 export const BrokenRequest: Codec<BrokenRequest> = {
   name: 'skein.v1.BrokenRequest',
   create(init: Init<BrokenRequest> = {}): BrokenRequest {
@@ -2043,11 +2045,21 @@ export const BrokenRequest: Codec<BrokenRequest> = {
       firstAgeMs: init.firstAgeMs ?? 0,
       lastAgeMs: init.lastAgeMs ?? 0,
       confirmed: init.confirmed ?? false,
+      release: init.release ?? 0,
+      changedServices: [...(init.changedServices ?? [])],
     };
   },
   encode: (message) => encodeWith(BrokenRequest.write, message),
   decode: (bytes) => decodeWith('skein.v1.BrokenRequest', BrokenRequest.read, bytes),
   write(w: Writer, m: BrokenRequest): void {
+    for (let i = m.changedServices.length - 1; i >= 0; i -= 1) {
+      w.string(m.changedServices[i]!);
+      w.varint(66);
+    }
+    if (m.release !== 0) {
+      w.varint(m.release);
+      w.varint(56);
+    }
     if (m.confirmed !== false) {
       w.bool(m.confirmed);
       w.varint(48);
@@ -2080,6 +2092,8 @@ export const BrokenRequest: Codec<BrokenRequest> = {
     let _firstAgeMs: number = 0;
     let _lastAgeMs: number = 0;
     let _confirmed: boolean = false;
+    let _release: number = 0;
+    const _changedServices: string[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -2101,6 +2115,12 @@ export const BrokenRequest: Codec<BrokenRequest> = {
         case 48:
           _confirmed = r.bool();
           break;
+        case 56:
+          _release = r.uint32();
+          break;
+        case 66:
+          _changedServices.push(r.string());
+          break;
         default:
           r.skip(tag, KNOWN_BrokenRequest);
       }
@@ -2112,6 +2132,8 @@ export const BrokenRequest: Codec<BrokenRequest> = {
       firstAgeMs: _firstAgeMs,
       lastAgeMs: _lastAgeMs,
       confirmed: _confirmed,
+      release: _release,
+      changedServices: _changedServices,
     };
   },
 };

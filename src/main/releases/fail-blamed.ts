@@ -1,0 +1,85 @@
+/** Keeps rollbacks away from releases that turned out to be broken after their deploy (RLS90 to RLS92). */
+import { type Broken, brokenRequests } from '../../shared/model/broken-requests.ts';
+import { labelledRoutes } from '../../shared/model/http-routes.ts';
+import { millisOf } from '../../shared/model/time.ts';
+import type { LockedStackRequest, Release } from '../../shared/wire/gen/releases.ts';
+import type { View } from '../store/view.ts';
+import { blameForCrashes, blameForRequest, crashSuspect, endMsOf } from './blame.ts';
+import type { ReleasesContext } from './context.ts';
+import { requireLock } from './locks.ts';
+import { servicesOf } from './snapshot.ts';
+import { RELEASE, releaseKey } from './stored.ts';
+
+type Verdict = Pick<Release, 'number' | 'outcome' | 'error'>;
+
+function verdictsFor(view: View, stack: string, broken: Broken, nowMs: number): Verdict[] {
+  const blame = blameForRequest(view, stack, broken, nowMs);
+  if (blame === undefined) return [];
+  const worked = `${broken.name} worked before release ${blame.release.number}`;
+  const failed = { outcome: 'failed', error: `${worked}, and kept failing with this one` };
+  const unverified = { outcome: 'unverified', error: `${worked}, and has not succeeded since` };
+  const later = blame.later.flatMap((release, index) => {
+    const { number, time, outcome } = release;
+    const hasFailedSince = nowMs - broken.lastAgeMs > endMsOf(view, release);
+    if (index === 0 && outcome === 'succeeded' && hasFailedSince) return { number, ...failed };
+    return nowMs - broken.goodAgeMs < millisOf(time) ? { number, ...unverified } : [];
+  });
+  return [{ number: blame.release.number, ...failed }, ...later];
+}
+
+async function ofRequests(
+  { store, env, responsesOf }: ReleasesContext,
+  stack: string,
+): Promise<Verdict[]> {
+  const serviceIds = store
+    .view((view) => servicesOf(view, stack))
+    .flatMap(({ id, spec }) => (labelledRoutes(spec.annotations.labels).length > 0 ? id : []));
+  if (serviceIds.length === 0 || responsesOf === undefined) return [];
+  const parts = await responsesOf(serviceIds);
+  return serviceIds
+    .flatMap((id) => brokenRequests(parts, id))
+    .filter(({ confirmed }) => confirmed)
+    .flatMap((broken) => store.view((view) => verdictsFor(view, stack, broken, env.nowMs())));
+}
+
+async function ofCrashes(
+  { store, problemsOf }: ReleasesContext,
+  stack: string,
+): Promise<Verdict[]> {
+  // Listing the problems may wait for nodes, which a healthy stack's deploy should not.
+  const hasSuspect = store.view((view) =>
+    servicesOf(view, stack).some((service) => crashSuspect(view, service) !== undefined),
+  );
+  if (!hasSuspect || problemsOf === undefined) return [];
+  const { problems } = await problemsOf(stack);
+  return store.view((view) =>
+    problems.flatMap(({ name, code, since }) => {
+      const service = view.services.byName(name);
+      const blame = service && blameForCrashes(view, service, { code, sinceMs: millisOf(since) });
+      const error = `the tasks of service ${name} kept failing with this release`;
+      return blame ? { number: blame.release.number, outcome: 'failed', error } : [];
+    }),
+  );
+}
+
+/** Call before a release begins. Until then, the stack may recover, and no rollback returns to what runs. */
+export async function failBlamed(
+  context: ReleasesContext,
+  request: LockedStackRequest,
+): Promise<void> {
+  const { stack } = request;
+  const verdicts = await Promise.all([ofRequests(context, stack), ofCrashes(context, stack)]);
+  for (const verdict of verdicts.flat()) {
+    await context.store.update((tx) => {
+      requireLock(tx, request);
+      const key = releaseKey({ stack, number: verdict.number });
+      const stored = RELEASE.get(tx, key);
+      if (stored === undefined) return;
+      const { outcome, error } = stored.release;
+      const isRecorded = outcome === verdict.outcome && error !== '';
+      if (isRecorded || outcome === 'deploying' || outcome === 'failed') return;
+      const release = { ...stored.release, ...verdict };
+      RELEASE.put(tx, context.env.newId, { ...stored, release }, key);
+    });
+  }
+}
