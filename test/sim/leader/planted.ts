@@ -109,7 +109,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
     seed: 13,
     file: LEDGER,
     changes: [
-      { right: 'tries.findLast(endedByItself)', wrong: 'tries.find(endedByItself)' },
+      { right: 'tries.findLast(isEnd)', wrong: 'tries.find(isEnd)' },
       {
         right: '&& !this.failed.has(slot)) this.failed.set(slot, taskId)',
         wrong: ') this.failed.set(taskId, taskId)',
