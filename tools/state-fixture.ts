@@ -92,7 +92,7 @@ services:
     image: busybox
     command: [sh, -c, 'echo site $RELEASE >/tmp/index.html; exec httpd -f -h /tmp']
     stop_grace_period: 1s
-    deploy: { update_config: { order: start-first } }
+    deploy: { update_config: { parallelism: 1 } }
     x-skein: { routes: [{ host: site.localhost, port: 80, tls: 'off' }] }
 `;
 
@@ -212,7 +212,7 @@ async function addUpdates(a: StoredHost): Promise<void> {
     export RELEASE
     for RELEASE in 1 2; do skein stack deploy --resolve-image never -c jobs.yaml jobs; done
     for RELEASE in 1 2; do skein stack deploy --resolve-image never -c site.yaml site; done
-    skein service inspect site_web --format json | grep routed-action
+    skein service inspect site_web --format json | grep routed-action,order
     skein stack rollback jobs
     skein service inspect jobs_web --format json | grep com.skein.skipped-jobs
     skein service inspect jobs_migrate --format json | grep com.skein.completed-for

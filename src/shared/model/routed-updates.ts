@@ -20,29 +20,56 @@ import { hasComposeDefaults } from './compose-defaults.ts';
 
 const DEFAULTS_LABEL = 'com.skein.update-defaults';
 const ROUTED = 'routed';
-/** The spec has an update config, and only its failure action is a default. */
+/** The spec has an update config, and its failure action is a default. */
 const ROUTED_ACTION = 'routed-action';
+/** The order of its update config is a default. This word stands alone, or follows another after a comma. */
+const ORDER = 'order';
 
 const { PAUSE, ROLLBACK } = UpdateConfigFailureAction;
+const { START_FIRST, STOP_FIRST } = UpdateConfigUpdateOrder;
 
 function defaultsOf(order: UpdateConfigUpdateOrder): Record<'update' | 'rollback', UpdateConfig> {
   const rollback = UpdateConfig.create({ parallelism: 1, monitor: { seconds: 5 }, order });
   return { rollback, update: { ...rollback, failureAction: ROLLBACK } };
 }
 
-const OVERLAPPING = defaultsOf(UpdateConfigUpdateOrder.START_FIRST);
-const EXCLUSIVE = defaultsOf(UpdateConfigUpdateOrder.STOP_FIRST);
+const OVERLAPPING = defaultsOf(START_FIRST);
+const EXCLUSIVE = defaultsOf(STOP_FIRST);
 
-const labelOf = ({ annotations }: ServiceSpec): string | undefined =>
-  annotations.labels[DEFAULTS_LABEL];
+const wordsOf = ({ annotations }: ServiceSpec): readonly string[] =>
+  annotations.labels[DEFAULTS_LABEL]?.split(',') ?? [];
+
+const labelOf = (spec: ServiceSpec): string | undefined =>
+  wordsOf(spec).find((word) => word !== ORDER);
 
 const isLabelled = (spec: ServiceSpec): boolean =>
   labelOf(spec) === ROUTED || labelOf(spec) === ROUTED_ACTION;
 
-function withLabel(spec: ServiceSpec, value: string): ServiceSpec {
-  const labels = { [DEFAULTS_LABEL]: value, ...spec.annotations.labels };
+function withWords(spec: ServiceSpec, words: readonly string[]): ServiceSpec {
+  const { [DEFAULTS_LABEL]: _, ...others } = spec.annotations.labels;
+  const labels = words.length === 0 ? others : { [DEFAULTS_LABEL]: words.join(','), ...others };
   return { ...spec, annotations: { ...spec.annotations, labels } };
 }
+
+const withLabel = (spec: ServiceSpec, word: string): ServiceSpec =>
+  labelOf(spec) === undefined ? withWords(spec, [word, ...wordsOf(spec)]) : spec;
+
+function withoutWord(spec: ServiceSpec, word: string): ServiceSpec {
+  const others = wordsOf(spec).filter((each) => each !== word);
+  return withWords(spec, others);
+}
+
+const hasImpliedOrder = (spec: ServiceSpec): boolean =>
+  spec.update?.order === STOP_FIRST && wordsOf(spec).includes(ORDER);
+
+/** For a spec whose author has named no order. A stored update config cannot show that. */
+export const withImpliedOrder = (spec: ServiceSpec): ServiceSpec =>
+  spec.update === undefined || hasImpliedOrder(spec)
+    ? spec
+    : withWords(spec, [...wordsOf(spec), ORDER]);
+
+export const withoutImpliedOrder = (spec: ServiceSpec): ServiceSpec =>
+  wordsOf(spec).includes(ORDER) ? withoutWord(spec, ORDER) : spec;
 
 const hasUpdates = ({ mode }: ServiceSpec): boolean =>
   mode?.case === 'replicated' || mode?.case === 'global';
@@ -83,19 +110,31 @@ export function updateConfigOf(
   spec: ServiceSpec,
   part: 'update' | 'rollback',
 ): UpdateConfig | undefined {
+  if (spec.update !== undefined && hasImpliedOrder(spec)) {
+    const { rollback } = isRouted(spec) && canOverlap(spec) ? OVERLAPPING : EXCLUSIVE;
+    if (part === 'rollback') return spec.rollback ?? rollback;
+    return { ...spec.update, order: rollback.order };
+  }
   if (spec[part] !== undefined || spec.update !== undefined) return spec[part];
   if (isUnroutedCompose(spec)) return EXCLUSIVE[part];
   if (!isLabelled(spec) || !isRouted(spec)) return undefined;
   return (canOverlap(spec) ? OVERLAPPING : EXCLUSIVE)[part];
 }
 
+/** The order of a result of `updateConfigOf`, unless that is one of the spec's own configs. */
+const defaultOrderOf = (
+  spec: ServiceSpec,
+  config: UpdateConfig | undefined,
+): UpdateConfigUpdateOrder | undefined =>
+  config === spec.update || config === spec.rollback ? undefined : config?.order;
+
 /** Whether a result of `updateConfigOf` is start-first without the user having chosen that. */
-export const isRoutedDefault = (config: UpdateConfig | undefined): boolean =>
-  config === OVERLAPPING.update || config === OVERLAPPING.rollback;
+export const isRoutedDefault = (spec: ServiceSpec, config: UpdateConfig | undefined): boolean =>
+  defaultOrderOf(spec, config) === START_FIRST;
 
 /** Whether this result of `updateConfigOf` is stop-first only until the old task proves to be an HTTP server (SVC91). */
 export const overlapsIfServer = (spec: ServiceSpec, config: UpdateConfig | undefined): boolean =>
-  (config === EXCLUSIVE.update || config === EXCLUSIVE.rollback) &&
+  defaultOrderOf(spec, config) === STOP_FIRST &&
   startTimeoutMsOf(spec.annotations.labels) > 0 &&
   canOverlap(spec);
 
@@ -112,14 +151,16 @@ export function withImpliedRollback(spec: ServiceSpec): ServiceSpec {
 
 function withoutImpliedRollback(spec: ServiceSpec): ServiceSpec {
   if (spec.update === undefined || labelOf(spec) !== ROUTED_ACTION) return spec;
-  const { [DEFAULTS_LABEL]: _, ...labels } = spec.annotations.labels;
-  const update = { ...spec.update, failureAction: PAUSE };
-  return { ...spec, update, annotations: { ...spec.annotations, labels } };
+  return withoutWord({ ...spec, update: { ...spec.update, failureAction: PAUSE } }, ROUTED_ACTION);
 }
 
-/** For comparing with the stored spec: an older service gets the implied action only with another change. */
-export const withStoredAction = (spec: ServiceSpec, stored: ServiceSpec): ServiceSpec =>
-  isUnroutedCompose(stored) && !isLabelled(stored) ? withoutImpliedRollback(spec) : spec;
+/** For comparing with the stored spec: an older service gets the implied action and order only with another change. */
+export function withStoredDefaults(spec: ServiceSpec, stored: ServiceSpec): ServiceSpec {
+  const ordered = hasImpliedOrder(stored) ? spec : withoutImpliedOrder(spec);
+  return isUnroutedCompose(stored) && !isLabelled(stored)
+    ? withoutImpliedRollback(ordered)
+    : ordered;
+}
 
 /** Adds the label, unless the stored service already has a route and Swarm's defaults. */
 export function withRoutedDefaults(spec: ServiceSpec, stored?: ServiceSpec): ServiceSpec {

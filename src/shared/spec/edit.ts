@@ -10,7 +10,7 @@ import {
   type UpdateConfig,
 } from '../wire/gen/types.ts';
 import { DEFAULT_UPDATE_CONFIG } from '../model/service-defaults.ts';
-import { updateConfigOf } from '../model/routed-updates.ts';
+import { updateConfigOf, withoutImpliedOrder } from '../model/routed-updates.ts';
 
 export function containerOf(spec: ServiceSpec): ContainerSpec {
   const { runtime } = spec.task;
@@ -66,8 +66,8 @@ export function withUpdate(
   change: Partial<UpdateConfig>,
 ): ServiceSpec {
   return {
-    ...spec,
-    [part]: { ...(updateConfigOf(spec, part) ?? DEFAULT_UPDATE_CONFIG), ...change },
+    ...(part === 'update' && change.order !== undefined ? withoutImpliedOrder(spec) : spec),
+    [part]: { ...(spec[part] ?? updateConfigOf(spec, part) ?? DEFAULT_UPDATE_CONFIG), ...change },
   };
 }
 

@@ -135,6 +135,8 @@ export type ComposeOnly = {
   readonly platform: string | undefined;
   /** It has an `update_config` without a `failure_action`. */
   readonly omitsFailureAction: boolean;
+  /** It has an `update_config` without an `order`. */
+  readonly omitsOrder: boolean;
 };
 
 /**

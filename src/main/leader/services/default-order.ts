@@ -52,6 +52,8 @@ export function rulesOfSlot(
     return { ...rules, startsFirst: blockage?.lacks !== 'room beside the old task' };
   }
   const isException =
-    rules.startsFirst && isRoutedDefault(configOf(service)) && mustStopFirst(view, service, rows);
+    rules.startsFirst &&
+    isRoutedDefault(service.spec, configOf(service)) &&
+    mustStopFirst(view, service, rows);
   return isException ? { ...rules, startsFirst: false } : rules;
 }

@@ -75,6 +75,7 @@ test('[SVC91] only an HTTP server whose data and settings allow it runs twice', 
     'a failed call': [() => Promise.reject(new Error('timeout')), {}, 1, []],
     'writable data': [API, { container: { mounts } }, 1, [80]],
     'an update config': [API, { update: { parallelism: 1 } }, 1, [80]],
+    'no order': [API, { update: {}, labels: { 'com.skein.update-defaults': 'order' } }, 2, [80]],
     'no start timeout': [API, { labels: { 'com.skein.start-timeout': '0s' } }, 1, []],
     "Swarm's defaults": [API, { labels: { 'com.skein.defaults': 'swarm' } }, 1, []],
   };
@@ -189,4 +190,18 @@ test('[SVC93] the ports follow a slow start, a new leader and a release, and the
   await deploy(fleet, 'next');
   await crash(fleet);
   assert.deepEqual(awaitedPorts(fleet), []);
+});
+
+test('[SVC93] a release waits for the ports of a service that keeps crashing', async () => {
+  for (let offsetMs = 0; offsetMs < 20_000; offsetMs += 2500) {
+    let inspect = API;
+    const fleet = await running((...call) => inspect(...call));
+    await deploy(fleet, 'crash 12000');
+    await deploy(fleet, 'crash 0');
+    // A task that is about to end shows no ports.
+    inspect = WORKER;
+    await fleet.pass(offsetMs);
+    await deploy(fleet, 'late 900000');
+    assert.deepEqual(awaitedPorts(fleet), [80], `after ${offsetMs} ms`);
+  }
 });

@@ -78,7 +78,7 @@ function predecessorAmong(
   const last = earlier.find((other) => hasData(other) && (!isRollback || isAlike(other)));
   if (last === undefined || !isAlike(last)) return undefined;
   const config = configOf(service);
-  const isDefault = isRoutedDefault(config) || successionOf(row)?.isHttp === true;
+  const isDefault = isRoutedDefault(service.spec, config) || successionOf(row)?.isHttp === true;
   const startsFirst = isDefault ? isWatched(view, last) : asksForOverlap(config);
   // Both would run at once.
   return startsFirst && isWanted(last) && !hasEnded(last) ? undefined : last;
@@ -104,7 +104,10 @@ function lastWriterAmong(
     return undefined;
   const config = configOf(service);
   const runsBeside =
-    asksForOverlap(config) && !isRoutedDefault(config) && isWanted(last) && !hasEnded(last);
+    asksForOverlap(config) &&
+    !isRoutedDefault(service.spec, config) &&
+    isWanted(last) &&
+    !hasEnded(last);
   return runsBeside ? undefined : last;
 }
 

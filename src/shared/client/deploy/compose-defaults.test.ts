@@ -4,8 +4,15 @@ import { withCluster } from '../../../main/cli/connection.ts';
 import { openControlSocket } from '../../../main/cli/testing/control-socket.ts';
 import { DEFAULTS_LABEL, hasComposeDefaults } from '../../model/compose-defaults.ts';
 import { EXPOSE_LABEL } from '../../model/named-places.ts';
-import { rollsBackByDefault } from '../../model/routed-updates.ts';
-import { containerOf } from '../../spec/edit.ts';
+import {
+  isRoutedDefault,
+  overlapsIfServer,
+  rollsBackByDefault,
+  updateConfigOf,
+} from '../../model/routed-updates.ts';
+import { containerOf, withUpdate } from '../../spec/edit.ts';
+import type { ServiceSpec } from '../../wire/gen/specs.ts';
+import { UpdateConfigUpdateOrder } from '../../wire/gen/types.ts';
 import type { Cluster } from '../cluster.ts';
 import { deployFile, storedSpec } from './testing/compose-project.ts';
 
@@ -98,3 +105,36 @@ test('[SVC90] an update config that was stored without the default gets it at it
     await deploy(updated({ parallelism: 2 }, 'b'));
     assert.ok(rollsBackByDefault(await storedSpec(cluster, 'api')));
   }));
+
+function overlapsByDefault(spec: ServiceSpec): boolean {
+  const config = updateConfigOf(spec, 'update');
+  return isRoutedDefault(spec, config) || overlapsIfServer(spec, config);
+}
+
+test('[SVC94] an update config without an order has the default one, from its next change', async () => {
+  for (const more of [{}, { 'x-skein': { routes: [{ host: 'a.test', port: 80 }] } }]) {
+    for (const config of [{ failure_action: 'pause' }, { parallelism: 2 }]) {
+      await inCluster(async (cluster) => {
+        const deploy = async (api: object) => {
+          const { steps } = await deployFile(cluster, { services: { api: { ...api, ...more } } });
+          const overlaps = overlapsByDefault(await storedSpec(cluster, 'api'));
+          return `${steps.length > 0 ? 'changed' : 'unchanged'}, ${overlaps ? 'default' : 'stop-first'}`;
+        };
+        const named = { ...config, order: 'stop-first' };
+        assert.equal(await deploy(updated(named)), 'changed, stop-first');
+        assert.equal(await deploy(updated(config)), 'unchanged, stop-first');
+        assert.equal(await deploy(updated(config, 'b')), 'changed, default');
+        assert.equal(await deploy(updated(config, 'b')), 'unchanged, default');
+
+        const spec = await storedSpec(cluster, 'api');
+        const order = UpdateConfigUpdateOrder.STOP_FIRST;
+        assert.ok(overlapsByDefault(withUpdate(spec, 'update', { parallelism: 3 })));
+        assert.ok(!overlapsByDefault(withUpdate(spec, 'update', { order })));
+
+        assert.equal(await deploy(updated(named, 'b')), 'changed, stop-first');
+        const withData = { ...updated(config), volumes: ['/srv/a:/data'] };
+        assert.equal(await deploy(withData), 'changed, stop-first');
+      });
+    }
+  }
+});

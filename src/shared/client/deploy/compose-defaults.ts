@@ -5,7 +5,7 @@ import {
   hasComposeDefaults,
 } from '../../model/compose-defaults.ts';
 import { featureRefusal } from '../../model/features.ts';
-import { withImpliedRollback } from '../../model/routed-updates.ts';
+import { withImpliedOrder, withImpliedRollback } from '../../model/routed-updates.ts';
 import { DOCKER_LABEL } from '../../stack/labels.ts';
 import type { ManagerFeatures } from '../../wire/gen/operations.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
@@ -26,10 +26,14 @@ const withDefaultAction: Default = (spec, { desired }) =>
     ? withImpliedRollback(spec)
     : spec;
 
+const withDefaultOrder: Default = (spec, { desired }) =>
+  desired.composeOnly?.[spec.annotations.name]?.omitsOrder === true ? withImpliedOrder(spec) : spec;
+
 const DEFAULTS: readonly Default[] = [
   withLiteralBraces,
   withDefaultRestart,
   withDefaultAction,
+  withDefaultOrder,
   withStableHostname,
   withDomainName,
   withLinkedNeeds,

@@ -30,7 +30,7 @@ import { withRouteFallbacks } from '../../model/route-fallbacks.ts';
 import {
   olderDefaultsWarnings,
   withRoutedDefaults,
-  withStoredAction,
+  withStoredDefaults,
 } from '../../model/routed-updates.ts';
 import { changeOf, earlierWriters } from './data-change.ts';
 import { withRunLabels } from '../../model/job-runs.ts';
@@ -125,7 +125,7 @@ function transitionsOf(
       byName.set(subject.name.toLowerCase(), after);
       transitions.set(after.id, { role: 'created', before: undefined, after });
     } else if (draft.claim(subject, holder)) {
-      const asStored = withStoredAction(withStoredDataLabels(spec, holder.spec), holder.spec);
+      const asStored = withStoredDefaults(withStoredDataLabels(spec, holder.spec), holder.spec);
       const kept = updateOf(holder, asStored);
       const isKept = kept.role === 'unchanged' && !data.isRegrouped(spec);
       transitions.set(holder.id, jobs.withRun(isKept ? kept : updateOf(holder, labelled(spec))));

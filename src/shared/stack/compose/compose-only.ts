@@ -37,8 +37,10 @@ export function composeOnlyIn(
     const platform = (!isBuilt && textOf(service, 'platform')) || undefined;
     const update = treeAt(service, ['deploy', 'update_config']);
     const omitsFailureAction = update !== undefined && !textOf(update, 'failure_action');
+    const omitsOrder = update !== undefined && !textOf(update, 'order');
     if (
       omitsFailureAction ||
+      omitsOrder ||
       links.length + addresses.length + exposed.length + ipv4Ports.length > 0 ||
       (domainName ?? platform) !== undefined
     )
@@ -50,6 +52,7 @@ export function composeOnlyIn(
         ipv4Ports,
         platform,
         omitsFailureAction,
+        omitsOrder,
       });
   }
   return Object.fromEntries(found);
