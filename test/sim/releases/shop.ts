@@ -41,6 +41,7 @@ export const api = (tag: string): object => ({ image: `api:${tag}`, restart: 'al
 
 export type DeployOptions = Partial<DriverOptions> & {
   readonly author?: string;
+  readonly prune?: boolean;
   /** Is given each call that the client has made. True ends the client, without an unlock. */
   readonly endsAfter?: (method: string) => boolean;
 };
@@ -131,7 +132,7 @@ export class Shop {
 
   async #deploy(
     services: object,
-    { endsAfter, author, ...options }: DeployOptions,
+    { endsAfter, author, prune = false, ...options }: DeployOptions,
   ): Promise<string> {
     const ended = new AbortController();
     const { signal } = ended;
@@ -156,7 +157,7 @@ export class Shop {
     // The simulated engines have no network drivers.
     const plain = stack.services.map((spec) => ({ ...spec, task: { ...spec.task, networks: [] } }));
     const desired = { ...stack, networks: [], services: plain };
-    const replan = () => planDeploy(cluster, desired);
+    const replan = () => planDeploy(cluster, desired, { prune });
     const held = { ...request, signal, confirm: () => Promise.resolve() };
     try {
       const driver = new ReleaseDriver(cluster, held, { timeoutMs: 600_000, ...options });

@@ -1,6 +1,7 @@
 /** Reads what a plan needs to know about the runs of a stack's jobs. */
 import { isJob } from '../../model/checks/service-checks.ts';
 import { isAbandoned } from '../../model/job-runs.ts';
+import { needsOf } from '../../model/depends-on.ts';
 import { awaitedJobs } from '../../model/releases.ts';
 import { scheduleOf } from '../../model/schedule.ts';
 import type { Service } from '../../wire/gen/objects.ts';
@@ -46,8 +47,11 @@ export async function readJobs(
   desired: readonly ServiceSpec[],
 ): Promise<{ readonly lastRuns: ReadonlyMap<string, LastRun>; readonly idle: readonly string[] }> {
   const lastRuns = await readLastRuns(control, stored, desired);
-  if (stored.length === 0 || desired.flatMap(awaitedJobs).length === 0)
-    return { lastRuns, idle: [] };
+  const names = new Set(stored.map(({ spec }) => spec.annotations.name));
+  const waits = (spec: ServiceSpec): boolean =>
+    awaitedJobs(spec).length > 0 ||
+    needsOf(spec.annotations.labels).some(({ name }) => !names.has(name));
+  if (stored.length === 0 || !desired.some(waits)) return { lastRuns, idle: [] };
   const { statuses } = await control.ListServiceStatuses({ services: stored.map(({ id }) => id) });
   const idle = statuses.flatMap((each) => (each.runningTasks === 0 ? each.serviceId : []));
   return { lastRuns, idle };

@@ -35,6 +35,7 @@ import {
 import { changeOf, earlierWriters } from './data-change.ts';
 import { withRunLabels } from '../../model/job-runs.ts';
 import { Jobs } from './jobs.ts';
+import { renameWarnings, withRestartedClients } from './renames.ts';
 import { runsOf } from './phases.ts';
 import { variablesOf, withRecord, withStoredRecord } from '../variables-label.ts';
 
@@ -53,7 +54,8 @@ export function planServices(
 ): ServicesPlan {
   const data = new DataDefaults(draft);
   const jobs = new Jobs(draft, isRollback);
-  const transitions = transitionsOf(draft, objects, { data, jobs, isRollback });
+  const asDesired = transitionsOf(draft, objects, { data, jobs, isRollback });
+  const transitions = isRollback ? withRestartedClients(draft, asDesired) : asDesired;
   checkServices(draft, transitions, objects.networks);
   draft.change = changeOf(draft, transitions);
   checkMovedRoutes(draft, transitions);
@@ -73,6 +75,10 @@ export function planServices(
     if (move.what === 'apply') writer.freeRoutes(move.transition, transitions);
     writer.add(move);
   }
+  const pruned = transitions.flatMap(({ role, after }) =>
+    role === 'removed' && writer.services.has(after.id) ? after : [],
+  );
+  if (!isRollback) draft.warnings.push(...renameWarnings(transitions, pruned));
   for (const { role, after } of transitions) {
     if (role === 'removed') writer.remove(after);
     if (role === 'other' && !draft.prunes && draft.owns(after) && !draft.skips.has(nameOf(after))) {

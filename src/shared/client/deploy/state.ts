@@ -65,7 +65,7 @@ export type ClusterState = KnownVolumes & {
   readonly lastRuns?: ReadonlyMap<string, LastRun>;
   /** The IDs of the stack's services that have ended permanently, although they are needed. */
   readonly ended?: readonly string[];
-  /** The IDs of the stack's services without a running task. Empty if no desired service awaits a job. */
+  /** The IDs of the stack's services without a running task. Empty if no desired service awaits a job or a new service. */
   readonly idle?: readonly string[];
   /** The names of the services that a command has scaled to 0, and for which replicas are desired. */
   readonly scaledToZero?: readonly string[];

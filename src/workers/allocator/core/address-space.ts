@@ -12,6 +12,8 @@ export type Held = {
   readonly value: bigint;
 };
 
+const FORMER_MAX = 256;
+
 export class AddressSpace {
   readonly family: AddressFamily;
   readonly networkName: string;
@@ -20,6 +22,8 @@ export class AddressSpace {
   readonly queue = new WaitQueue();
   /** Waiters for a specific address. */
   readonly #wanted = new Map<bigint, WaitList>();
+  /** The addresses of removed services by name, oldest first. */
+  readonly #former = new Map<string, Held>();
   readonly #agenda: Agenda;
 
   constructor(networkName: string, pools: readonly AddressPool[], agenda: Agenda) {
@@ -62,6 +66,20 @@ export class AddressSpace {
       `${this.networkName} must have a free address`,
     );
     return { space: this, pool, value };
+  }
+
+  /** Notes the address of a service that is removed. Its clients may go on using it (AL47). */
+  remember(name: string, held: Held): void {
+    this.#former.set(name, held);
+    const [oldest] = this.#former.keys();
+    if (oldest !== undefined && this.#former.size > FORMER_MAX) this.#former.delete(oldest);
+  }
+
+  /** Like `take`, but prefers the address of the last service with this name. */
+  takeFor(name: string): Held {
+    const former = this.#former.get(name);
+    this.#former.delete(name);
+    return former?.pool.claim(former.value) === true ? former : this.take();
   }
 
   release(held: Held): void {

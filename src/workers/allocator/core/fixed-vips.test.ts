@@ -62,3 +62,14 @@ test('[AL33] a fixed virtual IP survives a restart, and passes on when its servi
   });
   assert.deepEqual(turn(allocator, { t: 'serviceGone', service: 1 }), { 2: A });
 });
+
+test('[AL47] a service that is created again gets its former virtual IP, if that is free', () => {
+  const allocator = new Allocator();
+  const gone = { t: 'serviceGone', service: 1 } as const;
+  const former = '10.5.0.4/24';
+  assert.deepEqual(turn(allocator, network, service(1)), { 1: former });
+  assert.deepEqual(turn(allocator, gone, service(2)), { 2: '10.5.0.5/24' });
+  assert.deepEqual(turn(allocator, service(1), service(3)), { 1: former, 3: '10.5.0.6/24' });
+  turn(allocator, gone, service(4, undefined, former));
+  assert.deepEqual(turn(allocator, service(1)), { 1: '10.5.0.7/24' });
+});

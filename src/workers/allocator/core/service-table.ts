@@ -113,7 +113,10 @@ export class ServiceTable {
   remove(service: ServiceEntry): void {
     service.leave();
     this.#services.delete(service.handle);
-    for (const holding of service.vips.values()) this.#release(holding);
+    for (const holding of service.vips.values()) {
+      holding.held?.space.remember(service.wants.name, holding.held);
+      this.#release(holding);
+    }
     for (const port of service.heldPorts) this.#releasePort(port);
     this.#agenda.wakeAll(service.tasks.drain());
   }
@@ -231,7 +234,7 @@ export class ServiceTable {
       const fixed = this.#availableFixed(service, network);
       service.vips.set(
         network,
-        fixed === undefined ? holdingOf(space.take()) : this.#takeFixed(fixed),
+        fixed === undefined ? holdingOf(space.takeFor(service.wants.name)) : this.#takeFixed(fixed),
       );
     }
   }

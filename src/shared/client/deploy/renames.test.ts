@@ -1,0 +1,44 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { withCluster } from '../../../main/cli/connection.ts';
+import { openControlSocket } from '../../../main/cli/testing/control-socket.ts';
+import { readStack } from '../../stack/in-memory.ts';
+import { apply } from './apply.ts';
+import { plan, type PlanOptions } from './plan.ts';
+import { readState } from './state.ts';
+import { storedSpec } from './testing/compose-project.ts';
+
+function stackWith(key: string, more: object = {}) {
+  const services = {
+    web: { image: 'nginx', depends_on: [key] },
+    cache: { image: 'cache' },
+    [key]: { image: 'api', ...more },
+  };
+  return readStack({ name: 's', files: { 'compose.yaml': JSON.stringify({ services }) } });
+}
+
+test('[RLS30] pruning a renamed service warns of the gap, and its return restarts its clients', async () => {
+  await using socket = await openControlSocket();
+  await withCluster(socket.path, async (cluster) => {
+    const warns = async (key: string, options: PlanOptions, more?: object) => {
+      const desired = stackWith(key, more);
+      const planned = plan(desired, { ...(await readState(cluster, desired)), idle: [] }, options);
+      await apply(cluster, planned);
+      return /is removed before its successor runs, so requests from s_web/.test(
+        String(planned.warnings),
+      );
+    };
+    const restarts = async (key: string) => (await storedSpec(cluster, key)).task.forceUpdate;
+    const prune = true;
+    assert.equal(await warns('api', { prune }), false);
+    assert.equal(await warns('backend', { prune }), true);
+    assert.equal(await restarts('web'), 0);
+    assert.equal(await warns('api', { prune, isRollback: true }), false);
+    assert.deepEqual([await restarts('web'), await restarts('cache')], [1, 0]);
+
+    const ports = ['8080:80'];
+    assert.equal(await warns('backend', {}), false);
+    assert.equal(await warns('backend', { prune }, { ports }), false);
+    assert.equal(await warns('api', { prune }, { ports }), false, 'both cannot have the port');
+  });
+});

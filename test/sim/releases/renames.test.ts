@@ -1,0 +1,20 @@
+/** A rename that fails after the old service was pruned. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { api, Shop, web } from './shop.ts';
+
+const frontOf = (key: string): object => ({ ...web('1'), depends_on: [key] });
+
+test('[RLS30] each rollback restores the pruned service and restarts its client once', async () => {
+  for (const options of [{}, { atomic: true }, { isDetached: true }]) {
+    const shop = await Shop.open({ web: frontOf('api') });
+    await shop.deploy(
+      { web: frontOf('backend'), backend: api('crash') },
+      { ...options, prune: true },
+    );
+    await shop.settle();
+    assert.deepEqual(shop.running, ['api:1', 'web:1']);
+    assert.equal(shop.nodes.service('shop_web')?.spec.task.forceUpdate, 1);
+    assert.match(String(shop.history), /rolled back/);
+  }
+});
