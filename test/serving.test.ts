@@ -470,7 +470,7 @@ const TABLE: Readonly<Record<string, Row>> = {
     endpoints: 'answers fails',
     problem: 'route-errors',
     doctor: 'degraded',
-    deploy: 'failed: not-serving',
+    deploy: 'failed: requests-failing',
     release: 'true',
   },
   'one of two tasks answers 5xx': {
