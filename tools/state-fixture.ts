@@ -222,6 +222,9 @@ async function addUpdates(a: StoredHost): Promise<void> {
     sed s/false/true/ failed.yaml | skein stack deploy --resolve-image never -c - undone
     skein stack deploy --atomic --resolve-image never -c failed.yaml undone || true
     skein service inspect undone_job --format json | grep '"com.skein.abandoned-run":"undone"'
+    echo 'services: { cron: { image: busybox, command: "false", restart: "no" }, web: { image: busybox, user: "1", deploy: { replicas: 0 } } }' >broken.yaml
+    skein stack deploy --resolve-image never -c broken.yaml broken || true
+    sed s/1/2/ broken.yaml | skein stack deploy --resolve-image never -c - broken || true
     echo 'services: { web: { image: busybox, deploy: { replicas: 0 } } }' >open.yaml
     skein stack deploy --resolve-image never -c open.yaml checked
     sed 's/replicas: 0/placement: { constraints: [node.labels.absent==true] }/' open.yaml |

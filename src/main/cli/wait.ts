@@ -5,6 +5,7 @@ import { skeinCommand } from '../../shared/client/diagnosis.ts';
 import {
   followRollout,
   type RolloutEvent,
+  type RolloutOptions,
   type RolloutTarget,
 } from '../../shared/client/rollout.ts';
 import { durationMsOf } from '../../shared/spec/syntax/quantities.ts';
@@ -16,7 +17,7 @@ import type { Progress } from './progress.ts';
 
 export type Waited = RolloutTarget;
 
-export type WaitOptions = {
+export type WaitOptions = Pick<RolloutOptions, 'onTimeLeft'> & {
   /** 0 waits without a limit. */
   readonly timeoutMs: number;
   readonly progress: Progress;
@@ -82,6 +83,7 @@ export async function showRollout(
         timeoutMs,
         signal,
         rechecks: true,
+        onTimeLeft: options.onTimeLeft,
         rollsBackRoutes: options.rollsBackRoutes === true,
       });
       return failuresIn(events, services, (event) => {

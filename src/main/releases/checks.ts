@@ -13,6 +13,7 @@ import {
 } from '../../shared/wire/gen/releases.ts';
 import { UpdateStatusUpdateState } from '../../shared/wire/gen/types.ts';
 import type { View } from '../store/view.ts';
+import { failingServices, returnPoint } from './before.ts';
 import { currentSpecs, serviceDigests, servicesOf, specsOf } from './snapshot.ts';
 import { CHECK, RELEASE, releaseKey, stackKey } from './stored.ts';
 
@@ -74,7 +75,27 @@ function continued(check: ReleaseCheck, earlier: ReleaseCheck): ReleaseCheck {
   const own = new Set(check.services.map(({ name }) => name));
   const more = earlier.services.filter(({ name }) => !own.has(name));
   const changed = [...new Set([...check.changed, ...earlier.changed])];
-  return { ...check, services: [...check.services, ...more], changed, continues: true };
+  return {
+    ...check,
+    services: [...check.services, ...more],
+    changed,
+    failing: earlier.failing,
+    continues: true,
+  };
+}
+
+/** A release that changes a service which a failed release has left broken must repair it. */
+function withHistory(
+  check: ReleaseCheck,
+  failing: readonly string[],
+  inherited: readonly string[],
+): ReleaseCheck {
+  return {
+    ...check,
+    changed: [...new Set([...check.changed, ...inherited])],
+    failing: failing.filter((name) => !(inherited.includes(name) && check.changed.includes(name))),
+    continues: inherited.length > 0,
+  };
 }
 
 /** Undefined if it is too large to be stored. */
@@ -85,16 +106,21 @@ export function newCheck(
 ): StoredCheck | undefined {
   const { stack, number, time, restores } = release;
   const earlier = restores === 0 ? unfinishedCheck(view, stack) : undefined;
-  const specs = ReleaseSpecs.encode(currentSpecs(view, stack));
+  const before = returnPoint(view, release);
+  const own =
+    restores === 0 ? withHistory(check, failingServices(view, release), before.inherited) : check;
+  const known =
+    earlier?.digests ?? before.specs.services.flatMap((spec) => serviceDigests(view, spec));
+  const specs = ReleaseSpecs.encode(before.specs);
   if (specs.length > RELEASES.specBytesMax) return undefined;
   const open = StoredCheck.create({
     stack,
     number,
     time,
     lockId,
-    check: earlier === undefined ? check : continued(check, earlier.check),
+    check: earlier === undefined ? own : continued(check, earlier.check),
     specs: earlier?.specs ?? zstdCompressSync(specs),
-    digests: [...new Set([...(earlier?.digests ?? []), ...allDigests(view, stack)])],
+    digests: [...new Set([...known, ...allDigests(view, stack)])],
     switchDigest: switchDigest(view, stack, check),
   });
   // It grows when the changes are stored.

@@ -1,6 +1,12 @@
 /** Stores, lists and expires releases. A transaction writes one release at most, since each may fill a raft entry. */
 import { labelledRoutes, routeName } from '../../shared/model/http-routes.ts';
-import { jobsSince, jobTest, OUTCOMES, RELEASES } from '../../shared/model/releases.ts';
+import {
+  isBlameless,
+  jobsSince,
+  jobTest,
+  OUTCOMES,
+  RELEASES,
+} from '../../shared/model/releases.ts';
 import { specReferences } from '../../shared/model/spec-references.ts';
 import { storedImageOf } from '../../shared/model/stored-images.ts';
 import { timestampOf } from '../../shared/model/time.ts';
@@ -318,6 +324,7 @@ function updateRelease(
   const ended = {
     ...latest,
     openJobs: [],
+    blameless: open === undefined ? latest.blameless : isBlameless(open.check),
     unattended: isLeaders(requireLock(tx, request)) && !open?.check.superseded.length,
     release: { ...latest.release, outcome, error: clipped(request.error), undone },
   };

@@ -5,6 +5,7 @@
 import type { Cluster } from '../../shared/client/cluster.ts';
 import { ReleaseDriver } from '../../shared/client/deploy/driver.ts';
 import { ClientError } from '../../shared/client/errors.ts';
+import { checkTimeoutMs } from '../../shared/model/releases.ts';
 import { millisOf } from '../../shared/model/time.ts';
 import { StoredStackLock } from '../../shared/wire/gen/releases.ts';
 import type { JobTerm } from '../store/controller.ts';
@@ -66,7 +67,8 @@ export async function takeOver(
   const lock = { stack, lockId, signal, confirm: async () => requireHeld() };
   const cluster = connect(release.author, requireHeld);
   try {
-    await new ReleaseDriver(cluster, lock, open.check).resume(release, open);
+    const options = { atomic: open.check.atomic, timeoutMs: checkTimeoutMs(open.check) };
+    await new ReleaseDriver(cluster, lock, options).resume(release, open);
   } catch (error) {
     if (signal.aborted) return;
     if (!(error instanceof ClientError) || error.code === 'unavailable') throw error;

@@ -52,6 +52,13 @@ export function failureOf(
   return new ClientError('timeout', `service ${name} did not converge in time, ${count}`);
 }
 
+/** Rewords errors after their release was undone: a service's own rollback is then no longer paused. */
+export const withoutPausedRollback = (text: string): string =>
+  text.replaceAll(
+    /^(the update of service \S+) is paused: rollback paused[^;\n]*/gm,
+    '$1 has failed',
+  );
+
 /** A service that has converged to another spec than the deployed one, which has this digest, is no success. */
 export function unlessSuperseded(
   judgement: Judgement,

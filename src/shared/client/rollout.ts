@@ -45,6 +45,8 @@ export type RolloutOptions = {
   readonly rechecks?: boolean;
   /** Applies the failure action `rollback` to a service whose routes have stopped answering, and waits for that. */
   readonly rollsBackRoutes?: boolean;
+  /** Is told at the end how much of the timeout is left. */
+  readonly onTimeLeft?: ((leftMs: number) => void) | undefined;
   readonly signal?: AbortSignal;
 };
 
@@ -93,9 +95,10 @@ export async function* followRollout(
   try {
     for (;;) {
       const next = await unlessUnanswered(events.next(), rollout.leftMs(), options.signal);
-      if (next.done === true) return;
+      if (next.done === true) break;
       yield next.value;
     }
+    options.onTimeLeft?.(rollout.leftMs());
   } catch (error) {
     if (options.signal?.aborted !== true) throw error;
     const message = 'the wait was interrupted; the rollout continues in the cluster';

@@ -46,7 +46,7 @@ export type DeployOptions = Partial<DriverOptions> & {
   readonly endsAfter?: (method: string) => boolean;
 };
 
-const imageOf = ({ spec: { runtime } }: Task): string =>
+export const imageOf = ({ spec: { runtime } }: Task): string =>
   runtime?.case === 'container' ? runtime.value.image : '';
 
 class ClientEnded extends Error {}
@@ -54,6 +54,10 @@ class ClientEnded extends Error {}
 export class Shop {
   readonly world: World;
   readonly nodes: VolumeCluster;
+  /** Images that crash although their tag does not say so. */
+  readonly broken = new Set<string>();
+  /** The releases to which a rollback was advised. */
+  readonly advised: number[] = [];
   readonly #context;
   readonly #services: readonly Implementation[];
 
@@ -63,7 +67,7 @@ export class Shop {
     this.nodes = new VolumeCluster(world, stage, 1);
     for (const engine of this.nodes.engines) engine.isSkein = true;
     this.nodes.onStart = (engine, container) => {
-      if (imageOf(container.task).includes('crash'))
+      if (imageOf(container.task).includes('crash') || this.broken.has(imageOf(container.task)))
         world.after(300, () => engine.crash(container));
     };
     const context = { store: stage.store, env: world.env(stage.nowMs), hasImage: () => true };
@@ -160,7 +164,12 @@ export class Shop {
     const replan = () => planDeploy(cluster, desired, { prune });
     const held = { ...request, signal, confirm: () => Promise.resolve() };
     try {
-      const driver = new ReleaseDriver(cluster, held, { timeoutMs: 600_000, ...options });
+      const driver = new ReleaseDriver(
+        cluster,
+        held,
+        { timeoutMs: 600_000, ...options },
+        { onLeft: ({ number }) => void this.advised.push(number) },
+      );
       await driver.deploy({ desired, plan: await replan(), replan });
       return 'ok';
     } catch (error) {

@@ -60,6 +60,8 @@ export class SimulatedEngine {
   rejection = '';
   /** How long a container takes to stop. */
   stopMs = 3000;
+  /** Whether a task's container runs without ever becoming ready. */
+  staysStarting: (task: Task) => boolean = () => false;
   readonly #around: EngineContext;
   #created = 0;
   #hasDiskFailed = false;
@@ -95,6 +97,11 @@ export class SimulatedEngine {
         if (!(error instanceof RpcError) && !(error instanceof StoreError)) world.fail(error);
       })
       .then(again, world.fail);
+  }
+
+  complete(container: Container): void {
+    container.isRunning = false;
+    this.#set(container, TaskState.COMPLETE);
   }
 
   crash(container: Container): void {
@@ -219,7 +226,7 @@ export class SimulatedEngine {
     return () => {
       this.#around.onStart(this, container);
       container.isRunning = true;
-      this.#set(container, TaskState.RUNNING);
+      this.#set(container, this.staysStarting(task) ? TaskState.STARTING : TaskState.RUNNING);
     };
   }
 

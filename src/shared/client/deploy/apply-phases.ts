@@ -16,6 +16,8 @@ export type StoredPhase = {
   readonly services: readonly PlannedService[];
   /** What is left of the timeout; 0 without a limit. */
   readonly timeoutMs: number;
+  /** For `followRollout`, so that a wait that it does not count is not charged to the later phases. */
+  readonly onTimeLeft?: (leftMs: number) => void;
 };
 
 export type PhaseOptions = {
@@ -84,10 +86,10 @@ class Parts {
 export async function applyPhases(
   cluster: Cluster,
   lock: StackLock,
-  options: PhaseOptions,
+  options: PhaseOptions & Required<Pick<StoredPhase, 'onTimeLeft'>>,
   leftMs: () => number,
 ): Promise<Applied> {
-  const { plan, awaitPhase } = options;
+  const { plan, awaitPhase, onTimeLeft } = options;
   const parts = new Parts(cluster, lock, options);
   const changed = new Set(plan.services.flatMap((each) => (each.acceptsRollback ? [] : each.name)));
   const first = new Map(plan.services.map((each) => [each.name, each]));
@@ -104,12 +106,14 @@ export async function applyPhases(
     await awaitAttempts(cluster, lock, replaced, leftMs());
     const applied = await parts.store(new Set(names));
     const services = planned(applied).filter(({ name }) => awaits.includes(name));
-    await awaitPhase?.({ jobs, services, timeoutMs: leftMs() }).catch((cause: unknown) => {
-      lock.onNote?.('The remaining changes were not applied, so those services run as before');
-      if (!hasClientCode(cause, 'interrupted')) throw cause;
-      const text = 'the deploy was interrupted; deploy again to finish it';
-      throw new ClientError('interrupted', text, { cause });
-    });
+    await awaitPhase?.({ jobs, services, timeoutMs: leftMs(), onTimeLeft }).catch(
+      (cause: unknown) => {
+        lock.onNote?.('The remaining changes were not applied, so those services run as before');
+        if (!hasClientCode(cause, 'interrupted')) throw cause;
+        const text = 'the deploy was interrupted; deploy again to finish it';
+        throw new ClientError('interrupted', text, { cause });
+      },
+    );
   }
   const applied = await parts.store();
   const busy = applied.changes.filter(

@@ -1,16 +1,26 @@
 /** Takes a release from its plan to its outcome and its rollback: for the CLI, the console and the leader. */
 import { whyOf } from '../../kit/why.ts';
+import { isBlameless } from '../../model/releases.ts';
 import { RpcError } from '../../rpc/errors.ts';
-import type { Release, StoredCheck } from '../../wire/gen/releases.ts';
+import type { Release, ReleaseCheck, StoredCheck } from '../../wire/gen/releases.ts';
 import type { Cluster } from '../cluster.ts';
 import type { Warning } from '../consequences/check.ts';
 import { knownRisks } from '../data-notes.ts';
 import { ClientError, type ClientErrorCode, hasClientCode } from '../errors.ts';
+import { withoutPausedRollback } from '../rollout-failure.ts';
 import { followRollout, type RolloutOptions, type RolloutTarget } from '../rollout.ts';
 import { type Applied, apply, removeKeptNetworks, requireAccepted } from './apply.ts';
 import { requireApproved } from './approval.ts';
 import { checkedTargets } from './baseline.ts';
-import { codedFailures, type Failure, failuresIn, ReleaseError, RolloutError } from './failures.ts';
+import {
+  codedFailures,
+  type Failure,
+  failuresIn,
+  isUndecided,
+  ReleaseError,
+  RolloutError,
+  withOldMarked,
+} from './failures.ts';
 import type { StackLock } from './lock.ts';
 import { type ProtectionCheck, protectionCheck, undoneWarnings } from './protection.ts';
 import { applyRecorded, Recorder, type Released, type ReleaseOptions } from './record.ts';
@@ -53,6 +63,22 @@ export type Driven = Released & { readonly checkProtection: ProtectionCheck };
 
 /** What became of a failed release. */
 type Ending = { readonly lines: readonly string[]; readonly code?: ClientErrorCode };
+
+/** Waits for a rollback, which need not repair what was failing before the release. Returns a line for each of those. */
+async function stillFailing(
+  rollback: Promise<unknown>,
+  check: ReleaseCheck | undefined,
+): Promise<string[]> {
+  try {
+    await rollback;
+    return [];
+  } catch (error) {
+    if (!(error instanceof RolloutError)) throw error;
+    const names = error.failures.map(({ service }) => service.name);
+    if (!names.every((name) => check?.failing.includes(name))) throw error;
+    return names.map((name) => `service ${name} still fails, as it did before the release`);
+  }
+}
 
 export class ReleaseDriver {
   readonly #cluster: Cluster;
@@ -97,7 +123,7 @@ export class ReleaseDriver {
     const recorder = new Recorder(this.#cluster, this.#lock, { release, check });
     try {
       if (release.outcome === 'failed') throw new ClientError('failed', release.error.split('\n'));
-      if (isApplied) await this.#wait(checkedTargets(release, check), check.timeoutMs);
+      if (isApplied) await this.#wait(checkedTargets(release, check), this.#options, check);
       else if (release.restores > 0) await this.rollBack(release.restores, release.automatic);
       else throw new ClientError('failed', 'the deploy ended before it had stored all changes');
       await recorder.update('succeeded');
@@ -116,11 +142,21 @@ export class ReleaseDriver {
     await requireApproved(this.#cluster, plan);
   }
 
-  async #wait(services: readonly RolloutTarget[], timeoutMs: number): Promise<void> {
-    const options = { timeoutMs, signal: this.#lock.signal, rechecks: true, rollsBackRoutes: true };
+  async #wait(
+    services: readonly RolloutTarget[],
+    { timeoutMs = 0, onTimeLeft }: RolloutOptions,
+    check?: ReleaseCheck,
+  ): Promise<void> {
+    const options = {
+      timeoutMs,
+      onTimeLeft,
+      signal: this.#lock.signal,
+      rechecks: true,
+      rollsBackRoutes: true,
+    };
     const failures = await (this.#view.follow?.(services, options) ??
       failuresIn(followRollout(this.#cluster, services, options), services));
-    if (failures.length > 0) throw new RolloutError(failures);
+    if (failures.length > 0) throw new RolloutError(withOldMarked(failures, check?.failing ?? []));
   }
 
   async #release(planned: PlannedRelease, recorder: Recorder): Promise<Driven> {
@@ -132,7 +168,7 @@ export class ReleaseDriver {
       view.warn?.(await warnings.afterApply(applied.services.map(({ id }) => id)));
       view.warn?.(await warnings.ofEntryNodes());
       if (this.#options.isDetached) return;
-      await this.#wait([...applied.services, ...others], timeoutMs).catch(
+      await this.#wait([...applied.services, ...others], { timeoutMs }, recorder.check).catch(
         async (error: unknown) => {
           if (error instanceof RolloutError)
             view.warn?.(await undoneWarnings(cluster, updatedSpecs(plan)));
@@ -148,7 +184,7 @@ export class ReleaseDriver {
         ...this.#options,
         ...planned,
         check: { atomic: this.#options.atomic === true },
-        awaitPhase: ({ services, timeoutMs }) => this.#wait(services, timeoutMs),
+        awaitPhase: (phase) => this.#wait(phase.services, phase, recorder.check),
         verify,
       });
     const released = await (view.applying?.(planned, work) ?? work());
@@ -171,16 +207,35 @@ export class ReleaseDriver {
     const failures = recorder.check?.failures.length ? recorder.check.failures : own;
     const isAtomic = this.#options.atomic && failures.some(({ cause }) => cause !== 'visitors');
     const good = await findGood();
+    if (recorder.release?.outcome === 'unverified' && isUndecided(error)) {
+      if (good?.current === false) this.#view.onLeft?.(good, undefined, error);
+      const text = `the update continues, and the leader judges it; see "skein stack history ${stack}"`;
+      return new ReleaseError(error.code, [...this.#linesOf(error), text]);
+    }
+    if (
+      !isAtomic &&
+      recorder.release?.restorable &&
+      recorder.check &&
+      isBlameless(recorder.check)
+    ) {
+      await recorder.close(false, []);
+      const text = `the other services run release ${recorder.release.number}`;
+      const hasOthers = recorder.release.services.length > failures.length;
+      return hasOthers ? new ReleaseError(error.code, [...this.#linesOf(error), text]) : error;
+    }
     const ending = isAtomic
       ? await this.#returnTo(good, recorder)
       : good && (await this.#undo(recorder));
     const { lines = [], code } = ending ?? {};
     await recorder.close(code === 'rolled-back', lines);
-    const left = code === undefined ? await findGood() : undefined;
+    const left = code === 'rolled-back' ? undefined : await findGood();
     if (left?.current === false)
       this.#view.onLeft?.(left, ending ? undefined : recorder.release, error);
     if (lines.length === 0) return error;
-    return new ReleaseError(code ?? error.code, [...this.#linesOf(error), ...lines]);
+    const causes = this.#linesOf(error).map((line) =>
+      code === 'rolled-back' ? withoutPausedRollback(line) : line,
+    );
+    return new ReleaseError(code ?? error.code, [...causes, ...lines]);
   }
 
   /** After an interruption or an outage the check stays open, so that the leader finishes the rollback. */
@@ -197,9 +252,9 @@ export class ReleaseDriver {
     if (good === undefined) return refused('it has no successful release');
     if (check?.superseded.length) return refused(supersededText(check));
     try {
-      await this.rollBack(good.number, true);
+      const still = await stillFailing(this.rollBack(good.number, true), check);
       const text = `stack ${stack} was rolled back to release ${good.number}`;
-      return { lines: [text], code: 'rolled-back' };
+      return { lines: [text, ...still], code: 'rolled-back' };
     } catch (cause) {
       const what = `the rollback to release ${good.number} did not finish`;
       return { lines: this.#unfinished(what, cause), code: 'failed' };
@@ -221,10 +276,12 @@ export class ReleaseDriver {
       });
       if (undo === undefined || (!hasChanges && undo.services.length + undo.left.length === 0))
         return undefined;
-      if (hasChanges) await this.#wait(undo.services, this.#options.timeoutMs);
-      if (undo.left.length > 0) return { lines: undo.left };
+      const still = hasChanges
+        ? await stillFailing(this.#wait(undo.services, this.#options), check)
+        : [];
+      if (undo.left.length > 0) return { lines: [...undo.left, ...still] };
       const text = `release ${release.number} of stack ${release.stack} was rolled back`;
-      return { lines: hasChanges ? [text] : [], code: 'rolled-back' };
+      return { lines: hasChanges ? [text, ...still] : [], code: 'rolled-back' };
     } catch (cause) {
       return hasChanges
         ? { lines: this.#unfinished('the rollback did not finish', cause), code: 'failed' }

@@ -1,9 +1,15 @@
 /** Why a release has failed, as an error and in the coded form that decides about its rollback. */
 import type { ReleaseFailure } from '../../wire/gen/releases.ts';
+import type { Judgement } from '../convergence.ts';
 import { ClientError, hasClientCode } from '../errors.ts';
 import type { RolloutEvent, RolloutTarget } from '../rollout.ts';
 
-export type Failure = Extract<RolloutEvent, { type: 'failed' }>;
+export type Failure = Extract<RolloutEvent, { type: 'failed' }> & {
+  /** As last reported. */
+  readonly progress?: Judgement | undefined;
+  /** The service was failing before the release too. */
+  readonly isOld?: boolean;
+};
 
 export const isConsequence = ({ diagnosis }: Failure): boolean =>
   diagnosis?.code === 'dependency-failed';
@@ -15,9 +21,12 @@ export async function failuresIn(
   onEvent?: (event: RolloutEvent) => void,
 ): Promise<Failure[]> {
   const failures = new Map<string, Failure>();
+  const progress = new Map<string, Judgement>();
   for await (const event of events) {
     onEvent?.(event);
-    if (event.type === 'failed') failures.set(event.service.id, event);
+    const { id } = event.service;
+    if (event.type === 'progress') progress.set(id, event.progress);
+    if (event.type === 'failed') failures.set(id, { ...event, progress: progress.get(id) });
   }
   return services
     .flatMap(({ id }) => failures.get(id) ?? [])
@@ -31,7 +40,9 @@ export class RolloutError extends ClientError {
   constructor(failures: readonly Failure[]) {
     super(
       failures[0]?.error.code ?? 'failed',
-      failures.map(({ error }) => error.message),
+      failures.map(({ error, isOld }) =>
+        isOld ? `${error.message}; it was failing before this release too` : error.message,
+      ),
     );
     this.failures = failures;
   }
@@ -40,14 +51,46 @@ export class RolloutError extends ClientError {
 /** The failure of a release, followed by what has become of it. */
 export class ReleaseError extends ClientError {}
 
-function causeOf({ service, error, diagnosis }: Failure): string {
+/** Marks the failures of the services that were already `failing`, and puts them last. */
+export const withOldMarked = (
+  failures: readonly Failure[],
+  failing: readonly string[],
+): Failure[] =>
+  failures
+    .map((each) => ({
+      ...each,
+      isOld: failing.includes(each.service.name) && causeOf(each) !== 'new-errors',
+    }))
+    .toSorted((a, b) => Number(a.isOld) - Number(b.isOld));
+
+const isLate = ({ error, diagnosis }: Failure): boolean =>
+  error.code === 'timeout' && diagnosis?.code !== 'update-stalled';
+
+/** Whether the wait has ended before the release has broken anything. */
+export const isUndecided = (error: unknown): boolean =>
+  error instanceof RolloutError &&
+  error.failures.some(isLate) &&
+  error.failures.every((each) => isLate(each) || each.isOld);
+
+/** A service that has ready tasks of the new version, or waits for another, is only slow. */
+function causeOfTimeout({ progress }: Failure): string {
+  if (progress === undefined || progress.ready > 0 || progress.waitsFor?.length) return 'other';
+  return progress.startedTask === undefined ? 'tasks' : 'starting';
+}
+
+function causeOf(failure: Failure): string {
+  const { service, diagnosis, isOld } = failure;
+  // A database may be recovering from its earlier failure.
+  if (isOld)
+    return isLate(failure) && causeOfTimeout(failure) === 'starting' ? 'starting' : 'old-tasks';
   const code = diagnosis?.code;
   if (code === 'requests-failing') return 'visitors';
   if (service.baseline && (code === 'route-errors' || code === 'route-unreachable'))
     return service.baseline.answered.every(({ earlier }) => earlier) ? 'old-errors' : 'new-errors';
+  if (isLate(failure)) return causeOfTimeout(failure);
   const isOwn =
     code !== 'dependency-failed' && code !== 'update-superseded' && code !== 'not-serving';
-  return isOwn && error.code !== 'timeout' ? 'tasks' : 'other';
+  return isOwn ? 'tasks' : 'other';
 }
 
 /** Empty if the error is no failure of the release, such as a refusal. releases.proto explains the causes. */

@@ -33,12 +33,27 @@ const allowsUndo = (spec: ServiceSpec | undefined): boolean =>
   hasComposeDefaults(spec.annotations) &&
   (isJob(spec) || wantsRollback({ spec }));
 
+const writesData = (spec: ServiceSpec): boolean => specDataUses(spec).some(({ writes }) => writes);
+
+/** The jobs that still ran at the timeout, and the services that may have been recovering their data. */
+const stillWorking = ({ failures }: ReleaseCheck, specs: Specs): string[] =>
+  failures.flatMap(({ service, cause }) => {
+    const spec = specs.get(service);
+    return cause === 'starting' && spec && (isJob(spec) || writesData(spec)) ? service : [];
+  });
+
 /** Whether the release has caused a failure, and the failed services leave the reaction to the default. */
-function isToUndo({ failures, changed, continues }: ReleaseCheck, specs: Specs): boolean {
+function isToUndo(check: ReleaseCheck, specs: Specs): boolean {
+  const { failures, changed, continues, failing } = check;
+  const excused = new Set([...failing, ...stillWorking(check, specs)]);
   const caused = failures.filter(({ service, cause }) => {
     if (cause === 'incomplete' || cause === 'new-errors') return true;
     if (cause === 'old-errors') return continues;
-    return cause === 'tasks' && changed.includes(service);
+    return (
+      (cause === 'tasks' || cause === 'starting') &&
+      changed.includes(service) &&
+      !excused.has(service)
+    );
   });
   return (
     caused.length > 0 &&
@@ -50,7 +65,7 @@ function isToUndo({ failures, changed, continues }: ReleaseCheck, specs: Specs):
 /** Such as a database, whose new version may have converted its files. The application is built, or has a route. */
 const mayHaveUpgradedData = (now: ServiceSpec, before: ServiceSpec): boolean =>
   containerOf(now).image !== containerOf(before).image &&
-  specDataUses(now).some(({ writes }) => writes) &&
+  writesData(now) &&
   storedImageOf(now.task) === undefined &&
   !originOf(now) &&
   routedPorts(now.annotations.labels).length === 0;
@@ -58,9 +73,10 @@ const mayHaveUpgradedData = (now: ServiceSpec, before: ServiceSpec): boolean =>
 function whyLeft(
   now: ServiceSpec | undefined,
   before: ServiceSpec | undefined,
+  released: ServiceSpec | undefined,
 ): string | undefined {
   if (now === undefined) return undefined;
-  if (!allowsUndo(now)) return "it has its own failure_action, or Swarm's defaults";
+  if (!allowsUndo(released)) return "it has its own failure_action, or Swarm's defaults";
   return before && mayHaveUpgradedData(now, before)
     ? 'its earlier image may not read the data that the new one has written'
     : undefined;
@@ -78,7 +94,7 @@ export const supersededText = ({ superseded }: ReleaseCheck): string =>
  */
 export async function planUndo(
   cluster: Cluster,
-  { stack, number }: Release,
+  { stack, number, restorable }: Release,
 ): Promise<Undo | undefined> {
   const { specs, missing, check } = await cluster.releases.GetRelease({
     stack,
@@ -88,15 +104,21 @@ export async function planUndo(
   const { services } = await cluster.control.ListServices({});
   const now = byName(ofStack(stack, services).map(({ spec }) => spec));
   const before = byName(specs.services);
-  if (check === undefined || !isToUndo(check, new Map([...before, ...now]))) return undefined;
+  // The release's settings decide, also for a service that has already returned to its previous spec.
+  const own = restorable ? await cluster.releases.GetRelease({ stack, number }) : undefined;
+  const released = new Map([...before, ...now, ...byName(own?.specs.services ?? [])]);
+  if (check === undefined || !isToUndo(check, released)) return undefined;
   if (check.superseded.length > 0) throw refusal(supersededText(check));
   if (missing.length > 0) throw refusal(`it needs ${missing.join(', ')}, which was removed`);
   const all = [...before.values(), ...now.values()];
   const jobs = byName(all.filter(jobTest(all)));
   const changed = check.changed.filter((name) => !jobs.has(name));
   const reasons = new Map<string, string>();
+  const starting = stillWorking(check, released);
   for (const name of changed) {
-    const reason = whyLeft(now.get(name), before.get(name));
+    const reason = starting.includes(name)
+      ? 'it is still starting, and may be recovering its data'
+      : whyLeft(now.get(name), before.get(name), released.get(name));
     if (reason !== undefined) reasons.set(name, reason);
   }
   for (;;) {

@@ -2947,6 +2947,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['continues', 'continues', 6, 'bool', 'optional'],
     ['failures', 'failures', 7, 'skein.v1.ReleaseFailure', 'repeated'],
     ['superseded', 'superseded', 8, 'string', 'repeated'],
+    ['failing', 'failing', 9, 'string', 'repeated'],
   ],
   'skein.v1.Release': [
     ['stack', 'stack', 1, 'string', 'optional'],
@@ -2982,6 +2983,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['unscaled_digest', 'unscaledDigest', 5, 'string', 'optional'],
     ['open_jobs', 'openJobs', 55, 'string', 'repeated'],
     ['unattended', 'unattended', 70, 'bool', 'optional'],
+    ['blameless', 'blameless', 71, 'bool', 'optional'],
   ],
   'skein.v1.StoredCheck': [
     ['stack', 'stack', 1, 'string', 'optional'],

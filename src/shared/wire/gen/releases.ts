@@ -359,9 +359,10 @@ export type ReleaseCheck = {
   readonly continues: boolean;
   readonly failures: readonly ReleaseFailure[];
   readonly superseded: readonly string[];
+  readonly failing: readonly string[];
 };
 
-const KNOWN_ReleaseCheck: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8]);
+const KNOWN_ReleaseCheck: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9]);
 export const ReleaseCheck: Codec<ReleaseCheck> = {
   name: 'skein.v1.ReleaseCheck',
   create(init: Init<ReleaseCheck> = {}): ReleaseCheck {
@@ -374,12 +375,17 @@ export const ReleaseCheck: Codec<ReleaseCheck> = {
       continues: init.continues ?? false,
       failures: (init.failures ?? []).map((v) => ReleaseFailure.create(v)),
       superseded: [...(init.superseded ?? [])],
+      failing: [...(init.failing ?? [])],
     };
   },
   encode: (message) => encodeWith(ReleaseCheck.write, message),
   decode: (bytes) => decodeWith('skein.v1.ReleaseCheck', ReleaseCheck.read, bytes),
   write(w: Writer, m: ReleaseCheck): void {
     let mark = 0;
+    for (let i = m.failing.length - 1; i >= 0; i -= 1) {
+      w.string(m.failing[i]!);
+      w.varint(74);
+    }
     for (let i = m.superseded.length - 1; i >= 0; i -= 1) {
       w.string(m.superseded[i]!);
       w.varint(66);
@@ -427,6 +433,7 @@ export const ReleaseCheck: Codec<ReleaseCheck> = {
     let _continues: boolean = false;
     const _failures: ReleaseFailure[] = [];
     const _superseded: string[] = [];
+    const _failing: string[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -456,6 +463,9 @@ export const ReleaseCheck: Codec<ReleaseCheck> = {
         case 66:
           _superseded.push(r.string());
           break;
+        case 74:
+          _failing.push(r.string());
+          break;
         default:
           r.skip(tag, KNOWN_ReleaseCheck);
       }
@@ -469,6 +479,7 @@ export const ReleaseCheck: Codec<ReleaseCheck> = {
       continues: _continues,
       failures: _failures,
       superseded: _superseded,
+      failing: _failing,
     };
   },
 };
@@ -799,9 +810,10 @@ export type StoredRelease = {
   readonly unscaledDigest: string;
   readonly openJobs: readonly string[];
   readonly unattended: boolean;
+  readonly blameless: boolean;
 };
 
-const KNOWN_StoredRelease: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 55, 70]);
+const KNOWN_StoredRelease: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 55, 70, 71]);
 export const StoredRelease: Codec<StoredRelease> = {
   name: 'skein.v1.StoredRelease',
   create(init: Init<StoredRelease> = {}): StoredRelease {
@@ -813,12 +825,17 @@ export const StoredRelease: Codec<StoredRelease> = {
       unscaledDigest: init.unscaledDigest ?? '',
       openJobs: [...(init.openJobs ?? [])],
       unattended: init.unattended ?? false,
+      blameless: init.blameless ?? false,
     };
   },
   encode: (message) => encodeWith(StoredRelease.write, message),
   decode: (bytes) => decodeWith('skein.v1.StoredRelease', StoredRelease.read, bytes),
   write(w: Writer, m: StoredRelease): void {
     let mark = 0;
+    if (m.blameless !== false) {
+      w.bool(m.blameless);
+      w.varint(568);
+    }
     if (m.unattended !== false) {
       w.bool(m.unattended);
       w.varint(560);
@@ -857,6 +874,7 @@ export const StoredRelease: Codec<StoredRelease> = {
     let _unscaledDigest: string = '';
     const _openJobs: string[] = [];
     let _unattended: boolean = false;
+    let _blameless: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -882,6 +900,9 @@ export const StoredRelease: Codec<StoredRelease> = {
         case 560:
           _unattended = r.bool();
           break;
+        case 568:
+          _blameless = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_StoredRelease);
       }
@@ -894,6 +915,7 @@ export const StoredRelease: Codec<StoredRelease> = {
       unscaledDigest: _unscaledDigest,
       openJobs: _openJobs,
       unattended: _unattended,
+      blameless: _blameless,
     };
   },
 };

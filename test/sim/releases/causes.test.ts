@@ -1,0 +1,107 @@
+/** Releases that meet earlier failures, stall or run out of time. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { longTest } from '../../support/long.ts';
+import { api, imageOf, Shop, web } from './shop.ts';
+
+const OLD = ['api:1', 'web:1'];
+const NOWHERE = { deploy: { placement: { constraints: ['node.labels.gpu==yes'] } } };
+const PAUSE = { deploy: { update_config: { failure_action: 'pause' } } };
+
+const cron = (version: string) => ({
+  image: 'cron:1',
+  restart: 'always',
+  environment: { version },
+});
+
+test('[RLS17] a service that was already failing causes no rollback, and leaves none unfinished', async () => {
+  const shop = await Shop.open({ cron: cron('1') });
+  shop.broken.add('cron:1');
+  const { id } = shop.nodes.service('shop_cron') ?? assert.fail();
+  for (const engine of shop.nodes.engines)
+    for (const each of engine.running) if (each.task.serviceId === id) engine.crash(each);
+  await shop.world.pass(20_000);
+  assert.match(
+    await shop.deploy({ web: web('2'), api: api('2'), cron: cron('2') }),
+    /shop_cron .* failing before this release too\nthe other services run release 2$/,
+  );
+  assert.match(
+    await shop.deploy({ web: web('3'), api: api('crash'), cron: cron('3') }),
+    /^rolled-back: [^]*was rolled back\nservice shop_cron still fails/,
+  );
+  assert.deepEqual([shop.image('web'), shop.image('api'), shop.advised], ['web:2', 'api:2', []]);
+});
+
+test('[RLS18] a failed release on top of one that stayed ends on the last successful one', async () => {
+  for (const first of [{ ...api('crash'), ...PAUSE }, api('paths')]) {
+    const shop = await Shop.open();
+    await shop.deploy({ web: web('2'), api: first });
+    const result = await shop.deploy({ web: web('2'), api: api('crash-too') });
+    assert.match(result, /^rolled-back: /);
+    assert.doesNotMatch(result, /paused/);
+    await shop.settle();
+    assert.deepEqual(shop.running, OLD);
+  }
+});
+
+test('[RLS18] if its settings keep it too, the last successful release is advised', async () => {
+  const shop = await Shop.open();
+  for (const tag of ['crash', 'crash-too'])
+    await shop.deploy({ web: web('2'), api: { ...api(tag), ...PAUSE } });
+  assert.deepEqual([shop.image('api'), shop.advised], ['api:crash-too', [1, 1]]);
+});
+
+longTest('[RLS14] [RLS19] a release with a service that gets no node is undone', async () => {
+  for (const key of ['api', 'added']) {
+    const shop = await Shop.open();
+    const result = await shop.deploy({ web: web('2'), [key]: { ...api('2'), ...NOWHERE } });
+    assert.match(result, /^rolled-back: /);
+    await shop.settle();
+    assert.deepEqual(shop.running, OLD);
+  }
+});
+
+test('[RLS19] after a short timeout, the leader judges the release', async () => {
+  for (const [next, running, outcome] of [
+    [api('2'), ['api:2', 'web:2'], 'succeeded'],
+    [{ ...api('2'), ...NOWHERE }, OLD, 'failed (rolled back)'],
+  ] as const) {
+    const shop = await Shop.open();
+    const result = await shop.deploy({ web: web('2'), api: next }, { timeoutMs: 1000 });
+    assert.match(result, /^timeout: [^]*the update continues/);
+    await shop.settle();
+    assert.deepEqual([shop.running, shop.history[1]], [running, outcome]);
+  }
+});
+
+longTest(
+  '[RLS19] a service that never becomes ready is undone, unless it writes data',
+  async () => {
+    const db = { image: 'db:8', volumes: ['data:/data'] };
+    const shop = await Shop.open({ db });
+    for (const engine of shop.nodes.engines)
+      engine.staysStarting = (task) => ['db:8', 'api:slow'].includes(imageOf(task));
+    const changed = (size: string) => ({ web: web('2'), db: { ...db, environment: { size } } });
+    const result = await shop.deploy({ ...changed('1'), api: api('slow') });
+    assert.match(result, /shop_db stays on the new release: it is still starting/);
+    assert.deepEqual([shop.image('api'), shop.image('web')], OLD);
+    assert.match(await shop.deploy(changed('2')), /^timeout: service shop_db .*$/);
+    assert.equal(shop.image('web'), 'web:2');
+  },
+);
+
+test('[RLS19] draining before a migration does not use up the timeout', async () => {
+  const shop = await Shop.open({ db: { image: 'db:8', stop_grace_period: '5m' } });
+  for (const engine of shop.nodes.engines) engine.stopMs = 50_000;
+  shop.nodes.onStart = (engine, container) => {
+    engine.stopMs = 3000;
+    if (imageOf(container.task) === 'migrate:1')
+      shop.world.after(300, () => engine.complete(container));
+  };
+  const services = {
+    db: { image: 'db:9' },
+    migrate: { image: 'migrate:1', depends_on: ['db'] },
+    api: { ...api('2'), depends_on: { migrate: { condition: 'service_completed_successfully' } } },
+  };
+  assert.equal(await shop.deploy(services, { timeoutMs: 40_000 }), 'ok');
+});
