@@ -74,7 +74,11 @@ export class KnownPorts {
     let question: Question = {};
     yield* eachTask(this.#leading, service, (row, view) => {
       if (!isServing(row, undefined) || !isFresh(row, view.nodes.get(row.nodeId))) return false;
-      question = { row, call: this.#inspect?.(row.nodeId, { taskId: row.id, triesHttp: false }) };
+      const { id, appliedAtMs, specVersion } = row;
+      question = {
+        row: { id, appliedAtMs, specVersion },
+        call: this.#inspect?.(row.nodeId, { taskId: row.id, triesHttp: false }),
+      };
       return question.call !== undefined;
     });
     return question;
@@ -83,6 +87,7 @@ export class KnownPorts {
 
 /** Without a task if none runs, and without a call if no task's node can be asked. */
 type Question = {
-  readonly row?: TaskRow;
+  /** A copy, because a row is invalid by the time of the answer. */
+  readonly row?: Pick<TaskRow, 'id' | 'appliedAtMs' | 'specVersion'>;
   readonly call?: Promise<InspectPortsResponse> | undefined;
 };

@@ -205,3 +205,14 @@ test('[SVC93] a release waits for the ports of a service that keeps crashing', a
     assert.deepEqual(awaitedPorts(fleet), [80], `after ${offsetMs} ms`);
   }
 });
+
+test('[SVC93] an answer counts although its task has ended meanwhile', async () => {
+  const { promise, resolve } = Promise.withResolvers<InspectPortsResponse>();
+  const answers = [promise];
+  const fleet = await running(() => answers.pop());
+  await crash(fleet);
+  resolve({ ports: [80], isHttpServer: false, isInUse: false });
+  await fleet.pass(1000);
+  await crash(fleet);
+  assert.deepEqual(awaitedPorts(fleet), [80]);
+});
