@@ -6,9 +6,10 @@ import { isRoutedDefault, overlapsIfServer } from '../../../shared/model/routed-
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import type { TaskRow, View } from '../../store/view.ts';
 import { knownDataUses, policyOf } from '../../volumes/locate.ts';
+import { hasRoom } from '../constraints/core/violators.ts';
 import { configOf, type Rules } from './core/rules.ts';
 import { blockageOf } from './core/stall.ts';
-import { isWanted } from './core/tasks.ts';
+import { isWanted, newestFirst } from './core/tasks.ts';
 import { mayKeepVolumes } from '../volumes/anonymous.ts';
 import { isWatched } from '../../volumes/node-data/kept-volumes.ts';
 import { writtenTargetsOf } from '../../volumes/node-data/stored.ts';
@@ -40,6 +41,15 @@ export const mayOverlapAsServer = (
 ): boolean =>
   overlapsIfServer(service.spec, configOf(service)) && !mustStopFirst(view, service, rows);
 
+/** Whether the slot's new task would fit on the node of an old one that has stopped. */
+function fitsInstead(view: View, rows: readonly TaskRow[]): boolean {
+  const [next, ...older] = newestFirst(rows).filter(isWanted);
+  return older.some(({ id, nodeId }) => {
+    const others = view.tasks.byNode(nodeId).filter((row) => row.id !== id);
+    return next !== undefined && hasRoom(view.nodes.get(nodeId), others, next);
+  });
+}
+
 export function rulesOfSlot(
   view: View,
   service: Service,
@@ -49,7 +59,8 @@ export function rulesOfSlot(
   const rules = mayKeepVolumes(view, service) ? { ...ofSpec, writesData: true } : ofSpec;
   if (isHttp && mayOverlapAsServer(view, service, rows)) {
     const blockage = blockageOf(rows, ({ nodeId }) => view.nodes.get(nodeId));
-    return { ...rules, startsFirst: blockage?.lacks !== 'room beside the old task' };
+    const needsItsRoom = blockage?.lacks === 'room beside the old task' && fitsInstead(view, rows);
+    return { ...rules, startsFirst: !needsItsRoom };
   }
   const isException =
     rules.startsFirst &&

@@ -129,6 +129,18 @@ test('[SVC91] an API that has no room beside its old task stops that first', asy
   assert.deepEqual([fleet.wanted, fleet.running('next')], [[next], 1]);
 });
 
+test('[SVC91] an API keeps its old task if the new one would not fit in its place either', async () => {
+  const fleet = await running(API);
+  const [old] = fleet.wanted;
+  fleet.roomPerNode = 1;
+  await deploy(fleet, 'next', { task: { resources: { reservations: { memoryBytes: 2 ** 40 } } } });
+  const next = fleet.wanted.find((id) => id !== old) ?? assert.fail();
+  const err = 'no suitable node (insufficient resources on 1 node)';
+  void fleet.store.update((tx) => tx.tasks.patch(next, { err }));
+  await fleet.pass(20_000);
+  assert.equal(fleet.running('good'), 1);
+});
+
 test('[SVC90] a service that has finished is not run again by the default rollback', async () => {
   const fleet = new Fleet();
   const task = { restart: { condition: RestartPolicyRestartCondition.ON_FAILURE } };

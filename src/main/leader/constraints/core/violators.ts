@@ -69,6 +69,12 @@ const isBound = (row: TaskRow): boolean =>
   row.state >= TaskState.ASSIGNED &&
   row.state < TaskState.COMPLETE;
 
+/** Whether the node has the resources for one more task beside these. */
+export function hasRoom(node: Node | undefined, rows: readonly TaskRow[], next: TaskRow): boolean {
+  const remaining = new Remaining(node?.description?.resources);
+  return [...rows.filter(isBound), next].every((row) => remaining.take(row));
+}
+
 /**
  * IDs of the tasks that violate their constraints or exceed the node's resources.
  *
