@@ -9,7 +9,7 @@ test('[RLS30] each rollback restores the pruned service and restarts its client 
   for (const options of [{}, { atomic: true }, { isDetached: true }]) {
     const shop = await Shop.open({ web: frontOf('api') });
     await shop.deploy(
-      { web: frontOf('backend'), backend: api('crash') },
+      { web: frontOf('backend'), backend: api('2'), other: api('crash') },
       { ...options, prune: true },
     );
     await shop.settle();
@@ -17,4 +17,16 @@ test('[RLS30] each rollback restores the pruned service and restarts its client 
     assert.equal(shop.nodes.service('shop_web')?.spec.task.forceUpdate, 1);
     assert.match(String(shop.history), /rolled back/);
   }
+});
+
+test('[RLS31] a renamed API that crashes changes neither the old one nor its client', async () => {
+  const shop = await Shop.open({ web: frontOf('api') });
+  const versions = () =>
+    ['shop_web', 'shop_api'].map((name) => shop.nodes.service(name)?.specVersion);
+  const before = versions();
+  await shop.deploy({ web: frontOf('backend'), backend: api('crash') }, { prune: true });
+  await shop.settle();
+  assert.deepEqual([shop.running, versions()], [['api:1', 'web:1'], before]);
+  assert.equal(shop.nodes.service('shop_backend'), undefined);
+  assert.match(String(shop.history), /rolled back/);
 });

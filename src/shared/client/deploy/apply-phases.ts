@@ -10,7 +10,7 @@ import type { Plan, PlannedService } from './steps.ts';
 
 /** A phase whose changes are stored. */
 export type StoredPhase = {
-  /** The jobs that run now. Empty if the phase only updates what a job depends on. */
+  /** The jobs that run now. Empty if the phase only stores what later ones depend on. */
   readonly jobs: readonly string[];
   /** What must converge before the next phase, for `followRollout`. */
   readonly services: readonly PlannedService[];

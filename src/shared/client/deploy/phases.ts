@@ -1,7 +1,8 @@
-/** Decides what a deploy stores before its switch, so that a job that fails leaves the old release in force (RLS9). */
+/** Decides what a deploy stores before its switch, so that a job or a new dependency that fails leaves the old release in force (RLS9, RLS31). */
 import { conflictingKeys, requestedPorts } from '../../model/checks/conflict-checks.ts';
 import { routeConflict, usesProxyPorts } from '../../model/checks/route-checks.ts';
 import { isJob } from '../../model/checks/service-checks.ts';
+import { hasComposeDefaults } from '../../model/compose-defaults.ts';
 import { needsOf } from '../../model/depends-on.ts';
 import { earlierWriters } from './data-change.ts';
 import { nameOf } from './draft.ts';
@@ -86,17 +87,53 @@ function phasesOf(
   });
 }
 
+/**
+ * The new services on which running ones begin to depend, unless they need another change of the switch.
+ *
+ * @param transitions each after those that it depends on
+ */
+function newDependencies(
+  transitions: readonly Transition[],
+  earlier: readonly Phase[],
+  idle: ReadonlySet<string>,
+): readonly Phase[] {
+  const needs = ({ after }: Transition): string[] =>
+    needsOf(after.spec.annotations.labels).map(({ name }) => name);
+  const wanted = new Set<string>();
+  for (const each of transitions.toReversed()) {
+    const { role, after } = each;
+    const isClient =
+      role === 'updated' && !idle.has(after.id) && hasComposeDefaults(after.spec.annotations);
+    if (isClient || wanted.has(nameOf(after))) for (const name of needs(each)) wanted.add(name);
+  }
+  const pending = new Set(namesOf(transitions.filter(isChanging))).difference(
+    new Set(earlier.flatMap(({ services }) => services)),
+  );
+  const giversOf = giversAmong(transitions);
+  const services: string[] = [];
+  for (const each of transitions) {
+    const name = nameOf(each.after);
+    if (each.role !== 'created' || !wanted.has(name) || isJob(each.after.spec)) continue;
+    if (earlier.some(({ awaits }) => awaits.includes(name))) continue;
+    if (needs(each).some((needed) => pending.has(needed)) || giversOf(each).length > 0) continue;
+    pending.delete(name);
+    services.push(name);
+  }
+  return services.length === 0 ? [] : [{ services, awaits: services, jobs: [] }];
+}
+
 export function runsOf(
   transitions: readonly Transition[],
   moves: readonly Move[],
   jobs: Jobs,
-  idle: ReadonlySet<string>,
+  { idle, isRollback }: { readonly idle: ReadonlySet<string>; readonly isRollback: boolean },
 ): Pick<Plan, 'jobs' | 'phases'> {
   const names = namesOf(transitions.filter((each) => jobs.runs(each)));
-  if (names.length === 0) return {};
   const applied = moves.flatMap(({ what, transition }) => (what === 'apply' ? transition : []));
-  const phases = phasesOf([...new Set([...applied, ...transitions])], jobs, idle);
-  return { jobs: names, ...(phases.length > 0 && { phases }) };
+  const ordered = [...new Set([...applied, ...transitions])];
+  const ofJobs = phasesOf(ordered, jobs, idle);
+  const phases = isRollback ? ofJobs : [...ofJobs, ...newDependencies(ordered, ofJobs, idle)];
+  return { ...(names.length > 0 && { jobs: names }), ...(phases.length > 0 && { phases }) };
 }
 
 /** The plan with the steps of these services. Other objects are created and changed, but not removed. */

@@ -24,7 +24,7 @@ test('[RLS30] pruning a renamed service warns of the gap, and its return restart
       const desired = stackWith(key, more);
       const planned = plan(desired, { ...(await readState(cluster, desired)), idle: [] }, options);
       await apply(cluster, planned);
-      return /is removed before its successor runs, so requests from s_web/.test(
+      return /is removed before its clients have switched, so requests from s_web/.test(
         String(planned.warnings),
       );
     };

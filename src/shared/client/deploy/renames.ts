@@ -50,7 +50,7 @@ export function renameWarnings(
     const clients = switching.filter((each) => runningNeedsOf(each).includes(name)).map(nameOf);
     if (clients.length === 0) return [];
     return (
-      `service ${name} is removed before its successor runs, so requests from ${clients.join(', ')} fail meanwhile; ` +
+      `service ${name} is removed before its clients have switched, so requests from ${clients.join(', ')} fail meanwhile; ` +
       'if both may run at once, deploy without --prune first, and then with it'
     );
   });

@@ -70,7 +70,7 @@ export function planServices(
   for (const { old, awaitsTasks } of earlierWriters(transitions))
     writer.remove(old, awaitsTasks ? { awaitsTasks } : undefined);
   const moves = orderOf(transitions);
-  draft.runs = runsOf(transitions, moves, jobs, new Set(draft.current.idle));
+  draft.runs = runsOf(transitions, moves, jobs, { idle: new Set(draft.current.idle), isRollback });
   for (const move of moves) {
     if (move.what === 'apply') writer.freeRoutes(move.transition, transitions);
     writer.add(move);
