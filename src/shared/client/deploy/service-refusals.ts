@@ -41,6 +41,11 @@ export function checkServices(
     const subject = subjectOf(transition);
     checkSpec(draft, transition);
     draft.refuseAll('conflict', subject, ingressProblems(spec, known));
+    if (draft.current.oversized?.includes(id) === true) {
+      const text =
+        'no node that it can run on has room for its new reservations; lower them, free a node, or move its volumes to a larger one';
+      draft.refuse('conflict', subject, text);
+    }
     if (takesPorts(transition)) {
       for (const { text } of portProblems(spec, id, holders)) {
         // A service that does not exist yet has no ID to show.

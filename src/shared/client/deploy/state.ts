@@ -22,6 +22,7 @@ import { DIGEST_LABEL, fileName } from './versions.ts';
 import { type KnownVolumes, readKnownVolumes } from './volume-owners.ts';
 import type { Release } from '../../wire/gen/releases.ts';
 import { listReleases } from './releases.ts';
+import { readOversized } from './reservations.ts';
 import { isRun } from '../../model/runs.ts';
 import { readEndedServices } from './ended-services.ts';
 import { type LastRun, readJobs } from './last-runs.ts';
@@ -69,6 +70,8 @@ export type ClusterState = KnownVolumes & {
   readonly idle?: readonly string[];
   /** The names of the services that a command has scaled to 0, and for which replicas are desired. */
   readonly scaledToZero?: readonly string[];
+  /** The IDs of the running services whose raised reservations fit no node. */
+  readonly oversized?: readonly string[];
 };
 
 export async function readState(cluster: Cluster, desired: DesiredStack): Promise<ClusterState> {
@@ -115,6 +118,7 @@ export async function readState(cluster: Cluster, desired: DesiredStack): Promis
     ...(await readKnownVolumes(cluster, desired)),
     maintenance: routes.some(isProtected) ? await hostsInMaintenance(cluster) : [],
     scaledToZero: await readScaledToZero(cluster, ofStack(stack, services), desired),
+    oversized: await readOversized(control, services, desired),
     ended: await readEndedServices(control, ofStack(stack, services), desired.services),
     ...(await readJobs(control, ofStack(stack, services), desired.services)),
   };

@@ -1,0 +1,64 @@
+/** Finds the running services whose raised reservations fit no node. An update would stop their tasks in vain (RLS32). */
+import { deepEqual } from '../../kit/deep-equal.ts';
+import { hasComposeDefaults } from '../../model/compose-defaults.ts';
+import { isOnNode, specDataUses } from '../../model/data.ts';
+import { isUp } from '../../model/task-condition.ts';
+import { stackOf } from '../../stack/labels.ts';
+import type { Node, Service } from '../../wire/gen/objects.ts';
+import type { ServiceSpec } from '../../wire/gen/specs.ts';
+import { TaskState } from '../../wire/gen/types.ts';
+import { BRIEF } from '../../rpc/brief.ts';
+import type { Control } from '../cluster.ts';
+import type { DesiredStack } from './steps.ts';
+
+const AMOUNTS = ['nanoCpus', 'memoryBytes'] as const;
+
+const reserved = (spec: ServiceSpec | undefined, amount: (typeof AMOUNTS)[number]): number =>
+  spec?.task.resources?.reservations?.[amount] ?? 0;
+
+/** Returns their IDs. In doubt a service fits: constraints and its other replicas are not counted. */
+export async function readOversized(
+  control: Control,
+  services: readonly Service[],
+  desired: DesiredStack,
+): Promise<readonly string[]> {
+  const byName = new Map(desired.services.map((spec) => [spec.annotations.name, spec]));
+  const planned = new Map(
+    services.map((each) => [
+      each.id,
+      stackOf(each) === desired.owner.value ? byName.get(each.spec.annotations.name) : each.spec,
+    ]),
+  );
+  const raised = services.filter(
+    ({ id, spec }) =>
+      hasComposeDefaults(spec.annotations) &&
+      AMOUNTS.some((amount) => reserved(planned.get(id), amount) > reserved(spec, amount)),
+  );
+  if (raised.length === 0) return [];
+  const { nodes } = await control.ListNodes({});
+  const { tasks } = await control.ListTasks(
+    { filters: { desiredStates: [TaskState.RUNNING] } },
+    { metadata: BRIEF },
+  );
+  const running = Map.groupBy(
+    tasks.filter((task) => isUp(task, undefined)),
+    ({ nodeId }) => nodeId,
+  );
+  const serviceIdsOn = (node: Node): string[] =>
+    (running.get(node.id) ?? []).map(({ serviceId }) => serviceId);
+  const fits = (id: string, node: Node): boolean =>
+    AMOUNTS.every((amount) => {
+      const ids = [id, ...serviceIdsOn(node).filter((other) => other !== id)];
+      const sum = ids.reduce((all, each) => all + reserved(planned.get(each), amount), 0);
+      return sum <= (node.description?.resources?.[amount] ?? Infinity);
+    });
+  return raised.flatMap(({ id, spec }) => {
+    const own = nodes.filter((node) => serviceIdsOn(node).includes(id));
+    const staysWithData =
+      specDataUses(spec).some((use) => use.writes && isOnNode(use)) &&
+      deepEqual(spec.task.placement?.constraints, planned.get(id)?.task.placement?.constraints);
+    return own.length === 0 || (staysWithData ? own : nodes).some((node) => fits(id, node))
+      ? []
+      : id;
+  });
+}
