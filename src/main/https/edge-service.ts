@@ -74,16 +74,25 @@ export class EdgeService {
     this.implementation = implement('Edge', {
       Watch: (request, { nodeId }, sink) => this.#watch(nodeId, request, sink),
       Report: (report, { nodeId }) => (this.#report(nodeId, report), {}),
-      ListRouteChecks: async ({ serviceId, withVisits }, _caller, { signal }) => {
+      ListRouteChecks: async ({ serviceId, withVisits, onlyListening }, _caller, { signal }) => {
         this.#feed.requireLeader();
-        const { checkRoutes, countVisits, findBroken } = await import('./route-checks.ts');
+        const { checkRoutes, countVisits, findBroken, isNotListening } =
+          await import('./route-checks.ts');
         const context = { store, links, entryIds: [...this.#entryIds] };
+        if (onlyListening)
+          return {
+            checks: [],
+            node: '',
+            visits: [],
+            brokenRequests: [],
+            notListening: await isNotListening(context, serviceId, signal),
+          };
         const [checked, visits, brokenRequests] = await Promise.all([
           checkRoutes(context, serviceId, signal),
           withVisits ? countVisits(context, serviceId, signal) : [],
           withVisits ? findBroken(context, serviceId, clusterNowMs) : [],
         ]);
-        return { ...checked, visits, brokenRequests };
+        return { ...checked, visits, brokenRequests, notListening: false };
       },
       ListEntryNodes: async ({ probe }, _caller, { signal }) => ({
         nodes: this.#list(),

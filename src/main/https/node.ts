@@ -61,7 +61,7 @@ export class NodeEdge {
       const thread = this.#thread;
       if (thread === undefined) throw threadStopped('edge');
       const checks = await Promise.all(routes.map((route) => thread.check(route)));
-      return { node: '', checks, visits: [], brokenRequests: [] };
+      return { node: '', checks, visits: [], brokenRequests: [], notListening: false };
     },
     GetResponseSamples: async (request) => ({
       services: (await this.#thread?.samples(request)) ?? [],

@@ -1,4 +1,6 @@
 /** Has an entry node request a service's routes, so that a deploy needs no DNS record, certificate or open port (EDG61). */
+import { runsContainers } from '../../shared/model/host-paths.ts';
+import { hasHealthCheck } from '../../shared/model/readiness.ts';
 import { hasRuntime } from '../../shared/model/node-fit.ts';
 import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import { found } from '../../shared/rpc/refusals.ts';
@@ -134,4 +136,31 @@ export async function countVisits(
     const { requests, errors } = counts ? totalsOf(counts) : { requests: 0, errors: 0 };
     return { nodeId, requests, errors };
   });
+}
+
+/** For a new service, which has no route to check (RLS31). */
+export async function isNotListening(
+  { store, links }: Context,
+  serviceId: string,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const tasks = store.view((view) => {
+    if (hasHealthCheck(found(view.services.get(serviceId), 'service', serviceId).spec)) return [];
+    return view.tasks.byService(serviceId).flatMap(({ id, nodeId, state }) => {
+      const node = view.nodes.get(nodeId);
+      return state <= TaskState.RUNNING && node && runsContainers(node) ? { id, nodeId } : [];
+    });
+  });
+  for (const { id, nodeId } of tasks) {
+    try {
+      const { ports } = await links
+        .client(nodeId, 'TaskPorts')
+        .InspectPorts({ taskId: id }, { signal, timeoutMs: TIMEOUT_MS });
+      if (ports.length === 0) return true;
+    } catch (error) {
+      if (!(error instanceof RpcError) || signal.aborted) throw error;
+      throw new RpcError(Code.FAILED_PRECONDITION, `its node cannot be asked: ${error.message}`);
+    }
+  }
+  return false;
 }

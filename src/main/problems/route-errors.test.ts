@@ -101,7 +101,13 @@ async function setUp() {
       const checks = site.isUnchecked
         ? []
         : [{ route: 'shop.test', status: site.checkStatus, error: '', redirectedTo: '' }];
-      return ListRouteChecksResponse.encode({ node: 'a', checks, visits: [], brokenRequests: [] });
+      return ListRouteChecksResponse.encode({
+        node: 'a',
+        checks,
+        visits: [],
+        brokenRequests: [],
+        notListening: false,
+      });
     }
     const outages = site.isUnreachable ? [{ serviceId: 'web', port: 80 }] : [];
     const nodes = ['a', 'b'].map((nodeId) => ({ nodeId, listeners: [{ port: 80 }], outages }));

@@ -30,3 +30,18 @@ test('[RLS31] a renamed API that crashes changes neither the old one nor its cli
   assert.equal(shop.nodes.service('shop_backend'), undefined);
   assert.match(String(shop.history), /rolled back/);
 });
+
+test('[RLS31] the old API serves until its successor listens, or has had a minute for that', async () => {
+  for (const listens of [true, false]) {
+    const shop = await Shop.open({ web: frontOf('api') });
+    const seen: boolean[] = [];
+    shop.notListening = true;
+    shop.world.after(30_000, () => void (shop.notListening = !listens));
+    for (const ms of [29_000, 55_000, 120_000])
+      shop.world.after(ms, () => void seen.push(shop.running.includes('api:1')));
+    const services = { web: frontOf('backend'), backend: api('2') };
+    assert.equal(await shop.deploy(services, { prune: true }), 'ok');
+    await shop.settle();
+    assert.deepEqual(seen, [true, !listens, false]);
+  }
+});

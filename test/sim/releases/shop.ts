@@ -58,6 +58,8 @@ export class Shop {
   readonly broken = new Set<string>();
   /** The releases to which a rollback was advised. */
   readonly advised: number[] = [];
+  /** Whether new services have yet to open a port. */
+  notListening = false;
   readonly #context;
   readonly #services: readonly Implementation[];
 
@@ -196,7 +198,11 @@ export class Shop {
         return { method: 'GET', path: '/api/cart', status: 500, firstAgeMs, confirmed };
       });
     const checks = [{ route: 'shop.test', status }];
-    return ListRouteChecksResponse.create({ checks, brokenRequests });
+    return ListRouteChecksResponse.create({
+      checks,
+      brokenRequests,
+      notListening: this.notListening,
+    });
   }
 
   #client(next: (call: LocalCall) => Promise<void>, signal: AbortSignal) {

@@ -4,6 +4,7 @@ import { ClientError, hasClientCode } from '../errors.ts';
 import { type Applied, apply } from './apply.ts';
 import { awaitAttempts } from './attempts.ts';
 import type { StackLock } from './lock.ts';
+import { awaitListening } from './new-servers.ts';
 import { partOf, withoutStepsOf } from './phases.ts';
 import { resuming } from './resume.ts';
 import type { Plan, PlannedService } from './steps.ts';
@@ -100,20 +101,23 @@ export async function applyPhases(
       ...each,
       ...(changed.has(each.name) && { acceptsRollback: false }),
     }));
-  for (const { services: names, awaits, jobs } of (awaitPhase && plan.phases) ?? []) {
+  for (const { services: names, awaits, jobs, areNew } of (awaitPhase && plan.phases) ?? []) {
     // Storing a job would stop the attempt that an earlier deploy has left running.
     const replaced = plan.services.filter(({ name }) => jobs.includes(name) && changed.has(name));
     await awaitAttempts(cluster, lock, replaced, leftMs());
     const applied = await parts.store(new Set(names));
     const services = planned(applied).filter(({ name }) => awaits.includes(name));
-    await awaitPhase?.({ jobs, services, timeoutMs: leftMs(), onTimeLeft }).catch(
-      (cause: unknown) => {
-        lock.onNote?.('The remaining changes were not applied, so those services run as before');
-        if (!hasClientCode(cause, 'interrupted')) throw cause;
-        const text = 'the deploy was interrupted; deploy again to finish it';
-        throw new ClientError('interrupted', text, { cause });
-      },
-    );
+    const converge = () => awaitPhase?.({ jobs, services, timeoutMs: leftMs(), onTimeLeft });
+    try {
+      await converge();
+      // A task may have crashed meanwhile.
+      if (areNew && (await awaitListening(cluster, lock, services, leftMs()))) await converge();
+    } catch (cause) {
+      lock.onNote?.('The remaining changes were not applied, so those services run as before');
+      if (!hasClientCode(cause, 'interrupted')) throw cause;
+      const text = 'the deploy was interrupted; deploy again to finish it';
+      throw new ClientError('interrupted', text, { cause });
+    }
   }
   const applied = await parts.store();
   const busy = applied.changes.filter(

@@ -119,7 +119,7 @@ function newDependencies(
     pending.delete(name);
     services.push(name);
   }
-  return services.length === 0 ? [] : [{ services, awaits: services, jobs: [] }];
+  return services.length === 0 ? [] : [{ services, awaits: services, jobs: [], areNew: true }];
 }
 
 export function runsOf(

@@ -51,7 +51,7 @@ export function renameWarnings(
     if (clients.length === 0) return [];
     return (
       `service ${name} is removed before its clients have switched, so requests from ${clients.join(', ')} fail meanwhile; ` +
-      'if both may run at once, deploy without --prune first, and then with it. A successor that starts slowly needs a health check'
+      'if both may run at once, deploy without --prune first, and then with it'
     );
   });
 }

@@ -141,6 +141,8 @@ export type Phase = {
   readonly awaits: readonly string[];
   /** The jobs among them. */
   readonly jobs: readonly string[];
+  /** They are new, and should also listen before the next phase. */
+  readonly areNew?: true;
 };
 
 /** One way in which services will not run as under Docker Compose. */

@@ -2225,12 +2225,14 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
   'skein.v1.ListRouteChecksRequest': [
     ['service_id', 'serviceId', 1, 'string', 'optional'],
     ['with_visits', 'withVisits', 50, 'bool', 'optional'],
+    ['only_listening', 'onlyListening', 51, 'bool', 'optional'],
   ],
   'skein.v1.ListRouteChecksResponse': [
     ['checks', 'checks', 1, 'skein.v1.RouteCheck', 'repeated'],
     ['node', 'node', 2, 'string', 'optional'],
     ['visits', 'visits', 50, 'skein.v1.Visits', 'repeated'],
     ['broken_requests', 'brokenRequests', 51, 'skein.v1.BrokenRequest', 'repeated'],
+    ['not_listening', 'notListening', 52, 'bool', 'optional'],
   ],
   'skein.v1.BrokenRequest': [
     ['method', 'method', 1, 'string', 'optional'],

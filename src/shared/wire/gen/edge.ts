@@ -1893,21 +1893,27 @@ export const EntryNode: Codec<EntryNode> = {
 export type ListRouteChecksRequest = {
   readonly serviceId: string;
   readonly withVisits: boolean;
+  readonly onlyListening: boolean;
 };
 
-const KNOWN_ListRouteChecksRequest: ReadonlySet<number> = new Set([1, 50]);
+const KNOWN_ListRouteChecksRequest: ReadonlySet<number> = new Set([1, 50, 51]);
 export const ListRouteChecksRequest: Codec<ListRouteChecksRequest> = {
   name: 'skein.v1.ListRouteChecksRequest',
   create(init: Init<ListRouteChecksRequest> = {}): ListRouteChecksRequest {
     return {
       serviceId: init.serviceId ?? '',
       withVisits: init.withVisits ?? false,
+      onlyListening: init.onlyListening ?? false,
     };
   },
   encode: (message) => encodeWith(ListRouteChecksRequest.write, message),
   decode: (bytes) =>
     decodeWith('skein.v1.ListRouteChecksRequest', ListRouteChecksRequest.read, bytes),
   write(w: Writer, m: ListRouteChecksRequest): void {
+    if (m.onlyListening !== false) {
+      w.bool(m.onlyListening);
+      w.varint(408);
+    }
     if (m.withVisits !== false) {
       w.bool(m.withVisits);
       w.varint(400);
@@ -1920,6 +1926,7 @@ export const ListRouteChecksRequest: Codec<ListRouteChecksRequest> = {
   read(r: Reader, end: number): ListRouteChecksRequest {
     let _serviceId: string = '';
     let _withVisits: boolean = false;
+    let _onlyListening: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1929,6 +1936,9 @@ export const ListRouteChecksRequest: Codec<ListRouteChecksRequest> = {
         case 400:
           _withVisits = r.bool();
           break;
+        case 408:
+          _onlyListening = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_ListRouteChecksRequest);
       }
@@ -1936,6 +1946,7 @@ export const ListRouteChecksRequest: Codec<ListRouteChecksRequest> = {
     return {
       serviceId: _serviceId,
       withVisits: _withVisits,
+      onlyListening: _onlyListening,
     };
   },
 };
@@ -1945,9 +1956,10 @@ export type ListRouteChecksResponse = {
   readonly node: string;
   readonly visits: readonly Visits[];
   readonly brokenRequests: readonly BrokenRequest[];
+  readonly notListening: boolean;
 };
 
-const KNOWN_ListRouteChecksResponse: ReadonlySet<number> = new Set([1, 2, 50, 51]);
+const KNOWN_ListRouteChecksResponse: ReadonlySet<number> = new Set([1, 2, 50, 51, 52]);
 export const ListRouteChecksResponse: Codec<ListRouteChecksResponse> = {
   name: 'skein.v1.ListRouteChecksResponse',
   create(init: Init<ListRouteChecksResponse> = {}): ListRouteChecksResponse {
@@ -1956,6 +1968,7 @@ export const ListRouteChecksResponse: Codec<ListRouteChecksResponse> = {
       node: init.node ?? '',
       visits: (init.visits ?? []).map((v) => Visits.create(v)),
       brokenRequests: (init.brokenRequests ?? []).map((v) => BrokenRequest.create(v)),
+      notListening: init.notListening ?? false,
     };
   },
   encode: (message) => encodeWith(ListRouteChecksResponse.write, message),
@@ -1963,6 +1976,10 @@ export const ListRouteChecksResponse: Codec<ListRouteChecksResponse> = {
     decodeWith('skein.v1.ListRouteChecksResponse', ListRouteChecksResponse.read, bytes),
   write(w: Writer, m: ListRouteChecksResponse): void {
     let mark = 0;
+    if (m.notListening !== false) {
+      w.bool(m.notListening);
+      w.varint(416);
+    }
     for (let i = m.brokenRequests.length - 1; i >= 0; i -= 1) {
       mark = w.length;
       BrokenRequest.write(w, m.brokenRequests[i]!);
@@ -1992,6 +2009,7 @@ export const ListRouteChecksResponse: Codec<ListRouteChecksResponse> = {
     let _node: string = '';
     const _visits: Visits[] = [];
     const _brokenRequests: BrokenRequest[] = [];
+    let _notListening: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -2010,6 +2028,9 @@ export const ListRouteChecksResponse: Codec<ListRouteChecksResponse> = {
           _brokenRequests.push(BrokenRequest.read(r, (inner = r.nested(end))));
           r.leave(inner);
           break;
+        case 416:
+          _notListening = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_ListRouteChecksResponse);
       }
@@ -2019,6 +2040,7 @@ export const ListRouteChecksResponse: Codec<ListRouteChecksResponse> = {
       node: _node,
       visits: _visits,
       brokenRequests: _brokenRequests,
+      notListening: _notListening,
     };
   },
 };
