@@ -45,3 +45,15 @@ test('[RLS31] the old API serves until its successor listens, or has had a minut
     assert.deepEqual(seen, [true, !listens, false]);
   }
 });
+
+test('[RLS31] a successor that crashes late without ever listening gets no clients', async () => {
+  const shop = await Shop.open({ web: frontOf('api') });
+  const { id } = shop.nodes.service('shop_api') ?? assert.fail();
+  shop.notListening = true;
+  shop.nodes.onStart = (engine, container) =>
+    void shop.world.after(20_000, () => engine.crash(container));
+  await shop.deploy({ web: frontOf('backend'), backend: api('2') }, { prune: true });
+  await shop.settle();
+  assert.deepEqual([shop.running, shop.nodes.service('shop_api')?.id], [['api:1', 'web:1'], id]);
+  assert.match(String(shop.history), /rolled back/);
+});

@@ -87,6 +87,9 @@ function phasesOf(
   });
 }
 
+const needs = ({ after }: Transition): string[] =>
+  needsOf(after.spec.annotations.labels).map(({ name }) => name);
+
 /**
  * The new services on which running ones begin to depend, unless they need another change of the switch.
  *
@@ -97,8 +100,6 @@ function newDependencies(
   earlier: readonly Phase[],
   idle: ReadonlySet<string>,
 ): readonly Phase[] {
-  const needs = ({ after }: Transition): string[] =>
-    needsOf(after.spec.annotations.labels).map(({ name }) => name);
   const wanted = new Set<string>();
   for (const each of transitions.toReversed()) {
     const { role, after } = each;

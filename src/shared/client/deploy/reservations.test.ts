@@ -3,7 +3,6 @@ import { test } from 'node:test';
 import { readStack } from '../../stack/in-memory.ts';
 import { Node, Service, Task } from '../../wire/gen/objects.ts';
 import { TaskState } from '../../wire/gen/types.ts';
-import type { Control } from '../cluster.ts';
 import { readOversized } from './reservations.ts';
 
 const reserving = (gigabytes: number) => ({
@@ -40,7 +39,7 @@ test('[RLS32] a raised reservation must fit some node, or the one with its data'
   const control = {
     ListNodes: async () => ({ nodes }),
     ListTasks: async () => ({ tasks }),
-  } as unknown as Control;
+  };
   const oversized = (db: number, cache: number) =>
     readOversized(control, services, stack(db, cache));
   assert.deepEqual(await oversized(2, 2), []);

@@ -18,7 +18,7 @@ const reserved = (spec: ServiceSpec | undefined, amount: (typeof AMOUNTS)[number
 
 /** Returns their IDs. In doubt a service fits: constraints and its other replicas are not counted. */
 export async function readOversized(
-  control: Control,
+  control: Pick<Control, 'ListNodes' | 'ListTasks'>,
   services: readonly Service[],
   desired: DesiredStack,
 ): Promise<readonly string[]> {

@@ -43,7 +43,7 @@ export function checkServices(
     draft.refuseAll('conflict', subject, ingressProblems(spec, known));
     if (draft.current.oversized?.includes(id) === true) {
       const text =
-        'no node that it can run on has room for its new reservations; lower them, free a node, or move its volumes to a larger one';
+        'no node that it can run on has room for its new reservations of CPU or memory; lower them, or make room';
       draft.refuse('conflict', subject, text);
     }
     if (takesPorts(transition)) {
