@@ -148,10 +148,14 @@ export async function isNotListening(
     if (hasHealthCheck(found(view.services.get(serviceId), 'service', serviceId).spec)) return [];
     return view.tasks.byService(serviceId).flatMap(({ id, nodeId, state }) => {
       const node = view.nodes.get(nodeId);
-      return state <= TaskState.RUNNING && node && runsContainers(node) ? { id, nodeId } : [];
+      return node && runsContainers(node) ? { id, nodeId, state } : [];
     });
   });
-  for (const { id, nodeId } of tasks) {
+  const live = tasks.filter(({ state }) => state <= TaskState.RUNNING);
+  // Between a crash and the restart.
+  if (live.length === 0 && tasks.length > 0)
+    return tasks.every(({ state }) => state === TaskState.FAILED);
+  for (const { id, nodeId } of live) {
     try {
       const { ports } = await links
         .client(nodeId, 'TaskPorts')

@@ -1,5 +1,4 @@
 /** Waits until new services listen. No earlier task shows their ports, so any port counts (RLS31). */
-import { exitedWaiting } from '../../model/task-cause.ts';
 import { RpcError } from '../../rpc/errors.ts';
 import { TaskState } from '../../wire/gen/types.ts';
 import type { Cluster } from '../cluster.ts';
@@ -35,9 +34,7 @@ async function requireNoCrash(
 ): Promise<void> {
   const list = () => cluster.control.ListTasks({ filters: { serviceIds: [id] } });
   const { tasks } = await resuming(cluster, list, lock);
-  const failed = tasks.find(
-    ({ status }) => status.state === TaskState.FAILED && !exitedWaiting(status),
-  );
+  const failed = tasks.find(({ status }) => status.state === TaskState.FAILED);
   if (failed !== undefined)
     throw new ClientError(
       'failed',
