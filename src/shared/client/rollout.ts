@@ -45,7 +45,7 @@ export type RolloutOptions = {
   readonly rechecks?: boolean;
   /** Applies the failure action `rollback` to a service whose routes have stopped answering, and waits for that. */
   readonly rollsBackRoutes?: boolean;
-  /** Is told at the end how much of the timeout is left. */
+  /** Called at the end with the remaining timeout. */
   readonly onTimeLeft?: ((leftMs: number) => void) | undefined;
   readonly signal?: AbortSignal;
 };

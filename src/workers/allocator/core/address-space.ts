@@ -68,7 +68,7 @@ export class AddressSpace {
     return { space: this, pool, value };
   }
 
-  /** Notes the address of a service that is removed. Its clients may go on using it (AL47). */
+  /** Records the address of a removed service, which its clients may still use (AL47). */
   remember(name: string, held: Held): void {
     this.#former.set(name, held);
     const [oldest] = this.#former.keys();
