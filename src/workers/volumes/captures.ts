@@ -241,17 +241,12 @@ export class Captures {
       }
     };
     const [snapshot] = snapshots;
-    // One snapshot is of one instant by itself.
-    const needsPause = snapshot === undefined || parts.length > 1;
-    // Otherwise the snapshots would write the volumes' pages in the pause.
-    if (snapshot !== undefined && needsPause) await syncFileSystem(snapshot.source, signal);
+    // Even one snapshot needs the pause: btrfs writes data first and commits names later, so a file that is finished
+    // in between would be empty. Flushing first keeps the pause short.
+    if (snapshot !== undefined) await syncFileSystem(snapshot.source, signal);
     const atMs = Date.now();
     try {
-      record(
-        needsPause
-          ? await this.#options.pauses.during({ volumes, maxMs }, signal, work)
-          : await work(signal).then(() => 0),
-      );
+      record(await this.#options.pauses.during({ volumes, maxMs }, signal, work));
     } catch (error) {
       if (error instanceof PauseTooLongError) record(maxMs);
       throw error;
