@@ -27,6 +27,7 @@ import { baseName, snapshotsBeside } from './bases.ts';
 import { VolumeSnapshot } from './capture.ts';
 
 const MIB = 1 << 20;
+const CALLS = ['exec before', 'pause db', 'unpause db', 'exec after'];
 const refOf = (name: string) => ({ name, recordId: name, epoch: 1 });
 
 async function setUp(t: TestContext, bytes = 256 * MIB) {
@@ -75,24 +76,24 @@ describe(
   'captures in a pool',
   { skip: whyNoCopies() || whyNoDisk('btrfs'), concurrency: true },
   () => {
-    test('[VND30] one volume is not paused, several are, and a backup does not delay a copy', async (t) => {
+    test('[VND30] a snapshot is taken in a pause, and a backup does not delay a copy', async (t) => {
       const { engine, path, capture } = await setUp(t);
       const paths = [path];
       let expected: string[] = [];
-      let instant = 'exec before';
       engine.onCall = (call) => {
         for (const each of paths) shell(each, `echo ${engine.calls.length} >row`);
-        if (call === instant) expected = paths.map(describeTree);
+        if (call === 'pause db') expected = paths.map(describeTree);
       };
       {
         await using backup = await capture();
-        assert.deepEqual(engine.calls.splice(0), ['exec before', 'exec after']);
+        assert.deepEqual(engine.calls.splice(0), CALLS);
+        const backedUp = expected;
         await using copy = await capture({ purpose: 'copy', before: [], after: [] });
-        assert.deepEqual([treesOf(backup), treesOf(copy)], [expected, [describeTree(path)]]);
+        assert.deepEqual([treesOf(backup), treesOf(copy)], [backedUp, expected]);
+        assert.deepEqual(engine.calls.splice(0), ['pause db', 'unpause db']);
         for (const { directories } of [backup, copy])
           assert.throws(() => writeFileSync(join(directories[0] ?? '', '_data/row'), ''), /EROFS/);
       }
-      instant = 'pause db';
       const volumes = [refOf('data')];
       for (const place of ['pool', 'docker'] as const) {
         paths.unshift((await engine.create(place, {}, place)).path);
@@ -197,7 +198,7 @@ describe(
       await assert.rejects(capture(), /contains the btrfs subvolume "inner"/);
       assert.deepEqual(
         [engine.calls, readdirSync(snapshotsBeside(path))],
-        [['exec before', 'exec after'], []],
+        [CALLS, []],
       );
     });
 
