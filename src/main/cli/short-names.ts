@@ -62,7 +62,7 @@ const BACKED_UP: Kind = {
   section: 'volumes',
   has: async (cluster, name) => {
     const { hasBackups } = await import('./backup/lookup.ts');
-    const selector = { name, recordId: '', target: '' };
+    const selector = { name, recordId: '', target: '', stack: '' };
     return (await VOLUME.has(cluster, name)) || hasBackups(cluster, selector);
   },
 };

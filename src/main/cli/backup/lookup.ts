@@ -39,8 +39,8 @@ export async function selectBackups(
   const isTracked = (await listVolumes(cluster)).some(
     ({ name, record }) => name === reference && record !== undefined,
   );
-  const selector = { name: reference, recordId: '', target };
+  const selector = { name: reference, recordId: '', target, stack: '' };
   if (!isTracked && (await hasBackups(cluster, selector))) return { selector, volume: undefined };
   const volume = await findTrackedVolume(cluster, reference, 'find the backups of');
-  return { selector: { name: volume.name, recordId: volume.id, target }, volume };
+  return { selector: { name: volume.name, recordId: volume.id, target, stack: '' }, volume };
 }

@@ -48,7 +48,7 @@ export function partialBackupWarnings(
 }
 
 const selected = (volume: NamedVolume, target: string): Selected => ({
-  selector: { name: volume.name, recordId: volume.id, target },
+  selector: { name: volume.name, recordId: volume.id, target, stack: '' },
   volume,
 });
 

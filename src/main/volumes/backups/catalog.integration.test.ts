@@ -31,7 +31,7 @@ test('a target with the backups of another cluster', needsRestic, async (t) => {
     );
   assert.equal((await create('vault')).warning, '');
   assert.deepEqual(await readdir(at('vault/cluster/locks')), []);
-  const of = { name: 'data', recordId: '', target: '' };
+  const of = { name: 'data', recordId: '', target: '', stack: '' };
   const access = volumeAccess(
     term.store.view((view) => existingTarget(view, 'vault')),
     { name: 'data', recordId: 'r' },

@@ -139,6 +139,7 @@ export async function listBackups(
           pauseId,
           isEmpty,
           isIncomplete,
+          point: undefined,
         });
       }
     } catch (error) {

@@ -45,7 +45,7 @@ test('a target that loses files', needsRestic, async (t) => {
     });
 
   await t.test('[BAK9] damage is a failure until all data is verified', async () => {
-    const of = { name: 'data', recordId: 'r', target: '' };
+    const of = { name: 'data', recordId: 'r', target: '', stack: '' };
     const stored = term.store.view((view) => existingTarget(view, 'vault'));
     const access = volumeAccess(stored, of);
     const repository = localRepository(access, signal);

@@ -238,6 +238,7 @@ export async function backUpGroup(
         node,
         pauseId: '',
         isIncomplete: false,
+        point: undefined,
       };
       const backup = { ...of, id, createdAt: timestampOf(startedMs), isEmpty: bytes === 0 };
       outcome.created.push({ backup, bytes, addedBytes });

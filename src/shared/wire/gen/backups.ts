@@ -931,9 +931,10 @@ export type VolumeBackup = {
   readonly isEmpty: boolean;
   readonly pauseId: string;
   readonly isIncomplete: boolean;
+  readonly point: BackupPoint | undefined;
 };
 
-const KNOWN_VolumeBackup: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9]);
+const KNOWN_VolumeBackup: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 10]);
 export const VolumeBackup: Codec<VolumeBackup> = {
   name: 'skein.v1.VolumeBackup',
   create(init: Init<VolumeBackup> = {}): VolumeBackup {
@@ -947,12 +948,19 @@ export const VolumeBackup: Codec<VolumeBackup> = {
       isEmpty: init.isEmpty ?? false,
       pauseId: init.pauseId ?? '',
       isIncomplete: init.isIncomplete ?? false,
+      point: init.point === undefined ? undefined : BackupPoint.create(init.point),
     };
   },
   encode: (message) => encodeWith(VolumeBackup.write, message),
   decode: (bytes) => decodeWith('skein.v1.VolumeBackup', VolumeBackup.read, bytes),
   write(w: Writer, m: VolumeBackup): void {
     let mark = 0;
+    if (m.point !== undefined) {
+      mark = w.length;
+      BackupPoint.write(w, m.point);
+      w.close(mark);
+      w.varint(82);
+    }
     if (m.isIncomplete !== false) {
       w.bool(m.isIncomplete);
       w.varint(72);
@@ -1003,6 +1011,7 @@ export const VolumeBackup: Codec<VolumeBackup> = {
     let _isEmpty: boolean = false;
     let _pauseId: string = '';
     let _isIncomplete: boolean = false;
+    let _point: BackupPoint | undefined;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1034,6 +1043,10 @@ export const VolumeBackup: Codec<VolumeBackup> = {
         case 72:
           _isIncomplete = r.bool();
           break;
+        case 82:
+          _point = BackupPoint.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_VolumeBackup);
       }
@@ -1048,6 +1061,171 @@ export const VolumeBackup: Codec<VolumeBackup> = {
       isEmpty: _isEmpty,
       pauseId: _pauseId,
       isIncomplete: _isIncomplete,
+      point: _point,
+    };
+  },
+};
+
+export type BackupPoint = {
+  readonly stack: string;
+  readonly release: number;
+  readonly unfinishedRelease: number;
+  readonly parts: readonly BackupPointPart[];
+  readonly earliest: Timestamp | undefined;
+  readonly latest: Timestamp | undefined;
+  readonly isLive: boolean;
+};
+
+const KNOWN_BackupPoint: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7]);
+export const BackupPoint: Codec<BackupPoint> = {
+  name: 'skein.v1.BackupPoint',
+  create(init: Init<BackupPoint> = {}): BackupPoint {
+    return {
+      stack: init.stack ?? '',
+      release: init.release ?? 0,
+      unfinishedRelease: init.unfinishedRelease ?? 0,
+      parts: (init.parts ?? []).map((v) => BackupPointPart.create(v)),
+      earliest: init.earliest === undefined ? undefined : Timestamp.create(init.earliest),
+      latest: init.latest === undefined ? undefined : Timestamp.create(init.latest),
+      isLive: init.isLive ?? false,
+    };
+  },
+  encode: (message) => encodeWith(BackupPoint.write, message),
+  decode: (bytes) => decodeWith('skein.v1.BackupPoint', BackupPoint.read, bytes),
+  write(w: Writer, m: BackupPoint): void {
+    let mark = 0;
+    if (m.isLive !== false) {
+      w.bool(m.isLive);
+      w.varint(56);
+    }
+    if (m.latest !== undefined) {
+      mark = w.length;
+      Timestamp.write(w, m.latest);
+      w.close(mark);
+      w.varint(50);
+    }
+    if (m.earliest !== undefined) {
+      mark = w.length;
+      Timestamp.write(w, m.earliest);
+      w.close(mark);
+      w.varint(42);
+    }
+    for (let i = m.parts.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      BackupPointPart.write(w, m.parts[i]!);
+      w.close(mark);
+      w.varint(34);
+    }
+    if (m.unfinishedRelease !== 0) {
+      w.varint(m.unfinishedRelease);
+      w.varint(24);
+    }
+    if (m.release !== 0) {
+      w.varint(m.release);
+      w.varint(16);
+    }
+    if (m.stack !== '') {
+      w.string(m.stack);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): BackupPoint {
+    let inner = 0;
+    let _stack: string = '';
+    let _release: number = 0;
+    let _unfinishedRelease: number = 0;
+    const _parts: BackupPointPart[] = [];
+    let _earliest: Timestamp | undefined;
+    let _latest: Timestamp | undefined;
+    let _isLive: boolean = false;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _stack = r.string();
+          break;
+        case 16:
+          _release = r.uint32();
+          break;
+        case 24:
+          _unfinishedRelease = r.uint32();
+          break;
+        case 34:
+          _parts.push(BackupPointPart.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        case 42:
+          _earliest = Timestamp.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
+        case 50:
+          _latest = Timestamp.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
+        case 56:
+          _isLive = r.bool();
+          break;
+        default:
+          r.skip(tag, KNOWN_BackupPoint);
+      }
+    }
+    return {
+      stack: _stack,
+      release: _release,
+      unfinishedRelease: _unfinishedRelease,
+      parts: _parts,
+      earliest: _earliest,
+      latest: _latest,
+      isLive: _isLive,
+    };
+  },
+};
+
+export type BackupPointPart = {
+  readonly recordId: string;
+  readonly name: string;
+};
+
+const KNOWN_BackupPointPart: ReadonlySet<number> = new Set([1, 2]);
+export const BackupPointPart: Codec<BackupPointPart> = {
+  name: 'skein.v1.BackupPoint.Part',
+  create(init: Init<BackupPointPart> = {}): BackupPointPart {
+    return {
+      recordId: init.recordId ?? '',
+      name: init.name ?? '',
+    };
+  },
+  encode: (message) => encodeWith(BackupPointPart.write, message),
+  decode: (bytes) => decodeWith('skein.v1.BackupPoint.Part', BackupPointPart.read, bytes),
+  write(w: Writer, m: BackupPointPart): void {
+    if (m.name !== '') {
+      w.string(m.name);
+      w.varint(18);
+    }
+    if (m.recordId !== '') {
+      w.string(m.recordId);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): BackupPointPart {
+    let _recordId: string = '';
+    let _name: string = '';
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _recordId = r.string();
+          break;
+        case 18:
+          _name = r.string();
+          break;
+        default:
+          r.skip(tag, KNOWN_BackupPointPart);
+      }
+    }
+    return {
+      recordId: _recordId,
+      name: _name,
     };
   },
 };
@@ -1639,9 +1817,10 @@ export type BackupSelector = {
   readonly name: string;
   readonly recordId: string;
   readonly target: string;
+  readonly stack: string;
 };
 
-const KNOWN_BackupSelector: ReadonlySet<number> = new Set([1, 2, 3]);
+const KNOWN_BackupSelector: ReadonlySet<number> = new Set([1, 2, 3, 4]);
 export const BackupSelector: Codec<BackupSelector> = {
   name: 'skein.v1.BackupSelector',
   create(init: Init<BackupSelector> = {}): BackupSelector {
@@ -1649,11 +1828,16 @@ export const BackupSelector: Codec<BackupSelector> = {
       name: init.name ?? '',
       recordId: init.recordId ?? '',
       target: init.target ?? '',
+      stack: init.stack ?? '',
     };
   },
   encode: (message) => encodeWith(BackupSelector.write, message),
   decode: (bytes) => decodeWith('skein.v1.BackupSelector', BackupSelector.read, bytes),
   write(w: Writer, m: BackupSelector): void {
+    if (m.stack !== '') {
+      w.string(m.stack);
+      w.varint(34);
+    }
     if (m.target !== '') {
       w.string(m.target);
       w.varint(26);
@@ -1671,6 +1855,7 @@ export const BackupSelector: Codec<BackupSelector> = {
     let _name: string = '';
     let _recordId: string = '';
     let _target: string = '';
+    let _stack: string = '';
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1683,6 +1868,9 @@ export const BackupSelector: Codec<BackupSelector> = {
         case 26:
           _target = r.string();
           break;
+        case 34:
+          _stack = r.string();
+          break;
         default:
           r.skip(tag, KNOWN_BackupSelector);
       }
@@ -1691,6 +1879,7 @@ export const BackupSelector: Codec<BackupSelector> = {
       name: _name,
       recordId: _recordId,
       target: _target,
+      stack: _stack,
     };
   },
 };

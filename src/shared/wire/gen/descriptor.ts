@@ -1636,6 +1636,20 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['is_empty', 'isEmpty', 7, 'bool', 'optional'],
     ['pause_id', 'pauseId', 8, 'string', 'optional'],
     ['is_incomplete', 'isIncomplete', 9, 'bool', 'optional'],
+    ['point', 'point', 10, 'skein.v1.BackupPoint', 'optional'],
+  ],
+  'skein.v1.BackupPoint': [
+    ['stack', 'stack', 1, 'string', 'optional'],
+    ['release', 'release', 2, 'uint32', 'optional'],
+    ['unfinished_release', 'unfinishedRelease', 3, 'uint32', 'optional'],
+    ['parts', 'parts', 4, 'skein.v1.BackupPoint.Part', 'repeated'],
+    ['earliest', 'earliest', 5, 'google.protobuf.Timestamp', 'optional'],
+    ['latest', 'latest', 6, 'google.protobuf.Timestamp', 'optional'],
+    ['is_live', 'isLive', 7, 'bool', 'optional'],
+  ],
+  'skein.v1.BackupPoint.Part': [
+    ['record_id', 'recordId', 1, 'string', 'optional'],
+    ['name', 'name', 2, 'string', 'optional'],
   ],
   'skein.v1.CreateBackupTargetRequest': [
     ['name', 'name', 1, 'string', 'optional'],
@@ -1683,6 +1697,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['name', 'name', 1, 'string', 'optional'],
     ['record_id', 'recordId', 2, 'string', 'optional'],
     ['target', 'target', 3, 'string', 'optional'],
+    ['stack', 'stack', 4, 'string', 'optional'],
   ],
   'skein.v1.ListBackupsResponse': [
     ['backups', 'backups', 1, 'skein.v1.VolumeBackup', 'repeated'],
