@@ -431,7 +431,8 @@ export class ManagerComponents {
       imagesDirectory: this.#context.imagesDirectory,
       hostname: () => managers.nameOf(nodeId),
       call,
-      requireSupport: () => gate.require([{ feature: 'backups', of: 'managers' }]),
+      requireSupport: (feature) =>
+        gate.require([{ feature: feature ?? 'backups', of: 'managers' }]),
     });
   }
 

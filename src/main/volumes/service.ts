@@ -24,7 +24,7 @@ import { refuseAmbiguousHooks } from './backup-hooks.ts';
 import { listVolumes, progressOf, reportedStatus } from './listing.ts';
 import { nodesOfMachine } from './machines.ts';
 import { serviceMounts } from './mounts.ts';
-import { beginMove, cancelOperation, drainWithVolumes } from './moves/begin.ts';
+import { beginIfSupported, beginMove, cancelOperation, drainWithVolumes } from './moves/begin.ts';
 import { beginFailover, planFailover } from './moves/failover.ts';
 import type { JobReports } from './moves/job-board.ts';
 import { revert } from './moves/revert.ts';
@@ -66,6 +66,7 @@ export type VolumesContext = {
       | 'auto-failover'
       | 'live-copies'
       | 'drills'
+      | 'stack-restores'
       | 'volume-pools',
   ) => Promise<void>;
 };
@@ -137,7 +138,7 @@ export function volumesService(context: VolumesContext): Implementation {
     },
     Revert: async (request) => {
       await requireSupport('volume-recovery');
-      return await store.update((tx) => revert(tx, env, request));
+      return await beginIfSupported(store, requireSupport, (tx) => revert(tx, env, request));
     },
     Reset: async ({ id }) => {
       await store.update((tx) => reset(tx, required(id, 'the volume ID'), env.nowMs()));

@@ -124,6 +124,10 @@ const TABLE = {
     title: 'volume pools',
     without: 'volumes stay in their pools, but none enters one',
   },
+  'stack-restores': {
+    title: "restoring several services' volumes in one operation",
+    without: 'an application may run while only some of its volumes are restored',
+  },
   'bind-mounts': {
     title: 'pinned bind mounts',
     without:

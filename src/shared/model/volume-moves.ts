@@ -92,7 +92,7 @@ type Replacement = { readonly verb: 'restore' | 'revert'; readonly atMs: number 
 
 /** The last restore or revert, if the copy has the data from before it. */
 export function replacementAfter(
-  { epoch, setAside, outcome }: VolumeRecord,
+  { epoch, setAside, outcome, jointRestore }: VolumeRecord,
   copy: Pick<Fallback, 'epoch' | 'atMs'>,
 ): Replacement | undefined {
   if (copy.epoch >= epoch) return undefined;
@@ -103,6 +103,7 @@ export function replacementAfter(
   // The replaced data may have been lost or deleted.
   if (outcome?.error === '' && (outcome.isRevert || outcome.kind === VolumeOperationKind.RESTORE))
     events.push({ isRevert: outcome.isRevert, at: outcome.at });
+  if (jointRestore !== undefined) events.push(jointRestore);
   return events
     .map(({ isRevert, at }): Replacement => ({
       verb: isRevert ? 'revert' : 'restore',
@@ -119,8 +120,11 @@ export function undoWarning(record: VolumeRecord, nodeId?: string): string {
   );
   const undone = copy && replacementAfter(record, copy);
   if (undone === undefined) return '';
-  const { name } = record;
-  const text = `A failover undoes the ${undone.verb} of ${name} at ${secondText(undone.atMs)}, because the copy is older`;
+  const { name, jointRestore } = record;
+  const mixture = jointRestore
+    ? `, and its data will not match ${jointRestore.otherNames.join(', ')}`
+    : '';
+  const text = `A failover undoes the ${undone.verb} of ${name} at ${secondText(undone.atMs)}, because the copy is older${mixture}`;
   return undone.verb === 'restore'
     ? `${text}; to repeat the restore instead, run "skein backup restore ${name} --id ID"`
     : text;
@@ -173,12 +177,22 @@ function progressText({ kind, step }: VolumeOperation, progress: VolumeProgress)
   ].join(', ');
 }
 
+/** How to continue without the node for whose swap a whole stack waits. */
+function wayOutText(name: string, { step, error, stack, snapshot }: VolumeOperation): string {
+  if (step !== SWAPPING || error === '' || stack === '') return '';
+  const command = `skein backup restore ${name}${snapshot ? ` --id ${snapshot.id}` : ''}`;
+  return `. Stack ${stack} stays stopped until that is done. If the node is lost, run "${command}"`;
+}
+
 /** Such as `moving from a to b: copying, 1.2GiB of 3.4GiB`; empty without an operation. */
-export function operationText({ operation }: VolumeRecord, progress?: VolumeProgress): string {
+export function operationText(
+  { name, operation }: VolumeRecord,
+  progress?: VolumeProgress,
+): string {
   if (operation === undefined) return '';
   const { step, error } = operation;
   const detail = error === '' && progress !== undefined ? progressText(operation, progress) : error;
-  return `${operationTitle(operation)}: ${STEPS[step]}${detail === '' ? '' : `, ${detail}`}`;
+  return `${operationTitle(operation)}: ${STEPS[step]}${detail === '' ? '' : `, ${detail}`}${wayOutText(name, operation)}`;
 }
 
 /** What a volume loses if its node stays away; undefined unless it would fail over automatically. */

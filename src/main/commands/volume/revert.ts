@@ -45,7 +45,7 @@ function consequenceOf({ data }: Found, { names, unchangedNames }: RevertVolumeR
       `${data.place?.hostname ?? ''} (set aside: ${reasonText(data)}). The present data is set aside in turn.`,
     ...unchangedNames.map(
       (name) =>
-        `Volume ${name}, which the same tasks use, has no data of that time and stays as it is.`,
+        `Volume ${name}, which the same application uses, has no data of that time and stays as it is.`,
     ),
   ].join(' ');
 }

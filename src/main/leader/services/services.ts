@@ -11,6 +11,7 @@ import { TaskState } from '../../../shared/wire/gen/types.ts';
 import type { Change } from '../../store/transaction.ts';
 import type { TaskRow, View } from '../../store/view.ts';
 import { slotsOf } from '../../volumes/moves/groups.ts';
+import { haltedStackOf, haltedTasksOf, haltingVolumeOf } from '../../volumes/moves/stack-halt.ts';
 import { volumeRecords } from '../../volumes/stored.ts';
 import type { Controller, Leading, Reconciliation, Enqueue } from '../../store/controller.ts';
 import { tasksPerWrite } from './batch.ts';
@@ -51,6 +52,8 @@ export class Services implements Controller {
   readonly #waits: Waits;
   /** IDs of global services; may include removed ones. */
   readonly #global = new Set<string>();
+  /** IDs of the volumes that keep a stack stopped. */
+  readonly #halting = new Set<string>();
 
   /** @param early without it, every task is created before it is placed */
   constructor(leading: Leading, calls?: NodeCalls, early?: EarlyOptions) {
@@ -99,12 +102,33 @@ export class Services implements Controller {
   /** The tasks of a volume stop for the last pass of a move, and for a restore or a failover. */
   #onResource(change: Change, enqueue: Enqueue): void {
     const volume = volumeRecords.of(change);
-    if (volume === undefined || !isHalted(volume.value)) return;
+    if (volume === undefined) return;
+    this.#haltStack(volume.id, enqueue);
+    if (!isHalted(volume.value)) return;
     for (const { service, slot } of this.#leading.store.head((view) => slotsOf(view, volume)))
       enqueue(slotKey(service.id, slot));
   }
 
+  /** A new leader may replay a record after its later changes, so this reads the store. */
+  #haltStack(volumeId: string, enqueue: Enqueue): void {
+    this.#leading.store.head((view) => {
+      const record = volumeRecords.get(view, volumeId)?.value;
+      const stack = record === undefined ? '' : haltedStackOf(record);
+      if (stack === '') this.#halting.delete(volumeId);
+      else this.#halting.add(volumeId);
+      for (const row of haltedTasksOf(view, stack))
+        if (!hasEnded(row)) this.#enqueueSlot(row, enqueue);
+    });
+  }
+
+  #isStackHalted(row: TaskRow): boolean {
+    const service = this.#halting.size === 0 ? undefined : this.#serviceOf(row);
+    if (service === undefined) return false;
+    return this.#leading.store.head((view) => haltingVolumeOf(view, service)) !== undefined;
+  }
+
   #onProgress(row: TaskRow, old: TaskRow, enqueue: Enqueue): void {
+    if (this.#isStackHalted(row)) this.#enqueueSlot(row, enqueue);
     this.#waits.onTask(row, old, enqueue);
     this.#slots.probeSlots.onTask(row, old, enqueue);
     if (this.#waits.needsReason(row) || awaitsStartGate(row, old)) this.#enqueueSlot(row, enqueue);

@@ -7,6 +7,7 @@ import { TaskState, UpdateStatusUpdateState } from '../../../shared/wire/gen/typ
 import type { TaskRow } from '../../store/view.ts';
 import type { Leading, Enqueue } from '../../store/controller.ts';
 import { StartGate } from '../volumes/start-gate.ts';
+import { haltingVolumeOf } from '../../volumes/moves/stack-halt.ts';
 import { Batch } from './batch.ts';
 import type { EarlyPlacement } from './early-placement.ts';
 import { KnownPorts } from './known-ports.ts';
@@ -153,7 +154,8 @@ export class Slots {
   #firstDesired(service: Service): TaskState {
     const isHeld = (this.#waits.obstacle(service) ?? '') !== '';
     const { goal, writesData } = this.rulesOf(service);
-    return isHeld || writesData ? TaskState.READY : goal;
+    const halting = this.leading.store.head((view) => haltingVolumeOf(view, service));
+    return isHeld || writesData || halting !== undefined ? TaskState.READY : goal;
   }
 
   /** Like `fill`, but places the tasks first where that is possible. Only the survey may wait for that. */

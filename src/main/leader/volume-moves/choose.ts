@@ -15,7 +15,7 @@ import type { Transaction } from '../../store/transaction.ts';
 import type { View } from '../../store/view.ts';
 import { isSameMachine } from '../../volumes/machines.ts';
 import { startOperation, whyImmovable, whyNotMoveNow } from '../../volumes/moves/begin.ts';
-import { groupOf, membersOf, type Volume } from '../../volumes/moves/groups.ts';
+import { groupOf, membersOf, type Part, type Volume } from '../../volumes/moves/groups.ts';
 import { checkOn, currentChecks } from '../../volumes/moves/start-checks.ts';
 import { directoryOf, isInPlace } from '../../volumes/moves/transitions.ts';
 import {
@@ -179,14 +179,8 @@ export function routeOf(
 }
 
 /** Stores the route. A move to a standby takes over its spare directory, and so sends only the difference. */
-export function beginCopying(
-  tx: Transaction,
-  context: Context,
-  operationId: string,
-  route: Route,
-): void {
+export function beginCopying(tx: Transaction, context: Context, members: Part, route: Route): void {
   const { source, target } = route;
-  const members = membersOf(tx, operationId);
   const storage = storageOn({ ...context, view: tx }, members, target.place.nodeId);
   for (const member of members) {
     const { operation: chosen, standbys } = member.value;
@@ -205,7 +199,7 @@ export function beginCopying(
     };
     const directory = isInPlace(routed)
       ? routed.sourceDirectory
-      : (spare?.spareDirectory ?? directoryOf(operationId));
+      : (spare?.spareDirectory ?? directoryOf(chosen.id));
     volumeRecords.update(tx, member.id, {
       ...member.value,
       operation: { ...routed, directory },
@@ -295,7 +289,7 @@ export function moveUnasked(context: Context, volume: Volume, cause: VolumeOpera
     needsSupport: giveUp,
     write: (tx) => {
       const operationId = startOperation(tx, env, volumes, () => ({ kind: MOVE, cause }));
-      beginCopying(tx, context, operationId, route);
+      beginCopying(tx, context, membersOf(tx, operationId), route);
     },
   };
 }

@@ -14,9 +14,16 @@ import type { Stored } from '../../store/record-kind.ts';
 import type { TaskRow, View } from '../../store/view.ts';
 import { isSameMachine } from '../../volumes/machines.ts';
 import { allowsMove } from '../../volumes/moves/begin.ts';
-import { isBoundTo, membersOf, slotsOfAll, writersOn } from '../../volumes/moves/groups.ts';
+import {
+  isBoundTo,
+  membersOf,
+  partsOf,
+  slotsOfAll,
+  writersOn,
+} from '../../volumes/moves/groups.ts';
 import type { KnownStatus } from '../../volumes/moves/job-board.ts';
 import { checkJobId, pullJobId, stepJobId } from '../../volumes/moves/jobs.ts';
+import { haltedTasksOf } from '../../volumes/moves/stack-halt.ts';
 import {
   calledOff,
   committed,
@@ -91,7 +98,9 @@ function haveTasksStopped(view: View, members: Members): boolean {
   const ofSlots = slotsOfAll(view, members).flatMap(({ service, slot }) =>
     view.tasks.bySlot(service.id, slot),
   );
+  const stacks = new Set(members.map(({ value }) => value.operation.stack));
   return [
+    ...[...stacks].flatMap((stack) => haltedTasksOf(view, stack)),
     ...writers.filter((row) => isEnding(row) || isBound(row)),
     ...ofSlots.filter(isBound),
   ].every(
@@ -184,9 +193,10 @@ function transitionOf(
   return calledOff(value, decision.error, nowMs);
 }
 
+/** One transaction. That of a `commit` has all parts, and is where a restore takes effect. */
 function carryOut(context: Context, members: Members, decision: Change): Action {
-  const transitions = members.map(
-    (member) => [member.id, transitionOf(context, members, member, decision)] as const,
+  const transitions = partsOf(members).flatMap((part) =>
+    part.map((member) => [member.id, transitionOf(context, part, member, decision)] as const),
   );
   return {
     write: (tx) => {
@@ -205,22 +215,48 @@ function logEnd({ log }: Context, { name, operation }: Operated, decision: Chang
     log.warn({ ...fields, reason: decision.error }, `cannot ${operationVerb(operation)} a volume`);
 }
 
-/** The member with the lowest id acts for all. */
+/**
+ * Carries out what one part has decided (BAK40). Until the commit, the parts advance only together, and the failure
+ * of one ends all. Afterwards each swaps by itself, and the stack stays stopped until the last has done so.
+ */
+function coordinate(
+  context: Context,
+  part: Members,
+  operation: VolumeOperation,
+  decision: Change,
+): Action {
+  const all = membersOf(context.view, operation.id);
+  if (operation.step === SWAPPING || all.length === part.length)
+    return carryOut(context, part, decision);
+  if (decision.do === 'fail' || decision.do === 'call off') {
+    const names = part.map(({ value }) => value.name).join(', ');
+    const error = `no volume was changed, because of ${names}: ${decision.error}`;
+    return carryOut(context, all, { ...decision, error });
+  }
+  const isUnanimous = partsOf(all).every((members) => {
+    const own = members[0]?.value.operation;
+    return own !== undefined && nextStep(own, factsOf(context, members, own)).do === decision.do;
+  });
+  return isUnanimous ? carryOut(context, all, decision) : after(context, CHECK_MS);
+}
+
+/** The member with the lowest id acts for its part. */
 export function operate(context: Context, id: string, operation: VolumeOperation): Action {
-  const members = membersOf(context.view, operation.id);
+  const members = membersOf(context.view, operation.id).filter(
+    ({ value }) => value.operation.part === operation.part,
+  );
   const [first] = members;
   if (first?.id !== id) return NOTHING;
   const decision = nextStep(operation, factsOf(context, members, operation));
   if (decision.do === 'wait')
     return { againMs: decision.untilMs ?? context.env.nowMs() + CHECK_MS };
-  if (decision.do !== 'choose') return carryOut(context, members, decision);
+  if (decision.do !== 'choose') return coordinate(context, members, operation, decision);
   // The service of a move that goes back is down, so the move does not queue.
   const takesTurns = operation.kind === MOVE && operation.undoes === undefined;
   if (takesTurns && isSending(context.view, first)) return after(context, POLL_MS);
   const route = routeOf(context, members, operation);
-  if (!('problem' in route))
-    return { write: (tx) => beginCopying(tx, context, operation.id, route) };
+  if (!('problem' in route)) return { write: (tx) => beginCopying(tx, context, members, route) };
   if ((route.isBrief || route.lacksSpace === true) && !context.hasWaited())
     return after(context, POLL_MS);
-  return carryOut(context, members, { do: 'fail', error: route.problem });
+  return coordinate(context, members, operation, { do: 'fail', error: route.problem });
 }

@@ -24,12 +24,14 @@ import type { TaskRow, View } from '../../store/view.ts';
 import { bindingsOf, claimantOf } from '../../volumes/bindings.ts';
 import { knownDataUses, policyOf } from '../../volumes/locate.ts';
 import { isSameMachine } from '../../volumes/machines.ts';
+import { haltingVolumeOf, stopsWithStack } from '../../volumes/moves/stack-halt.ts';
 import { outlastsDrain } from '../../volumes/moves/wishes.ts';
 import type { Enqueue } from '../../store/controller.ts';
 import { isGlobal } from '../services/core/rules.ts';
 import { type SlotVolumes, type VolumeWait } from '../services/core/volume-wait.ts';
 import { hasEnded, isDead, lastReportMs } from '../services/core/tasks.ts';
 import { dataPinOf } from './data-pin.ts';
+import { gatheringText } from './pin.ts';
 import { rowsOf } from '../rows.ts';
 import { hasStarted } from './evidence.ts';
 import {
@@ -87,6 +89,10 @@ export class StartGate {
     // A first write changes the order of an update that is under way, and the node of a task that waits.
     if (mayKeep && rowsOf(view, service.id, slot).some(({ state }) => state < TaskState.RUNNING))
       this.#await(ANY, key());
+    const halting = haltingVolumeOf(view, service);
+    if (halting !== undefined) this.#await(ANY, key());
+    const mustStop = (row: TaskRow): boolean =>
+      (halting !== undefined && stopsWithStack(row)) || recordsOf(view, row).some(isHalted);
     return {
       blocksPlacement: () => {
         if (typeof slot !== 'number' || (!mayKeep && mountsOf(service.spec.task).length === 0))
@@ -104,6 +110,7 @@ export class StartGate {
         const records =
           node === undefined || isGivenUp(node) ? [] : [...recordsOf(view, row), ...ofGroup];
         const outlasts =
+          !mustStop(row) &&
           !records.some(isHalted) &&
           records.some(
             (record) =>
@@ -113,9 +120,10 @@ export class StartGate {
         if (outlasts) this.#await(ANY, key());
         return outlasts;
       },
-      mustStop: (row) => recordsOf(view, row).some(isHalted),
+      mustStop,
       isRepaired: (row) => this.#isRepaired(view, row, key),
       waitOf: (row, beside) => {
+        if (halting !== undefined) return { ...SILENT, text: gatheringText(halting.value) };
         if (!mayKeep && !writesSharableData(row.shared().spec)) return undefined;
         // Its slot is reconciled again when it has prepared.
         if (row.state < TaskState.READY) return SILENT;

@@ -19,6 +19,6 @@ export type BackupsContext = {
   readonly hostname: () => string;
   /** Calls this manager's API with the rights of the control socket. */
   readonly call: (call: LocalCall) => Promise<void>;
-  /** Rejects unless every manager would make the backups. */
-  readonly requireSupport: () => Promise<void>;
+  /** Rejects unless every manager would make the backups, or has this feature. */
+  readonly requireSupport: (feature?: 'stack-restores') => Promise<void>;
 };

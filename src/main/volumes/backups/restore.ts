@@ -13,7 +13,8 @@ import type {
 import type { VolumeSnapshot } from '../../../shared/wire/gen/volume_records.ts';
 import type { Transaction } from '../../store/transaction.ts';
 import { backupStateOf, changeBackupState } from '../backup-state.ts';
-import { beginRestore, createRestoredRecord, volumeOf } from '../moves/begin.ts';
+import { beginIfSupported, beginRestore, createRestoredRecord, volumeOf } from '../moves/begin.ts';
+import { owningStackOf } from '../moves/stack-halt.ts';
 import { settingsOf } from '../stored.ts';
 import { openRepository } from './local-restic.ts';
 import { existingTarget, volumeAccess } from './stored.ts';
@@ -39,7 +40,7 @@ async function snapshotOf(
 
 type Planned = readonly [RestoreBackupRequest, VolumeSnapshot];
 
-/** The volumes of one task get one operation, so that no task starts on some of them (BAK20). */
+/** The volumes of one stack or task get one operation, so that nothing runs on only some of them (BAK40). */
 function begin(
   tx: Transaction,
   { env }: Term,
@@ -47,13 +48,15 @@ function begin(
 ): RestoreBackupsResponse {
   const restores = planned.map(([{ backup, nodeId, newName, ...request }, snapshot]) => {
     const recordId = request.recordId || createRestoredRecord(tx, env, newName);
-    return { recordId, snapshot, dataAt: backup.createdAt, nodeId, volume: volumeOf(tx, recordId) };
+    const volume = volumeOf(tx, recordId);
+    const stack = owningStackOf(tx, volume.value);
+    return { recordId, snapshot, dataAt: backup.createdAt, nodeId, volume, stack };
   });
   if (new Set(restores.map(({ recordId }) => recordId)).size < restores.length)
     throw invalidArgument('cannot restore: a volume is given twice');
   const groups = tiedGroups(
     restores,
-    (a, b) => a.nodeId === b.nodeId && shareTask(a.volume.value, b.volume.value),
+    (a, b) => (a.stack !== '' && a.stack === b.stack) || shareTask(a.volume.value, b.volume.value),
   );
   for (const group of groups) beginRestore(tx, env, ...group);
   const started = restores.map(({ recordId }) => {
@@ -82,5 +85,5 @@ export async function beginRestores(
     planned.push([restore, await snapshotOf(term, restore.backup, signal)]);
   }
   signal.throwIfAborted();
-  return term.store.update((tx) => begin(tx, term, planned));
+  return beginIfSupported(term.store, term.requireSupport, (tx) => begin(tx, term, planned));
 }

@@ -8,6 +8,7 @@ import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { failedPrecondition, found } from '../../../shared/rpc/refusals.ts';
 import { timestampOf } from '../../../shared/model/time.ts';
 import { CANCELED, operationTitle, operationVerb } from '../../../shared/model/volume-moves.ts';
+import { shareTask, tiedGroups } from '../../../shared/model/volume-siblings.ts';
 import { isSticky, modeName } from '../../../shared/model/volumes.ts';
 import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
 import { RestartPolicyRestartCondition, TaskState } from '../../../shared/wire/gen/types.ts';
@@ -24,13 +25,14 @@ import {
   VolumeStorage,
 } from '../../../shared/wire/gen/volume_records.ts';
 import type { MoveVolumeRequest, MoveVolumeResponse } from '../../../shared/wire/gen/volumes.ts';
-import type { Transaction } from '../../store/transaction.ts';
+import type { Store, Transaction } from '../../store/transaction.ts';
 import type { View } from '../../store/view.ts';
 import type { StorageOf } from '../inventory.ts';
 import { isSameMachine } from '../machines.ts';
 import { whyTiedDown } from './bind-ties.ts';
 import { placeOf, volumeRecords } from '../stored.ts';
 import { groupOf, isBoundTo, membersOf, slotsOfAll, type Volume, writersOn } from './groups.ts';
+import { owningStackOf } from './stack-halt.ts';
 import { calledOff } from './transitions.ts';
 import { homeNodesOf, isHomeDrained, isLost } from './wishes.ts';
 import { writeTransition } from './write.ts';
@@ -60,12 +62,31 @@ export function startOperation(
     const record = volumeOf(tx, volume.id).value;
     const { home: from, epoch } = record;
     const base = VolumeOperation.create({ id, from, epoch, startedAt, stepAt: startedAt });
-    const operation = { ...base, ...fieldsOf(volume) };
     const unswapped = record.operation?.step === SWAPPING ? record.operation : record.unswapped;
+    // The stack keeps waiting for this volume.
+    const inherited = unswapped && { stack: unswapped.stack, otherNames: unswapped.otherNames };
+    const operation = { ...base, ...inherited, ...fieldsOf(volume) };
     const next = { ...record, operation, unswapped, copyRun: undefined, trial: undefined };
     volumeRecords.update(tx, volume.id, next);
   }
   return id;
+}
+
+/** Starts one operation whose parts each get a target of their own (BAK40). Returns its id. */
+export function startInParts(
+  tx: Transaction,
+  env: Env,
+  parts: readonly (readonly Volume[])[],
+  fieldsOf: (volume: Volume) => Partial<VolumeOperation>,
+): string {
+  makeWay(tx, env, parts.flat());
+  return startOperation(tx, env, parts.flat(), (volume) => {
+    if (parts.length === 1) return fieldsOf(volume);
+    const part = parts.findIndex((volumes) => volumes.includes(volume));
+    const others = parts.toSpliced(part, 1).flat();
+    const otherNames = others.map(({ value }) => value.name);
+    return { ...fieldsOf(volume), part, otherNames, stack: owningStackOf(tx, volume.value) };
+  });
 }
 
 export function callOff(tx: Transaction, env: Env, operationId: string, why: string): void {
@@ -247,15 +268,56 @@ export type Restore = {
   readonly nodeId: string;
 };
 
-/** Restores the volumes in one operation, on the node of the first. Returns the id of the operation. */
+/** The other parts of a committed restore already have their data, which only the same backup matches (BAK42). */
+function refuseMixture({ value }: Volume, backupId: string, restored: readonly Volume[]): void {
+  const { snapshot, otherNames = [] } = value.operation ?? {};
+  const rest = otherNames.filter((name) => restored.every((each) => each.value.name !== name));
+  if (snapshot === undefined || snapshot.id === backupId || rest.length === 0) return;
+  throw failedPrecondition(
+    `cannot restore volume ${value.name}: backup ${backupId} does not match the restored data of ${rest.join(', ')}. ` +
+      `Restore them together, or run: skein backup restore ${value.name} --id ${snapshot.id}`,
+  );
+}
+
+/** Restores the volumes in one operation, and those of one task on one node. Returns the id of the operation. */
 export function beginRestore(tx: Transaction, env: Env, ...restores: readonly Restore[]): string {
-  const volumes = restores.map(({ recordId }) => volumeOf(tx, recordId));
-  const target = targetOf(tx, restores[0]?.nodeId ?? '');
-  for (const volume of volumes) refuseBusy(tx, volume, RESTORE);
-  makeWay(tx, env, volumes);
-  return startOperation(tx, env, volumes, ({ id }) => {
-    const { snapshot, dataAt } = restores.find(({ recordId }) => recordId === id) ?? {};
+  const requests = new Map(restores.map((each) => [volumeOf(tx, each.recordId), each]));
+  const volumes = [...requests.keys()];
+  for (const [volume, { snapshot }] of requests) {
+    refuseBusy(tx, volume, RESTORE);
+    refuseMixture(volume, snapshot.id, volumes);
+  }
+  const parts = tiedGroups(
+    volumes,
+    (a, b) => requests.get(a)?.nodeId === requests.get(b)?.nodeId && shareTask(a.value, b.value),
+  );
+  return startInParts(tx, env, parts, (volume) => {
+    const { snapshot, dataAt, nodeId = '' } = requests.get(volume) ?? {};
+    const target = targetOf(tx, nodeId);
     return { kind: RESTORE, target, snapshot, dataAt, bytes: snapshot?.bytes ?? 0 };
+  });
+}
+
+/**
+ * Runs a transaction that begins operations. An older leader would send all parts of one to the same node,
+ * so several parts are refused unless every manager supports them (BAK45).
+ */
+export async function beginIfSupported<T>(
+  store: Store,
+  requireSupport: (feature: 'stack-restores') => Promise<void>,
+  begin: (tx: Transaction) => T,
+): Promise<T> {
+  const [support] = await Promise.allSettled([requireSupport('stack-restores')]);
+  return await store.update((tx) => {
+    const known = new Set(volumeRecords.all(tx).map(({ value }) => value.operation?.id));
+    const result = begin(tx);
+    const hasParts = volumeRecords
+      .all(tx)
+      .some(
+        ({ value: { operation } }) => operation && operation.part > 0 && !known.has(operation.id),
+      );
+    if (hasParts && support.status === 'rejected') throw support.reason;
+    return result;
   });
 }
 

@@ -10,7 +10,7 @@ import type { TaskRow, View } from '../../store/view.ts';
 import { bindingsOf, claimantOf, writtenNamesOf } from '../bindings.ts';
 import { isSameMachine, nodesOfMachine } from '../machines.ts';
 import { volumeRecords } from '../stored.ts';
-import { isOperated, type Operated } from './transitions.ts';
+import { isOperated, type Operated, partIdOf } from './transitions.ts';
 import { constraintTest } from '../../../shared/model/constraints.ts';
 import { hostGroupOf } from '../host-groups.ts';
 import { tiesOf } from '../node-data/binds.ts';
@@ -94,6 +94,13 @@ export const membersOf = (view: View, operationId: string): readonly Stored<Oper
       isOperated(value) && value.operation.id === operationId ? [{ id, value }] : [],
     )
     .toSorted(byId);
+
+/** Records of one operation that have one target, and one job in each step. */
+export type Part = readonly Stored<Operated>[];
+
+export const partsOf = (members: readonly Stored<Operated>[]): readonly Part[] => [
+  ...Map.groupBy(members, ({ value }) => partIdOf(value.operation)).values(),
+];
 
 export const isBoundTo = (view: View, row: TaskRow, volumeId: string): boolean =>
   bindingsOf(view, claimantOf(row)).some(({ record }) => record?.id === volumeId);

@@ -29,12 +29,13 @@ import type { View } from '../../store/view.ts';
 import { backupStates } from '../backup-state.ts';
 import { isSameMachine } from '../machines.ts';
 import { settingsOf, volumeDiscards, volumeRecords } from '../stored.ts';
-import { byId, failoverGroupOf, slotsOfAll, type Volume } from './groups.ts';
+import { byId, failoverGroupOf, partsOf, slotsOfAll, type Volume } from './groups.ts';
 import { checkOn, currentChecks, samplesOf, tasksToCheck } from './start-checks.ts';
 import {
   isInPlace,
   isOperated,
   type Operated,
+  partIdOf,
   replacedDirectoryOf,
   sourceStandbyOf,
 } from './transitions.ts';
@@ -57,11 +58,12 @@ export type JobSecrets = {
   readonly withLogin: (view: View, task: Task) => Task;
 };
 
-export const stepJobId = ({ id, step, round }: VolumeOperation): string => `${id}-${step}-${round}`;
+export const stepJobId = (operation: VolumeOperation): string =>
+  `${partIdOf(operation)}-${operation.step}-${operation.round}`;
 export const pullJobId = ({ id, round }: VolumeOperation): string => `${id}-pull-${round}`;
 /** Of the job that checks the copy of a failover, on the node that has it. */
 export const checkJobId = (operation: VolumeOperation): string =>
-  isInPlace(operation) ? stepJobId(operation) : `${operation.id}-check-${operation.round}`;
+  isInPlace(operation) ? stepJobId(operation) : `${partIdOf(operation)}-check-${operation.round}`;
 export const setAsideJobId = (recordId: string, { directory, round }: SetAsideData): string =>
   `${recordId}-${directory}-${round}`;
 export const drillDirectory = ({ id }: DrillScratch): string => `drill-${id}`;
@@ -79,9 +81,7 @@ export function listJobs(view: View, secrets: JobSecrets): readonly NodeJob[] {
   const operated = volumes.flatMap(({ id, value }) => (isOperated(value) ? [{ id, value }] : []));
   const copied = volumes.filter(({ value }) => value.copyRun?.epoch === value.epoch);
   return [
-    ...[...Map.groupBy(operated, ({ value }) => value.operation.id).values()].flatMap((members) =>
-      operationJobs(view, members, secrets),
-    ),
+    ...partsOf(operated).flatMap((members) => operationJobs(view, members, secrets)),
     ...copyJobs(view, copied),
     ...startCheckJobs(view, volumes, secrets),
     ...volumes.flatMap((volume) => setAsideJobs(view, volume)),
@@ -133,7 +133,7 @@ function operationJobs(
     const asideDirectory = replacedDirectoryOf(operation);
     return jobVolume(member, { directory, sourceDirectory, asideDirectory, bytes, storage });
   });
-  const job = { id: stepJobId(operation), operationId: operation.id, volumes };
+  const job = { id: stepJobId(operation), operationId: partIdOf(operation), volumes };
   if (step === SWAPPING) return [{ nodeId, job: { ...job, work: { case: 'swap', value: {} } } }];
   if (error !== '') return [];
   if (isInPlace(operation)) return step === COPYING ? [checkJob(operation, members)] : [];
@@ -169,7 +169,7 @@ function checkJob(operation: VolumeOperation, members: readonly Stored<Operated>
     return jobVolume(member, { directory, spareDirectory, asideDirectory, bytes });
   });
   const work = { case: 'check', value: { acceptsChanges: operation.isRevert } } as const;
-  const job = { id: checkJobId(operation), operationId: operation.id, volumes, work };
+  const job = { id: checkJobId(operation), operationId: partIdOf(operation), volumes, work };
   return { nodeId: operation.source?.nodeId ?? '', job };
 }
 

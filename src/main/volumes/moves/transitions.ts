@@ -49,6 +49,9 @@ const reasonOf = ({ kind, isRevert }: VolumeOperation): SetAsideDataReason =>
 /** Short, because users see it in the names of engine volumes. */
 export const directoryOf = (id: string): string => id.slice(0, 12);
 
+export const partIdOf = ({ id, part }: VolumeOperation): string =>
+  part === 0 ? id : `${id}-part${part}`;
+
 /** On the target, for the data that its volume had before the swap. */
 export const replacedDirectoryOf = ({ id }: VolumeOperation): string => `${directoryOf(id)}-old`;
 
@@ -162,7 +165,10 @@ export type Commit = {
 /** The one write that changes the home and raises the epoch (VMOV4). */
 export function committed(record: Operated, { leavesData, bytes, nowMs }: Commit): Transition {
   const { operation, unswapped, home } = record;
-  const { target, directory, kind } = operation;
+  const { target, directory, kind, isRevert, otherNames } = operation;
+  const replacesData = kind === RESTORE || isRevert;
+  const joint =
+    otherNames.length === 0 ? undefined : { otherNames, isRevert, at: timestampOf(nowMs) };
   const isUsed = (each: Directory): boolean =>
     each.place?.nodeId === target?.nodeId && each.directory === directory;
   const former = SetAsideData.create({
@@ -185,6 +191,7 @@ export function committed(record: Operated, { leavesData, bytes, nowMs }: Commit
       operation: { ...operation, ...step, epoch, bytes },
       unswapped: undefined,
       unconfirmed: undefined,
+      jointRestore: replacesData ? joint : record.jointRestore,
       failedOver:
         operation.takeoverId === ''
           ? record.failedOver
@@ -192,9 +199,7 @@ export function committed(record: Operated, { leavesData, bytes, nowMs }: Commit
       standbys: record.standbys
         .map((each) => (isUsed(each) ? { ...each, directory: '', capturedAt: undefined } : each))
         // Their copies have the data that was replaced, so the next ones are due at once.
-        .map((each) =>
-          kind === RESTORE || operation.isRevert ? { ...each, triedAt: undefined } : each,
-        ),
+        .map((each) => (replacesData ? { ...each, triedAt: undefined } : each)),
       setAside: [
         ...record.setAside.filter((each) => !isUsed(each)),
         ...(leavesData ? [former] : []),

@@ -3771,6 +3771,12 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['failed_over', 'failedOver', 32, 'skein.v1.AutomaticFailover', 'optional'],
     ['start_checks', 'startChecks', 45, 'skein.v1.StartCheck', 'repeated'],
     ['receives_files', 'receivesFiles', 115, 'bool', 'optional'],
+    ['joint_restore', 'jointRestore', 160, 'skein.v1.JointRestore', 'optional'],
+  ],
+  'skein.v1.JointRestore': [
+    ['other_names', 'otherNames', 1, 'string', 'repeated'],
+    ['at', 'at', 2, 'google.protobuf.Timestamp', 'optional'],
+    ['is_revert', 'isRevert', 3, 'bool', 'optional'],
   ],
   'skein.v1.StartCheck': [
     ['place', 'place', 1, 'skein.v1.VolumePlace', 'optional'],
@@ -3828,6 +3834,9 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['takeover_id', 'takeoverId', 30, 'string', 'optional'],
     ['storage', 'storage', 140, 'skein.v1.VolumeStorage', 'optional'],
     ['from_storage', 'fromStorage', 141, 'skein.v1.VolumeStorage', 'optional'],
+    ['part', 'part', 160, 'uint32', 'optional'],
+    ['other_names', 'otherNames', 161, 'string', 'repeated'],
+    ['stack', 'stack', 162, 'string', 'optional'],
   ],
   'skein.v1.UnconfirmedPlace': [
     ['since', 'since', 1, 'google.protobuf.Timestamp', 'optional'],

@@ -100,11 +100,12 @@ export type VolumeRecord = {
   readonly failedOver: AutomaticFailover | undefined;
   readonly startChecks: readonly StartCheck[];
   readonly receivesFiles: boolean;
+  readonly jointRestore: JointRestore | undefined;
 };
 
 const KNOWN_VolumeRecord: ReadonlySet<number> = new Set([
   1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 30, 31, 32, 45,
-  115,
+  115, 160,
 ]);
 export const VolumeRecord: Codec<VolumeRecord> = {
   name: 'skein.v1.VolumeRecord',
@@ -143,12 +144,20 @@ export const VolumeRecord: Codec<VolumeRecord> = {
         init.failedOver === undefined ? undefined : AutomaticFailover.create(init.failedOver),
       startChecks: (init.startChecks ?? []).map((v) => StartCheck.create(v)),
       receivesFiles: init.receivesFiles ?? false,
+      jointRestore:
+        init.jointRestore === undefined ? undefined : JointRestore.create(init.jointRestore),
     };
   },
   encode: (message) => encodeWith(VolumeRecord.write, message),
   decode: (bytes) => decodeWith('skein.v1.VolumeRecord', VolumeRecord.read, bytes),
   write(w: Writer, m: VolumeRecord): void {
     let mark = 0;
+    if (m.jointRestore !== undefined) {
+      mark = w.length;
+      JointRestore.write(w, m.jointRestore);
+      w.close(mark);
+      w.varint(1282);
+    }
     if (m.receivesFiles !== false) {
       w.bool(m.receivesFiles);
       w.varint(920);
@@ -323,6 +332,7 @@ export const VolumeRecord: Codec<VolumeRecord> = {
     let _failedOver: AutomaticFailover | undefined;
     const _startChecks: StartCheck[] = [];
     let _receivesFiles: boolean = false;
+    let _jointRestore: JointRestore | undefined;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -425,6 +435,10 @@ export const VolumeRecord: Codec<VolumeRecord> = {
         case 920:
           _receivesFiles = r.bool();
           break;
+        case 1282:
+          _jointRestore = JointRestore.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_VolumeRecord);
       }
@@ -457,6 +471,72 @@ export const VolumeRecord: Codec<VolumeRecord> = {
       failedOver: _failedOver,
       startChecks: _startChecks,
       receivesFiles: _receivesFiles,
+      jointRestore: _jointRestore,
+    };
+  },
+};
+
+export type JointRestore = {
+  readonly otherNames: readonly string[];
+  readonly at: Timestamp | undefined;
+  readonly isRevert: boolean;
+};
+
+const KNOWN_JointRestore: ReadonlySet<number> = new Set([1, 2, 3]);
+export const JointRestore: Codec<JointRestore> = {
+  name: 'skein.v1.JointRestore',
+  create(init: Init<JointRestore> = {}): JointRestore {
+    return {
+      otherNames: [...(init.otherNames ?? [])],
+      at: init.at === undefined ? undefined : Timestamp.create(init.at),
+      isRevert: init.isRevert ?? false,
+    };
+  },
+  encode: (message) => encodeWith(JointRestore.write, message),
+  decode: (bytes) => decodeWith('skein.v1.JointRestore', JointRestore.read, bytes),
+  write(w: Writer, m: JointRestore): void {
+    let mark = 0;
+    if (m.isRevert !== false) {
+      w.bool(m.isRevert);
+      w.varint(24);
+    }
+    if (m.at !== undefined) {
+      mark = w.length;
+      Timestamp.write(w, m.at);
+      w.close(mark);
+      w.varint(18);
+    }
+    for (let i = m.otherNames.length - 1; i >= 0; i -= 1) {
+      w.string(m.otherNames[i]!);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): JointRestore {
+    let inner = 0;
+    const _otherNames: string[] = [];
+    let _at: Timestamp | undefined;
+    let _isRevert: boolean = false;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _otherNames.push(r.string());
+          break;
+        case 18:
+          _at = Timestamp.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
+        case 24:
+          _isRevert = r.bool();
+          break;
+        default:
+          r.skip(tag, KNOWN_JointRestore);
+      }
+    }
+    return {
+      otherNames: _otherNames,
+      at: _at,
+      isRevert: _isRevert,
     };
   },
 };
@@ -867,10 +947,14 @@ export type VolumeOperation = {
   readonly takeoverId: string;
   readonly storage: VolumeStorage;
   readonly fromStorage: VolumeStorage;
+  readonly part: number;
+  readonly otherNames: readonly string[];
+  readonly stack: string;
 };
 
 const KNOWN_VolumeOperation: ReadonlySet<number> = new Set([
-  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 30, 140, 141,
+  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 30, 140, 141, 160,
+  161, 162,
 ]);
 export const VolumeOperation: Codec<VolumeOperation> = {
   name: 'skein.v1.VolumeOperation',
@@ -901,12 +985,27 @@ export const VolumeOperation: Codec<VolumeOperation> = {
       takeoverId: init.takeoverId ?? '',
       storage: init.storage ?? 0,
       fromStorage: init.fromStorage ?? 0,
+      part: init.part ?? 0,
+      otherNames: [...(init.otherNames ?? [])],
+      stack: init.stack ?? '',
     };
   },
   encode: (message) => encodeWith(VolumeOperation.write, message),
   decode: (bytes) => decodeWith('skein.v1.VolumeOperation', VolumeOperation.read, bytes),
   write(w: Writer, m: VolumeOperation): void {
     let mark = 0;
+    if (m.stack !== '') {
+      w.string(m.stack);
+      w.varint(1298);
+    }
+    for (let i = m.otherNames.length - 1; i >= 0; i -= 1) {
+      w.string(m.otherNames[i]!);
+      w.varint(1290);
+    }
+    if (m.part !== 0) {
+      w.varint(m.part);
+      w.varint(1280);
+    }
     if (m.fromStorage !== 0) {
       w.signed(m.fromStorage);
       w.varint(1128);
@@ -1053,6 +1152,9 @@ export const VolumeOperation: Codec<VolumeOperation> = {
     let _takeoverId: string = '';
     let _storage: VolumeStorage = 0;
     let _fromStorage: VolumeStorage = 0;
+    let _part: number = 0;
+    const _otherNames: string[] = [];
+    let _stack: string = '';
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1140,6 +1242,15 @@ export const VolumeOperation: Codec<VolumeOperation> = {
         case 1128:
           _fromStorage = r.int32() as VolumeStorage;
           break;
+        case 1280:
+          _part = r.uint32();
+          break;
+        case 1290:
+          _otherNames.push(r.string());
+          break;
+        case 1298:
+          _stack = r.string();
+          break;
         default:
           r.skip(tag, KNOWN_VolumeOperation);
       }
@@ -1170,6 +1281,9 @@ export const VolumeOperation: Codec<VolumeOperation> = {
       takeoverId: _takeoverId,
       storage: _storage,
       fromStorage: _fromStorage,
+      part: _part,
+      otherNames: _otherNames,
+      stack: _stack,
     };
   },
 };

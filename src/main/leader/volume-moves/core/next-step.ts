@@ -66,7 +66,7 @@ export type Decision =
   /** Ends it without counting a failed attempt. */
   | { readonly do: 'call off'; readonly error: string };
 
-type Operation = Pick<VolumeOperation, 'kind' | 'step' | 'error'>;
+type Operation = Pick<VolumeOperation, 'kind' | 'step' | 'error' | 'stack'>;
 
 const WAIT: Decision = { do: 'wait' };
 
@@ -120,8 +120,10 @@ function inMove({ step, error }: Operation, facts: Facts): Decision {
 }
 
 /** A failover or a restore. */
-function inRecovery({ kind, step }: Operation, facts: Facts): Decision {
+function inRecovery({ kind, step, stack }: Operation, facts: Facts): Decision {
   const { source, target, check, damage } = facts;
+  // After the commit, the whole stack would wait for a node that may have died.
+  if (step === STOPPING && stack !== '' && target.silentMs > 0) return WAIT;
   if (step === STOPPING) return facts.haveTasksStopped() ? { do: 'commit' } : WAIT;
   if (damage !== undefined) return { do: 'fail', error: damage };
   // The check also explains a transfer that has failed because the copy is gone.
@@ -135,10 +137,12 @@ function inRecovery({ kind, step }: Operation, facts: Facts): Decision {
 }
 
 /** There is no way back: the swap is repeated until it succeeds, or a user replaces the operation. */
-function afterCommit({ error }: Operation, { target, nowMs }: Facts): Decision {
+function afterCommit({ error, stack }: Operation, { target, nowMs }: Facts): Decision {
   const { job } = target;
   if (job?.state === DONE) return { do: 'finish' };
-  if (target.state === 'removed') return { do: 'call off', error: absenceOf(target) ?? '' };
+  // A stack must not start without this volume.
+  if (target.state === 'removed' && stack === '')
+    return { do: 'call off', error: absenceOf(target) ?? '' };
   const problem = failureOf(target) ?? absenceOf(target);
   if (problem !== undefined && problem !== error) return { do: 'suspend', error: problem };
   if (job?.state !== FAILED) return WAIT;

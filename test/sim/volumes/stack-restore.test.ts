@@ -1,0 +1,244 @@
+/** A stack's volumes are restored as one. Every start of a task is checked for a mixture of old and restored data. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Transaction } from '../../../src/main/store/transaction.ts';
+import {
+  beginIfSupported,
+  beginRestore,
+  cancelOperation,
+} from '../../../src/main/volumes/moves/begin.ts';
+import { revert } from '../../../src/main/volumes/moves/revert.ts';
+import { removeSetAside } from '../../../src/main/volumes/operations.ts';
+import { newestCopyOf, undoWarning } from '../../../src/shared/model/volume-moves.ts';
+import {
+  VolumeOperationStep,
+  VolumeSnapshot,
+} from '../../../src/shared/wire/gen/volume_records.ts';
+import { MovingCluster } from './moving-cluster.ts';
+
+const { COPYING, STOPPING, SWAPPING } = VolumeOperationStep;
+const VOLUMES = ['data', 'uploads'];
+const SERVICES = ['db', 'files', 'api', 'job', 'agent'];
+const serviceLabels = { 'com.docker.stack.namespace': 'shop' };
+
+class Shop {
+  readonly cluster: MovingCluster;
+  /** The tasks that have started since the restore began, as `service:data`. */
+  readonly starts: string[] = [];
+
+  constructor(cluster: MovingCluster) {
+    this.cluster = cluster;
+  }
+
+  /** The uploads take much longer than the database if they have a node of their own. */
+  static async open(seed = 1n, isApart = true): Promise<Shop> {
+    const cluster = await MovingCluster.withDb({ serviceLabels }, seed);
+    const constraints = [`node.id${isApart ? '!=' : '=='}${cluster.home().engine.id}`];
+    await cluster.deploy('files', { serviceLabels, volume: 'uploads', constraints });
+    await cluster.deploy('api', { serviceLabels, mounts: [], replicas: 2 });
+    await cluster.deploy('job', { serviceLabels, mounts: [], isJob: true });
+    await cluster.deploy('agent', { serviceLabels, mounts: [], replicas: 'global' });
+    await cluster.deploy('stranger', { mounts: [] });
+    await cluster.pass(20);
+    cluster.home('uploads').jobTicks = 40;
+    const shop = new Shop(cluster);
+    shop.#watch();
+    return shop;
+  }
+
+  #watch(): void {
+    const { cluster } = this;
+    const check = cluster.onStart;
+    cluster.onStart = (engine, container) => {
+      const { name } = container.task.serviceAnnotations;
+      if (SERVICES.includes(name))
+        assert.ok(!this.isAt(SWAPPING), `${name} starts during the swap`);
+      this.starts.push(`${name}:${engine.volumes.get(name === 'db' ? 'data' : 'uploads')}`);
+      check(engine, container);
+    };
+    for (const runner of cluster.runners.values()) {
+      runner.failure = ({ work }) => {
+        if (work?.case === 'swap') assert.deepEqual(this.running(), []);
+        return undefined;
+      };
+    }
+  }
+
+  running(): string[] {
+    return SERVICES.filter((name) => this.cluster.where(name).length > 0);
+  }
+
+  isAt(step: VolumeOperationStep): boolean {
+    return VOLUMES.some((name) => this.cluster.record(name).operation?.step === step);
+  }
+
+  epochs(): number[] {
+    return VOLUMES.map((name) => this.cluster.record(name).epoch);
+  }
+
+  /** The simulated data of a backup is its ID. */
+  begin(tx: Transaction, id = 'monday', names = VOLUMES): void {
+    const { cluster } = this;
+    const restores = names.map((name) => {
+      cluster.accept(name, (data) => data === id);
+      const snapshot = VolumeSnapshot.create({ id });
+      return { recordId: cluster.record(name).id, snapshot, dataAt: undefined, nodeId: '' };
+    });
+    beginRestore(tx, cluster.env, ...restores);
+  }
+
+  async restoreUntil(step: VolumeOperationStep): Promise<void> {
+    await this.cluster.write((tx) => this.begin(tx));
+    await this.cluster.until(`step ${step}`, () => this.isAt(step));
+  }
+
+  settle(): Promise<void> {
+    const isIdle = (name: string): boolean => this.cluster.record(name).operation === undefined;
+    return this.cluster.until(
+      'the stack runs',
+      () => VOLUMES.every(isIdle) && this.running().length === SERVICES.length,
+    );
+  }
+
+  startsOn(data: string): boolean[] {
+    return ['db', 'files'].map((name) => this.starts.includes(`${name}:${data}`));
+  }
+
+  revert(dryRun: boolean) {
+    const { cluster } = this;
+    const { id, setAside } = cluster.record();
+    const request = { id, directory: setAside[0]?.directory ?? '', nodeId: '', dryRun };
+    return cluster.during(
+      cluster.stage.leader().store.update((tx) => revert(tx, cluster.env, request)),
+    );
+  }
+}
+
+test('[BAK41] the stack runs until all is downloaded, and nothing of it runs during the swap', async () => {
+  const shop = await Shop.open();
+  const { cluster } = shop;
+  await shop.restoreUntil(COPYING);
+  await cluster.pass(15);
+  assert.deepEqual([shop.running(), shop.starts], [SERVICES, []]);
+  await cluster.until('the commit', () => shop.isAt(SWAPPING));
+  await cluster.deploy('api', { serviceLabels, mounts: [], replicas: 3 });
+  await shop.settle();
+  assert.deepEqual(shop.startsOn('monday'), [true, true]);
+  assert.ok(!shop.starts.some((start) => start.startsWith('stranger')));
+});
+
+for (const [name, step] of Object.entries({ COPYING, STOPPING, SWAPPING })) {
+  for (const victim of ['leader', ...VOLUMES]) {
+    test(`[BAK40] all volumes are restored or none if the node of the ${victim} dies in ${name}`, async () => {
+      for (const seed of [1, 2, 3, 4]) {
+        const shop = await Shop.open(BigInt(seed), seed !== 4);
+        const { cluster } = shop;
+        await shop.restoreUntil(step);
+        const runner = victim === 'leader' ? undefined : cluster.home(victim);
+        if (runner === undefined) cluster.stage.end();
+        else runner.kill(seed === 2);
+        await cluster.pass(seed === 1 ? 2 : 70);
+        if (runner === undefined) cluster.stage.begin();
+        else runner.revive();
+        await shop.settle();
+        const isRestored = runner === undefined || step === SWAPPING || seed === 1;
+        assert.deepEqual(shop.startsOn('monday'), [isRestored, isRestored], `seed ${seed}`);
+        assert.deepEqual(shop.epochs(), isRestored ? [2, 2] : [1, 1]);
+      }
+    });
+  }
+}
+
+test('[BAK40] a cancellation or a failed download leaves all the old data, and no download', async () => {
+  const shop = await Shop.open();
+  const { cluster } = shop;
+  await shop.restoreUntil(STOPPING);
+  await cluster.write((tx) => cancelOperation(tx, cluster.env, cluster.record().id));
+  await shop.settle();
+  await shop.restoreUntil(COPYING);
+  await cluster.pass(10);
+  cluster.home('uploads').failure = ({ work }) =>
+    work?.case === 'restore' ? 'damaged' : undefined;
+  await shop.settle();
+  assert.deepEqual(shop.epochs(), [1, 1]);
+  assert.match(
+    cluster.record().outcome?.error ?? '',
+    /^no volume was changed, because of uploads: .*damaged/,
+  );
+  await cluster.until('the downloads are deleted', () =>
+    cluster.runners.values().every(({ directories }) => directories.size === 0),
+  );
+});
+
+for (const isRemoved of [false, true]) {
+  test(`[BAK42] the stack waits for a node that is ${isRemoved ? 'removed' : 'down'} until its part is restored elsewhere`, async () => {
+    const shop = await Shop.open();
+    const { cluster } = shop;
+    await shop.restoreUntil(SWAPPING);
+    const lost = cluster.home('uploads');
+    lost.kill(true);
+    await cluster.pass(100);
+    if (isRemoved) await cluster.write((tx) => tx.nodes.remove(lost.engine.id));
+    await cluster.pass(20);
+    assert.deepEqual(shop.running(), []);
+    for (const name of ['db', 'files', 'api'])
+      assert.match(
+        cluster.errorOf(name),
+        /node n\d (is down|was removed).*"skein backup restore uploads --id monday"/,
+      );
+    await assert.rejects(
+      cluster.write((tx) => shop.begin(tx, 'friday', ['uploads'])),
+      /does not match the restored data of data/,
+    );
+    await cluster.write((tx) => shop.begin(tx, 'monday', ['uploads']));
+    await shop.settle();
+    assert.deepEqual(shop.startsOn('monday'), [true, true]);
+  });
+}
+
+test('[BAK43] a revert returns all volumes together, or names the rest', async () => {
+  const shop = await Shop.open();
+  const { cluster } = shop;
+  await shop.restoreUntil(SWAPPING);
+  const before = new Map(cluster.latest);
+  await shop.settle();
+  for (const name of VOLUMES) cluster.accept(name, (data) => data === before.get(name));
+  assert.deepEqual((await shop.revert(false)).names.toSorted(), VOLUMES);
+  await shop.settle();
+  assert.ok(shop.starts.includes(`db:${before.get('data')}`));
+  assert.ok(shop.starts.includes(`files:${before.get('uploads')}`));
+  const { id, setAside } = cluster.record('uploads');
+  const directory = setAside[0]?.directory ?? '';
+  await cluster.write((tx) => removeSetAside(tx, { id, directory }, cluster.env.newId));
+  assert.deepEqual((await shop.revert(true)).unchangedNames, ['uploads']);
+});
+
+test('[BAK44] a failover to a copy from before the restore names the mixture', async () => {
+  const shop = await Shop.open();
+  const { cluster } = shop;
+  await cluster.setCopies(1, 'data', 3_600_000);
+  await cluster.until('there is a copy', () => newestCopyOf(cluster.record()) !== undefined);
+  await shop.restoreUntil(SWAPPING);
+  assert.match(
+    undoWarning(cluster.record()),
+    /undoes the restore of data .* will not match uploads/,
+  );
+  await cluster.until('the copy has the restored data', () => undoWarning(cluster.record()) === '');
+});
+
+test('[BAK45] with an older manager, only a restore of one part begins', async () => {
+  const shop = await Shop.open();
+  const { cluster } = shop;
+  const restore = (names: string[]): Promise<void> =>
+    cluster.during(
+      beginIfSupported(
+        cluster.stage.leader().store,
+        () => Promise.reject(new Error('too old')),
+        (tx) => shop.begin(tx, 'monday', names),
+      ),
+    );
+  await assert.rejects(restore(VOLUMES), /too old/);
+  await restore(['data']);
+  const begun = VOLUMES.filter((name) => cluster.record(name).operation !== undefined);
+  assert.deepEqual(begun, ['data']);
+});
