@@ -42,7 +42,6 @@ import type { View } from '../store/view.ts';
 import { assignmentsMessage } from './assignment-message.ts';
 import { type Delta, isNothing, NodeAssignments } from './core/assignments.ts';
 import { withDoubtedExit } from './core/engine-exits.ts';
-import { withWaitingExit } from './core/waiting-exits.ts';
 import { type Asking, DrivenSecrets } from './driven-secrets.ts';
 import { WakeFlag } from '../kit/wake-flag.ts';
 import { REAL_TURNS, type Turns } from '../kit/turns.ts';
@@ -299,7 +298,7 @@ export class Dispatcher {
           throw new RpcError(Code.PERMISSION_DENIED, 'cannot update a task not assigned this node');
         }
         if (row === undefined || status === undefined) continue;
-        const stored = withWaitingExit(view, row, withDoubtedExit(view, row, status, times), nowMs);
+        const stored = withDoubtedExit(view, row, status, times);
         reports.push({ taskId, nodeId, status: stored, place: row.place });
       }
     });

@@ -13,6 +13,8 @@ import type { Store } from '../store/transaction.ts';
 import { withGuardExplained } from '../volumes/guard.ts';
 import { MOVE_FAILED } from '../../shared/model/rebalance.ts';
 import { timestampOf } from '../../shared/model/time.ts';
+import { EXITED_WAITING_LABEL } from '../../shared/model/task-cause.ts';
+import { isWaitingExit } from './core/waiting-exits.ts';
 import { Traffic } from './traffic.ts';
 
 export const STATUS_WRITER = {
@@ -109,7 +111,8 @@ export class StatusWriter {
     if (reports.size === 0) return;
     this.#reports = new Map();
     const { store, nodeId, nowMs, onError } = this.#options;
-    const appliedAt = timestampOf(nowMs());
+    const atMs = nowMs();
+    const appliedAt = timestampOf(atMs);
     const written = store.batch(reports.values(), (tx, report) => {
       const { taskId, place } = report;
       const row = tx.tasks.get(taskId, place);
@@ -117,7 +120,12 @@ export class StatusWriter {
       const status = withGuardExplained(tx, row, report.status);
       if (row.state > status.state) return;
       if (row.state === status.state && sameReport(row.status(), status)) return;
-      tx.tasks.patch(taskId, { status: { ...status, appliedBy: nodeId, appliedAt } }, place);
+      const applied = { ...status, appliedBy: nodeId, appliedAt };
+      if (isWaitingExit(tx, row, status, atMs)) {
+        const task = row.toTask();
+        const labels = { ...task.annotations.labels, [EXITED_WAITING_LABEL]: 'true' };
+        tx.tasks.update({ ...task, status: applied, annotations: { ...task.annotations, labels } });
+      } else tx.tasks.patch(taskId, { status: applied }, place);
     });
     this.#writing = Promise.all([this.#writing, written.catch(onError)]).then(() => undefined);
   }

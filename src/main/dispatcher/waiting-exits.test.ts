@@ -5,7 +5,7 @@ import { withNeeds } from '../../shared/model/depends-on.ts';
 import { RUNTIME_PLUGIN } from '../../shared/model/plugins.ts';
 import { START_TIMEOUT_LABEL } from '../../shared/model/readiness.ts';
 import { successionLabels } from '../../shared/model/succession.ts';
-import { exitedWaiting } from '../../shared/model/task-cause.ts';
+import { EXITED_WAITING_LABEL } from '../../shared/model/task-cause.ts';
 import { timestampOf } from '../../shared/model/time.ts';
 import { DOCKER_LABEL } from '../../shared/stack/labels.ts';
 import { Service, Task } from '../../shared/wire/gen/objects.ts';
@@ -57,9 +57,10 @@ async function isExcused(scene: Scene): Promise<boolean> {
   const updates = [{ taskId: 't', status: { state: FAILED, err } }];
   await bench.calls.ask('n1', 'UpdateTaskStatus', { sessionId, updates });
   await bench.stop(true);
-  const stored = bench.store.view((view) => view.tasks.get('t')?.status());
-  assert.equal(stored?.state, FAILED);
-  return exitedWaiting(stored);
+  const stored = bench.store.view((view) => view.tasks.get('t')?.toTask());
+  assert.equal(stored?.status.state, FAILED);
+  assert.equal(stored.status.err, err);
+  return EXITED_WAITING_LABEL in stored.annotations.labels;
 }
 
 const needs = (name: string) => withNeeds({}, [{ name, condition: 'started' }]);

@@ -11,7 +11,8 @@ import type { Init } from '../wire/runtime.ts';
 import { Convergence, type Judgement, type Observation } from './convergence.ts';
 import { taskError } from './diagnose-task.ts';
 import { DEFAULTS_LABEL } from '../model/compose-defaults.ts';
-import { CAUSE_WORDS } from '../model/task-cause.ts';
+import { successionLabels } from '../model/succession.ts';
+import { EXITED_WAITING_LABEL, CAUSE_WORDS } from '../model/task-cause.ts';
 
 const { NEW, PENDING, READY, RUNNING, COMPLETE, FAILED, REJECTED, SHUTDOWN } = TaskState;
 const { NONE, ON_FAILURE, ANY } = RestartPolicyRestartCondition;
@@ -567,10 +568,39 @@ test('the wait for an old task is excused for its grace period, while it delays 
 test('[MNG84] exits during the start of another service do not count as failures', () => {
   const convergence = new Convergence();
   convergence.observe(check([]), 0);
-  const after = (err: string): Judgement => {
-    const tasks = [1, 2, 3].map((at) => ({ id: err + at, state: FAILED, desired: SHUTDOWN, err }));
-    return convergence.observe(check(tasks), 1000);
+  const after = (label: string): Judgement => {
+    const exit = { state: FAILED, desired: SHUTDOWN, err: CAUSE_WORDS.nonZeroExit };
+    const seen = check([1, 2, 3].map((at) => ({ ...exit, id: label + at })));
+    const labels = { [label]: 'true' };
+    const tasks = seen.tasks.map((each) => ({
+      ...each,
+      annotations: { ...each.annotations, labels },
+    }));
+    return convergence.observe({ ...seen, tasks }, 1000);
   };
-  assert.equal(after(`${CAUSE_WORDS.nonZeroExit}${CAUSE_WORDS.duringStart}db`).outcome, 'waiting');
-  assert.equal(after(CAUSE_WORDS.nonZeroExit).outcome, 'failed');
+  assert.equal(after(EXITED_WAITING_LABEL).outcome, 'waiting');
+  assert.equal(after('other').outcome, 'failed');
+});
+
+test('[SVC91] only the first update that runs a server twice is pointed out', () => {
+  const labels = successionLabels({ ports: [80], isHttp: true, isRequired: false });
+  const seen = check([
+    { id: 'old', state: TaskState.RUNNING },
+    { id: 'new', state: TaskState.STARTING },
+  ]);
+  const { updateStatus } = Service.create({
+    updateStatus: { state: UpdateStatusUpdateState.UPDATING },
+  });
+  const update = {
+    ...seen,
+    service: { ...seen.service, updateStatus },
+    upToDate: new Set(['new']),
+  };
+  const begins = (...ids: string[]) => {
+    const tasks = seen.tasks.map((each) =>
+      ids.includes(each.id) ? { ...each, annotations: { ...each.annotations, labels } } : each,
+    );
+    return new Convergence().observe({ ...update, tasks }, 0).beginsToOverlap;
+  };
+  assert.deepEqual([begins(), begins('new'), begins('old', 'new')], [undefined, true, undefined]);
 });

@@ -24,7 +24,7 @@ import { type Diagnosis, serviceObject, skeinCommand, taskObject } from './diagn
 import { slotName } from './task-order.ts';
 import {
   awaitsService,
-  exitedWaiting,
+  EXITED_WAITING_LABEL,
   hasStartedLate,
   taskCause,
   wasInterrupted,
@@ -32,6 +32,8 @@ import {
 import { isServing, isUp, taskCondition } from '../model/task-condition.ts';
 import { isAbandoned } from '../model/job-runs.ts';
 import { isStopped } from '../model/stopped.ts';
+import { MOVED_FROM_LABEL } from '../model/rebalance.ts';
+import { successionOf } from '../model/succession.ts';
 import { hasComposeDefaults } from '../model/compose-defaults.ts';
 
 /** A snapshot of a service. */
@@ -85,6 +87,8 @@ export type Judgement = {
   readonly startedTask?: Task | undefined;
   /** Whether `startedTask` is older than the last change, which has not replaced it. */
   readonly isTaskKept?: boolean;
+  /** The leader has recognized a server and starts its new task first, as it did for no earlier task (SVC91). */
+  readonly beginsToOverlap?: true;
   readonly transitions: readonly Transition[];
 };
 
@@ -129,6 +133,15 @@ const isMeantToRun = ({ desiredState }: Task): boolean => desiredState <= TaskSt
 const isLive = (task: Task): boolean =>
   isMeantToRun(task) && task.status.state <= TaskState.RUNNING;
 
+const succeedsServer = ({ annotations: { labels } }: Task): boolean =>
+  !(MOVED_FROM_LABEL in labels) && successionOf({ label: (key) => labels[key] })?.isHttp === true;
+
+function overlapOf({ service, tasks, upToDate }: Observation): Pick<Judgement, 'beginsToOverlap'> {
+  const successors = isUpdating(service) ? tasks.filter(succeedsServer) : [];
+  const isFirst = successors.length > 0 && successors.every(({ id }) => upToDate.has(id));
+  return isFirst ? { beginsToOverlap: true } : {};
+}
+
 export class Convergence {
   readonly #options: ConvergenceOptions;
   readonly #states = new Map<string, { readonly state: TaskState; readonly error: string }>();
@@ -172,7 +185,7 @@ export class Convergence {
     const version = seen.service.specVersion?.index ?? 0;
     const isTaskKept = (startedTask?.specVersion?.index ?? version) < version;
     const tasks = { failedTask, startedTask, isTaskKept, transitions };
-    const base = { ready, wanted, older, ...cause, waitsFor, ...tasks };
+    const base = { ready, wanted, older, ...cause, waitsFor, ...tasks, ...overlapOf(seen) };
     const ended = endOfUpdate(seen, this.#options);
     if (ended !== undefined) return { ...base, ...ended };
     // Wait for an update's own outcome, which is more informative: it may be rolled back.
@@ -245,7 +258,7 @@ export class Convergence {
       const atMs = millisOf(task.status.timestamp);
       if (isServing(task, undefined)) this.#servingSinceMs.getOrInsert(task.id, atMs);
       if (!hasFailed(task) || this.#earlier?.has(task.id) === true) continue;
-      if (wasInterrupted(task.status) || exitedWaiting(task.status)) continue;
+      if (wasInterrupted(task.status) || EXITED_WAITING_LABEL in task.annotations.labels) continue;
       const slot = slotOf(task);
       if (this.#failures.get(slot)?.has(task.id) !== true) {
         const livedMs = atMs - (this.#servingSinceMs.get(task.id) ?? atMs);

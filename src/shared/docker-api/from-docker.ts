@@ -1,4 +1,5 @@
 /** The specs in the bodies of Docker's API. Only their form is checked here; the control API validates them. */
+import { withoutImpliedOrder } from '../model/routed-updates.ts';
 import { DEFAULT_NETWORK_DRIVER } from '../model/networks.ts';
 import { parseUnlockKey } from '../model/unlock-key.ts';
 import {
@@ -51,6 +52,10 @@ function member(json: unknown, path: string, fallback: unknown): [unknown, Place
 /** Every spec that the API returns names its runtime; one that a client builds usually does not. */
 export const runtimeOf = (json: unknown): string =>
   stringOf(...member(json, 'TaskTemplate.Runtime', ''));
+
+/** An update order in the body replaces the default one (SVC94). */
+export const withSentOrder = (spec: ServiceSpec, json: unknown): ServiceSpec =>
+  stringOf(...member(json, 'UpdateConfig.Order', '')) === '' ? spec : withoutImpliedOrder(spec);
 
 export const serviceSpecOf: SpecReader<ServiceSpec> = (json, options) => {
   const spec = serviceFields(json, options);

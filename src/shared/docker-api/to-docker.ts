@@ -1,4 +1,5 @@
 /** The store's objects as Docker's API returns them. Every API version gets every field, as from a Docker Engine. */
+import { hasImpliedOrder } from '../model/routed-updates.ts';
 import { Cluster, Config, type Network, Node, Secret, Service, Task } from '../wire/gen/objects.ts';
 import { NetworkSpec, ServiceSpec } from '../wire/gen/specs.ts';
 import type { Codec } from '../wire/runtime.ts';
@@ -11,15 +12,24 @@ import { timeJson, writer } from './write.ts';
 const writerOf = <T>({ name }: Codec<T>, table: Table): ((message: T) => JsonObject) =>
   writer(compile(name, table));
 
-export const serviceJson = writerOf(Service, SERVICE);
 export const serviceSpecJson = writerOf(ServiceSpec, SERVICE_SPEC);
 export const taskJson = writerOf(Task, TASK);
 export const nodeJson = writerOf(Node, NODE);
 export const secretJson = writerOf(Secret, SECRET);
 export const configJson = writerOf(Config, CONFIG);
 
+const serviceFields = writerOf(Service, SERVICE);
 const clusterFields = writerOf(Cluster, CLUSTER);
 const networkFields = writerOf(NetworkSpec, NETWORK_SPEC);
+
+/** Clients send back what they read, so an order that nobody has named is empty (SVC94). */
+export function serviceJson(service: Service): JsonObject {
+  const json = serviceFields(service);
+  if (!hasImpliedOrder(service.spec)) return json;
+  const spec = serviceSpecJson(service.spec);
+  const UpdateConfig = Object.assign({}, spec['UpdateConfig'], { Order: '' });
+  return { ...json, Spec: { ...spec, UpdateConfig } };
+}
 
 /** The cluster without its join tokens, as `/info` has it. */
 export function clusterJson(cluster: Cluster): JsonObject {

@@ -59,7 +59,7 @@ function withoutWord(spec: ServiceSpec, word: string): ServiceSpec {
   return withWords(spec, others);
 }
 
-const hasImpliedOrder = (spec: ServiceSpec): boolean =>
+export const hasImpliedOrder = (spec: ServiceSpec): boolean =>
   spec.update?.order === STOP_FIRST && wordsOf(spec).includes(ORDER);
 
 /** For a spec whose author has named no order. A stored update config cannot show that. */

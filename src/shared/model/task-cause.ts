@@ -27,7 +27,6 @@ export const CAUSE_WORDS = {
   hostPort: 'port already in use',
   maxReplicas: 'max replicas per node',
   nonZeroExit: 'task: non-zero exit',
-  duringStart: ' during the start of service ',
   outOfMemory: 'out of memory',
   unhealthyContainer: 'dockerexec: unhealthy',
   unhealthyProcess: 'process: unhealthy',
@@ -90,9 +89,8 @@ export const isPaused = ({ err }: { readonly err: string }): boolean => err.star
 export const hasExitError = ({ err }: { readonly err: string }): boolean =>
   err.startsWith(W.nonZeroExit);
 
-/** Whether a task exited while a service that it may need was starting. That fails no update and no deploy. */
-export const exitedWaiting = (status: { readonly err: string }): boolean =>
-  hasExitError(status) && status.err.includes(W.duringStart);
+/** Marks a task that exited while a service that it may need was starting. That fails no update and no deploy. */
+export const EXITED_WAITING_LABEL = 'com.skein.exited-waiting';
 
 /** The volume for whose absence a task was rejected. */
 export const missingVolumeOf = (err: string): string | undefined => MISSING.exec(err)?.[1];

@@ -1,4 +1,4 @@
-/** Drains a node, and waits until its tasks and volumes have left. */
+/** Drains a node, and waits until its tasks and volumes have left and the replacements serve. */
 import { ANONYMOUS } from '../../../shared/model/node-data.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { Code, unless } from '../../../shared/rpc/errors.ts';
@@ -14,6 +14,7 @@ import { drainRecords } from '../dns/wait.ts';
 import { drainNode } from '../../../shared/client/operator.ts';
 import { checkChange, textsOf, warningsAmong } from '../../../shared/client/consequences/check.ts';
 import { allVolumes } from '../../../shared/client/data-notes.ts';
+import { Replacements } from '../replacements.ts';
 import { unreplacedNotes } from '../unreplaced-tasks.ts';
 
 export type DrainOptions = WaitFlags & {
@@ -57,6 +58,7 @@ export async function drain(
     );
   terminal.err(notes);
   const listed = await allVolumes(cluster);
+  const { tasks } = await cluster.control.ListTasks({ filters: { nodeIds: [nodeId] } });
   const drained = await unless(Code.UNIMPLEMENTED, cluster.volumes.Drain({ nodeId, leaveVolumes }));
   // An older leader moves no volumes.
   if (drained === undefined) await drainNode(cluster, nodeId);
@@ -68,6 +70,7 @@ export async function drain(
     ids.length === 0 ? [] : await watch.volumes(ids, (volume) => isPending(volume, nodeId));
   await watch.until(() => isEmpty(cluster, nodeId, name));
   if (!force) await watch.services(volumes.filter((volume) => !hasStayed(volume, nodeId)));
+  if (!force) terminal.err(await awaitReplacements(cluster, watch, new Replacements(tasks)));
   const failures = volumes.filter((volume) => hasStayed(volume, nodeId)).map(failureOf);
   failures.push(...stranded.map((text) => new CommandError(text)));
   failures.push(
@@ -75,6 +78,21 @@ export async function drain(
   );
   if (force) terminal.err(warningsOf(failures.map(({ message }) => message)));
   else if (failures.length > 0) throw combined(failures);
+}
+
+/** Returns the warnings, ready to print. */
+async function awaitReplacements(
+  { control, clock }: Cluster,
+  watch: VolumeWatch,
+  replacements: Replacements,
+): Promise<string> {
+  const { serviceIds } = replacements;
+  if (serviceIds.length === 0) return '';
+  await watch.until(async () => {
+    const { tasks } = await control.ListTasks({ filters: { serviceIds } });
+    return replacements.observe(tasks, clock.nowMs());
+  });
+  return warningsOf(replacements.warnings);
 }
 
 const isLeaving = ({ nodeIds, mode, record }: NamedVolume, nodeId: string): boolean =>

@@ -10,13 +10,7 @@ import {
   startTimeoutMsOf,
 } from '../../../shared/model/readiness.ts';
 import { successionOf } from '../../../shared/model/succession.ts';
-import {
-  CAUSE_WORDS,
-  exitedWaiting,
-  firstAwaited,
-  hasExitError,
-  taskCause,
-} from '../../../shared/model/task-cause.ts';
+import { firstAwaited, hasExitError, taskCause } from '../../../shared/model/task-cause.ts';
 import { isServing, taskCondition } from '../../../shared/model/task-condition.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';
@@ -70,23 +64,20 @@ const isOnItsWay = (row: TaskRow): boolean =>
   ['starting', 'serving'].includes(taskCondition(row, undefined)) &&
   (row.state < TaskState.ASSIGNED ? row.err === '' : firstAwaited(row) === undefined);
 
-/** The status to store for a node's report. Its error names the service that the task may have waited for. */
-export function withWaitingExit(
+/** Whether this report ends a task while a service that it may need is starting. Which one it needs is unknown. */
+export function isWaitingExit(
   view: View,
   row: TaskRow,
   status: TaskStatus,
   nowMs: number,
-): TaskStatus {
-  if (!hasExitError(status) || taskCause(status) !== undefined) return status;
-  if (row.state > TaskState.RUNNING)
-    return exitedWaiting(row) ? { ...status, err: row.err } : status;
+): boolean {
+  if (!hasExitError(status) || taskCause(status) !== undefined) return false;
+  if (row.state > TaskState.RUNNING) return false;
   const [node, client] = [view.nodes.get(row.nodeId), view.services.get(row.serviceId)];
-  if (node === undefined || !runsContainers(node)) return status;
-  if (client === undefined || !hasComposeDefaults(client.spec.annotations)) return status;
-  if (client.spec.task.restart?.condition === RestartPolicyRestartCondition.NONE) return status;
-  for (const server of view.services.all()) {
-    if (!isStartingFor(view, server, client, nowMs)) continue;
-    return { ...status, err: status.err + CAUSE_WORDS.duringStart + server.spec.annotations.name };
-  }
-  return status;
+  if (node === undefined || !runsContainers(node)) return false;
+  if (client === undefined || !hasComposeDefaults(client.spec.annotations)) return false;
+  if (client.spec.task.restart?.condition === RestartPolicyRestartCondition.NONE) return false;
+  return Iterator.from(view.services.all()).some((server) =>
+    isStartingFor(view, server, client, nowMs),
+  );
 }

@@ -1,4 +1,5 @@
 /** Collects the steps for slots of one service into one write. */
+import { MOVED_FROM_LABEL } from '../../../shared/model/rebalance.ts';
 import {
   type Succession,
   successionLabels,
@@ -92,6 +93,7 @@ export class Batch {
         else if (step.kind === 'message') tx.tasks.patch(step.taskId, { message: step.message });
         else if (step.kind === 'explain') tx.tasks.patch(step.taskId, { err: step.err });
         else if (step.kind === 'repeat') this.#repeat(tx, step.taskId);
+        else if (step.kind === 'move') this.#move(tx, step);
         else if (step.kind === 'reject') this.#reject(tx, step);
         else this.#hold(tx, step);
       }
@@ -128,6 +130,13 @@ export class Batch {
     const timestamp = timestampOf(this.#env.nowMs());
     const rejected = { state: TaskState.REJECTED, message: 'preparing', err, timestamp };
     tx.tasks.patch(taskId, { status: { ...status, ...rejected } });
+  }
+
+  #move(tx: Transaction, { taskId, succession }: Extract<Step, { readonly kind: 'move' }>): void {
+    const row = tx.tasks.get(taskId);
+    if (row === undefined) return;
+    const labels = { ...(succession && successionLabels(succession)), [MOVED_FROM_LABEL]: taskId };
+    this.#createTasks(tx, [row.slot], TaskState.READY, { labels });
   }
 
   #repeat(tx: Transaction, taskId: string): void {

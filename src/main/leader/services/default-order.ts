@@ -16,7 +16,7 @@ import { isWatched } from '../../volumes/node-data/kept-volumes.ts';
 import { writtenTargetsOf } from '../../volumes/node-data/stored.ts';
 
 /** Whether the new task needs the old one's ports on the host's network, or takes over data that only one may write to. */
-function mustStopFirst(view: View, service: Service, rows: readonly TaskRow[]): boolean {
+export function mustStopFirst(view: View, service: Service, rows: readonly TaskRow[]): boolean {
   const { task } = service.spec;
   const isOnHost = task.networks.some(
     ({ target }) => view.networks.get(target)?.spec.annotations.name === 'host',

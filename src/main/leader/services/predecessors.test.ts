@@ -228,3 +228,64 @@ test('[SVC93] an answer counts although its task has ended meanwhile', async () 
   await crash(fleet);
   assert.deepEqual(awaitedPorts(fleet), [80]);
 });
+
+const { ACTIVE, DRAIN } = NodeSpecAvailability;
+
+/** Five seconds into the drain of a task that needs 30 to start. */
+async function draining(inspect: InspectPorts, variant?: Variant, hasSpare = true) {
+  const fleet = await running(inspect, variant);
+  await deploy(fleet, 'late 30000', variant);
+  await fleet.pass(60_000);
+  const old = fleet.wanted[0]!;
+  if (hasSpare) fleet.addNode('n2');
+  fleet.setNode('n1', NodeStatusState.READY, DRAIN);
+  await fleet.pass(5000);
+  return { fleet, old, next: fleet.wanted.find((id) => id !== old)! };
+}
+
+test('[SVC95] a drain starts the new task first only where an update would', async () => {
+  const mounts = [{ type: MountType.BIND, source: '/srv', target: '/data' }];
+  const restart = { condition: RestartPolicyRestartCondition.NONE };
+  const cases: Record<string, readonly [InspectPorts, Variant, tasks: number]> = {
+    'an API': [API, {}, 2],
+    'a cache': [CACHE, {}, 1],
+    'a scheduler': [WORKER, {}, 1],
+    'writable data': [API, { container: { mounts } }, 1],
+    'stop-first': [API, { update: { parallelism: 1 } }, 1],
+    'no restart': [API, { task: { restart } }, 0],
+    "Swarm's defaults": [API, { labels: { 'com.skein.defaults': 'swarm' } }, 1],
+  };
+  for (const [title, [inspect, variant, tasks]] of Object.entries(cases)) {
+    const { fleet, old } = await draining(inspect, variant);
+    assert.deepEqual([fleet.wanted.length, fleet.wanted.includes(old)], [tasks, tasks > 1], title);
+  }
+});
+
+test('[SVC95] a drained API serves throughout, whatever happens to the leader or the drain', async () => {
+  const events: Record<string, (fleet: Fleet) => void> = {
+    election: (fleet) => fleet.begin(),
+    undone: (fleet) => fleet.setNode('n1', NodeStatusState.READY, ACTIVE),
+    'second drain': (fleet) => {
+      fleet.addNode('n3');
+      fleet.setNode('n2', NodeStatusState.READY, DRAIN);
+    },
+  };
+  for (const [title, happen] of Object.entries(events)) {
+    const { fleet, old } = await draining(API);
+    happen(fleet);
+    for (let second = 0; second < 60; second += 1) {
+      await fleet.pass(1000);
+      assert.ok(fleet.running() > 0, title);
+    }
+    assert.deepEqual([awaitedPorts(fleet), fleet.wanted.includes(old)], [[80], false], title);
+  }
+});
+
+test('[SVC95] a drain empties the node although the new task fails or has no node', async () => {
+  for (const hasSpare of [true, false]) {
+    const { fleet, old, next } = await draining(API, {}, hasSpare);
+    if (hasSpare) fleet.endTask(next, TaskState.FAILED);
+    await fleet.pass(60_000);
+    assert.deepEqual([fleet.wanted.length, fleet.wanted.includes(old)], [1, false]);
+  }
+});

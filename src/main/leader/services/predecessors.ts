@@ -1,4 +1,4 @@
-/** Asks nodes what the tasks that an update replaces serve, and derives what their successors wait for (SVC91). */
+/** Asks nodes what the tasks that an update or a drain replaces serve, and derives what their successors wait for (SVC91). */
 import { whyOf } from '../../../shared/kit/why.ts';
 import { servesVirtualIps } from '../../../shared/model/engines.ts';
 import { startTimeoutMsOf } from '../../../shared/model/readiness.ts';
@@ -9,12 +9,13 @@ import {
   successionOf,
 } from '../../../shared/model/succession.ts';
 import { isServing } from '../../../shared/model/task-condition.ts';
-import type { Service } from '../../../shared/wire/gen/objects.ts';
+import type { Node, Service } from '../../../shared/wire/gen/objects.ts';
 import { type InspectPortsRequest, InspectPortsResponse } from '../../../shared/wire/gen/routes.ts';
 import type { Leading } from '../../store/controller.ts';
 import type { TaskRow, View } from '../../store/view.ts';
 import { rowsOf } from '../rows.ts';
 import type { SlotKey } from './core/ledger.ts';
+import type { Order } from './core/move.ts';
 import type { Rules } from './core/rules.ts';
 import { isDead, isWanted, newestFirst } from './core/tasks.ts';
 import { mayOverlapAsServer } from './default-order.ts';
@@ -35,6 +36,9 @@ type Update = {
 /** By task ID; undefined while the node has not answered. */
 type Answers = Map<string, InspectPortsResponse | undefined>;
 
+/** How long a drain waits for a node's answer, or for the node to connect to a new leader. */
+const ANSWER_MS = 10_000;
+
 export const isObserved = ({ spec }: Service): boolean =>
   isUnroutedCompose(spec) && startTimeoutMsOf(spec.annotations.labels) > 0;
 
@@ -43,7 +47,7 @@ const predecessorIn = (rows: readonly TaskRow[]): TaskRow | undefined =>
 
 function successionAfter(
   answer: InspectPortsResponse,
-  { service, rules }: Update,
+  { service, rules }: Omit<Update, 'record'>,
 ): Succession | undefined {
   const { isHttpServer: isHttp, isInUse } = answer;
   const ports = answer.ports.slice(0, SUCCESSION_PORTS_MAX);
@@ -66,6 +70,8 @@ export class Predecessors {
   readonly #inspect: InspectPorts | undefined;
   /** Each update asks again. */
   readonly #answers = new WeakMap<Record, Answers>();
+  /** Each drain gives its node a new spec. */
+  readonly #drains = new WeakMap<Node['spec'], { answers: Answers; untilMs: number }>();
 
   constructor(leading: Leading, inspect: InspectPorts | undefined) {
     this.#leading = leading;
@@ -91,6 +97,27 @@ export class Predecessors {
     return this.#leading.store
       .head((view) => slots.map((slot) => isKnown(view, slot)))
       .every(Boolean);
+  }
+
+  /** How an update would replace this task of a drained node; undefined until the node has answered. */
+  orderOf(view: View, update: Omit<Update, 'record'>, row: TaskRow, node: Node): Order | undefined {
+    const { service, rules } = update;
+    const { startsFirst } = rules;
+    const triesHttp = servesVirtualIps(node) && mayOverlapAsServer(view, service, [row]);
+    if (!isObserved(service) || !(triesHttp || startsFirst)) return { startsFirst };
+    const nowMs = this.#leading.env.nowMs();
+    const { answers, untilMs } = this.#drains.getOrInsertComputed(node.spec, () => ({
+      answers: new Map(),
+      untilMs: nowMs + ANSWER_MS,
+    }));
+    if (!answers.has(row.id)) {
+      const call = this.#inspect?.(node.id, { taskId: row.id, triesHttp });
+      if (call !== undefined) void this.#receive(answers, row.id, call);
+    }
+    const answer = answers.get(row.id);
+    if (answer === undefined) return nowMs < untilMs ? undefined : { startsFirst };
+    const succession = successionAfter(answer, update);
+    return { startsFirst: startsFirst || answer.isHttpServer, succession };
   }
 
   async #receive(

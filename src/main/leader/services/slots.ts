@@ -11,6 +11,7 @@ import { haltingVolumeOf } from '../../volumes/moves/stack-halt.ts';
 import { Batch } from './batch.ts';
 import type { EarlyPlacement } from './early-placement.ts';
 import { KnownPorts } from './known-ports.ts';
+import { leavingIn } from './leaving.ts';
 import { ProbeSlots } from './probe-slots.ts';
 import type { SlotKey } from './core/ledger.ts';
 import { type Gate, planSlot, type SlotPlan } from './core/plan-slot.ts';
@@ -213,6 +214,7 @@ export class Slots {
           obstacle,
           isInForce,
           volumes,
+          leaving: leavingIn(view, { service, rules, rows, volumes }, this.predecessors),
           pull: ({ id }, nodeId) =>
             this.pulls.of(id, nodeId, service, () => enqueue(slotKey(service.id, slot))),
           probesFail,

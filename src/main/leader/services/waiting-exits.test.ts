@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { COMPOSE_DEFAULTS, DEFAULTS_LABEL } from '../../../shared/model/compose-defaults.ts';
-import { CAUSE_WORDS } from '../../../shared/model/task-cause.ts';
+import { CAUSE_WORDS, EXITED_WAITING_LABEL } from '../../../shared/model/task-cause.ts';
 import {
   RestartPolicyRestartCondition,
   TaskState,
@@ -11,7 +11,7 @@ import { Fleet, imageOf } from './testing/fleet.ts';
 import { replicated } from './testing/words.ts';
 
 const { UPDATING, COMPLETED, ROLLBACK_COMPLETED } = UpdateStatusUpdateState;
-const WAITING = `${CAUSE_WORDS.nonZeroExit} (1)${CAUSE_WORDS.duringStart}broker`;
+const WAITING = { [EXITED_WAITING_LABEL]: 'true' };
 
 /** An update whose tasks have exited for 40 s, across an election. */
 async function waitingUpdate(maxAttempts = 0): Promise<Fleet> {
@@ -28,12 +28,19 @@ async function waitingUpdate(maxAttempts = 0): Promise<Fleet> {
   return fleet;
 }
 
-async function exitFor(fleet: Fleet, seconds: number, err: string): Promise<void> {
+async function exitFor(
+  fleet: Fleet,
+  seconds: number,
+  labels: Record<string, string>,
+): Promise<void> {
   for (let second = 0; second < seconds; second += 1) {
     void fleet.store.update((tx) => {
       for (const row of tx.tasks.byService('web'))
-        if (row.state === TaskState.RUNNING && imageOf(row) === 'new')
-          tx.tasks.patch(row.id, { state: TaskState.FAILED, err });
+        if (row.state === TaskState.RUNNING && imageOf(row) === 'new') {
+          const task = row.toTask();
+          const status = { ...task.status, state: TaskState.FAILED, err: CAUSE_WORDS.nonZeroExit };
+          tx.tasks.update({ ...task, status, annotations: { ...task.annotations, labels } });
+        }
     });
     await fleet.pass(1000);
   }
@@ -49,7 +56,7 @@ test('[MNG84] an update waits for a task that exits until its broker listens', a
 
 test('[MNG84] the update fails if the task still exits afterwards, or has no attempt left', async () => {
   const crashing = await waitingUpdate();
-  await exitFor(crashing, 30, CAUSE_WORDS.nonZeroExit);
+  await exitFor(crashing, 30, {});
   for (const fleet of [crashing, await waitingUpdate(2)]) {
     assert.equal(fleet.service?.updateStatus?.state, ROLLBACK_COMPLETED);
     assert.equal(fleet.running('old'), 1);

@@ -2,6 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { withCluster } from '../../../main/cli/connection.ts';
 import { openControlSocket } from '../../../main/cli/testing/control-socket.ts';
+import { serviceSpecOf, withSentOrder } from '../../docker-api/from-docker.ts';
+import { serviceJson } from '../../docker-api/to-docker.ts';
 import { DEFAULTS_LABEL, hasComposeDefaults } from '../../model/compose-defaults.ts';
 import { EXPOSE_LABEL } from '../../model/named-places.ts';
 import {
@@ -11,6 +13,7 @@ import {
   updateConfigOf,
 } from '../../model/routed-updates.ts';
 import { containerOf, withUpdate } from '../../spec/edit.ts';
+import { Service } from '../../wire/gen/objects.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { UpdateConfigUpdateOrder } from '../../wire/gen/types.ts';
 import type { Cluster } from '../cluster.ts';
@@ -130,6 +133,15 @@ test('[SVC94] an update config without an order has the default one, from its ne
         const order = UpdateConfigUpdateOrder.STOP_FIRST;
         assert.ok(overlapsByDefault(withUpdate(spec, 'update', { parallelism: 3 })));
         assert.ok(!overlapsByDefault(withUpdate(spec, 'update', { order })));
+
+        const body: unknown = JSON.parse(
+          JSON.stringify(serviceJson({ ...Service.create(), spec })['Spec']),
+        );
+        const sent = serviceSpecOf(body, { version: Infinity, stored: spec });
+        for (const json of [body, {}]) assert.ok(overlapsByDefault(withSentOrder(sent, json)));
+        assert.ok(
+          !overlapsByDefault(withSentOrder(sent, { UpdateConfig: { Order: 'stop-first' } })),
+        );
 
         assert.equal(await deploy(updated(named, 'b')), 'changed, stop-first');
         const withData = { ...updated(config), volumes: ['/srv/a:/data'] };

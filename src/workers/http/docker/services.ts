@@ -1,7 +1,7 @@
 /** `/services`, except for their logs. */
 import { randomBytes } from 'node:crypto';
 import type { Control } from '../../../shared/client/cluster.ts';
-import { runtimeOf, serviceSpecOf } from '../../../shared/docker-api/from-docker.ts';
+import { runtimeOf, serviceSpecOf, withSentOrder } from '../../../shared/docker-api/from-docker.ts';
 import { withOwnLabels } from '../../../shared/docker-api/own-labels.ts';
 import { serviceJson } from '../../../shared/docker-api/to-docker.ts';
 import { serviceUpdate } from '../../../shared/docker-api/updates.ts';
@@ -120,7 +120,12 @@ const update: Handler = async (request, context) => {
   await updateService(
     context.cluster,
     service,
-    { spec, rollback, isLenient: true, version: serviceVersion },
+    {
+      spec: withSentOrder(spec, request.json()),
+      rollback,
+      isLenient: true,
+      version: serviceVersion,
+    },
     addTo(warnings),
   );
   return json({ Warnings: warnings.length === 0 ? null : warnings });

@@ -2,7 +2,7 @@
  * An update's state for each slot that it affects. It is a cache that reconciling the slots
  * rebuilds, except for how long each ended task had run.
  */
-import { exitedWaiting } from '../../../../shared/model/task-cause.ts';
+import { EXITED_WAITING_LABEL } from '../../../../shared/model/task-cause.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../store/view.ts';
 import { endedByItself, hasFinished, isWanted, lastReportMs, neverRan } from './tasks.ts';
@@ -210,3 +210,6 @@ export type TryRules = {
   /** A route or a port shows that no task is meant to finish. */
   readonly mustServe: boolean;
 };
+
+const exitedWaiting = (row: TaskRow): boolean =>
+  row.state === TaskState.FAILED && row.label(EXITED_WAITING_LABEL) !== undefined;

@@ -4,13 +4,14 @@
  * therefore share this code, and a new leader makes the same plan.
  */
 import { MOVE_FAILED } from '../../../../shared/model/rebalance.ts';
+import type { Succession } from '../../../../shared/model/succession.ts';
 import { durationOf, durationText, millisOf } from '../../../../shared/model/time.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import { RestartPolicyRestartCondition, TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../store/view.ts';
 import { handoverOf, isWorthKeeping, type Pull, STOP } from './handover.ts';
 import { monitorEndsAtMs } from './monitor-period.ts';
-import { type Move, moveIn, nextStepOf } from './move.ts';
+import { hasLostNode, type Leaving, type Move, movedFromOf, moveIn, nextStepOf } from './move.ts';
 import { type Next, RESTART, restartOf } from './restart.ts';
 import type { Rules } from './rules.ts';
 import {
@@ -56,6 +57,7 @@ export type Slot = {
   readonly volumes?: SlotVolumes | undefined;
   /** Has a node pull the image of a task that has no node yet. */
   readonly pull?: ((row: TaskRow, nodeId: string) => Pull) | undefined;
+  readonly leaving?: Leaving | undefined;
   /** When this leader's term began. */
   readonly ledSinceMs: number;
 };
@@ -71,6 +73,8 @@ export type Step =
   /** Ends a task that has no node. */
   | { readonly kind: 'reject'; readonly taskId: string; readonly err: string }
   | { readonly kind: 'create'; readonly desired: TaskState }
+  /** Creates the waiting task of a move, without a node. */
+  | { readonly kind: 'move'; readonly taskId: string; readonly succession: Succession | undefined }
   /** Creates a waiting task with the spec of this old one. */
   | { readonly kind: 'repeat'; readonly taskId: string };
 
@@ -102,7 +106,7 @@ const desire = (rows: readonly TaskRow[], state: TaskState): Step[] =>
 const end = (rows: readonly TaskRow[]): Step[] => desire(rows, TaskState.SHUTDOWN);
 
 /** A slot's tasks, classified. */
-type Sorted = Required<Slot> & {
+type Sorted = Required<Omit<Slot, 'leaving'>> & {
   readonly rules: Rules;
   readonly nowMs: number;
   /** Newest first, without tasks that are being removed. */
@@ -122,11 +126,33 @@ export function planSlot(slot: Slot, rules: Rules, nowMs: number, mayBegin: bool
   const move = rules.isGlobal || rules.isJob ? undefined : moveIn(present);
   if (move !== undefined)
     return planMove({ ...slot, rows: present }, move, { rules, nowMs, mayBegin });
+  const drain = planDrain(slot, present, rules, nowMs);
+  if (drain !== undefined) return drain;
   const isStale = (row: TaskRow): boolean => rules.isJob && !rules.isFresh(row, undefined);
   const stale = desire(present.filter(isStale), TaskState.REMOVE);
   const rows = newestFirst(stale.length === 0 ? present : present.filter((row) => !isStale(row)));
   const plan = planRows(sort(slot, rows, rules, nowMs), mayBegin);
   return stale.length === 0 ? plan : { ...plan, steps: [...stale, ...plan.steps] };
+}
+
+/** Begins to move a task off its drained node (SVC95). Undefined if the task stops first. */
+function planDrain(
+  { leaving, nodeOf }: Slot,
+  rows: readonly TaskRow[],
+  rules: Rules,
+  nowMs: number,
+): SlotPlan | undefined {
+  if (leaving === undefined) return undefined;
+  const { row } = leaving;
+  const isSuccessor = (other: TaskRow): boolean =>
+    other.id !== row.id && (isWanted(other) || movedFromOf(other) === row.id);
+  if (rows.some(isSuccessor) || !rules.isFresh(row, nodeOf(row))) return undefined;
+  if (!restartOf([row], rules).again) return undefined;
+  const order = leaving.order();
+  const againMs = nowMs + MOVE_POLL_MS;
+  if (order === undefined) return { ...STILL, againMs };
+  const step: Step = { kind: 'move', taskId: row.id, succession: order.succession };
+  return order.startsFirst ? { ...STILL, steps: [step], againMs } : undefined;
 }
 
 /** A slot with a move in progress. No commit announces a deadline or the end of the monitor period, so it is polled. */
@@ -138,6 +164,10 @@ function planMove(
   const { next, old } = move;
   const step = nextStepOf(move, { ...slot, obstacle: slot.obstacle ?? '', rules, nowMs });
   if (step.kind === 'finish') return { ...STILL, steps: end(old === undefined ? [] : [old]) };
+  if (step.kind === 'start' && rules.writesData) {
+    const sorted = sort(slot, newestFirst(slot.rows), { ...rules, startsFirst: true }, nowMs);
+    return { ...STILL, steps: start(sorted, next, old).steps, againMs: nowMs + MOVE_POLL_MS };
+  }
   if (step.kind !== 'withdraw') {
     const steps = step.kind === 'start' ? desire([next], TaskState.RUNNING) : [];
     return { ...STILL, steps, againMs: nowMs + MOVE_POLL_MS };
@@ -149,7 +179,9 @@ function planMove(
   if (old?.state === TaskState.RUNNING) {
     steps.push({ kind: 'message', taskId: old.id, message: MOVE_FAILED + step.cause });
   }
-  const rest = planSlot({ ...slot, rows }, rules, nowMs, mayBegin);
+  // A drain tries again only if the new task has lost its node.
+  const leaving = hasLostNode(next, slot.nodeOf(next)) ? slot.leaving : undefined;
+  const rest = planSlot({ ...slot, rows, leaving }, rules, nowMs, mayBegin);
   return { ...rest, steps: [...steps, ...rest.steps] };
 }
 
