@@ -1,7 +1,7 @@
 /** Follows the tasks that replace the replicas of a drained node (SVC95). */
 import { skeinCommand } from '../../shared/client/diagnosis.ts';
 import { firstAwaited, taskCause } from '../../shared/model/task-cause.ts';
-import { isServing } from '../../shared/model/task-condition.ts';
+import { isServing, isUp } from '../../shared/model/task-condition.ts';
 import { millisOf } from '../../shared/model/time.ts';
 import type { Task } from '../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../shared/wire/gen/types.ts';
@@ -47,8 +47,7 @@ export class Replacements {
   /** @param tasks those of the node, before the drain */
   constructor(tasks: readonly Task[]) {
     this.#replicas = tasks.filter(
-      ({ slot, jobIteration, status }) =>
-        slot > 0 && jobIteration === undefined && status.state === TaskState.RUNNING,
+      (task) => task.slot > 0 && task.jobIteration === undefined && isUp(task, undefined),
     );
     this.serviceIds = [...new Set(this.#replicas.map(({ serviceId }) => serviceId))];
   }

@@ -538,6 +538,26 @@ test('[ANON6] [SVC70] a routed service is updated without a gap until its anonym
   }
 });
 
+test('[SVC95] a drain leaves no gap in a routed service, unless its anonymous volume has data', async () => {
+  const labels = {
+    ...COMPOSE.labels,
+    'com.skein.route.0': 'shop.test',
+    'com.skein.update-defaults': 'routed',
+  };
+  for (const hasData of [false, true]) {
+    const { cluster, write, where, pass, home } = await withWatchedVolume({ mounts: [], labels });
+    if (hasData) await write();
+    await cluster.setNode(home, { availability: DRAIN });
+    const counts = new Set<number>();
+    for (let i = 0; i < 60; i++) {
+      await pass(0.5);
+      counts.add(where().length);
+    }
+    if (hasData) assert.ok(!counts.has(2));
+    else assert.deepEqual([counts, where().includes(home)], [new Set([1, 2]), false]);
+  }
+});
+
 test('[ANON8] a write that is reported with the end of a task keeps the next one from starting elsewhere', async () => {
   const { cluster, running, pass, write, where, set, home, mounted } = await withWatchedVolume();
   const old = running();
