@@ -43,6 +43,9 @@ export type EdgeThreadOptions = {
   readonly identity: () => NodeIdentity;
   /** With all three parts. */
   readonly state: () => EdgeUpdate;
+  /** What `onKnown` last received, also before a restart. Empty if there is nothing. */
+  readonly known: () => Uint8Array;
+  readonly onKnown: (saved: Uint8Array) => void;
   readonly onListeners: (listeners: readonly EdgeListener[]) => void;
   readonly onOutages: (outages: readonly EdgeOutage[]) => void;
   readonly onRequests: (batch: RequestBatch) => void;
@@ -81,6 +84,8 @@ export class EdgeThread {
         this.renew();
         this.peersChanged();
         for (const message of this.gateway.restart()) lane.send(message);
+        const saved = new Uint8Array(options.known());
+        if (saved.length > 0) lane.send({ t: 'known', saved });
         lane.send({ t: 'update', message: EdgeUpdate.encode(options.state()) });
       },
       onMessages: (messages) => messages.forEach((message) => this.#handle(message)),
@@ -133,6 +138,7 @@ export class EdgeThread {
     else if (message.t === 'call') this.#checks?.receive(message);
     else if (message.t === 'suspect' || message.t === 'busy') this.#options.peers.toMesh(message);
     else if (message.t === 'requests') this.#options.onRequests(message);
+    else if (message.t === 'known') this.#options.onKnown(message.saved);
     else if (message.t === 'shed') this.gateway.onShed?.(message);
     else if (message.t === 'counts') this.#counted(message.services);
     else if (message.t === 'listeners') this.#options.onListeners(message.listeners);

@@ -37,8 +37,8 @@ export type NodeEdgeOptions = {
   readonly mesh: GatewayLink;
   readonly peers: PeerHealth;
   readonly security: Pick<SecurityContext, 'identity' | 'watch'>;
-  /** Opens the file that keeps the routes and the certificates. */
-  readonly openFile: (encode: () => Uint8Array) => SavedRoutes;
+  /** Opens an encrypted file in the state directory. */
+  readonly openFile: (name: string, content: string, encode: () => Uint8Array) => SavedFile;
   readonly onRequests: (batch: RequestBatch) => void;
   /** Receives the services that routes lead to, with their ports. */
   readonly onServices?: (services: readonly EdgeService[]) => void;
@@ -46,7 +46,7 @@ export type NodeEdgeOptions = {
   readonly log: Log;
 };
 
-type SavedRoutes = {
+type SavedFile = {
   readonly path: string;
   read(): Promise<Uint8Array | undefined>;
   changed(isUrgent: boolean): void;
@@ -69,10 +69,12 @@ export class NodeEdge {
     GetRequestCounts: () => ({ services: this.#thread?.counts ?? [], shed: this.#overload.counts }),
   });
   readonly #options: NodeEdgeOptions;
-  readonly #file: SavedRoutes;
+  readonly #file: SavedFile;
+  readonly #knownFile: SavedFile;
   readonly #tasks = new RoutedTasks();
   readonly #stopped = new AbortController();
   readonly #overload: Overload;
+  #known: Uint8Array = new Uint8Array();
   #state = NO_ROUTES;
   #thread: EdgeThread | undefined;
   #starting: Promise<void> | undefined;
@@ -86,7 +88,12 @@ export class NodeEdge {
     options.peers.watch(() => this.#thread?.peersChanged());
     this.#overload = new Overload(options.log, () => this.#onReportChanged?.());
     options.mesh.onShed = (message) => this.#overload.add('ports', message);
-    this.#file = options.openFile(() => EdgeUpdate.encode(this.#state));
+    this.#file = options.openFile('edge.bin', 'routes', () => EdgeUpdate.encode(this.#state));
+    this.#knownFile = options.openFile(
+      'known-requests.bin',
+      'list of working requests',
+      () => this.#known,
+    );
   }
 
   get isRequestLogOff(): boolean {
@@ -97,6 +104,7 @@ export class NodeEdge {
   async start(): Promise<void> {
     const { security, log } = this.#options;
     this.#unwatch = security.watch(() => this.#thread?.renew());
+    await this.#readKnown();
     try {
       const saved = await this.#file.read();
       if (saved !== undefined) this.#apply(EdgeUpdate.decode(saved));
@@ -106,11 +114,21 @@ export class NodeEdge {
     }
   }
 
+  async #readKnown(): Promise<void> {
+    try {
+      this.#known = (await this.#knownFile.read()) ?? this.#known;
+    } catch (error) {
+      const text = 'cannot read the saved list of working requests; learning them again';
+      this.#options.log.warn({ file: this.#knownFile.path, reason: whyOf(error) }, text);
+    }
+  }
+
   async stop(isBackSoon = true): Promise<void> {
     this.#stopped.abort();
     this.#unwatch?.();
     await this.#starting;
     await Promise.all([this.#thread?.stop(isBackSoon), this.#file.close()]);
+    await this.#knownFile.close();
   }
 
   opened(tasks: readonly OpenTask[]): void {
@@ -205,11 +223,18 @@ export class NodeEdge {
   #startThread(): void {
     const { listen, peers, security, log } = this.#options;
     if (this.#stopped.signal.aborted) return;
+    if (this.#known.length === 0)
+      log.info({ file: this.#knownFile.path }, 'no working requests are known yet');
     this.#thread = new EdgeThread({
       listen,
       peers,
       identity: () => security.identity,
       state: () => this.#state,
+      known: () => this.#known,
+      onKnown: (saved) => {
+        this.#known = saved;
+        this.#knownFile.changed(true);
+      },
       onListeners: (listeners) => this.#setListeners(listeners),
       onRequests: this.#options.onRequests,
       onCounted: this.#options.onCounted,

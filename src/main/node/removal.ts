@@ -12,7 +12,10 @@ export const REMOVED = `this node was removed from the cluster, so it serves not
 
 const ASK_TIMEOUT_MS = 3000;
 /** The routes with their keys, the tunnels' peers, and the tasks' configs. */
-const CACHES = ['edge.bin', 'mesh.bin', 'resume.bin'].flatMap((name) => [name, `${name}.new`]);
+const CACHES = ['edge.bin', 'known-requests.bin', 'mesh.bin', 'resume.bin'].flatMap((name) => [
+  name,
+  `${name}.new`,
+]);
 
 /**
  * A manager sends this only for a removal that it has committed. If it lags or was restored from an older backup, it

@@ -313,8 +313,8 @@ export class WorkerPart implements Component {
       onRequests: (batch) => this.#requestLog?.logRequests(batch),
       onCounted: (added) => this.#requestLog?.countRequests(added),
       onServices: (services) => this.#probe?.setRouted(services),
-      openFile: (encode) =>
-        new CacheFile({ directory: this.#directory, name: 'edge.bin', key, encode, log }),
+      openFile: (name, content, encode) =>
+        new CacheFile({ directory: this.#directory, name, content, key, encode, log }),
       log,
     });
     await this.#components.start({

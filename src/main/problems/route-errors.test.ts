@@ -568,3 +568,107 @@ test('[RLS90] requests that fail although the release was rolled back are not bl
     assert.equal((await broken())[0]?.release, 0, how);
   }
 });
+
+const blog =
+  (pathOf: (at: number) => string, status: number): Traffic =>
+  (step) => [
+    ...times(4, (at) => [1, pathOf(step * 4 + at), status]),
+    ...oneClient({ '/': 200, '/up': 200, '/app.js': 200, '/a81f3c.css': 200 })(step),
+  ];
+const page = (at: number): string => `/${word(at)}`;
+
+test('[EDG91] [EDG93] pages that each fail only once are a problem', async () => {
+  let id = 0;
+  for (const pathOf of [page, () => `/my-${word(id++)}`, () => `/${id++}-tips`]) {
+    const { run, problem, addRelease } = await setUp();
+    await addRelease(1);
+    await run(2, blog(pathOf, 200));
+    await addRelease(2);
+    assert.match(await run(2, blog(pathOf, 500)), /^-{1,3}x+$/);
+    assert.match((await problem()).reason, /before release 2 keep failing: GET \//);
+    assert.match(await run(1, blog(pathOf, 200)), /^x?-+$/);
+  }
+});
+
+test('[EDG91] [EDG93] neither scanners nor scattered errors are an outage of a blog', async () => {
+  const post = (at: number): string => `/my-${word(at)}`;
+  const odd = ['/.env', '/wp-admin', '/wp-login.php', '/admin', '/%ff', '/server-status'];
+  const cases: Traffic[] = [
+    () => odd.map((path) => [1, path, 500]),
+    slugs(3, '/x-', 500),
+    (step) => times(4, (at) => [1, post(step * 4 + at), at === 0 ? 500 : 200]),
+  ];
+  for (const traffic of cases) {
+    const { run } = await setUp();
+    await run(3, blog(post, 200));
+    assert.match(await run(3, traffic), /^-+$/);
+  }
+});
+
+test('[PRB91] a third of the requests fail, and none has worked before', async () => {
+  const { run } = await setUp();
+  const partly: Traffic = (step) =>
+    times(12, (at) => [step * 12 + at, page(step * 12 + at), at % 3 ? 200 : 500]);
+  assert.match(await run(6, partly), /^-{5,7}x+$/);
+  assert.match(await run(2, crowd(200)), /^x{0,3}-+$/);
+});
+
+test('[PRB91] redirects that begin to fail are a problem from one address', async () => {
+  const { run } = await setUp();
+  await run(6, api(302));
+  assert.match(await run(3, api(500)), /^-{5,7}x+$/);
+});
+
+test('[PRB50] every second POST fails for visitors, or only for a scanner', async () => {
+  const cases: [(at: number) => number, RegExp][] = [
+    [() => 1, /^-{3,4}x+$/],
+    [(at) => 11 + 2 * at, /^-{3,4}x+$/],
+    [() => 3, /^-+$/],
+  ];
+  for (const [clientOf, expected] of cases) {
+    const { run } = await setUp();
+    await run(1, oneClient({ 'POST /cart': 200 }));
+    const half: Traffic = () => times(10, (at) => [clientOf(at), 'POST /cart', at % 2 ? 200 : 500]);
+    assert.match(await run(3, half), expected);
+  }
+});
+
+test('[RLS90] a request that has worked since the old tasks stopped was not broken by the release', async () => {
+  for (const state of [TaskState.SHUTDOWN, TaskState.RUNNING]) {
+    const { store, run, send, addRelease, broken } = await setUp();
+    const old = {
+      id: 'old',
+      serviceId: 'web',
+      desiredState: TaskState.SHUTDOWN,
+      status: { state },
+    };
+    await store.update((tx) => tx.tasks.create(Task.create(old)));
+    await addRelease(1);
+    await run(1, api(200));
+    await addRelease(2, { changed: ['web'] });
+    send(api(200)(0), 5000);
+    await run(1, api(500));
+    assert.equal((await broken())[0]?.release, state === TaskState.RUNNING ? 2 : 0);
+  }
+});
+
+test('[EDG92] known requests keep their failures and ages under another clock', () => {
+  const before = new ResponseSampler();
+  for (const [at, status] of [200, 200, 500, 500].entries())
+    before.add(visitOf([1, '/api?key=secret', status], at * 9000), '10.0.0.1', at * 9000);
+  const stop = { monotonicMs: 30_000, wallMs: 1e12 };
+  const saved = before.save(stop) ?? assert.fail();
+  assert.equal(before.save(stop), undefined);
+  assert.doesNotMatch(Buffer.from(saved).toString(), /secret|10\.0/);
+  const wanted = { serviceIds: ['web'], names: [] };
+  for (const downMs of [60_000, -60_000]) {
+    const after = new ResponseSampler();
+    const start = { monotonicMs: 5, wallMs: stop.wallMs + downMs };
+    assert.throws(() => after.restore(saved.subarray(0, 99), start));
+    after.restore(saved, start);
+    const [expected] = before.read(wanted, stop.monotonicMs + Math.max(0, downMs));
+    assert.deepEqual(after.read(wanted, 5)[0]?.requests, expected?.requests);
+    after.keepOnly(new Set());
+    assert.doesNotMatch(Buffer.from(after.save(start) ?? assert.fail()).toString(), /api/);
+  }
+});

@@ -20,7 +20,14 @@ import { ask } from './ask.ts';
 import { censusOf } from './conditions/census.ts';
 import type { ProblemsContext } from './context.ts';
 import { reportedEntryNodes } from './entry-nodes.ts';
-import { areWidespread, LATEST, prevailingErrors } from './error-share.ts';
+import {
+  areWidespread,
+  errorsGoOn,
+  frequentErrors,
+  lastingSamples,
+  LATEST,
+  prevailingErrors,
+} from './error-share.ts';
 import { InheritedProblems } from './inherited.ts';
 import { aboutService } from './services/describe.ts';
 import type { Found, ProblemSource, SourceReport } from './source.ts';
@@ -170,23 +177,32 @@ export class RouteErrors implements ProblemSource {
     const sampled = (key: 'samples' | 'abandoned') =>
       parts.flatMap((part) => part[key]).filter(({ ageMs }) => ageMs < maxAgeMs);
     const hung = sampled('abandoned').map((each) => ({ ...each, failed: true }));
-    const withHung = prevailingErrors([...sampled('samples'), ...hung]);
+    const withHung = [...sampled('samples'), ...hung];
     const needsCheck =
-      withHung.length > 0 || (listed !== undefined && listed.checkFailed !== false);
+      prevailingErrors(withHung).length + lastingSamples(withHung).length > 0 ||
+      (listed !== undefined && listed.checkFailed !== false);
     const { failure, hasPassed = false } = needsCheck ? await this.#check(service) : {};
     const checkFails = failure !== undefined;
     // Clients also leave long polls and slow pages, so that counts only if Skein's own request fails too.
-    const errors = checkFails ? withHung : prevailingErrors(sampled('samples'));
+    const samples = checkFails ? withHung : sampled('samples');
+    const prevailing = prevailingErrors(samples);
     const isRepaired = listed?.checkFailed === true && hasPassed;
-    const isDown = checkFails ? errors.length > 0 : !isRepaired && areWidespread(errors);
+    const isDown = checkFails ? prevailing.length > 0 : !isRepaired && areWidespread(prevailing);
+    const onceGoodPaths = new Set(parts.flatMap((part) => part.onceGoodPaths));
+    const errors = isDown ? prevailing : frequentErrors(samples, checkFails, onceGoodPaths);
+    // With one broken replica, Skein's own request passes now and then.
+    const goesOn = errorsGoOn(samples);
     const answersSome =
       !checkFails && sampled('samples').some(({ failed, ageMs }) => !failed && ageMs < LATEST.ms);
 
-    if (broken.length > 0 || isDown) {
+    if (broken.length > 0 || (errors.length > 0 && (!isRepaired || goesOn))) {
       const problem =
         broken.length > 0
           ? this.#context.store.view((view) => brokenProblem(view, service, broken, nowMs))
-          : problemOf(service, 'most requests get a 5xx status or no response');
+          : problemOf(
+              service,
+              `${isDown ? 'most' : 'many'} requests get a 5xx status or no response`,
+            );
       const ages =
         broken.length > 0
           ? broken.flatMap(({ firstAgeMs, lastAgeMs }) => [firstAgeMs, lastAgeMs])
@@ -207,7 +223,7 @@ export class RouteErrors implements ProblemSource {
       parts.some((part) => worksAgain(listed, part, nowMs)) ||
       (listed.checkFailed !== false && hasPassed) ||
       (!checkFails && listed.failedMs <= Math.max(updatedMs, nowMs - FAILING.forgetMs));
-    if (!isOver) return listed;
+    if (!isOver || (listed.names.length === 0 && goesOn)) return listed;
     this.#endedMs.set(service.id, nowMs);
     return undefined;
   }

@@ -47,6 +47,24 @@ function blameAt(view: View, all: readonly StoredRelease[], index: number): Blam
   return hasRunGood || isLeft ? undefined : { release, later, good: good?.release };
 }
 
+/** When the last task that the release replaced had stopped. For a change that replaced none, its deploy's end. */
+function replacedMsOf(view: View, release: Release, endMs: number): number {
+  const beginMs = millisOf(release.time);
+  const times = release.changed.flatMap((name) => {
+    const stopped = view.tasks
+      .byService(view.services.byName(name)?.id ?? '')
+      .filter((row) => row.createdAtMs < beginMs && row.desiredState > TaskState.RUNNING)
+      .map((row) => (row.state > TaskState.RUNNING ? row.appliedAtMs : Infinity))
+      .filter((ms) => ms >= beginMs);
+    return stopped.length > 0 ? stopped : endMs;
+  });
+  if (times.length === 0) return endMs;
+  return Math.min(
+    times.reduce((a, b) => Math.max(a, b)),
+    endMs + SETTLED_MS.request,
+  );
+}
+
 export function blameForRequest(
   view: View,
   stack: string,
@@ -63,7 +81,7 @@ export function blameForRequest(
   const endMs = checkOf(view, release) ? nowMs : endMsOf(view, release);
   const beganWithDeploy = failedMs <= endMs;
   const workedUntilDeploy =
-    workedMs >= millisOf(good?.time) && workedMs <= endMs + SETTLED_MS.request;
+    workedMs >= millisOf(good?.time) && workedMs <= replacedMsOf(view, release, endMs);
   return beganWithDeploy || workedUntilDeploy ? blame : undefined;
 }
 

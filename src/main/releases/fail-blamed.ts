@@ -15,7 +15,7 @@ type Verdict = Pick<Release, 'number' | 'outcome' | 'error'>;
 function verdictsFor(view: View, stack: string, broken: Broken, nowMs: number): Verdict[] {
   const blame = blameForRequest(view, stack, broken, nowMs);
   if (blame === undefined) return [];
-  const worked = `${broken.name} worked before release ${blame.release.number}`;
+  const worked = `${broken.method} ${broken.path} worked before release ${blame.release.number}`;
   const failed = { outcome: 'failed', error: `${worked}, and kept failing with this one` };
   const unverified = { outcome: 'unverified', error: `${worked}, and has not succeeded since` };
   const later = blame.later.flatMap((release, index) => {

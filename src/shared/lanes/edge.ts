@@ -59,6 +59,9 @@ export type EdgeCalls = GatewayCalls & {
   samples(request: GetResponseSamplesRequest): readonly ServiceSamples[];
 };
 
+/** The requests that have worked. The main thread saves them, and gives them to the next edge thread. */
+type KnownMessage = { readonly t: 'known'; readonly saved: Uint8Array };
+
 /** A request has had no response from this node. The main thread passes this on to the mesh thread. */
 export type SuspectMessage = { readonly t: 'suspect'; readonly nodeId: string };
 
@@ -78,6 +81,7 @@ export type ShedMessage = {
 };
 
 export type ToEdge =
+  | KnownMessage
   | ToGateway
   | CallMessage
   | ReplyMessage
@@ -90,6 +94,7 @@ export type ToEdge =
   | { readonly t: 'update'; readonly message: Uint8Array };
 
 export type FromEdge =
+  | KnownMessage
   | RequestBatch
   | ReplyMessage
   /** One of `PasswordCalls`. */

@@ -1,9 +1,11 @@
 /** Finds the requests that worked before and now fail, in the records of all entry nodes (PRB50). */
-import { FAILING } from './response-samples.ts';
+import { ALL_PAGES, FAILING } from './response-samples.ts';
 import type { BrokenRequest, KnownRequest, ServiceSamples } from '../wire/gen/edge.ts';
 
 /** Failures between successes, as from one broken replica, need more evidence. */
 const INTERMITTENT = { times: 15, ms: 30_000 } as const;
+/** So many different requests confirm each other, even if each has failed only once. */
+const TOGETHER = 5;
 
 export type Broken = BrokenRequest & Pick<KnownRequest, 'name' | 'goodAgeMs' | 'timedOut'>;
 
@@ -35,10 +37,26 @@ function judge(all: readonly KnownRequest[]): Broken | [] {
   return { name, method, path, status, timedOut, ...ages, confirmed, ...unblamed };
 }
 
+/** Requests that confirm each other take the name and the times of all pages, so that they also recover together. */
+function judgeTogether(all: readonly Broken[]): Broken[] {
+  const pages = all.find(({ name }) => name === ALL_PAGES);
+  const single = all.filter((each) => each !== pages);
+  if (pages?.confirmed !== true) return single;
+  const { name, firstAgeMs, lastAgeMs } = pages;
+  const failing = single.filter((each) => each.lastAgeMs <= Math.min(firstAgeMs, each.goodAgeMs));
+  if (failing.length < TOGETHER) return single;
+  const goodAgeMs = Math.min(pages.goodAgeMs, ...failing.map((each) => each.goodAgeMs));
+  const shared = { name, firstAgeMs, lastAgeMs, goodAgeMs, confirmed: true };
+  return single.map((each) =>
+    failing.includes(each) && !each.confirmed ? { ...each, ...shared } : each,
+  );
+}
+
 /** The confirmed ones first. */
 export function brokenRequests(parts: readonly ServiceSamples[], serviceId: string): Broken[] {
   const requests = parts.flatMap((part) => (part.serviceId === serviceId ? part.requests : []));
-  return [...Map.groupBy(requests, ({ name }) => name).values()]
-    .flatMap(judge)
-    .toSorted((a, b) => Number(b.confirmed) - Number(a.confirmed) || (a.name < b.name ? -1 : 1));
+  const judged = [...Map.groupBy(requests, ({ name }) => name).values()].flatMap(judge);
+  return judgeTogether(judged).toSorted(
+    (a, b) => Number(b.confirmed) - Number(a.confirmed) || (brokenText(a) < brokenText(b) ? -1 : 1),
+  );
 }

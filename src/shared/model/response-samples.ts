@@ -23,6 +23,9 @@ export const FAILING = {
   forgetMs: 86_400_000,
 } as const;
 
+/** The name under which the known requests for all pages, which are not files, count together (EDG93). */
+export const ALL_PAGES = '* /**';
+
 /** FNV-1a of a client's address or a path. They are only compared. */
 export function sampleHash(text: string): number {
   let hash = 0x811c_9dc5;

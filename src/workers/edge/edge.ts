@@ -1,6 +1,7 @@
 /** The proxy of one entry node: turns the main thread's messages into listeners, routes and backends. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createSecureContext } from 'node:tls';
+import { whyOf } from '../../shared/kit/why.ts';
 import { Caller, Responder, threadStopped } from '../../shared/lanes/calls.ts';
 import { type LogMessage, logMessage } from '../../shared/lanes/common.ts';
 import type { EdgeThreadData, FromEdge, EdgeCalls, ToEdge } from '../../shared/lanes/edge.ts';
@@ -28,10 +29,14 @@ import { clientAddress, isForwardedSecure } from './core/forwarded.ts';
 import type { Admission } from './options/authenticator.ts';
 import { routedHeaders, RouteOptions, withHsts } from './options/route-options.ts';
 import { checkRoute, responds } from './route-check.ts';
+import type { Moment } from './saved-requests.ts';
 
 /** A warning about one service or limit is logged at most this often. */
 const WARNING_EVERY_MS = 60_000;
 const STOP_POLL_MS = 50;
+const SAVE_EVERY_MS = 30_000;
+
+const now = (): Moment => ({ monotonicMs: performance.now(), wallMs: Date.now() });
 
 export class Edge {
   readonly #data: EdgeThreadData;
@@ -53,6 +58,7 @@ export class Edge {
   readonly #front: Front;
   readonly #shares: Shares;
   readonly #recorder = new RequestRecorder((message) => this.#send(message));
+  readonly #saving = setInterval(() => this.#saveKnown(), SAVE_EVERY_MS).unref();
   readonly #warned = new Set<string>();
   readonly #isTrusted = (address: string): boolean => this.#router.isTrusted(address);
   #router = this.#routerFor(EdgeTable.create({}));
@@ -113,6 +119,7 @@ export class Edge {
         this.#startHold();
       } else if (message.t === 'final') this.#isBackSoon = false;
       else if (message.t === 'update') this.#update(EdgeUpdate.decode(message.message));
+      else if (message.t === 'known') this.#restoreKnown(message.saved);
       else if (message.t === 'silentPeers') this.#peers.silent = new Set(message.nodeIds);
       else if (message.t === 'call') this.#calls.receive(message);
       else if (message.t === 'reply') this.#passwords.receive(message);
@@ -123,6 +130,8 @@ export class Edge {
 
   /** Requests in progress get time to finish. */
   async close(): Promise<void> {
+    clearInterval(this.#saving);
+    this.#saveKnown();
     const hold = this.#hold;
     // The rules keep the ports that are about to close.
     this.#hold = undefined;
@@ -140,6 +149,20 @@ export class Edge {
     this.#peers.end();
     await this.#options.close();
     this.#recorder.stop();
+  }
+
+  #saveKnown(): void {
+    const saved = this.#recorder.samples.save(now());
+    if (saved !== undefined) this.#send({ t: 'known', saved });
+  }
+
+  #restoreKnown(saved: Uint8Array): void {
+    try {
+      this.#recorder.samples.restore(saved, now());
+    } catch (error) {
+      const text = 'cannot use the saved list of working requests; learning them again';
+      this.#warn(text, text, { reason: whyOf(error) });
+    }
   }
 
   #startHold(): void {

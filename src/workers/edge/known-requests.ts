@@ -1,10 +1,11 @@
 /** The requests that have worked for one service, by method and path, and their failures since (EDG90). */
 import { callerOf } from '../../shared/host/memory-budget.ts';
 import { loggedPath } from '../../shared/model/request-log.ts';
-import { FAILING, sampleHash, SAMPLES } from '../../shared/model/response-samples.ts';
+import { ALL_PAGES, FAILING, sampleHash, SAMPLES } from '../../shared/model/response-samples.ts';
 import { KnownRequest } from '../../shared/wire/gen/edge.ts';
 import type { Incoming } from './incoming.ts';
-import { PathPatterns } from './path-patterns.ts';
+import { PathPatterns, topPatternOf } from './path-patterns.ts';
+import type { SavedService } from './saved-requests.ts';
 import type { Trace } from './trace.ts';
 
 const MAX = { kept: 1000, recent: 250, segments: 6, segmentLength: 24, examples: 8 } as const;
@@ -16,6 +17,11 @@ const CREDIT = { perFailure: 3, max: 60 } as const;
 const HOUR_MS = 3_600_000;
 /** Such as `orders`, `v2`, `getUser` or `app.js`. Anything else may be an ID or a secret. */
 const WORDS = /^(?:(?:[a-z._-]|[A-Z][a-z]{2})+\d?)?$/;
+/** Of a static file, which works without the application. */
+const EXTENSION = /\.(?!html$|php$)[a-z]{2,4}\d?$/;
+const USUAL_PAGES = 8;
+
+const isPage = (name: string): boolean => !name.endsWith(' /') && !EXTENSION.test(name);
 
 export type Visit = Pick<Incoming, 'method' | 'target' | 'headers' | 'hasBody' | 'upgradeTo'> & {
   readonly trace: Pick<Trace, 'serviceId' | 'status' | 'startMs' | 'isOwn'>;
@@ -25,7 +31,7 @@ export type Visit = Pick<Incoming, 'method' | 'target' | 'headers' | 'hasBody' |
 type Example = { readonly client: number; readonly target: number; readonly form: number };
 
 /** `KnownRequest` describes the fields. */
-const newFailures = (nowMs: number, client: number) => ({
+const newFailures = (nowMs: number, client: number, beganForRegular: boolean) => ({
   clients: [client],
   firstMs: nowMs,
   lastMs: nowMs,
@@ -34,22 +40,27 @@ const newFailures = (nowMs: number, client: number) => ({
   inRow: 0,
   repeats: 0,
   familiar: false,
+  beganForRegular,
   credit: 0,
 });
 
 class Entry {
-  examples: readonly Example[] = [];
+  examples: Example[] = [];
   exampleMs = -Infinity;
   goodMs = 0;
   /** When it last took long to succeed, as a long poll does. */
   slowMs = -Infinity;
-  failures: ReturnType<typeof newFailures> | undefined;
+  failures?: ReturnType<typeof newFailures> | undefined;
 }
 
 function nameOf({ method, target }: Visit): string {
   const segments = loggedPath(target)
     .split('/', MAX.segments + 1)
-    .map((each) => (each.length <= MAX.segmentLength && WORDS.test(each) ? each : '*'));
+    .map((each) =>
+      each.length <= MAX.segmentLength && WORDS.test(each)
+        ? each
+        : `*${EXTENSION.exec(each)?.[0] ?? ''}`,
+    );
   return `${/^[A-Z]{1,16}$/.test(method) ? method : '*'} ${segments.join('/')}`;
 }
 
@@ -65,6 +76,10 @@ export class KnownRequests {
   /** The others, the oldest first. */
   readonly #recent = new Map<string, Entry>();
   readonly #patterns = new PathPatterns();
+  /** All pages together. Its failures are those of URLs that have worked. */
+  #pages = new Entry();
+  /** The pages that last succeeded, the oldest first. That they still do, as for a monitor, says nothing about others. */
+  #usualPages = new Set<string>();
   #sweptMs = 0;
   #failedMs = -Infinity;
   /** When a request that kept failing last worked again. */
@@ -72,11 +87,34 @@ export class KnownRequests {
 
   succeeded(visit: Visit, address: string, nowMs: number): void {
     const name = nameOf(visit);
-    if (this.#find(name) === undefined) {
+    const entry = this.#find(name);
+    const top = topPatternOf(name);
+    if (isPage(name)) this.#pageSucceeded(name, entry?.failures !== undefined, nowMs);
+    if (entry === undefined) {
       for (const pattern of this.#patterns.succeeded(name))
         this.#noteSuccess(pattern, visit, address, nowMs);
+    } else if (top !== undefined && this.#find(top) !== undefined) {
+      this.#patterns.reset(top);
+      this.#noteSuccess(top, visit, address, nowMs);
     }
     this.#noteSuccess(name, visit, address, nowMs);
+  }
+
+  #pageSucceeded(name: string, hadFailed: boolean, nowMs: number): void {
+    const usual = this.#usualPages;
+    const wasUsual = usual.delete(name);
+    usual.add(name);
+    if (usual.size > USUAL_PAGES) usual.delete(usual.values().next().value ?? '');
+    if (wasUsual && !hadFailed) return;
+    this.#pages.goodMs = nowMs;
+    this.#pages.failures = undefined;
+  }
+
+  #pageFailed(client: number, nowMs: number): void {
+    const failures = (this.#pages.failures ??= newFailures(nowMs, client, false));
+    failures.familiar = true;
+    failures.lastMs = nowMs;
+    failures.inRow += 1;
   }
 
   #find(name: string): Entry | undefined {
@@ -108,19 +146,24 @@ export class KnownRequests {
     if (entry === undefined || (status === 0 && nowMs - entry.slowMs < HOUR_MS)) return;
     const { client, target, form } = exampleOf(visit, address);
     if (!entry.examples.some((each) => each.form === form)) return;
-    const failures = (entry.failures ??= newFailures(nowMs, client));
+    const isRegular =
+      entry.examples.filter((each) => each.client === client).length >= REGULAR_EXAMPLES;
+    const failures = (entry.failures ??= newFailures(nowMs, client, isRegular));
     const { clients } = failures;
     if (clients.length < FAILING.clients && !clients.includes(client)) clients.push(client);
     const isSame = !visit.hasBody && entry.examples.some((each) => each.target === target);
-    failures.familiar ||=
-      isSame || entry.examples.filter((each) => each.client === client).length >= REGULAR_EXAMPLES;
+    failures.familiar ||= isSame || isRegular;
     this.#failedMs = nowMs;
     failures.lastMs = nowMs;
     failures.status = status;
     failures.timedOut = isOwn && status === 504;
     failures.inRow += 1;
-    if (!isSame) return;
-    failures.repeats += 1;
+    if (isSame && isPage(name)) this.#pageFailed(client, nowMs);
+    if (!isSame && !visit.hasBody) return;
+    // Bodies cannot be compared, so it matters who sends them, and that others succeed in between.
+    const isCredible = (isRegular && failures.beganForRegular) || clients.length >= FAILING.clients;
+    const isIntermittent = entry.goodMs > Math.max(failures.firstMs, nowMs - FAILING.ms);
+    if (isSame || (isCredible && isIntermittent)) failures.repeats += 1;
     failures.credit = Math.min(CREDIT.max, failures.credit + CREDIT.perFailure);
   }
 
@@ -128,7 +171,8 @@ export class KnownRequests {
   read(names: readonly string[], nowMs: number): KnownRequest[] {
     const age = (ms: number): number => Math.round(nowMs - ms);
     if (names.length === 0 && age(this.#failedMs) >= FAILING.forgetMs) return [];
-    return [...this.#kept, ...this.#recent]
+    const pages = this.#usualPages.size > 0 ? [[ALL_PAGES, this.#pages] as const] : [];
+    return [...pages, ...this.#kept, ...this.#recent]
       .flatMap(([name, { goodMs, failures }]) => {
         // A rare request has probably recovered with the others. If not, its next failure shows that.
         const isOver = failures !== undefined && failures.lastMs < this.#recoveredMs;
@@ -138,8 +182,44 @@ export class KnownRequests {
         const ages = { firstAgeMs: age(failures.firstMs), lastAgeMs: age(failures.lastMs) };
         return KnownRequest.create({ ...failures, ...ages, name, goodAgeMs });
       })
-      .toSorted((a, b) => Number(b.familiar) - Number(a.familiar) || b.inRow - a.inRow)
+      .toSorted(
+        (a, b) =>
+          Number(b.familiar) - Number(a.familiar) || b.inRow - a.inRow || a.lastAgeMs - b.lastAgeMs,
+      )
       .filter(({ name }, index) => index < FAILING.reported || names.includes(name));
+  }
+
+  get size(): number {
+    return this.#kept.size + this.#recent.size;
+  }
+
+  /** At most so many requests: those that fail, then those that have worked most often. */
+  save(count: number): Omit<SavedService, 'serviceId'> {
+    const worth = ({ failures, examples }: Entry): number =>
+      examples.length + (failures ? MAX.examples : 0);
+    return {
+      entries: [...this.#kept, ...this.#recent]
+        .toSorted(([, a], [, b]) => worth(b) - worth(a))
+        .slice(0, count)
+        .map(([name, entry]) => ({ name, isKept: this.#kept.has(name), entry })),
+      varieties: this.#patterns.varieties().slice(0, count),
+      pages: this.#pages,
+      usualPages: [...this.#usualPages],
+      failedMs: this.#failedMs,
+      recoveredMs: this.#recoveredMs,
+    };
+  }
+
+  static restore(saved: SavedService): KnownRequests {
+    const known = new KnownRequests();
+    for (const { name, isKept, entry } of saved.entries)
+      (isKept ? known.#kept : known.#recent).set(name, entry);
+    for (const [key, variety] of saved.varieties.toReversed()) known.#patterns.reset(key, variety);
+    known.#pages = saved.pages;
+    known.#usualPages = new Set(saved.usualPages);
+    known.#failedMs = saved.failedMs;
+    known.#recoveredMs = saved.recoveredMs;
+    return known;
   }
 
   #admit(name: string, nowMs: number): Entry {

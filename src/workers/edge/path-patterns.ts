@@ -4,12 +4,20 @@ const PATTERNS_MAX = 500;
 /** A pattern's paths that have worked and are not requested regularly: how many it needs, and how many are counted. */
 const VARIETY = { min: 8, max: 64 } as const;
 /** A few paths that have never worked are no outage of their siblings. */
-const FAILED = { ignored: 2, remembered: 16 } as const;
+const FAILED = { ignored: 2, ignoredAtTop: 5, remembered: 16 } as const;
 
 type Pattern = { variety: number; failed: readonly string[] };
 
-/** The name with one segment replaced, the last one first. The top level is left out, because scanners try it all. */
+/** Scanners try every word and file at the top level, so only words with hyphens are slugs there. */
+const TOP_SLUG = /^(\w+ \/)\w+-[\w-]+(\/|\.html)?$/;
+
+export const topPatternOf = (name: string): string | undefined =>
+  TOP_SLUG.test(name) ? name.replace(TOP_SLUG, '$1*-*$2') : undefined;
+
+/** The name with one segment replaced, the last one first. */
 function patternsOf(name: string): string[] {
+  const top = topPatternOf(name);
+  if (top !== undefined) return [top];
   const segments = name.split('/');
   return segments
     .flatMap((each, at) =>
@@ -44,9 +52,22 @@ export class PathPatterns {
       if (variety < VARIETY.min) continue;
       if (failed.includes(name)) return undefined;
       this.#put(key, { variety, failed: [name, ...failed].slice(0, FAILED.remembered) });
-      return failed.length >= FAILED.ignored ? key : undefined;
+      const ignored = TOP_SLUG.test(name) ? FAILED.ignoredAtTop : FAILED.ignored;
+      return failed.length >= ignored ? key : undefined;
     }
     return undefined;
+  }
+
+  /** Sets a pattern's variety, and forgets its failures. */
+  reset(key: string, variety = this.#patterns.get(key)?.variety ?? 0): void {
+    this.#put(key, { variety, failed: [] });
+  }
+
+  /** The most varied first. */
+  varieties(): [string, number][] {
+    return [...this.#patterns]
+      .map(([key, { variety }]): [string, number] => [key, variety])
+      .toSorted(([, a], [, b]) => b - a);
   }
 
   #put(key: string, pattern: Pattern): void {
