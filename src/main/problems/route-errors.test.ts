@@ -646,7 +646,8 @@ test('[RLS90] a request that has worked since the old tasks stopped was not brok
     await addRelease(1);
     await run(1, api(200));
     await addRelease(2, { changed: ['web'] });
-    send(api(200)(0), 5000);
+    // The other paths are next requested during the outage.
+    send([[1, '/b', 200]], 5000);
     await run(1, api(500));
     assert.equal((await broken())[0]?.release, state === TaskState.RUNNING ? 2 : 0);
   }

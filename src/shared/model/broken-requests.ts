@@ -52,11 +52,25 @@ function judgeTogether(all: readonly Broken[]): Broken[] {
   );
 }
 
+/** A rare request that first fails during an outage of others has probably worked for as long as they did. */
+function withOutage(broken: Broken, all: readonly Broken[]): Broken {
+  const ages = all
+    .filter(
+      ({ confirmed, firstAgeMs, goodAgeMs }) =>
+        confirmed && goodAgeMs >= firstAgeMs && firstAgeMs + FAILING.ms >= broken.firstAgeMs,
+    )
+    .map(({ goodAgeMs }) => goodAgeMs);
+  return { ...broken, goodAgeMs: Math.min(broken.goodAgeMs, ...ages) };
+}
+
 /** The confirmed ones first. */
 export function brokenRequests(parts: readonly ServiceSamples[], serviceId: string): Broken[] {
   const requests = parts.flatMap((part) => (part.serviceId === serviceId ? part.requests : []));
   const judged = [...Map.groupBy(requests, ({ name }) => name).values()].flatMap(judge);
-  return judgeTogether(judged).toSorted(
-    (a, b) => Number(b.confirmed) - Number(a.confirmed) || (brokenText(a) < brokenText(b) ? -1 : 1),
-  );
+  return judgeTogether(judged)
+    .map((each, _, all) => withOutage(each, all))
+    .toSorted(
+      (a, b) =>
+        Number(b.confirmed) - Number(a.confirmed) || (brokenText(a) < brokenText(b) ? -1 : 1),
+    );
 }
