@@ -590,8 +590,9 @@ test('[EDG91] [EDG93] pages that each fail only once are a problem', async () =>
   }
 });
 
+const post = (at: number): string => `/my-${word(at)}`;
+
 test('[EDG91] [EDG93] neither scanners nor scattered errors are an outage of a blog', async () => {
-  const post = (at: number): string => `/my-${word(at)}`;
   const odd = ['/.env', '/wp-admin', '/wp-login.php', '/admin', '/%ff', '/server-status'];
   const cases: Traffic[] = [
     () => odd.map((path) => [1, path, 500]),
@@ -605,10 +606,11 @@ test('[EDG91] [EDG93] neither scanners nor scattered errors are an outage of a b
   }
 });
 
+const partly: Traffic = (step) =>
+  times(12, (at) => [step * 12 + at, page(step * 12 + at), at % 3 ? 200 : 500]);
+
 test('[PRB91] a third of the requests fail, and none has worked before', async () => {
   const { run } = await setUp();
-  const partly: Traffic = (step) =>
-    times(12, (at) => [step * 12 + at, page(step * 12 + at), at % 3 ? 200 : 500]);
   assert.match(await run(6, partly), /^-{5,7}x+$/);
   assert.match(await run(2, crowd(200)), /^x{0,3}-+$/);
 });

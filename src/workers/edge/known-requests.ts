@@ -53,6 +53,9 @@ class Entry {
   failures?: ReturnType<typeof newFailures> | undefined;
 }
 
+const worth = ({ failures, examples }: Entry): number =>
+  examples.length + (failures ? MAX.examples : 0);
+
 function nameOf({ method, target }: Visit): string {
   const segments = loggedPath(target)
     .split('/', MAX.segments + 1)
@@ -195,8 +198,6 @@ export class KnownRequests {
 
   /** At most so many requests: those that fail, then those that have worked most often. */
   save(count: number): Omit<SavedService, 'serviceId'> {
-    const worth = ({ failures, examples }: Entry): number =>
-      examples.length + (failures ? MAX.examples : 0);
     return {
       entries: [...this.#kept, ...this.#recent]
         .toSorted(([, a], [, b]) => worth(b) - worth(a))
