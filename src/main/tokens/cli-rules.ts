@@ -5,6 +5,7 @@ import type { Node } from '../../shared/wire/gen/objects.ts';
 import type { WatchMessageEvent } from '../../shared/wire/gen/watch.ts';
 import { Ownership } from './deployer/ownership.ts';
 import { rule, type StackRule, type StackScope } from './stack-scope.ts';
+import { stackPolicyName } from '../../shared/model/stack-policy.ts';
 
 export const withOwnership = <T>(scope: StackScope, read: (own: Ownership) => T): T =>
   scope.view((view) => read(new Ownership(view, scope.token)));
@@ -111,6 +112,9 @@ export const CLI_RULES: ReadonlyMap<string, StackRule> = new Map([
     response: (response, scope) =>
       withOwnership(scope, (own) => ({
         ...response,
+        stackPolicies: response.stackPolicies.filter(
+          ({ name }) => name === stackPolicyName(own.token.stack),
+        ),
         volumes: response.volumes.filter(
           ({ name, usedBy }) => usedBy.some((user) => own.hasService(user)) || own.hasVolume(name),
         ),

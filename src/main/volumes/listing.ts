@@ -152,7 +152,9 @@ export function listVolumes(view: View, sizeOf: SizeOf): readonly NamedVolume[] 
     ...records.flatMap(({ value }) => [value.name, value.source]),
     ...[...mounts.values()].flat().flatMap(({ name, mount }) => [name, mount.source]),
   ]);
-  const policies = volumePolicies.all(view).map(({ value }) => value.name);
+  const policies = volumePolicies
+    .all(view)
+    .flatMap(({ value }) => (value.coverage ? [] : value.name));
   const others = [
     ...[...mounts.keys()].filter((name) => !recorded.has(name)),
     ...policies.filter((name) => !used.has(name)),

@@ -40,8 +40,11 @@ import {
   updatePolicy,
   volumePolicies,
   volumeRecords,
+  ownSettingsOf,
+  volumeNamed,
 } from './stored.ts';
 import { attachAgain, detachedRecordOf } from './node-data/attach.ts';
+import { dropUnusedStackPolicy } from './stack-policies.ts';
 
 const refused = (text: string): RpcError => new RpcError(Code.FAILED_PRECONDITION, text);
 
@@ -157,14 +160,14 @@ export function setMode(
 
 /** What `SetSettings` would store. A volume without settings of its own starts from those of its template. */
 export function planSettings(view: View, { name, settings, parts }: SetVolumeSettingsRequest) {
-  const source = volumeRecords.find(view, name)[0]?.value.source ?? name;
-  const previous = settingsOf(view, { name, source }) ?? VolumeSettings.create();
+  const volume = volumeNamed(view, name);
+  const previous = settingsOf(view, volume) ?? VolumeSettings.create();
+  const before = ownSettingsOf(view, volume) ?? VolumeSettings.create();
   const replaced = Object.entries(SETTINGS_PARTS).filter(([part]) => parts.includes(part));
-  const next = {
-    ...previous,
-    ...Object.fromEntries(replaced.map(([, field]) => [field, settings?.[field]])),
-  };
-  return { previous, next, changed: !deepEqual(previous, next) };
+  const change = Object.fromEntries(replaced.map(([, field]) => [field, settings?.[field]]));
+  const next = { ...previous, ...change };
+  const own = { ...before, ...change };
+  return { previous, next, own, changed: !deepEqual(previous, next) || !deepEqual(before, own) };
 }
 
 /** The services controller replaces them, and placement sends the replacements to the new home. */
@@ -319,6 +322,7 @@ export function remove(tx: Transaction, recordId: string, newId: () => string): 
     volumeRecords.all(tx).some(({ value }) => value.source === source) ||
     [...mounts.values()].flat().some(({ mount }) => mount.source === source);
   if (!isSourceUsed) dropPolicy(tx, source);
+  dropUnusedStackPolicy(tx, record.stack);
   return record;
 }
 

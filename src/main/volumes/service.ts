@@ -41,10 +41,12 @@ import {
 } from './operations.ts';
 import { changePool, listPools, type PoolNodes } from './pools.ts';
 import { splitOf } from './split.ts';
-import { placeOf, updatePolicy, volumeRecords } from './stored.ts';
+import { placeOf, updatePolicy, volumeRecords, volumePolicies } from './stored.ts';
 import { confirmPlace } from './unconfirmed.ts';
 import { refuseAutomaticFailover } from './leases/refusals.ts';
 import { foreignWriters } from './foreign/writers.ts';
+import { isStackPolicyName } from '../../shared/model/stack-policy.ts';
+import { planStackPolicy, setStackPolicy, stopInheriting } from './stack-policies.ts';
 
 const { UNCHANGED, POOL } = VolumeStorage;
 
@@ -67,6 +69,7 @@ export type VolumesContext = {
       | 'live-copies'
       | 'drills'
       | 'stack-restores'
+      | 'stack-policies'
       | 'volume-pools',
   ) => Promise<void>;
 };
@@ -86,6 +89,9 @@ export function volumesService(context: VolumesContext): Implementation {
   };
   return implement('Volumes', {
     ListNamedVolumes: ({ withAbilities, ownersOf }) => ({
+      stackPolicies: store.view((view) =>
+        volumePolicies.all(view).flatMap(({ value }) => (value.coverage ? value : [])),
+      ),
       owners: Object.fromEntries(ownersOf.flatMap((name) => ownerOf(context, name))),
       nodes: (withAbilities ? store.view((view) => [...view.nodes.all()]) : []).flatMap((node) => {
         const abilities = reports.abilitiesOf(node.id);
@@ -194,9 +200,15 @@ async function changeSettings(
   const { name, settings, dryRun } = request;
   // It loads the parser of schedules.
   const { settingsProblem } = await import('../../shared/spec/volume-settings.ts');
-  const problem = volumeNameProblem(name) ?? (settings && settingsProblem(settings));
+  const isStack = isStackPolicyName(name);
+  const problem =
+    volumeNameProblem(isStack ? name.replace(':', '_') : name) ??
+    (settings && settingsProblem(settings));
   if (problem !== undefined) throw invalidArgument(`cannot update volume ${name}: ${problem}`);
-  const { changed, previous, next } = store.head((view) => planSettings(view, request));
+  const { changed, previous, next } = store.head((view) =>
+    isStack ? planStackPolicy(view, request) : planSettings(view, request),
+  );
+  if (changed && request.coverage) await requireSupport('stack-policies');
   store.head((view) => refuseAmbiguousHooks(view, name, previous.backup, next.backup));
   if (changed && next.backup?.service) await requireSupport('backup-guards');
   if (changed && next.backup?.drill) await requireSupport('drills');
@@ -205,10 +217,14 @@ async function changeSettings(
   if (next.copies?.failover && !previous.copies?.failover)
     store.head((view) => refuseAutomaticFailover(view, name));
   if (changed) await requireSupport('volume-moves');
-  if (changed && !dryRun)
-    await store.update((tx) =>
-      updatePolicy(tx, name, { settings: planSettings(tx, request).next }, env.newId),
-    );
+  if (!changed || dryRun) return { changed, previous };
+  await store.update((tx) => {
+    if (isStack) setStackPolicy(tx, request, env.newId);
+    else {
+      updatePolicy(tx, name, { settings: planSettings(tx, request).own }, env.newId);
+      stopInheriting(tx, request);
+    }
+  });
   return { changed, previous };
 }
 

@@ -11,9 +11,11 @@ import {
   VolumeRecord,
   type VolumeSettings,
 } from '../../shared/wire/gen/volume_records.ts';
-import { RecordKind } from '../store/record-kind.ts';
+import { RecordKind, type Stored } from '../store/record-kind.ts';
 import type { Transaction } from '../store/transaction.ts';
 import type { View } from '../store/view.ts';
+import { stackPolicyName, withInherited } from '../../shared/model/stack-policy.ts';
+import { stackOf } from '../../shared/stack/labels.ts';
 
 export const volumeRecords = new RecordKind('volume', VolumeRecord, ({ name }) => name);
 
@@ -30,18 +32,47 @@ export function policyModeOf(view: View, name: string, source: string): VolumeMo
   return policiesOf(view, name, source).find(({ mode }) => mode !== VolumeMode.UNSET)?.mode;
 }
 
-/** The settings for copies and backups, by the volume's own name or else by its template. */
-export const settingsOf = (
-  view: View,
-  { name, source }: Pick<VolumeRecord, 'name' | 'source'>,
-): VolumeSettings | undefined =>
+/** A record, or only the names of a volume. Without a record, a volume inherits nothing. */
+type Volume = Pick<VolumeRecord, 'name' | 'source'> &
+  Partial<Pick<VolumeRecord, 'stack' | 'users'>>;
+
+/** The stack that has declared the volume. An external volume counts for the first stack that uses it. */
+export function stackOfVolume(view: View, { stack, users = [] }: Volume): string | undefined {
+  if (stack) return stack;
+  return users
+    .flatMap(({ service }) => view.services.byName(service) ?? [])
+    .map(stackOf)
+    .find(Boolean);
+}
+
+/** The policy of the volume's stack, unless the user has declared the volume a cache with mode `loose`. */
+export function stackPolicyOf(view: View, volume: Volume): Stored<VolumePolicy> | undefined {
+  const stack = stackOfVolume(view, volume);
+  const [policy] = stack === undefined ? [] : volumePolicies.find(view, stackPolicyName(stack));
+  return policy && policyModeOf(view, volume.name, volume.source) !== VolumeMode.LOOSE
+    ? policy
+    : undefined;
+}
+
+/** The settings under the volume's own name, or else under its template. */
+export const ownSettingsOf = (view: View, { name, source }: Volume): VolumeSettings | undefined =>
   policiesOf(view, name, source).find(({ settings }) => settings !== undefined)?.settings;
 
+/** The settings for copies and backups that apply to the volume. */
+export const settingsOf = (view: View, volume: Volume): VolumeSettings | undefined =>
+  withInherited(stackPolicyOf(view, volume)?.value, volume, ownSettingsOf(view, volume));
+
+/** The volume of this name. A template gets the stack of the volumes that are named by it. */
+export function volumeNamed(view: View, name: string): Volume {
+  const record =
+    volumeRecords.find(view, name)[0] ??
+    volumeRecords.all(view).find(({ value }) => value.source === name);
+  return { source: name, ...record?.value, name };
+}
+
 /** Undefined unless failover is automatic. */
-export const failoverOf = (
-  view: View,
-  volume: Pick<VolumeRecord, 'name' | 'source'>,
-): VolumeFailoverSettings | undefined => settingsOf(view, volume)?.copies?.failover;
+export const failoverOf = (view: View, volume: Volume): VolumeFailoverSettings | undefined =>
+  settingsOf(view, volume)?.copies?.failover;
 
 const policiesOf = (view: View, name: string, source: string): readonly VolumePolicy[] =>
   [...volumePolicies.find(view, name), ...volumePolicies.find(view, source)].map(

@@ -15,7 +15,7 @@ import type { View } from '../store/view.ts';
 import { bindingsOf } from './bindings.ts';
 import { isSameMachine } from './machines.ts';
 import { placedTasks, type ServiceMount, taskMounts } from './mounts.ts';
-import { placeOf, settingsOf, volumePolicies, volumeRecords } from './stored.ts';
+import { placeOf, settingsOf, volumePolicies, volumeRecords, stackPolicyOf } from './stored.ts';
 
 /** A deploy stores the settings of its volumes before its services. */
 const DEPLOY_MS = 10_000;
@@ -30,11 +30,10 @@ type Cause = {
 };
 
 /** When the volume's settings last changed. */
-export function configuredMs(
-  view: View,
-  { name, source }: Pick<VolumeRecord, 'name' | 'source'>,
-): number {
-  const policies = [name, source].flatMap((key) => volumePolicies.find(view, key));
+export function configuredMs(view: View, volume: Pick<VolumeRecord, 'name' | 'source'>): number {
+  const policies = [volume.name, volume.source]
+    .flatMap((key) => volumePolicies.find(view, key))
+    .concat(stackPolicyOf(view, volume) ?? []);
   return Math.max(0, ...policies.map(({ id }) => millisOf(view.resources.get(id)?.meta.updatedAt)));
 }
 

@@ -120,6 +120,10 @@ const TABLE = {
     title: 'standby copies without a pause',
     without: 'every copy pauses the tasks, and needs a mirror of the volume',
   },
+  'stack-policies': {
+    title: 'backups and copies for a whole stack',
+    without: 'only volumes with settings of their own get backups and copies',
+  },
   'volume-pools': {
     title: 'volume pools',
     without: 'volumes stay in their pools, but none enters one',

@@ -55,6 +55,7 @@ import {
   type VolumeSetting,
   volumeSettingsOf,
 } from './volume-settings.ts';
+import type { StackPolicy } from '../model/stack-policy.ts';
 
 type Labels = Readonly<Record<string, string>>;
 
@@ -99,6 +100,8 @@ export type DesiredCluster = {
   readonly networks: readonly NetworkSpec[];
   readonly volumes: readonly VolumeSetting[];
   readonly volumeProtections?: readonly VolumeProtection[];
+  /** The backups and copies of all volumes, from a Compose file's top-level `x-skein`. */
+  readonly stackPolicy?: StackPolicy;
   readonly secrets: readonly DesiredPayload[];
   readonly configs: readonly DesiredPayload[];
   /** Networks, secrets and configs are named, not yet found. */

@@ -291,25 +291,29 @@ const copyKeys = keys({
   pause: flag,
 });
 const copies = either({ text: amount, entries: copyKeys }, 'a number, or count and every');
+/** The keys of a backup that do not depend on a service. */
+const commonBackupKeys = {
+  to: text(),
+  schedule: text(),
+  timezone: text(),
+  keep: keys({
+    last: amount,
+    hourly: amount,
+    daily: amount,
+    weekly: amount,
+    monthly: amount,
+    yearly: amount,
+  }),
+  pause: flag,
+  exclude: texts,
+};
 const backupKeys = keys(
   {
-    to: text(),
-    schedule: text(),
-    timezone: text(),
-    keep: keys({
-      last: amount,
-      hourly: amount,
-      daily: amount,
-      weekly: amount,
-      monthly: amount,
-      yearly: amount,
-    }),
+    ...commonBackupKeys,
     before: words,
     after: words,
     after_restore: words,
     service: text(),
-    pause: flag,
-    exclude: texts,
     drill: keys({ schedule: text(), timeout: text(), check: words }),
   },
   ['to'],
@@ -324,6 +328,14 @@ const backup = either(
 
 const VOLUME = keys({ mode: word(...VOLUME_MODES), copies, max_pause: text(), backup });
 export type VolumeShape = Output<typeof VOLUME>;
+
+/** The keys of a Compose file's top-level `x-skein` that concern the stack's data. */
+export const STACK_DATA = keys({
+  backup: keys(commonBackupKeys, ['to']),
+  copies,
+  max_pause: text(),
+  expendable: flag,
+});
 
 export const CLUSTER = keys({
   name: matching(

@@ -14,6 +14,7 @@ import {
   type VolumeMode,
   VolumeRetention,
   type VolumeSettings,
+  type StackCoverage,
 } from '../wire/gen/volume_records.ts';
 import type { ClusterShape, VolumeShape } from './schema.ts';
 
@@ -24,6 +25,8 @@ export type VolumeProtection = {
   readonly name: string;
   readonly settings: VolumeSettings;
   readonly parts: readonly string[];
+  /** Only for the policy of a stack. */
+  readonly coverage?: StackCoverage;
 };
 
 type Refuse = (path: readonly string[], problem: string) => void;
@@ -111,20 +114,22 @@ function readPart(
   }
 }
 
+export function protectionOf(volume: VolumeShape, refuse: Refuse): Omit<VolumeProtection, 'name'> {
+  const parts = Object.entries(volume).flatMap(([key, value]) =>
+    Object.hasOwn(SETTINGS_PARTS, key) && value !== undefined ? [key] : [],
+  );
+  let settings = NONE;
+  for (const part of parts)
+    settings = { ...settings, ...readPart(volume, part, (problem) => refuse([part], problem)) };
+  return { settings, parts };
+}
+
 export function volumeProtectionsOf(
   { volumes }: ClusterShape,
   refuse: Refuse,
 ): readonly VolumeProtection[] {
   return [...(volumes ?? [])].flatMap(([name, volume = {}]) => {
-    const parts = Object.entries(volume).flatMap(([key, value]) =>
-      Object.hasOwn(SETTINGS_PARTS, key) && value !== undefined ? [key] : [],
-    );
-    let settings = NONE;
-    for (const part of parts)
-      settings = {
-        ...settings,
-        ...readPart(volume, part, (problem) => refuse([name, part], problem)),
-      };
-    return parts.length === 0 ? [] : [{ name, settings, parts }];
+    const own = protectionOf(volume, (path, problem) => refuse([name, ...path], problem));
+    return own.parts.length === 0 ? [] : [{ name, ...own }];
   });
 }

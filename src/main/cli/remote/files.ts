@@ -76,10 +76,12 @@ export async function planBinds<T extends DesiredStack & { readonly relativeBind
   for (const source of sources.filter(isReplaced)) await binds.decide(source, isRemote);
   if (binds.refusals.length > 0) throw new CommandError(binds.refusals);
   const replaced = { ...written, services: services.map((spec) => binds.replaceIn(spec)) };
+  const { settings, coverage } = written.stackPolicy ?? {};
+  const inheritsCopies = settings?.copies !== undefined || coverage?.expendable === true;
   return {
     stack: {
       ...replaced,
-      volumeProtections: withDirectoryCopies(replaced, binds.volumeNames),
+      volumeProtections: withDirectoryCopies(replaced, inheritsCopies ? [] : binds.volumeNames),
       // A mode in the files wins.
       volumes: [
         ...written.volumes,

@@ -19,6 +19,7 @@ import {
 } from '../../cli/volume/settings-flags.ts';
 import { protectionNotes } from '../../../shared/client/data-notes.ts';
 import { warningsOf } from '../../cli/present/plan.ts';
+import { deepEqual } from '../../../shared/kit/deep-equal.ts';
 
 /** Returns whether anything has changed. */
 async function updateSettings(
@@ -29,7 +30,10 @@ async function updateSettings(
 ): Promise<boolean> {
   const { previous = VolumeSettings.create() } = await volumes.SetSettings({ name, dryRun: true });
   const settings = withFlags(previous, flags);
-  const parts = Object.keys(SETTINGS_PARTS);
+  // The other parts keep following the volume's stack.
+  const parts = Object.entries(SETTINGS_PARTS).flatMap(([part, field]) =>
+    deepEqual(previous[field], settings[field]) ? [] : part,
+  );
   const { changed } = await volumes.SetSettings({ name, settings, parts });
   for (const protection of alsoTurnedOff(previous, flags))
     note(`Note: this also turns off ${protection} for volume ${name}\n`);

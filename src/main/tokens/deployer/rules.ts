@@ -14,7 +14,7 @@ import type { Config, Network, Secret, Service } from '../../../shared/wire/gen/
 import { RegistryLogin } from '../../../shared/wire/gen/registries.ts';
 import { SERVICES } from '../../../shared/wire/gen/services.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
-import { settingsOf } from '../../volumes/stored.ts';
+import { settingsOf, volumeNamed } from '../../volumes/stored.ts';
 import { withOwnership } from '../cli-rules.ts';
 import { ownService, rule, type StackRule, type StackScope, visible } from '../stack-scope.ts';
 import {
@@ -26,6 +26,8 @@ import {
 } from './checks.ts';
 import { unlessAllowed } from './finding.ts';
 import { type Ownership, repositoryOf } from './ownership.ts';
+import { isStackPolicyName, stackPolicyName } from '../../../shared/model/stack-policy.ts';
+import { changesBackups } from '../../volumes/stack-policies.ts';
 
 /** A rule that only looks at the request. */
 const checked = <Request, Response>(
@@ -164,11 +166,17 @@ export const DEPLOYER_RULES: ReadonlyMap<string, StackRule> = new Map([
 
   checked(Volumes.SetMode, checkVolume),
   checked(Volumes.SetSettings, (request, own) => {
-    checkVolume(request, own);
     const { name, settings, parts, dryRun } = request;
+    if (name === stackPolicyName(own.token.stack)) {
+      const isAllowed = dryRun || !changesBackups(own.view, request);
+      refuse(own, unlessAllowed(isAllowed, `the backups of stack ${own.token.stack}`));
+      return;
+    }
+    refuse(own, unlessAllowed(!isStackPolicyName(name), 'the settings of another stack'));
+    checkVolume(request, own);
     if (dryRun || (parts.length > 0 && !parts.includes('backup'))) return;
     // A shorter retention deletes backups, which are what is left after a key was stolen.
-    const before = settingsOf(own.view, { name, source: name })?.backup;
+    const before = settingsOf(own.view, volumeNamed(own.view, name))?.backup;
     refuse(
       own,
       unlessAllowed(deepEqual(settings?.backup, before), `the backups of volume ${name}`),

@@ -11,7 +11,8 @@ import type { View } from '../../store/view.ts';
 import { mountsOf } from '../mounts.ts';
 import { whyTiedDown } from '../moves/bind-ties.ts';
 import type { Volume } from '../moves/groups.ts';
-import { failoverOf } from '../stored.ts';
+import { failoverOf, volumeNamed } from '../stored.ts';
+import { isStackPolicyName } from '../../../shared/model/stack-policy.ts';
 
 const MANAGERS_MIN = 3;
 
@@ -67,8 +68,9 @@ export function whyTooFewManagers(view: View): string | undefined {
 /** @throws RpcError if automatic failover cannot be turned on for this name or template */
 export function refuseAutomaticFailover(view: View, name: string): void {
   const cause = whyWritersEscape(view, [name]) ?? whyTooFewManagers(view);
+  const subject = isStackPolicyName(name) ? 'the stack' : `volume ${name}`;
   if (cause !== undefined)
-    throw failedPrecondition(`cannot turn on automatic failover for volume ${name}: ${cause}`);
+    throw failedPrecondition(`cannot turn on automatic failover for ${subject}: ${cause}`);
 }
 
 /** @throws RpcError if the service would write to a volume with automatic failover, and cannot be fenced */
@@ -78,7 +80,7 @@ export function refuseUnfenceable(view: View, spec: ServiceSpec): void {
   const owner = { serviceId: '', serviceAnnotations: spec.annotations, slot: 1 };
   for (const { source, readonly } of localVolumesOf(spec.task)) {
     const { name } = volumeNameOf(source, owner);
-    if (!readonly && failoverOf(view, { name, source }) !== undefined)
+    if (!readonly && failoverOf(view, { ...volumeNamed(view, name), source }) !== undefined)
       throw failedPrecondition(
         `cannot use a volume with automatic failover: ${unfenceableText(spec.annotations.name, name, why)}`,
       );

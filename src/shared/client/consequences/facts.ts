@@ -69,6 +69,7 @@ export type Finding = Consequence & {
     | 'bind-source'
     | 'emptied'
     | 'tag-moved'
+    | 'unprotected-data'
     | 'older-build';
   readonly severity: 'note' | 'warning' | 'refusal' | 'failure';
 };

@@ -165,6 +165,7 @@ class Execution {
           name: step.name,
           settings: step.settings,
           parts: step.parts,
+          coverage: step.coverage,
         });
         return;
       case 'create':

@@ -23,6 +23,7 @@ import { specFacts } from '../consequences/facts.ts';
 import { startedWarning } from '../consequences/started.ts';
 import { type Consequence, PlannedDeploy } from '../../wire/gen/consequences.ts';
 import { SharedParts } from './shared-parts.ts';
+import { planStackPolicy } from './stack-policy.ts';
 
 export type PlanOptions = {
   /** Whether to remove what the stack has and the files do not, or only such services. */
@@ -50,6 +51,7 @@ function draftOf(
   draft.warnings.push(...(shared?.warnings ?? []));
   // A service's first task must find the mode of its volume in place.
   planVolumes(draft);
+  const ofPolicy = isRollback ? [] : planStackPolicy(draft);
   draft.warnings.push(...newVolumeWarnings(draft));
   const objects = {
     networks: planNetworks(draft),
@@ -71,7 +73,7 @@ function draftOf(
   return {
     draft,
     planned,
-    ofFiles: [...started, ...(isRollback ? [] : fileDangers(draft, objects))],
+    ofFiles: [...started, ...ofPolicy, ...(isRollback ? [] : fileDangers(draft, objects))],
   };
 }
 

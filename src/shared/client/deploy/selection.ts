@@ -83,6 +83,8 @@ function selected<T extends DesiredStack>(files: T, { named, chosen, stored }: C
   const others = files.services.flatMap(({ annotations: { name } }) =>
     chosen.has(name) ? [] : (stored.get(name) ?? []),
   );
+  // The stack's policy changes as a whole, and so do the settings that volumes derive from it.
+  const elsewhere = files.stackPolicy ? others.flatMap(({ task }) => mountsOf(task)) : [];
   return {
     ...files,
     services,
@@ -90,7 +92,9 @@ function selected<T extends DesiredStack>(files: T, { named, chosen, stored }: C
     secrets: files.secrets.filter(inUse('secret')),
     configs: files.configs.filter(inUse('config')),
     volumes: files.volumes.filter(inUse('volume')),
-    volumeProtections: (files.volumeProtections ?? []).filter(inUse('volume')),
+    volumeProtections: (files.volumeProtections ?? []).filter(
+      (each) => inUse('volume')(each) || elsewhere.some(({ source }) => source === each.name),
+    ),
     selection: {
       named,
       others,

@@ -27,6 +27,7 @@ import { isRun } from '../../model/runs.ts';
 import { readEndedServices } from './ended-services.ts';
 import { type LastRun, readJobs } from './last-runs.ts';
 import { mayBeLinked } from '../../model/data-groups.ts';
+import { stackPolicyName } from '../../model/stack-policy.ts';
 
 /** The leader's answer to a dry run of setting a volume's mode. */
 export type ModeCheck =
@@ -218,18 +219,22 @@ async function answerOf<T>(call: Promise<T>): Promise<T | string> {
 
 async function checkSettings(
   cluster: Cluster,
-  { volumeProtections = [] }: DesiredStack,
+  { volumeProtections = [], stackPolicy, owner }: DesiredStack,
 ): Promise<ReadonlyMap<string, SettingsCheck>> {
   const checks = new Map<string, SettingsCheck>();
-  if (volumeProtections.length === 0) return checks;
+  const ofStackPolicy = stackPolicy ? [{ ...stackPolicy, name: stackPolicyName(owner.value) }] : [];
+  const requests = [...volumeProtections, ...ofStackPolicy];
+  if (requests.length === 0) return checks;
   const hasDrills = volumeProtections.some(({ settings }) => settings.backup?.drill);
   const namesService = volumeProtections.some(({ settings }) => settings.backup?.service);
   const isAutomatic = volumeProtections.some(({ settings }) => settings.copies?.failover);
   const ofBackups = hasDrills ? 'drills' : namesService ? 'backup-guards' : 'volume-moves';
   const isLive = volumeProtections.some(({ settings }) => settings.copies?.noPause);
   const newest = isLive ? 'live-copies' : isAutomatic ? 'auto-failover' : ofBackups;
-  const unsupported = await answerOf(requireFeature(cluster, newest));
-  for (const protection of volumeProtections) {
+  const unsupported = await answerOf(
+    requireFeature(cluster, stackPolicy ? 'stack-policies' : newest),
+  );
+  for (const protection of requests) {
     const isUnsupported = typeof unsupported === 'string';
     const answer = isUnsupported
       ? unsupported

@@ -15,6 +15,7 @@ export type DesiredStack = Pick<
   | 'networks'
   | 'volumes'
   | 'volumeProtections'
+  | 'stackPolicy'
   | 'secrets'
   | 'configs'
   | 'services'

@@ -1,15 +1,15 @@
 /** Finds the volumes that a stack declares, and the stacks that created them (OWN1, OWN2). */
 import { volumeNameOf } from '../../model/volume-names.ts';
-import { localVolumesOf } from '../../model/volumes.ts';
 import { Code, hasCode } from '../../rpc/errors.ts';
 import { containerOf } from '../../spec/edit.ts';
 import { declaringStackOf } from '../../stack/labels.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { VolumeMode } from '../../wire/gen/volume_records.ts';
-import { ListNamedVolumesResponse } from '../../wire/gen/volumes.ts';
+import { ListNamedVolumesResponse, type NamedVolume } from '../../wire/gen/volumes.ts';
 import type { Cluster } from '../cluster.ts';
 import type { DesiredStack } from './steps.ts';
 import { isNamedVolume } from '../../model/data.ts';
+import { policyOfStack, type StackPolicy } from '../../model/stack-policy.ts';
 
 /** A mount of a volume that its stack declares, which excludes external volumes. */
 export type Declared = {
@@ -52,6 +52,8 @@ export const namesWithSettings = ({
 }: DesiredStack): readonly string[] => [...volumes, ...volumeProtections].map(({ name }) => name);
 
 export type KnownVolumes = {
+  readonly volumes?: readonly NamedVolume[];
+  readonly stackPolicy?: StackPolicy | undefined;
   /** The stack that created a volume, by the name of the volume. It outlasts `stack rm`. */
   readonly volumeOwners?: ReadonlyMap<string, string>;
   /** The modes that users have set. They stay when a file no longer has the key. */
@@ -65,9 +67,7 @@ export async function readKnownVolumes(
 ): Promise<KnownVolumes> {
   const mounted = desired.services.flatMap((spec) => declaredIn(spec)).map(({ name }) => name);
   const names = new Set([...mounted, ...namesWithSettings(desired)]);
-  if (names.size === 0 && desired.services.every(({ task }) => localVolumesOf(task).length === 0))
-    return {};
-  const { owners, volumes } = await namedVolumes(cluster, [...names]);
+  const { owners, volumes, stackPolicies } = await namedVolumes(cluster, [...names]);
   const services = new Set(desired.services.map(({ annotations }) => annotations.name));
   const result = new Map(Object.entries(owners));
   // An older record names no stack, and this stack may have used the volume for a long time.
@@ -78,6 +78,8 @@ export async function readKnownVolumes(
   }
   const modes = volumes.filter(({ writtenMode }) => writtenMode !== VolumeMode.UNSET);
   return {
+    volumes,
+    stackPolicy: policyOfStack(stackPolicies, desired.owner.value),
     volumeOwners: result,
     writtenModes: new Map(modes.map(({ name, writtenMode }) => [name, writtenMode])),
   };

@@ -7,6 +7,7 @@ import { VolumeMode, VolumeSettings } from '../../wire/gen/volume_records.ts';
 import type { Draft } from './draft.ts';
 import { checkVolumeOwners } from './volume-clashes.ts';
 import { unfenceableText, whyUnfenceable } from '../../model/unfenceable.ts';
+import type { VolumeProtection } from '../../stack/volume-settings.ts';
 
 /** The changes in words; undefined if the leader refuses them. */
 type Details = readonly string[] | undefined;
@@ -45,7 +46,7 @@ function hookServicesOf(
 }
 
 /** The leader would refuse these services, but only in the middle of the deploy. */
-const unfenceableWriters = ({ desired }: Draft, name: string): readonly string[] =>
+export const unfenceableWriters = ({ desired }: Draft, name: string): readonly string[] =>
   desired.services.flatMap(({ task, annotations }) => {
     const writes = localVolumesOf(task).some(
       ({ source, readonly }) => source === name && !readonly,
@@ -68,7 +69,7 @@ function planSettings(draft: Draft, name: string): Details {
     return undefined;
   }
   if (!check.changed) return [];
-  const { settings, parts } = protection;
+  const { settings } = protection;
   const previous = check.previous ?? VolumeSettings.create();
   const candidates = deepEqual(previous.backup, settings.backup)
     ? []
@@ -78,6 +79,13 @@ function planSettings(draft: Draft, name: string): Details {
     return undefined;
   }
   draft.steps.push({ op: 'set-volume-settings', ...protection });
+  return settingsChanges(previous, protection);
+}
+
+export function settingsChanges(
+  previous: VolumeSettings,
+  { settings, parts }: VolumeProtection,
+): readonly string[] {
   const [before, after] = [settingsTexts(previous), settingsTexts(settings)];
   return Object.entries(SETTINGS_PARTS)
     .filter(([part, field]) => parts.includes(part) && !deepEqual(previous[field], settings[field]))

@@ -28,6 +28,7 @@ import { errorsIn } from './value-errors.ts';
 import { withIncludedContent, withVariableFiles } from './variable-files.ts';
 import { withStackNames } from './route-key.ts';
 import { withJoins } from './joins.ts';
+import { stackPolicyIn } from './stack-data.ts';
 
 export type ComposeOptions = ProjectOptions & {
   /** The stack's name; the file's own, or that of its folder, when it is not given. */
@@ -139,6 +140,7 @@ export function stackOf({
   const context = contextIn(tree, diagnostics);
   const { rest, builds } = takeBuilds(tree, { stack, scope, outside, diagnostics });
   const cluster = lowered(rest, stack, diagnostics, outside.budget);
+  const stackPolicy = stackPolicyIn(tree, cluster, diagnostics);
   const byName = new Map(
     Array.from(entriesOf(treeAt(tree, ['services'])), ([key, { value }]) => [
       scopedName(stack, key),
@@ -180,6 +182,7 @@ export function stackOf({
     ...(builds.length > 0 && { builds }),
     ...(Object.keys(composeOnly).length > 0 && { composeOnly }),
     ...variablesIn({ stack, tree, written: active }, outside),
+    ...(stackPolicy && { stackPolicy }),
     ...(context !== undefined && { context }),
   };
 }

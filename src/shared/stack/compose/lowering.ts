@@ -29,6 +29,7 @@ import {
   withEntries,
   wordOf,
 } from './trees.ts';
+import { isStackDataKey } from './stack-data.ts';
 
 /** Compose's values of `pull_policy`. An engine cannot be kept from pulling an image that it lacks. */
 const PULL_POLICIES: ReadonlyMap<string, PullPolicy> = new Map([
@@ -78,7 +79,7 @@ class Lowering {
       if (TOP_KEYS.includes(key) || key.startsWith('x-')) continue;
       const isService = ['image', 'build'].some((each) => entriesOf(value).has(each));
       const instead = isService ? 'define services under "services:"' : undefined;
-      const isOwn = ['manager', 'workers'].includes(key);
+      const isOwn = ['manager', 'workers'].includes(key) || isStackDataKey(key);
       this.#diagnostics.unknown(place, key, TOP_KEYS, isOwn ? 'move it under "x-skein:"' : instead);
     }
     const services = entriesOf(this.#file).get('services');
@@ -113,7 +114,7 @@ class Lowering {
     return [
       ['workers', { place, value: textAt(place, '0') }],
       ['manager', { place, value: manager }],
-      ...[...entriesOf(own)].filter(([key]) => key !== 'context'),
+      ...[...entriesOf(own)].filter(([key]) => key !== 'context' && !isStackDataKey(key)),
     ];
   }
 

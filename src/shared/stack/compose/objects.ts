@@ -16,6 +16,7 @@ import {
   withEntries,
   wordOf,
 } from './trees.ts';
+import { withStackKeys } from './stack-data.ts';
 
 export { STACK_LABEL };
 
@@ -128,8 +129,9 @@ export class Objects {
   volumeSettings(): Tree {
     const declared = entriesOf(entriesOf(this.#file).get('volumes')?.value);
     const settings = [...declared].flatMap(([key, { value }]) => {
-      const own = entriesOf(value).get('x-skein');
-      if (own === undefined) return [];
+      const written = entriesOf(value).get('x-skein');
+      if (written === undefined) return [];
+      const own = withStackKeys(this.#file, written);
       const hasOptions = entriesOf(entriesOf(value).get('driver_opts')?.value).size > 0;
       if (hasOptions || (textOf(value, 'driver') ?? 'local') !== 'local') {
         this.#diagnostics.lost(

@@ -3933,6 +3933,12 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['name', 'name', 1, 'string', 'optional'],
     ['mode', 'mode', 2, 'skein.v1.VolumeMode', 'optional'],
     ['settings', 'settings', 3, 'skein.v1.VolumeSettings', 'optional'],
+    ['coverage', 'coverage', 4, 'skein.v1.StackCoverage', 'optional'],
+  ],
+  'skein.v1.StackCoverage': [
+    ['expendable', 'expendable', 1, 'bool', 'optional'],
+    ['own_backup', 'ownBackup', 2, 'string', 'repeated'],
+    ['own_copies', 'ownCopies', 3, 'string', 'repeated'],
   ],
   'skein.v1.VolumeSettings': [
     ['copies', 'copies', 1, 'skein.v1.VolumeCopySettings', 'optional'],
@@ -4029,6 +4035,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['volumes', 'volumes', 1, 'skein.v1.NamedVolume', 'repeated'],
     ['nodes', 'nodes', 2, 'skein.v1.NodeVolumeAbilities', 'repeated'],
     ['owners', 'owners', 3, 'map<string,string>', 'map'],
+    ['stack_policies', 'stackPolicies', 4, 'skein.v1.VolumePolicy', 'repeated'],
   ],
   'skein.v1.ListPoolsRequest': [],
   'skein.v1.PoolOfNode': [
@@ -4086,6 +4093,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['settings', 'settings', 2, 'skein.v1.VolumeSettings', 'optional'],
     ['dry_run', 'dryRun', 3, 'bool', 'optional'],
     ['parts', 'parts', 4, 'string', 'repeated'],
+    ['coverage', 'coverage', 5, 'skein.v1.StackCoverage', 'optional'],
   ],
   'skein.v1.SetVolumeSettingsResponse': [
     ['changed', 'changed', 1, 'bool', 'optional'],

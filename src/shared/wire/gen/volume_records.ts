@@ -2429,9 +2429,10 @@ export type VolumePolicy = {
   readonly name: string;
   readonly mode: VolumeMode;
   readonly settings: VolumeSettings | undefined;
+  readonly coverage: StackCoverage | undefined;
 };
 
-const KNOWN_VolumePolicy: ReadonlySet<number> = new Set([1, 2, 3]);
+const KNOWN_VolumePolicy: ReadonlySet<number> = new Set([1, 2, 3, 4]);
 export const VolumePolicy: Codec<VolumePolicy> = {
   name: 'skein.v1.VolumePolicy',
   create(init: Init<VolumePolicy> = {}): VolumePolicy {
@@ -2439,12 +2440,19 @@ export const VolumePolicy: Codec<VolumePolicy> = {
       name: init.name ?? '',
       mode: init.mode ?? 0,
       settings: init.settings === undefined ? undefined : VolumeSettings.create(init.settings),
+      coverage: init.coverage === undefined ? undefined : StackCoverage.create(init.coverage),
     };
   },
   encode: (message) => encodeWith(VolumePolicy.write, message),
   decode: (bytes) => decodeWith('skein.v1.VolumePolicy', VolumePolicy.read, bytes),
   write(w: Writer, m: VolumePolicy): void {
     let mark = 0;
+    if (m.coverage !== undefined) {
+      mark = w.length;
+      StackCoverage.write(w, m.coverage);
+      w.close(mark);
+      w.varint(34);
+    }
     if (m.settings !== undefined) {
       mark = w.length;
       VolumeSettings.write(w, m.settings);
@@ -2465,6 +2473,7 @@ export const VolumePolicy: Codec<VolumePolicy> = {
     let _name: string = '';
     let _mode: VolumeMode = 0;
     let _settings: VolumeSettings | undefined;
+    let _coverage: StackCoverage | undefined;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -2478,6 +2487,10 @@ export const VolumePolicy: Codec<VolumePolicy> = {
           _settings = VolumeSettings.read(r, (inner = r.nested(end)));
           r.leave(inner);
           break;
+        case 34:
+          _coverage = StackCoverage.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_VolumePolicy);
       }
@@ -2486,6 +2499,67 @@ export const VolumePolicy: Codec<VolumePolicy> = {
       name: _name,
       mode: _mode,
       settings: _settings,
+      coverage: _coverage,
+    };
+  },
+};
+
+export type StackCoverage = {
+  readonly expendable: boolean;
+  readonly ownBackup: readonly string[];
+  readonly ownCopies: readonly string[];
+};
+
+const KNOWN_StackCoverage: ReadonlySet<number> = new Set([1, 2, 3]);
+export const StackCoverage: Codec<StackCoverage> = {
+  name: 'skein.v1.StackCoverage',
+  create(init: Init<StackCoverage> = {}): StackCoverage {
+    return {
+      expendable: init.expendable ?? false,
+      ownBackup: [...(init.ownBackup ?? [])],
+      ownCopies: [...(init.ownCopies ?? [])],
+    };
+  },
+  encode: (message) => encodeWith(StackCoverage.write, message),
+  decode: (bytes) => decodeWith('skein.v1.StackCoverage', StackCoverage.read, bytes),
+  write(w: Writer, m: StackCoverage): void {
+    for (let i = m.ownCopies.length - 1; i >= 0; i -= 1) {
+      w.string(m.ownCopies[i]!);
+      w.varint(26);
+    }
+    for (let i = m.ownBackup.length - 1; i >= 0; i -= 1) {
+      w.string(m.ownBackup[i]!);
+      w.varint(18);
+    }
+    if (m.expendable !== false) {
+      w.bool(m.expendable);
+      w.varint(8);
+    }
+  },
+  read(r: Reader, end: number): StackCoverage {
+    let _expendable: boolean = false;
+    const _ownBackup: string[] = [];
+    const _ownCopies: string[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 8:
+          _expendable = r.bool();
+          break;
+        case 18:
+          _ownBackup.push(r.string());
+          break;
+        case 26:
+          _ownCopies.push(r.string());
+          break;
+        default:
+          r.skip(tag, KNOWN_StackCoverage);
+      }
+    }
+    return {
+      expendable: _expendable,
+      ownBackup: _ownBackup,
+      ownCopies: _ownCopies,
     };
   },
 };

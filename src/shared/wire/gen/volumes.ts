@@ -14,8 +14,10 @@ import { PlannedArchive, SentChanges } from './consequences.ts';
 import { VolumeAbilities, VolumeCaptures, VolumePool, VolumeProgress } from './volume_jobs.ts';
 import {
   RestoreProof,
+  StackCoverage,
   VolumeMode,
   VolumePlace,
+  VolumePolicy,
   VolumeRecord,
   VolumeSettings,
   VolumeStorage,
@@ -606,9 +608,10 @@ export type ListNamedVolumesResponse = {
   readonly volumes: readonly NamedVolume[];
   readonly nodes: readonly NodeVolumeAbilities[];
   readonly owners: Readonly<Record<string, string>>;
+  readonly stackPolicies: readonly VolumePolicy[];
 };
 
-const KNOWN_ListNamedVolumesResponse: ReadonlySet<number> = new Set([1, 2, 3]);
+const KNOWN_ListNamedVolumesResponse: ReadonlySet<number> = new Set([1, 2, 3, 4]);
 export const ListNamedVolumesResponse: Codec<ListNamedVolumesResponse> = {
   name: 'skein.v1.ListNamedVolumesResponse',
   create(init: Init<ListNamedVolumesResponse> = {}): ListNamedVolumesResponse {
@@ -616,6 +619,7 @@ export const ListNamedVolumesResponse: Codec<ListNamedVolumesResponse> = {
       volumes: (init.volumes ?? []).map((v) => NamedVolume.create(v)),
       nodes: (init.nodes ?? []).map((v) => NodeVolumeAbilities.create(v)),
       owners: { ...init.owners },
+      stackPolicies: (init.stackPolicies ?? []).map((v) => VolumePolicy.create(v)),
     };
   },
   encode: (message) => encodeWith(ListNamedVolumesResponse.write, message),
@@ -623,6 +627,12 @@ export const ListNamedVolumesResponse: Codec<ListNamedVolumesResponse> = {
     decodeWith('skein.v1.ListNamedVolumesResponse', ListNamedVolumesResponse.read, bytes),
   write(w: Writer, m: ListNamedVolumesResponse): void {
     let mark = 0;
+    for (let i = m.stackPolicies.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      VolumePolicy.write(w, m.stackPolicies[i]!);
+      w.close(mark);
+      w.varint(34);
+    }
     for (const [k, v] of Object.entries(m.owners)) {
       const entry = w.length;
       w.string(v);
@@ -650,6 +660,7 @@ export const ListNamedVolumesResponse: Codec<ListNamedVolumesResponse> = {
     const _volumes: NamedVolume[] = [];
     const _nodes: NodeVolumeAbilities[] = [];
     const _owners: Record<string, string> = {};
+    const _stackPolicies: VolumePolicy[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -675,6 +686,10 @@ export const ListNamedVolumesResponse: Codec<ListNamedVolumesResponse> = {
           setEntry(_owners, k, v);
           break;
         }
+        case 34:
+          _stackPolicies.push(VolumePolicy.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_ListNamedVolumesResponse);
       }
@@ -683,6 +698,7 @@ export const ListNamedVolumesResponse: Codec<ListNamedVolumesResponse> = {
       volumes: _volumes,
       nodes: _nodes,
       owners: _owners,
+      stackPolicies: _stackPolicies,
     };
   },
 };
@@ -1489,9 +1505,10 @@ export type SetVolumeSettingsRequest = {
   readonly settings: VolumeSettings | undefined;
   readonly dryRun: boolean;
   readonly parts: readonly string[];
+  readonly coverage: StackCoverage | undefined;
 };
 
-const KNOWN_SetVolumeSettingsRequest: ReadonlySet<number> = new Set([1, 2, 3, 4]);
+const KNOWN_SetVolumeSettingsRequest: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
 export const SetVolumeSettingsRequest: Codec<SetVolumeSettingsRequest> = {
   name: 'skein.v1.SetVolumeSettingsRequest',
   create(init: Init<SetVolumeSettingsRequest> = {}): SetVolumeSettingsRequest {
@@ -1500,6 +1517,7 @@ export const SetVolumeSettingsRequest: Codec<SetVolumeSettingsRequest> = {
       settings: init.settings === undefined ? undefined : VolumeSettings.create(init.settings),
       dryRun: init.dryRun ?? false,
       parts: [...(init.parts ?? [])],
+      coverage: init.coverage === undefined ? undefined : StackCoverage.create(init.coverage),
     };
   },
   encode: (message) => encodeWith(SetVolumeSettingsRequest.write, message),
@@ -1507,6 +1525,12 @@ export const SetVolumeSettingsRequest: Codec<SetVolumeSettingsRequest> = {
     decodeWith('skein.v1.SetVolumeSettingsRequest', SetVolumeSettingsRequest.read, bytes),
   write(w: Writer, m: SetVolumeSettingsRequest): void {
     let mark = 0;
+    if (m.coverage !== undefined) {
+      mark = w.length;
+      StackCoverage.write(w, m.coverage);
+      w.close(mark);
+      w.varint(42);
+    }
     for (let i = m.parts.length - 1; i >= 0; i -= 1) {
       w.string(m.parts[i]!);
       w.varint(34);
@@ -1532,6 +1556,7 @@ export const SetVolumeSettingsRequest: Codec<SetVolumeSettingsRequest> = {
     let _settings: VolumeSettings | undefined;
     let _dryRun: boolean = false;
     const _parts: string[] = [];
+    let _coverage: StackCoverage | undefined;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1548,6 +1573,10 @@ export const SetVolumeSettingsRequest: Codec<SetVolumeSettingsRequest> = {
         case 34:
           _parts.push(r.string());
           break;
+        case 42:
+          _coverage = StackCoverage.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_SetVolumeSettingsRequest);
       }
@@ -1557,6 +1586,7 @@ export const SetVolumeSettingsRequest: Codec<SetVolumeSettingsRequest> = {
       settings: _settings,
       dryRun: _dryRun,
       parts: _parts,
+      coverage: _coverage,
     };
   },
 };

@@ -90,6 +90,7 @@ export function readUpload(input: DeployInput): ReadUpload {
       networks,
       volumes,
       volumeProtections,
+      ...(stack.stackPolicy && { stackPolicy: stack.stackPolicy }),
       secrets,
       configs,
       services,

@@ -1,0 +1,141 @@
+/** `backup`, `copies` and `expendable` in the top-level `x-skein`. */
+import assert from 'node:assert/strict';
+import { describe, test } from 'node:test';
+import {
+  VolumeMode,
+  VolumeRecord,
+  VolumeRecordState,
+} from '../../shared/wire/gen/volume_records.ts';
+import { SetVolumeSettingsRequest } from '../../shared/wire/gen/volumes.ts';
+import { FakeTerminal } from '../cli/testing/control-socket.ts';
+import { changesBackups } from '../volumes/stack-policies.ts';
+import { settingsOf, volumeNamed, volumePolicies, volumeRecords } from '../volumes/stored.ts';
+import { run, socket, useCluster } from './testing/typed.ts';
+
+const BLOCK = { backup: { to: 'vault', schedule: '0 3 * * *' }, copies: { count: 2, every: '1m' } };
+const DB = { image: 'postgres', command: ['x'], volumes: ['data:/data'] };
+
+const file = (block: object, own: object = {}): object => ({
+  'x-skein': block,
+  services: { db: DB },
+  volumes: { data: { 'x-skein': own } },
+});
+
+async function deploy(stack: string, content: object, ...flags: string[]): Promise<string> {
+  const args = ['-d', '--resolve-image=never', ...flags, '-c', '-', stack];
+  const { stdout, stderr } = await run(
+    'stack:deploy',
+    args,
+    new FakeTerminal({ input: JSON.stringify(content) }),
+  );
+  return stdout + stderr;
+}
+
+function addRecord(stack: string, name = `${stack}_data`): Promise<void> {
+  const home = { nodeId: 'node1', hostname: 'm1' };
+  const record = {
+    name,
+    source: name,
+    stack,
+    home,
+    mode: VolumeMode.FOLLOW,
+    state: VolumeRecordState.BOUND,
+  };
+  return socket.store.update((tx) => volumeRecords.create(tx, name, VolumeRecord.create(record)));
+}
+
+const settings = (name: string) =>
+  socket.store.view((view) => settingsOf(view, volumeNamed(view, name)));
+const summary = (name: string) => [settings(name)?.backup?.to, settings(name)?.copies?.count];
+const versionOf = (name: string) =>
+  socket.store.view((view) => view.services.byName(name)?.meta.version.index);
+
+describe("a stack's backups and copies", () => {
+  useCluster();
+
+  test('[VAPI40] they reach volumes that appear later, and no other stack', async () => {
+    await deploy('late', file(BLOCK));
+    const anonymous = 'a'.repeat(64);
+    await Promise.all([addRecord('late'), addRecord('late', anonymous), addRecord('other')]);
+    for (const name of ['late_data', anonymous]) assert.deepEqual(summary(name), ['vault', 2]);
+    assert.equal(settings('other_data'), undefined);
+    assert.doesNotMatch((await run('volume:ls', [])).stdout, /stack:/);
+    await run('volume:update', ['--copies=0', anonymous]);
+    await deploy('late', file({ ...BLOCK, backup: { to: 'safe' } }));
+    assert.deepEqual(summary(anonymous), ['safe', undefined]);
+  });
+
+  test('[VAPI40] exempting a volume counts as a change of the backups, and other copies do not', async () => {
+    await addRecord('key');
+    await deploy('key', file(BLOCK));
+    socket.store.view((view) => {
+      const stored = volumePolicies.find(view, 'stack:key')[0]?.value;
+      const changes = (change: object) =>
+        changesBackups(view, SetVolumeSettingsRequest.create({ ...stored, ...change }));
+      assert.equal(changes({ coverage: { ownCopies: ['key_data'] } }), false);
+      assert.equal(changes({ coverage: { ownBackup: ['key_data'] } }), true);
+      assert.equal(changes({ coverage: undefined }), true);
+    });
+  });
+
+  test('[VAPI41] a volume adds keys, opts out, and returns', async () => {
+    await addRecord('own');
+    const own = { backup: { before: 'dump' }, copies: { pause: false } };
+    await deploy('own', file(BLOCK, own));
+    assert.deepEqual(summary('own_data'), ['vault', 2]);
+    assert.partialDeepStrictEqual(settings('own_data')?.backup, {
+      ...BLOCK.backup,
+      before: ['dump'],
+    });
+    assert.match(await deploy('own', file(BLOCK)), /own_data loses the hooks/);
+    await deploy('own', file(BLOCK, { backup: false, copies: 0 }));
+    assert.deepEqual(summary('own_data'), [undefined, undefined]);
+    await deploy('own', file(BLOCK));
+    assert.deepEqual(summary('own_data'), ['vault', 2]);
+    assert.match(
+      await deploy('own', file({ ...BLOCK, expendable: true }, own)),
+      /gets no more backups/,
+    );
+    assert.deepEqual(summary('own_data'), [undefined, undefined]);
+    await assert.rejects(
+      deploy('own', file({ backup: { to: 'vault', before: 'x' } })),
+      /unknown key "before"/,
+    );
+    await assert.rejects(deploy('own', file({ copies: 9 })), /at most 5 copies/);
+    await assert.rejects(deploy('own', file({ copies: { failover: 'auto' } })), /3 managers/);
+  });
+
+  test('[VAPI42] adding them changes no service, and removing them is dangerous', async () => {
+    await addRecord('add');
+    await deploy('add', file({}));
+    const version = versionOf('add_db');
+    assert.match(
+      await deploy('add', file(BLOCK), '--refuse-dangerous', '--service=db'),
+      /defaults of add/,
+    );
+    assert.equal(versionOf('add_db'), version);
+    assert.doesNotMatch(await deploy('add', file(BLOCK)), /defaults of add/);
+    await assert.rejects(deploy('add', file({}), '--refuse-dangerous'), /dangerous/);
+    assert.deepEqual(summary('add_data'), ['vault', 2]);
+    await deploy('add', file({}));
+    assert.equal(settings('add_data'), undefined);
+  });
+
+  test('[VAPI42] the plan names the data that they miss', async () => {
+    const volumes = ['/srv/up:/up', '/srv/ro:/ro:ro', 'share:/share', 'cache:/cache'];
+    const output = await deploy('miss', {
+      'x-skein': BLOCK,
+      services: { db: { ...DB, volumes } },
+      volumes: {
+        share: { driver: 'ceph' },
+        cache: { 'x-skein': { mode: 'per-node' } },
+        unused: {},
+      },
+    });
+    assert.deepEqual(output.match(/(?<=copies do not include )[^:]+/g)?.toSorted(), [
+      'directory /srv/up',
+      'volume miss_share',
+    ]);
+    assert.doesNotMatch(output, /gets no/);
+  });
+});
