@@ -17,7 +17,7 @@ import type { Progress } from './progress.ts';
 
 export type Waited = RolloutTarget;
 
-export type WaitOptions = Pick<RolloutOptions, 'onTimeLeft'> & {
+export type WaitOptions = Pick<RolloutOptions, 'onTimeLeft' | 'isDecided'> & {
   /** 0 waits without a limit. */
   readonly timeoutMs: number;
   readonly progress: Progress;
@@ -89,6 +89,7 @@ export async function showRollout(
         signal,
         rechecks: true,
         onTimeLeft: options.onTimeLeft,
+        isDecided: options.isDecided,
         rollsBackRoutes: options.rollsBackRoutes === true,
       });
       return failuresIn(events, services, (event) => {

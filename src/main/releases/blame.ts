@@ -13,7 +13,7 @@ import { digestsOf } from './snapshot.ts';
 import { checkOf, RELEASE, releaseKey, releasesOf } from './stored.ts';
 
 /** What still worked this long after a deploy was not broken by it. */
-const SETTLED_MS = { request: 30_000, task: 120_000 } as const;
+export const SETTLED_MS = { request: 30_000, task: 120_000 } as const;
 const CRASHES: ReadonlySet<string> = new Set(['crashing', 'unhealthy', 'out-of-memory']);
 const SUSPECTS_MAX = 3;
 

@@ -31,6 +31,7 @@ import { failBlamed } from './fail-blamed.ts';
 import { applied, changedByOthers, hasSwitched, newCheck, specsBefore } from './checks.ts';
 import type { ReleasesContext } from './context.ts';
 import { abandonJob, undoJob } from './jobs.ts';
+import { needsWatch, watchedCheck } from './late-crashes.ts';
 import { isLeaders, liveLock, requireLock } from './locks.ts';
 import { digestsOf, isRunning, payloadsOf, servicesOf, specsOf, withSnapshot } from './snapshot.ts';
 import { CHECK, checkOf, RELEASE, releaseKey, releasesOf, stackKey } from './stored.ts';
@@ -61,12 +62,12 @@ export const list = ({ store, env }: ReleasesContext, stack: string): ListReleas
       all.find(({ digest }) => digest === now.digest) ??
       all.find(({ unscaledDigest }) => unscaledDigest === now.unscaledDigest);
     const held = liveLock(view, stack, env.nowMs())?.lockId;
-    const releases = all.map(({ release, lockId, digest }) => {
+    const releases = all.map(({ release, lockId, digest, blameless }) => {
       const open = checkOf(view, release);
       const checking = open !== undefined && hasSwitched(view, open);
       const isLeft = release.outcome === 'deploying' && lockId !== held && !checking;
       const outcome = isLeft ? 'interrupted' : release.outcome;
-      return { ...release, outcome, checking, current: digest === running?.digest };
+      return { ...release, outcome, checking, blameless, current: digest === running?.digest };
     });
     return { releases };
   });
@@ -210,6 +211,12 @@ const repeats = (view: View, request: BeginReleaseRequest, newest: StoredRelease
   newest.release.commit === request.commit &&
   newest.digest === digestsOf(view, request.stack).digest;
 
+const endWatch = ({ store }: ReleasesContext, request: LockedStackRequest): Promise<void> =>
+  store.update((tx) => {
+    requireLock(tx, request);
+    if (watchedCheck(tx, request.stack)) CHECK.remove(tx, stackKey(request.stack));
+  });
+
 export async function begin(
   context: ReleasesContext,
   request: BeginReleaseRequest,
@@ -222,6 +229,7 @@ export async function begin(
   const { commit, dirty } =
     store.view((view) => RELEASE.get(view, releaseKey({ stack, number: restores })))?.release ??
     request;
+  await endWatch(context, request);
   await failBlamed(context, request);
   await endEarlierJobs(context, request);
   const isBegun = (stored: StoredRelease): boolean =>
@@ -296,6 +304,13 @@ function updateCheck(
   const key = stackKey(release.stack);
   if (request.outcome === 'deploying' && !open.isApplied)
     CHECK.put(tx, env.newId, applied(tx, open), key);
+  if (request.outcome === 'succeeded' && release.restores === 0 && needsWatch(tx, open))
+    CHECK.put(
+      tx,
+      env.newId,
+      { ...(open.isApplied ? open : applied(tx, open)), hasPassed: true },
+      key,
+    );
   if (request.outcome !== 'failed') return;
   const failures = request.failures.slice(0, RELEASES.jobsMax);
   const check = { ...open.check, failures, superseded: changedByOthers(tx, open) };
@@ -316,7 +331,9 @@ function updateRelease(
   if (!isOpen && !closes) return responseOf(tx, stored);
   // An election may have cut off the call that should have stored the specs.
   const isApplied = outcome === 'deploying' || (outcome === 'succeeded' && open !== undefined);
-  const latest = isApplied && stored.digest === '' ? withSnapshot(tx, stored) : stored;
+  const hasRetired = outcome === 'succeeded' && open !== undefined && open.check.retired.length > 0;
+  const latest =
+    (isApplied && stored.digest === '') || hasRetired ? withSnapshot(tx, stored) : stored;
   if (outcome === 'deploying') {
     if (latest !== stored) put(context, tx, latest);
     return responseOf(tx, latest);
@@ -330,7 +347,12 @@ function updateRelease(
   };
   put(context, tx, ended);
   const awaitsRollback = outcome === 'failed' && failures.length > 0 && release.restores === 0;
-  if (open !== undefined && outcome !== 'unverified' && !awaitsRollback)
+  if (
+    open !== undefined &&
+    outcome !== 'unverified' &&
+    !awaitsRollback &&
+    !watchedCheck(tx, release.stack)
+  )
     CHECK.remove(tx, stackKey(release.stack));
   return responseOf(tx, ended);
 }

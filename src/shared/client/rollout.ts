@@ -1,5 +1,6 @@
 /** Follows services until each runs as specified, or until it is clear that it will not. */
 import { isUp } from '../model/task-condition.ts';
+import type { ServiceSpec } from '../wire/gen/specs.ts';
 import { TaskState } from '../wire/gen/types.ts';
 import { Changes, POLL_MS } from './changes.ts';
 import type { Cluster } from './cluster.ts';
@@ -45,6 +46,10 @@ export type RolloutOptions = {
   readonly rechecks?: boolean;
   /** Applies the failure action `rollback` to a service whose routes have stopped answering, and waits for that. */
   readonly rollsBackRoutes?: boolean;
+  /** Ends the rollout early, given the services that were rolled back and those that are still waited for. */
+  readonly isDecided?:
+    | ((undone: readonly ServiceSpec[], open: readonly ServiceSpec[]) => boolean)
+    | undefined;
   /** Called at the end with the remaining timeout. */
   readonly onTimeLeft?: ((leftMs: number) => void) | undefined;
   readonly signal?: AbortSignal;
@@ -138,6 +143,8 @@ class Rollout {
   readonly #deadline: Deadline;
   readonly #rollsBackRoutes: boolean;
   readonly #lastCheck: LastCheck;
+  readonly #isDecided: RolloutOptions['isDecided'];
+  readonly #undone: ServiceSpec[] = [];
   /** By service ID. */
   readonly #open = new Map<string, Followed>();
   /** Services that converged before the others, and are judged again after them. Undefined from then on. */
@@ -150,10 +157,11 @@ class Rollout {
   constructor(
     cluster: Cluster,
     services: readonly RolloutTarget[],
-    { timeoutMs = 0, signal, rechecks = false, rollsBackRoutes = false }: RolloutOptions,
+    { timeoutMs = 0, signal, rechecks = false, rollsBackRoutes = false, isDecided }: RolloutOptions,
   ) {
     this.#cluster = cluster;
     this.#signal = signal;
+    this.#isDecided = isDecided;
     this.#rollsBackRoutes = rollsBackRoutes;
     this.#lastCheck = new LastCheck(cluster, signal);
     this.#early = rechecks ? [] : undefined;
@@ -187,6 +195,8 @@ class Rollout {
         outage.goesOn(error, clock.nowMs() >= this.#deadline.atMs);
         wakeAtMs = clock.nowMs() + POLL_MS;
       }
+      const open = [...this.#open.values()].flatMap(({ seen }) => seen?.service.spec ?? []);
+      if (this.#isDecided?.(this.#undone, open) === true) return;
       if (!this.#open.values().some(({ isTarget }) => isTarget)) {
         if (this.#early === undefined || this.#early.length === 0) return;
         for (const followed of this.#early) this.#open.set(followed.service.id, followed);
@@ -367,6 +377,8 @@ class Rollout {
     this.#open.delete(service.id);
     if (!isTarget) return;
     const error = failureOf(service, judgement);
+    if (error?.code === 'rolled-back' && followed.seen)
+      this.#undone.push(followed.seen.service.spec);
     yield error === undefined
       ? { type: 'converged', service, ...(warning && { warning }) }
       : { type: 'failed', service, error, diagnosis: judgement.diagnosis };

@@ -181,3 +181,6 @@ export function olderDefaultsWarnings(spec: ServiceSpec): string[] {
       `to prevent that, set deploy.update_config to { ${order}failure_action: rollback }`,
   ];
 }
+
+/** The default monitor period. */
+export const MONITOR_MS = 5000;

@@ -4,7 +4,7 @@ import { ClientError, hasClientCode } from '../errors.ts';
 import { type Applied, apply } from './apply.ts';
 import { awaitAttempts } from './attempts.ts';
 import type { StackLock } from './lock.ts';
-import { awaitListening } from './new-servers.ts';
+import { awaitServers } from './new-servers.ts';
 import { partOf, withoutStepsOf } from './phases.ts';
 import { resuming } from './resume.ts';
 import type { Plan, PlannedService } from './steps.ts';
@@ -30,6 +30,8 @@ export type PhaseOptions = {
    * are. Without this function all changes are stored at once.
    */
   readonly awaitPhase?: ((phase: StoredPhase) => Promise<void>) | undefined;
+  /** The services whose removal is left to the end of the release. */
+  readonly retired?: readonly string[] | undefined;
 };
 
 /** The spec version from which the plan updates a service; undefined if it does not. */
@@ -64,7 +66,7 @@ class Parts {
           this.#begun.add(name);
       }
       sent = plan;
-      const left = withoutStepsOf(plan, this.#begun);
+      const left = withoutStepsOf(plan, this.#begun.union(new Set(this.#options.retired)));
       return apply(this.#cluster, names === undefined ? left : partOf(left, names));
     };
     const applied = await resuming(this.#cluster, attempt, this.#lock);
@@ -107,11 +109,9 @@ export async function applyPhases(
     await awaitAttempts(cluster, lock, replaced, leftMs());
     const applied = await parts.store(new Set(names));
     const services = planned(applied).filter(({ name }) => awaits.includes(name));
-    const converge = () => awaitPhase?.({ jobs, services, timeoutMs: leftMs(), onTimeLeft });
     try {
-      await converge();
-      // A task may have crashed meanwhile.
-      if (areNew && (await awaitListening(cluster, lock, services, leftMs()))) await converge();
+      await awaitPhase?.({ jobs, services, timeoutMs: leftMs(), onTimeLeft });
+      if (areNew) await awaitServers(cluster, lock, services, leftMs());
     } catch (cause) {
       lock.onNote?.('The remaining changes were not applied, so those services run as before');
       if (!hasClientCode(cause, 'interrupted')) throw cause;

@@ -44,7 +44,7 @@ export class Draft {
   readonly differences: ComposeDifference[] = [];
   /** What the plan does to services, for the check of their data. */
   change = PlannedChange.create();
-  runs: Pick<Plan, 'jobs' | 'phases'> = {};
+  runs: Pick<Plan, 'jobs' | 'phases' | 'retired'> = {};
   #created = 0;
 
   constructor(

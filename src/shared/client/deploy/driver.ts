@@ -28,7 +28,7 @@ import { isSuccessful, listReleases } from './releases.ts';
 import { resuming } from './resume.ts';
 import { planRollback, type Rollback } from './rollback.ts';
 import type { Change, DesiredStack, Plan } from './steps.ts';
-import { planUndo, supersededText } from './undo.ts';
+import { decisionTest, planUndo, supersededText } from './undo.ts';
 import { deployWarnings, updatedSpecs } from './warnings.ts';
 
 export type PlannedRelease = Omit<ReleaseOptions, 'verify'> & { readonly desired: DesiredStack };
@@ -153,6 +153,7 @@ export class ReleaseDriver {
       signal: this.#lock.signal,
       rechecks: true,
       rollsBackRoutes: true,
+      isDecided: check && decisionTest(check),
     };
     const failures = await (this.#view.follow?.(services, options) ??
       failuresIn(followRollout(this.#cluster, services, options), services));

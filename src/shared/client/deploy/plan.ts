@@ -3,7 +3,7 @@
  * and what carries the label and is no longer in the files can be pruned.
  */
 import type { Cluster } from '../cluster.ts';
-import { Draft } from './draft.ts';
+import { Draft, nameOf } from './draft.ts';
 import { fileDangers } from './file-dangers.ts';
 import { lostAddressWarnings } from './fixed-addresses.ts';
 import { networkWarnings } from './network-warnings.ts';
@@ -64,7 +64,8 @@ function draftOf(
     ...lostAddressWarnings(draft, objects.networks, remaining),
     ...platformWarnings(draft),
   );
-  if (prune !== 'services') planPruning(draft, objects, remaining);
+  const retired = current.services.filter((each) => draft.runs.retired?.includes(nameOf(each)));
+  if (prune !== 'services') planPruning(draft, objects, [...remaining, ...retired]);
   const deploy = { ...(draft.change.deploy ?? PlannedDeploy.create()), rollback: isRollback };
   draft.change = { ...draft.change, deploy };
   const started = (current.scaledToZero ?? []).map((name) =>

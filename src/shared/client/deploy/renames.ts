@@ -1,9 +1,12 @@
 /** What removing a service, and restoring it, means for the services that depend on it (RLS30). */
 import { isJob } from '../../model/checks/service-checks.ts';
+import { hasComposeDefaults } from '../../model/compose-defaults.ts';
 import { needsOf } from '../../model/depends-on.ts';
+import { hasImpliedOrder } from '../../model/routed-updates.ts';
 import { isStopped } from '../../model/stopped.ts';
 import { withTask } from '../../spec/edit.ts';
 import type { Service } from '../../wire/gen/objects.ts';
+import { UpdateConfigUpdateOrder } from '../../wire/gen/types.ts';
 import { type Draft, nameOf } from './draft.ts';
 import type { Transition } from './order.ts';
 
@@ -35,23 +38,32 @@ export function withRestartedClients(
   });
 }
 
-/** @param pruned the removed services that could run beside their successors */
-export function renameWarnings(
+const mayRunTwice = ({ spec }: Service): boolean =>
+  hasComposeDefaults(spec.annotations) &&
+  (spec.update?.order !== UpdateConfigUpdateOrder.STOP_FIRST || hasImpliedOrder(spec));
+
+/**
+ * The names of the pruned services that keep serving until their clients have switched.
+ *
+ * @param pruned the removed services whose data, ports and routes no other takes over
+ */
+export function retiredNames(
   transitions: readonly Transition[],
   pruned: readonly Service[],
 ): string[] {
-  const created = createdNames(transitions);
-  const switching = transitions.flatMap(({ before, after }) =>
-    before && !isJob(after.spec) && runningNeedsOf(after).some((name) => created.has(name))
-      ? before
-      : [],
+  const needed = new Set(
+    transitions.flatMap(({ role, before }) =>
+      role === 'updated' && before && !isJob(before.spec) ? runningNeedsOf(before) : [],
+    ),
   );
-  return pruned.map(nameOf).flatMap((name) => {
-    const clients = switching.filter((each) => runningNeedsOf(each).includes(name)).map(nameOf);
-    if (clients.length === 0) return [];
-    return (
-      `service ${name} is removed before its clients have switched, so requests from ${clients.join(', ')} fail meanwhile; ` +
-      'if both may run at once, deploy without --prune first, and then with it'
-    );
-  });
+  const candidates = new Map(pruned.filter(mayRunTwice).map((each) => [nameOf(each), each]));
+  const retired: string[] = [];
+  // A set's iterator also visits the entries that are added meanwhile.
+  for (const name of needed) {
+    const service = candidates.get(name);
+    if (service === undefined) continue;
+    retired.push(name);
+    for (const next of runningNeedsOf(service)) needed.add(next);
+  }
+  return retired;
 }

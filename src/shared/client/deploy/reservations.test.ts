@@ -40,8 +40,10 @@ test('[RLS32] a raised reservation must fit some node, or the one with its data'
     ListNodes: async () => ({ nodes }),
     ListTasks: async () => ({ tasks }),
   };
-  const oversized = (db: number, cache: number) =>
-    readOversized(control, services, stack(db, cache));
+  const oversized = async (db: number, cache: number) =>
+    (await readOversized(control, services, stack(db, cache))).map(({ id }) => id);
+  const [refusal] = await readOversized(control, services, stack(3, 2));
+  assert.match(refusal?.text ?? '', /reserves 3.* of memory, .* room for 2/);
   assert.deepEqual(await oversized(2, 2), []);
   assert.deepEqual(await oversized(3, 2), ['s_db']);
   assert.deepEqual(await oversized(3, 1), []);

@@ -41,11 +41,8 @@ export function checkServices(
     const subject = subjectOf(transition);
     checkSpec(draft, transition);
     draft.refuseAll('conflict', subject, ingressProblems(spec, known));
-    if (draft.current.oversized?.includes(id) === true) {
-      const text =
-        'no node that it can run on has room for its new reservations of CPU or memory; lower them, or make room';
-      draft.refuse('conflict', subject, text);
-    }
+    const oversized = draft.current.oversized?.find((each) => each.id === id);
+    if (oversized !== undefined) draft.refuse('conflict', subject, oversized.text);
     if (takesPorts(transition)) {
       for (const { text } of portProblems(spec, id, holders)) {
         // A service that does not exist yet has no ID to show.

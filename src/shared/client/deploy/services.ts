@@ -35,7 +35,7 @@ import {
 import { changeOf, earlierWriters } from './data-change.ts';
 import { withRunLabels } from '../../model/job-runs.ts';
 import { Jobs } from './jobs.ts';
-import { renameWarnings, withRestartedClients } from './renames.ts';
+import { retiredNames, withRestartedClients } from './renames.ts';
 import { runsOf } from './phases.ts';
 import { variablesOf, withRecord, withStoredRecord } from '../variables-label.ts';
 
@@ -78,7 +78,8 @@ export function planServices(
   const pruned = transitions.flatMap(({ role, after }) =>
     role === 'removed' && writer.services.has(after.id) ? after : [],
   );
-  if (!isRollback) draft.warnings.push(...renameWarnings(transitions, pruned));
+  const retired = isRollback ? [] : retiredNames(transitions, pruned);
+  if (retired.length > 0) draft.runs = { ...draft.runs, retired };
   for (const { role, after } of transitions) {
     if (role === 'removed') writer.remove(after);
     if (role === 'other' && !draft.prunes && draft.owns(after) && !draft.skips.has(nameOf(after))) {

@@ -22,7 +22,7 @@ import { DIGEST_LABEL, fileName } from './versions.ts';
 import { type KnownVolumes, readKnownVolumes } from './volume-owners.ts';
 import type { Release } from '../../wire/gen/releases.ts';
 import { listReleases } from './releases.ts';
-import { readOversized } from './reservations.ts';
+import { type Oversized, readOversized } from './reservations.ts';
 import { isRun } from '../../model/runs.ts';
 import { readEndedServices } from './ended-services.ts';
 import { type LastRun, readJobs } from './last-runs.ts';
@@ -71,8 +71,8 @@ export type ClusterState = KnownVolumes & {
   readonly idle?: readonly string[];
   /** The names of the services that a command has scaled to 0, and for which replicas are desired. */
   readonly scaledToZero?: readonly string[];
-  /** The IDs of the running services whose raised reservations fit no node. */
-  readonly oversized?: readonly string[];
+  /** The running services whose raised reservations fit no node. */
+  readonly oversized?: readonly Oversized[];
 };
 
 export async function readState(cluster: Cluster, desired: DesiredStack): Promise<ClusterState> {

@@ -167,6 +167,8 @@ export type Plan = {
   readonly jobs?: readonly string[];
   /** The steps of all other services come after these. Absent if no service waits for one of `jobs`. */
   readonly phases?: readonly Phase[];
+  /** The pruned services that a release removes only when it has passed. Absent if there are none. */
+  readonly retired?: readonly string[];
   /** For a rollback, the jobs that later releases have run. */
   readonly undoneJobs?: readonly Target[];
   /** To be shown before the plan is applied. Absent if there are none. */

@@ -81,3 +81,20 @@ export async function portsHaveToBeFree(
   if (isFree) return;
   throw new ClientError('failed', `its old ports are still allocated after ${TIMEOUT_MS / 1000} s`);
 }
+
+/** Gives the replaced tasks of these services time to finish their requests. One on a lost node never reports its end. */
+export async function letOldTasksDrain(
+  cluster: Cluster,
+  serviceIds: readonly string[],
+  signal: AbortSignal,
+): Promise<void> {
+  const haveDrained = async (): Promise<boolean> => {
+    signal.throwIfAborted();
+    const { tasks } = await cluster.control.ListTasks({ filters: { serviceIds } });
+    return !tasks.some(
+      ({ desiredState, status }) =>
+        desiredState > TaskState.RUNNING && status.state === TaskState.RUNNING,
+    );
+  };
+  await until(cluster, { kinds: ['task'], serviceIds }, haveDrained, 3 * TIMEOUT_MS);
+}

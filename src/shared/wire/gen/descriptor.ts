@@ -2965,6 +2965,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['failures', 'failures', 7, 'skein.v1.ReleaseFailure', 'repeated'],
     ['superseded', 'superseded', 8, 'string', 'repeated'],
     ['failing', 'failing', 9, 'string', 'repeated'],
+    ['retired', 'retired', 10, 'string', 'repeated'],
   ],
   'skein.v1.Release': [
     ['stack', 'stack', 1, 'string', 'optional'],
@@ -2987,6 +2988,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['undone', 'undone', 70, 'bool', 'optional'],
     ['checking', 'checking', 71, 'bool', 'optional'],
     ['automatic', 'automatic', 72, 'bool', 'optional'],
+    ['blameless', 'blameless', 73, 'bool', 'optional'],
   ],
   'skein.v1.ReleaseSpecs': [
     ['services', 'services', 1, 'docker.swarmkit.v1.ServiceSpec', 'repeated'],
@@ -3012,6 +3014,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['digests', 'digests', 7, 'string', 'repeated'],
     ['switch_digest', 'switchDigest', 8, 'string', 'optional'],
     ['is_applied', 'isApplied', 9, 'bool', 'optional'],
+    ['has_passed', 'hasPassed', 10, 'bool', 'optional'],
   ],
   'skein.v1.StackLockHolder': [
     ['author', 'author', 1, 'string', 'optional'],

@@ -360,9 +360,10 @@ export type ReleaseCheck = {
   readonly failures: readonly ReleaseFailure[];
   readonly superseded: readonly string[];
   readonly failing: readonly string[];
+  readonly retired: readonly string[];
 };
 
-const KNOWN_ReleaseCheck: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9]);
+const KNOWN_ReleaseCheck: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 10]);
 export const ReleaseCheck: Codec<ReleaseCheck> = {
   name: 'skein.v1.ReleaseCheck',
   create(init: Init<ReleaseCheck> = {}): ReleaseCheck {
@@ -376,12 +377,17 @@ export const ReleaseCheck: Codec<ReleaseCheck> = {
       failures: (init.failures ?? []).map((v) => ReleaseFailure.create(v)),
       superseded: [...(init.superseded ?? [])],
       failing: [...(init.failing ?? [])],
+      retired: [...(init.retired ?? [])],
     };
   },
   encode: (message) => encodeWith(ReleaseCheck.write, message),
   decode: (bytes) => decodeWith('skein.v1.ReleaseCheck', ReleaseCheck.read, bytes),
   write(w: Writer, m: ReleaseCheck): void {
     let mark = 0;
+    for (let i = m.retired.length - 1; i >= 0; i -= 1) {
+      w.string(m.retired[i]!);
+      w.varint(82);
+    }
     for (let i = m.failing.length - 1; i >= 0; i -= 1) {
       w.string(m.failing[i]!);
       w.varint(74);
@@ -434,6 +440,7 @@ export const ReleaseCheck: Codec<ReleaseCheck> = {
     const _failures: ReleaseFailure[] = [];
     const _superseded: string[] = [];
     const _failing: string[] = [];
+    const _retired: string[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -466,6 +473,9 @@ export const ReleaseCheck: Codec<ReleaseCheck> = {
         case 74:
           _failing.push(r.string());
           break;
+        case 82:
+          _retired.push(r.string());
+          break;
         default:
           r.skip(tag, KNOWN_ReleaseCheck);
       }
@@ -480,6 +490,7 @@ export const ReleaseCheck: Codec<ReleaseCheck> = {
       failures: _failures,
       superseded: _superseded,
       failing: _failing,
+      retired: _retired,
     };
   },
 };
@@ -505,10 +516,11 @@ export type Release = {
   readonly undone: boolean;
   readonly checking: boolean;
   readonly automatic: boolean;
+  readonly blameless: boolean;
 };
 
 const KNOWN_Release: ReadonlySet<number> = new Set([
-  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 50, 70, 71, 72,
+  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 50, 70, 71, 72, 73,
 ]);
 export const Release: Codec<Release> = {
   name: 'skein.v1.Release',
@@ -534,12 +546,17 @@ export const Release: Codec<Release> = {
       undone: init.undone ?? false,
       checking: init.checking ?? false,
       automatic: init.automatic ?? false,
+      blameless: init.blameless ?? false,
     };
   },
   encode: (message) => encodeWith(Release.write, message),
   decode: (bytes) => decodeWith('skein.v1.Release', Release.read, bytes),
   write(w: Writer, m: Release): void {
     let mark = 0;
+    if (m.blameless !== false) {
+      w.bool(m.blameless);
+      w.varint(584);
+    }
     if (m.automatic !== false) {
       w.bool(m.automatic);
       w.varint(576);
@@ -649,6 +666,7 @@ export const Release: Codec<Release> = {
     let _undone: boolean = false;
     let _checking: boolean = false;
     let _automatic: boolean = false;
+    let _blameless: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -716,6 +734,9 @@ export const Release: Codec<Release> = {
         case 576:
           _automatic = r.bool();
           break;
+        case 584:
+          _blameless = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_Release);
       }
@@ -741,6 +762,7 @@ export const Release: Codec<Release> = {
       undone: _undone,
       checking: _checking,
       automatic: _automatic,
+      blameless: _blameless,
     };
   },
 };
@@ -930,9 +952,10 @@ export type StoredCheck = {
   readonly digests: readonly string[];
   readonly switchDigest: string;
   readonly isApplied: boolean;
+  readonly hasPassed: boolean;
 };
 
-const KNOWN_StoredCheck: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9]);
+const KNOWN_StoredCheck: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 10]);
 export const StoredCheck: Codec<StoredCheck> = {
   name: 'skein.v1.StoredCheck',
   create(init: Init<StoredCheck> = {}): StoredCheck {
@@ -946,12 +969,17 @@ export const StoredCheck: Codec<StoredCheck> = {
       digests: [...(init.digests ?? [])],
       switchDigest: init.switchDigest ?? '',
       isApplied: init.isApplied ?? false,
+      hasPassed: init.hasPassed ?? false,
     };
   },
   encode: (message) => encodeWith(StoredCheck.write, message),
   decode: (bytes) => decodeWith('skein.v1.StoredCheck', StoredCheck.read, bytes),
   write(w: Writer, m: StoredCheck): void {
     let mark = 0;
+    if (m.hasPassed !== false) {
+      w.bool(m.hasPassed);
+      w.varint(80);
+    }
     if (m.isApplied !== false) {
       w.bool(m.isApplied);
       w.varint(72);
@@ -1000,6 +1028,7 @@ export const StoredCheck: Codec<StoredCheck> = {
     const _digests: string[] = [];
     let _switchDigest: string = '';
     let _isApplied: boolean = false;
+    let _hasPassed: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1032,6 +1061,9 @@ export const StoredCheck: Codec<StoredCheck> = {
         case 72:
           _isApplied = r.bool();
           break;
+        case 80:
+          _hasPassed = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_StoredCheck);
       }
@@ -1046,6 +1078,7 @@ export const StoredCheck: Codec<StoredCheck> = {
       digests: _digests,
       switchDigest: _switchDigest,
       isApplied: _isApplied,
+      hasPassed: _hasPassed,
     };
   },
 };

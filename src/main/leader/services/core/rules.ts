@@ -12,11 +12,8 @@ import {
   UpdateStatusUpdateState,
 } from '../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../store/view.ts';
-import { updateConfigOf } from '../../../../shared/model/routed-updates.ts';
+import { MONITOR_MS, updateConfigOf } from '../../../../shared/model/routed-updates.ts';
 import { isAbandoned } from '../../../../shared/model/job-runs.ts';
-
-/** The default monitor period. */
-const MONITOR_MS = 5000;
 
 const { PAUSED, ROLLBACK_STARTED, ROLLBACK_PAUSED } = UpdateStatusUpdateState;
 

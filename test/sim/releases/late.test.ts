@@ -1,0 +1,101 @@
+/** What happens after a release's tasks have started well. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { planRollback } from '../../../src/shared/client/deploy/rollback.ts';
+import { api, imageOf, Shop, web } from './shop.ts';
+
+const NEXT = { web: web('2'), api: api('2') };
+const FRONT = { web: { ...web('1'), depends_on: ['api'] } };
+const RENAMED = { web: { ...web('2'), depends_on: ['backend'] }, backend: api('2') };
+const db = { image: 'db:1', restart: 'always' };
+
+function crashApiAfter({ nodes, world }: Shop, ms: number): void {
+  nodes.onStart = (engine, container) => {
+    if (imageOf(container.task) !== 'api:2') return;
+    world.after(ms, () => {
+      if (container.isRunning) engine.crash(container);
+    });
+  };
+}
+
+function crash({ nodes }: Shop, image: string): void {
+  for (const engine of nodes.engines)
+    for (const each of engine.running) if (imageOf(each.task) === image) engine.crash(each);
+}
+
+test('[RLS93] late crashes undo the release, also through an election', async () => {
+  for (const ms of [12_000, 40_000]) {
+    const shop = await Shop.open();
+    crashApiAfter(shop, ms);
+    const result = await shop.deploy(NEXT);
+    shop.world.after(20_000, shop.nodes.stage.begin);
+    await shop.settle();
+    assert.deepEqual([shop.running, shop.history[1]], [['api:1', 'web:1'], 'failed (rolled back)']);
+    assert.equal((await shop.problems()).length, result === 'ok' ? 1 : 0);
+  }
+});
+
+test('[RLS93] one crash, or a loop while the database is down, undoes nothing', async () => {
+  for (const broken of [[], ['db:1', 'api:2']]) {
+    const shop = await Shop.open({ db });
+    assert.equal(await shop.deploy({ ...NEXT, db }), 'ok');
+    for (const image of broken) shop.broken.add(image);
+    for (const image of [...broken, 'api:2']) crash(shop, image);
+    await shop.settle();
+    assert.deepEqual(shop.history, ['succeeded', 'succeeded']);
+  }
+});
+
+test('[RLS93] a later release ends the watch', async () => {
+  const shop = await Shop.open();
+  await shop.deploy(NEXT);
+  await shop.deploy({ ...NEXT, web: web('3') });
+  shop.broken.add('api:2');
+  crash(shop, 'api:2');
+  await shop.settle();
+  assert.deepEqual([shop.image('api'), shop.image('web')], ['api:2', 'web:3']);
+});
+
+test('[RLS30] a renamed API outlives its old client, with or without the command', async () => {
+  for (const isDetached of [false, true]) {
+    const shop = await Shop.open(FRONT);
+    let hasGap = false;
+    for (let ms = 0; ms < 40_000; ms += 100) {
+      shop.world.after(ms, () => {
+        hasGap ||= shop.running.includes('web:1') && shop.image('api') === undefined;
+      });
+    }
+    assert.equal(await shop.deploy(RENAMED, { prune: true, isDetached }), 'ok');
+    await shop.settle();
+    assert.deepEqual([hasGap, shop.running], [false, ['api:2', 'web:2']]);
+    const listing = shop.connect().releases.ListReleases({ stack: 'shop' });
+    const [newest] = (await shop.nodes.during(listing)).releases;
+    assert.deepEqual([newest?.outcome, newest?.current], ['succeeded', true]);
+  }
+});
+
+test('[RLS31] a successor that listens and then crashes gets no clients', async () => {
+  const shop = await Shop.open(FRONT);
+  const before = shop.nodes.service('shop_web')?.specVersion;
+  crashApiAfter(shop, 4500);
+  assert.match(await shop.deploy(RENAMED, { prune: true }), /^rolled-back: /);
+  assert.deepEqual(shop.nodes.service('shop_web')?.specVersion, before);
+});
+
+test('[RLS33] the undo does not wait for the monitor period of the front end', async () => {
+  const shop = await Shop.open();
+  const slow = { ...web('2'), deploy: { update_config: { monitor: '5m' } } };
+  await shop.deploy({ web: slow, api: api('crash') }, { isDetached: true });
+  await shop.settle();
+  assert.deepEqual(shop.running, ['api:1', 'web:1']);
+});
+
+test('[RLS17] a rollback returns to a good release beside a failing service', async () => {
+  const shop = await Shop.open({ db });
+  shop.broken.add('db:1');
+  crash(shop, 'db:1');
+  await shop.world.pass(20_000);
+  for (const tag of ['2', '3']) await shop.deploy({ web: web(tag), api: api(tag), db });
+  const { release } = await shop.nodes.during(planRollback(shop.connect(), 'shop'));
+  assert.equal(release.number, 2);
+});
