@@ -7,7 +7,8 @@ const frontOf = (key: string): object => ({ ...web('1'), depends_on: [key] });
 
 test('[RLS30] each rollback restores the pruned service and restarts its client once', async () => {
   for (const options of [{}, { atomic: true }, { isDetached: true }]) {
-    const shop = await Shop.open({ web: frontOf('api') });
+    const single = { ...api('1'), deploy: { update_config: { order: 'stop-first' } } };
+    const shop = await Shop.open({ web: frontOf('api'), api: single });
     await shop.deploy(
       { web: frontOf('backend'), backend: api('2'), other: api('crash') },
       { ...options, prune: true },

@@ -12,33 +12,31 @@ function stackWith(key: string, more: object = {}) {
   const services = {
     web: { image: 'nginx', depends_on: [key] },
     cache: { image: 'cache' },
-    [key]: { image: 'api', ...more },
+    [key]: { image: 'api', deploy: { labels: { 'com.skein.defaults': 'compose' } }, ...more },
   };
   return readStack({ name: 's', files: { 'compose.yaml': JSON.stringify({ services }) } });
 }
 
-test('[RLS30] pruning a renamed service warns of the gap, and its return restarts its clients', async () => {
+test('[RLS30] a renamed service is pruned last, and its return restarts its clients', async () => {
   await using socket = await openControlSocket();
   await withCluster(socket.path, async (cluster) => {
-    const warns = async (key: string, options: PlanOptions, more?: object) => {
+    const retires = async (key: string, options: PlanOptions, more?: object) => {
       const desired = stackWith(key, more);
       const planned = plan(desired, { ...(await readState(cluster, desired)), idle: [] }, options);
       await apply(cluster, planned);
-      return /is removed before its clients have switched, so requests from s_web/.test(
-        String(planned.warnings),
-      );
+      return planned.retired !== undefined;
     };
     const restarts = async (key: string) => (await storedSpec(cluster, key)).task.forceUpdate;
     const prune = true;
-    assert.equal(await warns('api', { prune }), false);
-    assert.equal(await warns('backend', { prune }), true);
+    assert.equal(await retires('api', { prune }), false);
+    assert.equal(await retires('backend', { prune }), true);
     assert.equal(await restarts('web'), 0);
-    assert.equal(await warns('api', { prune, isRollback: true }), false);
+    assert.equal(await retires('api', { prune, isRollback: true }), false);
     assert.deepEqual([await restarts('web'), await restarts('cache')], [1, 0]);
 
     const ports = ['8080:80'];
-    assert.equal(await warns('backend', {}), false);
-    assert.equal(await warns('backend', { prune }, { ports }), false);
-    assert.equal(await warns('api', { prune }, { ports }), false, 'both cannot have the port');
+    assert.equal(await retires('backend', {}), false);
+    assert.equal(await retires('backend', { prune }, { ports }), false);
+    assert.equal(await retires('api', { prune }, { ports }), false, 'both cannot have the port');
   });
 });
