@@ -6,7 +6,7 @@ import { specDataUses } from '../../shared/model/data.ts';
 import { needsOf } from '../../shared/model/depends-on.ts';
 import { jobTest } from '../../shared/model/releases.ts';
 import { isRun } from '../../shared/model/runs.ts';
-import { exitedWaiting, wasInterrupted } from '../../shared/model/task-cause.ts';
+import { EXITED_WAITING_LABEL, wasInterrupted } from '../../shared/model/task-cause.ts';
 import { isServing } from '../../shared/model/task-condition.ts';
 import { millisOf } from '../../shared/model/time.ts';
 import { stackOf } from '../../shared/stack/labels.ts';
@@ -36,7 +36,10 @@ const currentTasks = (view: View, { id, specVersion }: Service): TaskRow[] =>
 
 const crashesOf = (view: View, service: Service): TaskRow[] =>
   currentTasks(view, service).filter(
-    (row) => row.state === TaskState.FAILED && !wasInterrupted(row) && !exitedWaiting(row),
+    (row) =>
+      row.state === TaskState.FAILED &&
+      !wasInterrupted(row) &&
+      row.label(EXITED_WAITING_LABEL) === undefined,
   );
 
 /** The check that is kept after the stack's newest release has succeeded. */
