@@ -92,8 +92,8 @@ export async function letOldTasksDrain(
     signal.throwIfAborted();
     const { tasks } = await cluster.control.ListTasks({ filters: { serviceIds } });
     return !tasks.some(
-      ({ desiredState, status }) =>
-        desiredState > TaskState.RUNNING && status.state === TaskState.RUNNING,
+      ({ nodeId, desiredState, status }) =>
+        nodeId !== '' && desiredState > TaskState.RUNNING && status.state <= TaskState.RUNNING,
     );
   };
   await until(cluster, { kinds: ['task'], serviceIds }, haveDrained, 3 * TIMEOUT_MS);
