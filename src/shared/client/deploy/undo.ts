@@ -36,17 +36,14 @@ const allowsUndo = (spec: ServiceSpec | undefined): boolean =>
 const writesData = (spec: ServiceSpec): boolean => specDataUses(spec).some(({ writes }) => writes);
 
 /** Whether a service's own rollback has decided the release, whatever becomes of the open ones (RLS33). */
-export const decisionTest =
-  ({ changed, failing }: ReleaseCheck) =>
-  (undone: readonly ServiceSpec[], open: readonly ServiceSpec[]): boolean => {
-    const isChanged = ({ annotations }: ServiceSpec): boolean => changed.includes(annotations.name);
-    return (
-      undone.some(
-        (spec) => isChanged(spec) && allowsUndo(spec) && !failing.includes(spec.annotations.name),
-      ) &&
-      open.filter(isChanged).every((spec) => allowsUndo(spec) && !isJob(spec) && !writesData(spec))
-    );
-  };
+export function decisionTest({ changed, failing }: ReleaseCheck) {
+  const isChanged = ({ annotations }: ServiceSpec): boolean => changed.includes(annotations.name);
+  return (undone: readonly ServiceSpec[], open: readonly ServiceSpec[]): boolean =>
+    undone.some(
+      (spec) => isChanged(spec) && allowsUndo(spec) && !failing.includes(spec.annotations.name),
+    ) &&
+    open.filter(isChanged).every((spec) => allowsUndo(spec) && !isJob(spec) && !writesData(spec));
+}
 
 /** The jobs that still ran at the timeout, and the services that may have been recovering their data. */
 const stillWorking = ({ failures }: ReleaseCheck, specs: Specs): string[] =>
