@@ -52,6 +52,19 @@ function Age({ of }: { readonly of: Safeguard | null }): VNode {
   );
 }
 
+const Point = ({ id, release, apartMs, isComplete }: NonNullable<VolumeRow['point']>): VNode => (
+  <div class="muted drill">
+    Restore point {id}
+    {release > 0 && `, release ${release}`}
+    {apartMs > 0 && `, parts ${Math.ceil(apartMs / 1000)}s apart`}
+    {!isComplete && (
+      <div>
+        <Status tone="warn">Lacks a volume</Status>
+      </div>
+    )}
+  </div>
+);
+
 const Drill = ({ at, took, hasProblem }: NonNullable<VolumeRow['drill']>): VNode => (
   <div class="muted drill">
     {hasProblem && (
@@ -109,6 +122,7 @@ const Row = ({ volume }: { readonly volume: VolumeRow }): VNode => (
     </td>
     <td class="c-age" data-label="Backup">
       <Age of={volume.backup} />
+      {volume.point && <Point {...volume.point} />}
       {volume.drill && <Drill {...volume.drill} />}
     </td>
   </tr>

@@ -23,7 +23,7 @@ import {
   VolumeRecordState,
 } from '../../shared/wire/gen/volume_records.ts';
 import { isReadOnly } from '../volumes/backups/hold.ts';
-import { backupCommand } from '../volumes/backups/siblings.ts';
+import { backupCommand } from '../volumes/backups/members.ts';
 import { targetNamed } from '../volumes/backups/stored.ts';
 import type { Stored } from '../store/record-kind.ts';
 import type { Change } from '../store/transaction.ts';

@@ -3,11 +3,16 @@ import { PAUSE_TAG } from '../../shared/model/backups.ts';
 import type { Snapshot } from '../../shared/restic/repository.ts';
 import { millisOf } from '../../shared/model/time.ts';
 import { DrillState, VolumeBackupState } from '../../shared/wire/gen/backups.ts';
-import type { VolumeFailure, VolumeRecord } from '../../shared/wire/gen/volume_records.ts';
+import type {
+  PointSummary,
+  VolumeFailure,
+  VolumeRecord,
+  VolumeSnapshot,
+} from '../../shared/wire/gen/volume_records.ts';
 import { RecordKind, type Stored } from '../store/record-kind.ts';
 import type { Transaction } from '../store/transaction.ts';
 import type { View } from '../store/view.ts';
-import { settingsOf } from './stored.ts';
+import { settingsOf, volumeRecords } from './stored.ts';
 
 export const backupStates = new RecordKind('volume-backup', VolumeBackupState, ({ name }) => name);
 
@@ -103,3 +108,14 @@ export const mayLackFiles = (view: View, recordId: string, snapshot: Snapshot): 
   (backupStateOf(view, recordId)?.unconfirmedPauseIds ?? []).some((id) =>
     snapshot.tags.includes(PAUSE_TAG + id),
   );
+
+/** The backups that restores and drills are reading. */
+export const snapshotsInUse = (view: View): readonly VolumeSnapshot[] => [
+  ...volumeRecords.all(view).flatMap(({ value }) => value.operation?.snapshot ?? []),
+  ...backupStates.all(view).flatMap(({ value }) => value.drill?.scratch?.snapshots ?? []),
+];
+
+export function lastPointOf(view: View, recordId: string): PointSummary | undefined {
+  const { lastPoint, lastId } = backupStateOf(view, recordId) ?? {};
+  return lastPoint?.backupId === lastId ? lastPoint : undefined;
+}

@@ -16,6 +16,7 @@ import type { View } from '../store/view.ts';
 import {
   awaitsAfterRestore,
   backupHealthOf,
+  lastPointOf,
   backupStateOf,
   drillHealthOf,
   hookFailureOf,
@@ -117,6 +118,7 @@ function tracked(
     settings: settingsOf(view, record),
     progress: undefined,
     backupAt: backupStateOf(view, id)?.lastAt,
+    backupPoint: lastPointOf(view, id),
     backupError: backupErrorOf(view, stored),
     restoreProof: drills.proof,
     drillError: drills.failure?.error ?? '',

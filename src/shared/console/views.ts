@@ -311,6 +311,13 @@ export type VolumeRow = {
   /** Null if it has none, and its settings ask for none. */
   readonly copy: Safeguard | null;
   readonly backup: Safeguard | null;
+  /** The restore point of that backup. `release` is 0 if it is unknown. */
+  readonly point?: {
+    readonly id: string;
+    readonly release: number;
+    readonly apartMs: number;
+    readonly isComplete: boolean;
+  };
   /** The last restore drill that has passed. Absent without drills. */
   readonly drill?: {
     readonly at: number | null;

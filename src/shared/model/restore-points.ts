@@ -28,7 +28,7 @@ export const pointIdOf = ({ pauseId, id }: VolumeBackup): string => shortBackupI
 /** An older node keeps only the newest backup of a volume that has always been empty. It fits the earlier points. */
 function emptySince(all: readonly VolumeBackup[], recordId: string, timeMs: number) {
   const oldest = all.find((each) => each.recordId === recordId);
-  return oldest?.isEmpty === true && !oldest.point && millisOf(oldest.createdAt) > timeMs
+  return oldest?.isEmpty === true && !oldest.point?.latest && millisOf(oldest.createdAt) > timeMs
     ? [oldest]
     : [];
 }
@@ -37,7 +37,7 @@ function pointOf(own: readonly VolumeBackup[], all: readonly VolumeBackup[]) {
   const described = own.flatMap(({ point }) => point ?? []);
   const parts = described[0]?.parts ?? own.map(({ recordId, name }) => ({ recordId, name }));
   const times = own
-    .flatMap(({ point, createdAt }) => (point ? [point.earliest, point.latest] : [createdAt]))
+    .flatMap(({ point, createdAt }) => [point?.earliest ?? createdAt, point?.latest ?? createdAt])
     .map((time) => millisOf(time));
   const timeMs = Math.min(...times);
   const backups = [...new Set(parts.map(({ recordId }) => recordId))].flatMap(

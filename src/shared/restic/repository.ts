@@ -262,16 +262,12 @@ export class Repository {
       await this.remove(textIn(marker.value, 'snapshot_id'));
   }
 
-  async remove(id: string): Promise<void> {
-    await this.#forget([id]);
+  async remove(...ids: readonly string[]): Promise<void> {
+    await this.#forget(ids);
   }
 
   /** Removes the host's snapshots that the retention does not keep. `prune` frees their space. */
-  async forget(
-    host: string,
-    keep: VolumeRetention,
-    keptTags: readonly string[] = [],
-  ): Promise<void> {
+  async forget(host: string, keep: VolumeRetention): Promise<void> {
     const { last, hourly, daily, weekly, monthly, yearly } = keep;
     const rules = Object.entries({
       last: Math.max(1, last),
@@ -282,7 +278,7 @@ export class Repository {
       yearly,
     });
     const flags = rules.map(([unit, count]) => `--keep-${unit}=${count}`);
-    flags.push(...[...keptTags, MARKER_TAG].map((tag) => `--keep-tag=${tag}`));
+    flags.push(`--keep-tag=${MARKER_TAG}`);
     await this.#forget(['--quiet', `--host=${host}`, '--group-by=host', ...flags]);
   }
 

@@ -4,6 +4,7 @@ import { dirname } from 'node:path';
 import { whyOf } from '../../shared/kit/why.ts';
 import { DEFAULT_MAX_PAUSE_MS } from '../../shared/model/volumes.ts';
 import { PAUSE_EXCEEDED } from '../../shared/model/volume-moves.ts';
+import { type BackupHooks, BackupStep } from '../../shared/wire/gen/backups.ts';
 import type { VolumeCaptures } from '../../shared/wire/gen/volume_jobs.ts';
 import { type CaptureDirectory, MirrorLostError } from './capture-directory.ts';
 import { CaptureHistory } from './capture-history.ts';
@@ -128,6 +129,7 @@ export class Captures {
     held: AsyncDisposableStack,
     signal: AbortSignal,
   ): Promise<Result> {
+    await request.reach?.(BackupStep.COPIED, signal);
     try {
       await this.#hook(request, 'before', signal);
     } catch (error) {
@@ -149,22 +151,25 @@ export class Captures {
     { held, baselines }: { readonly held: AsyncDisposableStack; readonly baselines: Baselines },
     signal: AbortSignal,
   ): Promise<Result> {
-    const { volumes, before, purpose } = request;
+    const { volumes, before, purpose, reach } = request;
+    const waits = before.length > 0 || reach !== undefined;
     if (request.isRequested !== true) this.#history.requireDue(request);
     const unpooled = volumes.filter((_, index) => sources[index]?.isPooled !== true);
     const take = async (): Promise<Turn> => await this.#store.take(unpooled, signal);
     let isAfterDue = false;
     let after: Promise<void> | undefined;
     try {
-      // The pause should follow `before` soon, so the long first pass precedes it.
-      if (before.length > 0) {
+      // The pause should soon follow `before` and the slowest node, so the long first pass precedes them.
+      if (waits) {
         await using early = await take();
         const parts = copiedIn(early, sources);
         await unlessLost(early.lost, signal, (limited) => prepare(parts, limited));
         early.keepClones();
       }
+      await reach?.(BackupStep.COPIED, signal);
       isAfterDue = true;
       await this.#hook(request, 'before', signal);
+      await reach?.(BackupStep.HOOKED, signal);
       await using own = new AsyncDisposableStack();
       const turn = own.use(await take());
       const copied = copiedIn(turn, sources);
@@ -178,7 +183,7 @@ export class Captures {
       const snapshots = parts.filter(isSnapshot);
       const lost = AbortSignal.any([turn, ...snapshots].map((each) => each.lost));
       const filled = await unlessLost(lost, signal, async (limited) => {
-        if (before.length === 0) await prepare(copied, limited);
+        if (!waits) await prepare(copied, limited);
         await prepare(copied, limited);
         const result = await this.#pause(request, parts, baselines, limited);
         after = this.#after(request);
@@ -244,9 +249,17 @@ export class Captures {
     // Even one snapshot needs the pause: btrfs writes data first and commits names later, so a file that is finished
     // in between would be empty. Flushing first keeps the pause short.
     if (snapshot !== undefined) await syncFileSystem(snapshot.source, signal);
+    await request.reach?.(BackupStep.READY, signal);
+    const onArmed = () => request.reach?.(BackupStep.ARMED, signal);
+    const workAndWait = async (inPause: AbortSignal): Promise<void> => {
+      // Half of the limit, so that a late node does not fail this capture.
+      const waiting = request.reach?.(BackupStep.PAUSED, inPause, maxMs / 2);
+      for (const result of await Promise.allSettled([work(inPause), waiting]))
+        if (result.status === 'rejected') throw result.reason;
+    };
     const atMs = Date.now();
     try {
-      record(await this.#options.pauses.during({ volumes, maxMs }, signal, work));
+      record(await this.#options.pauses.during({ volumes, maxMs, onArmed }, signal, workAndWait));
     } catch (error) {
       if (error instanceof PauseTooLongError) record(maxMs);
       throw error;
@@ -278,14 +291,18 @@ export class Captures {
     key: 'before' | 'after',
     signal: AbortSignal,
   ): Promise<void> {
-    const [first] = request.volumes;
-    if (first === undefined || request[key].length === 0) return;
-    try {
-      const place = { volume: first.name, service: request.hookService ?? '' };
-      if (!(await this.exec(place, request[key], signal))) request.onHookSkipped?.();
-    } catch (cause) {
+    const { volumes, before, after, hookService: service = '', otherHooks = [] } = request;
+    const first: BackupHooks = { volume: volumes[0]?.name ?? '', service, before, after };
+    const runs = [first, ...otherHooks].map(async (hooks) => {
+      if (hooks[key].length > 0 && !(await this.exec(hooks, hooks[key], signal)))
+        request.onHookSkipped?.(hooks.volume);
+    });
+    for (const result of await Promise.allSettled(runs)) {
+      if (result.status === 'fulfilled') continue;
       signal.throwIfAborted();
-      throw new Error(`the ${key} command failed: ${whyOf(cause)}`, { cause });
+      throw new Error(`the ${key} command failed: ${whyOf(result.reason)}`, {
+        cause: result.reason,
+      });
     }
   }
 }

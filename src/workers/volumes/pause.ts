@@ -18,6 +18,13 @@ export class PauseTooLongError extends Error {
   }
 }
 
+type Pause = {
+  readonly volumes: readonly string[];
+  readonly maxMs: number;
+  /** Awaited when nothing on this node can delay the pause any more. */
+  readonly onArmed?: () => Promise<void> | undefined;
+};
+
 export class Pauses {
   readonly #engine: VolumeEngine;
   readonly #socket: string;
@@ -45,15 +52,18 @@ export class Pauses {
    * @throws PauseTooLongError after `maxMs`, or another error if a writer was not paused throughout
    */
   async during(
-    { volumes, maxMs }: { readonly volumes: readonly string[]; readonly maxMs: number },
+    pause: Pause,
     signal: AbortSignal,
     work: (signal: AbortSignal) => Promise<void>,
   ): Promise<number> {
     using _ = await this.#locks.take(['pause'], signal);
+    const { volumes } = pause;
     const ids = await this.#writers(volumes);
     let pausedMs = 0;
-    if (ids.length === 0) await work(signal);
-    else pausedMs = await this.#paused(ids, maxMs, signal, work);
+    if (ids.length === 0) {
+      await pause.onArmed?.();
+      await work(signal);
+    } else pausedMs = await this.#paused(ids, pause, signal, work);
     if ((await this.#writers(volumes)).some((id) => !ids.includes(id))) {
       throw new Error('a container started to write to the volume during the capture');
     }
@@ -68,12 +78,13 @@ export class Pauses {
 
   async #paused(
     ids: readonly string[],
-    maxMs: number,
+    { maxMs, onArmed }: Pause,
     outer: AbortSignal,
     work: (signal: AbortSignal) => Promise<void>,
   ): Promise<number> {
     using gate = new DisposableStack();
     gate.use(await closeGate(ids, outer));
+    await onArmed?.();
     for (const id of ids) await this.#leftovers.add('paused', id);
     const guard = await startGuard(this.#socket, ids, maxMs + GUARD_DELAY_MS);
     const overdue = new AbortController();

@@ -1,4 +1,5 @@
 /** What the volumes thread offers to the code that makes and restores backups. */
+import type { BackupHooks, BackupStep } from '../../shared/wire/gen/backups.ts';
 
 /** One record's data on this node. */
 export type VolumeRef = {
@@ -18,7 +19,13 @@ export type CaptureRequest = {
   readonly after: readonly string[];
   /** Only a container of this service runs them. */
   readonly hookService?: string;
-  readonly onHookSkipped?: () => void;
+  /** Of further volumes. */
+  readonly otherHooks?: readonly BackupHooks[];
+  /** Waits at a step for the other nodes of a restore point, for a limited time. */
+  readonly reach?:
+    | ((step: BackupStep, signal: AbortSignal, maxMs?: number) => Promise<void>)
+    | undefined;
+  readonly onHookSkipped?: (volume: string) => void;
   /** False: the directories are the volumes themselves, and `after` runs when the capture is disposed of. */
   readonly pause: boolean;
   /** Undefined for the default. */

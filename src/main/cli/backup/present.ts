@@ -1,11 +1,13 @@
 /** Backups as table rows and as JSON. */
+import { apartText, pointIdOf, type RestorePoint } from '../../../shared/model/restore-points.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import type { VolumeBackup } from '../../../shared/wire/gen/backups.ts';
 import { ageText } from '../present/age.ts';
 import type { Column } from '../present/table.ts';
 
-export const backupTime = ({ createdAt }: VolumeBackup): string =>
-  new Date(millisOf(createdAt)).toISOString().replace(/\.\d+Z$/, 'Z');
+const timeText = (ms: number): string => new Date(ms).toISOString().replace(/\.\d+Z$/, 'Z');
+
+export const backupTime = ({ createdAt }: VolumeBackup): string => timeText(millisOf(createdAt));
 
 export const backupAge = ({ createdAt }: VolumeBackup, nowMs: number): string =>
   `${ageText(nowMs - millisOf(createdAt))} ago`;
@@ -29,4 +31,55 @@ export const backupJson = (backup: VolumeBackup) => ({
   node: backup.node,
   empty: backup.isEmpty,
   incomplete: backup.isIncomplete,
+  ...(backup.point && {
+    point: pointIdOf(backup),
+    stack: backup.point.stack,
+    release: backup.point.release || null,
+  }),
+});
+
+function releaseText({ release = 0, unfinishedRelease = 0 } = {}): string {
+  if (unfinishedRelease > 0) return `${unfinishedRelease} (unfinished)`;
+  return release === 0 ? '' : String(release);
+}
+
+export const POINT_OF_BACKUP_COLUMNS: readonly Column<VolumeBackup>[] = [
+  { title: 'point', cell: pointIdOf },
+  { title: 'release', cell: ({ point }) => releaseText(point) },
+];
+
+const namesOf = (volumes: readonly { readonly name: string }[]): string =>
+  volumes
+    .map(({ name }) => name)
+    .toSorted()
+    .join(', ');
+
+const stateText = (point: RestorePoint): string =>
+  point.isComplete ? apartText(point) : `incomplete, without ${namesOf(point.missing)}`;
+
+export const pointColumns = (nowMs: number): readonly Column<RestorePoint>[] => [
+  { title: 'id', cell: ({ id }) => id },
+  { title: 'time', cell: ({ timeMs }) => timeText(timeMs) },
+  { title: 'created', cell: ({ timeMs }) => `${ageText(nowMs - timeMs)} ago` },
+  { title: 'release', cell: releaseText },
+  { title: 'captured', cell: stateText },
+  { title: 'volumes', cell: ({ backups }) => namesOf(backups) },
+];
+
+export function pointLine(point: RestorePoint): string {
+  const { id, stack } = point;
+  const release = releaseText(point);
+  return `Restore point ${id}${stack && ` of stack ${stack}`}${release && `, release ${release}`}: ${stateText(point)}.`;
+}
+
+export const pointJson = (point: RestorePoint) => ({
+  id: point.id,
+  stack: point.stack,
+  time: timeText(point.timeMs),
+  release: point.release || null,
+  unfinishedRelease: point.unfinishedRelease || null,
+  apartMs: point.apartMs,
+  complete: point.isComplete,
+  missing: point.missing.map(({ name }) => name),
+  backups: point.backups.map(backupJson),
 });

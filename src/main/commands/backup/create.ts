@@ -2,7 +2,7 @@
 import { Flags } from '@oclif/core';
 import { requireFeature } from '../../../shared/client/features.ts';
 import { partialBackupWarnings } from '../../cli/backup/plan-volumes.ts';
-import { backupJson } from '../../cli/backup/present.ts';
+import { backupJson, pointLine } from '../../cli/backup/present.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
 import { combined, CommandError, ExitCode } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
@@ -10,22 +10,33 @@ import { sizeText } from '../../../shared/kit/size-text.ts';
 import { findTrackedVolume, listVolumes } from '../../cli/volume/lookup.ts';
 import { backupNotes } from '../../../shared/client/data-notes.ts';
 import { warningsOf } from '../../cli/present/plan.ts';
+import type { Cluster } from '../../../shared/client/cluster.ts';
+import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
+import { restorePoints } from '../../../shared/model/restore-points.ts';
+import { stackVolumes } from '../../cli/backup/stack-volumes.ts';
 
 export class BackupCreateCommand extends ClientCommand {
-  static override summary = "Back up volumes and the cluster's state now";
+  static override summary = "Back up stacks or volumes, and the cluster's state, now";
   static override description =
     'The containers that write to a volume are paused for a moment, unless its settings say otherwise. ' +
-    'Volumes of one service are captured in the same pause. Interrupting the command cancels the backup.';
+    "A stack's volumes are captured at one instant, as one restore point. A stack's name stands for its volumes " +
+    'that have backup settings, or for all if none has or with --target. Interrupting the command cancels the backup.';
 
-  static override examples = ['<%= config.bin %> <%= command.id %> shop_data'];
-  static override usage = 'backup create [FLAGS] VOLUME...';
+  static override examples = [
+    '<%= config.bin %> <%= command.id %> shop',
+    '<%= config.bin %> <%= command.id %> shop_data',
+  ];
+  static override usage = 'backup create [FLAGS] STACK|VOLUME...';
   static override names = { '...': 'volume' } as const;
   static override strict = false;
   static override flags = {
     target: Flags.string({
       description: "Backup target (default: the one in the volume's settings, or the only one)",
     }),
-    quiet: Flags.boolean({ char: 'q', description: 'Print only the IDs of the backups' }),
+    quiet: Flags.boolean({
+      char: 'q',
+      description: 'Print only the IDs of the backups, or of the restore point for a stack',
+    }),
     format: Flags.string({
       description: 'Output format',
       options: ['text', 'json'],
@@ -39,11 +50,17 @@ export class BackupCreateCommand extends ClientCommand {
       const text = 'specify at least one volume, e.g. skein backup create shop_data';
       throw new CommandError(text, ExitCode.USAGE);
     }
+    let namesStack = false;
     const { backups, errors, warnings } = await withCluster(flags.socket, async (cluster) => {
       await requireFeature(cluster, 'backups');
       const volumes = [];
-      for (const word of argv)
-        volumes.push(await findTrackedVolume(cluster, String(word), 'back up'));
+      for (const word of argv.map(String)) {
+        const ofStack = await this.#ofStack(cluster, word, flags.target !== undefined);
+        namesStack ||= ofStack.length > 0;
+        volumes.push(
+          ...(ofStack.length > 0 ? ofStack : [await findTrackedVolume(cluster, word, 'back up')]),
+        );
+      }
       const users = volumes.flatMap(({ usedBy }) => usedBy);
       this.terminal.err(warningsOf(await backupNotes(cluster, users)));
       for (const warning of partialBackupWarnings(volumes, await listVolumes(cluster)))
@@ -51,14 +68,43 @@ export class BackupCreateCommand extends ClientCommand {
       const recordIds = volumes.map(({ id }) => id);
       return cluster.backups.CreateBackup({ recordIds, target: flags.target ?? '' });
     });
-    for (const { backup, bytes, addedBytes } of backups) {
+    // An older leader makes no restore points.
+    const points = restorePoints(backups.map(({ backup }) => backup).filter(({ point }) => point));
+    const printsPointIds = flags.quiet && namesStack && points.length > 0;
+    for (const { backup, bytes, addedBytes } of printsPointIds ? [] : backups) {
       const { id, name, target } = backup;
       const sizes = `${sizeText(bytes)}, of which ${sizeText(addedBytes)} new`;
       const text = `Backed up volume ${name} to ${target} as ${id} (${sizes}).`;
       const json = JSON.stringify({ ...backupJson(backup), bytes, addedBytes });
       this.print(flags.quiet ? id : flags.format === 'json' ? json : text);
     }
+    for (const point of points) {
+      if (printsPointIds) this.print(point.id);
+      else if (!flags.quiet && flags.format === 'text') this.print(pointLine(point));
+    }
+    if (namesStack && points.length === 0 && backups.length > 1)
+      this.terminal.err(
+        'Warning: the leader runs an older version of Skein, so these backups may be from different times.\n',
+      );
     for (const warning of warnings) this.terminal.err(`Warning: ${warning}\n`);
     if (errors.length > 0) throw combined(errors.map((error) => new CommandError(error)));
+  }
+
+  async #ofStack(
+    cluster: Cluster,
+    word: string,
+    takesAll: boolean,
+  ): Promise<readonly NamedVolume[]> {
+    const all = await stackVolumes(cluster, word);
+    const tracked = all.filter(({ record }) => record !== undefined);
+    const configured = tracked.filter(({ settings }) => settings?.backup !== undefined);
+    const chosen = takesAll || configured.length === 0 ? tracked : configured;
+    for (const { name, record } of all.filter((each) => !chosen.includes(each))) {
+      const cause = record
+        ? 'it has no backup settings'
+        : 'the cluster does not track where its data is';
+      this.terminal.err(`Warning: volume ${name} is left out, because ${cause}.\n`);
+    }
+    return chosen;
   }
 }

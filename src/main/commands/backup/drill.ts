@@ -12,13 +12,16 @@ import { withCluster } from '../../cli/connection.ts';
 import { singleLine } from '../../cli/terminal-text.ts';
 import { findTrackedVolume } from '../../cli/volume/lookup.ts';
 import { proofJson } from '../../cli/volume/present.ts';
+import type { Cluster } from '../../../shared/client/cluster.ts';
+import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
+import { stackVolumes } from '../../cli/backup/stack-volumes.ts';
 
 export class BackupDrillCommand extends ClientCommand {
   static override summary = "Test that a volume's newest backup can be restored";
   static override description =
     "Restores the backup into a scratch volume, starts the service's image on it without a network, and waits " +
     "for the volume's drill check to succeed. The live volume and the backups are not changed. Interrupting " +
-    'the command cancels the drill.';
+    "the command cancels the drill. A stack's name runs the drill of each of its volumes that has a check.";
 
   static override examples = ['<%= config.bin %> <%= command.id %> shop_data'];
   static override names = { volume: 'volume' } as const;
@@ -34,27 +37,40 @@ export class BackupDrillCommand extends ClientCommand {
 
   async run(): Promise<void> {
     const { args, flags } = await this.parse(BackupDrillCommand);
-    const line = await withCluster(flags.socket, async (cluster) => {
+    await withCluster(flags.socket, async (cluster) => {
       await requireFeature(cluster, 'drills', 'managers');
-      const { id: recordId, name } = await findTrackedVolume(cluster, args.volume, 'drill');
+      const ofStack = (await stackVolumes(cluster, args.volume)).filter(({ record }) => record);
+      const volumes = ofStack.filter(({ settings }) => settings?.backup?.drill !== undefined);
+      // For a volume without a check, the leader says how to set one.
+      if (volumes.length === 0)
+        volumes.push(ofStack[0] ?? (await findTrackedVolume(cluster, args.volume, 'drill')));
       const nodeId =
         flags.node === undefined ? '' : (await findLiveNode(cluster.control, flags.node)).id;
-      let cause = 'the manager sent no result';
-      try {
-        for await (const { text, proof } of cluster.backups.Drill({ recordId, nodeId })) {
-          if (proof === undefined) this.terminal.err(`${singleLine(text)}\n`);
-          else if (flags.format === 'json') return JSON.stringify(proofJson(proof));
-          else
-            return `Backup ${proof.backupId} of volume ${name} was restored and passed its check in ${tookText(proof)}.`;
-        }
-      } catch (error) {
-        if (!hasCode(error, Code.UNAVAILABLE)) throw error;
-        cause = `the leader was lost (${whyOf(error)})`;
-      }
-      throw new CommandError(
-        `cannot finish the restore drill of volume ${name}: ${cause}; run it again`,
-      );
+      for (const volume of volumes)
+        this.print(await this.#drill(cluster, volume, nodeId, flags.format));
     });
-    this.print(line);
+  }
+
+  async #drill(
+    cluster: Cluster,
+    { id: recordId, name }: NamedVolume,
+    nodeId: string,
+    format: string,
+  ): Promise<string> {
+    let cause = 'the manager sent no result';
+    try {
+      for await (const { text, proof } of cluster.backups.Drill({ recordId, nodeId })) {
+        if (proof === undefined) this.terminal.err(`${singleLine(text)}\n`);
+        else if (format === 'json') return JSON.stringify(proofJson(proof));
+        else
+          return `Backup ${proof.backupId} of volume ${name} was restored and passed its check in ${tookText(proof)}.`;
+      }
+    } catch (error) {
+      if (!hasCode(error, Code.UNAVAILABLE)) throw error;
+      cause = `the leader was lost (${whyOf(error)})`;
+    }
+    throw new CommandError(
+      `cannot finish the restore drill of volume ${name}: ${cause}; run it again`,
+    );
   }
 }

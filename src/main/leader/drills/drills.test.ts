@@ -265,6 +265,14 @@ test('[BAK25] a drill skips an incomplete backup, as a restore does', async () =
   assert.equal(await world.drill(), 'd1 on b');
 });
 
+test('[DRL1] a drill accepts no backup of an incomplete restore point', async () => {
+  const world = await World.create();
+  world.backups.data = [
+    { ...snapshot('d2', 2), tags: ['pause=2', 'stack=shop', 'part=data-data', 'part=wal-wal'] },
+  ];
+  assert.match(await world.drill().catch(String), /no complete restore point .*backup create shop/);
+});
+
 const FAULTS: readonly (readonly [string, (world: World) => unknown, RegExp])[] = [
   [
     'backups from different pauses',

@@ -1,13 +1,13 @@
 /** Chooses the service, the backups and the node of a drill (DRL1, DRL3). */
 import { skeinCommand } from '../../../shared/client/diagnosis.ts';
 import { hasHooks } from '../../../shared/model/backup-hooks.ts';
-import { EMPTY_VOLUME_HOST, isS3, PAUSE_TAG } from '../../../shared/model/backups.ts';
+import { isS3 } from '../../../shared/model/backups.ts';
 import { constraintTest } from '../../../shared/model/constraints.ts';
 import { claimantOfSlot } from '../../../shared/model/data.ts';
 import { isAvailable } from '../../../shared/model/node-status.ts';
 import { reportedVersion, restoresHoles } from '../../../shared/model/programs.ts';
-import { hasFailure } from '../../../shared/restic/output.ts';
-import type { Snapshot } from '../../../shared/restic/repository.ts';
+import { restorePoints } from '../../../shared/model/restore-points.ts';
+import type { VolumeBackup } from '../../../shared/wire/gen/backups.ts';
 import { failedPrecondition, found } from '../../../shared/rpc/refusals.ts';
 import type { Node, Service } from '../../../shared/wire/gen/objects.ts';
 import { NodeRole } from '../../../shared/wire/gen/types.ts';
@@ -17,10 +17,10 @@ import type {
   VolumeSnapshot,
 } from '../../../shared/wire/gen/volume_records.ts';
 import type { View } from '../../store/view.ts';
-import { mayLackFiles } from '../../volumes/backup-state.ts';
+import { readHistory } from '../../volumes/backups/history.ts';
 import { hookServiceOf } from '../../volumes/backup-hooks.ts';
 import { areBackedUpTogether } from '../../volumes/backups/core/groups.ts';
-import { existingTarget, volumeAccess } from '../../volumes/backups/stored.ts';
+import { existingTarget } from '../../volumes/backups/stored.ts';
 import { bindingsOf } from '../../volumes/bindings.ts';
 import { isSameMachine } from '../../volumes/machines.ts';
 import { serviceMounts } from '../../volumes/mounts.ts';
@@ -90,12 +90,36 @@ export function taskOf(view: View, subject: Subject): DrilledTask {
   return { service, slot, members, hooks };
 }
 
-const isEmpty = ({ host }: Snapshot): boolean => host === EMPTY_VOLUME_HOST;
-const pauseOf = (snapshot: Snapshot | undefined): string | undefined =>
-  snapshot?.tags.find((tag) => tag.startsWith(PAUSE_TAG));
+const isEmpty = (backup: VolumeBackup): boolean => backup.isEmpty;
+const pauseOf = ({ pauseId }: VolumeBackup): string | undefined => pauseId || undefined;
+
+/** The members' histories, in which `all` has only the backups of complete restore points. */
+async function completeHistories(term: DrillTerm, members: readonly Member[], signal: AbortSignal) {
+  const histories = [];
+  // It grows by the other parts of the points. One that is no longer backed up is not required.
+  const ids = new Set(members.map(({ id }) => id));
+  for (const recordId of ids) {
+    const record = term.store.view((view) => volumeRecords.get(view, recordId)?.value);
+    const target = record && term.store.view((view) => settingsOf(view, record)?.backup?.to);
+    if (record === undefined || target === undefined) continue;
+    const history = await readHistory(term, { recordId, name: record.name, target }, signal);
+    histories.push(history);
+    for (const part of history.backups.flatMap(({ point }) => point?.parts ?? []))
+      ids.add(part.recordId);
+  }
+  const read = new Set(histories.map(({ of }) => of.recordId));
+  const complete = new Set(
+    restorePoints(histories.flatMap(({ backups }) => backups))
+      .filter(({ missing }) => missing.every(({ recordId }) => !read.has(recordId)))
+      .flatMap(({ backups }) => backups),
+  );
+  return histories
+    .filter(({ of }) => members.some(({ id }) => id === of.recordId))
+    .map((each) => ({ ...each, all: each.backups.filter((backup) => complete.has(backup)) }));
+}
 
 /** @param newest the last backup of each member. Those of older versions have no pause. */
-function requireOnePause(members: readonly Member[], newest: readonly Snapshot[]): void {
+function requireOnePause(members: readonly Member[], newest: readonly VolumeBackup[]): void {
   const pauses = new Set(newest.map(pauseOf));
   if (pauses.size === 1 || pauses.has(undefined)) return;
   if (!areBackedUpTogether(members.map(({ value, backup }) => ({ record: value, backup })))) return;
@@ -107,30 +131,19 @@ function requireOnePause(members: readonly Member[], newest: readonly Snapshot[]
 
 /** The subject's comes first. Another volume that has only empty backups has none, and starts empty. */
 export async function chooseSnapshots(
-  { store, open }: DrillTerm,
+  term: DrillTerm,
   members: readonly Member[],
   signal: AbortSignal,
 ): Promise<readonly VolumeSnapshot[]> {
   const histories = [];
-  for (const [
-    index,
-    {
-      id: recordId,
-      value: { name },
-      backup: { to: target },
-    },
-  ] of members.entries()) {
-    const stored = store.view((view) => existingTarget(view, target));
-    const repository = await open(volumeAccess(stored, { name, recordId }), signal);
-    const listed = await repository.snapshots().catch((error: unknown): Snapshot[] => {
-      if (hasFailure(error, 'no-repository')) return [];
-      throw error;
-    });
-    const all = store.view((view) => listed.filter((each) => !mayLackFiles(view, recordId, each)));
+  const read = await completeHistories(term, members, signal);
+  for (const [index, { of, repository, backups, all }] of read.entries()) {
+    const { name, target } = of;
+    const whole = backups.at(-1)?.point?.stack || name;
     const last = all.at(-1);
     if (last === undefined)
       throw new Error(
-        `target ${target} has no ${listed.length > 0 ? 'complete ' : ''}backup of volume ${name}; make one with "skein backup create ${name}"`,
+        `target ${target} has no ${backups.length > 0 ? 'complete restore point with a ' : ''}backup of volume ${name}; make one with "${skeinCommand('backup', 'create', whole)}"`,
       );
     if (index === 0 && isEmpty(last))
       throw new Error(`the newest backup, ${last.id}, has no files, or only empty ones`);
@@ -138,8 +151,7 @@ export async function chooseSnapshots(
     const byPause = new Map(
       all.filter((each) => !isEmpty(each)).map((each) => [pauseOf(each), each]),
     );
-    if (newest !== undefined)
-      histories.push({ repository, last, newest, byPause, of: { recordId, name, target } });
+    if (newest !== undefined) histories.push({ repository, last, newest, byPause, of });
   }
   // As in a restore, a common pause counts only if it is the newest of some volume.
   const indexes = histories.map(({ byPause }) => byPause);

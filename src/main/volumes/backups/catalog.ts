@@ -1,8 +1,7 @@
 /** Finds a volume's repositories, and reads them on the leader, so that the volume's node may be down. */
 import { whyOf } from '../../../shared/kit/why.ts';
-import { EMPTY_VOLUME_HOST, NODE_TAG, PAUSE_TAG } from '../../../shared/model/backups.ts';
-import { millisOf, timestampOf } from '../../../shared/model/time.ts';
-import { hasFailure, printable } from '../../../shared/restic/output.ts';
+import { millisOf } from '../../../shared/model/time.ts';
+import { hasFailure } from '../../../shared/restic/output.ts';
 import { addressOf } from '../../../shared/restic/repository.ts';
 import { failedPrecondition, invalidArgument } from '../../../shared/rpc/refusals.ts';
 import type {
@@ -17,6 +16,8 @@ import type {
 import { backupStateOf, backupStates, changeBackupState, mayLackFiles } from '../backup-state.ts';
 import { settingsOf, volumeRecords } from '../stored.ts';
 import { failedAgain } from './core/due.ts';
+import { backupOf } from './core/tags.ts';
+import { applicationOf, stackOfVolume } from './members.ts';
 import { isReadOnly } from './hold.ts';
 import { listRepositories } from './listing.ts';
 import { openRepository } from './local-restic.ts';
@@ -109,38 +110,39 @@ async function requireRepositories(term: Term, selector: BackupSelector, signal:
   );
 }
 
+/** Whether a record belongs to the stack, if one is given. Undefined without the record, when only tags can say. */
+function stackTest({ store }: Term, stack: string): (recordId: string) => boolean | undefined {
+  if (stack === '') return () => true;
+  return store.view((view) => {
+    const all = volumeRecords.all(view).map(({ id, value: record }) => ({ id, record }));
+    const own = all.filter(({ record }) => stackOfVolume(view, record) === stack);
+    const ids = new Set(
+      [...own, ...(own[0] ? applicationOf(view, own[0]) : [])].map(({ id }) => id),
+    );
+    const answers = new Map(all.map(({ id }) => [id, ids.has(id)]));
+    return (recordId: string) => answers.get(recordId);
+  });
+}
+
 export async function listBackups(
   term: Term,
   selector: BackupSelector,
   signal: AbortSignal,
 ): Promise<ListBackupsResponse> {
-  const backups: VolumeBackup[] = [];
+  const listed: VolumeBackup[] = [];
   const { found, unread } = await repositoriesOf(term, selector, signal);
+  const { stack } = selector;
+  const isOfStack = stackTest(term, stack);
   for (const { access, isForeign, target, name, recordId } of found) {
+    if (isOfStack(recordId) === false) continue;
     try {
       const repository = await openRepository(access, signal);
       const snapshots = await repository.snapshots(({ message }) => {
         unread.push({ text: `volume ${name} in target ${target}: ${message}`, isExpected: false });
       });
       for (const snapshot of snapshots) {
-        const { id, timeMs, tags, host } = snapshot;
         const isIncomplete = term.store.view((view) => mayLackFiles(view, recordId, snapshot));
-        const tagged = (prefix: string): string =>
-          printable(tags.find((tag) => tag.startsWith(prefix))?.slice(prefix.length) ?? '');
-        const [node, pauseId] = [tagged(NODE_TAG), tagged(PAUSE_TAG)];
-        const isEmpty = host === EMPTY_VOLUME_HOST;
-        backups.push({
-          target,
-          name,
-          recordId,
-          id,
-          createdAt: timestampOf(timeMs),
-          node,
-          pauseId,
-          isEmpty,
-          isIncomplete,
-          point: undefined,
-        });
+        listed.push(backupOf(snapshot, { target, name, recordId, isIncomplete }));
       }
     } catch (error) {
       signal.throwIfAborted();
@@ -150,7 +152,9 @@ export async function listBackups(
       unread.push({ text: unreadText(term, subject, error), isExpected: !isForeign });
     }
   }
-  backups.sort((a, b) => millisOf(a.createdAt) - millisOf(b.createdAt));
+  const backups = listed
+    .filter(({ recordId, point }) => isOfStack(recordId) ?? point?.stack === stack)
+    .toSorted((a, b) => millisOf(a.createdAt) - millisOf(b.createdAt));
   // A target that the volume does not use must not stop the restore of a backup that was found.
   const errors = new Set(
     unread.filter(({ isExpected }) => isExpected || backups.length === 0).map(({ text }) => text),

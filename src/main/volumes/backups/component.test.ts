@@ -23,6 +23,7 @@ test('[BAK22] a leader that stops cancels a running backup, and waits for its en
     env: lab.env,
     client: () => ({
       Backup: (_, options) => (signals.push(options?.signal), restic.promise),
+      Advance: async () => ({ isReached: true, isAlone: false }),
       Maintain: () => assert.fail(),
       CheckHookService: () => assert.fail(),
       RunHook: () => assert.fail(),

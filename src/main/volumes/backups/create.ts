@@ -10,12 +10,13 @@ import { VolumeBackupSettings } from '../../../shared/wire/gen/volume_records.ts
 import type { View } from '../../store/view.ts';
 import { awaitsAfterRestore } from '../backup-state.ts';
 import { settingsOf, volumeRecords } from '../stored.ts';
-import { captureGroups } from './core/groups.ts';
 import { writableTarget } from './hold.ts';
+import { applicationOf, stackOfVolume } from './members.ts';
+import { makePoint } from './point.ts';
 import { allTargets } from './stored.ts';
 import type { ClusterState } from './cluster-state.ts';
 import type { Term } from './term.ts';
-import { backUpGroup, type Member, unfinishedRestoreText } from './volume-backup.ts';
+import { type Group, type Member, unfinishedRestoreText } from './volume-backup.ts';
 
 function onlyTarget(view: View, volume: string): string {
   const [first, second] = allTargets(view);
@@ -40,6 +41,18 @@ function memberOf(view: View, id: string, target: string): Member {
   return { id, record, backup: { ...settings, to } };
 }
 
+/** One for each application. The volumes outside stacks count as one, since the user has named them together. */
+function pointGroups(view: View, [first, ...rest]: readonly Member[]): readonly Group[] {
+  if (first === undefined) return [];
+  const related = new Set(applicationOf(view, first).map(({ id }) => id));
+  const stack = stackOfVolume(view, first.record);
+  const own = rest.filter(
+    ({ id, record }) => related.has(id) || stackOfVolume(view, record) === stack,
+  );
+  const others = rest.filter((each) => !own.includes(each));
+  return [[first, ...own], ...pointGroups(view, others)];
+}
+
 export async function createBackups(
   term: Term,
   cluster: Pick<ClusterState, 'save'>,
@@ -53,9 +66,10 @@ export async function createBackups(
   const backups: CreatedBackup[] = [];
   const errors: string[] = [];
   const warnings: string[] = [];
-  for (const group of captureGroups(members)) {
+  for (const group of term.store.view((view) => pointGroups(view, members))) {
     const ids = group.map(({ id }) => id);
-    const outcome = await term.queue.run(ids, () => backUpGroup(term, group, signal));
+    const order = { group, parts: group, isScheduled: false };
+    const outcome = await term.queue.run(ids, () => makePoint(term, order, signal));
     backups.push(...outcome.created);
     errors.push(...outcome.errors);
     warnings.push(...outcome.warnings);

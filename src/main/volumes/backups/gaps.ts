@@ -31,7 +31,7 @@ import { placeOf } from '../stored.ts';
 import { configuredMs, overriddenSettings, scatteredCause, untrackedCause } from '../untracked.ts';
 import { isReadOnly, READ_ONLY_CAUSE } from './hold.ts';
 import { targetNamed } from './stored.ts';
-import { backupCommand } from './siblings.ts';
+import { backupCommand } from './members.ts';
 
 /** A node reconnects within this time. */
 const NODE_GRACE_MS = 30_000;

@@ -1,22 +1,24 @@
 /** Starts the backups, the maintenance and the `after_restore` commands that are due. */
 import { hasHooks } from '../../../shared/model/backup-hooks.ts';
+import { timestampOf } from '../../../shared/model/time.ts';
 import type { VolumeBackupState } from '../../../shared/wire/gen/backups.ts';
 import { type VolumeRecord, VolumeRecordState } from '../../../shared/wire/gen/volume_records.ts';
 import type { Write } from '../../store/controller.ts';
 import type { Stored } from '../../store/record-kind.ts';
 import type { View } from '../../store/view.ts';
 import { hookServiceOf } from '../backup-hooks.ts';
-import { awaitsAfterRestore, backupStateOf, backupStates } from '../backup-state.ts';
+import { awaitsAfterRestore, backupStateOf, snapshotsInUse } from '../backup-state.ts';
 import { settingsOf, volumeRecords } from '../stored.ts';
 import { pastChangeMs } from '../untracked.ts';
 import { failedAgain, isBackupDue, isMaintenanceDue, nextDue, scheduleText } from './core/due.ts';
-import { captureGroups } from './core/groups.ts';
 import { whyNodeCannot } from './gaps.ts';
 import { readOnlyTargets } from './hold.ts';
+import { applicationOf } from './members.ts';
+import { makePoint } from './point.ts';
 import { dueAfterRestore } from './after-restore.ts';
 import type { ClusterState } from './cluster-state.ts';
 import { linkedHome, type Term } from './term.ts';
-import { backUpGroup, changeState, type Group, maintain, type Member } from './volume-backup.ts';
+import { changeState, type Group, maintain, type Member } from './volume-backup.ts';
 
 /** Of scheduled work. One long backup must not hold up all others. */
 const RUNS_PER_NODE = 2;
@@ -71,19 +73,42 @@ export class Scheduler {
 
   /** The node's backups go before its maintenance. */
   #startDue(entry: Entry, wantsMaintenance: boolean): void {
-    const { store } = this.#term;
-    if ((this.#runs.get(nodeOf(entry)) ?? 0) >= RUNS_PER_NODE) return;
-    const needsMaintenance = wantsMaintenance && this.#mayWrite(entry);
-    if (!needsMaintenance && !this.#isDue(entry)) return;
-    const due = store
+    if (!this.#hasRoom(entry)) return;
+    if (this.#isDue(entry)) return this.#startPoint(entry);
+    if (!wantsMaintenance || !this.#mayWrite(entry) || this.#isBeingRestored(entry)) return;
+    const isAnyDue = this.#term.store
       .view((view) => volumeRecords.all(view).flatMap((each) => entryOf(view, each) ?? []))
-      .filter((each) => nodeOf(each) === nodeOf(entry) && this.#isDue(each));
-    const group = captureGroups(due).find((members) =>
-      members.some((each) => each.id === entry.id),
+      .some((each) => nodeOf(each) === nodeOf(entry) && this.#isDue(each));
+    if (!isAnyDue) this.#startCounted([entry], () => maintain(this.#term, entry, this.#signal));
+  }
+
+  #hasRoom(member: Member): boolean {
+    return (this.#runs.get(nodeOf(member)) ?? 0) < RUNS_PER_NODE;
+  }
+
+  /** The volumes of the application that have this one's schedule. */
+  #partsOf(member: Member): readonly Entry[] {
+    return this.#term.store.view((view) =>
+      applicationOf(view, member)
+        .flatMap(({ id }) => entryOf(view, volumeRecords.get(view, id)) ?? [])
+        .filter(({ backup }) => scheduleText(backup) === scheduleText(member.backup)),
     );
-    if (group !== undefined) this.#startCounted(group, () => this.#backUp(group));
-    else if (needsMaintenance && due.length === 0 && !this.#isBeingRestored(entry))
-      this.#startCounted([entry], () => maintain(this.#term, entry, this.#signal));
+  }
+
+  #startPoint(entry: Entry): void {
+    const parts = this.#partsOf(entry);
+    // A move may never end, and a failing part may always be in a retry, so the others do not wait for those.
+    const isAwaited = (part: Entry): boolean =>
+      part.record.operation === undefined &&
+      part.state?.failure === undefined &&
+      !this.#isIdle(part);
+    if (parts.some(isAwaited)) return;
+    const group: Group = [
+      entry,
+      ...parts.filter((each) => each.id !== entry.id && this.#isDue(each)),
+    ];
+    if (group.every((each) => this.#hasRoom(each)))
+      this.#startCounted(group, () => this.#backUp(group, parts));
   }
 
   #isIdle({ id, record }: Entry): boolean {
@@ -124,18 +149,37 @@ export class Scheduler {
       });
   }
 
-  async #backUp(group: Group): Promise<void> {
-    const { created } = await backUpGroup(this.#term, group, this.#signal, { isScheduled: true });
-    if (created.length > 0) await this.#cluster.save(group, 'if changed', this.#signal);
+  async #backUp(group: Group, parts: readonly Member[]): Promise<void> {
+    const { created } = await makePoint(
+      this.#term,
+      { group, parts, isScheduled: true },
+      this.#signal,
+    );
+    if (group.length < parts.length) await this.#repeatIfRecovered(group[0]);
+    const done = group.filter(({ id }) => created.some(({ backup }) => backup.recordId === id));
+    for (const [first, ...others] of Map.groupBy(done, ({ backup }) => backup.to).values())
+      if (first !== undefined)
+        await this.#cluster.save([first, ...others], 'if changed', this.#signal);
+  }
+
+  /** A failed part is retried alone, which pauses no other. Once all work, a complete point is due (BAK33). */
+  async #repeatIfRecovered(member: Member): Promise<void> {
+    const { store, env } = this.#term;
+    const parts = this.#partsOf(member);
+    const works = (part: Entry): boolean =>
+      part.state?.failure === undefined &&
+      part.record.operation === undefined &&
+      this.#mayWrite(part);
+    if (!parts.every(works)) return;
+    const dueAt = timestampOf(env.nowMs());
+    await store.update((tx) => {
+      for (const part of parts) changeState(tx, part, () => ({ dueAt }));
+    });
   }
 
   /** Under another name, or in a drill. Pruning would delete files that the restore is about to read. */
   #isBeingRestored({ id }: Member): boolean {
-    const snapshots = this.#term.store.view((view) => [
-      ...volumeRecords.all(view).flatMap(({ value }) => value.operation?.snapshot ?? []),
-      ...backupStates.all(view).flatMap(({ value }) => value.drill?.scratch?.snapshots ?? []),
-    ]);
-    return snapshots.some(({ recordId }) => recordId === id);
+    return this.#term.store.view(snapshotsInUse).some(({ recordId }) => recordId === id);
   }
 
   /** Stores in which service hooks run while only one can, and why a node that is up cannot make backups. */
@@ -156,8 +200,10 @@ export class Scheduler {
   }
 
   #startCounted(group: Group, work: () => Promise<void>): void {
-    const nodeId = nodeOf(group[0]);
-    const count = (by: number) => this.#runs.set(nodeId, (this.#runs.get(nodeId) ?? 0) + by);
+    const count = (by: number): void => {
+      for (const nodeId of new Set(group.map(nodeOf)))
+        this.#runs.set(nodeId, (this.#runs.get(nodeId) ?? 0) + by);
+    };
     count(1);
     this.#start(group, () => work().finally(() => count(-1)));
   }

@@ -16,11 +16,12 @@ import { beginRestores } from './restore.ts';
 import { Scheduler } from './scheduler.ts';
 import { createTarget, describeTargets, removeTarget } from './targets.ts';
 import { KeyedQueue, type Term } from './term.ts';
+import { openRepository } from './local-restic.ts';
 
 export type BackupLeader = ReturnType<typeof leadBackups>;
 
 export function leadBackups(context: BackupsContext, store: TermStore) {
-  const term: Term = { ...context, store, queue: new KeyedQueue() };
+  const term: Term = { ...context, store, open: openRepository, queue: new KeyedQueue() };
   const cluster = new ClusterState(term);
   const stopped = new AbortController();
   const ended = AbortSignal.any([store.signal, stopped.signal]);

@@ -1,5 +1,7 @@
 /** What the leader's backup code shares during one term. */
+import type { Repository } from '../../../shared/restic/repository.ts';
 import type { ServiceClient } from '../../../shared/rpc/service.ts';
+import type { BackupRepository } from '../../../shared/wire/gen/backups.ts';
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import type { VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
 import type { Store } from '../../store/transaction.ts';
@@ -30,6 +32,11 @@ export class KeyedQueue {
 
 export type Term = BackupsContext & {
   readonly store: Store;
+  /** For the retention. */
+  readonly open: (
+    access: BackupRepository,
+    signal: AbortSignal,
+  ) => Promise<Pick<Repository, 'snapshots' | 'remove'>>;
   /** By the ID of a volume's record, or of a target for its cluster repository. */
   readonly queue: KeyedQueue;
 };

@@ -8,7 +8,11 @@ import { needsRestic } from '../../../../test/support/backup-programs.ts';
 import { longTest } from '../../../../test/support/long.ts';
 import { prependPath } from '../../../../test/support/program-versions.ts';
 import { Encoded } from '../../../shared/rpc/service.ts';
-import { CreateBackupTargetRequest, NodeBackupRequest } from '../../../shared/wire/gen/backups.ts';
+import {
+  AdvanceBackupRequest,
+  CreateBackupTargetRequest,
+  NodeBackupRequest,
+} from '../../../shared/wire/gen/backups.ts';
 import { Node } from '../../../shared/wire/gen/objects.ts';
 import {
   VolumeMode,
@@ -16,6 +20,7 @@ import {
   VolumeRecordState,
   VolumeSettings,
 } from '../../../shared/wire/gen/volume_records.ts';
+import { Barriers } from '../../../workers/volumes/backup/barrier.ts';
 import { backUp } from '../../../workers/volumes/backup/back-up.ts';
 import type { VolumeTools } from '../../../workers/volumes/tools.ts';
 import { ExitCode } from '../../cli/command-error.ts';
@@ -62,16 +67,26 @@ async function openCluster(root: string, signal: AbortSignal): Promise<ControlSo
   });
   const nodes = [Node.create({ id: 'a', status: ready })];
   const socket = await openControlSocket({ nodes, services: [backups] });
+  const barriers = new Barriers();
   const term: Term = {
     ...benchTerm(),
     store: socket.store,
     client: () => ({
-      Backup: (request) =>
-        backUp(
-          tools,
-          NodeBackupRequest.create(request instanceof Encoded ? assert.fail() : request),
-          signal,
-        ),
+      Backup: async (request) => {
+        const message = NodeBackupRequest.create(
+          request instanceof Encoded ? assert.fail() : request,
+        );
+        using barrier = barriers.open(message.barrierId);
+        return await backUp(tools, { ...message, barrier }, signal);
+      },
+      Advance: async (request) => {
+        const message = AdvanceBackupRequest.create(
+          request instanceof Encoded ? assert.fail() : request,
+        );
+        return message.barrierId === ''
+          ? { isReached: false, isAlone: false }
+          : barriers.advance(message, signal);
+      },
       Maintain: () => assert.fail(),
       CheckHookService: () => assert.fail(),
       RunHook: () => assert.fail(),

@@ -1,16 +1,17 @@
 /** Has a volume's node back it up or maintain its repository, and stores the outcome. */
 import { whyOf } from '../../../shared/kit/why.ts';
-import { DEFAULT_RETENTION, EMPTY_BACKUP, SKIPPED_HOOKS } from '../../../shared/model/backups.ts';
+import { EMPTY_BACKUP, SKIPPED_HOOKS } from '../../../shared/model/backups.ts';
 import { durationMs, millisOf, timestampOf } from '../../../shared/model/time.ts';
 import { whyNotBackedUp } from '../../../shared/model/volume-place.ts';
 import { printable } from '../../../shared/restic/output.ts';
 import { Code, unless } from '../../../shared/rpc/errors.ts';
 import {
   type CreatedBackup,
-  type NodeBackupRequest,
+  type BackupHooks,
+  NodeBackupRequest,
   type NodeBackupResponse,
   NodeBackupResponseResult,
-  type NodeBackupVolume,
+  type VolumeBackup,
   type VolumeBackupState,
 } from '../../../shared/wire/gen/backups.ts';
 import {
@@ -24,9 +25,8 @@ import { hookServiceOf } from '../backup-hooks.ts';
 import { awaitsAfterRestore, backupStateOf, changeBackupState } from '../backup-state.ts';
 import { settingsOf, volumeRecords } from '../stored.ts';
 import { failedAgain, nextDue } from './core/due.ts';
-import { areBackedUpTogether } from './core/groups.ts';
+import { captureGroups } from './core/groups.ts';
 import { writableTarget } from './hold.ts';
-import { siblingsOf } from './siblings.ts';
 import { volumeAccess } from './stored.ts';
 import { homeClient, type Term } from './term.ts';
 import { isInFailedPool } from '../failed-pool.ts';
@@ -82,7 +82,7 @@ const predatesRefusal = (state: VolumeBackupState | undefined): boolean =>
   state?.lastAt !== undefined && !state.refusesAmbiguousHooks;
 
 /** The record as it is now: the backup may have waited in the queue. */
-function readyRecord(view: View, { id }: Member): VolumeRecord {
+export function readyRecord(view: View, { id }: Member): VolumeRecord {
   const record = volumeRecords.get(view, id)?.value;
   if (record === undefined) throw new Error('the volume was removed');
   if (record.operation !== undefined) throw new Error('the volume is being moved or restored');
@@ -98,57 +98,45 @@ function readyRecord(view: View, { id }: Member): VolumeRecord {
   return record;
 }
 
-/** BAK24 */
-function retentionOf(
-  view: View,
-  member: Member,
-  group: Group,
-): Pick<NodeBackupVolume, 'keep' | 'siblingIds'> {
-  const siblings = siblingsOf(view, { id: member.id, value: member.record });
-  const { keep = DEFAULT_RETENTION, schedule } = member.backup;
-  const isLeftOut = (other: Member): boolean =>
-    !group.some(({ id }) => id === other.id) && areBackedUpTogether([member, other]);
-  // The node would keep the last capture with that volume, which is of no use.
-  const wasBad = ({ id }: Member): boolean => {
-    const state = backupStateOf(view, id);
-    return state?.wasEmpty === true || state?.failure !== undefined;
-  };
-  // An older node counts empty backups in the retention.
-  const keepsAll =
-    backupStateOf(view, member.id)?.wasEmpty === true ||
-    siblings.some((other) => isLeftOut(other) && (schedule !== '' || wasBad(other)));
-  return {
-    keep: keepsAll ? { ...keep, last: 999_999 } : keep,
-    siblingIds: siblings.map(({ id }) => id),
-  };
+/** The leader applies the retention, so an older node must remove nothing. */
+const KEEP_ALL = { last: 999_999 };
+
+async function hooksOf(term: Term, member: Member, signal: AbortSignal): Promise<BackupHooks> {
+  const { before, after } = member.backup;
+  const allowsAmbiguity = term.store.view((view) =>
+    predatesRefusal(backupStateOf(view, member.id)),
+  );
+  const service = await (before.length + after.length === 0
+    ? ''
+    : requireHookService(term, member, { signal, allowsAmbiguity }));
+  return { volume: member.record.name, service, before, after };
 }
 
-async function askNode(
+/** The call that backs up volumes of one node in one capture. */
+export async function prepareCall(
   term: Term,
   group: Group,
   attempt: Pick<NodeBackupRequest, 'isScheduled' | 'pauseId'>,
   signal: AbortSignal,
-): Promise<NodeBackupResponse> {
+) {
   const [first] = group;
-  const { before, after, noPause } = first.backup;
-  const allowsAmbiguity = term.store.view((view) => predatesRefusal(backupStateOf(view, first.id)));
-  const hookService = await (before.length + after.length === 0
-    ? ''
-    : requireHookService(term, first, { signal, allowsAmbiguity }));
+  const { noPause } = first.backup;
+  const { before, after, service: hookService } = await hooksOf(term, first, signal);
+  const others = captureGroups(group).filter(([member]) => member !== first);
+  const otherHooks = await Promise.all(others.map(([member]) => hooksOf(term, member, signal)));
   const { client, request } = await term.store.update((tx) => {
-    const target = writableTarget(tx, first.backup.to);
-    const targetId = target.target.id;
     const home = readyRecord(tx, first);
     const volumes = group.map((member) => {
       const { name, epoch } = readyRecord(tx, member);
-      const { exclude } = member.backup;
+      const { exclude, to } = member.backup;
       const volume = { recordId: member.id, name };
-      const repository = volumeAccess(target, volume);
-      return { ...volume, epoch, repository, exclude, ...retentionOf(tx, member, group) };
+      const repository = volumeAccess(writableTarget(tx, to), volume);
+      return { ...volume, epoch, repository, exclude, keep: KEEP_ALL };
     });
     const node = homeClient(term, home);
     // Before the backup, so that it is found, but not trusted, if this leader never learns of its end (BAK25).
     for (const member of group) {
+      const targetId = writableTarget(tx, member.backup.to).target.id;
       changeState(tx, member, ({ targetIds, unconfirmedPauseIds }) => ({
         targetIds: targetIds.includes(targetId) ? targetIds : [targetId, ...targetIds],
         unconfirmedPauseIds: [...unconfirmedPauseIds, attempt.pauseId].slice(-UNCONFIRMED_MAX),
@@ -160,19 +148,20 @@ async function askNode(
     const hostname = home.home?.hostname ?? '';
     return { client: node, request: { volumes, before, after, noPause, maxPause, hostname } };
   });
-  return client.Backup({ ...request, ...attempt, hookService }, { signal });
+  return {
+    client,
+    request: NodeBackupRequest.create({ ...request, ...attempt, hookService, otherHooks }),
+  };
 }
 
 const retentionText = (name: string, cause: string): string =>
   `cannot remove old backups of volume ${name}: ${printable(cause)}`;
 
 function succeeded(
-  name: string,
-  { id, bytes, forgetError }: NodeBackupResponseResult,
+  { id, bytes }: NodeBackupResponseResult,
   { startedMs, nowMs }: { readonly startedMs: number; readonly nowMs: number },
 ): Change {
-  const text = retentionText(name, forgetError);
-  return ({ schedule, maintainedAt, retentionFailure }) => ({
+  return ({ schedule, maintainedAt }) => ({
     ...nextDue(schedule, nowMs),
     lastId: id,
     lastAt: timestampOf(startedMs),
@@ -180,26 +169,25 @@ function succeeded(
     wasEmpty: bytes === 0,
     failure: undefined,
     maintainedAt: maintainedAt ?? timestampOf(nowMs),
-    retentionFailure: forgetError === '' ? undefined : failedAgain(retentionFailure, text, nowMs),
   });
 }
 
-/** Call it in the queue of the volumes. @throws only if it is cancelled, or the term ends */
-export async function backUpGroup(
+export async function storeOutcome(
   term: Term,
   group: Group,
-  signal: AbortSignal,
-  { isScheduled = false } = {},
+  response: NodeBackupResponse,
+  {
+    startedMs,
+    pauseId,
+    point,
+  }: Pick<VolumeBackup, 'pauseId' | 'point'> & { readonly startedMs: number },
 ): Promise<GroupOutcome> {
-  const startedMs = term.env.nowMs();
-  const pauseId = term.env.newId();
-  const response = await askNode(term, group, { isScheduled, pauseId }, signal).catch(
-    (error: unknown) => {
-      signal.throwIfAborted();
-      const results = group.map(() => NodeBackupResponseResult.create({ error: whyOf(error) }));
-      return { results, skippedHooks: false };
-    },
-  );
+  const { skippedVolumes } = response;
+  const skipped = captureGroups(group)
+    .filter(([{ record }]) =>
+      skippedVolumes.length === 0 ? response.skippedHooks : skippedVolumes.includes(record.name),
+    )
+    .flat();
   const nowMs = term.env.nowMs();
   const outcome: GroupOutcome = { created: [], errors: [], warnings: [] };
   await term.store.update((tx) => {
@@ -221,10 +209,10 @@ export async function backUpGroup(
         unconfirmedPauseIds: unconfirmedPauseIds.filter((each) => each !== pauseId),
       }));
       const { before, after } = member.backup;
-      const skippedHooks = response.skippedHooks && before.length + after.length > 0;
+      const skippedHooks = skipped.includes(member) && before.length + after.length > 0;
       const { problem } = hookServiceOf(tx, { id: member.id, value: member.record }, member.backup);
       record((state) => ({
-        ...succeeded(name, result, { startedMs, nowMs })(state),
+        ...succeeded(result, { startedMs, nowMs })(state),
         skippedHooks,
         refusesAmbiguousHooks: !predatesRefusal(state) || problem === undefined,
       }));
@@ -236,9 +224,9 @@ export async function backUpGroup(
         name,
         target: member.backup.to,
         node,
-        pauseId: '',
+        pauseId,
         isIncomplete: false,
-        point: undefined,
+        point,
       };
       const backup = { ...of, id, createdAt: timestampOf(startedMs), isEmpty: bytes === 0 };
       outcome.created.push({ backup, bytes, addedBytes });

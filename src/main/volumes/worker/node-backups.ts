@@ -26,7 +26,7 @@ export function nodeBackups(request: Request): Implementation {
       );
       return method.response.decode(answer);
     };
-  const { Backup, Maintain, RunHook } = SERVICES.NodeBackups;
+  const { Advance, Backup, Maintain, RunHook } = SERVICES.NodeBackups;
   return implement('NodeBackups', {
     Backup: async (message, ...call) => {
       await refuseUnusable('restic');
@@ -34,6 +34,10 @@ export function nodeBackups(request: Request): Implementation {
       if (!message.noPause) await refuseUnusable('rsync', { mayLack: true });
       return passOn('Backup', Backup)(message, ...call);
     },
+    Advance: (message, ...call) =>
+      message.barrierId === ''
+        ? { isReached: false, isAlone: false }
+        : passOn('Advance', Advance)(message, ...call),
     Maintain: async (...call) => {
       await refuseUnusable('restic');
       return passOn('Maintain', Maintain)(...call);

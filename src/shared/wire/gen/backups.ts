@@ -11,12 +11,24 @@ import {
 } from '../runtime.ts';
 import { Duration, Timestamp } from './well-known.ts';
 import {
+  PointSummary,
   RestoreProof,
   VolumeFailure,
   VolumePlace,
   VolumeRetention,
   VolumeSnapshot,
 } from './volume_records.ts';
+
+export const BackupStep = {
+  COPIED: 0,
+  HOOKED: 1,
+  READY: 2,
+  ARMED: 3,
+  PAUSED: 4,
+  CAPTURED: 5,
+  STORING: 6,
+} as const;
+export type BackupStep = (typeof BackupStep)[keyof typeof BackupStep];
 
 export type BackupTarget = {
   readonly name: string;
@@ -335,10 +347,11 @@ export type VolumeBackupState = {
   readonly nodeFailure: VolumeFailure | undefined;
   readonly drill: DrillState | undefined;
   readonly unconfirmedPauseIds: readonly string[];
+  readonly lastPoint: PointSummary | undefined;
 };
 
 const KNOWN_VolumeBackupState: ReadonlySet<number> = new Set([
-  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24,
+  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 30,
 ]);
 export const VolumeBackupState: Codec<VolumeBackupState> = {
   name: 'skein.v1.VolumeBackupState',
@@ -378,12 +391,19 @@ export const VolumeBackupState: Codec<VolumeBackupState> = {
         init.nodeFailure === undefined ? undefined : VolumeFailure.create(init.nodeFailure),
       drill: init.drill === undefined ? undefined : DrillState.create(init.drill),
       unconfirmedPauseIds: [...(init.unconfirmedPauseIds ?? [])],
+      lastPoint: init.lastPoint === undefined ? undefined : PointSummary.create(init.lastPoint),
     };
   },
   encode: (message) => encodeWith(VolumeBackupState.write, message),
   decode: (bytes) => decodeWith('skein.v1.VolumeBackupState', VolumeBackupState.read, bytes),
   write(w: Writer, m: VolumeBackupState): void {
     let mark = 0;
+    if (m.lastPoint !== undefined) {
+      mark = w.length;
+      PointSummary.write(w, m.lastPoint);
+      w.close(mark);
+      w.varint(242);
+    }
     for (let i = m.unconfirmedPauseIds.length - 1; i >= 0; i -= 1) {
       w.string(m.unconfirmedPauseIds[i]!);
       w.varint(194);
@@ -527,6 +547,7 @@ export const VolumeBackupState: Codec<VolumeBackupState> = {
     let _nodeFailure: VolumeFailure | undefined;
     let _drill: DrillState | undefined;
     const _unconfirmedPauseIds: string[] = [];
+    let _lastPoint: PointSummary | undefined;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -612,6 +633,10 @@ export const VolumeBackupState: Codec<VolumeBackupState> = {
         case 194:
           _unconfirmedPauseIds.push(r.string());
           break;
+        case 242:
+          _lastPoint = PointSummary.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_VolumeBackupState);
       }
@@ -641,6 +666,7 @@ export const VolumeBackupState: Codec<VolumeBackupState> = {
       nodeFailure: _nodeFailure,
       drill: _drill,
       unconfirmedPauseIds: _unconfirmedPauseIds,
+      lastPoint: _lastPoint,
     };
   },
 };
@@ -2725,9 +2751,11 @@ export type NodeBackupRequest = {
   readonly hookService: string;
   readonly isScheduled: boolean;
   readonly pauseId: string;
+  readonly barrierId: string;
+  readonly otherHooks: readonly BackupHooks[];
 };
 
-const KNOWN_NodeBackupRequest: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 35, 36]);
+const KNOWN_NodeBackupRequest: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 35, 36, 37, 38]);
 export const NodeBackupRequest: Codec<NodeBackupRequest> = {
   name: 'skein.v1.NodeBackupRequest',
   create(init: Init<NodeBackupRequest> = {}): NodeBackupRequest {
@@ -2741,12 +2769,24 @@ export const NodeBackupRequest: Codec<NodeBackupRequest> = {
       hookService: init.hookService ?? '',
       isScheduled: init.isScheduled ?? false,
       pauseId: init.pauseId ?? '',
+      barrierId: init.barrierId ?? '',
+      otherHooks: (init.otherHooks ?? []).map((v) => BackupHooks.create(v)),
     };
   },
   encode: (message) => encodeWith(NodeBackupRequest.write, message),
   decode: (bytes) => decodeWith('skein.v1.NodeBackupRequest', NodeBackupRequest.read, bytes),
   write(w: Writer, m: NodeBackupRequest): void {
     let mark = 0;
+    for (let i = m.otherHooks.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      BackupHooks.write(w, m.otherHooks[i]!);
+      w.close(mark);
+      w.varint(306);
+    }
+    if (m.barrierId !== '') {
+      w.string(m.barrierId);
+      w.varint(298);
+    }
     if (m.pauseId !== '') {
       w.string(m.pauseId);
       w.varint(290);
@@ -2799,6 +2839,8 @@ export const NodeBackupRequest: Codec<NodeBackupRequest> = {
     let _hookService: string = '';
     let _isScheduled: boolean = false;
     let _pauseId: string = '';
+    let _barrierId: string = '';
+    const _otherHooks: BackupHooks[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -2831,6 +2873,13 @@ export const NodeBackupRequest: Codec<NodeBackupRequest> = {
         case 290:
           _pauseId = r.string();
           break;
+        case 298:
+          _barrierId = r.string();
+          break;
+        case 306:
+          _otherHooks.push(BackupHooks.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_NodeBackupRequest);
       }
@@ -2845,6 +2894,189 @@ export const NodeBackupRequest: Codec<NodeBackupRequest> = {
       hookService: _hookService,
       isScheduled: _isScheduled,
       pauseId: _pauseId,
+      barrierId: _barrierId,
+      otherHooks: _otherHooks,
+    };
+  },
+};
+
+export type BackupHooks = {
+  readonly volume: string;
+  readonly service: string;
+  readonly before: readonly string[];
+  readonly after: readonly string[];
+};
+
+const KNOWN_BackupHooks: ReadonlySet<number> = new Set([1, 2, 3, 4]);
+export const BackupHooks: Codec<BackupHooks> = {
+  name: 'skein.v1.BackupHooks',
+  create(init: Init<BackupHooks> = {}): BackupHooks {
+    return {
+      volume: init.volume ?? '',
+      service: init.service ?? '',
+      before: [...(init.before ?? [])],
+      after: [...(init.after ?? [])],
+    };
+  },
+  encode: (message) => encodeWith(BackupHooks.write, message),
+  decode: (bytes) => decodeWith('skein.v1.BackupHooks', BackupHooks.read, bytes),
+  write(w: Writer, m: BackupHooks): void {
+    for (let i = m.after.length - 1; i >= 0; i -= 1) {
+      w.string(m.after[i]!);
+      w.varint(34);
+    }
+    for (let i = m.before.length - 1; i >= 0; i -= 1) {
+      w.string(m.before[i]!);
+      w.varint(26);
+    }
+    if (m.service !== '') {
+      w.string(m.service);
+      w.varint(18);
+    }
+    if (m.volume !== '') {
+      w.string(m.volume);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): BackupHooks {
+    let _volume: string = '';
+    let _service: string = '';
+    const _before: string[] = [];
+    const _after: string[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _volume = r.string();
+          break;
+        case 18:
+          _service = r.string();
+          break;
+        case 26:
+          _before.push(r.string());
+          break;
+        case 34:
+          _after.push(r.string());
+          break;
+        default:
+          r.skip(tag, KNOWN_BackupHooks);
+      }
+    }
+    return {
+      volume: _volume,
+      service: _service,
+      before: _before,
+      after: _after,
+    };
+  },
+};
+
+export type AdvanceBackupRequest = {
+  readonly barrierId: string;
+  readonly step: BackupStep;
+  readonly tags: readonly string[];
+};
+
+const KNOWN_AdvanceBackupRequest: ReadonlySet<number> = new Set([1, 2, 3]);
+export const AdvanceBackupRequest: Codec<AdvanceBackupRequest> = {
+  name: 'skein.v1.AdvanceBackupRequest',
+  create(init: Init<AdvanceBackupRequest> = {}): AdvanceBackupRequest {
+    return {
+      barrierId: init.barrierId ?? '',
+      step: init.step ?? 0,
+      tags: [...(init.tags ?? [])],
+    };
+  },
+  encode: (message) => encodeWith(AdvanceBackupRequest.write, message),
+  decode: (bytes) => decodeWith('skein.v1.AdvanceBackupRequest', AdvanceBackupRequest.read, bytes),
+  write(w: Writer, m: AdvanceBackupRequest): void {
+    for (let i = m.tags.length - 1; i >= 0; i -= 1) {
+      w.string(m.tags[i]!);
+      w.varint(26);
+    }
+    if (m.step !== 0) {
+      w.signed(m.step);
+      w.varint(16);
+    }
+    if (m.barrierId !== '') {
+      w.string(m.barrierId);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): AdvanceBackupRequest {
+    let _barrierId: string = '';
+    let _step: BackupStep = 0;
+    const _tags: string[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _barrierId = r.string();
+          break;
+        case 16:
+          _step = r.int32() as BackupStep;
+          break;
+        case 26:
+          _tags.push(r.string());
+          break;
+        default:
+          r.skip(tag, KNOWN_AdvanceBackupRequest);
+      }
+    }
+    return {
+      barrierId: _barrierId,
+      step: _step,
+      tags: _tags,
+    };
+  },
+};
+
+export type AdvanceBackupResponse = {
+  readonly isReached: boolean;
+  readonly isAlone: boolean;
+};
+
+const KNOWN_AdvanceBackupResponse: ReadonlySet<number> = new Set([1, 2]);
+export const AdvanceBackupResponse: Codec<AdvanceBackupResponse> = {
+  name: 'skein.v1.AdvanceBackupResponse',
+  create(init: Init<AdvanceBackupResponse> = {}): AdvanceBackupResponse {
+    return {
+      isReached: init.isReached ?? false,
+      isAlone: init.isAlone ?? false,
+    };
+  },
+  encode: (message) => encodeWith(AdvanceBackupResponse.write, message),
+  decode: (bytes) =>
+    decodeWith('skein.v1.AdvanceBackupResponse', AdvanceBackupResponse.read, bytes),
+  write(w: Writer, m: AdvanceBackupResponse): void {
+    if (m.isAlone !== false) {
+      w.bool(m.isAlone);
+      w.varint(16);
+    }
+    if (m.isReached !== false) {
+      w.bool(m.isReached);
+      w.varint(8);
+    }
+  },
+  read(r: Reader, end: number): AdvanceBackupResponse {
+    let _isReached: boolean = false;
+    let _isAlone: boolean = false;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 8:
+          _isReached = r.bool();
+          break;
+        case 16:
+          _isAlone = r.bool();
+          break;
+        default:
+          r.skip(tag, KNOWN_AdvanceBackupResponse);
+      }
+    }
+    return {
+      isReached: _isReached,
+      isAlone: _isAlone,
     };
   },
 };
@@ -2852,21 +3084,27 @@ export const NodeBackupRequest: Codec<NodeBackupRequest> = {
 export type NodeBackupResponse = {
   readonly results: readonly NodeBackupResponseResult[];
   readonly skippedHooks: boolean;
+  readonly skippedVolumes: readonly string[];
 };
 
-const KNOWN_NodeBackupResponse: ReadonlySet<number> = new Set([1, 2]);
+const KNOWN_NodeBackupResponse: ReadonlySet<number> = new Set([1, 2, 3]);
 export const NodeBackupResponse: Codec<NodeBackupResponse> = {
   name: 'skein.v1.NodeBackupResponse',
   create(init: Init<NodeBackupResponse> = {}): NodeBackupResponse {
     return {
       results: (init.results ?? []).map((v) => NodeBackupResponseResult.create(v)),
       skippedHooks: init.skippedHooks ?? false,
+      skippedVolumes: [...(init.skippedVolumes ?? [])],
     };
   },
   encode: (message) => encodeWith(NodeBackupResponse.write, message),
   decode: (bytes) => decodeWith('skein.v1.NodeBackupResponse', NodeBackupResponse.read, bytes),
   write(w: Writer, m: NodeBackupResponse): void {
     let mark = 0;
+    for (let i = m.skippedVolumes.length - 1; i >= 0; i -= 1) {
+      w.string(m.skippedVolumes[i]!);
+      w.varint(26);
+    }
     if (m.skippedHooks !== false) {
       w.bool(m.skippedHooks);
       w.varint(16);
@@ -2882,6 +3120,7 @@ export const NodeBackupResponse: Codec<NodeBackupResponse> = {
     let inner = 0;
     const _results: NodeBackupResponseResult[] = [];
     let _skippedHooks: boolean = false;
+    const _skippedVolumes: string[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -2892,6 +3131,9 @@ export const NodeBackupResponse: Codec<NodeBackupResponse> = {
         case 16:
           _skippedHooks = r.bool();
           break;
+        case 26:
+          _skippedVolumes.push(r.string());
+          break;
         default:
           r.skip(tag, KNOWN_NodeBackupResponse);
       }
@@ -2899,6 +3141,7 @@ export const NodeBackupResponse: Codec<NodeBackupResponse> = {
     return {
       results: _results,
       skippedHooks: _skippedHooks,
+      skippedVolumes: _skippedVolumes,
     };
   },
 };

@@ -155,6 +155,8 @@ import {
   UnmuteAlertResponse,
 } from './alerts.ts';
 import {
+  AdvanceBackupRequest,
+  AdvanceBackupResponse,
   BackupSelector,
   CheckBackupsRequest,
   CheckBackupsResponse,
@@ -1356,6 +1358,14 @@ export const SERVICES = {
       path: '/skein.v1.NodeBackups/Backup',
       request: NodeBackupRequest,
       response: NodeBackupResponse,
+      requestStream: false,
+      responseStream: false,
+      roles: ['swarm-manager'],
+    },
+    Advance: {
+      path: '/skein.v1.NodeBackups/Advance',
+      request: AdvanceBackupRequest,
+      response: AdvanceBackupResponse,
       requestStream: false,
       responseStream: false,
       roles: ['swarm-manager'],

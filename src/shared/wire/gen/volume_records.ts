@@ -2996,6 +2996,88 @@ export const VolumeDrillSettings: Codec<VolumeDrillSettings> = {
   },
 };
 
+export type PointSummary = {
+  readonly id: string;
+  readonly release: number;
+  readonly apartMs: number;
+  readonly isComplete: boolean;
+  readonly backupId: string;
+};
+
+const KNOWN_PointSummary: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
+export const PointSummary: Codec<PointSummary> = {
+  name: 'skein.v1.PointSummary',
+  create(init: Init<PointSummary> = {}): PointSummary {
+    return {
+      id: init.id ?? '',
+      release: init.release ?? 0,
+      apartMs: init.apartMs ?? 0,
+      isComplete: init.isComplete ?? false,
+      backupId: init.backupId ?? '',
+    };
+  },
+  encode: (message) => encodeWith(PointSummary.write, message),
+  decode: (bytes) => decodeWith('skein.v1.PointSummary', PointSummary.read, bytes),
+  write(w: Writer, m: PointSummary): void {
+    if (m.backupId !== '') {
+      w.string(m.backupId);
+      w.varint(42);
+    }
+    if (m.isComplete !== false) {
+      w.bool(m.isComplete);
+      w.varint(32);
+    }
+    if (m.apartMs !== 0) {
+      w.varint(m.apartMs);
+      w.varint(24);
+    }
+    if (m.release !== 0) {
+      w.varint(m.release);
+      w.varint(16);
+    }
+    if (m.id !== '') {
+      w.string(m.id);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): PointSummary {
+    let _id: string = '';
+    let _release: number = 0;
+    let _apartMs: number = 0;
+    let _isComplete: boolean = false;
+    let _backupId: string = '';
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _id = r.string();
+          break;
+        case 16:
+          _release = r.uint32();
+          break;
+        case 24:
+          _apartMs = r.varint();
+          break;
+        case 32:
+          _isComplete = r.bool();
+          break;
+        case 42:
+          _backupId = r.string();
+          break;
+        default:
+          r.skip(tag, KNOWN_PointSummary);
+      }
+    }
+    return {
+      id: _id,
+      release: _release,
+      apartMs: _apartMs,
+      isComplete: _isComplete,
+      backupId: _backupId,
+    };
+  },
+};
+
 export type RestoreProof = {
   readonly at: Timestamp | undefined;
   readonly took: Duration | undefined;

@@ -13,6 +13,7 @@ import { Timestamp } from './well-known.ts';
 import { PlannedArchive, SentChanges } from './consequences.ts';
 import { VolumeAbilities, VolumeCaptures, VolumePool, VolumeProgress } from './volume_jobs.ts';
 import {
+  PointSummary,
   RestoreProof,
   StackCoverage,
   VolumeMode,
@@ -51,6 +52,7 @@ export type NamedVolume = {
   readonly progress: VolumeProgress | undefined;
   readonly backupAt: Timestamp | undefined;
   readonly backupError: string;
+  readonly backupPoint: PointSummary | undefined;
   readonly protectionWarnings: readonly string[];
   readonly restoreProof: RestoreProof | undefined;
   readonly drillError: string;
@@ -60,7 +62,7 @@ export type NamedVolume = {
 };
 
 const KNOWN_NamedVolume: ReadonlySet<number> = new Set([
-  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 20, 30, 31, 32, 35, 140,
+  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 160, 20, 30, 31, 32, 35, 140,
 ]);
 export const NamedVolume: Codec<NamedVolume> = {
   name: 'skein.v1.NamedVolume',
@@ -80,6 +82,8 @@ export const NamedVolume: Codec<NamedVolume> = {
       progress: init.progress === undefined ? undefined : VolumeProgress.create(init.progress),
       backupAt: init.backupAt === undefined ? undefined : Timestamp.create(init.backupAt),
       backupError: init.backupError ?? '',
+      backupPoint:
+        init.backupPoint === undefined ? undefined : PointSummary.create(init.backupPoint),
       protectionWarnings: [...(init.protectionWarnings ?? [])],
       restoreProof:
         init.restoreProof === undefined ? undefined : RestoreProof.create(init.restoreProof),
@@ -93,6 +97,12 @@ export const NamedVolume: Codec<NamedVolume> = {
   decode: (bytes) => decodeWith('skein.v1.NamedVolume', NamedVolume.read, bytes),
   write(w: Writer, m: NamedVolume): void {
     let mark = 0;
+    if (m.backupPoint !== undefined) {
+      mark = w.length;
+      PointSummary.write(w, m.backupPoint);
+      w.close(mark);
+      w.varint(1282);
+    }
     if (m.isPooled !== false) {
       w.bool(m.isPooled);
       w.varint(1120);
@@ -206,6 +216,7 @@ export const NamedVolume: Codec<NamedVolume> = {
     let _progress: VolumeProgress | undefined;
     let _backupAt: Timestamp | undefined;
     let _backupError: string = '';
+    let _backupPoint: PointSummary | undefined;
     const _protectionWarnings: string[] = [];
     let _restoreProof: RestoreProof | undefined;
     let _drillError: string = '';
@@ -262,6 +273,10 @@ export const NamedVolume: Codec<NamedVolume> = {
         case 114:
           _backupError = r.string();
           break;
+        case 1282:
+          _backupPoint = PointSummary.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
         case 162:
           _protectionWarnings.push(r.string());
           break;
@@ -302,6 +317,7 @@ export const NamedVolume: Codec<NamedVolume> = {
       progress: _progress,
       backupAt: _backupAt,
       backupError: _backupError,
+      backupPoint: _backupPoint,
       protectionWarnings: _protectionWarnings,
       restoreProof: _restoreProof,
       drillError: _drillError,

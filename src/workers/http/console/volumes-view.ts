@@ -45,6 +45,7 @@ function volumeRow(volume: NamedVolume, codes: readonly string[]): VolumeRow {
           hasProblem: has('backup-'),
         }
       : null,
+    ...(volume.backupPoint && { point: volume.backupPoint }),
     ...(hasDrills(volume) && {
       drill: {
         at: timeOf(proof?.at),

@@ -20,13 +20,17 @@ import {
 import { VolumeRetention } from '../../../shared/wire/gen/volume_records.ts';
 import type { VolumeTools } from '../tools.ts';
 import { DATA, openRepository } from './restic-host.ts';
+import type { Barrier } from './barrier.ts';
+
+/** The request of an older leader has no barrier. */
+type Request = NodeBackupRequest & { readonly barrier?: Barrier | undefined };
 
 type Opened = { readonly volume: NodeBackupVolume; readonly repository: Repository };
 
-/** `cleanUp` applies the retention, and can wait until the capture is released. */
+/** `cleanUp` can wait until the capture is released. */
 type Stored = {
   readonly result: NodeBackupResponseResult;
-  readonly cleanUp?: (emptied: readonly Opened[]) => Promise<void>;
+  readonly cleanUp?: () => Promise<void>;
 };
 
 /** Restic matches patterns against the host's paths, where `docker` or `lib` would exclude everything. */
@@ -36,62 +40,36 @@ function anchored(directory: string, pattern: string): string {
   return `${negation}${root}${rest.startsWith('/') ? '' : '/**/'}${rest}`;
 }
 
-/** Precedes the record ID of another volume of the same capture. */
-const WITH_TAG = 'with=';
-
-/**
- * The pause tags that the retention keeps (BAK24): of the newest backups that were captured with each of the volume's
- * siblings and with all, and of the last backups with data of those that are now empty.
- */
-async function sharedPauses(
-  { volume: { siblingIds }, repository }: Opened,
-  emptied: readonly Opened[],
-): Promise<string[]> {
-  if (siblingIds.length === 0) return [];
-  const snapshots = await repository.snapshots();
-  const kept = [siblingIds, ...siblingIds.map((id) => [id])].map((ids) =>
-    snapshots.findLast(({ tags }) => ids.every((id) => tags.includes(WITH_TAG + id))),
-  );
-  for (const other of emptied)
-    kept.push((await other.repository.snapshots()).findLast(({ host }) => host === VOLUME_HOST));
-  return kept.flatMap((each) => each?.tags.find((tag) => tag.startsWith(PAUSE_TAG)) ?? []);
-}
-
 async function store(
   { volume, repository }: Opened,
   captured: string,
-  { hostname, noPause, volumes }: NodeBackupRequest,
-  pauseId: string,
+  { hostname, noPause, barrier }: Request,
+  tags: readonly string[],
 ): Promise<Stored> {
+  // An older leader leaves the retention to the node, which cannot keep the backups of several volumes in step.
+  const forgets = barrier === undefined && volume.siblingIds.length === 0;
   try {
     const directory = await realpath(captured);
     // From the parent, or the snapshot would lack the owner and mode of the top directory.
     const options = {
       directory,
       paths: [DATA],
-      tags: [
-        `${NODE_TAG}${hostname.replaceAll(/[^\w.-]/g, '_')}`,
-        PAUSE_TAG + pauseId,
-        ...volumes.flatMap((other) => (other === volume ? [] : WITH_TAG + other.recordId)),
-      ],
+      tags: [`${NODE_TAG}${hostname.replaceAll(/[^\w.-]/g, '_')}`, ...tags],
       exclude: volume.exclude.map((pattern) => anchored(directory, pattern)),
       isLive: noPause,
     };
     const summary = await repository.backup({ ...options, host: VOLUME_HOST });
     if (summary.bytes > 0) {
-      const cleanUp = async (emptied: readonly Opened[]): Promise<void> =>
-        repository.forget(
-          VOLUME_HOST,
-          volume.keep,
-          await sharedPauses({ volume, repository }, emptied),
-        );
+      const cleanUp = async (): Promise<void> => {
+        if (forgets) await repository.forget(VOLUME_HOST, volume.keep);
+      };
       return { result: NodeBackupResponseResult.create(summary), cleanUp };
     }
     // Only restic knows what the patterns leave, and it cannot change the host of a snapshot.
     const { id } = await repository.backup({ ...options, host: EMPTY_VOLUME_HOST });
     const cleanUp = async (): Promise<void> => {
       await repository.remove(summary.id);
-      await repository.forget(EMPTY_VOLUME_HOST, VolumeRetention.create({ last: 1 }));
+      if (forgets) await repository.forget(EMPTY_VOLUME_HOST, VolumeRetention.create({ last: 1 }));
     };
     return { result: NodeBackupResponseResult.create({ ...summary, id }), cleanUp };
   } catch (error) {
@@ -101,50 +79,45 @@ async function store(
 
 async function captureAndStore(
   tools: VolumeTools,
-  request: NodeBackupRequest & { readonly onHookSkipped: () => void },
+  request: Request & { readonly onHookSkipped: (volume: string) => void },
   opened: readonly Opened[],
   { signal, abort }: { readonly signal: AbortSignal; readonly abort: (reason: unknown) => void },
 ): Promise<Stored[]> {
   const { volumes, before, after, noPause, maxPause, hookService, onHookSkipped } = request;
+  const { barrier, otherHooks } = request;
   const maxPauseMs = maxPause === undefined ? undefined : durationMs(maxPause);
   const kind = { purpose: 'backup', isRequested: !request.isScheduled, pause: !noPause } as const;
   await using capture = await tools.capture(
-    { ...kind, volumes, before, after, hookService, onHookSkipped, maxPauseMs },
+    {
+      ...kind,
+      volumes,
+      before,
+      after,
+      hookService,
+      otherHooks,
+      onHookSkipped,
+      maxPauseMs,
+      reach: barrier?.reach,
+    },
     signal,
   );
   using _ = addAbortListener(capture.lost, () => abort(capture.lost.reason));
-  const pauseId = request.pauseId || randomUUID();
+  const tags = [
+    PAUSE_TAG + (request.pauseId || randomUUID()),
+    ...((await barrier?.tags(signal)) ?? []),
+  ];
   const results: Stored[] = [];
   for (const [index, each] of opened.entries()) {
     const directory = capture.directories[index];
     if (directory === undefined) throw new Error(`volume ${each.volume.name} was not captured`);
-    results.push(await store(each, directory, request, pauseId));
+    results.push(await store(each, directory, request, tags));
   }
   return results;
 }
 
-async function applyRetention(
-  opened: readonly Opened[],
-  stored: readonly Stored[],
-): Promise<NodeBackupResponseResult[]> {
-  // After a failure, the last complete set of backups is an older one.
-  const isComplete = stored.every(({ result }) => result.error === '');
-  const emptied = opened.filter((_, at) => stored[at]?.result.bytes === 0);
-  const errors = new Map<Stored, string | undefined>();
-  // Empty volumes first: until then, each has a snapshot that seems to have data.
-  for (const each of stored.toSorted((a, b) => a.result.bytes - b.result.bytes)) {
-    const error =
-      isComplete || each.result.bytes === 0
-        ? await each.cleanUp?.(emptied).then(() => '', whyOf)
-        : "they are kept until the task's other volumes are backed up too";
-    errors.set(each, error);
-  }
-  return stored.map((each) => ({ ...each.result, forgetError: errors.get(each) ?? '' }));
-}
-
 export async function backUp(
   tools: VolumeTools,
-  request: NodeBackupRequest,
+  request: Request,
   outer: AbortSignal,
 ): Promise<NodeBackupResponse> {
   const stopped = new AbortController();
@@ -156,14 +129,16 @@ export async function backUp(
     if ((await repository.id()) === undefined) await repository.init();
     opened.push({ volume, repository });
   }
-  let skippedHooks = false;
-  const onHookSkipped = (): void => void (skippedHooks = true);
+  const skippedVolumes: string[] = [];
+  const onHookSkipped = (volume: string): void => void skippedVolumes.push(volume);
   const stored = await captureAndStore(tools, { ...request, onHookSkipped }, opened, {
     signal,
     abort: (reason) => stopped.abort(reason),
   });
   signal.throwIfAborted();
-  const results = await applyRetention(opened, stored);
+  const results = [];
+  for (const { result, cleanUp } of stored)
+    results.push({ ...result, forgetError: (await cleanUp?.().then(() => '', whyOf)) ?? '' });
   signal.throwIfAborted();
-  return { results, skippedHooks };
+  return { results, skippedHooks: skippedVolumes.length > 0, skippedVolumes };
 }

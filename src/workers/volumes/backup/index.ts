@@ -1,6 +1,8 @@
 /** What the volumes thread does for backups: the calls of `NodeBackups`, and the restore jobs. */
 import { join } from 'node:path';
 import {
+  AdvanceBackupRequest,
+  AdvanceBackupResponse,
   MaintainRepositoryRequest,
   NodeBackupRequest,
   NodeBackupResponse,
@@ -12,6 +14,9 @@ import type { OnProgress, VolumeTools } from '../tools.ts';
 import { backUp } from './back-up.ts';
 import { digHoles } from './holes.ts';
 import { DATA, openRepository } from './restic-host.ts';
+import { Barriers } from './barrier.ts';
+
+const barriers = new Barriers();
 
 /** The payloads are the call's encoded request and response. */
 export async function answer(
@@ -21,9 +26,14 @@ export async function answer(
   signal: AbortSignal,
 ): Promise<Uint8Array> {
   switch (method) {
-    case 'Backup':
-      return NodeBackupResponse.encode(
-        await backUp(tools, NodeBackupRequest.decode(payload), signal),
+    case 'Backup': {
+      const request = NodeBackupRequest.decode(payload);
+      using barrier = request.barrierId === '' ? undefined : barriers.open(request.barrierId);
+      return NodeBackupResponse.encode(await backUp(tools, { ...request, barrier }, signal));
+    }
+    case 'Advance':
+      return AdvanceBackupResponse.encode(
+        await barriers.advance(AdvanceBackupRequest.decode(payload), signal),
       );
     case 'Maintain': {
       const { repository: access, readAll } = MaintainRepositoryRequest.decode(payload);

@@ -84,6 +84,7 @@ class Backups implements JobScenario {
       env,
       // Failed backups are logged as text, which the simulation's log would take for a defect.
       log: silentLog,
+      open: async () => ({ snapshots: async () => [], remove: () => assert.fail() }),
       queue: new KeyedQueue(),
       clusterId: 'cluster',
       imagesDirectory: '',
@@ -164,7 +165,7 @@ class Backups implements JobScenario {
       Backup: async (request, options) => {
         assert(!(request instanceof Encoded));
         const names = NodeBackupRequest.create(request).volumes.map(({ name }) => name);
-        const isScheduled = options?.signal === term.signal;
+        const isScheduled = request.isScheduled === true;
         if (isScheduled) this.#check(() => names.map((name) => this.#checkDue(name, term)));
         await this.#restic({ nodeId, names, isScheduled }, options?.signal);
         count(isScheduled ? 'a scheduled backup succeeds' : 'a requested backup succeeds');
@@ -182,6 +183,7 @@ class Backups implements JobScenario {
         count('a repository is pruned');
         return {};
       },
+      Advance: async () => ({ isReached: true, isAlone: false }),
       CheckHookService: () => assert.fail(),
       RunHook: () => assert.fail(),
     };

@@ -4,10 +4,12 @@ import { Bench } from '../../../control/testing/bench.ts';
 import { realEnv } from '../../../env.ts';
 import { silentLog } from '../../../log.ts';
 import { KeyedQueue, type Term } from '../term.ts';
+import { openRepository } from '../local-restic.ts';
 
 /** A leader's term without nodes, whose cluster state is an empty backup file. */
 export const benchTerm = (bench = new Bench()): Term => ({
   store: bench.context.store,
+  open: openRepository,
   queue: new KeyedQueue(),
   env: realEnv,
   log: silentLog,

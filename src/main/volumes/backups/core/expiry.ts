@@ -1,0 +1,57 @@
+/** Which restore points the retention removes (BAK34). */
+import type { RestorePoint } from '../../../../shared/model/restore-points.ts';
+import type { VolumeRetention } from '../../../../shared/wire/gen/volume_records.ts';
+
+const HOUR_MS = 3_600_000;
+const DAY_MS = 24 * HOUR_MS;
+
+/** As in restic: the newest of each of the last periods that have any. Periods are in UTC, and weeks begin on Monday. */
+function keptBy(keep: VolumeRetention, points: readonly RestorePoint[]): readonly RestorePoint[] {
+  const newestOfEach = (count: number, periodOf: (ms: number) => number | string) =>
+    [...new Map(points.map((point) => [periodOf(point.timeMs), point])).values()]
+      .toReversed()
+      .slice(0, count);
+  return [
+    ...points.slice(-Math.max(1, keep.last)),
+    ...newestOfEach(keep.hourly, (ms) => Math.floor(ms / HOUR_MS)),
+    ...newestOfEach(keep.daily, (ms) => Math.floor(ms / DAY_MS)),
+    ...newestOfEach(keep.weekly, (ms) => Math.floor((ms / DAY_MS + 3) / 7)),
+    ...newestOfEach(keep.monthly, (ms) => new Date(ms).toISOString().slice(0, 7)),
+    ...newestOfEach(keep.yearly, (ms) => new Date(ms).getUTCFullYear()),
+  ];
+}
+
+const volumesOf = ({ backups, missing }: RestorePoint): ReadonlySet<string> =>
+  new Set([...backups, ...missing].map(({ recordId }) => recordId));
+
+/**
+ * @param points the oldest first
+ * @param retentions by record ID, of the volumes whose repositories were read
+ */
+export function expiredPoints(
+  points: readonly RestorePoint[],
+  retentions: ReadonlyMap<string, VolumeRetention>,
+): readonly RestorePoint[] {
+  const isComplete = ({ missing }: RestorePoint): boolean =>
+    missing.every(({ recordId }) => !retentions.has(recordId));
+  const kept = new Set<RestorePoint | undefined>();
+  // The last complete point of any set of volumes stays.
+  for (const point of points.filter(isComplete).toReversed()) {
+    if (![...kept].some((newer) => newer && volumesOf(newer).isSupersetOf(volumesOf(point))))
+      kept.add(point);
+  }
+  for (const [id, keep] of retentions) {
+    const partOf = ({ backups }: RestorePoint) => backups.find(({ recordId }) => recordId === id);
+    kept.add(points.findLast(partOf));
+    const usable = points.filter((point) => {
+      const part = partOf(point);
+      return part !== undefined && !part.isEmpty && !part.isIncomplete;
+    });
+    const complete = usable.filter(isComplete);
+    const shared = complete.filter(({ backups }) => backups.length > 1);
+    // Each kind is counted by itself, so that a lesser point displaces no better one.
+    for (const point of [usable, complete, shared].flatMap((kind) => keptBy(keep, kind)))
+      kept.add(point);
+  }
+  return points.filter((point) => !kept.has(point));
+}
