@@ -2,6 +2,10 @@
 import assert from 'node:assert/strict';
 import { createHmac } from 'node:crypto';
 import { test } from 'node:test';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { StoredRelease } from '../../../shared/wire/gen/releases.ts';
+import { RELEASE, releaseKey } from '../../releases/stored.ts';
+import { backupOf } from './core/tags.ts';
 import { timestampOf } from '../../../shared/model/time.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { Encoded } from '../../../shared/rpc/service.ts';
@@ -38,7 +42,7 @@ import { finishRestore } from './after-restore.ts';
 import { backupsController } from './controller.ts';
 import { createBackups } from './create.ts';
 import { Scheduler } from './scheduler.ts';
-import { backupCommand } from './siblings.ts';
+import { backupCommand } from './members.ts';
 import { KeyedQueue, type Term } from './term.ts';
 
 const MINUTE = 60_000;
@@ -53,6 +57,10 @@ class World {
   readonly calls: string[] = [];
   /** What the node fails with. */
   error: string | undefined;
+  /** The volume whose captures fail. */
+  broken = '';
+  /** Of the last backup. */
+  tags: readonly string[] = [];
   isDamaged = false;
   /** The node ignores the service of a hook. */
   isOld = false;
@@ -63,6 +71,7 @@ class World {
 
   readonly #term: Term = {
     store: this.bench.context.store,
+    open: async () => ({ snapshots: async () => [], remove: () => assert.fail() }),
     queue: new KeyedQueue(),
     env: { ...realEnv, nowMs: () => this.#nowMs },
     log: silentLog,
@@ -80,6 +89,8 @@ class World {
         );
         this.backups.push(decoded);
         this.#mayFail();
+        if (decoded.volumes.some(({ name }) => name === this.broken)) throw new Error('broken');
+        await nextTurn();
         return NodeBackupResponse.create({
           results: decoded.volumes.map(() => ({ id: '0123abcd' })),
           ...this.answer,
@@ -90,6 +101,11 @@ class World {
         this.calls.push(readAll ? 'maintain all' : 'maintain');
         if (this.isDamaged) throw new Error('repository contains errors');
         return {};
+      },
+      Advance: async (request) => {
+        if (this.isOld) throw new RpcError(Code.UNIMPLEMENTED, 'unknown method');
+        this.tags = request instanceof Encoded ? assert.fail() : (request.tags ?? []);
+        return { isReached: true, isAlone: false };
       },
       CheckHookService: async () => {
         if (this.isOld) throw new RpcError(Code.UNIMPLEMENTED, 'unknown method');
@@ -293,23 +309,84 @@ test('[BAK11] volumes of one task share a capture, and each has a password of it
   assert.equal(password, createHmac('sha256', 'p').update('files').digest('hex'));
 });
 
-test("[BAK24] a backup of one of a task's volumes removes no older one", async () => {
-  const world = await World.create();
-  world.answer = { results: [1, 2].map((bytes) => ({ id: '0123abcd', bytes })) };
-  await world.addVolume('wal', 'db', {});
-  await world.addService('db', ['data', 'wal']);
+/** Stack `shop`, in which `db` has the volume `data`, and `web` has `files`. */
+async function shop(data: Init<VolumeBackupSettings> = {}, files = data): Promise<World> {
+  const world = await World.create(data);
+  await world.addVolume('files', 'web', files);
+  await world.addService('db');
+  await world.addService('web', ['files']);
   await world.at(0);
+  return world;
+}
+
+const captures = (world: World): string[] =>
+  world.backups.splice(0).map(({ volumes }) => volumes.map(({ name }) => name).join());
+
+function taggedPoint(tags: readonly string[]) {
+  const known = { target: '', recordId: '', name: '', isIncomplete: false };
+  return backupOf({ ...known, id: '', timeMs: 0, host: '', tags }, known).point ?? assert.fail();
+}
+
+test("[BAK30] a stack's volumes share a point, whatever their hooks are", async () => {
+  const world = await shop({ before: ['dump'] }, { before: ['flush'] });
   await world.at(3 * HOUR);
-  await world.create();
+  const [{ before, otherHooks } = assert.fail()] = world.backups;
   assert.deepEqual(
-    world.backups.map(({ volumes: [data] }) => `${data?.keep.last} ${data?.siblingIds.join()}`),
-    ['3 wal', '999999 wal'],
+    [before, otherHooks[0]?.before, otherHooks[0]?.service],
+    [['dump'], ['flush'], 'web'],
   );
-  const { volume, bench } = world;
+  assert.deepEqual(captures(world), ['data,files']);
+  const { stack, parts } = taggedPoint(world.tags);
+  assert.deepEqual([stack, ...parts.map(({ name }) => name)], ['shop', 'data', 'files']);
   assert.equal(
-    bench.context.store.view((view) => backupCommand(view, volume)),
-    'skein backup create data wal',
+    world.bench.context.store.view((view) => backupCommand(view, world.volume)),
+    'skein backup create data files',
   );
+});
+
+test('[BAK30] a volume that no task has used is no part of a point', async () => {
+  const world = await shop();
+  await world.change({ state: VolumeRecordState.NEW });
+  await world.at(3 * HOUR);
+  assert.deepEqual(taggedPoint(world.tags).parts, [{ name: 'files', recordId: 'files' }]);
+});
+
+test('[BAK32] an older node captures dumps first, and tags its snapshots too', async () => {
+  const world = await shop({}, { before: ['dump'] });
+  world.isOld = true;
+  await world.at(3 * HOUR);
+  assert.equal(taggedPoint(world.backups[0]?.pauseId.split(',') ?? []).parts.length, 2);
+  assert.deepEqual(captures(world), ['files', 'data']);
+});
+
+test('[BAK33] a failing part is retried alone, and a complete point follows its recovery', async () => {
+  const world = await shop();
+  world.broken = 'files';
+  await world.at(3 * HOUR);
+  assert.deepEqual(captures(world), ['data,files', 'data', 'files']);
+  assert.deepEqual([world.health.failure, world.state.lastPoint?.isComplete], [undefined, false]);
+  await world.at(4 * HOUR);
+  assert.deepEqual(captures(world), ['files']);
+  world.broken = '';
+  await world.at(5 * HOUR);
+  await world.at(6 * HOUR);
+  assert.deepEqual(captures(world), ['files', 'data,files']);
+  assert.equal(world.state.lastPoint?.isComplete, true);
+});
+
+test('[BAK35] a point names a release only if its deploy has ended well', async () => {
+  const world = await shop();
+  const named = [];
+  for (const outcome of ['deploying', 'failed', 'succeeded']) {
+    const stored = StoredRelease.create({ release: { stack: 'shop', number: 2, outcome } });
+    await world.bench.write(
+      (tx) => void RELEASE.put(tx, realEnv.newId, stored, releaseKey(stored.release)),
+    );
+    await world.create();
+    const { release, unfinishedRelease } = taggedPoint(world.tags);
+    named.push(`${release} ${unfinishedRelease}`);
+  }
+  assert.deepEqual(named, ['0 2', '0 2', '2 0']);
 });
 
 test('[BAK9] maintenance follows a backup once a week', async () => {
@@ -445,7 +522,7 @@ test('[BAK16] [BAK17] no data, skipped hooks and a failed retention are reported
   await world.create();
   assert.deepEqual(
     world.backups.map(({ volumes }) => volumes[0]?.keep.last),
-    [3, 999_999, 3],
+    [999_999, 999_999, 999_999],
   );
 });
 

@@ -156,8 +156,8 @@ async function keepsLastSet({ tools, repository }: Site): Promise<void> {
   }
   const kept = await (await openRepository(tools, repository, signal)).snapshots();
   assert.deepEqual(
-    kept.map(({ id }) => id),
-    [ids[0], ids[2]],
+    kept.slice(-3).map(({ id }) => id),
+    ids,
   );
 }
 
@@ -200,7 +200,7 @@ test('with the restic of the host', needsRestic, async (t) => {
   const site = new Site(root.path);
   await t.test('[BAK6] a restore has all attributes', () => restoresEverything(site));
   await t.test('[BAK7] retention works after a killed run', () => survivesStaleLock(site));
-  await t.test('[BAK24] a partial or partly empty backup displaces no set', () =>
+  await t.test('[BAK34] under an older leader, a node removes no backup of a set', () =>
     keepsLastSet(site),
   );
   await t.test('[BAK17] empty backups displace no other', () => keepsDataOverEmptiness(site));
