@@ -30,8 +30,8 @@ export const STORAGE_BUGS: Readonly<Record<string, Bug>> = {
   'backup-outlives-its-term': {
     what: 'a backup keeps running after its leader has lost leadership',
     seed: 1,
-    file: 'src/main/volumes/backups/volume-backup.ts',
-    changes: [{ right: 'hookService }, { signal });', wrong: 'hookService }, {});' }],
+    file: 'src/main/volumes/backups/barrier.ts',
+    changes: [{ right: 'Backup(request, { signal: this.#signal })', wrong: 'Backup(request, {})' }],
   },
   'stored-image-in-use-removed': {
     what: 'the stored image that a service would roll back to is removed',
