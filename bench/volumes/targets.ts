@@ -33,8 +33,8 @@ function target(
 }
 
 export const VOLUME_TARGETS: readonly GoalRow[] = [
-  target('copy', undefined, ['pause', 's'], { atMost: 0 }),
-  target('backup', undefined, ['pause', 's'], { atMost: 0 }),
+  target('copy', undefined, ['pause', 's'], { atMost: 0.3 }),
+  target('backup', undefined, ['pause', 's'], { atMost: 0.3 }),
   target('several', undefined, ['pause', 's'], { atMost: 0.3 }),
   target('copy', `${LARGE} / Postgres of 1 GiB`, ['written', 'x'], { atMost: 2 }),
   target('copy', `${LARGE} / Postgres of 1 GiB`, ['cpu', 'x'], { atMost: 2 }),

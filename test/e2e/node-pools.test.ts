@@ -6,6 +6,8 @@ import {
   readdirSync,
   readFileSync,
   renameSync,
+  statfsSync,
+  statSync,
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
@@ -264,11 +266,13 @@ describe('a pool on a node', { skip: whyNoEngine() ?? whyNoDisk('btrfs') }, () =
     await b.engine.inside(await running(b, 'shop_data'), 'test', '-e', '/data/current');
   });
 
-  test('[POOL9] a filling pool is a problem until it has grown', async () => {
+  test('[POOL11] a filling pool grows by itself', async () => {
     const filler = pooledFile(b, 'shop_data', 'filler');
     run('fallocate', '--length=760M', filler);
-    assert.match(await problem('pool-low'), /skein node pool grow b --size 2G/);
-    await skein('node', 'pool', 'grow', 'b', '--size', '2G');
+    await until('the pool has room again', WAIT_MS, () => {
+      const { bavail, blocks } = statfsSync(b.pool);
+      return statSync(`${b.pool}.img`).size > 2 ** 30 && bavail > blocks / 4;
+    });
     await problemEnds('pool-low');
     run('rm', filler);
   });

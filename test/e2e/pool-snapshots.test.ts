@@ -98,7 +98,7 @@ async function scenario(t: TestContext, lab: Lab, workers: readonly Worker[]): P
     SCALE,
   );
 
-  await step('[VND30] [VND32] copies are snapshots of each other, and pause nothing', async () => {
+  await step('[VND30] [VND32] copies are snapshots of each other, taken in a pause', async () => {
     const { home } = await state();
     await nextCopy();
     const base = join(await nextCopy(), '../received/base');
@@ -107,12 +107,12 @@ async function scenario(t: TestContext, lab: Lab, workers: readonly Worker[]): P
       /Parent UUID:\s+\w.*\n\s*Received UUID:\s+\w/,
     );
     const events = ['events', '--since=1h', '--until=0s', '--filter=event=pause'];
-    assert.equal(await home.engine.docker(...events), '');
+    assert.notEqual(await home.engine.docker(...events), '');
     assert.equal(await home.engine.docker('volume', 'ls', '--quiet'), VOLUME);
     await database.check();
   });
 
-  await step('[VND38] a backup without a pause restores a consistent database', async () => {
+  await step('[VND38] a backup of a snapshot restores a consistent database', async () => {
     const startMs = Date.now();
     await skein('backup', 'create', VOLUME);
     await database.writes();

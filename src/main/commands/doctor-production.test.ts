@@ -347,7 +347,11 @@ test('[VND15] a long or exceeded pause has the commands that move the volume int
   await cluster.service('db', MOUNT, 'a');
   await cluster.volume(copyOn('b'));
   await cluster.type('skein volume update --copy-every 5m data');
-  const commands = ['skein node pool create a --size 6G', 'skein volume move --pool data'];
+  const commands = [
+    'skein node pool create a --size 6G',
+    'skein node pool create b --size 6G',
+    'skein volume move --pool data',
+  ];
   cluster.outside.bytes = 3 * 2 ** 30;
   cluster.outside.captures = { copies: { pause: { nanos: 2e8 } } };
   assert.equal((await cluster.find('capture-cost')).commands, undefined);
@@ -359,7 +363,7 @@ test('[VND15] a long or exceeded pause has the commands that move the volume int
   delete cluster.outside.captures;
   cluster.outside.abilities = { pool: {} };
   await cluster.volume({ copyFailure: { error: `a longer pause than 10s ${PAUSE_EXCEEDED}` } });
-  assert.deepEqual((await cluster.find('long-pause')).commands, commands.slice(1));
+  assert.deepEqual((await cluster.find('long-pause')).commands, commands.slice(2));
 });
 
 test("[MNG18] a stack's service is named if Swarm's defaults harm it", async () => {

@@ -38,6 +38,9 @@ import { isUntouched } from './seal.ts';
 import { PoolFullError, requirePoolSpace } from './space.ts';
 
 const { LIVE, FINAL, CAPTURE, DIRECTORY } = TransferKind;
+const pauses = (count: number): string[] =>
+  Array.from({ length: count }, () => ['pause db', 'unpause db']).flat();
+
 const MIB = 1 << 20;
 /** A file this large has a block of its own. */
 const WRITE_VICTIM = `{ echo ${VICTIM}; head -c 8k /dev/urandom; } 1<>rows`;
@@ -154,7 +157,7 @@ function faultySend(directory: string): Disposable {
 }
 
 describe('transfers between pools', { skip: whyNoCopies() || whyNoDisk('btrfs') }, () => {
-  test('[VND30] [VND32] copies need no pause, only changes travel, and a failover gets the newest', async (t) => {
+  test('[VND30] [VND32] each copy has one pause, only changes travel, and a failover gets the newest', async (t) => {
     const { a, b, path, copy, copyOf, check } = await twoPools(t);
     fill(path);
     shell(path, 'head -c 8M /dev/urandom >table; ln own same; cp --reflink table twin');
@@ -167,7 +170,7 @@ describe('transfers between pools', { skip: whyNoCopies() || whyNoDisk('btrfs') 
     await Promise.all([a.restart(), b.restart()]);
     shell(path, 'echo more >>page');
     assert.ok((await copy('x')) < MIB / 8);
-    assert.deepEqual([a.engine.calls, a.engine.names], [[], ['data']]);
+    assert.deepEqual([a.engine.calls, a.engine.names], [pauses(3), ['data']]);
     assert.deepEqual(kindsBeside(path), ['base']);
     assert.deepEqual(
       [besides(copyOf('x'), 'received'), besides(copyOf('y'), 'received')],
@@ -463,7 +466,10 @@ describe('transfers between pools', { skip: whyNoCopies() || whyNoDisk('btrfs') 
       shell(path, 'echo 111 1<>page; touch -t 202001010000 page');
       const { sent } = await transfer(a, c, CAPTURE);
       assert.equal(describeTree(c.engine.pathOf('data.skein-x')), describeTree(path));
-      assert.deepEqual([sent.progress?.totalBytes, a.engine.calls, besides(path)], [4, [], []]);
+      assert.deepEqual(
+        [sent.progress?.totalBytes, a.engine.calls, besides(path)],
+        [4, pauses(2), []],
+      );
 
       await copy('x');
       const { path: plain } = await c.engine.create('data');
