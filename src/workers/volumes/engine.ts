@@ -111,9 +111,9 @@ export class DockerVolumes implements VolumeEngine {
     }
   }
 
-  async #removeEnded(name: string): Promise<void> {
+  async #removeEnded(name: string, states?: string[]): Promise<void> {
     using _ = await this.#removals.take(['containers'], new AbortController().signal);
-    await removeEndedTasks(this.#docker, name, deadline().abortSignal);
+    await removeEndedTasks(this.#docker, name, deadline().abortSignal, states);
   }
 
   async users(names: readonly string[]): Promise<readonly VolumeUser[]> {
@@ -138,7 +138,7 @@ export class DockerVolumes implements VolumeEngine {
   }
 
   async removeUnstarted(name: string): Promise<void> {
-    await removeEndedTasks(this.#docker, name, deadline().abortSignal, ['created']);
+    await this.#removeEnded(name, ['created']);
   }
 
   async stop(containerId: string): Promise<void> {

@@ -166,6 +166,8 @@ export async function setAside(
     await moveAside(engine, name, volume, directory);
     await ensureData(engine, name, volume);
     await rm(join(dirname(volume.path), MARKER_FILE), { force: true });
+    // A task that was stopped before its start, as by a reboot, has left a container.
+    await engine.removeUnstarted(name);
     // If another container refers to the volume, it stays, empty.
     await engine.remove(name);
     break;

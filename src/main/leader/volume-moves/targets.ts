@@ -15,7 +15,13 @@ import { type VolumePlace, VolumeStorage } from '../../../shared/wire/gen/volume
 import type { View } from '../../store/view.ts';
 import { isSameMachine } from '../../volumes/machines.ts';
 import { whyTiedElsewhere } from '../../volumes/moves/bind-ties.ts';
-import { isBoundTo, slotsMovingWith, type Volume, writersOn } from '../../volumes/moves/groups.ts';
+import {
+  type BoundSlot,
+  isBoundTo,
+  slotsMovingWith,
+  type Volume,
+  writersOn,
+} from '../../volumes/moves/groups.ts';
 import { homeNodesOf, isUp } from '../../volumes/moves/wishes.ts';
 import { placeOf, volumeRecords } from '../../volumes/stored.ts';
 import { profileOf } from '../placement/facts.ts';
@@ -145,7 +151,7 @@ function asTarget(context: Context, search: Search, node: Node): End | Refusal {
   if (usesPool && pool === undefined) return refusal(node, 'has no pool');
   if (usesPool && pool?.fault)
     return refusal(node, `cannot use its pool: ${printable(pool.fault)}`);
-  const freeBytes = usesPool ? (pool?.freeBytes ?? 0) : dockerBytes;
+  const freeBytes = usesPool ? (pool?.freeBytes ?? 0) + (pool?.growableBytes ?? 0) : dockerBytes;
   const needed = Math.ceil(bytes * ROOM_FACTOR);
   if (needed > freeBytes) {
     const free = `${sizeText(freeBytes)} free${usesPool ? ' in its pool' : ''}`;
@@ -154,6 +160,17 @@ function asTarget(context: Context, search: Search, node: Node): End | Refusal {
   const sourceOwner = reports.abilitiesOf(search.sourceId ?? '')?.rootOwner ?? rootOwner;
   if (sourceOwner !== rootOwner) return refusal(node, 'has another userns-remap setting');
   return search.volumes.map((each) => whyOccupied(view, node, each)).find(Boolean) ?? end;
+}
+
+/** The slots that moves, failovers and restores are bringing to a node, which has no task of them yet. */
+function slotsComingTo(view: View, nodeId: string): readonly BoundSlot[] {
+  const coming = volumeRecords
+    .all(view)
+    .filter(({ value }) => value.operation?.target?.nodeId === nodeId);
+  return slotsMovingWith(view, coming).filter(
+    ({ service, slot }) =>
+      !view.tasks.bySlot(service.id, slot).some((row) => row.nodeId === nodeId && isWanted(row)),
+  );
 }
 
 /** The placement rules, for all the tasks that would come with the volumes. */
@@ -183,13 +200,20 @@ class Fit {
           : [{ id: row.id, slot: row.slot, host: this.#hosts.of(node) }];
       });
       const spread = new Spread({ profile, network: networkOf(sample), tasks });
-      return { service: spec.annotations.name, profile, spread };
+      return { service: spec.annotations.name, slot, profile, spread };
     });
   }
 
   /** The node's rank, of which lower is better. Call it once for a node. */
   rank(node: Node): readonly number[] | Refusal {
     const host = this.#hosts.load(this.#view, node);
+    for (const { service, slot } of slotsComingTo(this.#view, node.id)) {
+      const { annotations, task: spec } = service.spec;
+      if (this.#tasks.some((own) => own.service === annotations.name && own.slot === slot))
+        continue;
+      host.tasks += 1;
+      host.hold(profileOf(Task.create({ spec, serviceAnnotations: annotations })), 1);
+    }
     const from = this.#hosts.of(this.#home ?? node);
     for (const { service, profile, spread } of this.#tasks) {
       if (hasFullDisk(host.facts.plugins)) return noSpace(node, 'has a full disk');
