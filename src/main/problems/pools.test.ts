@@ -43,3 +43,10 @@ test('[POOL9] a failed pool is not also called full, and holes and unused data a
   assert.equal(codesOf({ fault: 'not mounted', sizeBytes: 0, freeBytes: 0 }), 'pool-fault');
   assert.equal(codesOf({ unreservedBytes: 1, orphans: ['/a'] }), 'pool-unreserved,pool-orphans');
 });
+
+test('[POOL11] a file pool is low only if it cannot grow, and the advice is then about its disk', () => {
+  assert.equal(codesOf({ freeBytes: GIB, growableBytes: GIB }), '');
+  const [low] = findingsOf({ freeBytes: GIB, growthObstacle: 'no room', source: '/pool.img' });
+  assert.match(low?.reason ?? '', /cannot grow: no room.*space on the disk of \/pool\.img$/);
+  assert.equal(low?.command, 'skein node inspect --pretty db1');
+});

@@ -1,7 +1,7 @@
 /** Volume pools that cannot be used, are filling up, or have data that no volume uses (POOL9). */
 import { skeinCommand } from '../../shared/client/diagnosis.ts';
 import { sizeText } from '../../shared/kit/size-text.ts';
-import { poolReserves } from '../../shared/model/pool.ts';
+import { poolLowMarks } from '../../shared/model/pool.ts';
 import { printable } from '../../shared/restic/output.ts';
 import { SERVICES } from '../../shared/wire/gen/services.ts';
 import type { PoolOfNode } from '../../shared/wire/gen/volumes.ts';
@@ -9,29 +9,32 @@ import { askForReports } from './ask.ts';
 import type { ProblemsContext } from './context.ts';
 import type { Finding, ProblemSource, SourceReport } from './source.ts';
 
-/** It is listed before snapshots are given up. */
-const LOW = { reserves: 2, share: 0.1 } as const;
 /** Snapshots come and go, so the problem ends only at this multiple of its limit. */
 const CLEARS_AT = 1.2;
 
 const size = (bytes: number): string => sizeText(bytes, 'spaced');
 
 function lowFinding({ hostname, pool }: PoolOfNode, wasLow: boolean): Finding | undefined {
-  const { kind, source, sizeBytes, freeBytes, metadataFreeBytes } = pool;
-  const { data, metadata } = poolReserves(sizeBytes);
+  const { kind, source, sizeBytes, freeBytes, metadataFreeBytes, growableBytes, growthObstacle } =
+    pool;
+  if (growableBytes > 0) return undefined;
+  const { data, metadata } = poolLowMarks(sizeBytes);
   const factor = wasLow ? CLEARS_AT : 1;
-  const lacksData = freeBytes < factor * Math.max(LOW.reserves * data, LOW.share * sizeBytes);
-  if (!lacksData && metadataFreeBytes >= factor * LOW.reserves * metadata) return undefined;
+  const lacksData = freeBytes < factor * data;
+  if (!lacksData && metadataFreeBytes >= factor * metadata) return undefined;
   const space = lacksData
     ? `${size(freeBytes)} of ${size(sizeBytes)} free`
     : `${size(metadataFreeBytes)} free for metadata`;
-  const fix = kind === 'file' ? 'grow it' : `enlarge ${printable(source)}`;
+  const fileFix =
+    growthObstacle === '' ? 'grow it' : `free or add space on the disk of ${printable(source)}`;
+  const obstacle = growthObstacle && `, and cannot grow: ${printable(growthObstacle)}`;
+  const fix = kind === 'file' ? fileFix : `enlarge ${printable(source)}`;
   const larger = kind === 'file' ? ['--size', `${Math.ceil((1.5 * sizeBytes) / 2 ** 30)}G`] : [];
   return {
     code: 'pool-low',
-    reason: `its volume pool has ${space}. Copies and backups stop before it is full, and in a full pool every write fails; delete data in it, including what "skein volume ls --all" lists as set aside, or ${fix}`,
+    reason: `its volume pool has ${space}${obstacle}. Copies and backups stop before it is full, and in a full pool every write fails; delete data in it, including what "skein volume ls --all" lists as set aside, or ${fix}`,
     command:
-      kind === 'directory'
+      kind === 'directory' || growthObstacle !== ''
         ? skeinCommand('node', 'inspect', '--pretty', hostname)
         : skeinCommand('node', 'pool', 'grow', hostname, ...larger),
   };

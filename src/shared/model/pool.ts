@@ -15,6 +15,10 @@ export const unfinishedFileOf = (dockerRoot: string): string => `${poolPathOf(do
 export const pooledDataPath = (dockerRoot: string, name: string): string =>
   `${poolPathOf(dockerRoot)}/volumes/${name}/_data`;
 
+/** Docker's data root, if the path is in the directory of a pooled volume. */
+export const poolRootOf = (path: string): string | undefined =>
+  /^(.*?)\/skein-pool\/volumes\//s.exec(path)?.[1];
+
 /** Docker cannot start a container on such a volume while the path is missing, as it is without the pool. */
 export const pooledOptions = (dockerRoot: string, name: string): Record<string, string> => ({
   type: 'none',
@@ -61,3 +65,9 @@ export const poolReserves = (sizeBytes: number): { data: number; metadata: numbe
   // Small, because a sound pool whose space is all assigned to data or metadata may have little more.
   metadata: Math.max(10 << 20, Math.min(128 << 20, sizeBytes * 0.0025)),
 });
+
+/** With less free space, a pool is low. That is before its snapshots are given up. */
+export function poolLowMarks(sizeBytes: number): { data: number; metadata: number } {
+  const { data, metadata } = poolReserves(sizeBytes);
+  return { data: Math.max(2 * data, 0.1 * sizeBytes), metadata: 2 * metadata };
+}

@@ -1,5 +1,6 @@
 /** Keeps a copy from filling the disk, which would harm the node's running tasks. */
 import { statfs } from 'node:fs/promises';
+import { growFor } from '../../shared/host/pool/growth.ts';
 
 const RESERVE = { bytesMax: 256 << 20, share: 0.05 } as const;
 /** An application may write fast, and deleting a large mirror takes a while. */
@@ -26,6 +27,7 @@ export const shortageText = (free: number, needed: number): string =>
 
 /** @throws unless the bytes fit and leave a reserve */
 export async function requireSpace(path: string, bytes: number): Promise<void> {
+  await growFor(path, bytes);
   const { free, reserve } = await spaceOf(path);
   const needed = Math.max(0, bytes) + reserve;
   if (free < needed) throw new Error(shortageText(free, needed));

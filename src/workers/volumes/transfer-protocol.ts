@@ -45,7 +45,12 @@ const JobRequest = v.variant('op', [
   /** Follows each `stream`. The hash is empty if the sender has failed. */
   v.object({ op: v.literal('received'), ...volume, uuid: v.string(), hash: v.string() }),
   /** Starts to compute the digest of what was received. */
-  v.object({ op: v.literal('audit'), ...volume, isIdle: v.boolean() }),
+  v.object({
+    op: v.literal('audit'),
+    ...volume,
+    isIdle: v.boolean(),
+    portableDigest: v.optional(v.boolean()),
+  }),
   /** Waits a while for that digest. */
   v.object({ op: v.literal('audited'), ...volume }),
   /** Ends the pass, like `commit`. `origin` is the UUID of the volume's subvolume. */
@@ -94,6 +99,8 @@ export const TransferResponse = v.object({
   takesSnapshots: v.optional(v.boolean()),
   /** To `bases`: the UUIDs of the sender's snapshots that the receiver has. Absent if the directory is not in a pool. */
   bases: v.optional(v.array(v.string())),
+  /** To `bases`: it has the digest that is the same on every host. It uses that if `audit` repeats this. */
+  portableDigest: v.optional(v.boolean()),
   /** To `bases` and `audited`. It is still running if it has neither a digest nor an error. */
   audit: v.optional(
     v.object({ uuid: v.string(), digest: v.optional(v.string()), error: v.optional(v.string()) }),

@@ -3,6 +3,7 @@ import { readdir, readFile, stat } from 'node:fs/promises';
 import { callEngine } from '../../../shared/host/engine-call.ts';
 import { updateUnit } from '../../../shared/host/pool/boot.ts';
 import { readConfig } from '../../../shared/host/pool/config.ts';
+import { watchGrowth } from '../../../shared/host/pool/growth-watch.ts';
 import { deleteOrphans } from '../../../shared/host/pool/orphans.ts';
 import { Pool } from '../../../shared/host/pool/pool.ts';
 import {
@@ -49,6 +50,7 @@ export class HostPool {
   readonly #log: Log;
   /** The warnings of the last check. */
   #warned: ReadonlySet<string> = new Set();
+  #growthWatch: Promise<void> | undefined;
 
   constructor(root: string, { engineSocket, log }: { engineSocket: string; log: Log }) {
     this.root = root;
@@ -65,6 +67,12 @@ export class HostPool {
     };
     const status = await poolStatus(this.root, { pooled: this.#pooled, warn });
     if (status?.fault) warn('cannot use the volume pool', status.fault);
+    else if (status?.kind === 'file') {
+      // It continues while the node has no leader. After a failure, the next check starts it again.
+      this.#growthWatch ??= watchGrowth(new Pool(this.root), status.source)
+        .catch((error: unknown) => warn('cannot watch the free space of the volume pool', error))
+        .finally(() => (this.#growthWatch = undefined));
+    }
     await this.#updateUnit().catch((error: unknown) =>
       warn('cannot install the unit that mounts the volume pool at boot', error),
     );

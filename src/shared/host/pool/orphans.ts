@@ -48,7 +48,7 @@ async function eachOrphan(
     const { name } = entry;
     if (known.has(name) || !entry.isDirectory() || !isVolumeName(name)) continue;
     // Another thread may be creating or removing it.
-    await pool.exclusively(name, async () => {
+    await pool.exclusively(async () => {
       if (!(await pooled()).has(name)) await visit(name);
     });
   }

@@ -1,16 +1,21 @@
 /** Pools on real loop devices. Each test has its own directory in the place of Docker's data root. */
 import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
 import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { describe, test, type TestContext } from 'node:test';
+import { Worker } from 'node:worker_threads';
 import { longTest } from '../../../../test/support/long.ts';
+import { until } from '../../../../test/support/until.ts';
 import { whyNoDisk } from '../../../workers/volumes/testing/fake-engine.ts';
 import { unitText } from './boot.ts';
-import { createSubvolume, parseUsage, snapshot } from './btrfs.ts';
+import { createSubvolume, parseUsage, runTool, snapshot, usageOf } from './btrfs.ts';
 import { readConfig } from './config.ts';
 import { requireEmptyDevice } from './device.ts';
+import { watchGrowth } from './growth-watch.ts';
+import { growFor } from './growth.ts';
 import { deleteOrphans } from './orphans.ts';
 import { Pool } from './pool.ts';
 import {
@@ -101,6 +106,18 @@ test('[POOL2] the settings that the first version with pools has stored are stil
   assert.deepEqual(await readConfig(root), { kind: 'device', source: '/dev/sdb', uuid: '0b0e' });
   fs.writeFileSync(`${pool.path}.json`, '{"kind":');
   await assert.rejects(createPool(root, FILE), /it is damaged/);
+});
+
+test('[POOL3] the lock excludes another thread, and ends with its thread', async (t) => {
+  const { root, pool } = host(t);
+  const code = `const { Pool } = require(${JSON.stringify(join(import.meta.dirname, 'pool.ts'))});
+    const { parentPort, workerData } = require('node:worker_threads');
+    new Pool(workerData).exclusively(() => new Promise((end) => parentPort.on('message', end).postMessage('held')));`;
+  const thread = new Worker(code, { eval: true, workerData: root });
+  await once(thread, 'message');
+  const { status } = spawnSync('flock', ['--nonblock', pool.lockFile, 'true']);
+  await Promise.all([pool.exclusively(() => Promise.resolve()), thread.terminate()]);
+  assert.equal(status, 1);
 });
 
 describe('pools', { skip: whyNoDisk('btrfs') }, () => {
@@ -210,6 +227,42 @@ describe('pools', { skip: whyNoDisk('btrfs') }, () => {
     await pool.deleteDirectory('db');
     assert.equal(await removePool(root, named()), undefined);
     assert.deepEqual(fs.readdirSync(root), []);
+  });
+
+  test("[POOL11] a file grows for coming data, finishes after a crash, and leaves the host's room", async (t) => {
+    const { root, pool, file, mount, status, write } = host(t);
+    mount('ext4', root, { mib: 2500 });
+    await createPool(root, FILE);
+    const data = await write('db', 'rows');
+    await growFor(data, 5000 * MIB);
+    assert.equal((await status('db')).sizeBytes, FILE.bytes);
+    sh('fallocate --length 320M "$1"', file);
+    assert.equal((await status('db')).sizeBytes, 320 * MIB);
+    await growFor(data, 600 * MIB);
+    sh('fallocate --length 600M "$1.first"; sync -f "$1"', data);
+    assert.ok((await status('db')).growableBytes > 0);
+    await growFor(data, 600 * MIB);
+    assert.match((await status('db')).growthObstacle, /must leave/);
+    const { bavail, blocks } = fs.statfsSync(root);
+    assert.ok(bavail >= 0.29 * blocks);
+    assert.equal((await usageOf(pool.path)).sizeBytes, fs.statSync(file).size);
+    assert.deepEqual([await unreservedBytes(file), fs.readFileSync(data, 'utf8')], [0, 'rows']);
+  });
+
+  longTest('[POOL11] a file grows for writes that are still in the page cache', async (t) => {
+    const { root, pool, file, mount, write } = host(t);
+    mount('ext4', root, { mib: 1500 });
+    await createPool(root, FILE);
+    const data = await write('db', 'rows');
+    const watch = watchGrowth(pool, file);
+    await runTool('dd', ['if=/dev/zero', `of=${data}`, 'bs=1M', 'count=110']);
+    await until(
+      'it has grown',
+      25_000,
+      async () => (await usageOf(pool.path)).sizeBytes > FILE.bytes,
+    );
+    using _ = setInterval(() => spawnSync('umount', [pool.path]), 100);
+    await Promise.allSettled([watch]);
   });
 
   test('[POOL5] a kernel without btrfs is refused', async (t) => {

@@ -1,11 +1,11 @@
 /** The directories of volumes in a mounted pool. */
 import { access, chown, constants, lstat, mkdir, rename, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { locks } from 'node:worker_threads';
 import { whyOf } from '../../kit/why.ts';
 import { poolPathOf } from '../../model/pool.ts';
 import { ifExists, isEmpty, syncDirectory } from '../files.ts';
 import { createSubvolume, deleteSubvolumes, isOnBtrfs } from './btrfs.ts';
+import { whileLocked } from './lock.ts';
 import { mountPool } from './mount.ts';
 
 export const isVolumeName = (name: string): boolean => /^[a-z\d][\w.-]*$/i.test(name);
@@ -17,12 +17,14 @@ export class Pool {
   readonly volumesPath: string;
   /** Has the data of volumes that were removed from Docker by hand, and whose name was then used again. */
   readonly removedPath: string;
+  readonly lockFile: string;
 
   constructor(dockerRoot: string) {
     this.dockerRoot = dockerRoot;
     this.path = poolPathOf(dockerRoot);
     this.volumesPath = join(this.path, 'volumes');
     this.removedPath = join(this.path, 'removed');
+    this.lockFile = `${this.path}.lock`;
   }
 
   /** Nothing creates `volumes` in the bare mount point. */
@@ -58,8 +60,8 @@ export class Pool {
   }
 
   /** Makes changes to Docker's volume and to its directory one step for the other threads of this process. */
-  exclusively<T>(name: string, work: () => Promise<T>): Promise<T> {
-    return locks.request(join(this.volumesPath, name), work);
+  exclusively<T>(work: () => Promise<T>): Promise<T> {
+    return whileLocked(this.lockFile, 'a', work);
   }
 
   /** For a volume that Docker does not have. Data that an earlier volume has left is kept under `removed` (POOL3). */

@@ -13,7 +13,6 @@ import {
   writeFile,
 } from 'node:fs/promises';
 import { join } from 'node:path';
-import { locks } from 'node:worker_threads';
 import { sizeText } from '../../kit/size-text.ts';
 import { whyOf } from '../../kit/why.ts';
 import { configFileOf, unfinishedFileOf } from '../../model/pool.ts';
@@ -22,6 +21,7 @@ import { RunError } from '../run.ts';
 import { btrfs, isOnBtrfs, runTool, usageOf } from './btrfs.ts';
 import { type PoolConfig, readConfig, writeConfig } from './config.ts';
 import { requireEmptyDevice } from './device.ts';
+import { whileLocked } from './lock.ts';
 import { scriptFileOf, writeScript } from './mount.ts';
 import type { PooledNames } from './orphans.ts';
 import { Pool } from './pool.ts';
@@ -37,7 +37,7 @@ export type PoolSource =
 
 /** Changes to one pool, and the node's checks of it, run one after another. */
 export const changingPool = <T>(dockerRoot: string, work: () => Promise<T>): Promise<T> =>
-  locks.request(configFileOf(dockerRoot), work);
+  whileLocked(dockerRoot, 'r', work);
 
 /** @param table lists the kernel's file systems */
 export async function requireBtrfs(table = '/proc/filesystems'): Promise<void> {
@@ -172,6 +172,7 @@ async function forget(pool: Pool, config: PoolConfig): Promise<void> {
   }
   await ifExists(rmdir(path));
   await rm(scriptFileOf(dockerRoot), { force: true });
+  await rm(pool.lockFile, { force: true });
   await syncDirectory(dockerRoot);
 }
 
@@ -212,16 +213,17 @@ export const growPool = (dockerRoot: string, bytes: number | undefined): Promise
     if (kind === 'directory')
       throw new Error(`it has the size of the file system of ${source}; enlarge that`);
     await pool.requireMounted();
-    if (kind === 'file') await growFile(source, bytes);
-    else if (bytes !== undefined)
+    if (kind === 'file') return whileLocked(source, 'r', () => growFile(pool, source, bytes));
+    if (bytes !== undefined)
       throw new Error(`it has the size of ${source}; enlarge the device, and leave out --size`);
     const before = await usageOf(pool.path);
     await btrfs(['filesystem', 'resize', 'max', pool.path]);
-    if (kind === 'device' && (await usageOf(pool.path)).sizeBytes === before.sizeBytes)
+    if ((await usageOf(pool.path)).sizeBytes === before.sizeBytes)
       throw new Error(`it already fills ${source}; enlarge the device first`);
   });
 
-async function growFile(file: string, bytes: number | undefined): Promise<void> {
+/** The caller holds the lock on the file. With the file's own size, it completes a growth that was interrupted. */
+export async function growFile(pool: Pool, file: string, bytes: number | undefined): Promise<void> {
   const { size } = await stat(file);
   if (bytes === undefined) throw new Error(`it is a file of ${sizeText(size)}; specify --size`);
   if (wholeMib(bytes) < size) throw new Error(`it has ${sizeText(size)}, and cannot shrink`);
@@ -229,6 +231,7 @@ async function growFile(file: string, bytes: number | undefined): Promise<void> 
   if (loop === undefined) throw new Error(`${file} is not the file that is mounted`);
   await reserve(file, wholeMib(bytes));
   await runTool('losetup', ['--set-capacity', loop.device]);
+  await btrfs(['filesystem', 'resize', 'max', pool.path]);
 }
 
 async function requireConfig(dockerRoot: string): Promise<PoolConfig> {

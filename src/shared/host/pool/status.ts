@@ -1,9 +1,11 @@
-/** Checks a pool, and repairs what it can: a missing mount, and the holes that fstrim has made in its file. */
+/** Checks a pool, and repairs what it can: a missing mount, too little space, and the holes that fstrim has made in its file. */
 import { stat } from 'node:fs/promises';
 import { whyOf } from '../../kit/why.ts';
+import { poolPathOf } from '../../model/pool.ts';
 import { VolumePool } from '../../wire/gen/volume_jobs.ts';
 import { usageOf } from './btrfs.ts';
 import { readConfig } from './config.ts';
+import { growIfNeeded } from './growth.ts';
 import { findOrphans, type PooledNames } from './orphans.ts';
 import { Pool } from './pool.ts';
 import { changingPool, loopOf, requireChecksums, reserve, unreservedBytes } from './setup.ts';
@@ -17,14 +19,24 @@ export type Checks = {
   readonly warn: (text: string, error: unknown) => void;
 };
 
-async function fileStatus(file: string, { warn }: Checks): Promise<Partial<VolumePool>> {
+async function fileStatus(
+  pool: Pool,
+  file: string,
+  { warn }: Checks,
+): Promise<Partial<VolumePool>> {
   if ((await unreservedBytes(file)) > 0) {
     await reserve(file, (await stat(file)).size).catch((error: unknown) =>
       warn("cannot reserve the space of the volume pool's file", error),
     );
   }
   const hasDirectIo = (await loopOf(file))?.hasDirectIo === true;
-  return { unreservedBytes: await unreservedBytes(file), hasDirectIo };
+  const growth = await growIfNeeded(pool, file);
+  return {
+    ...growth,
+    ...(await usageOf(pool.path)),
+    unreservedBytes: await unreservedBytes(file),
+    hasDirectIo,
+  };
 }
 
 /** Undefined if the host has no pool. Never rejects. */
@@ -41,7 +53,7 @@ export const poolStatus = (dockerRoot: string, checks: Checks): Promise<VolumePo
       await pool.requireWritable();
       await requireChecksums(pool.path);
       if (config.kind === 'file')
-        status = { ...status, ...(await fileStatus(config.source, checks)) };
+        status = { ...status, ...(await fileStatus(pool, config.source, checks)) };
     } catch (error) {
       return { ...status, fault: whyOf(error).slice(0, FAULT_LENGTH_MAX) };
     }
@@ -51,4 +63,6 @@ export const poolStatus = (dockerRoot: string, checks: Checks): Promise<VolumePo
       checks.warn('cannot compare the volume pool with the volumes of Docker', error);
       return status;
     }
-  });
+  }).catch((error: unknown) =>
+    VolumePool.create({ path: poolPathOf(dockerRoot), fault: whyOf(error) }),
+  );

@@ -33,7 +33,7 @@ export function createPooledVolume(
   labels: Readonly<Record<string, string>>,
 ): Promise<void> {
   const { docker, name, abortSignal } = order;
-  return pool.exclusively(name, async () => {
+  return pool.exclusively(async () => {
     if ((await inspectVolume(order)) !== undefined) return;
     await pool.createDirectory(name);
     const DriverOpts = pooledOptions(pool.dockerRoot, name);
@@ -52,7 +52,7 @@ export async function removeVolume(order: Order): Promise<void> {
     callOptional(() => docker.getVolume(encodeURIComponent(name)).remove());
   const pool = await configuredPool(docker);
   if (pool === undefined) return void (await remove());
-  await pool.exclusively(name, async () => {
+  await pool.exclusively(async () => {
     const found = await inspectVolume(order);
     const isPooled =
       found === undefined ? await pool.isMounted() : localDataOf(found)?.poolRoot !== undefined;

@@ -3715,6 +3715,8 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['unreserved_bytes', 'unreservedBytes', 10, 'uint64', 'optional'],
     ['has_direct_io', 'hasDirectIo', 11, 'bool', 'optional'],
     ['orphans', 'orphans', 12, 'string', 'repeated'],
+    ['growable_bytes', 'growableBytes', 13, 'uint64', 'optional'],
+    ['growth_obstacle', 'growthObstacle', 14, 'string', 'optional'],
   ],
   'skein.v1.ReportVolumeJobsRequest': [
     ['abilities', 'abilities', 1, 'skein.v1.VolumeAbilities', 'optional'],

@@ -1580,9 +1580,13 @@ export type VolumePool = {
   readonly unreservedBytes: number;
   readonly hasDirectIo: boolean;
   readonly orphans: readonly string[];
+  readonly growableBytes: number;
+  readonly growthObstacle: string;
 };
 
-const KNOWN_VolumePool: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12]);
+const KNOWN_VolumePool: ReadonlySet<number> = new Set([
+  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14,
+]);
 export const VolumePool: Codec<VolumePool> = {
   name: 'skein.v1.VolumePool',
   create(init: Init<VolumePool> = {}): VolumePool {
@@ -1599,11 +1603,21 @@ export const VolumePool: Codec<VolumePool> = {
       unreservedBytes: init.unreservedBytes ?? 0,
       hasDirectIo: init.hasDirectIo ?? false,
       orphans: [...(init.orphans ?? [])],
+      growableBytes: init.growableBytes ?? 0,
+      growthObstacle: init.growthObstacle ?? '',
     };
   },
   encode: (message) => encodeWith(VolumePool.write, message),
   decode: (bytes) => decodeWith('skein.v1.VolumePool', VolumePool.read, bytes),
   write(w: Writer, m: VolumePool): void {
+    if (m.growthObstacle !== '') {
+      w.string(m.growthObstacle);
+      w.varint(114);
+    }
+    if (m.growableBytes !== 0) {
+      w.varint(m.growableBytes);
+      w.varint(104);
+    }
     for (let i = m.orphans.length - 1; i >= 0; i -= 1) {
       w.string(m.orphans[i]!);
       w.varint(98);
@@ -1666,6 +1680,8 @@ export const VolumePool: Codec<VolumePool> = {
     let _unreservedBytes: number = 0;
     let _hasDirectIo: boolean = false;
     const _orphans: string[] = [];
+    let _growableBytes: number = 0;
+    let _growthObstacle: string = '';
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1705,6 +1721,12 @@ export const VolumePool: Codec<VolumePool> = {
         case 98:
           _orphans.push(r.string());
           break;
+        case 104:
+          _growableBytes = r.varint();
+          break;
+        case 114:
+          _growthObstacle = r.string();
+          break;
         default:
           r.skip(tag, KNOWN_VolumePool);
       }
@@ -1722,6 +1744,8 @@ export const VolumePool: Codec<VolumePool> = {
       unreservedBytes: _unreservedBytes,
       hasDirectIo: _hasDirectIo,
       orphans: _orphans,
+      growableBytes: _growableBytes,
+      growthObstacle: _growthObstacle,
     };
   },
 };

@@ -73,7 +73,7 @@ export class SnapshotReceiver implements AsyncDisposable {
       const { receivedUuid, isReadOnly } = (await showSubvolume(base)) ?? {};
       if (receivedUuid !== undefined && isReadOnly === true) this.#inboxes.set(receivedUuid, path);
     }
-    return { bases: [...this.#inboxes.keys()], audit: this.#auditState() };
+    return { bases: [...this.#inboxes.keys()], audit: this.#auditState(), portableDigest: true };
   }
 
   /** The sender learns the result from `received`. */
@@ -112,12 +112,13 @@ export class SnapshotReceiver implements AsyncDisposable {
     return {};
   }
 
-  async audit({ isIdle }: RequestOf<'audit'>): Promise<TransferResponse> {
+  async audit({ isIdle, portableDigest }: RequestOf<'audit'>): Promise<TransferResponse> {
     const { audits, nodeId, lowPriority } = this.#options;
     const order = {
       data: this.#directory.path,
       source: this.#inbox.incoming,
       uuid: this.#arrived(),
+      portableDigest,
       priority: isIdle ? 'idle' : lowPriority ? 'low' : 'normal',
     } as const;
     await audits.start(this.#volume.recordId, nodeId, order, this.#signal);

@@ -12,7 +12,7 @@ import type { TransferRequest, TransferResponse } from '../transfer-protocol.ts'
 import type { Audits } from './audits.ts';
 import { type Base, baseName, baseOf, snapshotNames, snapshotsBeside } from './bases.ts';
 import type { VolumeSnapshot } from './capture.ts';
-import { digestOf, modifiedOf, UNREADABLE } from './contents.ts';
+import { digesterFor, modifiedOf, UNREADABLE } from './contents.ts';
 import type { SnapshotStore } from './store.ts';
 import { sendStream, StreamClosedError } from './stream.ts';
 
@@ -34,7 +34,9 @@ export type Peer = {
 };
 
 type Parent = Base & { readonly name: string; readonly path: string; readonly uuid: string };
-type Offer = Pick<TransferResponse, 'audit'> & { readonly bases: readonly string[] };
+type Offer = Pick<TransferResponse, 'audit' | 'portableDigest'> & {
+  readonly bases: readonly string[];
+};
 
 export class SnapshotSender {
   readonly #parts: SnapshotParts;
@@ -60,8 +62,11 @@ export class SnapshotSender {
   ): Promise<SnapshotSender | undefined> {
     const { job, ask } = peer;
     if ((await ask({ op: 'status', job }, signal)).takesSnapshots !== true) return undefined;
-    const { bases, audit } = await ask({ op: 'bases', job, recordId: volume.recordId }, signal);
-    return bases && new SnapshotSender(parts, peer, volume, { bases, audit });
+    const { bases, audit, portableDigest } = await ask(
+      { op: 'bases', job, recordId: volume.recordId },
+      signal,
+    );
+    return bases && new SnapshotSender(parts, peer, volume, { bases, audit, portableDigest });
   }
 
   /** The snapshot becomes the base for this receiver. */
@@ -163,7 +168,9 @@ export class SnapshotSender {
   ): Promise<void> {
     const { kind, hostname, ask } = this.#peer;
     await this.#parts.audits.cancel(this.#volume.recordId, this.#peer.nodeId);
-    await ask({ op: 'audit', ...this.#about, isIdle: false }, signal);
+    const { portableDigest } = this.#offer;
+    await ask({ op: 'audit', ...this.#about, isIdle: false, portableDigest }, signal);
+    const digestOf = digesterFor(this.#offer);
     const ours = await digestOf(path, kind === TransferKind.FINAL ? 'normal' : 'low', signal);
     for (;;) {
       const { audit } = await ask({ op: 'audited', ...this.#about }, signal);
@@ -183,8 +190,14 @@ export class SnapshotSender {
     const { audits } = this.#parts;
     const [{ recordId }, { nodeId, ask }] = [this.#volume, this.#peer];
     if (audits.get(recordId, nodeId) !== undefined) return;
-    await ask({ op: 'audit', ...this.#about, isIdle: true }, signal);
-    await audits.start(recordId, nodeId, { data, source, uuid, priority: 'idle' }, signal);
+    const { portableDigest } = this.#offer;
+    await ask({ op: 'audit', ...this.#about, isIdle: true, portableDigest }, signal);
+    await audits.start(
+      recordId,
+      nodeId,
+      { data, source, uuid, priority: 'idle', portableDigest },
+      signal,
+    );
   }
 
   /** Returns when the audit began, if both ends have now finished it. One that either end has lost begins again. */

@@ -1,6 +1,7 @@
 /** How much of a pool is kept free for its volumes. In a full pool, even overwriting a file fails (VND35). */
 import { statfs } from 'node:fs/promises';
 import { usageOf } from '../../../shared/host/pool/btrfs.ts';
+import { growFor } from '../../../shared/host/pool/growth.ts';
 import { poolReserves } from '../../../shared/model/pool.ts';
 import { mib } from '../space.ts';
 
@@ -16,8 +17,14 @@ type Need = {
   readonly skipsMetadata?: boolean;
 };
 
-/** Undefined if the pool that has the path has enough room. */
-export async function shortageOf(
+/** Undefined if the pool that has the path has enough room, or has grown to have it. */
+export async function shortageOf(path: string, need: Need): Promise<string | undefined> {
+  if ((await presentShortage(path, need)) === undefined) return undefined;
+  await growFor(path, need.bytes ?? 0);
+  return presentShortage(path, need);
+}
+
+async function presentShortage(
   path: string,
   { reserves, bytes = 0, skipsMetadata = false }: Need,
 ): Promise<string | undefined> {
@@ -38,7 +45,7 @@ export class NoSnapshotError extends Error {}
 export class PoolFullError extends NoSnapshotError {
   constructor(shortage: string) {
     super(
-      `the pool is too full for snapshots: ${shortage}. Delete data in it, or run "skein node pool grow"`,
+      `the pool is too full for snapshots: ${shortage}. Delete data in it, or add space to its disk; see "skein problems"`,
     );
   }
 }

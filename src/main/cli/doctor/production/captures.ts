@@ -22,27 +22,44 @@ const seconds = (ms: number): string => `${Number((ms / 1000).toFixed(1))}s`;
 const costText = (subject: string, { pause, dailyBytes }: CaptureCost): string =>
   `${subject} pause its writers for ${seconds(durationMs(pause))} each, and write ${sizeText(dailyBytes, 'spaced')} a day to its disk`;
 
-/** Twice what the pool may get: the node's volumes with copies or backups, and both directories of each standby copy. */
-function poolSize(volumes: readonly NamedVolume[], nodeId: string): string {
+/** Twice the node's volumes with copies or backups and its standby copies. The pool grows from there by itself. */
+function poolSize(volumes: readonly NamedVolume[], nodeId: string, freeBytes: number): string {
   const bytes = volumes.flatMap(({ record, settings, size, nodeIds }) => [
     nodeIds.includes(nodeId) && (settings?.copies ?? settings?.backup) ? (size?.bytes ?? 0) : 0,
-    2 * (record?.standbys.find(({ place }) => place?.nodeId === nodeId)?.bytes ?? 0),
+    record?.standbys.some(({ place }) => place?.nodeId === nodeId) ? (size?.bytes ?? 0) : 0,
   ]);
-  return `${Math.max(1, Math.ceil((2 * bytes.reduce((a, b) => a + b)) / 2 ** 30))}G`;
+  const wanted = Math.ceil((2 * bytes.reduce((a, b) => a + b)) / 2 ** 30);
+  // A size that the disk cannot spare would be refused.
+  return `${Math.max(1, Math.min(wanted, Math.floor(freeBytes / 2 / 2 ** 30)))}G`;
 }
 
 /** Undefined if the volume is in a pool, or its node cannot have one. */
 function poolFix({ hosts, abilities, volumes }: PoolFacts, volume: NamedVolume): Fix | undefined {
   const node = hosts.nodes.find(({ id }) => id === volume.record?.home?.nodeId);
   if (volume.isPooled || node === undefined || isEngineNode(node)) return undefined;
-  const hasPool = abilities.some((each) => each.nodeId === node.id && each.abilities.pool);
-  const size = volume.size === undefined ? 'SIZE' : poolSize(volumes, node.id);
-  const create = skeinCommand('node', 'pool', 'create', volume.hostname, '--size', size);
+  const standbys = hosts.nodes.filter(({ id }) =>
+    volume.record?.standbys.some(({ place }) => place?.nodeId === id),
+  );
+  const creations = [node, ...standbys].flatMap((each) => {
+    const { pool, freeBytes } = abilities.find(({ nodeId }) => nodeId === each.id)?.abilities ?? {};
+    if (pool !== undefined || isEngineNode(each)) return [];
+    const size = poolSize(volumes, each.id, freeBytes || Infinity);
+    return skeinCommand(
+      'node',
+      'pool',
+      'create',
+      each.description?.hostname ?? each.id,
+      '--size',
+      size,
+    );
+  });
   return {
     advice:
-      'For a database, move the volume into a pool, where snapshots replace the long pause. The move restarts its tasks',
+      'For a database, move the volume into a pool, where snapshots replace the long pause. ' +
+      'It then commits about half as many transactions a second. The pool grows by itself, and its disk needs room ' +
+      'for three times the data. The move restarts its tasks',
     commands: [
-      ...(hasPool ? [] : [create]),
+      ...creations,
       skeinCommand('volume', 'move', '--pool', referenceOf(volume, volumes)),
     ],
   };
