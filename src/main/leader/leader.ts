@@ -24,6 +24,7 @@ import { Volumes } from './volumes/volumes.ts';
 import { runs } from './runs/runs.ts';
 import { releases } from '../releases/controller.ts';
 import { followGroups } from './volumes/follow-groups.ts';
+import { sentDirectories } from './volumes/sent-directories.ts';
 import { lostAnonymousVolumes } from './volumes/lost-anonymous.ts';
 
 /** The controllers that need only the store. */
@@ -75,6 +76,7 @@ export function managerControllers(leading: Leading, outside: Outside): ManagerC
   const early = { placement, allocation: allocation.drafts };
   const all = [
     ...controllersOf(leading, outside.volumeWork, outside.nodeCalls, early),
+    sentDirectories(leading, outside.inventory),
     new Certificates(leading, outside.signer),
     new RootRotations(leading),
     new ShorterLives(leading),

@@ -191,6 +191,7 @@ const givenUp = (view: View, record: VolumeRecord): VolumeRecord => ({
   ...(isLost(view, record) ? withLastCopyKept(record) : record),
   unconfirmed: undefined,
   superseded: undefined,
+  refilledAt: undefined,
 });
 
 /** Declares the volume on this node to be the record's data. */

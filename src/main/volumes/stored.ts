@@ -113,6 +113,7 @@ export function rehomed(
     formerHomes,
     since,
     leftBehind: false,
+    hasOnlySentFiles: false,
     trial: undefined,
     lease: undefined,
   };

@@ -145,6 +145,7 @@ export function confirmPlace(tx: Transaction, id: string): void {
     unconfirmed: undefined,
     superseded: undefined,
     leftBehind: false,
+    refilledAt: undefined,
     failedOver: undefined,
   };
   if (!deepEqual(next, record)) volumeRecords.update(tx, id, next);

@@ -1,8 +1,10 @@
 /** Why a volume's home may not have the data that its tasks should use, and what a user can do about it. */
 import {
+  VolumeMode,
   type VolumePlace,
   type VolumeRecord,
   VolumeRecordState,
+  type VolumeSettings,
 } from '../wire/gen/volume_records.ts';
 import { millisOf } from './time.ts';
 
@@ -24,6 +26,20 @@ export type PlaceDoubt = {
 
 export const doubtText = ({ cause, purpose, command }: PlaceDoubt): string =>
   `${cause}. ${purpose}: skein ${command.join(' ')}`;
+
+/** Whether the sent files replace this volume when its home is lost. A copy, a backup or another node may have more. */
+export const canBeRefilled = (
+  record: VolumeRecord,
+  settings: VolumeSettings | undefined,
+): boolean =>
+  record.hasOnlySentFiles &&
+  record.mode === VolumeMode.FOLLOW &&
+  settings?.backup === undefined &&
+  (record.unconfirmed?.holders ?? record.standbys).length === 0;
+
+/** What the tasks do after `volume reset`. */
+export const afterReset = ({ receivesFiles }: VolumeRecord): string =>
+  receivesFiles ? 'start with only the files that deploys send' : 'start with an empty volume';
 
 /** Whether the home of an unconfirmed volume has reported, and does not have it. */
 export function isAbsentAtHome({ home, state, unconfirmed }: VolumeRecord): boolean {
@@ -51,7 +67,7 @@ export function unconfirmedDoubt(record: VolumeRecord, isLost: boolean): PlaceDo
   }
   if (isLost && home !== undefined) {
     const purpose =
-      `If the data on node ${home.hostname} is lost, start empty with ` +
+      `If the data on node ${home.hostname} is lost, ${afterReset(record)} by running ` +
       `"skein volume reset ${name}", or restore it`;
     return { cause, purpose, command: ['backup', 'restore', '--lost'] };
   }
@@ -78,6 +94,12 @@ export function divergedDoubt(record: VolumeRecord): PlaceDoubt | undefined {
       `its task started on node ${here} without the data, which is on node ${former} (mode loose). ` +
       `Return to that with "skein volume adopt ${name} ${former}", or if it is lost, run "skein backup restore --lost"`;
     return { cause, purpose, command };
+  }
+  if (record.refilledAt !== undefined && former !== undefined) {
+    const cause =
+      'its node was lost, so it was filled with the sent files again. It had nothing else when it was last checked. ' +
+      `If a container wrote to it later and node ${former} is back, "skein volume adopt ${name} ${former}" returns to that data`;
+    return { cause, purpose: 'This is listed for a day. To dismiss it', command };
   }
   if (superseded === undefined) return undefined;
   const cause =

@@ -3,6 +3,7 @@ import type { Cluster } from '../../../shared/client/cluster.ts';
 import { requireFeature } from '../../../shared/client/features.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import { shareTask, tiedGroups } from '../../../shared/model/volume-siblings.ts';
+import { canBeRefilled } from '../../../shared/model/volume-place.ts';
 import { isSticky } from '../../../shared/model/volumes.ts';
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
@@ -221,6 +222,13 @@ export async function planLost(cluster: Cluster, choice: Choice): Promise<Plan> 
   for (const volume of all) {
     if (!isLost(volume) && volume.record?.leftBehind !== true) {
       for (const text of placeNotes(volume)) choice.note(escapeNewlines(`Warning: ${text}`));
+      continue;
+    }
+    const isHomeUp = volume.nodeIds.some((id) => upNodeIds.has(id));
+    if (volume.record !== undefined && !isHomeUp && canBeRefilled(volume.record, volume.settings)) {
+      choice.note(
+        `Note: volume ${volume.name} held only sent files, and gets them again without a backup.`,
+      );
       continue;
     }
     const cause = whyNotLost(volume, upNodeIds);

@@ -39,7 +39,7 @@ export async function chooseBackup(
   const cause =
     errors[0] ??
     (id === undefined
-      ? `it has no backups. If its data is gone, start it empty with "skein volume reset ${name}"`
+      ? `it has no backups. If its data is gone, start it empty with "skein volume reset ${name}". A sent directory then gets its files again`
       : `it has no backup ${id}; see "skein backup ls ${name}"`);
   throw new CommandError(`cannot restore volume ${name}: ${cause}${other}`);
 }

@@ -3,15 +3,17 @@ import { constraintTest } from '../../../shared/model/constraints.ts';
 import { type Claimant, claimantOfSlot } from '../../../shared/model/data.ts';
 import { isAvailable, isGivenUp, NODE_MESSAGE } from '../../../shared/model/node-status.ts';
 import { millisOf } from '../../../shared/model/time.ts';
+import { canBeRefilled } from '../../../shared/model/volume-place.ts';
 import { isSticky } from '../../../shared/model/volumes.ts';
 import type { AnonymousRecord } from '../../../shared/wire/gen/mounts.ts';
-import type { Node } from '../../../shared/wire/gen/objects.ts';
+import type { Node, Service } from '../../../shared/wire/gen/objects.ts';
+import type { VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
 import type { Controller, Leading } from '../../store/controller.ts';
 import type { View } from '../../store/view.ts';
 import { bindingsOf } from '../../volumes/bindings.ts';
 import { hostGroupOf } from '../../volumes/host-groups.ts';
 import { isSameMachine } from '../../volumes/machines.ts';
-import { homeNodesOf, isUp } from '../../volumes/moves/wishes.ts';
+import { homeNodesOf, isLost, isUp } from '../../volumes/moves/wishes.ts';
 import { leaveBehind } from '../../volumes/node-data/attach.ts';
 import { tiesOf } from '../../volumes/node-data/binds.ts';
 import {
@@ -20,12 +22,12 @@ import {
   volumeRecordOf,
 } from '../../volumes/node-data/kept-volumes.ts';
 import { isDrained, isWanted } from '../services/core/tasks.ts';
-import { volumeRecords } from '../../volumes/stored.ts';
+import { settingsOf, volumeRecords } from '../../volumes/stored.ts';
 
 /** A host that was shut down cleanly is probably rebooting. */
 const REBOOT_MS = 5 * 60_000;
 /** Enough for a virtual machine to come back from a crash. */
-const SILENCE_MS = 60_000;
+export const SILENCE_MS = 60_000;
 /** While a node is down, many kinds of change can let a slot leave it. */
 const POLL_MS = 1000;
 
@@ -38,7 +40,8 @@ export const awaitedUntilMs = ({ meta, status }: Node): number =>
 function essentialHomesOf(view: View, task: Claimant): readonly (string | undefined)[] {
   const volumes = bindingsOf(view, task)
     .flatMap(({ record }) => record?.value ?? [])
-    .filter((record) => isSticky(record.mode) && !isExpendable(view, record));
+    .filter((record) => isSticky(record.mode) && !isExpendable(view, record))
+    .filter((record) => !(isLost(view, record) && canBeRefilled(record, settingsOf(view, record))));
   return [...volumes, ...tiesOf(view, task)].map(({ home }) => home?.nodeId);
 }
 
@@ -53,25 +56,31 @@ function verdictOn(
   if (service === undefined) return record === undefined ? 'forget' : 'keep';
   // The entry of a removed volume stays, so that a repeated report does not record that volume again.
   if (kept.isDetached || record?.home === undefined) return 'keep';
-  const { nodeId } = record.home;
-  const nodes = homeNodesOf(view, record);
-  if (nodes.some(isUp)) return 'keep';
-  const isNeeded = view.tasks.bySlot(service.id, kept.slot).some(isWanted);
-  if (!isNeeded || !isExpendable(view, record) || record.staysDuringDrain) return 'wait';
+  if (homeNodesOf(view, record).some(isUp)) return 'keep';
+  const slot = { service, slot: kept.slot };
+  return isExpendable(view, record) && mayLeaveHome(view, slot, record, nowMs) ? 'leave' : 'wait';
+}
+
+/** Whether a slot has waited long enough for the lost home of a volume without which it can start. */
+export function mayLeaveHome(
+  view: View,
+  { service, slot }: { readonly service: Service; readonly slot: number },
+  record: VolumeRecord,
+  nowMs: number,
+): boolean {
+  const nodeId = record.home?.nodeId ?? '';
+  if (!view.tasks.bySlot(service.id, slot).some(isWanted) || record.staysDuringDrain) return false;
   const group = hostGroupOf(view, service).map((member) => claimantOfSlot(member, 1));
-  const homes = [claimantOfSlot(service, kept.slot), ...group].flatMap((task) =>
+  const homes = [claimantOfSlot(service, slot), ...group].flatMap((task) =>
     essentialHomesOf(view, task),
   );
   // The task goes where its other data is, as after a failover.
-  if (homes.length > 0)
-    return homes.some((id = '') => isSameMachine(view, nodeId, id)) ? 'wait' : 'leave';
+  if (homes.length > 0) return !homes.some((id = '') => isSameMachine(view, nodeId, id));
   const matches = constraintTest(service.spec.task.placement?.constraints ?? []);
-  const isOver = nodes.every(
+  const isOver = homeNodesOf(view, record).every(
     (node) => isDrained(node) || (isGivenUp(node) && nowMs >= awaitedUntilMs(node)),
   );
-  return isOver && [...view.nodes.all()].some((node) => isAvailable(node) && matches(node))
-    ? 'leave'
-    : 'wait';
+  return isOver && [...view.nodes.all()].some((node) => isAvailable(node) && matches(node));
 }
 
 export function lostAnonymousVolumes({ store, env, log }: Leading): Controller {

@@ -7,7 +7,12 @@ import {
   operationText,
   undoWarning,
 } from '../../../shared/model/volume-moves.ts';
-import { doubtText, unconfirmedDoubt } from '../../../shared/model/volume-place.ts';
+import {
+  afterReset,
+  canBeRefilled,
+  doubtText,
+  unconfirmedDoubt,
+} from '../../../shared/model/volume-place.ts';
 import { isSticky } from '../../../shared/model/volumes.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
@@ -91,6 +96,14 @@ export function pinOf(view: View, claimant: Claimant): Pin {
     const moving =
       bound.find(({ operation }) => operation !== undefined) ??
       volumes.find((each) => isGathering(view, each))?.value;
+    const lost = [first, ...others].find((record) => isLost(view, record));
+    if (lost !== undefined && lost.operation === undefined) {
+      const where = `${CAUSE_WORDS.volume}${lost.name}, which is on node ${hostnameOf(view, lost)}`;
+      const advice = `${recoveryAdvice(view, lost, true)}${failoverHint(view, lost)}`;
+      return nowhere(
+        `${where} and unavailable, while the task's other data is on another node. ${advice}`,
+      );
+    }
     const problem = moving
       ? gatheringText(moving)
       : `${lead}, while volume ${apart.name} is on node ${hostnameOf(view, apart)}. Bring them ` +
@@ -149,16 +162,26 @@ const hostnameOf = (view: View, { home }: Homed): string =>
 export const UNLESS_BACK =
   'Unless the node is back soon, the task starts without that data. To start it now, drain the node';
 
+/** What to do about a volume whose node does not come back. @param isApart the task's other volumes must stay as they are */
+function recoveryAdvice(view: View, record: VolumeRecord, isApart = false): string {
+  const { name } = record;
+  const reset = `To ${afterReset(record)}: skein volume reset ${name}`;
+  if (settingsOf(view, record)?.backup === undefined) return reset;
+  return `To use its last backup, run "skein backup restore ${isApart ? '--separately ' : ''}${name}". ${reset}`;
+}
+
 function whyNot(view: View, record: Homed, matches: (node: Node) => boolean): string {
   const { name, home } = record;
   const node = view.nodes.get(home.nodeId);
   const adopt = `copy the data to another node and run: skein volume adopt ${name} NODE`;
-  const reset = `To start with an empty volume: skein volume reset ${name}`;
-  if (node === undefined) return `(removed from the cluster). Either ${adopt}. ${reset}`;
+  if (node === undefined)
+    return `(removed from the cluster). Either ${adopt}. ${recoveryAdvice(view, record)}`;
   if (!matches(node)) return `(excluded by the constraints). Change them, or ${adopt}`;
   const { availability } = node.spec;
   if (availability !== NodeSpecAvailability.ACTIVE) {
     const state = availability === NodeSpecAvailability.DRAIN ? 'drained' : 'paused';
+    if (node.status.state === NodeStatusState.DOWN)
+      return `(${state} and down). Start the node and make it active again. ${recoveryAdvice(view, record)}`;
     return `(${state}). Make the node active again, or ${adopt}`;
   }
   const { state, message } = node.status;
@@ -168,6 +191,10 @@ function whyNot(view: View, record: Homed, matches: (node: Node) => boolean): st
   if (isExpendable(view, record)) return `${status}. ${UNLESS_BACK}`;
   const waits = `${status}. The task starts when the node is back`;
   const { copies, backup } = settingsOf(view, record) ?? {};
+  if (canBeRefilled(record, settingsOf(view, record)))
+    return `${status}. It holds only sent files, so it is filled again on another node unless the task's other data is there too`;
+  if (copies === undefined && (backup !== undefined || record.receivesFiles))
+    return `${waits}. ${recoveryAdvice(view, record)}`;
   return (copies ?? backup) === undefined
     ? `${waits}. If the volume is only a cache: skein volume update --mode per-node ${name}`
     : waits;

@@ -38,7 +38,9 @@ function fingerprintOf(view: View): string {
     ...[...objects, ...settings].map(({ id, meta }) => `${id} ${meta.version.index}`),
     ...[...services.all()].map(({ id, specVersion }) => `${id} ${specVersion?.index}`),
     ...[...nodes.all()].map(({ id, spec }) => `${id} ${JSON.stringify(spec)}`),
-    ...volumeRecords.all(view).map(({ id, value }) => `${id} ${value.epoch} ${value.state}`),
+    ...volumeRecords
+      .all(view)
+      .map(({ id, value }) => `${id} ${value.epoch} ${value.state} ${value.hasOnlySentFiles}`),
     ...backupStates.all(view).map(({ id, value }) => `${id} ${value.targetIds.join(' ')}`),
   ];
   return createHash('sha256').update(lines.toSorted().join('\n')).digest('hex');

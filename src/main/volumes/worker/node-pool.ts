@@ -43,6 +43,17 @@ export class NodePool {
     this.#options = options;
   }
 
+  /** Tasks may write before the node has a leader, so the pool must be able to grow by then. Never rejects. */
+  async start(): Promise<void> {
+    const { engineSocket, log } = this.#options;
+    try {
+      const { root = '' } = await engineStorage(engineSocket, AbortSignal.timeout(HUNG_MS));
+      if (await hasPool(root)) await this.status(root);
+    } catch (error) {
+      log.debug({ error: whyOf(error) }, 'cannot look for a volume pool yet');
+    }
+  }
+
   /** The result of the last check. It starts the next one when that is due, and does not wait for a pool that hangs. */
   async status(root: string): Promise<VolumePool | undefined> {
     if (this.#isFirstStatus) void this.#removeUnfinished(root);

@@ -84,6 +84,7 @@ export class VolumeWork {
     });
     if (markersDir !== undefined)
       this.#pool = new NodePool({ engineSocket, onChange: () => this.#onChange(), log });
+    void this.#pool?.start();
     const backups = nodeBackups((...call) => this.thread.request(...call));
     this.services = this.#pool === undefined ? [backups] : [backups, this.#pool.service];
   }
