@@ -106,7 +106,7 @@ services:
     <<: *task
     command: [sleep, '9999']
     ports: ['18081:80']
-    volumes: ['./settings:/settings', './acme.json:/acme.json', '${HOME}/created:/created']
+    volumes: ['./settings:/settings', './acme.json:/acme.json', '${HOME}/created:/created', './conf:/conf']
   sidecar: { <<: *task, command: [sleep, '9999'], network_mode: 'service:web' }
   seed: { <<: *task, command: [sh, -c, 'echo run >>/settings/runs'], volumes: ['./settings:/settings'] }
 `;
@@ -254,7 +254,13 @@ async function addCopyAndKill(a: StoredHost): Promise<void> {
 /** A sent directory with a conflict and an ignored file, a changed sent file, a created directory, a group, and a service that has finished. */
 async function addSentFiles(a: StoredHost): Promise<void> {
   mkdirSync(join(HOME, 'sent/settings'), { recursive: true });
-  const files = { 'compose.yaml': SENT_STACK, 'acme.json': '{}', 'settings/site': 'first\n' };
+  mkdirSync(join(HOME, 'sent/conf'));
+  const files = {
+    'compose.yaml': SENT_STACK,
+    'conf/site': 'unchanged\n',
+    'acme.json': '{}',
+    'settings/site': 'first\n',
+  };
   for (const [name, text] of Object.entries(files)) writeFileSync(join(HOME, 'sent', name), text);
   await a.sh(
     `cd sent; git init -q --template=; echo '*.json' >.gitignore; echo 1 >settings/seed.json; chown 1000:1000 acme.json`,

@@ -28,10 +28,12 @@ const REPORTED_MS = 24 * 3_600_000;
  * A directory with only placeholders such as `.gitkeep` exists to be written to.
  * @param changes what an empty archive would do to the volume
  */
-const showsOnlySentFiles = ({ deleted, hasWrites, restored, heldBack }: SentChanges): boolean =>
-  !hasWrites &&
-  restored.length + heldBack.length === 0 &&
-  deleted.some((path) => !posix.basename(path).startsWith('.'));
+function showsOnlySentFiles({ deleted, hasWrites, restored, heldBack }: SentChanges): boolean {
+  const directories = new Set(deleted.map((path) => posix.dirname(path)));
+  const isContent = (path: string): boolean =>
+    !directories.has(path) && !posix.basename(path).startsWith('.');
+  return !hasWrites && restored.length + heldBack.length === 0 && deleted.some(isContent);
+}
 
 const change =
   (id: string, fields: Partial<VolumeRecord>): Write =>
