@@ -395,3 +395,30 @@ test('[VMOV13] data on another node is copied to the home, once that node has se
   const kept = await revertToLast(cluster);
   assert.deepEqual([starts, cluster.home() === present], [[kept], true]);
 });
+
+test('[VMOV6] restores that are under way count when a node is chosen', async () => {
+  const { cluster, home } = await threeNodes();
+  const constraints = [`node.id==${home.engine.id}`];
+  await cluster.deploy('other', { volume: 'wal', constraints });
+  await cluster.until('it runs', () => home.isWriting('wal'));
+  await cluster.deploy('other', { volume: 'wal' });
+  await cluster.pass(60);
+  home.kill(true);
+  await cluster.pass(60);
+  await Promise.all(BOTH.map((name) => restoreFrom(cluster, 'monday', [name])));
+  await cluster.until('both are restored', () => BOTH.every((name) => cluster.home(name) !== home));
+  assert.notEqual(cluster.home('data').engine.id, cluster.home('wal').engine.id);
+});
+
+test('[VOL4] a task whose other volume stays on a dead node advises a reset, which starts it', async () => {
+  const { cluster, home } = await threeNodes({ also: 'wal' });
+  home.kill(true);
+  await cluster.pass(60);
+  await restoreFrom(cluster, 'monday', ['data']);
+  await cluster.pass(120);
+  assert.match(cluster.errorOf(), /unavailable.*skein volume reset wal$/);
+  cluster.latest.delete('wal');
+  cluster.accept('wal', () => true);
+  await cluster.write((tx) => reset(tx, cluster.record('wal').id, cluster.env.nowMs()));
+  await cluster.settle();
+});
