@@ -1,9 +1,8 @@
 import assert from 'node:assert/strict';
-import { mkdtempDisposable, readdir, writeFile } from 'node:fs/promises';
+import { mkdtempDisposable, readdir, readFile, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { locks } from 'node:worker_threads';
 import { until } from '../../../../test/support/until.ts';
 import { changingPool } from '../../../shared/host/pool/setup.ts';
 import { silentLog } from '../../log.ts';
@@ -17,8 +16,9 @@ test('[POOL5] a node deletes the unfinished file of a pool, but not while the po
   const pool = new NodePool({ engineSocket: '', onChange: () => undefined, log: silentLog });
   await changingPool(root.path, async () => {
     assert.equal(await pool.status(root.path), undefined);
+    const waiter = new RegExp(`-> FLOCK .*:${(await stat(root.path)).ino} `);
     await until('the removal waits', 10_000, async () =>
-      (await locks.query()).pending.some(({ name }) => name.startsWith(root.path)),
+      waiter.test(await readFile('/proc/locks', 'utf8')),
     );
     assert.equal(await files(), 'skein-pool.img,skein-pool.img.new');
   });
