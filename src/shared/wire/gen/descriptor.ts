@@ -3801,6 +3801,8 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['other_names', 'otherNames', 1, 'string', 'repeated'],
     ['at', 'at', 2, 'google.protobuf.Timestamp', 'optional'],
     ['is_revert', 'isRevert', 3, 'bool', 'optional'],
+    ['has_only_sent_files', 'hasOnlySentFiles', 140, 'bool', 'optional'],
+    ['refilled_at', 'refilledAt', 141, 'google.protobuf.Timestamp', 'optional'],
   ],
   'skein.v1.StartCheck': [
     ['place', 'place', 1, 'skein.v1.VolumePlace', 'optional'],

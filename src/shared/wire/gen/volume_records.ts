@@ -480,9 +480,11 @@ export type JointRestore = {
   readonly otherNames: readonly string[];
   readonly at: Timestamp | undefined;
   readonly isRevert: boolean;
+  readonly hasOnlySentFiles: boolean;
+  readonly refilledAt: Timestamp | undefined;
 };
 
-const KNOWN_JointRestore: ReadonlySet<number> = new Set([1, 2, 3]);
+const KNOWN_JointRestore: ReadonlySet<number> = new Set([1, 2, 3, 140, 141]);
 export const JointRestore: Codec<JointRestore> = {
   name: 'skein.v1.JointRestore',
   create(init: Init<JointRestore> = {}): JointRestore {
@@ -490,12 +492,24 @@ export const JointRestore: Codec<JointRestore> = {
       otherNames: [...(init.otherNames ?? [])],
       at: init.at === undefined ? undefined : Timestamp.create(init.at),
       isRevert: init.isRevert ?? false,
+      hasOnlySentFiles: init.hasOnlySentFiles ?? false,
+      refilledAt: init.refilledAt === undefined ? undefined : Timestamp.create(init.refilledAt),
     };
   },
   encode: (message) => encodeWith(JointRestore.write, message),
   decode: (bytes) => decodeWith('skein.v1.JointRestore', JointRestore.read, bytes),
   write(w: Writer, m: JointRestore): void {
     let mark = 0;
+    if (m.refilledAt !== undefined) {
+      mark = w.length;
+      Timestamp.write(w, m.refilledAt);
+      w.close(mark);
+      w.varint(1130);
+    }
+    if (m.hasOnlySentFiles !== false) {
+      w.bool(m.hasOnlySentFiles);
+      w.varint(1120);
+    }
     if (m.isRevert !== false) {
       w.bool(m.isRevert);
       w.varint(24);
@@ -516,6 +530,8 @@ export const JointRestore: Codec<JointRestore> = {
     const _otherNames: string[] = [];
     let _at: Timestamp | undefined;
     let _isRevert: boolean = false;
+    let _hasOnlySentFiles: boolean = false;
+    let _refilledAt: Timestamp | undefined;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -529,6 +545,13 @@ export const JointRestore: Codec<JointRestore> = {
         case 24:
           _isRevert = r.bool();
           break;
+        case 1120:
+          _hasOnlySentFiles = r.bool();
+          break;
+        case 1130:
+          _refilledAt = Timestamp.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_JointRestore);
       }
@@ -537,6 +560,8 @@ export const JointRestore: Codec<JointRestore> = {
       otherNames: _otherNames,
       at: _at,
       isRevert: _isRevert,
+      hasOnlySentFiles: _hasOnlySentFiles,
+      refilledAt: _refilledAt,
     };
   },
 };
