@@ -12,7 +12,7 @@ import { poolArgs, poolNode, poolSummary } from '../../../cli/volume/pool.ts';
 const exactlyOne = ['size', 'device', 'directory'];
 
 export class NodePoolCreateCommand extends ClientCommand {
-  static override summary = 'Give a node a btrfs pool, in which volumes are copied without a pause';
+  static override summary = 'Give a node a btrfs pool, in which volumes are copied from snapshots';
   static override description =
     'New volumes with copies or backups start in the pool. Existing volumes stay where they are ' +
     'until you run "skein volume move VOLUME --pool". A node has at most one pool, which is ' +

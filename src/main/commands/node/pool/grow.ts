@@ -9,7 +9,7 @@ import { poolArgs, poolNode, poolSummary } from '../../../cli/volume/pool.ts';
 export class NodePoolGrowCommand extends ClientCommand {
   static override summary = "Enlarge a node's pool while its volumes are in use";
   static override description =
-    'A pool in a file needs --size. For a pool on a device, first enlarge the device. A pool in ' +
+    'A pool in a file grows by itself, and --size enlarges it ahead of time. For a pool on a device, first enlarge the device. A pool in ' +
     'a directory grows with its file system. A pool cannot shrink.';
 
   static override examples = ['<%= config.bin %> <%= command.id %> db1 --size 100G'];
