@@ -3795,14 +3795,14 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['failed_over', 'failedOver', 32, 'skein.v1.AutomaticFailover', 'optional'],
     ['start_checks', 'startChecks', 45, 'skein.v1.StartCheck', 'repeated'],
     ['receives_files', 'receivesFiles', 115, 'bool', 'optional'],
+    ['has_only_sent_files', 'hasOnlySentFiles', 140, 'bool', 'optional'],
+    ['refilled_at', 'refilledAt', 141, 'google.protobuf.Timestamp', 'optional'],
     ['joint_restore', 'jointRestore', 160, 'skein.v1.JointRestore', 'optional'],
   ],
   'skein.v1.JointRestore': [
     ['other_names', 'otherNames', 1, 'string', 'repeated'],
     ['at', 'at', 2, 'google.protobuf.Timestamp', 'optional'],
     ['is_revert', 'isRevert', 3, 'bool', 'optional'],
-    ['has_only_sent_files', 'hasOnlySentFiles', 140, 'bool', 'optional'],
-    ['refilled_at', 'refilledAt', 141, 'google.protobuf.Timestamp', 'optional'],
   ],
   'skein.v1.StartCheck': [
     ['place', 'place', 1, 'skein.v1.VolumePlace', 'optional'],

@@ -100,12 +100,14 @@ export type VolumeRecord = {
   readonly failedOver: AutomaticFailover | undefined;
   readonly startChecks: readonly StartCheck[];
   readonly receivesFiles: boolean;
+  readonly hasOnlySentFiles: boolean;
+  readonly refilledAt: Timestamp | undefined;
   readonly jointRestore: JointRestore | undefined;
 };
 
 const KNOWN_VolumeRecord: ReadonlySet<number> = new Set([
   1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 30, 31, 32, 45,
-  115, 160,
+  115, 140, 141, 160,
 ]);
 export const VolumeRecord: Codec<VolumeRecord> = {
   name: 'skein.v1.VolumeRecord',
@@ -144,6 +146,8 @@ export const VolumeRecord: Codec<VolumeRecord> = {
         init.failedOver === undefined ? undefined : AutomaticFailover.create(init.failedOver),
       startChecks: (init.startChecks ?? []).map((v) => StartCheck.create(v)),
       receivesFiles: init.receivesFiles ?? false,
+      hasOnlySentFiles: init.hasOnlySentFiles ?? false,
+      refilledAt: init.refilledAt === undefined ? undefined : Timestamp.create(init.refilledAt),
       jointRestore:
         init.jointRestore === undefined ? undefined : JointRestore.create(init.jointRestore),
     };
@@ -157,6 +161,16 @@ export const VolumeRecord: Codec<VolumeRecord> = {
       JointRestore.write(w, m.jointRestore);
       w.close(mark);
       w.varint(1282);
+    }
+    if (m.refilledAt !== undefined) {
+      mark = w.length;
+      Timestamp.write(w, m.refilledAt);
+      w.close(mark);
+      w.varint(1130);
+    }
+    if (m.hasOnlySentFiles !== false) {
+      w.bool(m.hasOnlySentFiles);
+      w.varint(1120);
     }
     if (m.receivesFiles !== false) {
       w.bool(m.receivesFiles);
@@ -332,6 +346,8 @@ export const VolumeRecord: Codec<VolumeRecord> = {
     let _failedOver: AutomaticFailover | undefined;
     const _startChecks: StartCheck[] = [];
     let _receivesFiles: boolean = false;
+    let _hasOnlySentFiles: boolean = false;
+    let _refilledAt: Timestamp | undefined;
     let _jointRestore: JointRestore | undefined;
     while (r.position < end) {
       const tag = r.tag();
@@ -435,6 +451,13 @@ export const VolumeRecord: Codec<VolumeRecord> = {
         case 920:
           _receivesFiles = r.bool();
           break;
+        case 1120:
+          _hasOnlySentFiles = r.bool();
+          break;
+        case 1130:
+          _refilledAt = Timestamp.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
         case 1282:
           _jointRestore = JointRestore.read(r, (inner = r.nested(end)));
           r.leave(inner);
@@ -471,6 +494,8 @@ export const VolumeRecord: Codec<VolumeRecord> = {
       failedOver: _failedOver,
       startChecks: _startChecks,
       receivesFiles: _receivesFiles,
+      hasOnlySentFiles: _hasOnlySentFiles,
+      refilledAt: _refilledAt,
       jointRestore: _jointRestore,
     };
   },
@@ -480,11 +505,9 @@ export type JointRestore = {
   readonly otherNames: readonly string[];
   readonly at: Timestamp | undefined;
   readonly isRevert: boolean;
-  readonly hasOnlySentFiles: boolean;
-  readonly refilledAt: Timestamp | undefined;
 };
 
-const KNOWN_JointRestore: ReadonlySet<number> = new Set([1, 2, 3, 140, 141]);
+const KNOWN_JointRestore: ReadonlySet<number> = new Set([1, 2, 3]);
 export const JointRestore: Codec<JointRestore> = {
   name: 'skein.v1.JointRestore',
   create(init: Init<JointRestore> = {}): JointRestore {
@@ -492,24 +515,12 @@ export const JointRestore: Codec<JointRestore> = {
       otherNames: [...(init.otherNames ?? [])],
       at: init.at === undefined ? undefined : Timestamp.create(init.at),
       isRevert: init.isRevert ?? false,
-      hasOnlySentFiles: init.hasOnlySentFiles ?? false,
-      refilledAt: init.refilledAt === undefined ? undefined : Timestamp.create(init.refilledAt),
     };
   },
   encode: (message) => encodeWith(JointRestore.write, message),
   decode: (bytes) => decodeWith('skein.v1.JointRestore', JointRestore.read, bytes),
   write(w: Writer, m: JointRestore): void {
     let mark = 0;
-    if (m.refilledAt !== undefined) {
-      mark = w.length;
-      Timestamp.write(w, m.refilledAt);
-      w.close(mark);
-      w.varint(1130);
-    }
-    if (m.hasOnlySentFiles !== false) {
-      w.bool(m.hasOnlySentFiles);
-      w.varint(1120);
-    }
     if (m.isRevert !== false) {
       w.bool(m.isRevert);
       w.varint(24);
@@ -530,8 +541,6 @@ export const JointRestore: Codec<JointRestore> = {
     const _otherNames: string[] = [];
     let _at: Timestamp | undefined;
     let _isRevert: boolean = false;
-    let _hasOnlySentFiles: boolean = false;
-    let _refilledAt: Timestamp | undefined;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -545,13 +554,6 @@ export const JointRestore: Codec<JointRestore> = {
         case 24:
           _isRevert = r.bool();
           break;
-        case 1120:
-          _hasOnlySentFiles = r.bool();
-          break;
-        case 1130:
-          _refilledAt = Timestamp.read(r, (inner = r.nested(end)));
-          r.leave(inner);
-          break;
         default:
           r.skip(tag, KNOWN_JointRestore);
       }
@@ -560,8 +562,6 @@ export const JointRestore: Codec<JointRestore> = {
       otherNames: _otherNames,
       at: _at,
       isRevert: _isRevert,
-      hasOnlySentFiles: _hasOnlySentFiles,
-      refilledAt: _refilledAt,
     };
   },
 };
