@@ -32,7 +32,7 @@ async function lostAfter(...answers: (Init<SentChanges> | string)[]) {
       tx.nodes.create(Node.create({ id, description, status: { state: NodeStatusState.READY } }));
     const mounts = [{ type: MountType.VOLUME, source: 'conf', target: '/conf' }];
     const task = { runtime: { case: 'container', value: { mounts } } } as const;
-    const mode = { case: 'replicated', value: { replicas: 1 } } as const;
+    const mode = { case: 'replicated', value: { replicas: 1n } } as const;
     const annotations = { name: 'web' };
     tx.services.create(Service.create({ id: 'web', spec: { annotations, task, mode } }));
     const slot = { serviceId: 'web', serviceAnnotations: annotations, slot: 1 };
