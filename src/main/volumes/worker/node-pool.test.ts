@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
-import { mkdtempDisposable, readdir, readFile, stat, writeFile } from 'node:fs/promises';
+import { mkdtempDisposable, readdir, readlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { until } from '../../../../test/support/until.ts';
+import { ifExists } from '../../../shared/host/files.ts';
 import { changingPool } from '../../../shared/host/pool/setup.ts';
 import { silentLog } from '../../log.ts';
 import { NodePool } from './node-pool.ts';
@@ -16,10 +17,11 @@ test('[POOL5] a node deletes the unfinished file of a pool, but not while the po
   const pool = new NodePool({ engineSocket: '', onChange: () => undefined, log: silentLog });
   await changingPool(root.path, async () => {
     assert.equal(await pool.status(root.path), undefined);
-    const waiter = new RegExp(`-> FLOCK .*:${(await stat(root.path)).ino} `);
-    await until('the removal waits', 10_000, async () =>
-      waiter.test(await readFile('/proc/locks', 'utf8')),
-    );
+    await until('the removal has opened the lock too', 10_000, async () => {
+      const open = await readdir('/proc/self/fd');
+      const paths = await Promise.all(open.map((fd) => ifExists(readlink(`/proc/self/fd/${fd}`))));
+      return paths.filter((path) => path === root.path).length === 2;
+    });
     assert.equal(await files(), 'skein-pool.img,skein-pool.img.new');
   });
   await until('only that file is gone', 10_000, async () => (await files()) === 'skein-pool.img');

@@ -6,7 +6,7 @@ import { poolLowMarks, poolRootOf } from '../../model/pool.ts';
 import type { VolumePool } from '../../wire/gen/volume_jobs.ts';
 import { usageOf } from './btrfs.ts';
 import { readConfig } from './config.ts';
-import { whileLocked } from './lock.ts';
+import { whileLocked } from '../file-lock.ts';
 import { Pool } from './pool.ts';
 import { growFile, unreservedBytes } from './setup.ts';
 

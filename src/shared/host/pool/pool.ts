@@ -5,7 +5,7 @@ import { whyOf } from '../../kit/why.ts';
 import { poolPathOf } from '../../model/pool.ts';
 import { ifExists, isEmpty, syncDirectory } from '../files.ts';
 import { createSubvolume, deleteSubvolumes, isOnBtrfs } from './btrfs.ts';
-import { whileLocked } from './lock.ts';
+import { whileLocked } from '../file-lock.ts';
 import { mountPool } from './mount.ts';
 
 export const isVolumeName = (name: string): boolean => /^[a-z\d][\w.-]*$/i.test(name);

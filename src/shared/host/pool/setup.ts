@@ -21,7 +21,7 @@ import { RunError } from '../run.ts';
 import { btrfs, isOnBtrfs, runTool, usageOf } from './btrfs.ts';
 import { type PoolConfig, readConfig, writeConfig } from './config.ts';
 import { requireEmptyDevice } from './device.ts';
-import { whileLocked } from './lock.ts';
+import { whileLocked } from '../file-lock.ts';
 import { scriptFileOf, writeScript } from './mount.ts';
 import type { PooledNames } from './orphans.ts';
 import { Pool } from './pool.ts';

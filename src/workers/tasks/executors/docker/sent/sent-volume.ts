@@ -1,8 +1,7 @@
 /** Brings a volume's directory up to date with a task's archive, and gives it an owner (SENT2 to SENT9). */
 import * as fs from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
-import { loadFfi } from '../../../../../shared/host/ffi.ts';
+import { lockFile } from '../../../../../shared/host/file-lock.ts';
 import {
   type ArchiveEntry,
   type Outline,
@@ -30,7 +29,6 @@ import { OpenDirectory } from './open-directory.ts';
 import { createIfMissing } from './private-directory.ts';
 
 const SENDERS_MAX = 100;
-const LOCK = { exclusiveWithoutWaiting: 6, retryMs: 100 } as const;
 const SYNC_TIMEOUT_MS = 600_000;
 
 /** The containers on the volume that run or are about to, each with its service. */
@@ -46,11 +44,6 @@ export type Update = {
   readonly claim: Claim;
   readonly active: Active;
 };
-
-const openLibc = () =>
-  loadFfi().dlopen(null, { flock: { arguments: ['i32', 'i32'], return: 'i32' } }).functions;
-
-let libc: ReturnType<typeof openLibc> | undefined;
 
 /** The manifest's entry for the task's service. Undefined if a later task of that service has started. */
 function senderOf({ senders }: Manifest, { task, isRun }: Update, archive: string) {
@@ -102,9 +95,7 @@ export class SentVolume implements AsyncDisposable {
   ): Promise<SentVolume> {
     await using opened = new AsyncDisposableStack();
     const outside = opened.use(await OpenDirectory.open(dirname(path)));
-    libc ??= openLibc();
-    while (libc.flock(outside.handle.fd, LOCK.exclusiveWithoutWaiting) !== 0)
-      await sleep(LOCK.retryMs, undefined, { signal });
+    await lockFile(outside.handle, signal);
     const root = await OpenDirectory.open(path);
     opened.move();
     return new SentVolume(path, [root, outside], isReadOnly, base);
