@@ -54,7 +54,7 @@ async function responses<T>(calls: readonly Promise<T>[]): Promise<T[]> {
 
 /** How many containers a service has when the cluster has converged. */
 function containersOf({ annotations, mode }: ServiceSpec): number | 'global' {
-  if (annotations.name === 'shop_migrate') return 0;
+  if (annotations.name.endsWith('_migrate') || mode?.case === 'replicatedJob') return 0;
   return mode?.case === 'replicated' ? Number(mode.value.replicas) : 'global';
 }
 

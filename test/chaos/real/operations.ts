@@ -9,6 +9,7 @@ import { NodeStatusState } from '../../../src/shared/wire/gen/types.ts';
 import type { Finished } from '../../support/run.ts';
 import { until } from '../../support/until.ts';
 import { APP_DEPLOYS } from './app-deploys.ts';
+import { APP_RESTORES } from './app-restore.ts';
 import type { Cluster } from './cluster.ts';
 import { assertRecorded, assertRelease, DEPLOYS } from './deploys.ts';
 import { FAILOVER_OPERATIONS } from './failovers.ts';
@@ -417,4 +418,5 @@ export const OPERATIONS = {
   ...FAILOVER_OPERATIONS,
   ...HAZARDS,
   ...APP_DEPLOYS,
+  ...APP_RESTORES,
 } as const satisfies Record<string, Operation>;

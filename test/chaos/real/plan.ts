@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict';
 import { Dice } from '../../compose/dice.ts';
 import { APP_RELEASES } from './app-deploys.ts';
+import { RESTORE_LAYOUTS, RESTORE_VICTIMS } from './app-restore.ts';
 import { DEPLOYS } from './deploys.ts';
 import { DISK_FAILOVERS, FAILOVERS } from './failovers.ts';
 import { type Fault, FAULTS } from './faults.ts';
@@ -186,6 +187,7 @@ function openingOf(seed: number, dice: Dice): string[] {
     deploy,
     ...(volumePoolsOf(seed).length > 0 ? ofPools : []),
     pickAppDeploy(seed, dice),
+    `app-restore-${inTurn(seed, RESTORE_VICTIMS)}-${inTurn(seed, RESTORE_LAYOUTS)}@follower`,
   ];
 }
 

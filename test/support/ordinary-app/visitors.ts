@@ -27,9 +27,9 @@ export class Visitors implements AsyncDisposable {
   #count = 0;
 
   /** Starts the stream of uploads to port 80 of these addresses. */
-  constructor(addresses: readonly string[]) {
+  constructor(addresses: readonly string[], { pauseMs = PAUSE_MS, maxUploads = MAX_UPLOADS } = {}) {
     this.#addresses = addresses;
-    this.#stream = this.#keepUploading();
+    this.#stream = this.#keepUploading(pauseMs, maxUploads);
   }
 
   async stop(): Promise<void> {
@@ -119,12 +119,12 @@ export class Visitors implements AsyncDisposable {
     });
   }
 
-  async #keepUploading(): Promise<void> {
-    for (let sent = 0; sent < MAX_UPLOADS && !this.#isStopped; sent += 1) {
+  async #keepUploading(pauseMs: number, maxUploads: number): Promise<void> {
+    for (let sent = 0; sent < maxUploads && !this.#isStopped; sent += 1) {
       await this.upload(undefined, this.#addresses[sent % this.#addresses.length]).catch(
         (error: unknown) => this.failures.push(String(error)),
       );
-      await sleep(PAUSE_MS);
+      await sleep(pauseMs);
     }
   }
 }
