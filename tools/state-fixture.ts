@@ -76,6 +76,18 @@ volumes:
         drill: { schedule: '0 0 29 2 *', timeout: 5m, check: [test, -s, /data/row] } }
 `;
 
+const PAIR_STACK = `
+x-task: &task
+  image: busybox
+  command: [sh, -c, 'echo written >/data/row; exec sleep 9999']
+  stop_grace_period: 1s
+  deploy: { placement: { constraints: [node.hostname==a] } }
+services:
+  db: { <<: *task, volumes: ['rows:/data'] }
+  web: { <<: *task, volumes: ['files:/data'] }
+volumes: { rows: {}, files: {} }
+`;
+
 const JOBS_STACK = `
 services:
   migrate: { image: busybox, command: [echo, '$RELEASE'], restart: 'no' }
@@ -174,6 +186,16 @@ async function addLeases(a: StoredHost): Promise<void> {
     // This obstacle is named only when there is no other.
     await a.until(`skein volume inspect ${name} --format json | grep 'it takes 3 managers'`);
   }
+}
+
+/** Leaves two volumes that were restored in one operation of two parts. */
+async function addJointRestore(a: StoredHost): Promise<void> {
+  writeFileSync(join(HOME, 'pair.yaml'), PAIR_STACK);
+  await a.sh(`
+    skein stack deploy --resolve-image never -c pair.yaml pair
+    skein backup create --target vault pair_rows pair_files
+    skein backup restore --yes --target vault pair_rows pair_files
+    skein stack rm pair`);
 }
 
 /** Leaves `shop_data` on `a`, with a backup, a standby copy and data that was set aside, and `b` down. */
@@ -312,6 +334,7 @@ async function writeHost(undo: Undo, entry: string): Promise<Written> {
     skein dns provider create rfc2136 --zone ${zone.zone} --server ${knot.server} \\
       --key-name ${knot.keyName} --key-file ${knot.keyFile}`);
   await addCopyAndKill(a);
+  await addJointRestore(a);
   await addVolumes(a, b);
   await a.until('skein exec rescued -- test -e /data/row');
   await addUpdates(a);

@@ -49,7 +49,9 @@ function begin(
   const restores = planned.map(([{ backup, nodeId, newName, ...request }, snapshot]) => {
     const recordId = request.recordId || createRestoredRecord(tx, env, newName);
     const volume = volumeOf(tx, recordId);
-    const stack = owningStackOf(tx, volume.value);
+    // A removed volume that returns under its own name has no users yet.
+    const formerStack = newName === backup.name ? backup.point?.stack : undefined;
+    const stack = formerStack ?? owningStackOf(tx, volume.value);
     return { recordId, snapshot, dataAt: backup.createdAt, nodeId, volume, stack };
   });
   if (new Set(restores.map(({ recordId }) => recordId)).size < restores.length)
