@@ -7,7 +7,14 @@ import { unlessUnanswered } from '../../../shared/client/unanswered.ts';
 import { escapeNewlines } from '../../../shared/kit/message-lines.ts';
 import { isAbandoned } from '../../../shared/model/job-runs.ts';
 import { operationText, operationVerb } from '../../../shared/model/volume-moves.ts';
-import { SetAsideDataReason } from '../../../shared/wire/gen/volume_records.ts';
+import { stackOf } from '../../../shared/stack/labels.ts';
+import type { Service } from '../../../shared/wire/gen/objects.ts';
+import { RestartPolicyRestartCondition } from '../../../shared/wire/gen/types.ts';
+import {
+  SetAsideDataReason,
+  VolumeOperationKind,
+  type VolumeOutcome,
+} from '../../../shared/wire/gen/volume_records.ts';
 import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
 import { CommandError } from '../command-error.ts';
 import { wrap } from '../present/table.ts';
@@ -76,28 +83,42 @@ export class VolumeWatch {
   }
 
   /** Shows these volumes' operations until none is pending. Returns those that still exist, as they are then. */
-  async volumes(
+  volumes(
     ids: readonly string[],
+    isPending: (volume: NamedVolume) => boolean,
+  ): Promise<readonly NamedVolume[]> {
+    return this.#matching(({ id }) => ids.includes(id), isPending);
+  }
+
+  async #matching(
+    matches: (volume: NamedVolume) => boolean,
     isPending: (volume: NamedVolume) => boolean,
   ): Promise<readonly NamedVolume[]> {
     let volumes: readonly NamedVolume[] = [];
     await this.until(async () => {
       const all = await this.#cluster.volumes.ListNamedVolumes({});
-      volumes = all.volumes.filter(({ id }) => ids.includes(id));
+      volumes = all.volumes.filter(matches);
       if (!this.#isQuiet) this.#show(volumes.filter(isPending));
       return !volumes.some(isPending);
     });
     return volumes;
   }
 
-  /** Waits until the replicated services of these volumes run. An abandoned job starts no task (SVC73). */
+  /** Waits until the replicated services of these volumes run, or those of their stack if all were stopped. An abandoned job starts no task (SVC73). */
   async services(volumes: readonly NamedVolume[]): Promise<void> {
     const names = new Set(volumes.flatMap(boundServices));
     if (names.size === 0) return;
+    const isWholeStack = volumes.some((volume) => otherPartsOf(volume).length > 0);
     const { services } = await this.#cluster.control.ListServices({
-      filters: { names: [...names] },
+      filters: { names: isWholeStack ? [] : [...names] },
     });
+    const users = services.filter(({ spec }) => names.has(spec.annotations.name));
+    const stacks = new Set(users.flatMap((service) => stackOf(service) ?? []));
+    const wasStopped = (service: Service): boolean =>
+      stacks.has(stackOf(service) ?? '') &&
+      service.spec.task.restart?.condition !== RestartPolicyRestartCondition.NONE;
     const waited = services
+      .filter((service) => users.includes(service) || wasStopped(service))
       .filter(({ spec }) => spec.mode?.case === 'replicated' && !isAbandoned(spec))
       .map(({ id, spec }) => ({ id, name: spec.annotations.name, acceptsRollback: true }));
     const leftMs = Math.max(1, this.#deadlineMs - this.#cluster.clock.nowMs());
@@ -106,6 +127,18 @@ export class VolumeWatch {
       timeoutMs: leftMs === Infinity ? 0 : leftMs,
       progress,
     });
+  }
+
+  /** Waits until the other parts of the volume's restore or revert have swapped. @throws CommandError if one has failed */
+  async otherParts(volume: NamedVolume, operationId: string): Promise<void> {
+    const names = otherPartsOf(volume);
+    if (names.length === 0) return;
+    const others = await this.#matching(
+      ({ name }) => names.includes(name),
+      ({ record }) => [record?.operation?.id, record?.unswapped?.id].includes(operationId),
+    );
+    for (const { name, record } of others)
+      if (record?.outcome?.operationId === operationId) requireSuccess(name, record.outcome);
   }
 
   /** @throws CommandError if anything but a move has replaced the data that the volume had */
@@ -160,6 +193,18 @@ export class VolumeWatch {
   }
 }
 
+/** The volumes of the other parts, if the last operation was a restore or revert of several (BAK40). */
+function otherPartsOf({ record }: NamedVolume): readonly string[] {
+  const { outcome, jointRestore } = record ?? {};
+  const isLast = outcome?.kind === VolumeOperationKind.RESTORE || outcome?.isRevert === true;
+  return isLast ? (jointRestore?.otherNames ?? []) : [];
+}
+
+function requireSuccess(name: string, outcome: VolumeOutcome): void {
+  if (outcome.error !== '')
+    throw new CommandError(`cannot ${operationVerb(outcome)} volume ${name}: ${outcome.error}`);
+}
+
 function lineOf({ name, record, progress }: NamedVolume): string {
   const error = record?.outcome?.error ?? '';
   const waiting = record?.trial ? 'waiting for its tasks to start' : 'waiting for its turn';
@@ -202,10 +247,8 @@ export async function followOperation(
       `another operation on volume ${volume.name} has followed this one; see "skein volume inspect ${volume.name}"`,
     );
   }
-  if (outcome.error !== '')
-    throw new CommandError(
-      `cannot ${operationVerb(outcome)} volume ${volume.name}: ${outcome.error}`,
-    );
+  requireSuccess(volume.name, outcome);
+  await watch.otherParts(volume, operationId);
   if (isPooled !== undefined) await watch.requirePlace(volume, isPooled);
   if (waitsForServices) {
     await watch.services([volume]);

@@ -20,6 +20,7 @@ import { followOperation, VolumeWatch, type WaitFlags } from '../../cli/volume/f
 import { listVolumes } from '../../cli/volume/lookup.ts';
 import { isLost, isUnavailable } from '../../cli/volume/notes.ts';
 import { volumeWaitFlags } from '../../cli/volume/wait-flags.ts';
+import { shareTask, tiedGroups } from '../../../shared/model/volume-siblings.ts';
 import { timeoutMsOf } from '../../cli/wait.ts';
 
 type Started = { readonly recordId: string; readonly operationId: string };
@@ -124,6 +125,11 @@ export class BackupRestoreCommand extends ClientCommand {
     { nodeId, yes }: { readonly nodeId: string; readonly yes: boolean },
   ): Promise<readonly Started[]> {
     if (planned.length === 0) return [];
+    const records = planned.flatMap(({ volume }) => volume?.record ?? []);
+    const stacks = tiedGroups(records, shareTask).flatMap(([first]) => first?.stack || []);
+    // An older leader would restore a stack's parts one by one (BAK45).
+    if (new Set(stacks).size < stacks.length)
+      await requireFeature(cluster, 'stack-restores', 'managers');
     const consequences = planned
       .filter(({ volume }) => volume !== undefined)
       .map((restore) => consequenceOf(restore, cluster.clock.nowMs()));
