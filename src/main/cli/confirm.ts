@@ -63,5 +63,14 @@ export async function confirmDangers(
   signal: AbortSignal,
 ): Promise<void> {
   reportDangers(plan, flags, terminal);
-  if (plan.dangers !== undefined && flags.yes !== true && canAsk()) await requireYes('', signal);
+  if (plan.dangers !== undefined) await askOnTerminal(flags, '', signal);
+}
+
+/** Scripts continue. @throws CommandError unless the answer is yes */
+export async function askOnTerminal(
+  { yes }: DangerFlags,
+  lead: string,
+  signal: AbortSignal,
+): Promise<void> {
+  if (yes !== true && canAsk()) await requireYes(lead, signal);
 }

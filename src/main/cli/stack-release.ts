@@ -15,6 +15,7 @@ import { resuming } from '../../shared/client/deploy/resume.ts';
 import { planRollback, type Rollback } from '../../shared/client/deploy/rollback.ts';
 import type { Plan } from '../../shared/client/deploy/steps.ts';
 import { deployWarnings } from '../../shared/client/deploy/warnings.ts';
+import { beforeRollback, TARGET_WAIT_MS } from '../../shared/client/deploy/way-back.ts';
 import { whyOf } from '../../shared/kit/why.ts';
 import { RELEASES } from '../../shared/model/releases.ts';
 import { userName } from '../ssh/user-name.ts';
@@ -22,7 +23,13 @@ import { hasNewRoutes, printPlan, printPlanWarnings } from './brief-plan.ts';
 import { briefErrorLines } from './brief-rollout.ts';
 import { briefOf, withStatus } from './brief-terminal.ts';
 import { asCommandError, CommandError } from './command-error.ts';
-import { confirmDangers, type DangerFlags, refuseDangerousFlag, yesFlag } from './confirm.ts';
+import {
+  askOnTerminal,
+  confirmDangers,
+  type DangerFlags,
+  refuseDangerousFlag,
+  yesFlag,
+} from './confirm.ts';
 import { printRouteAddresses } from './https/addresses.ts';
 import { namesText, summaryOf, warningsOf } from './present/plan.ts';
 import { releaseText } from './present/releases.ts';
@@ -85,6 +92,8 @@ export async function preparedRollback(
   requireAccepted(rollback.plan);
   await requireApproved(cluster, rollback.plan);
   await printRollback(cluster, terminal, rollback);
+  const { warnings } = await beforeRollback(cluster, rollback.release, TARGET_WAIT_MS.unhurried);
+  terminal.err(warningsOf(warnings));
   return rollback;
 }
 
@@ -177,7 +186,14 @@ export class LockedStack {
         }),
       warn: (warnings) => terminal.err(warningsOf(warnings)),
       onFailed: () => briefOf(terminal)?.markFailed(),
-      onRollback: (rollback) => printRollback(cluster, terminal, rollback),
+      onRollback: async (rollback) => {
+        await printRollback(cluster, terminal, rollback);
+        if (deployed !== undefined) return;
+        const { warnings, hasPoint } = await beforeRollback(cluster, rollback.release);
+        terminal.err(warningsOf(warnings));
+        if (hasPoint)
+          await askOnTerminal(this.#flags, 'This rollback keeps the current data. ', signal);
+      },
       onUndo: ({ steps, warnings = [] }) => {
         terminal.err(`Rolling back ${namesText([...new Set(steps.map(({ name }) => name))])}\n`);
         terminal.err(warningsOf(warnings));

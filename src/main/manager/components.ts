@@ -254,7 +254,17 @@ export class ManagerComponents {
     const problemsOf = (stack: string) => this.problems.list(stack);
     const responsesOf = (serviceIds: readonly string[]) =>
       responseSamples(this.links, store.view(readyEntryIds), { serviceIds, names: [] });
-    return releasesService({ store, env, hasImage, responsesOf, problemsOf });
+    const backupsOf = (stack: string, timeoutMs: number) =>
+      ask(this.#context, SERVICES.Backups.ListBackups, { stack }, timeoutMs);
+    const context = { store, env, hasImage, responsesOf, problemsOf, backupsOf };
+    return releasesService(context, {
+      ListUndoneJobs: async ({ stack }) => {
+        const { undoneJobsOf } = await import('../volumes/restored-data.ts');
+        return { names: store.view((view) => undoneJobsOf(view, stack)).map(({ name }) => name) };
+      },
+      GetWayBack: async (request) =>
+        (await import('../volumes/way-back.ts')).wayBack(context, request),
+    });
   }
 
   #newProblems(): ProblemsService {

@@ -11,6 +11,7 @@ import { lostDockerRules } from './docker-firewall.ts';
 import { failingLogins, mixedImages } from './images.ts';
 import { listenerProblems, unreachableRoutes } from './entry-nodes.ts';
 import { storedImages } from './stored-images.ts';
+import { missingMigrations } from './missing-migrations.ts';
 import { networkRoutes } from './network-routes.ts';
 import { nodeFaults } from './node-faults.ts';
 import { DownNodes } from './nodes.ts';
@@ -20,7 +21,7 @@ import { poolProblems } from './pools.ts';
 import { Ports } from './ports.ts';
 import { failingNftables, unusablePrograms } from './programs.ts';
 import { unreachableManagers } from './quorum.ts';
-import { failedReleases } from './releases.ts';
+import { failedReleases, wayBackAdviser } from './releases.ts';
 import { replacedFiles } from './replaced-files.ts';
 import { RouteCertificates } from './route-certificates.ts';
 import { RouteErrors } from './route-errors.ts';
@@ -38,7 +39,8 @@ import { groupsApart } from './groups-apart.ts';
 
 const sourcesOf = (context: ProblemsContext, hosts: Hosts): readonly ProblemSource[] => [
   new ServiceProblems(context),
-  failedReleases(context),
+  failedReleases(context, wayBackAdviser(context)),
+  missingMigrations(context),
   mixedImages(context),
   failingLogins(context),
   new DownNodes(context),

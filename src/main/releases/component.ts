@@ -1,13 +1,18 @@
 /** A manager's `Releases` service. Its code is loaded by the first call. */
 import { authorOf } from '../rpc/author.ts';
-import { implement, type Implementation } from '../rpc/service.ts';
+import { type Handlers, implement, type Implementation } from '../rpc/service.ts';
 import type { ReleasesContext } from './context.ts';
 
 const releases = () => import('./service.ts');
 const locks = () => import('./locks.ts');
 
-export const releasesService = (context: ReleasesContext): Implementation =>
+/** @param ofData the calls that also need the stack's volumes */
+export const releasesService = (
+  context: ReleasesContext,
+  ofData: Partial<Handlers<'Releases'>> = {},
+): Implementation =>
   implement('Releases', {
+    ...ofData,
     ListReleases: async ({ stack }) => (await releases()).list(context, stack),
     GetRelease: async (request) => (await releases()).get(context, request),
     LockStack: async (request, caller, call) =>

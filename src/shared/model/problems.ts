@@ -15,6 +15,7 @@ export const PROBLEM_CODES = [
   'rolled-back',
   'release-failed',
   'job-failed',
+  'migration-missing',
   'mixed-images',
   'registry-login',
   'port-not-served',

@@ -11,17 +11,10 @@ import { CommandError } from '../command-error.ts';
 import { listVolumes, referenceOf } from '../volume/lookup.ts';
 import { isLost, placeNotes } from '../volume/notes.ts';
 import { type Selected, selectBackups } from './lookup.ts';
-import { chooseBackup, nodesSettled, type PlannedRestore } from './plan.ts';
+import { type Choice, chooseBackup, nodesSettled, type PlannedRestore } from './plan.ts';
 import { choosePause, hasData, type History } from './same-pause.ts';
+import { planStack } from './whole-stack.ts';
 import { escapeNewlines } from '../../../shared/kit/message-lines.ts';
-
-export type Choice = {
-  readonly id: string | undefined;
-  readonly target: string;
-  /** The user accepts volumes of one task whose data is from different times. */
-  readonly separately: boolean;
-  readonly note: (line: string) => void;
-};
 
 export type Plan = { readonly planned: PlannedRestore[]; readonly failures: CommandError[] };
 
@@ -160,30 +153,59 @@ function groupsOf(wanted: readonly Selected[], all: readonly NamedVolume[]): rea
   return [...tracked, removed].filter(({ chosen }) => chosen.length > 0);
 }
 
-/** Plans all of the named volumes or none. */
+/** The volumes of one task that are restored. */
+type Part = readonly Selected[];
+
+const byStack = (parts: readonly Part[]): Part[][] => [
+  ...Map.groupBy(parts, (part) => part[0]?.volume?.record?.stack || part).values(),
+];
+
+/** A stack's tasks get one restore point. If they have none in common, each gets its own, which the command warns of. */
+async function planParts(cluster: Cluster, parts: readonly Part[], choice: Choice): Promise<Plan> {
+  const plan: Plan = { planned: [], failures: [] };
+  for (const own of byStack(parts)) {
+    const together: Plan = { planned: [], failures: [] };
+    await collect(together, () => planGroup(cluster, own.flat(), choice));
+    if (together.planned.length > 0 || own.length === 1 || choice.id !== undefined) {
+      plan.planned.push(...together.planned);
+      plan.failures.push(...together.failures);
+    } else for (const part of own) await collect(plan, () => planGroup(cluster, part, choice));
+  }
+  return plan;
+}
+
+/** Plans a stack, or all of the named volumes, or nothing. */
 export async function planNamed(
   cluster: Cluster,
   references: readonly string[],
   choice: Choice,
 ): Promise<Plan> {
+  const all = await listVolumes(cluster);
+  const [first = '', ...more] = references;
+  const planned = more.length === 0 ? await planStack(cluster, first, all, choice) : undefined;
+  if (planned !== undefined) {
+    const chosen = planned.flatMap(({ volume }) => (volume ? selected(volume, choice.target) : []));
+    if (!choice.separately) {
+      for (const group of groupsOf(chosen, all)) await refusePart(cluster, group, all);
+      if (planned.length > 1) await requireFeature(cluster, 'volume-recovery');
+    }
+    return { planned, failures: [] };
+  }
   const wanted = new Map<string, Selected>();
   for (const reference of references) {
     const each = await selectBackups(cluster, reference, choice.target);
     wanted.set(`${each.selector.name} ${each.selector.recordId}`, each);
   }
-  const all = await listVolumes(cluster);
-  const groups = groupsOf([...wanted.values()], all);
-  if (choice.id !== undefined && (choice.separately ? wanted.size : groups.length) > 1) {
+  const parts: Part[] = [];
+  for (const group of groupsOf([...wanted.values()], all))
+    parts.push(await wholeTask(cluster, group, choice));
+  if (choice.id !== undefined && (choice.separately ? wanted.size : byStack(parts).length) > 1) {
     throw new CommandError(
-      'cannot restore these volumes with --id: it selects one backup, or one pause of the volumes of one task. ' +
+      'cannot restore these volumes with --id: it selects one backup, or one restore point of a task or stack. ' +
         'Restore them one after the other',
     );
   }
-  const plan: Plan = { planned: [], failures: [] };
-  for (const group of groups)
-    await collect(plan, async () =>
-      planGroup(cluster, await wholeTask(cluster, group, choice), choice),
-    );
+  const plan = await planParts(cluster, parts, choice);
   return plan.failures.length > 0 ? { ...plan, planned: [] } : plan;
 }
 
@@ -235,11 +257,16 @@ export async function planLost(cluster: Cluster, choice: Choice): Promise<Plan> 
     if (cause === undefined) wanted.push(selected(volume, choice.target));
     else plan.failures.push(new CommandError(`cannot restore volume ${volume.name}: ${cause}`));
   }
+  const parts: Part[] = [];
   for (const group of groupsOf(wanted, all)) {
-    await collect(plan, async () => {
+    try {
       if (!choice.separately) await refusePart(cluster, group, all);
-      return planGroup(cluster, group.chosen, choice);
-    });
+      parts.push(group.chosen);
+    } catch (error) {
+      if (!(error instanceof CommandError)) throw error;
+      plan.failures.push(error);
+    }
   }
+  await collect(plan, () => planParts(cluster, parts, choice));
   return plan;
 }

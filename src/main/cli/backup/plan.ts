@@ -1,7 +1,7 @@
 /** Chooses the backups that `skein backup restore` restores. */
 import { POLL_MS } from '../../../shared/client/changes.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import { incompleteBackupText, shortBackupId } from '../../../shared/model/backups.ts';
+import { incompleteBackupText } from '../../../shared/model/backups.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import type { BackupSelector, VolumeBackup } from '../../../shared/wire/gen/backups.ts';
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
@@ -9,7 +9,15 @@ import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
 import { CommandError, ExitCode } from '../command-error.ts';
 import { isUnavailable } from '../volume/notes.ts';
 import { backupAge, backupTime } from './present.ts';
-import { defaultsOf } from './same-pause.ts';
+import { defaultsOf, isNamedBy } from './same-pause.ts';
+
+export type Choice = {
+  readonly id: string | undefined;
+  readonly target: string;
+  /** The user accepts volumes of one task whose data is from different times. */
+  readonly separately: boolean;
+  readonly note: (line: string) => void;
+};
 
 export type PlannedRestore = {
   readonly backup: VolumeBackup;
@@ -27,7 +35,7 @@ export async function chooseBackup(
   const { name } = selector;
   const { backups, errors, warnings } = await cluster.backups.ListBackups(selector);
   for (const warning of warnings) note(`Warning: ${warning}`);
-  const named = backups.find((each) => id !== undefined && each.id === shortBackupId(id));
+  const named = backups.find((each) => id !== undefined && isNamedBy(each, id));
   if (named !== undefined) return named;
   const newest =
     id === undefined && errors.length === 0

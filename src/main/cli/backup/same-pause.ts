@@ -1,5 +1,6 @@
-/** Finds the backups of a task's volumes that were captured in one pause (BAK20). */
+/** Finds the backups of some volumes that are from one restore point, or from one pause of an older version (BAK20). */
 import { shortBackupId } from '../../../shared/model/backups.ts';
+import { pointIdOf } from '../../../shared/model/restore-points.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import type { VolumeBackup } from '../../../shared/wire/gen/backups.ts';
 import { CommandError } from '../command-error.ts';
@@ -15,6 +16,10 @@ export type History = {
   readonly recordId: string;
   readonly backups: readonly VolumeBackup[];
 };
+
+/** An ID names a backup or its restore point. */
+export const isNamedBy = (backup: VolumeBackup, id: string): boolean =>
+  [backup.id, pointIdOf(backup)].includes(shortBackupId(id));
 
 const timeOf = ({ createdAt }: VolumeBackup): number => millisOf(createdAt);
 
@@ -62,7 +67,7 @@ const SEPARATELY = 'add --separately to restore backups of different times';
 
 function choiceById(all: readonly History[], id: string, refuse: (cause: string) => Error) {
   for (const own of all) {
-    const anchor = own.backups.find((each) => each.id === shortBackupId(id));
+    const anchor = own.backups.find((each) => isNamedBy(each, id));
     if (anchor === undefined) continue;
     const set = setOf(anchor, own, all);
     if (set !== undefined) return set;

@@ -3,15 +3,19 @@ import { Flags } from '@oclif/core';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { requireFeature } from '../../../shared/client/features.ts';
 import { findLiveNode } from '../../../shared/client/lookup.ts';
+import { printedLines } from '../../../shared/kit/message-lines.ts';
+import { isStopped } from '../../../shared/model/stopped.ts';
 import { selectBackups, targetFlag } from '../../cli/backup/lookup.ts';
-import { type Choice, type Plan, planLost, planNamed } from '../../cli/backup/plan-volumes.ts';
+import { type Plan, planLost, planNamed } from '../../cli/backup/plan-volumes.ts';
 import {
+  type Choice,
   chooseBackup,
   consequenceOf,
   hookWarnings,
   incompleteWarnings,
   type PlannedRestore,
 } from '../../cli/backup/plan.ts';
+import { stackNotes } from '../../cli/backup/whole-stack.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
 import { asCommandError, combined, CommandError, ExitCode } from '../../cli/command-error.ts';
 import { confirm, yesFlag } from '../../cli/confirm.ts';
@@ -40,28 +44,28 @@ async function planOf(
 }
 
 export class BackupRestoreCommand extends ClientCommand {
-  static override summary = 'Restore volumes from their backups';
+  static override summary = 'Restore a stack or volumes from their backups';
   static override description =
     'The backup is downloaded while the tasks keep running. Then they are stopped, and start again on the ' +
     'restored data. The replaced data is set aside, not deleted. The restore continues if the command is interrupted. ' +
-    'The volumes of a task that have backups are restored together, from the same pause. A volume is a ' +
+    'A stack returns to its newest complete restore point. The volumes of a task that have backups are restored together, from the same pause. A volume is a ' +
     'name, or NAME@NODE if several volumes have the name.';
 
   static override examples = [
+    '<%= config.bin %> <%= command.id %> shop',
     '<%= config.bin %> <%= command.id %> shop_data --id 4f2a9c1e',
     '<%= config.bin %> <%= command.id %> shop_uploads --separately',
     '<%= config.bin %> <%= command.id %> shop_data --as shop_yesterday',
     '<%= config.bin %> <%= command.id %> --lost',
   ];
 
-  static override usage = 'backup restore [FLAGS] [VOLUME...]';
+  static override usage = 'backup restore [FLAGS] [STACK | VOLUME...]';
   static override names = { '...': 'backup' } as const;
   static override strict = false;
 
   static override flags = {
     id: Flags.string({
-      description:
-        'ID of the backup; other volumes get their backups of the same pause (default: the newest)',
+      description: 'ID of the restore point, or of one of its backups (default: the newest)',
     }),
     to: Flags.string({
       description:
@@ -102,6 +106,9 @@ export class BackupRestoreCommand extends ClientCommand {
         note: (line) => this.terminal.err(`${line}\n`),
       });
       if (planned.length + failures.length === 0) this.print('No volume is lost.');
+      if (flags.as === undefined)
+        for await (const line of stackNotes(cluster, planned))
+          this.terminal.err(printedLines([line]));
       const started = await this.#begin(cluster, planned, { nodeId, yes: flags.yes });
       for (const [index, restore] of planned.entries()) {
         const operation = started[index];
@@ -174,6 +181,11 @@ export class BackupRestoreCommand extends ClientCommand {
     // The leader runs `after_restore` whenever the first task has started.
     if (volume.usedBy.length === 0 || !volume.settings?.backup?.afterRestore.length) return;
     const hook = `the after_restore command of volume ${volume.name}`;
+    const { services } = await cluster.control.ListServices({ filters: { names: volume.usedBy } });
+    if (services.length > 0 && services.every(({ spec }) => isStopped(spec))) {
+      this.terminal.err(`Warning: ${hook} will run only when its stopped service starts.\n`);
+      return;
+    }
     if (!wait.quiet) this.terminal.err(`Waiting for ${hook}\n`);
     let isRetried = false;
     await watch.until(async () => {

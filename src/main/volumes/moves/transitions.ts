@@ -6,6 +6,7 @@ import {
   newestCopyOf,
   poolDirection,
 } from '../../../shared/model/volume-moves.ts';
+import { rewindsAfter } from '../../../shared/model/volume-rewinds.ts';
 import {
   SetAsideData,
   SetAsideDataReason,
@@ -192,6 +193,7 @@ export function committed(record: Operated, { leavesData, bytes, nowMs }: Commit
       unswapped: undefined,
       unconfirmed: undefined,
       jointRestore: replacesData ? joint : record.jointRestore,
+      rewinds: rewindsAfter(record, operation, nowMs),
       failedOver:
         operation.takeoverId === ''
           ? record.failedOver

@@ -30,6 +30,7 @@ import { planRollback, type Rollback } from './rollback.ts';
 import type { Change, DesiredStack, Plan } from './steps.ts';
 import { decisionTest, planUndo, supersededText } from './undo.ts';
 import { deployWarnings, updatedSpecs } from './warnings.ts';
+import { afterFailedRelease } from './way-back.ts';
 
 export type PlannedRelease = Omit<ReleaseOptions, 'verify'> & { readonly desired: DesiredStack };
 
@@ -97,7 +98,10 @@ export class ReleaseDriver {
   async deploy(planned: PlannedRelease): Promise<Driven & { readonly removed: readonly Change[] }> {
     const recorder = new Recorder(this.#cluster, this.#lock);
     const driven = await this.#release(planned, recorder).catch(async (error: unknown) => {
-      throw planned.restores ? error : await this.#afterFailure(recorder, error);
+      if (planned.restores) throw error;
+      const ending = await this.#afterFailure(recorder, error);
+      this.#view.warn?.(await afterFailedRelease(this.#cluster, recorder.release));
+      throw ending;
     });
     const prune = () => removeKeptNetworks(this.#cluster, planned.desired, driven.applied);
     return { ...driven, removed: this.#options.isDetached ? [] : await this.#resuming(prune) };

@@ -96,6 +96,10 @@ export class Jobs {
     return this.#draft.current.lastRuns?.get(id) === 'failed';
   }
 
+  isUndone({ id }: Service): boolean {
+    return this.#draft.current.lastRuns?.get(id) === 'undone';
+  }
+
   hasEnded({ id, spec }: Service): boolean {
     return (
       this.#hasDefaults && !isStopped(spec) && this.#draft.current.ended?.includes(id) === true
@@ -110,7 +114,7 @@ export class Jobs {
   }
 
   /**
-   * Forces a new run after one that has failed. A changed service that runs once is forced too: otherwise the
+   * Forces a new run after one that has failed or was undone. A changed service that runs once is forced too: otherwise the
    * completed task of an equal, earlier spec would pass for the new one.
    */
   withRun(transition: Transition): Transition {
@@ -118,7 +122,7 @@ export class Jobs {
     if (before === undefined) return transition;
     const { task } = after.spec;
     const isForced = deepEqual(task, before.spec.task)
-      ? (runsWhenStored(after) && this.hasFailed(before)) ||
+      ? (runsWhenStored(after) && (this.hasFailed(before) || this.isUndone(before))) ||
         this.hasEnded(after) ||
         this.hasReplacedFilesOf(after)
       : this.isAwaited(after) && !isJob(after.spec);

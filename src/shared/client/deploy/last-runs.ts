@@ -4,14 +4,15 @@ import { isAbandoned } from '../../model/job-runs.ts';
 import { needsOf } from '../../model/depends-on.ts';
 import { awaitedJobs } from '../../model/releases.ts';
 import { scheduleOf } from '../../model/schedule.ts';
+import { Code, unless } from '../../rpc/errors.ts';
 import type { Service } from '../../wire/gen/objects.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
-import type { Control } from '../cluster.ts';
+import type { Cluster, Control } from '../cluster.ts';
 import { Convergence, CONVERGENCE_DEFAULTS, isOneOff } from '../convergence.ts';
 import { observeServices } from '../observe.ts';
 
-/** `open` means that a task runs, or that another attempt follows. */
-export type LastRun = 'succeeded' | 'failed' | 'open';
+/** `open` means that a task runs, or that another attempt follows. A restore has removed the changes of an `undone` run. */
+export type LastRun = 'succeeded' | 'failed' | 'open' | 'undone';
 
 /** Whether storing the service runs tasks that end. */
 export const runsWhenStored = (service: Service): boolean =>
@@ -22,7 +23,7 @@ async function readLastRuns(
   control: Control,
   stored: readonly Service[],
   desired: readonly ServiceSpec[],
-): Promise<ReadonlyMap<string, LastRun>> {
+): Promise<Map<string, LastRun>> {
   const awaited = new Set([...desired, ...stored.map(({ spec }) => spec)].flatMap(awaitedJobs));
   const ids = stored
     .filter(
@@ -42,11 +43,18 @@ async function readLastRuns(
 }
 
 export async function readJobs(
-  control: Control,
+  { control, releases }: Cluster,
+  stack: string,
   stored: readonly Service[],
   desired: readonly ServiceSpec[],
 ): Promise<{ readonly lastRuns: ReadonlyMap<string, LastRun>; readonly idle: readonly string[] }> {
   const lastRuns = await readLastRuns(control, stored, desired);
+  const succeeded = stored.filter(({ id }) => lastRuns.get(id) === 'succeeded');
+  if (succeeded.length > 0) {
+    const undone = await unless(Code.UNIMPLEMENTED, releases.ListUndoneJobs({ stack }));
+    for (const { id, spec } of succeeded)
+      if (undone?.names.includes(spec.annotations.name)) lastRuns.set(id, 'undone');
+  }
   const names = new Set(stored.map(({ spec }) => spec.annotations.name));
   const waits = (spec: ServiceSpec): boolean =>
     awaitedJobs(spec).length > 0 ||

@@ -266,6 +266,8 @@ class ServiceSteps {
     if (starts) details.push('start the stopped service');
     if (isChanged && details.length === 0 && this.#jobs.hasFailed(before))
       details.push('run again: its last run did not succeed');
+    if (isChanged && details.length === 0 && this.#jobs.isUndone(before))
+      details.push('run again: the restored data is from before its last run');
     if (isChanged && details.length === 0 && this.#jobs.hasEnded(before))
       details.push('start again: it has ended, and its restart policy does not replace it');
     if (isChanged && details.length === 0 && this.#jobs.hasReplacedFilesOf(before))

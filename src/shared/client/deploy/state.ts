@@ -121,7 +121,7 @@ export async function readState(cluster: Cluster, desired: DesiredStack): Promis
     scaledToZero: await readScaledToZero(cluster, ofStack(stack, services), desired),
     oversized: await readOversized(control, services, desired),
     ended: await readEndedServices(control, ofStack(stack, services), desired.services),
-    ...(await readJobs(control, ofStack(stack, services), desired.services)),
+    ...(await readJobs(cluster, stack, ofStack(stack, services), desired.services)),
   };
 }
 

@@ -1417,6 +1417,274 @@ export const GetReleaseResponse: Codec<GetReleaseResponse> = {
   },
 };
 
+export type ListUndoneJobsResponse = {
+  readonly names: readonly string[];
+};
+
+const KNOWN_ListUndoneJobsResponse: ReadonlySet<number> = new Set([1]);
+export const ListUndoneJobsResponse: Codec<ListUndoneJobsResponse> = {
+  name: 'skein.v1.ListUndoneJobsResponse',
+  create(init: Init<ListUndoneJobsResponse> = {}): ListUndoneJobsResponse {
+    return {
+      names: [...(init.names ?? [])],
+    };
+  },
+  encode: (message) => encodeWith(ListUndoneJobsResponse.write, message),
+  decode: (bytes) =>
+    decodeWith('skein.v1.ListUndoneJobsResponse', ListUndoneJobsResponse.read, bytes),
+  write(w: Writer, m: ListUndoneJobsResponse): void {
+    for (let i = m.names.length - 1; i >= 0; i -= 1) {
+      w.string(m.names[i]!);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): ListUndoneJobsResponse {
+    const _names: string[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _names.push(r.string());
+          break;
+        default:
+          r.skip(tag, KNOWN_ListUndoneJobsResponse);
+      }
+    }
+    return {
+      names: _names,
+    };
+  },
+};
+
+export type GetWayBackRequest = {
+  readonly stack: string;
+  readonly number: number;
+  readonly isFailed: boolean;
+  readonly waitMs: number;
+  readonly dataAt: Timestamp | undefined;
+};
+
+const KNOWN_GetWayBackRequest: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
+export const GetWayBackRequest: Codec<GetWayBackRequest> = {
+  name: 'skein.v1.GetWayBackRequest',
+  create(init: Init<GetWayBackRequest> = {}): GetWayBackRequest {
+    return {
+      stack: init.stack ?? '',
+      number: init.number ?? 0,
+      isFailed: init.isFailed ?? false,
+      waitMs: init.waitMs ?? 0,
+      dataAt: init.dataAt === undefined ? undefined : Timestamp.create(init.dataAt),
+    };
+  },
+  encode: (message) => encodeWith(GetWayBackRequest.write, message),
+  decode: (bytes) => decodeWith('skein.v1.GetWayBackRequest', GetWayBackRequest.read, bytes),
+  write(w: Writer, m: GetWayBackRequest): void {
+    let mark = 0;
+    if (m.dataAt !== undefined) {
+      mark = w.length;
+      Timestamp.write(w, m.dataAt);
+      w.close(mark);
+      w.varint(42);
+    }
+    if (m.waitMs !== 0) {
+      w.varint(m.waitMs);
+      w.varint(32);
+    }
+    if (m.isFailed !== false) {
+      w.bool(m.isFailed);
+      w.varint(24);
+    }
+    if (m.number !== 0) {
+      w.varint(m.number);
+      w.varint(16);
+    }
+    if (m.stack !== '') {
+      w.string(m.stack);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): GetWayBackRequest {
+    let inner = 0;
+    let _stack: string = '';
+    let _number: number = 0;
+    let _isFailed: boolean = false;
+    let _waitMs: number = 0;
+    let _dataAt: Timestamp | undefined;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _stack = r.string();
+          break;
+        case 16:
+          _number = r.uint32();
+          break;
+        case 24:
+          _isFailed = r.bool();
+          break;
+        case 32:
+          _waitMs = r.uint32();
+          break;
+        case 42:
+          _dataAt = Timestamp.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
+        default:
+          r.skip(tag, KNOWN_GetWayBackRequest);
+      }
+    }
+    return {
+      stack: _stack,
+      number: _number,
+      isFailed: _isFailed,
+      waitMs: _waitMs,
+      dataAt: _dataAt,
+    };
+  },
+};
+
+export type WayBack = {
+  readonly jobs: readonly string[];
+  readonly pointId: string;
+  readonly pointAt: Timestamp | undefined;
+  readonly isUnread: boolean;
+  readonly release: number;
+  readonly isKept: boolean;
+  readonly stop: readonly string[];
+  readonly isStopped: boolean;
+  readonly restore: readonly string[];
+  readonly lacking: readonly string[];
+};
+
+const KNOWN_WayBack: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 10]);
+export const WayBack: Codec<WayBack> = {
+  name: 'skein.v1.WayBack',
+  create(init: Init<WayBack> = {}): WayBack {
+    return {
+      jobs: [...(init.jobs ?? [])],
+      pointId: init.pointId ?? '',
+      pointAt: init.pointAt === undefined ? undefined : Timestamp.create(init.pointAt),
+      isUnread: init.isUnread ?? false,
+      release: init.release ?? 0,
+      isKept: init.isKept ?? false,
+      stop: [...(init.stop ?? [])],
+      isStopped: init.isStopped ?? false,
+      restore: [...(init.restore ?? [])],
+      lacking: [...(init.lacking ?? [])],
+    };
+  },
+  encode: (message) => encodeWith(WayBack.write, message),
+  decode: (bytes) => decodeWith('skein.v1.WayBack', WayBack.read, bytes),
+  write(w: Writer, m: WayBack): void {
+    let mark = 0;
+    for (let i = m.lacking.length - 1; i >= 0; i -= 1) {
+      w.string(m.lacking[i]!);
+      w.varint(82);
+    }
+    for (let i = m.restore.length - 1; i >= 0; i -= 1) {
+      w.string(m.restore[i]!);
+      w.varint(74);
+    }
+    if (m.isStopped !== false) {
+      w.bool(m.isStopped);
+      w.varint(64);
+    }
+    for (let i = m.stop.length - 1; i >= 0; i -= 1) {
+      w.string(m.stop[i]!);
+      w.varint(58);
+    }
+    if (m.isKept !== false) {
+      w.bool(m.isKept);
+      w.varint(48);
+    }
+    if (m.release !== 0) {
+      w.varint(m.release);
+      w.varint(40);
+    }
+    if (m.isUnread !== false) {
+      w.bool(m.isUnread);
+      w.varint(32);
+    }
+    if (m.pointAt !== undefined) {
+      mark = w.length;
+      Timestamp.write(w, m.pointAt);
+      w.close(mark);
+      w.varint(26);
+    }
+    if (m.pointId !== '') {
+      w.string(m.pointId);
+      w.varint(18);
+    }
+    for (let i = m.jobs.length - 1; i >= 0; i -= 1) {
+      w.string(m.jobs[i]!);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): WayBack {
+    let inner = 0;
+    const _jobs: string[] = [];
+    let _pointId: string = '';
+    let _pointAt: Timestamp | undefined;
+    let _isUnread: boolean = false;
+    let _release: number = 0;
+    let _isKept: boolean = false;
+    const _stop: string[] = [];
+    let _isStopped: boolean = false;
+    const _restore: string[] = [];
+    const _lacking: string[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _jobs.push(r.string());
+          break;
+        case 18:
+          _pointId = r.string();
+          break;
+        case 26:
+          _pointAt = Timestamp.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
+        case 32:
+          _isUnread = r.bool();
+          break;
+        case 40:
+          _release = r.uint32();
+          break;
+        case 48:
+          _isKept = r.bool();
+          break;
+        case 58:
+          _stop.push(r.string());
+          break;
+        case 64:
+          _isStopped = r.bool();
+          break;
+        case 74:
+          _restore.push(r.string());
+          break;
+        case 82:
+          _lacking.push(r.string());
+          break;
+        default:
+          r.skip(tag, KNOWN_WayBack);
+      }
+    }
+    return {
+      jobs: _jobs,
+      pointId: _pointId,
+      pointAt: _pointAt,
+      isUnread: _isUnread,
+      release: _release,
+      isKept: _isKept,
+      stop: _stop,
+      isStopped: _isStopped,
+      restore: _restore,
+      lacking: _lacking,
+    };
+  },
+};
+
 export type LockStackRequest = {
   readonly stack: string;
   readonly lockId: string;

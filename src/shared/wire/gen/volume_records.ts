@@ -102,12 +102,13 @@ export type VolumeRecord = {
   readonly receivesFiles: boolean;
   readonly hasOnlySentFiles: boolean;
   readonly refilledAt: Timestamp | undefined;
+  readonly rewinds: readonly VolumeRewind[];
   readonly jointRestore: JointRestore | undefined;
 };
 
 const KNOWN_VolumeRecord: ReadonlySet<number> = new Set([
   1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 30, 31, 32, 45,
-  115, 140, 141, 160,
+  115, 140, 141, 170, 160,
 ]);
 export const VolumeRecord: Codec<VolumeRecord> = {
   name: 'skein.v1.VolumeRecord',
@@ -148,6 +149,7 @@ export const VolumeRecord: Codec<VolumeRecord> = {
       receivesFiles: init.receivesFiles ?? false,
       hasOnlySentFiles: init.hasOnlySentFiles ?? false,
       refilledAt: init.refilledAt === undefined ? undefined : Timestamp.create(init.refilledAt),
+      rewinds: (init.rewinds ?? []).map((v) => VolumeRewind.create(v)),
       jointRestore:
         init.jointRestore === undefined ? undefined : JointRestore.create(init.jointRestore),
     };
@@ -156,6 +158,12 @@ export const VolumeRecord: Codec<VolumeRecord> = {
   decode: (bytes) => decodeWith('skein.v1.VolumeRecord', VolumeRecord.read, bytes),
   write(w: Writer, m: VolumeRecord): void {
     let mark = 0;
+    for (let i = m.rewinds.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      VolumeRewind.write(w, m.rewinds[i]!);
+      w.close(mark);
+      w.varint(1362);
+    }
     if (m.jointRestore !== undefined) {
       mark = w.length;
       JointRestore.write(w, m.jointRestore);
@@ -348,6 +356,7 @@ export const VolumeRecord: Codec<VolumeRecord> = {
     let _receivesFiles: boolean = false;
     let _hasOnlySentFiles: boolean = false;
     let _refilledAt: Timestamp | undefined;
+    const _rewinds: VolumeRewind[] = [];
     let _jointRestore: JointRestore | undefined;
     while (r.position < end) {
       const tag = r.tag();
@@ -458,6 +467,10 @@ export const VolumeRecord: Codec<VolumeRecord> = {
           _refilledAt = Timestamp.read(r, (inner = r.nested(end)));
           r.leave(inner);
           break;
+        case 1362:
+          _rewinds.push(VolumeRewind.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
         case 1282:
           _jointRestore = JointRestore.read(r, (inner = r.nested(end)));
           r.leave(inner);
@@ -496,6 +509,7 @@ export const VolumeRecord: Codec<VolumeRecord> = {
       receivesFiles: _receivesFiles,
       hasOnlySentFiles: _hasOnlySentFiles,
       refilledAt: _refilledAt,
+      rewinds: _rewinds,
       jointRestore: _jointRestore,
     };
   },
@@ -562,6 +576,74 @@ export const JointRestore: Codec<JointRestore> = {
       otherNames: _otherNames,
       at: _at,
       isRevert: _isRevert,
+    };
+  },
+};
+
+export type VolumeRewind = {
+  readonly at: Timestamp | undefined;
+  readonly to: Timestamp | undefined;
+  readonly epoch: number;
+};
+
+const KNOWN_VolumeRewind: ReadonlySet<number> = new Set([1, 2, 3]);
+export const VolumeRewind: Codec<VolumeRewind> = {
+  name: 'skein.v1.VolumeRewind',
+  create(init: Init<VolumeRewind> = {}): VolumeRewind {
+    return {
+      at: init.at === undefined ? undefined : Timestamp.create(init.at),
+      to: init.to === undefined ? undefined : Timestamp.create(init.to),
+      epoch: init.epoch ?? 0,
+    };
+  },
+  encode: (message) => encodeWith(VolumeRewind.write, message),
+  decode: (bytes) => decodeWith('skein.v1.VolumeRewind', VolumeRewind.read, bytes),
+  write(w: Writer, m: VolumeRewind): void {
+    let mark = 0;
+    if (m.epoch !== 0) {
+      w.varint(m.epoch);
+      w.varint(24);
+    }
+    if (m.to !== undefined) {
+      mark = w.length;
+      Timestamp.write(w, m.to);
+      w.close(mark);
+      w.varint(18);
+    }
+    if (m.at !== undefined) {
+      mark = w.length;
+      Timestamp.write(w, m.at);
+      w.close(mark);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): VolumeRewind {
+    let inner = 0;
+    let _at: Timestamp | undefined;
+    let _to: Timestamp | undefined;
+    let _epoch: number = 0;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _at = Timestamp.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
+        case 18:
+          _to = Timestamp.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
+        case 24:
+          _epoch = r.varint();
+          break;
+        default:
+          r.skip(tag, KNOWN_VolumeRewind);
+      }
+    }
+    return {
+      at: _at,
+      to: _to,
+      epoch: _epoch,
     };
   },
 };

@@ -18,6 +18,7 @@ import { SingleUse } from './single-use.ts';
 import { readInThread } from './upload-thread.ts';
 import { dangerTexts, deployWarnings } from '../../../shared/client/deploy/warnings.ts';
 import { warningText } from '../../../shared/client/consequences/check.ts';
+import { beforeRollback } from '../../../shared/client/deploy/way-back.ts';
 
 const plans = new SingleUse<Planned>(600_000, 4);
 
@@ -64,12 +65,13 @@ export async function planRestore(
     const errors = plan.refusals.map(({ text }) => text);
     const cautions = await deployWarnings(cluster, desired).beforeApply(plan);
     const releases = await listReleases(cluster, wanted.stack);
+    const wayBack = await beforeRollback(cluster, release);
     const planned = { desired, plan, prune: false, restores: release.number };
     return {
       id: errors.length > 0 ? null : plans.add(token.id, planned),
       release: release.number,
       errors,
-      warnings: [...cautions.map(warningText), ...dangerTexts(plan)],
+      warnings: [...cautions.map(warningText), ...wayBack.warnings, ...dangerTexts(plan)],
       dangers: dangerTexts(plan),
       changes: plan.changes.map(changeRow).map((row) => ({
         ...row,

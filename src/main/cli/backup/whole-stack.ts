@@ -1,0 +1,177 @@
+/** What a restore means for a whole stack: its restore point, the volumes left out, and its release (BAK50, BAK51). */
+import type { Cluster } from '../../../shared/client/cluster.ts';
+import { stepsText } from '../../../shared/client/deploy/way-back.ts';
+import { skeinCommand } from '../../../shared/client/diagnosis.ts';
+import { shortBackupId } from '../../../shared/model/backups.ts';
+import { defaultPoint } from '../../../shared/model/default-point.ts';
+import {
+  apartText,
+  pointIdOf,
+  type RestorePoint,
+  restorePoints,
+} from '../../../shared/model/restore-points.ts';
+import { timestampOf } from '../../../shared/model/time.ts';
+import { Code, unless } from '../../../shared/rpc/errors.ts';
+import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
+import { CommandError } from '../command-error.ts';
+import { listVolumes, referenceOf } from '../volume/lookup.ts';
+import type { Choice, PlannedRestore } from './plan.ts';
+
+const usedVolumesOf = (stack: string, all: readonly NamedVolume[]): NamedVolume[] =>
+  all.filter(({ record, usedBy }) => record?.stack === stack && usedBy.length > 0);
+
+const namesOf = (some: readonly { readonly name: string }[]): string =>
+  some.map(({ name }) => name).join(', ');
+
+function choosePoint(
+  points: readonly RestorePoint[],
+  volumes: readonly NamedVolume[],
+  { id, note }: Choice,
+): RestorePoint | undefined {
+  if (id !== undefined)
+    return points.find((point) =>
+      [point, ...point.backups].some((each) => each.id === shortBackupId(id)),
+    );
+  // The target may also have the points of a removed stack of this name, or of another cluster's.
+  const own = points.filter(({ backups }) =>
+    backups.some(({ recordId, isEmpty }) => !isEmpty && volumes.some((v) => v.id === recordId)),
+  );
+  const among = own.length > 0 ? own : points;
+  const names = volumes.flatMap(({ name, backupAt }) => (backupAt === undefined ? [] : name));
+  const point = defaultPoint(among, names) ?? defaultPoint(among, []);
+  const newest = points.at(-1);
+  if (point !== undefined && newest !== undefined && point !== newest) {
+    note(
+      `Note: restore point ${newest.id} is newer, but lacks data of this stack's volumes. To use it, add --id ${newest.id}`,
+    );
+  }
+  return point;
+}
+
+/** The parts of a stack's restore point. Undefined if the name is a volume's, or no stack's. */
+export async function planStack(
+  cluster: Cluster,
+  stack: string,
+  all: readonly NamedVolume[],
+  choice: Choice,
+): Promise<PlannedRestore[] | undefined> {
+  if (stack.includes('@') || all.some(({ name, id }) => name === stack || id === stack))
+    return undefined;
+  const { id, target, note } = choice;
+  const ofVolume = await cluster.backups.ListBackups({ name: stack, target });
+  if (ofVolume.backups.length > 0) return undefined;
+  const { backups, errors, warnings } = await cluster.backups.ListBackups({ stack, target });
+  const own = all.filter(({ record }) => record?.stack === stack);
+  // An older leader lists the backups of all stacks.
+  const points = restorePoints(backups).filter(
+    (point) =>
+      point.stack === stack ||
+      point.backups.some(({ name }) => own.some((volume) => volume.name === name)),
+  );
+  if (points.length + own.length === 0) return undefined;
+  for (const warning of warnings) note(`Warning: ${warning}`);
+  const refuse = (cause: string): Error =>
+    new CommandError(`cannot restore stack ${stack}: ${cause}`);
+  const point = choosePoint(points, usedVolumesOf(stack, all), choice);
+  if (errors.length > 0 && (id === undefined || point?.isComplete !== true))
+    throw refuse(`${errors[0]}. Choose another target with --target`);
+  if (point === undefined) {
+    const wanted = id === undefined ? 'complete restore point' : `restore point ${id}`;
+    throw refuse(`it has no ${wanted}; see "skein backup ls"`);
+  }
+  if (!point.isComplete && !choice.separately) {
+    throw refuse(
+      `restore point ${point.id} has no complete backup of ${namesOf(point.missing)}. Choose another, or add --separately`,
+    );
+  }
+  const planned = point.backups.map((backup) => {
+    const { name, recordId } = backup;
+    const namesakes = all.filter((each) => each.name === name && each.record !== undefined);
+    const same = namesakes.find((each) => each.id === recordId);
+    if (same === undefined && namesakes.length > 1)
+      throw refuse(`several volumes are named ${name}; name each volume, as NAME@NODE`);
+    return { backup, name, volume: same ?? namesakes[0] };
+  });
+  const lacking = usedVolumesOf(stack, all).filter(
+    (each) => each.backupAt === undefined && planned.every(({ volume }) => volume !== each),
+  );
+  if (lacking.length > 0)
+    note(`Warning: these volumes have no backups, and keep their data: ${namesOf(lacking)}`);
+  return planned;
+}
+
+function* mixtureNotes(
+  stack: string,
+  planned: readonly PlannedRestore[],
+  all: readonly NamedVolume[],
+): Iterable<string> {
+  const [point, ...others] = restorePoints(planned.map(({ backup }) => backup));
+  if (point === undefined) return;
+  if (others.length > 0)
+    yield `Warning: the backups of ${namesOf(planned)} are from different restore points, so their data may not match`;
+  else if (planned.length > 1)
+    yield `${point.apartMs > 0 ? 'Warning' : 'Note'}: restore point ${point.id} has ${namesOf(planned)} (${apartText(point)})`;
+  const isInPoint = ({ name }: NamedVolume): boolean =>
+    point.missing.some((part) => part.name === name);
+  const rest = usedVolumesOf(stack, all)
+    .filter(({ id }) => planned.every(({ volume }) => volume?.id !== id))
+    .filter((volume) => volume.backupAt !== undefined || isInPoint(volume));
+  if (rest.length === 0) return;
+  const names = [...referencesOf(planned, all), ...rest.map((each) => referenceOf(each, all))];
+  const id = others.length === 0 && rest.every(isInPoint) ? ['--id', point.id] : [];
+  yield (
+    `Warning: this leaves out ${namesOf(rest)} of stack ${stack}, whose data may then not match. ` +
+    `To restore all, run: ${skeinCommand('backup', 'restore', ...names, ...id)}`
+  );
+}
+
+const referencesOf = (planned: readonly PlannedRestore[], all: readonly NamedVolume[]): string[] =>
+  planned.map(({ volume, name }) => (volume === undefined ? name : referenceOf(volume, all)));
+
+async function* releaseNotes(
+  { releases }: Cluster,
+  stack: string,
+  planned: readonly PlannedRestore[],
+  all: readonly NamedVolume[],
+): AsyncIterable<string> {
+  const [point] = restorePoints(planned.map(({ backup }) => backup));
+  if (point === undefined) return;
+  const asked = { stack, number: point.release, dataAt: timestampOf(point.timeMs) };
+  const way = await unless(Code.UNIMPLEMENTED, releases.GetWayBack(asked));
+  const release = point.release || (way?.release ?? 0);
+  const name = release === 0 ? 'an earlier release' : `release ${release}`;
+  const belongs = `this data belongs to ${name} of stack ${stack}`;
+  if (point.unfinishedRelease > 0)
+    yield `Warning: release ${point.unfinishedRelease} was unfinished during this backup, so the data may have a part of its migrations`;
+  if (way === undefined || way.jobs.length === 0) {
+    if (release > 0) yield `Note: ${belongs}`;
+    return;
+  }
+  const isOnePoint = planned.every(({ backup }) => pointIdOf(backup) === point.id);
+  const restore = [...referencesOf(planned, all), ...(isOnePoint ? ['--id', point.id] : [])];
+  yield (
+    `Warning: ${belongs}, and ${way.jobs.join(', ')} ran between that and the current release. ` +
+    'A restore changes no service and runs no job; the next deploy runs the awaited jobs that the data lacks'
+  );
+  if (!way.isStopped)
+    yield `To use the data only with its own release, ${stepsText(stack, way, restore)}`;
+  else if (way.isKept)
+    yield `To start its own release afterwards, run: ${skeinCommand('stack', 'rollback', stack, String(way.release))}`;
+}
+
+/** What the user should know before confirming. */
+export async function* stackNotes(
+  cluster: Cluster,
+  planned: readonly PlannedRestore[],
+): AsyncIterable<string> {
+  const all = await listVolumes(cluster);
+  const byStack = Map.groupBy(
+    planned,
+    ({ volume, backup }) => volume?.record?.stack || (backup.point?.stack ?? ''),
+  );
+  byStack.delete('');
+  for (const [stack, own] of byStack) {
+    yield* mixtureNotes(stack, own, all);
+    yield* releaseNotes(cluster, stack, own, all);
+  }
+}

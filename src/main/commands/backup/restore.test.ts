@@ -1,0 +1,81 @@
+/** `backup restore` for the volumes of a stack. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { timestampOf } from '../../../shared/model/time.ts';
+import { ListBackupsResponse, VolumeBackup } from '../../../shared/wire/gen/backups.ts';
+import { ListNamedVolumesResponse, NamedVolumeStatus } from '../../../shared/wire/gen/volumes.ts';
+import { FakeTerminal, openControlSocket } from '../../cli/testing/control-socket.ts';
+import { implement } from '../../rpc/service.ts';
+import { run, useCluster } from '../testing/typed.ts';
+
+useCluster();
+
+function point(number: number, stored = ['db', 'media'], names = stored): VolumeBackup[] {
+  const createdAt = timestampOf(number * 1000);
+  const parts = names.map((name) => ({ name, recordId: name }));
+  const tags = { stack: 'shop', release: number, parts, earliest: createdAt, latest: createdAt };
+  const common = { pauseId: `p${number}`, createdAt, point: tags };
+  return stored.map((name) =>
+    VolumeBackup.create({ ...common, id: `${name}${number}`, name, recordId: name }),
+  );
+}
+
+/** Point 3 lacks a part, and point 4 is of one volume. */
+const POINTS = [
+  ...point(1),
+  ...point(2),
+  ...point(3, ['db'], ['db', 'media']),
+  ...point(4, ['db']),
+];
+
+/** Returns the backups of each request, and the messages. The node of `media` is down. */
+async function restore(words: string, listed = POINTS): Promise<string> {
+  const calls: string[] = [];
+  const backups = implement('Backups', {
+    ListBackups: ({ name }) =>
+      ListBackupsResponse.create({ backups: listed.filter((each) => !name || each.name === name) }),
+    Restore: ({ restores }) => {
+      calls.push(restores.map(({ backup }) => backup.id).join('+'));
+      return { started: [] };
+    },
+  });
+  const volumes = implement('Volumes', {
+    ListNamedVolumes: () =>
+      ListNamedVolumesResponse.create({
+        volumes: ['db', 'media', 'cache'].map((name) => ({
+          id: name,
+          name,
+          usedBy: [name],
+          status: name === 'media' ? NamedVolumeStatus.NODE_DOWN : NamedVolumeStatus.READY,
+          record: { name, stack: 'shop', users: [{ service: name }] },
+          ...(name !== 'cache' && { backupAt: timestampOf(1) }),
+        })),
+      }),
+  });
+  await using own = await openControlSocket({ hasVolumes: false, services: [backups, volumes] });
+  const argv = ['-dy', ...words.split(' ')];
+  const { stderr } = await run('backup:restore', argv, new FakeTerminal(), own);
+  return `${calls.join(' ')}\n${stderr}`;
+}
+
+test('[BAK50] a stack returns to its newest whole point, or to the named one', async () => {
+  assert.match(await restore('shop'), /^db2\+media2\n.*p4 is newer.*data: cache.*release 2/s);
+  assert.match(await restore('shop --id p1'), /^db1\+media1\n/);
+  await assert.rejects(restore('shop --id p3'), /no complete backup of media/);
+  await assert.rejects(restore('shop --id p9'), /has no restore point p9/);
+  await assert.rejects(restore('shop', []), /has no complete restore point/);
+});
+
+test('[BAK50] several volumes of a stack get one point, or a warning if they have none', async () => {
+  assert.match(await restore('db media'), /^db2\+media2\n/);
+  assert.match(await restore('db media --id p1'), /^db1\+media1\n/);
+  const older = [...point(1, ['db']), ...point(2, ['media'])];
+  const untagged = older.map((each) => ({ ...each, point: undefined }));
+  assert.match(await restore('db media', untagged), /^db1\+media2\n.*different restore points/);
+});
+
+test('[BAK51] restoring a part names the rest, with the command', async () => {
+  assert.match(await restore('db --id p1'), /^db1\n.*: skein backup restore db media --id p1\n/);
+  assert.match(await restore('--lost'), /^media2\n.*: skein backup restore media db --id p2\n/);
+  assert.match(await restore('shop --id p4'), /^db4\n.*: skein backup restore db media\n/s);
+});

@@ -1,0 +1,116 @@
+/** The way back from a migration, with the commands as they are printed. Each test continues from the one before. */
+import assert from 'node:assert/strict';
+import { readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { after, before, describe, test } from 'node:test';
+import { whyNoEngine } from '../support/dockerd.ts';
+import { Lab } from '../support/lab.ts';
+import { missingCommands } from '../support/run.ts';
+import { until } from '../support/until.ts';
+
+const LIMIT_MS = 120_000;
+const missing = missingCommands('restic', 'rsync');
+const skip = whyNoEngine() ?? (missing.length > 0 && `needs ${missing.join(', ')}`);
+
+let lab: Lab;
+
+async function skein(...args: readonly string[]): Promise<string> {
+  const { code, stdout, stderr } = await lab.skein(...args);
+  assert.equal(code, 0, `skein ${args.join(' ')}: ${stdout}${stderr}`);
+  return stdout + stderr;
+}
+
+const service = (script: string, volumes: readonly string[]) => ({
+  image: 'busybox',
+  pull_policy: 'never',
+  command: ['sh', '-c', script],
+  stop_signal: 'SIGKILL',
+  volumes: [...volumes, `${lab.folder('journal')}:/journal`],
+  deploy: { placement: { constraints: ['node.role==worker'] }, update_config: { monitor: '1s' } },
+});
+
+/** The journal gets a line for each migration, and for each start of the API with the schema that it finds. */
+function deployOf(version: number, exitCode = 0): string[] {
+  const migrate = `echo ${version} >/data/schema; echo migrate ${version} >>/journal/log; exit ${exitCode}`;
+  const api = `echo api ${version} on $$(cat /data/schema) >>/journal/log; exec sleep 9999`;
+  const services = {
+    files: service('echo photo >/uploads/a; exec sleep 9999', ['uploads:/uploads']),
+    migrate: service(migrate, ['data:/data']),
+    api: {
+      ...service(api, ['data:/data']),
+      depends_on: { migrate: { condition: 'service_completed_successfully' } },
+    },
+  };
+  const path = join(lab.folder('shop'), 'compose.yaml');
+  writeFileSync(path, JSON.stringify({ services, volumes: { data: {}, uploads: {} } }));
+  return ['stack', 'deploy', '--resolve-image=never', '-c', path, 'shop'];
+}
+
+async function journalOf(work: () => Promise<unknown>): Promise<string> {
+  const path = join(lab.folder('journal'), 'log');
+  writeFileSync(path, '');
+  await work();
+  return until('a task has started', LIMIT_MS, () => readFileSync(path, 'utf8').trim() || false);
+}
+
+/** Runs the printed command line, and answers the question of the restore. */
+async function follow(output: string): Promise<void> {
+  const line = /run: (skein service stop .*)/.exec(output)?.[1] ?? assert.fail(output);
+  for (const command of line.split(' && ')) {
+    const words = command.split(' ').slice(1);
+    const printed = await skein(...words, ...(words[0] === 'backup' ? ['--yes'] : []));
+    assert.doesNotMatch(printed, /skein service stop/);
+  }
+}
+
+const lacksMigration = async (): Promise<boolean> =>
+  (await lab.skein('problems')).stdout.includes('migration-missing');
+
+async function open(): Promise<void> {
+  lab = new Lab();
+  const [{ engine, namespace }] = await Promise.all([lab.startEngine('e'), lab.startManager()]);
+  const flags = ['--executor=docker', `--engine-addr=unix://${engine.socketPath}`];
+  await lab.startWorkerIn(namespace.prefix, 'w', ...flags);
+  await lab.swarm.readyNode('w', LIMIT_MS);
+  const passphrase = join(lab.folder('shop'), 'passphrase');
+  writeFileSync(passphrase, 'for this test only\n');
+  const target = ['vault', lab.folder('vault'), `--passphrase-file=${passphrase}`];
+  await skein('backup', 'target', 'create', ...target);
+  await skein(...deployOf(1));
+  await skein('backup', 'create', 'shop_data', 'shop_uploads');
+  await skein(...deployOf(2));
+}
+
+describe('the way back from a migration', { skip }, () => {
+  before(open);
+  after(() => lab[Symbol.dispose]());
+
+  test('[BAK54] with the commands of a rollback, each version starts only on its own data', async () => {
+    const output = await skein('stack', 'rollback', '--dry-run', 'shop');
+    assert.equal(await journalOf(() => follow(output)), 'api 1 on 1');
+    assert.equal(await lacksMigration(), false);
+    assert.equal(await journalOf(() => skein(...deployOf(2))), 'migrate 2\napi 2 on 2');
+  });
+
+  test('[BAK52] [BAK53] after a restore alone, the migration is missing until the next deploy', async () => {
+    const restore = async () =>
+      assert.match(await skein('backup', 'restore', '--yes', 'shop'), /belongs to release 1/);
+    assert.equal(await journalOf(restore), 'api 2 on 1');
+    assert.equal(await lacksMigration(), true);
+    assert.equal(await journalOf(() => skein(...deployOf(2))), 'migrate 2');
+    assert.equal(await lacksMigration(), false);
+  });
+
+  test('[BAK54] a failed migration names the last point, and the release that belongs to it', async () => {
+    await skein('backup', 'create', 'shop_data', 'shop_uploads');
+    const { stderr } = await lab.skein(...deployOf(3, 1));
+    assert.equal(await journalOf(() => follow(stderr)), 'api 2 on 2');
+    assert.equal(await lacksMigration(), false);
+  });
+
+  test('[BAK54] a rollback works without the backup target', async () => {
+    await skein(...deployOf(4));
+    renameSync(lab.folder('vault'), join(lab.folder('gone'), 'vault'));
+    assert.match(await skein('stack', 'rollback', 'shop'), /cannot find the last restore point/);
+  });
+});
