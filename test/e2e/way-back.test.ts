@@ -110,6 +110,7 @@ describe('the way back from a migration', { skip }, () => {
 
   test('[BAK54] a rollback works without the backup target', async () => {
     await skein(...deployOf(4));
+    await skein('backup', 'create', 'shop_data', 'shop_uploads');
     renameSync(lab.folder('vault'), join(lab.folder('gone'), 'vault'));
     assert.match(await skein('stack', 'rollback', 'shop'), /cannot find the last restore point/);
   });

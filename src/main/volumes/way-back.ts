@@ -2,7 +2,7 @@
 import { defaultPoint } from '../../shared/model/default-point.ts';
 import { needsOf } from '../../shared/model/depends-on.ts';
 import { awaitedJobs, jobTest } from '../../shared/model/releases.ts';
-import { restorePoints } from '../../shared/model/restore-points.ts';
+import { type RestorePoint, restorePoints } from '../../shared/model/restore-points.ts';
 import { isStopped } from '../../shared/model/stopped.ts';
 import { millisOf, timestampOf } from '../../shared/model/time.ts';
 import { lacksWritesAt } from '../../shared/model/volume-rewinds.ts';
@@ -10,8 +10,10 @@ import { RpcError } from '../../shared/rpc/errors.ts';
 import type { ListBackupsResponse } from '../../shared/wire/gen/backups.ts';
 import { type GetWayBackRequest, type Release, WayBack } from '../../shared/wire/gen/releases.ts';
 import type { ServiceSpec } from '../../shared/wire/gen/specs.ts';
+import type { VolumeRecord } from '../../shared/wire/gen/volume_records.ts';
+import type { Stored } from '../store/record-kind.ts';
 import type { View } from '../store/view.ts';
-import { backupStateOf } from './backup-state.ts';
+import { backupStateOf, lastPointOf } from './backup-state.ts';
 import { settingsOf, volumeRecords } from './stored.ts';
 import type { ReleasesContext } from '../releases/context.ts';
 import { originOf, releaseAt, volumesOf } from './restored-data.ts';
@@ -95,17 +97,62 @@ function ofData(
   return WayBack.create({ ...stepsTo(context, stack, release), jobs: jobsOf(between) });
 }
 
+type Point = Pick<RestorePoint, 'id' | 'release' | 'timeMs'> & {
+  readonly backups: readonly { readonly name: string }[];
+};
+
+type Volumes = readonly Stored<VolumeRecord>[];
+
+/** The last point of the wanted volumes, if it is complete and the same for all. The store has it, so no target is read. */
+function newestPoint(view: View, wanted: Volumes, all: Volumes): Point | undefined {
+  const recordId = wanted[0]?.id ?? '';
+  const point = lastPointOf(view, recordId);
+  if (point === undefined || !point.isComplete || point.release === 0) return undefined;
+  const parts = all.filter(({ id }) => lastPointOf(view, id)?.id === point.id);
+  if (!wanted.every((each) => parts.includes(each))) return undefined;
+  // Only the earlier points can tell whether an empty volume has lost its data.
+  if (parts.some(({ id }) => backupStateOf(view, id)?.wasEmpty)) return undefined;
+  const timeMs = millisOf(backupStateOf(view, recordId)?.lastAt);
+  return { ...point, timeMs, backups: parts.map(({ value }) => value) };
+}
+
+/** The last of the targets' points that fits. */
+async function listedPoint(
+  listing: Promise<ListBackupsResponse>,
+  records: readonly VolumeRecord[],
+  fits: (point: RestorePoint) => boolean,
+): Promise<Point | 'none' | 'unread'> {
+  try {
+    const { backups, errors } = await listing;
+    const points = restorePoints(backups).filter(fits);
+    // A volume that the later releases have added is in no earlier point.
+    const present = new Set(points.flatMap((point) => point.backups.map(({ name }) => name)));
+    const names = records.map(({ name }) => name).filter((name) => present.has(name));
+    return defaultPoint(points, names) ?? (errors.length > 0 ? 'unread' : 'none');
+  } catch (error) {
+    if (error instanceof RpcError) return 'unread';
+    throw error;
+  }
+}
+
 /** The stack's volumes that a restore point should have, and the names of all. */
 function dataOf(view: View, stack: string) {
   const all = volumesOf(view, servicesOf(view, stack));
   const backedUp = all.filter(({ id }) => backupStateOf(view, id) !== undefined);
   const regular = backedUp.filter(({ value }) => settingsOf(view, value)?.backup !== undefined);
-  const records = (regular.length > 0 ? regular : backedUp).map(({ value }) => value);
+  const wanted = regular.length > 0 ? regular : backedUp;
+  const records = wanted.map(({ value }) => value);
+  const newest = newestPoint(view, wanted, backedUp);
   // The restore would take the stack's name for that volume's full or short name.
   const isAmbiguous = [stack, `${stack}_${stack}`].some(
     (name) => volumeRecords.find(view, name).length > 0,
   );
-  return { allNames: all.map(({ value }) => value.name), records, isAmbiguous };
+  return {
+    allNames: all.flatMap(({ value }) => (value.hasOnlySentFiles ? [] : value.name)),
+    records,
+    newest,
+    isAmbiguous,
+  };
 }
 
 async function ofRollback(
@@ -116,31 +163,29 @@ async function ofRollback(
   const target = releases.find((each) =>
     isFailed ? each.number < number && each.outcome === 'succeeded' : each.number === number,
   );
-  const { allNames, records, isAmbiguous } = context.store.view((view) => dataOf(view, stack));
+  const { allNames, records, newest, isAmbiguous } = context.store.view((view) =>
+    dataOf(view, stack),
+  );
   if (target === undefined || allNames.length === 0) return WayBack.create();
   const isInData = (timeMs: number): boolean =>
     records.length === 0 || records.some((record) => !lacksWritesAt(record, timeMs));
   const runs = releases.filter(({ jobs, time }) => jobs.length > 0 && isInData(millisOf(time)));
   const later = runs.filter((each) => each.number > target.number);
   const known = WayBack.create({ jobs: jobsOf(later), release: target.number });
-  if (later.length === 0 || records.length === 0) return known;
-  let listed: ListBackupsResponse;
-  try {
-    listed = await context.backupsOf(stack, Math.min(waitMs, WAIT_MS_MAX));
-  } catch (error) {
-    if (!(error instanceof RpcError)) throw error;
-    return { ...known, isUnread: true };
-  }
-  const earlier = restorePoints(listed.backups).filter(
-    ({ timeMs, apartMs, unfinishedRelease }) =>
-      timeMs + apartMs < millisOf(later.at(-1)?.time) &&
-      !runs.some((each) => each.number === unfinishedRelease),
-  );
-  // A volume that the later releases have added is in no earlier point.
-  const present = new Set(earlier.flatMap(({ backups }) => backups.map(({ name }) => name)));
-  const names = records.map(({ name }) => name).filter((name) => present.has(name));
-  const point = defaultPoint(earlier, names);
-  if (point === undefined) return { ...known, isUnread: listed.errors.length > 0 };
+  const first = later.at(-1);
+  if (first === undefined || records.length === 0) return known;
+  const isEarlier = ({ timeMs, apartMs, unfinishedRelease }: RestorePoint): boolean =>
+    timeMs + apartMs < millisOf(first.time) &&
+    !runs.some((each) => each.number === unfinishedRelease);
+  const point =
+    newest !== undefined && newest.release < first.number
+      ? newest
+      : await listedPoint(
+          context.backupsOf(stack, Math.min(waitMs, WAIT_MS_MAX)),
+          records,
+          isEarlier,
+        );
+  if (typeof point === 'string') return { ...known, isUnread: point === 'unread' };
   const own = releaseAt(releases, point.timeMs);
   const fitsTarget =
     own !== undefined &&

@@ -18,7 +18,10 @@ import { listVolumes, referenceOf } from '../volume/lookup.ts';
 import type { Choice, PlannedRestore } from './plan.ts';
 
 const usedVolumesOf = (stack: string, all: readonly NamedVolume[]): NamedVolume[] =>
-  all.filter(({ record, usedBy }) => record?.stack === stack && usedBy.length > 0);
+  all.filter(
+    ({ record, usedBy }) =>
+      record?.stack === stack && !record.hasOnlySentFiles && usedBy.length > 0,
+  );
 
 const namesOf = (some: readonly { readonly name: string }[]): string =>
   some.map(({ name }) => name).join(', ');

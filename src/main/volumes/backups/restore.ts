@@ -52,7 +52,14 @@ function begin(
     // A removed volume that returns under its own name has no users yet.
     const formerStack = newName === backup.name ? backup.point?.stack : undefined;
     const stack = formerStack ?? owningStackOf(tx, volume.value);
-    return { recordId, snapshot, dataAt: backup.createdAt, nodeId, volume, stack };
+    return {
+      recordId,
+      snapshot,
+      dataAt: backup.point?.earliest ?? backup.createdAt,
+      nodeId,
+      volume,
+      stack,
+    };
   });
   if (new Set(restores.map(({ recordId }) => recordId)).size < restores.length)
     throw invalidArgument('cannot restore: a volume is given twice');
