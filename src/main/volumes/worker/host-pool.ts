@@ -67,9 +67,9 @@ export class HostPool {
     };
     const status = await poolStatus(this.root, { pooled: this.#pooled, warn });
     if (status?.fault) warn('cannot use the volume pool', status.fault);
-    else if (status?.kind === 'file') {
+    else if (status?.kind === 'file' && this.#growthWatch === undefined) {
       // It continues while the node has no leader. After a failure, the next check starts it again.
-      this.#growthWatch ??= watchGrowth(new Pool(this.root), status.source)
+      this.#growthWatch = watchGrowth(new Pool(this.root), status.source)
         .catch((error: unknown) => warn('cannot watch the free space of the volume pool', error))
         .finally(() => (this.#growthWatch = undefined));
     }
