@@ -40,10 +40,10 @@ export class CloudflareStandIn implements Disposable {
   }
 
   /** Resolves with the API's URL. */
-  async listen(): Promise<string> {
+  async listen(address = '127.0.0.1'): Promise<string> {
     const port = await freePort();
-    await once(this.#server.listen(port, '127.0.0.1'), 'listening');
-    return `http://127.0.0.1:${port}/client/v4`;
+    await once(this.#server.listen(port, address), 'listening');
+    return `http://${address}:${port}/client/v4`;
   }
 
   [Symbol.dispose](): void {

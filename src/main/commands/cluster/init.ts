@@ -5,7 +5,7 @@ import { rootCommand } from '../../ssh/address.ts';
 import { ADDRESS_POOL_FLAG } from '../../cli/address-pool-flag.ts';
 import { argument } from '../../cli/arguments.ts';
 import { OutputCommand } from '../../cli/client-command.ts';
-import { CommandError } from '../../cli/command-error.ts';
+import { CommandError, ExitCode } from '../../cli/command-error.ts';
 import { withRemote } from '../../cli/connection.ts';
 import { recordAddress } from '../../cli/hosts/key-access.ts';
 import { withHost } from '../../cli/remote/context-hosts.ts';
@@ -16,7 +16,7 @@ import {
   readContexts,
   updateContexts,
 } from '../../cli/remote/contexts.ts';
-import { type Identity, inspectHost } from '../../cli/setup/facts.ts';
+import { type Identity, inspectHost, type Facts } from '../../cli/setup/facts.ts';
 import {
   HostSetup,
   isReady,
@@ -37,37 +37,95 @@ import { findPeers, type Peer } from '../../cli/setup/peers.ts';
 import { redirectWorkers } from '../../cli/setup/redirect.ts';
 import type { Role } from '../../cli/setup/units.ts';
 import { overrideWarning } from '../context/use.ts';
+import { addHost, type HostReport, readyText } from '../../cli/setup/add-host.ts';
+import { checkHosts, roleAt } from '../../cli/setup/founding-hosts.ts';
+import { socketOfContext } from '../../cli/remote/selection.ts';
+
+const ONE_MANAGER =
+  'Note: two hosts get one manager, because two managers would stop if either failed. To survive the loss of any ' +
+  'host, add a third with "skein node add --manager", and promote the second with "skein node promote"\n';
 
 export class ClusterInitCommand extends OutputCommand {
-  static override summary = 'Install Skein on a host over SSH and start a new cluster there';
+  static override summary = 'Install Skein on hosts over SSH and start a new cluster there';
   static override description =
-    'Checks the host, installs Skein, starts the first manager with systemd, waits until it is ' +
-    'ready, and makes the cluster the current context. Log in as root, or as a user who may run ' +
-    'sudo without a password. You can run the command again: it does not upgrade a manager, ' +
+    'Checks all hosts, installs Skein, starts it with systemd, and makes the cluster the current context. ' +
+    'Of three or more hosts, the first three become managers; of two, only the first does. ' +
+    'Log in as root, or as a user who may run ' +
+    'sudo without a password. You can run the command again: it continues after a failure, does not upgrade a manager, ' +
     'and restarts it only for another --advertise-addr. To start a cluster on this host, use "skein manager".';
 
   static override examples = [
     '<%= config.bin %> <%= command.id %> ssh://root@203.0.113.1 --name prod --install-docker',
+    '<%= config.bin %> <%= command.id %> ssh://root@203.0.113.1 ssh://root@203.0.113.2 ssh://root@203.0.113.3',
   ];
 
-  static override args = { address: argument('Address of the host, as ssh://[USER@]HOST[:PORT]') };
+  static override usage = 'cluster init [FLAGS] ADDRESS...';
+  static override strict = false;
+  static override args = { address: argument('Address of each host, as ssh://[USER@]HOST[:PORT]') };
   static override flags = {
     ...setupFlags,
     'default-addr-pool': Flags.string(ADDRESS_POOL_FLAG),
-    name: Flags.string({ description: "Name of the new context (default: the address's host)" }),
+    name: Flags.string({
+      description: "Name of the new context (default: the first address's host)",
+    }),
   };
 
   async run(): Promise<void> {
-    const { args, flags } = await this.parse(ClusterInitCommand);
+    const { args, argv, flags } = await this.parse(ClusterInitCommand);
     const setup = new HostSetup(args.address, flags, this.terminal.err);
+    const joinFlags = { ...flags, 'default-addr-pool': undefined };
+    const others = argv
+      .slice(1)
+      .map((text) => new HostSetup(String(text), joinFlags, this.terminal.err));
+    const all = [setup, ...others];
+    checkUsage(all, (flags['advertise-addr'] ?? flags['public-addr']) !== undefined);
     const { address } = setup;
     const name = flags.name ?? address.host.replaceAll(':', '_').slice(0, CONTEXT_NAME_MAX);
     checkContextName(name);
     const context = (await readContexts()).all.get(name);
     const facts = await inspectHost(address);
-    const { identity } = facts;
-    refuseOtherCluster(setup, identity, name, context);
+    refuseOtherCluster(setup, facts.identity, name, context);
+    if (others.length > 0) await checkHosts(all, facts);
 
+    const first = await this.#startFirst(setup, facts, name, context);
+    const isJson = flags.format === 'json';
+    this.print(
+      isJson
+        ? JSON.stringify({ ...first, context: name })
+        : `${readyText(first)} The current context is now ${name}.`,
+    );
+    this.terminal.err(overrideWarning());
+    const closedPorts = [...first.closedPorts];
+    for (const other of others) {
+      const role = roleAt(all.indexOf(other), all.length);
+      const { report, managers } = await addHost(
+        socketOfContext(name),
+        other,
+        role,
+        this.terminal.err,
+      );
+      this.print(isJson ? JSON.stringify({ ...report, context: name }) : readyText(report));
+      closedPorts.push(...report.closedPorts);
+      if (managers === 1) this.terminal.err(ONE_MANAGER);
+    }
+    if (closedPorts.length === 0) return;
+    throw listed(
+      others.length > 0
+        ? 'the nodes have joined, but traffic between them will fail:'
+        : 'the manager runs, but traffic between it and other nodes will fail:',
+      [...new Set(closedPorts)],
+      'Correct the cause and run this command again',
+    );
+  }
+
+  async #startFirst(
+    setup: HostSetup,
+    facts: Facts,
+    name: string,
+    context: Context | undefined,
+  ): Promise<HostReport> {
+    const { address } = setup;
+    const { identity } = facts;
     const host = await inspectNetwork(address);
     const logins = { manager: address, hosts: context?.hosts ?? {} };
     const mayMove = identity !== undefined && setup.givenAddress !== undefined;
@@ -142,27 +200,20 @@ export class ClusterInitCommand extends OutputCommand {
     });
     const hostname = node.description?.hostname ?? '';
     const isNew = identity === undefined;
-    this.print(
-      flags.format === 'json'
-        ? JSON.stringify({
-            nodeId: node.id,
-            hostname,
-            role: 'manager',
-            clusterId,
-            isNew,
-            context: name,
-            ...tested,
-          })
-        : `${hostname} (${node.id}) is a manager and is ready. The current context is now ${name}.`,
-    );
-    this.terminal.err(overrideWarning());
-    if (tested.closedPorts.length === 0) return;
-    throw listed(
-      'the manager runs, but traffic between it and other nodes will fail:',
-      tested.closedPorts,
-      'Correct the cause and run this command again',
-    );
+    return { nodeId: node.id, hostname, role: 'manager', clusterId, isNew, ...tested };
   }
+}
+
+function checkUsage(setups: readonly HostSetup[], hasAddressFlag: boolean): void {
+  if (setups.length > 1 && hasAddressFlag)
+    throw new CommandError(
+      '--advertise-addr and --public-addr are for one host; start with that host, and add each other one with "skein node add"',
+      ExitCode.USAGE,
+    );
+  const hosts = setups.map(({ address }) => address.text.replace(/^ssh:\/\/(?:.*@)?/, ''));
+  const repeated = hosts.find((host, index) => hosts.indexOf(host) !== index);
+  if (repeated !== undefined)
+    throw new CommandError(`host ${repeated} is named twice`, ExitCode.USAGE);
 }
 
 /** None if the manager does not respond, which a wrong address can cause. */

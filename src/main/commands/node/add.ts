@@ -1,19 +1,11 @@
 /** `skein node add`. */
 import { Flags } from '@oclif/core';
-import type { Cluster } from '../../../shared/client/cluster.ts';
-import { NodeRole } from '../../../shared/wire/gen/types.ts';
 import { argument } from '../../cli/arguments.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
 import { CommandError } from '../../cli/command-error.ts';
-import { withCluster, withRemote } from '../../cli/connection.ts';
-import { newManagerWarnings, recordAddress } from '../../cli/hosts/key-access.ts';
-import { recordHosts } from '../../cli/remote/context-hosts.ts';
-import { readContexts } from '../../cli/remote/contexts.ts';
-import { contextOfSocket, isRemoteSocket, remoteOf } from '../../cli/remote/selection.ts';
-import { type Added, addNode } from '../../cli/setup/add-node.ts';
 import { HostSetup, setupFlags } from '../../cli/setup/host-setup.ts';
 import { twoManagersWarning } from '../../cli/present/cluster-status.ts';
-import type { SshAddress } from '../../ssh/address.ts';
+import { addHost, readyText } from '../../cli/setup/add-host.ts';
 
 export class NodeAddCommand extends ClientCommand {
   static override summary = 'Install Skein on a host over SSH and join it to the cluster';
@@ -42,42 +34,10 @@ export class NodeAddCommand extends ClientCommand {
     const { args, flags } = await this.parse(NodeAddCommand);
     const { socket } = flags;
     const setup = new HostSetup(args.address, flags, this.terminal.err);
-    const name = contextOfSocket(socket);
-    const hosts =
-      (name === undefined ? undefined : (await readContexts()).all.get(name)?.hosts) ?? {};
-    const wanted = { setup, hosts, role: flags.manager ? 'manager' : 'worker' } as const;
-    const add = async (cluster: Cluster, manager?: SshAddress): Promise<Added> => {
-      const { control, operations } = cluster;
-      const added = await addNode({ ...wanted, control, operations, manager });
-      this.terminal.err(await recordAddress(setup.address, 'replace'));
-      if (added.node.role !== NodeRole.MANAGER) return added;
-      // A manager that an older version has set up holds the only copy of that version's keys.
-      if (manager !== undefined) this.terminal.err(await recordAddress(manager, 'keep'));
-      this.terminal.err(await newManagerWarnings(cluster, [added.node.id]));
-      return added;
-    };
-    const { node, clusterId, isNew, managers, closedPorts, addresses } = isRemoteSocket(socket)
-      ? await withRemote(await remoteOf(socket), (cluster, reached) =>
-          add(cluster, reached().address),
-        )
-      : await withCluster(socket, (cluster) => add(cluster));
-
-    const role = node.role === NodeRole.MANAGER ? 'manager' : 'worker';
-    await recordHosts(socket, [{ node, role, address: args.address }]);
-    const hostname = node.description?.hostname ?? '';
-    this.print(
-      flags.format === 'json'
-        ? JSON.stringify({
-            nodeId: node.id,
-            hostname,
-            role,
-            clusterId,
-            isNew,
-            closedPorts,
-            addresses,
-          })
-        : `${hostname} (${node.id}) is a ${role} and is ready.`,
-    );
+    const role = flags.manager ? 'manager' : 'worker';
+    const { report, managers } = await addHost(socket, setup, role, this.terminal.err);
+    const { closedPorts } = report;
+    this.print(flags.format === 'json' ? JSON.stringify(report) : readyText(report));
     if (flags.manager) this.terminal.err(twoManagersWarning(managers));
     if (closedPorts.length === 0) return;
     throw new CommandError([

@@ -7,8 +7,11 @@ import { ageText } from '../../present/age.ts';
 import { referenceOf } from '../../volume/lookup.ts';
 import type { Facts } from './facts.ts';
 import type { Fix, Verdict } from './finding.ts';
+import { inherits, policyOfStack } from '../../../../shared/model/stack-policy.ts';
 
-const DAILY = '0 3 * * *';
+export const DAILY = '0 3 * * *';
+export const CREATE_TARGET =
+  'skein backup target create TARGET s3:URL --passphrase-file FILE --credentials-file FILE';
 const WEEKLY = '0 5 * * 0';
 /** Monthly drills are enough. */
 const PROOF_LASTS_MS = 35 * 86_400_000;
@@ -83,7 +86,8 @@ export class VolumeBackups {
       severity: 'risk',
       text: `no drill has restored a backup of volume ${name}${proof ? ` for ${ageText(ageMs)}` : ''}`,
     } as const;
-    if (this.#volume.usedBy.length === 0)
+    if (drill === undefined && this.#isProvenByStack()) yield { ...unproven, severity: 'note' };
+    else if (this.#volume.usedBy.length === 0)
       yield { ...unproven, advice: 'A drill needs a service that mounts the volume' };
     else
       yield {
@@ -97,6 +101,20 @@ export class VolumeBackups {
             ? ''
             : `x-skein: { backup: { to: ${backup.to}, drill: { schedule: "${WEEKLY}", check: ${drill ? JSON.stringify(drill.check) : 'COMMAND'} } } }`,
       };
+  }
+
+  /** Whether the volume has its stack's backups, and a drill of another volume has shown that those restore. */
+  #isProvenByStack(): boolean {
+    const { volumes, stackPolicies, nowMs } = this.#facts;
+    const { record, settings } = this.#volume;
+    if (!record || !inherits(policyOfStack(stackPolicies, record.stack), record, 'backup'))
+      return false;
+    return volumes.some(
+      ({ record: other, restoreProof: proof }) =>
+        other?.stack === record.stack &&
+        proof?.target === settings?.backup?.to &&
+        nowMs - millisOf(proof?.at) < PROOF_LASTS_MS,
+    );
   }
 
   #flawOf({ target, localTo, diskError }: BackupTargetStatus): string | undefined {
@@ -119,10 +137,10 @@ export class VolumeBackups {
     const to = status?.target.name ?? 'TARGET';
     const schedule = backup?.schedule || DAILY;
     const isSet = backup?.to === to && backup.schedule !== '';
-    const create = `skein backup target create ${to} s3:URL --passphrase-file FILE --credentials-file FILE`;
     return {
+      ...(!backup?.schedule && { part: 'backup' }),
       commands: [
-        ...(status ? [] : [create]),
+        ...(status ? [] : [CREATE_TARGET]),
         ...this.#update(isSet ? [] : ['--backup-to', to, '--backup-schedule', schedule]),
         this.#command('create'),
       ],

@@ -11,6 +11,8 @@ export type Fix = {
   readonly commands?: readonly string[];
   /** The same for a Compose file, below the service or volume. */
   readonly compose?: string;
+  /** The part of a volume's settings that the fix sets, if the volume's stack could set it instead. */
+  readonly part?: 'backup' | 'copies';
 };
 
 export type Verdict = Fix & {
@@ -26,6 +28,8 @@ export type Finding = Verdict & {
   readonly stack: string;
   /** The loss of any one of them has this effect. Empty if it does not depend on the host. */
   readonly hosts: readonly string[];
+  /** One fix for all volumes of the stack, whose `compose` belongs at the top level of the file. */
+  readonly stackFix?: Fix;
 };
 
 export const ADD_NODE = skeinCommand('node', 'add', 'ssh://USER@HOST');

@@ -5,10 +5,11 @@ import { singleLine } from '../../terminal-text.ts';
 import { ofClientAddresses } from './client-address.ts';
 import { ofAlerts, ofManagers } from './cluster.ts';
 import type { Facts } from './facts.ts';
-import { type Finding, SEVERITIES } from './finding.ts';
+import { type Finding, SEVERITIES, type Fix } from './finding.ts';
 import { ofRoutes } from './routes.ts';
 import { ofServices } from './services.ts';
 import { ofVolumes } from './volumes.ts';
+import { withStackPolicy } from './stacks.ts';
 
 const HOSTS_SHOWN = 5;
 
@@ -17,6 +18,7 @@ const rankOf = ({ severity }: Finding): number => SEVERITIES.indexOf(severity);
 export const findingsOf = (facts: Facts): readonly Finding[] =>
   [ofManagers, ofAlerts, ofVolumes, ofServices, ofRoutes, ofClientAddresses]
     .flatMap((find) => [...find(facts)])
+    .map((finding) => withStackPolicy(facts, finding))
     .toSorted(
       (a, b) => byAlphabet(a.stack, b.stack) || rankOf(a) - rankOf(b) || byAlphabet(a.name, b.name),
     );
@@ -35,8 +37,10 @@ export function findingJson({
   advice = '',
   commands = [],
   compose = '',
+  stackFix,
 }: Finding): string {
-  return `${JSON.stringify({ code, severity, stack, kind, name, hosts, text, advice, commands, compose })}\n`;
+  const stackCompose = stackFix?.compose;
+  return `${JSON.stringify({ code, severity, stack, kind, name, hosts, text, advice, commands, compose, stackCompose })}\n`;
 }
 
 function conditionOf({ hosts, kind, code }: Finding): string {
@@ -48,25 +52,45 @@ function conditionOf({ hosts, kind, code }: Finding): string {
     : `If ${hosts.join(' or ')} dies:`;
 }
 
-function linesOf({ severity, text, advice, commands = [], compose }: Finding): readonly string[] {
+function linesOf({
+  severity,
+  text,
+  advice,
+  commands = [],
+  compose,
+  stackFix,
+}: Finding): readonly string[] {
   const fixes = [
     ...(advice ? [advice] : []),
     ...commands.map((each) => `$ ${each}`),
     ...(compose ? [`In the Compose file: ${compose}`] : []),
   ];
-  return [text, ...fixes].map(
+  return [text, ...(stackFix ? [] : fixes)].map(
     (line, at) => `    ${(at === 0 ? severity : '').padEnd(11)}${singleLine(line)}`,
   );
 }
+
+/** The block is not indented, so that it can be pasted. */
+const stackFixLines = ({ advice, compose = '', commands = [] }: Fix): readonly string[] => [
+  '  To protect all its volumes, set these keys at the top level of the Compose file:',
+  '',
+  ...compose.split('\n').map((line) => line.replace(/\S.*/s, (text) => singleLine(text))),
+  '',
+  ...commands.map((each) => `    $ ${singleLine(each)}`),
+  ...(advice ? [`  ${advice}.`] : []),
+  '  If its data may be lost, as in staging, set this instead: x-skein: { expendable: true }',
+];
 
 function section(title: string, findings: readonly Finding[]): readonly string[] {
   const lines = [...Map.groupBy(findings, conditionOf)].flatMap(([condition, group]) => [
     `  ${singleLine(condition)}`,
     ...group.flatMap(linesOf),
   ]);
+  const stackFix = findings.find((each) => each.stackFix)?.stackFix;
   return [
     singleLine(title),
     ...(lines.length > 0 ? lines : ['  Keeps running if any one host dies.']),
+    ...(stackFix ? stackFixLines(stackFix) : []),
     '',
   ];
 }

@@ -115,8 +115,10 @@ function* ofTasks(facts: Facts, service: Service, data: ServiceData | undefined)
   if (host === undefined) return;
   // The volume's own finding says when the service is back.
   const followsVolume = facts.volumes.some(
-    ({ name: volume, record, usedBy }) =>
-      !ANONYMOUS.test(volume) && isSticky(record?.mode) && usedBy.includes(name),
+    ({ name: volume, record, usedBy, settings }) =>
+      (!ANONYMOUS.test(volume) || settings !== undefined) &&
+      isSticky(record?.mode) &&
+      usedBy.includes(name),
   );
   if (hosts.length > 1 || followsVolume) return;
   const lack = secondHostFix(facts, host, [service]);
@@ -220,8 +222,22 @@ function* ofOtherData(
       advice,
     };
   }
+}
+
+function* ofAnonymous(
+  facts: Facts,
+  service: Service,
+  data: ServiceData | undefined,
+): Iterable<Placed> {
+  const name = nameOf(service);
+  const kept = facts.volumes.filter(
+    (each) => ANONYMOUS.test(each.name) && each.usedBy.includes(name),
+  );
+  // A volume with settings has findings of its own.
+  if (kept.length > 0 && kept.every(({ settings }) => settings !== undefined)) return;
   for (const { target } of data?.nodeIds.length ? data.anonymousVolumes : []) {
     yield {
+      ...(kept.length > 0 && { part: 'backup' }),
       code: 'anonymous-volume',
       severity: 'data-loss',
       hosts: hostsOf(facts, service),
@@ -286,6 +302,7 @@ export const ofServices = (facts: Facts): Iterable<Finding> =>
       ...ofTasks(facts, service, data),
       ...ofUntracked(facts, service),
       ...ofOtherData(facts, service, data),
+      ...ofAnonymous(facts, service, data),
       ...ofOldDefault(facts, service, data),
       ...ofRetries(service),
       ...[...ofSwarmDefaults(service, facts)].map((each) => ({ ...each, hosts: [] })),

@@ -58,6 +58,7 @@ function copyFix(facts: Facts, { name, record, settings, host, services }: Volum
       ),
     ],
     compose: `x-skein: { ${follows ? '' : 'mode: follow, '}copies: 1 }`,
+    ...(follows && { part: 'copies' }),
   };
 }
 
@@ -94,6 +95,7 @@ function automationFix({ hosts, networks }: Facts, { name, services, settings }:
       ),
     ],
     compose: `x-skein: { copies: { ${isRare ? 'every: 5m, ' : ''}failover: auto } }`,
+    ...(!isRare && { part: 'copies' }),
   };
 }
 
@@ -191,7 +193,7 @@ export function* ofVolumes(facts: Facts): Iterable<Finding> {
   for (const volume of facts.volumes) {
     const { name, record, nodeIds, usedBy } = volume;
     if (record === undefined || record.state === VolumeRecordState.NEW) continue;
-    // Its service has a finding, which advises a named volume.
+    // Its service has a finding.
     if (ANONYMOUS.test(name) && volume.settings === undefined) continue;
     const [host = volume.hostname] = facts.hosts.of(nodeIds);
     const services = facts.services.filter(({ spec }) => usedBy.includes(spec.annotations.name));
