@@ -67,6 +67,7 @@ services:
     x-skein: { schedule: '0 0 29 2 *' }
 secrets: { key: { file: payload }, staff: { file: staff } }
 configs: { site: { file: payload } }
+x-skein: { max_pause: 30s }
 volumes:
   data:
     x-skein:

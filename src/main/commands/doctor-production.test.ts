@@ -26,7 +26,7 @@ import {
 import type { Init } from '../../shared/wire/runtime.ts';
 import { withCluster } from '../cli/connection.ts';
 import { readFacts } from '../cli/doctor/production/facts.ts';
-import { findingsOf, losesData } from '../cli/doctor/production/report.ts';
+import { findingsOf, losesData, reportText } from '../cli/doctor/production/report.ts';
 import { FakeTerminal, openControlSocket } from '../cli/testing/control-socket.ts';
 import { implement } from '../rpc/service.ts';
 import { backupStates, changeBackupState } from '../volumes/backup-state.ts';
@@ -94,13 +94,13 @@ async function openCluster(managers = 3, plugins?: readonly Plugin[]) {
       }),
     ],
   });
-  const type = async (line = ''): Promise<string> => {
+  const type = async (line = '', input = ''): Promise<string> => {
     const [, topic, verb, ...rest] = shellWords(line);
     const [, load] =
       Object.entries(COMMANDS).find(([id]) => id === `${topic}:${verb}`) ?? assert.fail(line);
     const Command = await load();
     const argv = ['--socket', socket.path, ...(topic === 'service' ? ['--detach'] : []), ...rest];
-    const terminal = new FakeTerminal();
+    const terminal = new FakeTerminal({ input });
     await Object.assign(new Command(argv, config), { terminal }).run();
     return terminal.stdout;
   };
@@ -429,4 +429,32 @@ test('[MNG32] a service whose visitors look private is named, and its fix works'
   assert.deepEqual(await named(), ['risk mail', 'note game']);
   await cluster.type((await cluster.find('client-address')).commands?.[0]);
   assert.deepEqual(await named(), ['note game']);
+});
+
+test('a stack gets one block, which can be pasted, unless its data is expendable', async () => {
+  await using cluster = await openCluster();
+  const file =
+    'services: { db: { image: a, command: [x], volumes: ["data:/d"] } }\nvolumes: { data: }';
+  const deploy = (block: string) =>
+    cluster.type('skein stack deploy -d --resolve-image never -c - shop', `${block}\n${file}`);
+  const report = async (): Promise<string> => {
+    const facts = await withCluster(cluster.path, readFacts);
+    return reportText(facts, findingsOf(facts));
+  };
+  await deploy('');
+  await cluster.volume({
+    name: 'shop_data',
+    source: 'shop_data',
+    stack: 'shop',
+    users: [{ service: 'shop_db', slot: 1 }],
+  });
+  const [block = '', ...others] = (await report()).match(/^x-skein:\n(?:.+\n)+/gm) ?? [];
+  assert.match(block, /to: vault.*\n.*failover: auto/);
+  assert.deepEqual(others, []);
+  assert.doesNotMatch(await report(), /volume update/);
+  await deploy(block);
+  assert.doesNotMatch(await report(), /x-skein|volume update/);
+  assert.ok(losesData(await cluster.findings()));
+  await deploy('x-skein: { expendable: true }');
+  assert.ok(!losesData(await cluster.findings()));
 });

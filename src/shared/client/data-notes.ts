@@ -39,7 +39,7 @@ export const backupNotes = async (
     .filter(({ service }) => services.includes(service))
     .flatMap(({ service, anonymousVolumes }) =>
       anonymousVolumes
-        .filter(({ isUnwritten }) => !isUnwritten)
+        .filter(({ isUnwritten, isBackedUp }) => !isUnwritten && !isBackedUp)
         .map((volume) => anonymousText(service, volume, 'That data is not in the backup')),
     );
 
@@ -118,7 +118,7 @@ function* risks({ specs, volumes, data }: State): Iterable<Warning> {
       if (mounted.has(volume.target)) continue;
       if (!volume.isKept) yield anonymousText(service, volume, AT_RISK);
       // The outer mount looks as if it had the data.
-      else if (volume.inside !== '')
+      else if (volume.inside !== '' && !volume.isBackedUp)
         yield anonymousText(service, volume, 'That data is not backed up');
     }
   }

@@ -21,6 +21,29 @@ import { reportedDataOf } from '../locate.ts';
 import { keepsWrites } from '../../../shared/model/sent-masks.ts';
 import { isWatched, keptMountsOf, keptSlotsOf } from './kept-volumes.ts';
 import { cleanPath } from '../../../shared/model/docker-socket.ts';
+import { settingsOf, volumeNamed, volumePolicies } from '../stored.ts';
+import { stackPolicyName } from '../../../shared/model/stack-policy.ts';
+import { stackOf } from '../../../shared/stack/labels.ts';
+import { hasComposeDefaults } from '../../../shared/model/compose-defaults.ts';
+
+const keptNamesAt = (view: View, service: Service, target: string): readonly string[] =>
+  keptSlotsOf(view, service)
+    .flatMap((slot) => keptMountsOf(view, claimantOfSlot(service, slot)))
+    .flatMap((mount) => (cleanPath(mount.target) === target ? mount.source : []));
+
+/** Whether the anonymous volumes at this path get backups, or will once they are written. */
+function getsBackups(view: View, service: Service, target: string): boolean {
+  const names = keptNamesAt(view, service, target);
+  if (names.length > 0)
+    return names.every((name) => settingsOf(view, volumeNamed(view, name))?.backup !== undefined);
+  const { spec } = service;
+  const willBeKept =
+    spec.mode?.case === 'replicated' &&
+    hasComposeDefaults(spec.annotations) &&
+    keepsWrites(spec, target);
+  const [policy] = volumePolicies.find(view, stackPolicyName(stackOf(service) ?? ''));
+  return willBeKept && policy?.value.settings?.backup !== undefined;
+}
 
 export function listServiceData(view: View): ServiceData[] {
   return [...view.services.all()].flatMap((service) => {
@@ -42,16 +65,19 @@ export function listServiceData(view: View): ServiceData[] {
     );
     const areWatched = running.every((row) => isWatched(view, row));
     const written = writtenTargetsOf(view, service);
-    const kept = keptSlotsOf(view, service).flatMap((slot) =>
-      keptMountsOf(view, claimantOfSlot(service, slot)),
-    );
     const anonymousVolumes = targets.map((target): AnonymousVolume => {
       const isKept = areWatched && keepsWrites(service.spec, target);
       const isUnwritten = isKept && !written.includes(target);
-      const names = kept.flatMap((mount) =>
-        cleanPath(mount.target) === target ? mount.source : [],
-      );
-      return { target, names, inside: outerMountOf(service, target), isKept, isUnwritten };
+      const names = keptNamesAt(view, service, target);
+      const isBackedUp = isKept && getsBackups(view, service, target);
+      return {
+        target,
+        names,
+        inside: outerMountOf(service, target),
+        isKept,
+        isUnwritten,
+        isBackedUp,
+      };
     });
     return {
       service: service.spec.annotations.name,
@@ -111,7 +137,7 @@ export function nestedVolumeCause(
 ): string | undefined {
   for (const service of services.flatMap((each) => view.services.byName(each) ?? [])) {
     const target = anonymousDataOf(view, service).find(
-      (each) => outerMountOf(service, each) === name,
+      (each) => outerMountOf(service, each) === name && !getsBackups(view, service, each),
     );
     const owner = service.spec.annotations.name;
     if (target !== undefined)

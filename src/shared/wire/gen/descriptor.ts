@@ -2628,6 +2628,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['is_kept', 'isKept', 130, 'bool', 'optional'],
     ['is_unwritten', 'isUnwritten', 131, 'bool', 'optional'],
     ['names', 'names', 132, 'string', 'repeated'],
+    ['is_backed_up', 'isBackedUp', 133, 'bool', 'optional'],
   ],
   'skein.v1.ServiceData': [
     ['service', 'service', 1, 'string', 'optional'],

@@ -947,9 +947,10 @@ export type AnonymousVolume = {
   readonly isKept: boolean;
   readonly isUnwritten: boolean;
   readonly names: readonly string[];
+  readonly isBackedUp: boolean;
 };
 
-const KNOWN_AnonymousVolume: ReadonlySet<number> = new Set([1, 2, 130, 131, 132]);
+const KNOWN_AnonymousVolume: ReadonlySet<number> = new Set([1, 2, 130, 131, 132, 133]);
 export const AnonymousVolume: Codec<AnonymousVolume> = {
   name: 'skein.v1.AnonymousVolume',
   create(init: Init<AnonymousVolume> = {}): AnonymousVolume {
@@ -959,11 +960,16 @@ export const AnonymousVolume: Codec<AnonymousVolume> = {
       isKept: init.isKept ?? false,
       isUnwritten: init.isUnwritten ?? false,
       names: [...(init.names ?? [])],
+      isBackedUp: init.isBackedUp ?? false,
     };
   },
   encode: (message) => encodeWith(AnonymousVolume.write, message),
   decode: (bytes) => decodeWith('skein.v1.AnonymousVolume', AnonymousVolume.read, bytes),
   write(w: Writer, m: AnonymousVolume): void {
+    if (m.isBackedUp !== false) {
+      w.bool(m.isBackedUp);
+      w.varint(1064);
+    }
     for (let i = m.names.length - 1; i >= 0; i -= 1) {
       w.string(m.names[i]!);
       w.varint(1058);
@@ -991,6 +997,7 @@ export const AnonymousVolume: Codec<AnonymousVolume> = {
     let _isKept: boolean = false;
     let _isUnwritten: boolean = false;
     const _names: string[] = [];
+    let _isBackedUp: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1009,6 +1016,9 @@ export const AnonymousVolume: Codec<AnonymousVolume> = {
         case 1058:
           _names.push(r.string());
           break;
+        case 1064:
+          _isBackedUp = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_AnonymousVolume);
       }
@@ -1019,6 +1029,7 @@ export const AnonymousVolume: Codec<AnonymousVolume> = {
       isKept: _isKept,
       isUnwritten: _isUnwritten,
       names: _names,
+      isBackedUp: _isBackedUp,
     };
   },
 };

@@ -230,14 +230,13 @@ function* ofAnonymous(
   data: ServiceData | undefined,
 ): Iterable<Placed> {
   const name = nameOf(service);
-  const kept = facts.volumes.filter(
-    (each) => ANONYMOUS.test(each.name) && each.usedBy.includes(name),
-  );
-  // A volume with settings has findings of its own.
-  if (kept.length > 0 && kept.every(({ settings }) => settings !== undefined)) return;
-  for (const { target } of data?.nodeIds.length ? data.anonymousVolumes : []) {
+  for (const { target, names, isUnwritten, isBackedUp } of data?.nodeIds.length
+    ? data.anonymousVolumes
+    : []) {
+    // Such a volume has findings of its own.
+    if (isBackedUp) continue;
     yield {
-      ...(kept.length > 0 && { part: 'backup' }),
+      ...((names.length > 0 || isUnwritten) && { part: 'backup' }),
       code: 'anonymous-volume',
       severity: 'data-loss',
       hosts: hostsOf(facts, service),
