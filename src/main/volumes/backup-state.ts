@@ -12,7 +12,8 @@ import type {
 import { RecordKind, type Stored } from '../store/record-kind.ts';
 import type { Transaction } from '../store/transaction.ts';
 import type { View } from '../store/view.ts';
-import { settingsOf, volumeRecords } from './stored.ts';
+import { settingsOf, stackPolicyOf, volumeRecords } from './stored.ts';
+import { inherits } from '../../shared/model/stack-policy.ts';
 
 export const backupStates = new RecordKind('volume-backup', VolumeBackupState, ({ name }) => name);
 
@@ -118,4 +119,12 @@ export const snapshotsInUse = (view: View): readonly VolumeSnapshot[] => [
 export function lastPointOf(view: View, recordId: string): PointSummary | undefined {
   const { lastPoint, lastId } = backupStateOf(view, recordId) ?? {};
   return lastPoint?.backupId === lastId ? lastPoint : undefined;
+}
+
+/** Whether an empty backup is suspicious. A stack's backups also reach volumes that have never had a file. */
+export function expectsData(view: View, id: string, record: VolumeRecord): boolean {
+  const { lastBytes = 0, wasEmpty = false } = backupStateOf(view, id) ?? {};
+  return (
+    lastBytes > 0 || wasEmpty || !inherits(stackPolicyOf(view, record)?.value, record, 'backup')
+  );
 }

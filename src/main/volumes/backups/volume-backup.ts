@@ -22,7 +22,12 @@ import {
 import type { Transaction } from '../../store/transaction.ts';
 import type { View } from '../../store/view.ts';
 import { hookServiceOf } from '../backup-hooks.ts';
-import { awaitsAfterRestore, backupStateOf, changeBackupState } from '../backup-state.ts';
+import {
+  awaitsAfterRestore,
+  backupStateOf,
+  changeBackupState,
+  expectsData,
+} from '../backup-state.ts';
 import { settingsOf, volumeRecords } from '../stored.ts';
 import { failedAgain, nextDue } from './core/due.ts';
 import { captureGroups } from './core/groups.ts';
@@ -166,7 +171,6 @@ function succeeded(
     lastId: id,
     lastAt: timestampOf(startedMs),
     lastBytes: bytes,
-    wasEmpty: bytes === 0,
     failure: undefined,
     maintainedAt: maintainedAt ?? timestampOf(nowMs),
   });
@@ -211,12 +215,14 @@ export async function storeOutcome(
       const { before, after } = member.backup;
       const skippedHooks = skipped.includes(member) && before.length + after.length > 0;
       const { problem } = hookServiceOf(tx, { id: member.id, value: member.record }, member.backup);
+      const wasEmpty = bytes === 0 && expectsData(tx, member.id, member.record);
       record((state) => ({
         ...succeeded(result, { startedMs, nowMs })(state),
+        wasEmpty,
         skippedHooks,
         refusesAmbiguousHooks: !predatesRefusal(state) || problem === undefined,
       }));
-      if (bytes === 0) outcome.warnings.push(`backup ${id} of volume ${name} ${EMPTY_BACKUP}`);
+      if (wasEmpty) outcome.warnings.push(`backup ${id} of volume ${name} ${EMPTY_BACKUP}`);
       if (skippedHooks) outcome.warnings.push(`backup ${id} of volume ${name} ${SKIPPED_HOOKS}`);
       if (result.forgetError !== '') outcome.warnings.push(retentionText(name, result.forgetError));
       const of = {
