@@ -81,9 +81,13 @@ function coverageOf({ desired, current }: Draft): StackCoverage | undefined {
 /** The volumes whose own settings give way to the stack's. */
 function newlyInheriting(draft: Draft, next: StackPolicy, part: 'backup' | 'copies') {
   const { volumes = [], stackPolicy } = draft.current;
+  const services = new Set(draft.desired.services.map(({ annotations }) => annotations.name));
   return volumes.filter(
-    ({ record }) =>
-      record?.stack === draft.desired.owner.value &&
+    ({ record, usedBy }) =>
+      record !== undefined &&
+      (record.stack === ''
+        ? usedBy.some((name) => services.has(name))
+        : record.stack === draft.desired.owner.value) &&
       !isCache(draft, record.source) &&
       inherits(next, record, part) &&
       !inherits(stackPolicy, record, part),

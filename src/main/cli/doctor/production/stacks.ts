@@ -45,7 +45,6 @@ function stackFixOf(facts: Facts, stack: string): Fix {
   const isAutomatic = canFailOver(facts, stack);
   const hasStandby = hosts.of(hosts.nodes.map(({ id }) => id)).length > 1;
   const copies = `count: ${policy?.settings?.copies?.count ?? 1}${isAutomatic ? ', failover: auto' : ''}`;
-  const unsaved = volumes.some(({ backupAt }) => backupAt === undefined) ? volumes : [];
   return {
     advice: isAutomatic
       ? 'An automatic failover loses the writes since the last copy; leave "failover" out to decide yourself'
@@ -58,9 +57,7 @@ function stackFixOf(facts: Facts, stack: string): Fix {
     commands: [
       ...(to === undefined ? [CREATE_TARGET] : []),
       skeinCommand('stack', 'deploy', stack),
-      ...(unsaved.length > 0
-        ? [skeinCommand('backup', 'create', ...unsaved.map(({ name }) => name))]
-        : []),
+      skeinCommand('backup', 'create', stack),
     ],
   };
 }
