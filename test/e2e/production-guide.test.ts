@@ -73,14 +73,14 @@ test(
     await startService(
       laptop,
       's3',
-      `${join(BACKUP_PROGRAMS, 'rclone')} serve s3 --addr ${laptop.address}:9000 --auth-key id,secret /var/lib/s3`,
+      `${join(BACKUP_PROGRAMS, 'rclone')} serve s3 --addr ${laptop.address}:9000 --auth-key testkeyid,testsecretkey /var/lib/s3`,
     );
     const files = {
       ...APPLICATION,
       'compose.yaml': COMPOSE_FILE,
       '.env': 'DB_PASSWORD=example\n',
       'passphrase.txt': 'a long passphrase for the backups of this test\n',
-      's3.env': 'AWS_ACCESS_KEY_ID=id\nAWS_SECRET_ACCESS_KEY=secret\n',
+      's3.env': 'AWS_ACCESS_KEY_ID=testkeyid\nAWS_SECRET_ACCESS_KEY=testsecretkey\n',
       'token.txt': cloudflare.token,
       'slack-url.txt': webhook.url('/team'),
       'monitor-url.txt': webhook.url('/monitor'),
