@@ -15,6 +15,8 @@ import {
   type SetVolumeModeResponse,
   type SetVolumeSettingsRequest,
   type SetVolumeSettingsResponse,
+  type ListNamedVolumesRequest,
+  type ListNamedVolumesResponse,
 } from '../../shared/wire/gen/volumes.ts';
 import { failedPrecondition, invalidArgument, required } from '../../shared/rpc/refusals.ts';
 import { implement, type Implementation } from '../rpc/service.ts';
@@ -88,27 +90,7 @@ export function volumesService(context: VolumesContext): Implementation {
     return await store.update(change);
   };
   return implement('Volumes', {
-    ListNamedVolumes: ({ withAbilities, ownersOf }) => ({
-      stackPolicies: store.view((view) =>
-        volumePolicies.all(view).flatMap(({ value }) => (value.coverage ? value : [])),
-      ),
-      owners: Object.fromEntries(ownersOf.flatMap((name) => ownerOf(context, name))),
-      nodes: (withAbilities ? store.view((view) => [...view.nodes.all()]) : []).flatMap((node) => {
-        const abilities = reports.abilitiesOf(node.id);
-        return abilities === undefined ? [] : { ...placeOf(node), abilities };
-      }),
-      volumes: store.view((view) => {
-        const warningsOf = context.warningsIn?.(view);
-        return withSplits(view, nodes, listVolumes(view, sizesIn(context))).map((volume) => ({
-          ...volume,
-          status: reportedStatus(volume, (id, name) => nodes.lacks(id, name), env.nowMs()),
-          progress: progressOf(reports, volume),
-          captures: volume.nodeIds.flatMap((id) => reports.capturesOf(id, volume.id) ?? [])[0],
-          isPooled: volume.nodeIds.some((id) => nodes.storageOf(id, volume.name) === POOL),
-          protectionWarnings: warningsOf?.(volume) ?? [],
-        }));
-      }),
-    }),
+    ListNamedVolumes: (request) => listNamed(context, request),
     ListForeignWriters: () => ({ writers: store.view((view) => foreignWriters(view, nodes)) }),
     ListPools: () => ({ pools: store.view((view) => listPools(view, reports)) }),
     ChangePool: (request, _caller, { signal }) => changePool(context, request, signal),
@@ -153,6 +135,34 @@ export function volumesService(context: VolumesContext): Implementation {
     Remove: (request) =>
       (request.nodeId === '' ? removeWithData : removeSeparate)(context, request),
   });
+}
+
+function listNamed(
+  context: VolumesContext,
+  { withAbilities, ownersOf }: ListNamedVolumesRequest,
+): ListNamedVolumesResponse {
+  const { store, env, nodes, reports } = context;
+  return {
+    stackPolicies: store.view((view) =>
+      volumePolicies.all(view).flatMap(({ value }) => (value.coverage ? value : [])),
+    ),
+    owners: Object.fromEntries(ownersOf.flatMap((name) => ownerOf(context, name))),
+    nodes: (withAbilities ? store.view((view) => [...view.nodes.all()]) : []).flatMap((node) => {
+      const abilities = reports.abilitiesOf(node.id);
+      return abilities === undefined ? [] : { ...placeOf(node), abilities };
+    }),
+    volumes: store.view((view) => {
+      const warningsOf = context.warningsIn?.(view);
+      return withSplits(view, nodes, listVolumes(view, sizesIn(context))).map((volume) => ({
+        ...volume,
+        status: reportedStatus(volume, (id, name) => nodes.lacks(id, name), env.nowMs()),
+        progress: progressOf(reports, volume),
+        captures: volume.nodeIds.flatMap((id) => reports.capturesOf(id, volume.id) ?? [])[0],
+        isPooled: volume.nodeIds.some((id) => nodes.storageOf(id, volume.name) === POOL),
+        protectionWarnings: warningsOf?.(volume) ?? [],
+      }));
+    }),
+  };
 }
 
 function withSplits(
