@@ -16,7 +16,7 @@ import type {
 import { backupStateOf, backupStates, changeBackupState, mayLackFiles } from '../backup-state.ts';
 import { settingsOf, volumeRecords } from '../stored.ts';
 import { failedAgain } from './core/due.ts';
-import { backupOf } from './core/tags.ts';
+import { backupOf } from './tags.ts';
 import { applicationOf, stackOfVolume } from './members.ts';
 import { isReadOnly } from './hold.ts';
 import { listRepositories } from './listing.ts';

@@ -4,7 +4,7 @@ import type { Repository } from '../../../shared/restic/repository.ts';
 import type { BackupRepository, VolumeBackup } from '../../../shared/wire/gen/backups.ts';
 import type { Store } from '../../store/transaction.ts';
 import { mayLackFiles } from '../backup-state.ts';
-import { backupOf } from './core/tags.ts';
+import { backupOf } from './tags.ts';
 import { existingTarget, volumeAccess } from './stored.ts';
 
 type Reader<R> = {

@@ -15,7 +15,7 @@ import type { View } from '../../store/view.ts';
 import { captureTogether, hasBarriers, Participant } from './barrier.ts';
 import { failedAgain } from './core/due.ts';
 import { captureGroups, nodeGroups } from './core/groups.ts';
-import { pointTags } from './core/tags.ts';
+import { pointTags } from './tags.ts';
 import { stackOfVolume } from './members.ts';
 import { applyRetention } from './retention.ts';
 import { homeClient, type Term } from './term.ts';

@@ -2,7 +2,7 @@
 import { DEFAULT_RETENTION } from '../../../shared/model/backups.ts';
 import { pointIdOf, restorePoints } from '../../../shared/model/restore-points.ts';
 import { backupStateOf, snapshotsInUse } from '../backup-state.ts';
-import { expiredPoints } from './core/expiry.ts';
+import { expiredPoints } from './expiry.ts';
 import { readHistory } from './history.ts';
 import { writableTarget } from './hold.ts';
 import { applicationOf } from './members.ts';

@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { StoredRelease } from '../../../shared/wire/gen/releases.ts';
 import { RELEASE, releaseKey } from '../../releases/stored.ts';
-import { backupOf } from './core/tags.ts';
+import { backupOf } from './tags.ts';
 import { timestampOf } from '../../../shared/model/time.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { Encoded } from '../../../shared/rpc/service.ts';
@@ -379,8 +379,8 @@ test('[BAK35] a point names a release only if its deploy has ended well', async 
   const named = [];
   for (const outcome of ['deploying', 'failed', 'succeeded']) {
     const stored = StoredRelease.create({ release: { stack: 'shop', number: 2, outcome } });
-    await world.bench.write(
-      (tx) => void RELEASE.put(tx, realEnv.newId, stored, releaseKey(stored.release)),
+    await world.bench.write((tx) =>
+      RELEASE.put(tx, realEnv.newId, stored, releaseKey(stored.release)),
     );
     await world.create();
     const { release, unfinishedRelease } = taggedPoint(world.tags);

@@ -4,11 +4,11 @@ import {
   NODE_TAG,
   PAUSE_TAG,
   volumeOfRepository,
-} from '../../../../shared/model/backups.ts';
-import { millisOf, timestampOf } from '../../../../shared/model/time.ts';
-import { printable } from '../../../../shared/restic/output.ts';
-import type { Snapshot } from '../../../../shared/restic/repository.ts';
-import type { BackupPoint, VolumeBackup } from '../../../../shared/wire/gen/backups.ts';
+} from '../../../shared/model/backups.ts';
+import { millisOf, timestampOf } from '../../../shared/model/time.ts';
+import { printable } from '../../../shared/restic/output.ts';
+import type { Snapshot } from '../../../shared/restic/repository.ts';
+import type { BackupPoint, VolumeBackup } from '../../../shared/wire/gen/backups.ts';
 
 export function pointTags(point: BackupPoint): readonly string[] {
   const values = {

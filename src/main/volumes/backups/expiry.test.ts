@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { restorePoints } from '../../../../shared/model/restore-points.ts';
-import { timestampOf } from '../../../../shared/model/time.ts';
-import { VolumeBackup } from '../../../../shared/wire/gen/backups.ts';
-import { VolumeRetention } from '../../../../shared/wire/gen/volume_records.ts';
+import { restorePoints } from '../../../shared/model/restore-points.ts';
+import { timestampOf } from '../../../shared/model/time.ts';
+import { VolumeBackup } from '../../../shared/wire/gen/backups.ts';
+import { VolumeRetention } from '../../../shared/wire/gen/volume_records.ts';
 import { expiredPoints } from './expiry.ts';
 
 const MONDAY = Date.UTC(2030, 0, 7);
