@@ -53,7 +53,7 @@ test('the production guide has one deploy and at most eight other commands', () 
 });
 
 test(
-  '[SET30] the production guide ends with a clean doctor',
+  '[SET60] the production guide ends with a clean doctor',
   { skip: whyNoLaptop() ?? false, timeout: 1_200_000 },
   async (t) => {
     using undo = new Undo();

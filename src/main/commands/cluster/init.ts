@@ -37,7 +37,7 @@ import { findPeers, type Peer } from '../../cli/setup/peers.ts';
 import { redirectWorkers } from '../../cli/setup/redirect.ts';
 import type { Role } from '../../cli/setup/units.ts';
 import { overrideWarning } from '../context/use.ts';
-import { addHost, type HostReport, readyText } from '../../cli/setup/add-host.ts';
+import { addHost, type HostReport, readyText } from '../../cli/hosts/add-host.ts';
 import { checkHosts, roleAt } from '../../cli/setup/founding-hosts.ts';
 import { socketOfContext } from '../../cli/remote/selection.ts';
 

@@ -5,7 +5,7 @@ import { ClientCommand } from '../../cli/client-command.ts';
 import { CommandError } from '../../cli/command-error.ts';
 import { HostSetup, setupFlags } from '../../cli/setup/host-setup.ts';
 import { twoManagersWarning } from '../../cli/present/cluster-status.ts';
-import { addHost, readyText } from '../../cli/setup/add-host.ts';
+import { addHost, readyText } from '../../cli/hosts/add-host.ts';
 
 export class NodeAddCommand extends ClientCommand {
   static override summary = 'Install Skein on a host over SSH and join it to the cluster';

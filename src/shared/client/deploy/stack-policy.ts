@@ -112,15 +112,16 @@ function* losses(draft: Draft, next: StackPolicy): Iterable<string> {
   }
 }
 
+const textsOf = (coverage: StackCoverage | undefined): Record<string, string> => ({
+  expendable: String(coverage?.expendable ?? false),
+  'with their own backup': coverage?.ownBackup.join(', ') || 'none',
+  'with their own copies': coverage?.ownCopies.join(', ') || 'none',
+});
+
 function coverageChanges(
   before: StackCoverage | undefined,
   after: StackCoverage | undefined,
 ): readonly string[] {
-  const textsOf = (coverage: StackCoverage | undefined): Record<string, string> => ({
-    expendable: String(coverage?.expendable ?? false),
-    'with their own backup': coverage?.ownBackup.join(', ') || 'none',
-    'with their own copies': coverage?.ownCopies.join(', ') || 'none',
-  });
   const old = textsOf(before);
   return Object.entries(textsOf(after)).flatMap(([key, text]) =>
     old[key] === text ? [] : `${key}: ${old[key]} -> ${text}`,

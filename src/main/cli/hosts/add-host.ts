@@ -3,14 +3,14 @@ import type { Cluster } from '../../../shared/client/cluster.ts';
 import { NodeRole } from '../../../shared/wire/gen/types.ts';
 import type { SshAddress } from '../../ssh/address.ts';
 import { withCluster, withRemote } from '../connection.ts';
-import { newManagerWarnings, recordAddress } from '../hosts/key-access.ts';
+import { newManagerWarnings, recordAddress } from './key-access.ts';
 import { recordHosts } from '../remote/context-hosts.ts';
 import { readContexts } from '../remote/contexts.ts';
 import { contextOfSocket, isRemoteSocket, remoteOf } from '../remote/selection.ts';
-import { type Added, addNode } from './add-node.ts';
-import type { HostSetup } from './host-setup.ts';
-import type { Tested } from './node-addresses.ts';
-import type { Role } from './units.ts';
+import { type Added, addNode } from '../setup/add-node.ts';
+import type { HostSetup } from '../setup/host-setup.ts';
+import type { Tested } from '../setup/node-addresses.ts';
+import type { Role } from '../setup/units.ts';
 
 /** What the commands print as JSON. */
 export type HostReport = Tested & {
