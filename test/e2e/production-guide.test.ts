@@ -1,6 +1,6 @@
 /**
  * Runs the commands and files of docs/guides/production.md from a laptop, on three servers that have only sshd, systemd
- * and Docker. S3, Cloudflare and the webhooks are stand-ins, and there is no certificate authority.
+ * and Docker. S3, Cloudflare and the webhooks are stand-ins, and the domain ends in .test, so the cluster issues the certificate.
  */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
@@ -66,7 +66,7 @@ test(
       ['one', 'two', 'three'].map((name) => addServer(name, 'postgres')),
     );
     using webhook = await Webhook.start(network.address);
-    using cloudflare = new CloudflareStandIn('example.com');
+    using cloudflare = new CloudflareStandIn('example.test');
     const api = new URL(await cloudflare.listen(network.address));
     await Promise.all(servers.map((server) => forwardLoopback(server, api)));
     await laptop.sh('mkdir -p /var/lib/s3/backups; cp skein /usr/local/bin/');
@@ -78,7 +78,7 @@ test(
     const files = {
       ...APPLICATION,
       'compose.yaml': COMPOSE_FILE,
-      '.env': 'DB_PASSWORD=example\n',
+      '.env': 'DB_PASSWORD=example\nSHOP_HOST=shop.example.test\n',
       'passphrase.txt': 'a long passphrase for the backups of this test\n',
       's3.env': 'AWS_ACCESS_KEY_ID=testkeyid\nAWS_SECRET_ACCESS_KEY=testsecretkey\n',
       'token.txt': cloudflare.token,
@@ -96,6 +96,7 @@ test(
         )
         .replace('cluster init', '$& --package=../skein --timeout=5m')
         .replace('https://s3.example.com/BUCKET', `http://${laptop.address}:9000/backups`)
+        .replace('--zone example.com', '--zone example.test')
         .replace('create cloudflare', `$& --api-url=http://127.0.0.1:${api.port}${api.pathname}`);
       // There is no registry to ask.
       return laptop.sh(`cd shop; DOCKER_SERVICE_PREFER_OFFLINE_IMAGE=1 ${adapted} 2>&1`);
@@ -122,6 +123,6 @@ test(
       /backup-|copy-|failover-/,
     );
     assert.equal((await type(init)).match(/already a manager/g)?.length, 3);
-    assert.match(await skein('dns', 'ls'), /shop\.example\.com/);
+    assert.match(await skein('dns', 'ls'), /shop\.example\.test/);
   },
 );
