@@ -63,6 +63,9 @@ async function follow(output: string): Promise<void> {
   }
 }
 
+const restore = async (): Promise<void> =>
+  assert.match(await skein('backup', 'restore', '--yes', 'shop'), /belongs to release 1/);
+
 const lacksMigration = async (): Promise<boolean> =>
   (await lab.skein('problems')).stdout.includes('migration-missing');
 
@@ -93,8 +96,6 @@ describe('the way back from a migration', { skip }, () => {
   });
 
   test('[BAK52] [BAK53] after a restore alone, the migration is missing until the next deploy', async () => {
-    const restore = async () =>
-      assert.match(await skein('backup', 'restore', '--yes', 'shop'), /belongs to release 1/);
     assert.equal(await journalOf(restore), 'api 2 on 1');
     assert.equal(await lacksMigration(), true);
     assert.equal(await journalOf(() => skein(...deployOf(2))), 'migrate 2');
