@@ -33,6 +33,22 @@ export const needsOf = (labels: Labels): readonly Need[] =>
     .filter(([label]) => label.startsWith(PREFIX))
     .map(([label, word]) => ({ name: label.slice(PREFIX.length), condition: conditionOf(word) }));
 
+/** The services, and all that they depend on directly or through others. */
+export function withDependencies<T extends { readonly spec: { readonly annotations: Annotated } }>(
+  services: readonly T[],
+  among: readonly T[],
+): ReadonlySet<T> {
+  const found = new Set(services);
+  // A set's iterator also visits the entries that are added meanwhile.
+  for (const { spec } of found) {
+    for (const { name } of needsOf(spec.annotations.labels)) {
+      const needed = among.find((each) => same(each.spec.annotations.name, name));
+      if (needed !== undefined) found.add(needed);
+    }
+  }
+  return found;
+}
+
 /** The labels with their dependencies replaced by these. */
 export function withNeeds(labels: Labels, needs: readonly Need[]): Labels {
   const others = Object.entries(labels).filter(([label]) => !label.startsWith(PREFIX));

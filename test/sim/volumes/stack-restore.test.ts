@@ -8,6 +8,7 @@ import {
   cancelOperation,
 } from '../../../src/main/volumes/moves/begin.ts';
 import { revert } from '../../../src/main/volumes/moves/revert.ts';
+import { awaitedTasksOf } from '../../../src/main/volumes/moves/stack-halt.ts';
 import { removeSetAside } from '../../../src/main/volumes/operations.ts';
 import { newestCopyOf, undoWarning } from '../../../src/shared/model/volume-moves.ts';
 import {
@@ -125,6 +126,37 @@ test('[BAK41] the stack runs until all is downloaded, and nothing of it runs dur
   await shop.settle();
   assert.deepEqual(shop.startsOn('monday'), [true, true]);
   assert.ok(!shop.starts.some((start) => start.startsWith('stranger')));
+});
+
+test('[BAK41] services without data stop first, and dependents before what they depend on', async () => {
+  const shop = await Shop.open();
+  const { cluster } = shop;
+  const needing = (name: string) => ({
+    ...serviceLabels,
+    [`com.skein.depends-on.${name}`]: 'started',
+  });
+  await cluster.deploy('api', { serviceLabels: needing('db'), mounts: [], replicas: 2 });
+  await cluster.deploy('files', { serviceLabels: needing('api'), volume: 'uploads' });
+  await cluster.pass(30);
+  await shop.restoreUntil(COPYING);
+  const order = ['agent', 'files', 'api', 'db'];
+  const seen = new Set<string>();
+  await cluster.until('the commit', () => {
+    const awaited = cluster.stage
+      .leader()
+      .store.view((view) => awaitedTasksOf(view, cluster.record()));
+    for (const [at, name] of order.entries()) {
+      if (!awaited.some((task) => task.startsWith(`${name}.`))) continue;
+      seen.add(name);
+      assert.deepEqual(
+        order.slice(0, at).filter((each) => shop.running().includes(each)),
+        [],
+      );
+    }
+    return shop.isAt(SWAPPING);
+  });
+  assert.deepEqual([...seen], order);
+  await shop.settle();
 });
 
 for (const [name, step] of Object.entries({ COPYING, STOPPING, SWAPPING })) {

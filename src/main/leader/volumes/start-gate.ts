@@ -24,7 +24,12 @@ import type { TaskRow, View } from '../../store/view.ts';
 import { bindingsOf, claimantOf } from '../../volumes/bindings.ts';
 import { knownDataUses, policyOf } from '../../volumes/locate.ts';
 import { isSameMachine } from '../../volumes/machines.ts';
-import { haltingVolumeOf, stopsWithStack } from '../../volumes/moves/stack-halt.ts';
+import {
+  haltedStackOf,
+  haltingVolumeOf,
+  stopsWithStack,
+  taskToStopBefore,
+} from '../../volumes/moves/stack-halt.ts';
 import { outlastsDrain } from '../../volumes/moves/wishes.ts';
 import type { Enqueue } from '../../store/controller.ts';
 import { isGlobal } from '../services/core/rules.ts';
@@ -91,8 +96,14 @@ export class StartGate {
       this.#await(ANY, key());
     const halting = haltingVolumeOf(view, service);
     if (halting !== undefined) this.#await(ANY, key());
+    const stopsLater = (row: TaskRow): boolean => {
+      const earlier = halting && taskToStopBefore(view, haltedStackOf(halting.value), row);
+      if (earlier !== undefined) this.#await(earlier.id, key());
+      return earlier !== undefined;
+    };
     const mustStop = (row: TaskRow): boolean =>
-      (halting !== undefined && stopsWithStack(row)) || recordsOf(view, row).some(isHalted);
+      ((halting !== undefined && stopsWithStack(row)) || recordsOf(view, row).some(isHalted)) &&
+      !stopsLater(row);
     return {
       blocksPlacement: () => {
         if (typeof slot !== 'number' || (!mayKeep && mountsOf(service.spec.task).length === 0))
@@ -111,7 +122,7 @@ export class StartGate {
           node === undefined || isGivenUp(node) ? [] : [...recordsOf(view, row), ...ofGroup];
         const outlasts =
           !mustStop(row) &&
-          !records.some(isHalted) &&
+          (!records.some(isHalted) || stopsLater(row)) &&
           records.some(
             (record) =>
               outlastsDrain(view, record) &&

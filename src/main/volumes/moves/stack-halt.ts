@@ -2,13 +2,15 @@
  * A restore of several parts stops their whole stack (BAK41). A service without a volume could otherwise
  * finish a request on the new data that it began on the old.
  */
+import { withDependencies } from '../../../shared/model/depends-on.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { RestartPolicyRestartCondition, TaskState } from '../../../shared/wire/gen/types.ts';
 import { VolumeOperationStep, type VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
+import { hasEnded, isDead } from '../../leader/services/core/tasks.ts';
 import type { TaskRow, View } from '../../store/view.ts';
 import { volumeRecords } from '../stored.ts';
-import type { Volume } from './groups.ts';
+import { isBoundTo, type Volume } from './groups.ts';
 
 /** The stack that uses the volume, or else the one that has declared it. Empty if there is none. */
 export function owningStackOf(view: View, { stack, users }: VolumeRecord): string {
@@ -46,3 +48,49 @@ export const haltedTasksOf = (view: View, stack: string): readonly TaskRow[] =>
   servicesOfStack(view, stack)
     .flatMap(({ id }) => view.tasks.byService(id))
     .filter(stopsWithStack);
+
+/** Whether the task may have a container on a node that can still report its end. */
+const isAlive = (view: View, row: TaskRow): boolean =>
+  row.state >= TaskState.ASSIGNED && !hasEnded(row) && !isDead(view.nodes.get(row.nodeId));
+
+/** A service stops after its dependents. Those with data, and what they depend on, also stop after all others. */
+function servicesBefore(view: View, stack: string, serviceId: string): readonly Service[] {
+  const all = servicesOfStack(view, stack);
+  const own = all.find(({ id }) => id === serviceId);
+  if (own === undefined) return [];
+  const users = new Set(
+    volumeRecords
+      .all(view)
+      .flatMap(({ value }) => (value.hasOnlySentFiles ? [] : value.users))
+      .map(({ service }) => service),
+  );
+  const withData = all.filter(({ spec }) => users.has(spec.annotations.name));
+  const late = withDependencies(withData, all);
+  const needed = withDependencies([own], all);
+  return all
+    .filter((other) => !needed.has(other))
+    .filter(
+      (other) => (late.has(own) && !late.has(other)) || withDependencies([other], all).has(own),
+    );
+}
+
+/** A task that must end before the halt stops this one, because it may need this one to finish its work. */
+export function taskToStopBefore(view: View, stack: string, row: TaskRow): TaskRow | undefined {
+  if (row.state !== TaskState.RUNNING || !isAlive(view, row)) return undefined;
+  const volumes = volumeRecords.all(view).filter(({ value }) => haltedStackOf(value) === stack);
+  const willStop = (other: TaskRow): boolean =>
+    stopsWithStack(other) ||
+    (other.state === TaskState.RUNNING && volumes.some(({ id }) => isBoundTo(view, other, id)));
+  return servicesBefore(view, stack, row.serviceId)
+    .flatMap(({ id }) => view.tasks.byService(id))
+    .find((other) => isAlive(view, other) && willStop(other));
+}
+
+/** The names of the tasks that a restore of several parts has told to stop, and still waits for. */
+export function awaitedTasksOf(view: View, { operation }: VolumeRecord): readonly string[] {
+  if (operation?.step !== VolumeOperationStep.STOPPING) return [];
+  const names = haltedTasksOf(view, operation.stack)
+    .filter((row) => isAlive(view, row) && row.desiredState >= TaskState.SHUTDOWN)
+    .map((row) => `${row.shared().serviceAnnotations.name}.${row.slot || row.nodeId}`);
+  return [...new Set(names)].toSorted();
+}
