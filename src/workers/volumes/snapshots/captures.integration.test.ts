@@ -196,10 +196,7 @@ describe(
       const { engine, path, capture } = await setUp(t);
       shell(path, 'btrfs subvolume create inner');
       await assert.rejects(capture(), /contains the btrfs subvolume "inner"/);
-      assert.deepEqual(
-        [engine.calls, readdirSync(snapshotsBeside(path))],
-        [CALLS, []],
-      );
+      assert.deepEqual([engine.calls, readdirSync(snapshotsBeside(path))], [CALLS, []]);
     });
 
     longTest(
