@@ -1,5 +1,12 @@
 /** The specs in the bodies of Docker's API. Only their form is checked here; the control API validates them. */
-import { withoutImpliedOrder } from '../model/routed-updates.ts';
+import { deepEqual } from '../kit/deep-equal.ts';
+import {
+  hasImpliedOrder,
+  rollsBackByDefault,
+  withChosen,
+  withImpliedConfig,
+} from '../model/routed-updates.ts';
+import { withDefaults } from '../model/service-defaults.ts';
 import { DEFAULT_NETWORK_DRIVER } from '../model/networks.ts';
 import { parseUnlockKey } from '../model/unlock-key.ts';
 import {
@@ -54,8 +61,38 @@ export const runtimeOf = (json: unknown): string =>
   stringOf(...member(json, 'TaskTemplate.Runtime', ''));
 
 /** An update order in the body replaces the default one (SVC94). */
-export const withSentOrder = (spec: ServiceSpec, json: unknown): ServiceSpec =>
-  stringOf(...member(json, 'UpdateConfig.Order', '')) === '' ? spec : withoutImpliedOrder(spec);
+const withSentOrder = (spec: ServiceSpec, json: unknown): ServiceSpec =>
+  spec.update !== undefined && namesUpdate(json, 'Order')
+    ? withChosen(spec, { order: spec.update.order })
+    : spec;
+
+const namesUpdate = (json: unknown, field: string): boolean =>
+  stringOf(...member(json, `UpdateConfig.${field}`, '')) !== '';
+
+/** Skein's update defaults stay defaults where the body omits them or sends them back unchanged (SVC97). */
+export function withKeptDefaults(
+  sent: ServiceSpec,
+  stored: ServiceSpec,
+  json: unknown,
+): ServiceSpec {
+  const implied = withImpliedConfig(stored);
+  const before = implied.update;
+  const hasDefaults = rollsBackByDefault(implied) || hasImpliedOrder(implied);
+  if (!hasDefaults || before === undefined || sent.update === undefined)
+    return withSentOrder(sent, json);
+  const shown = withDefaults(stored);
+  const keepsAction = rollsBackByDefault(implied) && !namesUpdate(json, 'FailureAction');
+  const keepsMonitor = deepEqual(sent.update.monitor, shown.update?.monitor);
+  const update = {
+    ...sent.update,
+    failureAction: keepsAction ? before.failureAction : sent.update.failureAction,
+    monitor: keepsMonitor ? before.monitor : sent.update.monitor,
+  };
+  const rollback = deepEqual(sent.rollback, shown.rollback) ? stored.rollback : sent.rollback;
+  const unchanged = { ...sent, update: stored.update, rollback };
+  if (deepEqual(update, before) && !namesUpdate(json, 'Order')) return unchanged;
+  return withSentOrder({ ...withImpliedConfig(unchanged), update }, json);
+}
 
 export const serviceSpecOf: SpecReader<ServiceSpec> = (json, options) => {
   const spec = serviceFields(json, options);

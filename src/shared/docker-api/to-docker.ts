@@ -1,5 +1,6 @@
 /** The store's objects as Docker's API returns them. Every API version gets every field, as from a Docker Engine. */
-import { hasImpliedOrder } from '../model/routed-updates.ts';
+import { hasImpliedOrder, withImpliedConfig } from '../model/routed-updates.ts';
+import { withDefaults } from '../model/service-defaults.ts';
 import { Cluster, Config, type Network, Node, Secret, Service, Task } from '../wire/gen/objects.ts';
 import { NetworkSpec, ServiceSpec } from '../wire/gen/specs.ts';
 import type { Codec } from '../wire/runtime.ts';
@@ -22,13 +23,27 @@ const serviceFields = writerOf(Service, SERVICE);
 const clusterFields = writerOf(Cluster, CLUSTER);
 const networkFields = writerOf(NetworkSpec, NETWORK_SPEC);
 
-/** Clients send back what they read, so an order that nobody has named is empty (SVC94). */
-export function serviceJson(service: Service): JsonObject {
-  const json = serviceFields(service);
-  if (!hasImpliedOrder(service.spec)) return json;
-  const spec = serviceSpecJson(service.spec);
+/**
+ * Clients send back what they read, and fill a missing update config with zeros. So Skein's own defaults
+ * are always shown (SVC97), and an order that nobody has named is empty (SVC94).
+ */
+function serviceJsonWith(service: Service, shown: ServiceSpec): JsonObject {
+  const implied = withImpliedConfig(service.spec);
+  const json = serviceFields({ ...service, spec: shown });
+  if (!hasImpliedOrder(implied)) return json;
+  const spec = serviceSpecJson({ ...shown, update: shown.update ?? implied.update });
   const UpdateConfig = Object.assign({}, spec['UpdateConfig'], { Order: '' });
   return { ...json, Spec: { ...spec, UpdateConfig } };
+}
+
+export const serviceJson = (service: Service): JsonObject => serviceJsonWith(service, service.spec);
+
+/** A job gets the defaults of updates too, as it does from Docker. */
+export function serviceJsonWithDefaults(service: Service): JsonObject {
+  const { spec } = service;
+  const isJob = spec.mode?.case === 'replicatedJob' || spec.mode?.case === 'globalJob';
+  const filled = withDefaults(isJob ? { ...spec, mode: undefined } : spec);
+  return serviceJsonWith(service, { ...filled, mode: spec.mode });
 }
 
 /** The cluster without its join tokens, as `/info` has it. */

@@ -29,7 +29,7 @@ const { PAUSE, ROLLBACK } = UpdateConfigFailureAction;
 const { START_FIRST, STOP_FIRST } = UpdateConfigUpdateOrder;
 
 function defaultsOf(order: UpdateConfigUpdateOrder): Record<'update' | 'rollback', UpdateConfig> {
-  const rollback = UpdateConfig.create({ parallelism: 1, monitor: { seconds: 5 }, order });
+  const rollback = UpdateConfig.create({ parallelism: 1, order });
   return { rollback, update: { ...rollback, failureAction: ROLLBACK } };
 }
 
@@ -68,7 +68,7 @@ export const withImpliedOrder = (spec: ServiceSpec): ServiceSpec =>
     ? spec
     : withWords(spec, [...wordsOf(spec), ORDER]);
 
-export const withoutImpliedOrder = (spec: ServiceSpec): ServiceSpec =>
+const withoutImpliedOrder = (spec: ServiceSpec): ServiceSpec =>
   wordsOf(spec).includes(ORDER) ? withoutWord(spec, ORDER) : spec;
 
 const hasUpdates = ({ mode }: ServiceSpec): boolean =>
@@ -147,6 +147,18 @@ export const rollsBackByDefault = (spec: ServiceSpec): boolean =>
 export function withImpliedRollback(spec: ServiceSpec): ServiceSpec {
   if (spec.update === undefined || !(isRouted(spec) || isUnroutedCompose(spec))) return spec;
   return withLabel({ ...spec, update: { ...spec.update, failureAction: ROLLBACK } }, ROUTED_ACTION);
+}
+
+/** Writes out the default update config, with its action and order marked as implied. The spec means the same. */
+export function withImpliedConfig(spec: ServiceSpec): ServiceSpec {
+  if (spec.update !== undefined || updateConfigOf(spec, 'update') === undefined) return spec;
+  return withWords({ ...spec, update: EXCLUSIVE.update }, [ROUTED_ACTION, ORDER]);
+}
+
+/** Marks the settings that a user has named as chosen. Only `rollback` can be an implied action. */
+export function withChosen(spec: ServiceSpec, named: Partial<UpdateConfig>): ServiceSpec {
+  const ordered = named.order === undefined ? spec : withoutImpliedOrder(spec);
+  return named.failureAction === ROLLBACK ? withoutWord(ordered, ROUTED_ACTION) : ordered;
 }
 
 function withoutImpliedRollback(spec: ServiceSpec): ServiceSpec {

@@ -10,7 +10,7 @@ import {
   type UpdateConfig,
 } from '../wire/gen/types.ts';
 import { DEFAULT_UPDATE_CONFIG } from '../model/service-defaults.ts';
-import { updateConfigOf, withoutImpliedOrder } from '../model/routed-updates.ts';
+import { updateConfigOf, withChosen, withImpliedConfig } from '../model/routed-updates.ts';
 
 export function containerOf(spec: ServiceSpec): ContainerSpec {
   const { runtime } = spec.task;
@@ -65,10 +65,9 @@ export function withUpdate(
   part: 'update' | 'rollback',
   change: Partial<UpdateConfig>,
 ): ServiceSpec {
-  return {
-    ...(part === 'update' && change.order !== undefined ? withoutImpliedOrder(spec) : spec),
-    [part]: { ...(spec[part] ?? updateConfigOf(spec, part) ?? DEFAULT_UPDATE_CONFIG), ...change },
-  };
+  const base = part === 'update' ? withChosen(withImpliedConfig(spec), change) : spec;
+  const config = base[part] ?? updateConfigOf(base, part) ?? DEFAULT_UPDATE_CONFIG;
+  return { ...base, [part]: { ...config, ...change } };
 }
 
 export function withEndpoint(spec: ServiceSpec, change: Partial<EndpointSpec>): ServiceSpec {

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { withCluster } from '../../../main/cli/connection.ts';
 import { openControlSocket } from '../../../main/cli/testing/control-socket.ts';
-import { serviceSpecOf, withSentOrder } from '../../docker-api/from-docker.ts';
-import { serviceJson } from '../../docker-api/to-docker.ts';
+import { serviceSpecOf, withKeptDefaults } from '../../docker-api/from-docker.ts';
+import { serviceJson, serviceJsonWithDefaults } from '../../docker-api/to-docker.ts';
 import { DEFAULTS_LABEL, hasComposeDefaults } from '../../model/compose-defaults.ts';
 import { EXPOSE_LABEL } from '../../model/named-places.ts';
 import {
@@ -15,7 +15,7 @@ import {
 import { containerOf, withUpdate } from '../../spec/edit.ts';
 import { Service } from '../../wire/gen/objects.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
-import { UpdateConfigUpdateOrder } from '../../wire/gen/types.ts';
+import { UpdateConfigFailureAction, UpdateConfigUpdateOrder } from '../../wire/gen/types.ts';
 import type { Cluster } from '../cluster.ts';
 import { deployFile, storedSpec } from './testing/compose-project.ts';
 
@@ -138,9 +138,12 @@ test('[SVC94] an update config without an order has the default one, from its ne
           JSON.stringify(serviceJson({ ...Service.create(), spec })['Spec']),
         );
         const sent = serviceSpecOf(body, { version: Infinity, stored: spec });
-        for (const json of [body, {}]) assert.ok(overlapsByDefault(withSentOrder(sent, json)));
+        for (const json of [body, {}])
+          assert.ok(overlapsByDefault(withKeptDefaults(sent, spec, json)));
         assert.ok(
-          !overlapsByDefault(withSentOrder(sent, { UpdateConfig: { Order: 'stop-first' } })),
+          !overlapsByDefault(
+            withKeptDefaults(sent, spec, { UpdateConfig: { Order: 'stop-first' } }),
+          ),
         );
 
         assert.equal(await deploy(updated(named, 'b')), 'changed, stop-first');
@@ -148,5 +151,60 @@ test('[SVC94] an update config without an order has the default one, from its ne
         assert.equal(await deploy(withData), 'changed, stop-first');
       });
     }
+  }
+});
+
+function updateSettings(spec: ServiceSpec) {
+  const { parallelism, monitor } = updateConfigOf(spec, 'update') ?? assert.fail();
+  return {
+    parallelism,
+    monitor,
+    rollsBack: rollsBackByDefault(spec),
+    overlaps: overlapsByDefault(spec),
+  };
+}
+
+test('[SVC97] changing one update setting keeps the other defaults, from either CLI', async () => {
+  for (const more of [{}, { 'x-skein': { routes: [{ host: 'a.test', port: 80 }] } }]) {
+    await inCluster(async (cluster) => {
+      await deployFile(cluster, { services: { api: { image: 'a', ...more } } });
+      const stored = await storedSpec(cluster, 'api');
+      const defaults = { parallelism: 1, monitor: undefined, rollsBack: true, overlaps: true };
+      const cases = [
+        [
+          { Order: 'stop-first' },
+          { order: UpdateConfigUpdateOrder.STOP_FIRST },
+          { overlaps: false },
+        ],
+        [{ Parallelism: 3 }, { parallelism: 3 }, { parallelism: 3 }],
+        [
+          { FailureAction: 'pause' },
+          { failureAction: UpdateConfigFailureAction.PAUSE },
+          { rollsBack: false },
+        ],
+      ] as const;
+      for (const inspect of [serviceJson, serviceJsonWithDefaults]) {
+        const text = JSON.stringify(inspect({ ...Service.create(), spec: stored })['Spec']);
+        assert.match(
+          text,
+          /"UpdateConfig":\{"Parallelism":1,"FailureAction":"rollback"[^}]*"Order":""/,
+        );
+        const sendBack = (fields: object): ServiceSpec => {
+          const body: unknown = JSON.parse(text, (key, value: unknown) =>
+            key === 'UpdateConfig' ? Object.assign({}, value, fields) : value,
+          );
+          return withKeptDefaults(serviceSpecOf(body, { version: Infinity, stored }), stored, body);
+        };
+        const { update, rollback, annotations } = sendBack({});
+        assert.deepEqual(
+          [update, rollback, annotations],
+          [undefined, undefined, stored.annotations],
+        );
+        for (const [fields, change, expected] of cases) {
+          for (const spec of [sendBack(fields), withUpdate(stored, 'update', change)])
+            assert.deepEqual(updateSettings(spec), { ...defaults, ...expected });
+        }
+      }
+    });
   }
 });

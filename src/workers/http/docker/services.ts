@@ -1,11 +1,14 @@
 /** `/services`, except for their logs. */
 import { randomBytes } from 'node:crypto';
 import type { Control } from '../../../shared/client/cluster.ts';
-import { runtimeOf, serviceSpecOf, withSentOrder } from '../../../shared/docker-api/from-docker.ts';
+import {
+  runtimeOf,
+  serviceSpecOf,
+  withKeptDefaults,
+} from '../../../shared/docker-api/from-docker.ts';
 import { withOwnLabels } from '../../../shared/docker-api/own-labels.ts';
-import { serviceJson } from '../../../shared/docker-api/to-docker.ts';
+import { serviceJson, serviceJsonWithDefaults } from '../../../shared/docker-api/to-docker.ts';
 import { serviceUpdate } from '../../../shared/docker-api/updates.ts';
-import { withDefaults } from '../../../shared/model/service-defaults.ts';
 import { containerOf, withContainer } from '../../../shared/spec/edit.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
@@ -57,10 +60,9 @@ const list: Handler = async ({ query, version }, { cluster: { control } }) => {
 
 const inspect: Handler = async ({ param, query }, { cluster }) => {
   const service = await serviceOf(cluster.control, param('id'));
-  if (!query.flag('insertDefaults')) return json(serviceJson(service));
-  // Without its mode a job gets the defaults of updates too, as it does from Docker.
-  const spec = { ...withDefaults({ ...service.spec, mode: undefined }), mode: service.spec.mode };
-  return json(serviceJson({ ...service, spec }));
+  return json(
+    query.flag('insertDefaults') ? serviceJsonWithDefaults(service) : serviceJson(service),
+  );
 };
 
 function withSentAuth(spec: ServiceSpec, { headers }: Request): ServiceSpec | undefined {
@@ -121,7 +123,7 @@ const update: Handler = async (request, context) => {
     context.cluster,
     service,
     {
-      spec: withSentOrder(spec, request.json()),
+      spec: withKeptDefaults(spec, stored, request.json()),
       rollback,
       isLenient: true,
       version: serviceVersion,
