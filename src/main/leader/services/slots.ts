@@ -16,7 +16,7 @@ import { ProbeSlots } from './probe-slots.ts';
 import type { SlotKey } from './core/ledger.ts';
 import { type Gate, planSlot, type SlotPlan } from './core/plan-slot.ts';
 import { isUnconfirmed } from './core/monitor-period.ts';
-import { type Rules, rulesOf } from './core/rules.ts';
+import { countsLateCrashes, type Rules, rulesOf } from './core/rules.ts';
 import { gateOf } from './core/survey.ts';
 import {
   endedByItself,
@@ -286,6 +286,7 @@ export class Slots {
       prefersOld,
       isOneShot: found.isOneShot || (isDefault && wasRetrying(rows, isFresh, sinceMs)),
       mustServe: isDefault && isServer(service.spec),
+      countsLateCrashes: countsLateCrashes(service),
     });
     if (tried !== undefined) ledger.note(slot, tried, monitorMs);
     const [newest] = rows;

@@ -17,6 +17,8 @@ export type Try = {
   readonly settledMs: number | undefined;
   /** Whether it ended unexpectedly within the monitor period. */
   readonly hasFailed: boolean;
+  /** A new task of the slot whose crash fails the update, however long it ran. */
+  readonly crashedId: string | undefined;
   /** The tasks that exited while they waited for another service, and so are no attempts (MNG84). */
   readonly waited: readonly string[];
 };
@@ -102,8 +104,9 @@ export class Ledger {
     if (!this.#settled.has(slot)) this.busy.add(slot);
   }
 
-  /** Records a slot's attempt. A slot fails at most once, and not after the monitor period. */
-  note(slot: SlotKey, { taskId, settledMs, hasFailed, waited }: Try, monitorMs: number): void {
+  /** Records a slot's attempt. A slot fails at most once, and after the monitor period only by `crashedId`. */
+  note(slot: SlotKey, tried: Try, monitorMs: number): void {
+    const { taskId, settledMs, hasFailed, crashedId, waited } = tried;
     if (waited.includes(this.#settled.get(slot)?.taskId ?? '')) this.#settled.delete(slot);
     if (settledMs === undefined) {
       if (!this.#settled.has(slot)) this.busy.add(slot);
@@ -118,7 +121,8 @@ export class Ledger {
     }
     const hasPassedMonitor =
       first !== undefined && first.taskId !== taskId && settledMs > first.atMs + monitorMs;
-    if (hasFailed && !hasPassedMonitor && !this.failed.has(slot)) this.failed.set(slot, taskId);
+    const failedId = hasFailed && !hasPassedMonitor ? taskId : crashedId;
+    if (failedId !== undefined && !this.failed.has(slot)) this.failed.set(slot, failedId);
   }
 
   /** Removes the slot from the update. */
@@ -164,7 +168,17 @@ export class Ledger {
   tryOf(
     slot: SlotKey,
     rows: readonly TaskRow[],
-    { sinceMs, ledSinceMs, monitorMs, isFresh, isOver, prefersOld, isOneShot, mustServe }: TryRules,
+    {
+      sinceMs,
+      ledSinceMs,
+      monitorMs,
+      isFresh,
+      isOver,
+      prefersOld,
+      isOneShot,
+      mustServe,
+      countsLateCrashes,
+    }: TryRules,
   ): Try | undefined {
     const tries = rows.filter((row) => row.createdAtMs >= sinceMs && isFresh(row));
     const waited = isOver ? [] : tries.filter(exitedWaiting).map(({ id }) => id);
@@ -186,11 +200,13 @@ export class Ledger {
     // It was evicted and will not be restarted, and the old task keeps running.
     const isLost = isOver && !hasEnded && hasOld;
     const isEarly = ranMs <= monitorMs || (prefersOld && hasOld);
+    const isCrash = (row: TaskRow): boolean => row.state === TaskState.FAILED && isEnd(row);
     return {
       taskId: tried.id,
       waited,
       settledMs: hasEnded || isOver || tried.state === TaskState.RUNNING ? endMs : undefined,
       hasFailed: isLost || (hasEnded && !isMeant && isEarly),
+      crashedId: countsLateCrashes ? tries.findLast(isCrash)?.id : undefined,
     };
   }
 }
@@ -209,6 +225,8 @@ export type TryRules = {
   readonly isOneShot: boolean;
   /** A route or a port shows that no task is meant to finish. */
   readonly mustServe: boolean;
+  /** A crash after the monitor period fails the slot too (SVC96). */
+  readonly countsLateCrashes: boolean;
 };
 
 const exitedWaiting = (row: TaskRow): boolean =>

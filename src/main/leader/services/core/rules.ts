@@ -1,4 +1,5 @@
 /** The rules for a service's slots, derived from its current spec. */
+import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
 import { constraintTest } from '../../../../shared/model/constraints.ts';
 import { writesSharableData } from '../../../../shared/model/data.ts';
 import { dirtyTest } from '../../../../shared/model/dirty.ts';
@@ -15,7 +16,7 @@ import type { TaskRow } from '../../../store/view.ts';
 import { MONITOR_MS, updateConfigOf } from '../../../../shared/model/routed-updates.ts';
 import { isAbandoned } from '../../../../shared/model/job-runs.ts';
 
-const { PAUSED, ROLLBACK_STARTED, ROLLBACK_PAUSED } = UpdateStatusUpdateState;
+const { UPDATING, PAUSED, ROLLBACK_STARTED, ROLLBACK_PAUSED } = UpdateStatusUpdateState;
 
 export type Rules = {
   /** Each node is a slot; otherwise slots are numbered. */
@@ -78,6 +79,12 @@ export function configOf({ spec, updateStatus }: Service): UpdateConfig | undefi
 /** The monitor period of new tasks. A stored rollback config may have a negative one. */
 export const monitorMsOf = (service: Service): number =>
   Math.max(0, durationMs(configOf(service)?.monitor, MONITOR_MS));
+
+/** Whether new tasks are monitored until the update ends (SVC96). A rollback has no better version to protect. */
+export const countsLateCrashes = ({ spec, updateStatus }: Service): boolean =>
+  updateStatus?.state === UPDATING &&
+  hasComposeDefaults(spec.annotations) &&
+  spec.update?.monitor === undefined;
 
 function asSpecified(service: Service): Rules['isFresh'] {
   const isDirty = dirtyTest(service);
