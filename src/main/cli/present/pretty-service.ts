@@ -28,7 +28,7 @@ import { hostAccessLines } from './pretty-host-access.ts';
 import { capitalized, entry, labelLines, section } from './pretty.ts';
 import { modeWord } from '../../../shared/client/service-text.ts';
 import { sizeText } from '../../../shared/kit/size-text.ts';
-import { withDefaults } from '../../../shared/model/service-defaults.ts';
+import { DEFAULT_UPDATE_CONFIG, withDefaults } from '../../../shared/model/service-defaults.ts';
 import { overlapsIfServer, updateConfigOf } from '../../../shared/model/routed-updates.ts';
 
 function modeLines(service: Service): readonly string[] {
@@ -84,7 +84,8 @@ function updateLines(
 ): readonly string[] {
   const config = updateConfigOf(spec, part);
   if (config === undefined) return [];
-  const { parallelism, delay, failureAction, monitor, maxFailureRatio } = config;
+  const { parallelism, delay, failureAction, maxFailureRatio } = config;
+  const { monitor } = spec[part] ?? DEFAULT_UPDATE_CONFIG;
   const order = overlapsIfServer(stored, updateConfigOf(stored, part))
     ? 'per task (start-first for an HTTP, gRPC or FastCGI server with clients where possible, else stop-first)'
     : wordFor(UpdateConfigUpdateOrder, config.order);
