@@ -56,7 +56,7 @@ export class BackendPool {
   }
 }
 
-/** A new rule starts at its first address. With local tasks first, not all hosts start at the same task. */
+/** The order decides where a new rule starts. With local tasks first, not all hosts start at the same task. */
 function ordered(backends: ReadonlySet<Backend>): readonly string[] {
   const local: string[] = [];
   const remote: string[] = [];

@@ -17,10 +17,24 @@ export type Rules = {
 const chainOf = (virtualIp: string): string => `vip_${virtualIp.replaceAll('.', '_')}`;
 const groupChainOf = (virtualIp: string, at: number): string => `${chainOf(virtualIp)}_group${at}`;
 
+const HASH = { factor: 31, modulus: 1_000_003 };
+
+/**
+ * The kernel's counter restarts whenever a rule is replaced. If every rule began at the lowest address, the last
+ * tasks of a quiet service would get no connection during an update. So the start depends on the whole list.
+ */
+function rotated(backends: readonly string[]): readonly string[] {
+  let hash = 0;
+  for (const part of backends.flatMap((address) => address.split('.')))
+    hash = (hash * HASH.factor + Number(part)) % HASH.modulus;
+  const first = hash % backends.length;
+  return [...backends.slice(first), ...backends.slice(0, first)];
+}
+
 /** Without a healthy task the first packet is dropped, so the client's kernel sends it again. */
 function balancing(backends: readonly string[]): string {
   if (backends.length === 0) return 'drop';
-  const turns = backends.map((address, turn) => `${turn} : ${address}`);
+  const turns = rotated(backends).map((address, turn) => `${turn} : ${address}`);
   return `dnat to numgen inc mod ${backends.length} map { ${turns.join(', ')} }`;
 }
 
