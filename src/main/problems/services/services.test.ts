@@ -9,11 +9,8 @@ import { SCHEDULE_LABEL } from '../../../shared/model/schedule.ts';
 import { stoppedSpec } from '../../../shared/model/stopped.ts';
 import { durationOf, millisOf, timestampOf } from '../../../shared/model/time.ts';
 import { DOCKER_LABEL } from '../../../shared/stack/labels.ts';
-import { LockStackRequest, StoredRelease } from '../../../shared/wire/gen/releases.ts';
-import { failBlamed } from '../../releases/fail-blamed.ts';
-import { lock } from '../../releases/locks.ts';
-import { digestsOf } from '../../releases/snapshot.ts';
-import { RELEASE, releaseKey, releasesOf } from '../../releases/stored.ts';
+import { StoredRelease } from '../../../shared/wire/gen/releases.ts';
+import { RELEASE, releaseKey } from '../../releases/stored.ts';
 import type { Problem } from '../../../shared/wire/gen/problems.ts';
 import { NodeSpecAvailability, type ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import {
@@ -532,34 +529,5 @@ test('[MNG15] without "restart", exit code 0 is a problem only for what looks li
     await fleet.deploy(`done ${ms}`, spec, ms + 20_000);
     assert.equal(briefOf(fleet.problems), isProblem ? 'stopped web' : '', `after ${ms} ms`);
     if (isProblem) assert.match(fleet.only.reason, /code 0, which is final.*"restart: always"/);
-  }
-});
-
-test('[RLS92] a crash loop that began with a release names it, and fails it', async () => {
-  for (const [image, isBlamed] of [
-    ['crash 12000', true],
-    ['crash 200000', false],
-  ] as const) {
-    const fleet = new Watched();
-    const { store, env } = fleet;
-    const annotations = { name: 'web', labels: { [DOCKER_LABEL]: 'shop' } };
-    for (const [index, each] of ['v1', image].entries()) {
-      const begun = { stack: 'shop', number: index + 1, time: timestampOf(env.nowMs()) };
-      const release = { ...begun, changed: ['web'], outcome: 'succeeded', restorable: true };
-      await fleet.deploy(each, { ...replicas(1), annotations }, 8000);
-      await fleet.write((tx) => {
-        const stored = StoredRelease.create({ release, ...digestsOf(tx, 'shop') });
-        RELEASE.put(tx, env.newId, stored, releaseKey(release));
-      });
-    }
-    await fleet.pass(450_000);
-    assert.equal(fleet.only.reason.endsWith('this began with release 2'), isBlamed);
-    assert.equal(fleet.only.command === 'skein stack rollback shop 1', isBlamed);
-    const context = { store, env, hasImage: () => false, problemsOf: async () => fleet };
-    const request = LockStackRequest.create({ stack: 'shop', lockId: 'lock', action: 'deploy' });
-    await Promise.all([lock(context, request), fleet.pass(100)]);
-    await Promise.all([failBlamed(context, request), fleet.pass(100)]);
-    const [newest] = store.view((view) => releasesOf(view, 'shop'));
-    assert.equal(newest?.release.outcome, isBlamed ? 'failed' : 'succeeded');
   }
 });

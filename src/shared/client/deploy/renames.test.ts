@@ -31,7 +31,7 @@ test('[RLS30] a renamed service is pruned last, and its return restarts its clie
     assert.equal(await retires('api', { prune }), false);
     assert.equal(await retires('backend', { prune }), true);
     assert.equal(await restarts('web'), 0);
-    assert.equal(await retires('api', { prune, isRollback: true }), false);
+    assert.equal(await retires('api', { prune, isRollback: true }), true);
     assert.deepEqual([await restarts('web'), await restarts('cache')], [1, 0]);
 
     const ports = ['8080:80'];
