@@ -251,12 +251,11 @@ export class ManagerComponents {
 
   #releases(): Implementation {
     const { store, clusterEnv: env } = this.#context;
-    const problemsOf = (stack: string) => this.problems.list(stack);
     const responsesOf = (serviceIds: readonly string[]) =>
       responseSamples(this.links, store.view(readyEntryIds), { serviceIds, names: [] });
     const backupsOf = (stack: string, timeoutMs: number) =>
       ask(this.#context, SERVICES.Backups.ListBackups, { stack }, timeoutMs);
-    const context = { store, env, hasImage, responsesOf, problemsOf, backupsOf };
+    const context = { store, env, hasImage, responsesOf, backupsOf };
     return releasesService(context, {
       ListUndoneJobs: async ({ stack }) => {
         const { undoneJobsOf } = await import('../volumes/restored-data.ts');

@@ -1,11 +1,9 @@
-/** Finds the release with which requests began to fail or a service to crash (RLS90 to RLS92). */
+/** Finds the release with which requests began to fail (RLS90, RLS91). */
 import { isSuccessful } from '../../shared/client/deploy/releases.ts';
 import { skeinCommand } from '../../shared/client/diagnosis.ts';
 import type { Broken } from '../../shared/model/broken-requests.ts';
-import { wasInterrupted } from '../../shared/model/task-cause.ts';
 import { millisOf } from '../../shared/model/time.ts';
 import { stackOf } from '../../shared/stack/labels.ts';
-import type { Service } from '../../shared/wire/gen/objects.ts';
 import type { Release, StoredRelease } from '../../shared/wire/gen/releases.ts';
 import { TaskState } from '../../shared/wire/gen/types.ts';
 import type { View } from '../store/view.ts';
@@ -13,8 +11,7 @@ import { digestsOf } from './snapshot.ts';
 import { checkOf, RELEASE, releaseKey, releasesOf } from './stored.ts';
 
 /** What still worked this long after a deploy was not broken by it. */
-export const SETTLED_MS = { request: 30_000, task: 120_000 } as const;
-const CRASHES: ReadonlySet<string> = new Set(['crashing', 'unhealthy', 'out-of-memory']);
+const SETTLED_MS = 30_000;
 const SUSPECTS_MAX = 3;
 
 export type Blame = {
@@ -61,7 +58,7 @@ function replacedMsOf(view: View, release: Release, endMs: number): number {
   if (times.length === 0) return endMs;
   return Math.min(
     times.reduce((a, b) => Math.max(a, b)),
-    endMs + SETTLED_MS.request,
+    endMs + SETTLED_MS,
   );
 }
 
@@ -99,36 +96,4 @@ export function withBlame(view: View, serviceId: string, broken: Broken, nowMs: 
     .filter((name) => !blame.release.jobs.includes(name))
     .slice(0, SUSPECTS_MAX);
   return { ...broken, release: blame.release.number, changedServices };
-}
-
-/** The release that last changed the service, if a slot has failed repeatedly since, also after the deploy. */
-export function crashSuspect(view: View, service: Service): Blame | undefined {
-  const stack = stackOf(service);
-  if (stack === undefined) return undefined;
-  const { name } = service.spec.annotations;
-  const all = releasesOf(view, stack).filter(({ release }) => !release.undone);
-  const index = all.findIndex(({ release }) => release.changed.includes(name));
-  const release = all[index]?.release;
-  if (release === undefined || release.outcome === 'deploying') return undefined;
-  const [beginMs, endMs] = [millisOf(release.time), endMsOf(view, release)];
-  const failed = view.tasks
-    .byService(service.id)
-    .filter((row) => row.state === TaskState.FAILED && !wasInterrupted(row))
-    .filter(({ createdAtMs }) => createdAtMs >= beginMs);
-  const isLoop = Map.groupBy(failed, ({ slot, nodeId }) => slot || nodeId)
-    .values()
-    .some((rows) => rows.length > 1 && rows.some((row) => row.appliedAtMs > endMs));
-  // If the specs differ, a command other than a deploy may be the cause.
-  if (!isLoop || all[0]?.unscaledDigest !== digestsOf(view, stack).unscaledDigest) return undefined;
-  return blameAt(view, all, index);
-}
-
-export function blameForCrashes(
-  view: View,
-  service: Service,
-  { code, sinceMs }: { readonly code: string; readonly sinceMs: number },
-): Blame | undefined {
-  const blame = CRASHES.has(code) ? crashSuspect(view, service) : undefined;
-  if (blame === undefined || sinceMs < millisOf(blame.release.time)) return undefined;
-  return sinceMs <= endMsOf(view, blame.release) + SETTLED_MS.task ? blame : undefined;
 }

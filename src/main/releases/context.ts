@@ -1,7 +1,6 @@
 /** What the `Releases` service needs of its manager. */
 import type { Env } from '../../shared/kit/env.ts';
 import type { ServiceSamples } from '../../shared/wire/gen/edge.ts';
-import type { ProblemList } from '../../shared/wire/gen/problems.ts';
 import type { Store } from '../store/transaction.ts';
 import type { View } from '../store/view.ts';
 
@@ -11,6 +10,5 @@ export type ReleasesContext = {
   readonly env: Pick<Env, 'nowMs' | 'newId'>;
   /** Asks the entry nodes for their records of these services' responses. */
   readonly responsesOf?: (serviceIds: readonly string[]) => Promise<readonly ServiceSamples[]>;
-  readonly problemsOf?: (stack: string) => Promise<Pick<ProblemList, 'problems'>>;
   readonly hasImage: (view: View, digest: string) => boolean;
 };

@@ -1,10 +1,10 @@
-/** Keeps rollbacks away from releases that turned out to be broken after their deploy (RLS90 to RLS92). */
+/** Keeps rollbacks away from releases that turned out to be broken after their deploy (RLS90, RLS91). */
 import { type Broken, brokenRequests } from '../../shared/model/broken-requests.ts';
 import { labelledRoutes } from '../../shared/model/http-routes.ts';
 import { millisOf } from '../../shared/model/time.ts';
 import type { LockedStackRequest, Release } from '../../shared/wire/gen/releases.ts';
 import type { View } from '../store/view.ts';
-import { blameForCrashes, blameForRequest, crashSuspect, endMsOf } from './blame.ts';
+import { blameForRequest, endMsOf } from './blame.ts';
 import type { ReleasesContext } from './context.ts';
 import { requireLock } from './locks.ts';
 import { servicesOf } from './snapshot.ts';
@@ -42,34 +42,13 @@ async function ofRequests(
     .flatMap((broken) => store.view((view) => verdictsFor(view, stack, broken, env.nowMs())));
 }
 
-async function ofCrashes(
-  { store, problemsOf }: ReleasesContext,
-  stack: string,
-): Promise<Verdict[]> {
-  // Listing the problems may wait for nodes, which a healthy stack's deploy should not.
-  const hasSuspect = store.view((view) =>
-    servicesOf(view, stack).some((service) => crashSuspect(view, service) !== undefined),
-  );
-  if (!hasSuspect || problemsOf === undefined) return [];
-  const { problems } = await problemsOf(stack);
-  return store.view((view) =>
-    problems.flatMap(({ name, code, since }) => {
-      const service = view.services.byName(name);
-      const blame = service && blameForCrashes(view, service, { code, sinceMs: millisOf(since) });
-      const error = `the tasks of service ${name} kept failing with this release`;
-      return blame ? { number: blame.release.number, outcome: 'failed', error } : [];
-    }),
-  );
-}
-
 /** Call before a release begins. Until then, the stack may recover, and no rollback returns to what runs. */
 export async function failBlamed(
   context: ReleasesContext,
   request: LockedStackRequest,
 ): Promise<void> {
   const { stack } = request;
-  const verdicts = await Promise.all([ofRequests(context, stack), ofCrashes(context, stack)]);
-  for (const verdict of verdicts.flat()) {
+  for (const verdict of await ofRequests(context, stack)) {
     await context.store.update((tx) => {
       requireLock(tx, request);
       const key = releaseKey({ stack, number: verdict.number });

@@ -15,12 +15,14 @@ import type { StoredCheck } from '../../shared/wire/gen/releases.ts';
 import { TaskState } from '../../shared/wire/gen/types.ts';
 import type { Leading, Write } from '../store/controller.ts';
 import type { TaskRow, View } from '../store/view.ts';
-import { endMsOf, SETTLED_MS } from './blame.ts';
+import { endMsOf } from './blame.ts';
 import { changedByOthers } from './checks.ts';
 import { liveLock } from './locks.ts';
 import { servicesOf } from './snapshot.ts';
 import { CHECK, RELEASE, releaseKey, releasesOf, stackKey } from './stored.ts';
 
+/** A service that has run this long after a deploy was not broken by it. */
+const SETTLED_MS = 120_000;
 /** Crashes must continue for longer than it takes to notice that a dependency's node is down. */
 const LOOP_MS = 30_000;
 /** How long after a first crash the next ones are waited for. */
@@ -143,7 +145,7 @@ export class CrashWatch {
       .flatMap(({ times }) => [...times, knownMs > endMs ? knownMs : Infinity])
       .reduce((a, b) => Math.min(a, b), Infinity);
     this.#firstCrashMs.set(stack, firstMs);
-    const settledMs = endMs + SETTLED_MS.task;
+    const settledMs = endMs + SETTLED_MS;
     const isSuperseded =
       slots.length > 0 &&
       (changedByOthers(view, open).length > 0 || mayHaveOtherData(view, stack, endMs));

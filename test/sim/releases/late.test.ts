@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { planRollback } from '../../../src/shared/client/deploy/rollback.ts';
+import { withContainer } from '../../../src/shared/spec/edit.ts';
 import { api, imageOf, Shop, web } from './shop.ts';
 
 const NEXT = { web: web('2'), api: api('2') };
@@ -21,6 +22,11 @@ function crashApiAfter({ nodes, world }: Shop, ms: number): void {
 function crash({ nodes }: Shop, image: string): void {
   for (const engine of nodes.engines)
     for (const each of engine.running) if (imageOf(each.task) === image) engine.crash(each);
+}
+
+function breakApi(shop: Shop): void {
+  shop.broken.add('api:2');
+  crash(shop, 'api:2');
 }
 
 test('[RLS93] late crashes undo the release, also through an election', async () => {
@@ -46,12 +52,64 @@ test('[RLS93] one crash, or a loop while the database is down, undoes nothing', 
   }
 });
 
+test('[RLS93] with its own failure action, the release fails and stays', async () => {
+  const shop = await Shop.open();
+  const paused = { ...api('2'), deploy: { update_config: { failure_action: 'pause' } } };
+  assert.equal(await shop.deploy({ ...NEXT, api: paused }), 'ok');
+  breakApi(shop);
+  await shop.settle();
+  assert.deepEqual(
+    [shop.history[1], shop.image('api'), shop.image('web')],
+    ['failed', 'api:2', 'web:2'],
+  );
+  assert.equal((await shop.problems()).length, 1);
+});
+
+test('[RLS93] an unchanged deploy does not end the watch', async () => {
+  const shop = await Shop.open();
+  await shop.deploy(NEXT);
+  await shop.deploy(NEXT);
+  breakApi(shop);
+  await shop.settle();
+  assert.deepEqual(shop.history, ['succeeded', 'failed (rolled back)']);
+});
+
+test('[RLS93] a service update ends the watch', async () => {
+  const shop = await Shop.open();
+  await shop.deploy(NEXT);
+  const { id, meta, spec } = shop.nodes.service('shop_web') ?? assert.fail();
+  const update = {
+    serviceId: id,
+    serviceVersion: meta.version,
+    spec: withContainer(spec, { image: 'web:3' }),
+  };
+  await shop.nodes.during(shop.connect().control.UpdateService(update));
+  breakApi(shop);
+  await shop.settle();
+  assert.deepEqual([shop.history[1], shop.image('api')], ['succeeded', 'api:2']);
+});
+
+test("[RLS93] crashes after the loss of the database's node do not count", async () => {
+  const on = (id: string) => ({ deploy: { placement: { constraints: [`node.id==${id}`] } } });
+  const placed = (tag: string) => ({
+    web: { ...web(tag), ...on('n1') },
+    api: { ...api(tag), ...on('n1') },
+    db: { ...db, ...on('n2') },
+  });
+  const shop = await Shop.open(placed('1'), 1n, 2);
+  assert.equal(await shop.deploy(placed('2')), 'ok');
+  const lost = shop.nodes.engines[1] ?? assert.fail();
+  lost.isCutOff = true;
+  breakApi(shop);
+  await shop.settle();
+  assert.deepEqual([shop.history[1], shop.image('api')], ['succeeded', 'api:2']);
+});
+
 test('[RLS93] a later release ends the watch', async () => {
   const shop = await Shop.open();
   await shop.deploy(NEXT);
   await shop.deploy({ ...NEXT, web: web('3') });
-  shop.broken.add('api:2');
-  crash(shop, 'api:2');
+  breakApi(shop);
   await shop.settle();
   assert.deepEqual([shop.image('api'), shop.image('web')], ['api:2', 'web:3']);
 });

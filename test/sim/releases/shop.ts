@@ -63,10 +63,10 @@ export class Shop {
   readonly #context;
   readonly #services: readonly Implementation[];
 
-  constructor(seed: bigint) {
+  constructor(seed: bigint, nodes = 1) {
     const world = (this.world = new World(seed, undefined, EPOCH_MS));
     const stage = alone(world);
-    this.nodes = new VolumeCluster(world, stage, 1);
+    this.nodes = new VolumeCluster(world, stage, nodes);
     for (const engine of this.nodes.engines) engine.isSkein = true;
     this.nodes.onStart = (engine, container) => {
       if (imageOf(container.task).includes('crash') || this.broken.has(imageOf(container.task)))
@@ -95,8 +95,8 @@ export class Shop {
   }
 
   /** With a first release that has succeeded. */
-  static async open(more: object = {}, seed = 1n): Promise<Shop> {
-    const shop = new Shop(seed);
+  static async open(more: object = {}, seed = 1n, nodes = 1): Promise<Shop> {
+    const shop = new Shop(seed, nodes);
     await shop.nodes.open();
     assert.equal(await shop.deploy({ web: web('1'), api: api('1'), ...more }), 'ok');
     return shop;

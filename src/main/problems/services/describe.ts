@@ -16,7 +16,6 @@ import { overrunMs } from '../../leader/schedule/run.ts';
 import type { Rules } from '../../leader/services/core/rules.ts';
 import { gateOf } from '../../leader/services/core/survey.ts';
 import { endedByItself, isWanted, newestFirst } from '../../leader/services/core/tasks.ts';
-import { blameForCrashes, rollbackCommand } from '../../releases/blame.ts';
 import { releasesOf } from '../../releases/stored.ts';
 import type { TaskRow, View } from '../../store/view.ts';
 import { downText, isDown, isDownProblem } from '../nodes.ts';
@@ -79,12 +78,9 @@ function describeGroup(subject: Subject, code: ProblemCode, group: readonly Find
       : group.map(({ sinceMs }) => sinceMs);
   const causes = down.length === ids.size ? down : [];
   const sinceMs = times.reduce((a, b) => Math.min(a, b), Infinity);
-  const blame = blameForCrashes(view, service, { code, sinceMs });
   return {
     ...aboutService(service),
     ...words,
-    ...(blame && { reason: `${words.reason}; this began with release ${blame.release.number}` }),
-    ...(blame?.good && { command: rollbackCommand(blame.good) }),
     code,
     sinceMs,
     tasks: group.length,
