@@ -132,6 +132,25 @@ test('[RLS30] a renamed API outlives its old client, with or without the command
   }
 });
 
+test('[RLS30] when a rename is undone, the new API outlives its client', async () => {
+  for (const atomic of [false, true]) {
+    const shop = await Shop.open(FRONT);
+    assert.equal(await shop.deploy(RENAMED, { prune: true, atomic }), 'ok');
+    let hasGap = false;
+    for (let ms = 0; ms < 150_000; ms += 100) {
+      shop.world.after(ms, () => {
+        hasGap ||= shop.running.includes('web:2') && shop.image('backend') === undefined;
+      });
+    }
+    breakApi(shop);
+    await shop.settle();
+    assert.deepEqual(
+      [hasGap, shop.running, shop.image('backend')],
+      [false, ['api:1', 'web:1'], undefined],
+    );
+  }
+});
+
 test('[RLS31] a successor that listens and then crashes gets no clients', async () => {
   const shop = await Shop.open(FRONT);
   const before = shop.nodes.service('shop_web')?.specVersion;

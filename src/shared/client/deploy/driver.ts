@@ -22,13 +22,21 @@ import {
   withOldMarked,
 } from './failures.ts';
 import type { StackLock } from './lock.ts';
+import { withoutStepsOf } from './phases.ts';
 import { type ProtectionCheck, protectionCheck, undoneWarnings } from './protection.ts';
-import { applyRecorded, Recorder, type Released, type ReleaseOptions } from './record.ts';
+import {
+  applyRecorded,
+  Recorder,
+  type Released,
+  type ReleaseOptions,
+  removeRetired,
+} from './record.ts';
 import { isSuccessful, listReleases } from './releases.ts';
 import { resuming } from './resume.ts';
 import { planRollback, type Rollback } from './rollback.ts';
 import type { Change, DesiredStack, Plan } from './steps.ts';
 import { decisionTest, planUndo, supersededText } from './undo.ts';
+import { letOldTasksDrain } from './waits.ts';
 import { deployWarnings, updatedSpecs } from './warnings.ts';
 import { afterFailedRelease } from './way-back.ts';
 
@@ -251,6 +259,21 @@ export class ReleaseDriver {
     return `${what}: ${this.#linesOf(cause).join('\n')}`.split('\n');
   }
 
+  /** Removes what a rollback has left running until the restored clients serve (RLS30). */
+  async #finishRemovals({ changes, services }: Applied): Promise<void> {
+    const { stack, signal } = this.#lock;
+    const names = changes.flatMap(({ action, kind, name }) =>
+      action === 'removed' && kind === 'service' ? name : [],
+    );
+    if (names.length === 0) return;
+    const serviceIds = services.map(({ id }) => id);
+    await this.#resuming(async () => {
+      await letOldTasksDrain(this.#cluster, serviceIds, signal);
+      await this.#lock.confirm();
+      await removeRetired(this.#cluster, stack, names);
+    });
+  }
+
   async #returnTo(good: Release | undefined, { check }: Recorder): Promise<Ending> {
     const { stack } = this.#lock;
     const refused = (why: string) => ({ lines: [`stack ${stack} was not rolled back: ${why}`] });
@@ -258,6 +281,10 @@ export class ReleaseDriver {
     if (check?.superseded.length) return refused(supersededText(check));
     try {
       const still = await stillFailing(this.rollBack(good.number, true), check);
+      if (still.length > 0) {
+        const rest = await this.#resuming(() => planRollback(this.#cluster, stack, good.number));
+        await this.#finishRemovals(rest.plan);
+      }
       const text = `stack ${stack} was rolled back to release ${good.number}`;
       return { lines: [text, ...still], code: 'rolled-back' };
     } catch (cause) {
@@ -277,13 +304,15 @@ export class ReleaseDriver {
         await this.#requireAllowed(planned.plan);
         if (planned.plan.steps.length > 0 && !hasChanges) this.#view.onUndo?.(planned.plan);
         hasChanges ||= planned.plan.steps.length > 0;
-        return { ...planned, ...(await apply(this.#cluster, planned.plan)) };
+        const first = withoutStepsOf(planned.plan, new Set(planned.plan.retired));
+        return { ...planned, ...(await apply(this.#cluster, first)) };
       });
       if (undo === undefined || (!hasChanges && undo.services.length + undo.left.length === 0))
         return undefined;
       const still = hasChanges
         ? await stillFailing(this.#wait(undo.services, this.#options), check)
         : [];
+      if (undo.plan.retired) await this.#finishRemovals(undo);
       if (undo.left.length > 0) return { lines: [...undo.left, ...still] };
       const text = `release ${release.number} of stack ${release.stack} was rolled back`;
       return { lines: hasChanges ? [text, ...still] : [], code: 'rolled-back' };

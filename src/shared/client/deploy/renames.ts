@@ -6,11 +6,11 @@ import { hasImpliedOrder } from '../../model/routed-updates.ts';
 import { isStopped } from '../../model/stopped.ts';
 import { withTask } from '../../spec/edit.ts';
 import type { Service } from '../../wire/gen/objects.ts';
-import { UpdateConfigUpdateOrder } from '../../wire/gen/types.ts';
+import { UpdateConfigUpdateOrder, UpdateStatusUpdateState } from '../../wire/gen/types.ts';
 import { type Draft, nameOf } from './draft.ts';
 import type { Transition } from './order.ts';
 
-const runningNeedsOf = ({ spec }: Service): string[] =>
+const runningNeedsOf = ({ spec }: Pick<Service, 'spec'>): string[] =>
   needsOf(spec.annotations.labels).flatMap(({ name, condition }) =>
     condition === 'completed' ? [] : name,
   );
@@ -42,6 +42,15 @@ const mayRunTwice = ({ spec }: Service): boolean =>
   hasComposeDefaults(spec.annotations) &&
   (spec.update?.order !== UpdateConfigUpdateOrder.STOP_FIRST || hasImpliedOrder(spec));
 
+/** What the tasks need that are to be replaced, by this plan or by an update that has already begun. */
+function outgoingNeeds({ role, before }: Transition): string[] {
+  if (before === undefined || role === 'removed' || isJob(before.spec)) return [];
+  if (role === 'updated') return runningNeedsOf(before);
+  const { previousSpec: spec, updateStatus } = before;
+  const isSwitching = updateStatus?.state === UpdateStatusUpdateState.UPDATING;
+  return spec && isSwitching ? runningNeedsOf({ spec }) : [];
+}
+
 /**
  * The names of the pruned services that keep serving until their clients have switched.
  *
@@ -51,11 +60,7 @@ export function retiredNames(
   transitions: readonly Transition[],
   pruned: readonly Service[],
 ): string[] {
-  const needed = new Set(
-    transitions.flatMap(({ role, before }) =>
-      role === 'updated' && before && !isJob(before.spec) ? runningNeedsOf(before) : [],
-    ),
-  );
+  const needed = new Set(transitions.flatMap(outgoingNeeds));
   const candidates = new Map(pruned.filter(mayRunTwice).map((each) => [nameOf(each), each]));
   const retired: string[] = [];
   // A set's iterator also visits the entries that are added meanwhile.

@@ -78,7 +78,7 @@ export function planServices(
   const pruned = transitions.flatMap(({ role, after }) =>
     role === 'removed' && writer.services.has(after.id) ? after : [],
   );
-  const retired = isRollback ? [] : retiredNames(transitions, pruned);
+  const retired = retiredNames(transitions, pruned);
   if (retired.length > 0) draft.runs = { ...draft.runs, retired };
   for (const { role, after } of transitions) {
     if (role === 'removed') writer.remove(after);
