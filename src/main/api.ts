@@ -48,11 +48,8 @@ export type { Consequence, PlannedChange } from '../shared/wire/gen/consequences
 export { type Applied, apply, removeKeptNetworks } from '../shared/client/deploy/apply.ts';
 export { plan, planDeploy, type PlanOptions } from '../shared/client/deploy/plan.ts';
 export { type LockOptions, type StackLock, withStackLock } from '../shared/client/deploy/lock.ts';
-export {
-  applyRelease,
-  type Released,
-  type ReleaseOptions,
-} from '../shared/client/deploy/record.ts';
+export { applyRelease, type DeployOptions, deployStack } from '../shared/client/deploy/library.ts';
+export { type Released, type ReleaseOptions } from '../shared/client/deploy/record.ts';
 export type { StoredPhase } from '../shared/client/deploy/apply-phases.ts';
 export { listReleases } from '../shared/client/deploy/releases.ts';
 export { planRollback, type Rollback } from '../shared/client/deploy/rollback.ts';

@@ -19,6 +19,7 @@ import type { Clock, Cluster } from '../../../src/shared/client/cluster.ts';
 import { type DriverOptions, ReleaseDriver } from '../../../src/shared/client/deploy/driver.ts';
 import { planDeploy } from '../../../src/shared/client/deploy/plan.ts';
 import { outcomeText } from '../../../src/shared/client/deploy/releases.ts';
+import type { DesiredStack } from '../../../src/shared/client/deploy/steps.ts';
 import { ClientError } from '../../../src/shared/client/errors.ts';
 import { FEATURE_NAMES } from '../../../src/shared/model/features.ts';
 import { RELEASES } from '../../../src/shared/model/releases.ts';
@@ -48,6 +49,14 @@ export type DeployOptions = Partial<DriverOptions> & {
 
 export const imageOf = ({ spec: { runtime } }: Task): string =>
   runtime?.case === 'container' ? runtime.value.image : '';
+
+export function stackWith(services: object): DesiredStack {
+  const text = JSON.stringify({ services, volumes: { data: {} } });
+  const stack = readStack({ name: STACK, files: { 'compose.yaml': text } });
+  // The simulated engines have no network drivers.
+  const plain = stack.services.map((spec) => ({ ...spec, task: { ...spec.task, networks: [] } }));
+  return { ...stack, networks: [], services: plain };
+}
 
 class ClientEnded extends Error {}
 
@@ -158,11 +167,7 @@ export class Shop {
       this.world.after(RELEASES.renewMs, renew);
     };
     renew();
-    const text = JSON.stringify({ services, volumes: { data: {} } });
-    const stack = readStack({ name: STACK, files: { 'compose.yaml': text } });
-    // The simulated engines have no network drivers.
-    const plain = stack.services.map((spec) => ({ ...spec, task: { ...spec.task, networks: [] } }));
-    const desired = { ...stack, networks: [], services: plain };
+    const desired = stackWith(services);
     const replan = () => planDeploy(cluster, desired, { prune });
     const held = { ...request, signal, confirm: () => Promise.resolve() };
     try {

@@ -1,4 +1,4 @@
-/** Takes a release from its plan to its outcome and its rollback: for the CLI, the console and the leader. */
+/** Takes a release from its plan to its outcome and its rollback: for the CLI, the console, the library and the leader. */
 import { whyOf } from '../../kit/why.ts';
 import { isBlameless } from '../../model/releases.ts';
 import { RpcError } from '../../rpc/errors.ts';
@@ -7,6 +7,7 @@ import type { Cluster } from '../cluster.ts';
 import type { Warning } from '../consequences/check.ts';
 import { knownRisks } from '../data-notes.ts';
 import { ClientError, type ClientErrorCode, hasClientCode } from '../errors.ts';
+import { isGone } from '../outage.ts';
 import { withoutPausedRollback } from '../rollout-failure.ts';
 import { followRollout, type RolloutOptions, type RolloutTarget } from '../rollout.ts';
 import { type Applied, apply, removeKeptNetworks, requireAccepted } from './apply.ts';
@@ -70,6 +71,8 @@ export type ReleaseView = {
 
 export type Driven = Released & { readonly checkProtection: ProtectionCheck };
 
+const UNDECIDED_CODES = ['timeout', 'interrupted', 'unavailable'] as const;
+
 /** What became of a failed release. */
 type Ending = { readonly lines: readonly string[]; readonly code?: ClientErrorCode };
 
@@ -113,6 +116,32 @@ export class ReleaseDriver {
     });
     const prune = () => removeKeptNetworks(this.#cluster, planned.desired, driven.applied);
     return { ...driven, removed: this.#options.isDetached ? [] : await this.#resuming(prune) };
+  }
+
+  /** Applies a plan that the caller checks. The caller gets its own error back, and the ending as a note. */
+  async applyVerified(options: ReleaseOptions): Promise<Released> {
+    const recorder = new Recorder(this.#cluster, this.#lock);
+    let thrown: unknown;
+    const verify: ReleaseOptions['verify'] = async (applied, timeoutMs, others) => {
+      try {
+        await options.verify(applied, timeoutMs, others);
+      } catch (error) {
+        thrown = error;
+        const isOpen = UNDECIDED_CODES.some((code) => hasClientCode(error, code)) || isGone(error);
+        if (isOpen || recorder.check === undefined) throw error;
+        // The error does not say which services have failed, and their failure actions decide.
+        await this.#wait([...applied.services, ...others], this.#options, recorder.check);
+        throw new ClientError('failed', whyOf(error).split('\n'));
+      }
+    };
+    try {
+      const checked = { check: { atomic: false }, ...options, verify };
+      return await applyRecorded(this.#cluster, this.#lock, recorder, checked);
+    } catch (error) {
+      const ending = options.restores ? error : await this.#afterFailure(recorder, error);
+      if (ending !== error) this.#lock.onNote?.(whyOf(ending));
+      throw thrown ?? error;
+    }
   }
 
   /** @param number by default the previous successful release */

@@ -12,7 +12,7 @@ import type { Cluster } from '../cluster.ts';
 import { apply } from './apply.ts';
 import { withStackLock } from './lock.ts';
 import { plan, planDeploy } from './plan.ts';
-import { applyRelease } from './record.ts';
+import { applyRelease } from './library.ts';
 import { readState } from './state.ts';
 import type { DesiredStack, Plan } from './steps.ts';
 import { deployStack } from './testing/deploy.ts';

@@ -1,0 +1,66 @@
+/** The calls with which a program makes a release. */
+import type { Cluster } from '../cluster.ts';
+import { type Warning, warningText } from '../consequences/check.ts';
+import { ClientError } from '../errors.ts';
+import { requireAccepted } from './apply.ts';
+import { requireApproved } from './approval.ts';
+import { type DriverOptions, ReleaseDriver } from './driver.ts';
+import { type LockOptions, type StackLock, withStackLock } from './lock.ts';
+import { planDeploy } from './plan.ts';
+import type { Released, ReleaseOptions } from './record.ts';
+import { resuming } from './resume.ts';
+import type { DesiredStack, Plan } from './steps.ts';
+
+const TIMEOUT_MS = 600_000;
+
+export type DeployOptions = Pick<LockOptions, 'author' | 'signal' | 'onNote'> &
+  Partial<Omit<DriverOptions, 'display'>> & {
+    readonly prune?: boolean;
+    /** Without this, a plan with dangerous changes is refused. */
+    readonly acceptsDangers?: boolean;
+    /** Sees the plan before anything changes, and may throw to cancel the deploy. */
+    readonly onPlan?: (plan: Plan) => void | Promise<void>;
+  };
+
+/**
+ * Deploys as `skein stack deploy` does: locks, plans, runs migrations, waits, and rolls a failed release back.
+ *
+ * @throws ClientError if the plan is refused or the release fails
+ */
+export function deployStack(
+  cluster: Cluster,
+  desired: DesiredStack,
+  options: DeployOptions = {},
+): Promise<Released> {
+  const { prune = false, timeoutMs = TIMEOUT_MS, acceptsDangers, onPlan, onNote } = options;
+  const settings = { ...options, timeoutMs };
+  const stack = desired.owner.value;
+  const replan = () => planDeploy(cluster, desired, { prune });
+  const warn = (warnings: readonly Warning[]): void => {
+    for (const warning of warnings) onNote?.(warningText(warning));
+  };
+  return withStackLock(cluster, { ...settings, stack, action: 'deploy' }, async (lock) => {
+    const plan = await resuming(cluster, replan, lock);
+    requireAccepted(plan);
+    await resuming(cluster, () => requireApproved(cluster, plan), lock);
+    warn(plan.warnings ?? []);
+    await onPlan?.(plan);
+    const dangers = (plan.dangers ?? []).map(({ text }) => text);
+    if (dangers.length > 0 && !acceptsDangers)
+      throw new ClientError('refused', [...dangers, 'set acceptsDangers to deploy anyway']);
+    const driver = new ReleaseDriver(cluster, lock, settings, { warn });
+    const { applied, release, checkProtection } = await driver.deploy({ desired, plan, replan });
+    await checkProtection();
+    return { applied, release };
+  });
+}
+
+/** Applies a plan as a release that the caller's `verify` checks. A failed one is rolled back like any other. */
+export function applyRelease(
+  cluster: Cluster,
+  lock: StackLock,
+  options: ReleaseOptions,
+): Promise<Released> {
+  const { timeoutMs = TIMEOUT_MS, check } = options;
+  return new ReleaseDriver(cluster, lock, { timeoutMs, ...check }).applyVerified(options);
+}
