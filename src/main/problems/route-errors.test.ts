@@ -675,3 +675,14 @@ test('[EDG92] known requests keep their failures and ages under another clock', 
     assert.doesNotMatch(Buffer.from(after.save(start) ?? assert.fail()).toString(), /api/);
   }
 });
+
+test('[PRB51] intermittent failures stay one problem through a run of successes', async () => {
+  const { run } = await setUp();
+  const good: Traffic = () => times(50, () => [1, 'POST /cart', 200]);
+  const third: Traffic = () => times(9, (at) => [1, 'POST /cart', at % 3 === 2 ? 500 : 200]);
+  await run(1, good);
+  assert.match(await run(3, third), /^-+x+$/);
+  assert.match(await run(1, good), /^x+$/);
+  assert.match(await run(2, third), /^x+$/);
+  assert.match(await run(3, good), /^x+-+$/);
+});

@@ -34,6 +34,8 @@ import type { Found, ProblemSource, SourceReport } from './source.ts';
 
 const POLL_MS = { usual: 10_000, afterUpdate: 500 } as const;
 const NAMED_MAX = 5;
+/** Requests that failed between successes have recovered after this time without a failure. */
+const QUIET_MS = 120_000;
 
 type Context = Pick<ProblemsContext, 'store' | 'call' | 'nowMs' | 'responseSamples'>;
 
@@ -43,6 +45,8 @@ type Listed = {
   readonly names: readonly string[];
   /** When a request last failed. */
   readonly failedMs: number;
+  /** The broken requests also succeeded when the problem began, so a success is no recovery. */
+  readonly isIntermittent?: boolean;
   /** Skein's own request has failed too, so its success shows a repair. Unknown for an inherited problem. */
   readonly checkFailed?: boolean;
 };
@@ -91,6 +95,25 @@ function worksAgain({ names, failedMs }: Listed, part: ServiceSamples, nowMs: nu
   return names.length === 0
     ? part.samples.some(({ failed, ageMs }) => !failed && isLater(ageMs))
     : part.requests.some(({ name, goodAgeMs }) => names.includes(name) && isLater(goodAgeMs));
+}
+
+const succeedsBetween = ({ goodAgeMs, firstAgeMs }: Broken): boolean => goodAgeMs < firstAgeMs;
+
+/** The problem, if its intermittent failures go on. */
+function stillIntermittent(
+  listed: Listed,
+  parts: readonly ServiceSamples[],
+  nowMs: number,
+  updatedMs: number,
+): Listed | undefined {
+  if (listed.isIntermittent !== true || listed.failedMs <= updatedMs) return undefined;
+  const failedMs = parts
+    .flatMap(({ requests }) => requests)
+    .filter(
+      ({ name, familiar, repeats }) => listed.names.includes(name) && (familiar || repeats > 0),
+    )
+    .reduce((ms, { lastAgeMs }) => Math.max(ms, nowMs - lastAgeMs), listed.failedMs);
+  return nowMs - failedMs < QUIET_MS ? { ...listed, failedMs } : undefined;
 }
 
 export class RouteErrors implements ProblemSource {
@@ -209,16 +232,19 @@ export class RouteErrors implements ProblemSource {
           : errors.map(({ ageMs }) => ageMs);
       const found = {
         ...problem,
-        sinceMs: nowMs - Math.max(...ages),
+        sinceMs: Math.min(nowMs - Math.max(...ages), listed?.found.sinceMs ?? Infinity),
         ...(checkFails && { reason: `${problem.reason}; Skein's own request ${failure}` }),
         // A route that still answers in part does not fail, so its service is only degraded.
         ...((!isDown || answersSome) && { routes: [] }),
       };
       const names = broken.map(({ name }) => name);
       const checkFailed = checkFails || (names.length === 0 && listed?.checkFailed === true);
-      return { found, names, failedMs: nowMs - Math.min(...ages), checkFailed };
+      const isIntermittent = listed?.isIntermittent ?? broken.some(succeedsBetween);
+      return { found, names, failedMs: nowMs - Math.min(...ages), checkFailed, isIntermittent };
     }
     if (listed === undefined) return undefined;
+    const lasting = stillIntermittent(listed, parts, nowMs, updatedMs);
+    if (lasting !== undefined) return lasting;
     const isOver =
       parts.some((part) => worksAgain(listed, part, nowMs)) ||
       (listed.checkFailed !== false && hasPassed) ||
