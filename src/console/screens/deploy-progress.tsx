@@ -137,10 +137,12 @@ const OUTCOMES = {
   unknown: ['unknown', 'Result unknown'],
 } as const;
 
-function Service({ service, isOver }: { service: DeployedService; isOver: boolean }): VNode {
+function Service({ service, result }: { service: DeployedService; result: Run['result'] }): VNode {
   const { name, outcome, ready, wanted, reason, command, output } = service;
-  const isBusy = outcome === null && !isOver;
-  const [tone, text] = isBusy ? (['busy', 'In progress'] as const) : OUTCOMES[outcome ?? 'unknown'];
+  const isBusy = outcome === null && result === undefined;
+  // A release may be rolled back before each of its services has an outcome.
+  const ending = result?.outcome === 'rolled-back' ? 'rolled-back' : 'unknown';
+  const [tone, text] = isBusy ? (['busy', 'In progress'] as const) : OUTCOMES[outcome ?? ending];
   return (
     <li>
       <div class="line">
@@ -199,7 +201,7 @@ export function Progress({ run, command }: { run: Run; command: string }): VNode
       <div class="card">
         <ul class="rows progress">
           {services.map((service) => (
-            <Service key={service.name} service={service} isOver={result !== undefined} />
+            <Service key={service.name} service={service} result={result} />
           ))}
         </ul>
         <footer>

@@ -3,7 +3,7 @@ import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import type { ProblemRow } from '../../shared/console/views.ts';
 import { refusalOf } from '../api/session.ts';
-import { nodeAddress, serviceAddress, volumeAddress } from '../lib/address.ts';
+import { nodeAddress, serviceAddress, stackAddress, volumeAddress } from '../lib/address.ts';
 import { capitalize, count, plural } from '../lib/format.ts';
 import { remediesOf } from '../lib/remedies.ts';
 import { visible } from '../lib/text.ts';
@@ -17,6 +17,7 @@ const TONES = { critical: 'bad', warning: 'warn', minor: 'info' } as const;
 
 const addressOf = ({ kind, name }: ProblemRow): string => {
   if (kind === 'service') return serviceAddress(name);
+  if (kind === 'stack') return stackAddress(name);
   if (kind === 'certificate') return '/';
   if (kind === 'volume') return volumeAddress(name);
   return kind === 'node' ? nodeAddress(name) : '/nodes';
