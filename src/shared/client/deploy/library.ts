@@ -50,7 +50,7 @@ export function deployStack(
       throw new ClientError('refused', [...dangers, 'set acceptsDangers to deploy anyway']);
     const driver = new ReleaseDriver(cluster, lock, settings, { warn });
     const { applied, release, checkProtection } = await driver.deploy({ desired, plan, replan });
-    await checkProtection();
+    if (!options.isDetached) await checkProtection();
     return { applied, release };
   });
 }
