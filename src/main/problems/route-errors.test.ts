@@ -682,7 +682,7 @@ test('[PRB51] intermittent failures stay one problem through a run of successes'
   const third: Traffic = () => times(9, (at) => [1, 'POST /cart', at % 3 === 2 ? 500 : 200]);
   await run(1, good);
   assert.match(await run(3, third), /^-+x+$/);
-  assert.match(await run(1, good), /^x+$/);
-  assert.match(await run(2, third), /^x+$/);
+  let steps = 0;
+  assert.match(await run(3, (step) => (steps++ % 6 < 2 ? good : third)(step)), /^x+$/);
   assert.match(await run(3, good), /^x+-+$/);
 });

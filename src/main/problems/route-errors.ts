@@ -34,8 +34,8 @@ import type { Found, ProblemSource, SourceReport } from './source.ts';
 
 const POLL_MS = { usual: 10_000, afterUpdate: 500 } as const;
 const NAMED_MAX = 5;
-/** Requests that failed between successes have recovered after this time without a failure. */
-const QUIET_MS = 120_000;
+/** Intermittent failures have ceased after so many of their mean intervals. A shorter pause may be chance. */
+const QUIET = { intervals: 9, maxMs: 120_000 } as const;
 
 type Context = Pick<ProblemsContext, 'store' | 'call' | 'nowMs' | 'responseSamples'>;
 
@@ -45,8 +45,8 @@ type Listed = {
   readonly names: readonly string[];
   /** When a request last failed. */
   readonly failedMs: number;
-  /** The broken requests also succeeded when the problem began, so a success is no recovery. */
-  readonly isIntermittent?: boolean;
+  /** How long no request must fail before a success is a recovery. */
+  readonly quietMs?: number;
   /** Skein's own request has failed too, so its success shows a repair. Unknown for an inherited problem. */
   readonly checkFailed?: boolean;
 };
@@ -97,7 +97,15 @@ function worksAgain({ names, failedMs }: Listed, part: ServiceSamples, nowMs: nu
     : part.requests.some(({ name, goodAgeMs }) => names.includes(name) && isLater(goodAgeMs));
 }
 
-const succeedsBetween = ({ goodAgeMs, firstAgeMs }: Broken): boolean => goodAgeMs < firstAgeMs;
+/** 0 unless the requests fail between successes. */
+function quietMsOf(broken: readonly Broken[], parts: readonly ServiceSamples[]): number {
+  const requests = parts.flatMap((part) => part.requests);
+  const intervals = broken.map(({ name, goodAgeMs, firstAgeMs, lastAgeMs }) => {
+    const repeats = requests.reduce((n, each) => n + (each.name === name ? each.repeats : 0), 0);
+    return goodAgeMs < firstAgeMs && repeats > 0 ? (firstAgeMs - lastAgeMs) / repeats : 0;
+  });
+  return Math.min(QUIET.maxMs, QUIET.intervals * Math.max(0, ...intervals));
+}
 
 /** The problem, if its intermittent failures go on. */
 function stillIntermittent(
@@ -106,14 +114,14 @@ function stillIntermittent(
   nowMs: number,
   updatedMs: number,
 ): Listed | undefined {
-  if (listed.isIntermittent !== true || listed.failedMs <= updatedMs) return undefined;
+  if (!listed.quietMs || listed.failedMs <= updatedMs) return undefined;
   const failedMs = parts
     .flatMap(({ requests }) => requests)
     .filter(
       ({ name, familiar, repeats }) => listed.names.includes(name) && (familiar || repeats > 0),
     )
     .reduce((ms, { lastAgeMs }) => Math.max(ms, nowMs - lastAgeMs), listed.failedMs);
-  return nowMs - failedMs < QUIET_MS ? { ...listed, failedMs } : undefined;
+  return nowMs - failedMs < listed.quietMs ? { ...listed, failedMs } : undefined;
 }
 
 export class RouteErrors implements ProblemSource {
@@ -239,8 +247,8 @@ export class RouteErrors implements ProblemSource {
       };
       const names = broken.map(({ name }) => name);
       const checkFailed = checkFails || (names.length === 0 && listed?.checkFailed === true);
-      const isIntermittent = listed?.isIntermittent ?? broken.some(succeedsBetween);
-      return { found, names, failedMs: nowMs - Math.min(...ages), checkFailed, isIntermittent };
+      const quietMs = listed?.quietMs ?? quietMsOf(broken, parts);
+      return { found, names, failedMs: nowMs - Math.min(...ages), checkFailed, quietMs };
     }
     if (listed === undefined) return undefined;
     const lasting = stillIntermittent(listed, parts, nowMs, updatedMs);
