@@ -25,6 +25,7 @@ import {
 import { isReadOnly } from '../volumes/backups/hold.ts';
 import { backupCommand } from '../volumes/backups/members.ts';
 import { targetNamed } from '../volumes/backups/stored.ts';
+import { haltProgressOf } from '../volumes/moves/stack-halt.ts';
 import type { Stored } from '../store/record-kind.ts';
 import type { Change } from '../store/transaction.ts';
 import type { View } from '../store/view.ts';
@@ -213,7 +214,8 @@ function* ofMoves(view: View, volume: Volume, nowMs: number): Iterable<Finding> 
     const isCopying = operation.step === VolumeOperationStep.COPYING && operation.error === '';
     const sinceMs = millisOf(operation.stepAt ?? operation.startedAt) + STUCK_MS;
     if (isCopying || nowMs < sinceMs) return;
-    yield { code: 'move-stuck', sinceMs, reason: operationText(record), command };
+    const reason = operationText(record, haltProgressOf(view, record));
+    yield { code: 'move-stuck', sinceMs, reason, command };
   } else if (outcome !== undefined && outcome.error !== '' && outcome.error !== CANCELED) {
     const sinceMs = millisOf(outcome.at);
     const isListed =

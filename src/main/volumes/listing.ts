@@ -27,6 +27,7 @@ import { stepJobId } from './moves/jobs.ts';
 import { withCurrentReadiness } from './moves/start-checks.ts';
 import { type ServiceMount, serviceMounts } from './mounts.ts';
 import { mountersOf } from './operations.ts';
+import { haltProgressOf } from './moves/stack-halt.ts';
 import { policyModeOf, settingsOf, volumePolicies, volumeRecords } from './stored.ts';
 import { isInFailedPool } from './failed-pool.ts';
 
@@ -116,7 +117,7 @@ function tracked(
     size: nodes.map((node) => sizeOf(node.id, name)).find((size) => size !== undefined),
     nodeIds: nodes.map((node) => node.id),
     settings: settingsOf(view, record),
-    progress: undefined,
+    progress: haltProgressOf(view, record),
     backupAt: backupStateOf(view, id)?.lastAt,
     backupPoint: lastPointOf(view, id),
     backupError: backupErrorOf(view, stored),

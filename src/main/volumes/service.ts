@@ -156,7 +156,7 @@ function listNamed(
       return withSplits(view, nodes, listVolumes(view, sizesIn(context))).map((volume) => ({
         ...volume,
         status: reportedStatus(volume, (id, name) => nodes.lacks(id, name), env.nowMs()),
-        progress: progressOf(reports, volume),
+        progress: volume.progress ?? progressOf(reports, volume),
         captures: volume.nodeIds.flatMap((id) => reports.capturesOf(id, volume.id) ?? [])[0],
         isPooled: volume.nodeIds.some((id) => nodes.storageOf(id, volume.name) === POOL),
         protectionWarnings: warningsOf?.(volume) ?? [],

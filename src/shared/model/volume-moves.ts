@@ -164,8 +164,15 @@ const STEPS = {
   [SWAPPING]: 'putting the data in place',
 } as const;
 
+const NAMED_TASKS_MAX = 3;
+
 function progressText({ kind, step }: VolumeOperation, progress: VolumeProgress): string {
-  const { pass, bytes, totalBytes, lastPass } = progress;
+  const { pass, bytes, totalBytes, lastPass, awaitedTasks } = progress;
+  if (step === STOPPING && awaitedTasks.length > 0) {
+    const more = awaitedTasks.length - NAMED_TASKS_MAX;
+    const names = awaitedTasks.slice(0, NAMED_TASKS_MAX).join(', ');
+    return `waiting for ${names}${more > 0 ? ` and ${more} more` : ''} to exit`;
+  }
   const isLive = kind === VolumeOperationKind.MOVE && step === COPYING;
   return [
     ...(isLive && pass > 1 ? [`pass ${pass}`] : []),

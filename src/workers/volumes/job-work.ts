@@ -130,7 +130,7 @@ export class JobWork {
         maxPauseMs: durationMs(maxPause) || undefined,
         onProgress: ({ lastPassMs, ...progress }) => {
           const lastPass = lastPassMs === undefined ? undefined : durationOf(Math.ceil(lastPassMs));
-          onProgress({ ...progress, lastPass });
+          onProgress({ ...progress, lastPass, awaitedTasks: [] });
         },
       },
       signal,
@@ -182,7 +182,7 @@ export class JobWork {
         await requireSpace(path, volume.bytes);
         await whileSpaceLasts({ path, undo: () => directory.clear() }, signal, (limited) =>
           restore({ volume, directory: dirname(path) }, limited, (bytes, totalBytes) =>
-            onProgress({ pass: 1, bytes, totalBytes, lastPass: undefined }),
+            onProgress({ pass: 1, bytes, totalBytes, lastPass: undefined, awaitedTasks: [] }),
           ),
         );
         await syncFileSystem(path, signal);

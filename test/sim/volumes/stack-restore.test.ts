@@ -8,9 +8,13 @@ import {
   cancelOperation,
 } from '../../../src/main/volumes/moves/begin.ts';
 import { revert } from '../../../src/main/volumes/moves/revert.ts';
-import { awaitedTasksOf } from '../../../src/main/volumes/moves/stack-halt.ts';
+import { haltProgressOf } from '../../../src/main/volumes/moves/stack-halt.ts';
 import { removeSetAside } from '../../../src/main/volumes/operations.ts';
-import { newestCopyOf, undoWarning } from '../../../src/shared/model/volume-moves.ts';
+import {
+  newestCopyOf,
+  operationText,
+  undoWarning,
+} from '../../../src/shared/model/volume-moves.ts';
 import {
   VolumeOperationStep,
   VolumeSnapshot,
@@ -142,11 +146,13 @@ test('[BAK41] services without data stop first, and dependents before what they 
   const order = ['agent', 'files', 'api', 'db'];
   const seen = new Set<string>();
   await cluster.until('the commit', () => {
-    const awaited = cluster.stage
+    const status = cluster.stage
       .leader()
-      .store.view((view) => awaitedTasksOf(view, cluster.record()));
+      .store.view((view) =>
+        operationText(cluster.record(), haltProgressOf(view, cluster.record())),
+      );
     for (const [at, name] of order.entries()) {
-      if (!awaited.some((task) => task.startsWith(`${name}.`))) continue;
+      if (!status.includes(` ${name}.`)) continue;
       seen.add(name);
       assert.deepEqual(
         order.slice(0, at).filter((each) => shop.running().includes(each)),

@@ -6,6 +6,7 @@ import { withDependencies } from '../../../shared/model/depends-on.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { RestartPolicyRestartCondition, TaskState } from '../../../shared/wire/gen/types.ts';
+import { VolumeProgress } from '../../../shared/wire/gen/volume_jobs.ts';
 import { VolumeOperationStep, type VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
 import { hasEnded, isDead } from '../../leader/services/core/tasks.ts';
 import type { TaskRow, View } from '../../store/view.ts';
@@ -86,11 +87,15 @@ export function taskToStopBefore(view: View, stack: string, row: TaskRow): TaskR
     .find((other) => isAlive(view, other) && willStop(other));
 }
 
-/** The names of the tasks that a restore of several parts has told to stop, and still waits for. */
-export function awaitedTasksOf(view: View, { operation }: VolumeRecord): readonly string[] {
-  if (operation?.step !== VolumeOperationStep.STOPPING) return [];
+/** Names the tasks that a restore of several parts has told to stop, and still waits for. */
+export function haltProgressOf(
+  view: View,
+  { operation }: VolumeRecord,
+): VolumeProgress | undefined {
+  if (operation?.step !== VolumeOperationStep.STOPPING) return undefined;
   const names = haltedTasksOf(view, operation.stack)
     .filter((row) => isAlive(view, row) && row.desiredState >= TaskState.SHUTDOWN)
     .map((row) => `${row.shared().serviceAnnotations.name}.${row.slot || row.nodeId}`);
-  return [...new Set(names)].toSorted();
+  if (names.length === 0) return undefined;
+  return VolumeProgress.create({ awaitedTasks: [...new Set(names)].toSorted() });
 }

@@ -3686,6 +3686,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['bytes', 'bytes', 2, 'uint64', 'optional'],
     ['total_bytes', 'totalBytes', 3, 'uint64', 'optional'],
     ['last_pass', 'lastPass', 4, 'google.protobuf.Duration', 'optional'],
+    ['awaited_tasks', 'awaitedTasks', 5, 'string', 'repeated'],
   ],
   'skein.v1.VolumeJobStatus': [
     ['id', 'id', 1, 'string', 'optional'],

@@ -1048,9 +1048,10 @@ export type VolumeProgress = {
   readonly bytes: number;
   readonly totalBytes: number;
   readonly lastPass: Duration | undefined;
+  readonly awaitedTasks: readonly string[];
 };
 
-const KNOWN_VolumeProgress: ReadonlySet<number> = new Set([1, 2, 3, 4]);
+const KNOWN_VolumeProgress: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
 export const VolumeProgress: Codec<VolumeProgress> = {
   name: 'skein.v1.VolumeProgress',
   create(init: Init<VolumeProgress> = {}): VolumeProgress {
@@ -1059,12 +1060,17 @@ export const VolumeProgress: Codec<VolumeProgress> = {
       bytes: init.bytes ?? 0,
       totalBytes: init.totalBytes ?? 0,
       lastPass: init.lastPass === undefined ? undefined : Duration.create(init.lastPass),
+      awaitedTasks: [...(init.awaitedTasks ?? [])],
     };
   },
   encode: (message) => encodeWith(VolumeProgress.write, message),
   decode: (bytes) => decodeWith('skein.v1.VolumeProgress', VolumeProgress.read, bytes),
   write(w: Writer, m: VolumeProgress): void {
     let mark = 0;
+    for (let i = m.awaitedTasks.length - 1; i >= 0; i -= 1) {
+      w.string(m.awaitedTasks[i]!);
+      w.varint(42);
+    }
     if (m.lastPass !== undefined) {
       mark = w.length;
       Duration.write(w, m.lastPass);
@@ -1090,6 +1096,7 @@ export const VolumeProgress: Codec<VolumeProgress> = {
     let _bytes: number = 0;
     let _totalBytes: number = 0;
     let _lastPass: Duration | undefined;
+    const _awaitedTasks: string[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1106,6 +1113,9 @@ export const VolumeProgress: Codec<VolumeProgress> = {
           _lastPass = Duration.read(r, (inner = r.nested(end)));
           r.leave(inner);
           break;
+        case 42:
+          _awaitedTasks.push(r.string());
+          break;
         default:
           r.skip(tag, KNOWN_VolumeProgress);
       }
@@ -1115,6 +1125,7 @@ export const VolumeProgress: Codec<VolumeProgress> = {
       bytes: _bytes,
       totalBytes: _totalBytes,
       lastPass: _lastPass,
+      awaitedTasks: _awaitedTasks,
     };
   },
 };
