@@ -97,12 +97,16 @@ export class BackupCreateCommand extends ClientCommand {
   ): Promise<readonly NamedVolume[]> {
     const all = await stackVolumes(cluster, word);
     const tracked = all.filter(({ record }) => record !== undefined);
-    const configured = tracked.filter(({ settings }) => settings?.backup !== undefined);
-    const chosen = takesAll || configured.length === 0 ? tracked : configured;
-    for (const { name, record } of all.filter((each) => !chosen.includes(each))) {
-      const cause = record
+    const mounted = tracked.filter(({ usedBy }) => usedBy.length > 0);
+    const current = mounted.length > 0 ? mounted : tracked;
+    const configured = current.filter(({ settings }) => settings?.backup !== undefined);
+    const chosen = takesAll || configured.length === 0 ? current : configured;
+    for (const volume of all.filter((each) => !chosen.includes(each))) {
+      const { name, record } = volume;
+      const ifTracked = current.includes(volume)
         ? 'it has no backup settings'
-        : 'the cluster does not track where its data is';
+        : 'no service mounts it';
+      const cause = record ? ifTracked : 'the cluster does not track where its data is';
       this.terminal.err(`Warning: volume ${name} is left out, because ${cause}.\n`);
     }
     return chosen;

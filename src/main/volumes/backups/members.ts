@@ -8,6 +8,8 @@ import {
 } from '../../../shared/wire/gen/volume_records.ts';
 import type { Stored } from '../../store/record-kind.ts';
 import type { View } from '../../store/view.ts';
+import { serviceMounts } from '../mounts.ts';
+import { mountersOf } from '../operations.ts';
 import { settingsOf, volumeRecords } from '../stored.ts';
 import { type Member, shareTask } from './core/groups.ts';
 
@@ -38,8 +40,16 @@ export function applicationOf(view: View, volume: Volume): readonly (Member & Vo
   }));
 }
 
+/** Those that are backed up with the volume. Volumes that no service mounts any more are kept apart from the others. */
+export function pointMembersOf(view: View, volume: Volume): readonly (Member & Volume)[] {
+  const mounts = serviceMounts(view);
+  const isMounted = ({ id, record }: Volume): boolean =>
+    mountersOf(view, { id, value: record }, mounts.get(record.name) ?? []).length > 0;
+  return applicationOf(view, volume).filter((each) => isMounted(each) === isMounted(volume));
+}
+
 export function backupCommand(view: View, { id, value: record }: Stored<VolumeRecord>): string {
-  const others = applicationOf(view, { id, record }).filter(
+  const others = pointMembersOf(view, { id, record }).filter(
     (each) => each.id !== id && each.backup.to !== '',
   );
   return skeinCommand('backup', 'create', record.name, ...others.map((each) => each.record.name));

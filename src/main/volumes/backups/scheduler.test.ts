@@ -351,6 +351,16 @@ test('[BAK30] a volume that no task has used is no part of a point', async () =>
   assert.deepEqual(taggedPoint(world.tags).parts, [{ name: 'files', recordId: 'files' }]);
 });
 
+test('[BAK30] a volume that no service mounts any more is backed up apart from the rest', async () => {
+  const world = await shop();
+  await world.addVolume('former', 'db', {});
+  await world.at(0);
+  world.broken = 'former';
+  await world.at(3 * HOUR);
+  assert.deepEqual(captures(world).toSorted(), ['data,files', 'former']);
+  assert.equal(world.state.lastPoint?.isComplete, true);
+});
+
 test('[BAK32] an older node captures dumps first, and tags its snapshots too', async () => {
   const world = await shop({}, { before: ['dump'] });
   world.isOld = true;

@@ -13,7 +13,7 @@ import { pastChangeMs } from '../untracked.ts';
 import { failedAgain, isBackupDue, isMaintenanceDue, nextDue, scheduleText } from './core/due.ts';
 import { whyNodeCannot } from './gaps.ts';
 import { readOnlyTargets } from './hold.ts';
-import { applicationOf } from './members.ts';
+import { pointMembersOf } from './members.ts';
 import { makePoint } from './point.ts';
 import { dueAfterRestore } from './after-restore.ts';
 import type { ClusterState } from './cluster-state.ts';
@@ -89,7 +89,7 @@ export class Scheduler {
   /** The volumes of the application that have this one's schedule. */
   #partsOf(member: Member): readonly Entry[] {
     return this.#term.store.view((view) =>
-      applicationOf(view, member)
+      pointMembersOf(view, member)
         .flatMap(({ id }) => entryOf(view, volumeRecords.get(view, id)) ?? [])
         .filter(({ backup }) => scheduleText(backup) === scheduleText(member.backup)),
     );
