@@ -1,4 +1,5 @@
 /** Compares the runs of a stack's migrations with the data that its volumes have now (BAK52, BAK53). */
+import { withDependencies } from '../../shared/model/depends-on.ts';
 import { millisOf } from '../../shared/model/time.ts';
 import { lacksWritesAt } from '../../shared/model/volume-rewinds.ts';
 import type { Service } from '../../shared/wire/gen/objects.ts';
@@ -7,16 +8,40 @@ import { TaskState } from '../../shared/wire/gen/types.ts';
 import type { VolumeRecord } from '../../shared/wire/gen/volume_records.ts';
 import type { Stored } from '../store/record-kind.ts';
 import type { View } from '../store/view.ts';
+import { mountsOf, type ServiceMount } from './mounts.ts';
+import { mountersOf } from './operations.ts';
 import { volumeRecords } from './stored.ts';
 import { isMigration } from '../releases/jobs.ts';
 import { servicesOf } from '../releases/snapshot.ts';
 import { releasesOf } from '../releases/stored.ts';
 
-export function volumesOf(view: View, services: readonly Service[]): Stored<VolumeRecord>[] {
-  const names = new Set(services.map(({ spec }) => spec.annotations.name));
-  return volumeRecords
-    .all(view)
-    .filter(({ value }) => value.users.some(({ service }) => names.has(service)));
+function volumesBehind(view: View, mounts: readonly ServiceMount[]): Stored<VolumeRecord>[] {
+  return [...Map.groupBy(mounts, ({ name }) => name)].flatMap(([name, own]) =>
+    volumeRecords.find(view, name).filter((stored) => mountersOf(view, stored, own).length > 0),
+  );
+}
+
+/** The volumes that these services mount now. A record also lists its former users. */
+export const volumesOf = (view: View, services: readonly Service[]): Stored<VolumeRecord>[] =>
+  volumesBehind(
+    view,
+    services.flatMap((service) => mountsOf(view, service)),
+  );
+
+/** The data that a job could have changed. Unless it names a service with data, it may use any that does not wait for it. */
+export function dataOfJob(view: View, job: Service, all: readonly Service[]): VolumeRecord[] {
+  const writtenBy = (services: readonly Service[]): VolumeRecord[] => {
+    const mounts = services.flatMap((service) => mountsOf(view, service));
+    return volumesBehind(
+      view,
+      mounts.filter(({ mount }) => !mount.readonly),
+    ).map(({ value }) => value);
+  };
+  const needed = [...withDependencies([job], all)].filter((each) => each !== job);
+  const reached = writtenBy(needed).some(({ hasOnlySentFiles }) => !hasOnlySentFiles)
+    ? needed
+    : all.filter((each) => !withDependencies([each], all).has(job));
+  return writtenBy([job, ...reached]);
 }
 
 /** @param releases the newest first */
@@ -31,19 +56,21 @@ export function originOf(releases: readonly Release[], number: number): number {
 
 type UndoneJob = { readonly name: string; readonly volumes: readonly VolumeRecord[] };
 
-/** The awaited jobs whose last completed run is newer than the data of some of the stack's volumes. */
+/** The awaited jobs whose last completed run is newer than some of the data that they could have changed. */
 export function undoneJobsOf(view: View, stack: string): UndoneJob[] {
   const services = servicesOf(view, stack);
-  const records = volumesOf(view, services).map(({ value }) => value);
-  if (records.every(({ rewinds }) => rewinds.length === 0)) return [];
+  if (volumeRecords.all(view).every(({ value }) => value.rewinds.length === 0)) return [];
   return services
     .filter((service) => isMigration(view, service))
-    .flatMap(({ id, spec }) => {
+    .flatMap((job) => {
+      const { id, spec } = job;
       const completedMs = view.tasks
         .byService(id)
         .filter(({ state }) => state === TaskState.COMPLETE)
         .reduce((latest, row) => Math.max(latest, row.appliedAtMs || row.statusAtMs), 0);
-      const volumes = records.filter((record) => lacksWritesAt(record, completedMs));
+      const volumes = dataOfJob(view, job, services).filter((record) =>
+        lacksWritesAt(record, completedMs),
+      );
       return volumes.length === 0 ? [] : { name: spec.annotations.name, volumes };
     });
 }
