@@ -1,7 +1,7 @@
 /** The restore point that a stack returns to unless a user names one (BAK50). */
 import type { RestorePoint } from './restore-points.ts';
 
-const hasVolume = ({ backups }: RestorePoint, name: string): boolean =>
+export const hasVolume = ({ backups }: RestorePoint, name: string): boolean =>
   backups.some((each) => each.name === name);
 
 /**

@@ -3,19 +3,20 @@ import type { Cluster } from '../../../shared/client/cluster.ts';
 import { stepsText } from '../../../shared/client/deploy/way-back.ts';
 import { skeinCommand } from '../../../shared/client/diagnosis.ts';
 import { shortBackupId } from '../../../shared/model/backups.ts';
-import { defaultPoint } from '../../../shared/model/default-point.ts';
+import { defaultPoint, hasVolume } from '../../../shared/model/default-point.ts';
 import {
   apartText,
   pointIdOf,
   type RestorePoint,
   restorePoints,
 } from '../../../shared/model/restore-points.ts';
-import { timestampOf } from '../../../shared/model/time.ts';
+import { durationOf, durationText, timestampOf } from '../../../shared/model/time.ts';
 import { Code, unless } from '../../../shared/rpc/errors.ts';
 import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
 import { CommandError } from '../command-error.ts';
 import { listVolumes, referenceOf } from '../volume/lookup.ts';
 import type { Choice, PlannedRestore } from './plan.ts';
+import { stackVolumes } from './stack-volumes.ts';
 
 const usedVolumesOf = (stack: string, all: readonly NamedVolume[]): NamedVolume[] =>
   all.filter(
@@ -30,6 +31,7 @@ function choosePoint(
   points: readonly RestorePoint[],
   volumes: readonly NamedVolume[],
   { id, note }: Choice,
+  refuse: (cause: string) => Error,
 ): RestorePoint | undefined {
   if (id !== undefined)
     return points.find((point) =>
@@ -40,9 +42,24 @@ function choosePoint(
     backups.some(({ recordId, isEmpty }) => !isEmpty && volumes.some((v) => v.id === recordId)),
   );
   const among = own.length > 0 ? own : points;
-  const names = volumes.flatMap(({ name, backupAt }) => (backupAt === undefined ? [] : name));
+  const listed = new Set(among.flatMap(({ backups }) => backups.map(({ name }) => name)));
+  const backedUp = volumes.filter(
+    ({ name, backupAt }) => backupAt !== undefined || listed.has(name),
+  );
+  // A volume whose backups were turned off must not hold the stack at its last point.
+  const regular = backedUp.filter(({ settings }) => settings?.backup !== undefined);
+  const names = (regular.length > 0 ? regular : backedUp).map(({ name }) => name);
   const point = defaultPoint(among, names) ?? defaultPoint(among, []);
-  const newest = points.at(-1);
+  // Without services, nothing tells which of its volumes the stack needs.
+  const wanted = names.length > 0 ? names : [...listed];
+  if (point !== undefined && !wanted.every((name) => hasVolume(point, name))) {
+    throw refuse(
+      `its volumes were backed up separately, and restore point ${point.id} has only ${namesOf(point.backups)}. ` +
+        `To restore only that, add --id ${point.id}. To restore all in one operation, with data that may not match, ` +
+        `run: ${skeinCommand('backup', 'restore', ...wanted)}`,
+    );
+  }
+  const newest = points.findLast((each) => wanted.some((name) => hasVolume(each, name)));
   if (point !== undefined && newest !== undefined && point !== newest) {
     note(
       `Note: restore point ${newest.id} is newer, but lacks data of this stack's volumes. To use it, add --id ${newest.id}`,
@@ -64,7 +81,11 @@ export async function planStack(
   const ofVolume = await cluster.backups.ListBackups({ name: stack, target });
   if (ofVolume.backups.length > 0) return undefined;
   const { backups, errors, warnings } = await cluster.backups.ListBackups({ stack, target });
-  const own = all.filter(({ record }) => record?.stack === stack);
+  const external = (await stackVolumes(cluster, stack)).filter(
+    (volume) =>
+      volume.record?.stack === '' && backups.some(({ recordId }) => recordId === volume.id),
+  );
+  const own = [...all.filter(({ record }) => record?.stack === stack), ...external];
   // An older leader lists the backups of all stacks.
   const points = restorePoints(backups).filter(
     (point) =>
@@ -75,8 +96,10 @@ export async function planStack(
   for (const warning of warnings) note(`Warning: ${warning}`);
   const refuse = (cause: string): Error =>
     new CommandError(`cannot restore stack ${stack}: ${cause}`);
-  const point = choosePoint(points, usedVolumesOf(stack, all), choice);
-  if (errors.length > 0 && (id === undefined || point?.isComplete !== true))
+  const used = [...usedVolumesOf(stack, all), ...external];
+  const canChoose = errors.length === 0 || id !== undefined;
+  const point = canChoose ? choosePoint(points, used, choice, refuse) : undefined;
+  if (errors.length > 0 && point?.isComplete !== true)
     throw refuse(`${errors[0]}. Choose another target with --target`);
   if (point === undefined) {
     const wanted = id === undefined ? 'complete restore point' : `restore point ${id}`;
@@ -110,8 +133,10 @@ function* mixtureNotes(
 ): Iterable<string> {
   const [point, ...others] = restorePoints(planned.map(({ backup }) => backup));
   if (point === undefined) return;
+  const lastMs = Math.max(...[point, ...others].map(({ timeMs, apartMs }) => timeMs + apartMs));
+  const apart = durationText(durationOf(Math.ceil((lastMs - point.timeMs) / 1000) * 1000));
   if (others.length > 0)
-    yield `Warning: the backups of ${namesOf(planned)} are from different restore points, so their data may not match`;
+    yield `Warning: the backups of ${namesOf(planned)} are from different restore points, so their data may not match (${apart} apart)`;
   else if (planned.length > 1)
     yield `${point.apartMs > 0 ? 'Warning' : 'Note'}: restore point ${point.id} has ${namesOf(planned)} (${apartText(point)})`;
   const isInPoint = ({ name }: NamedVolume): boolean =>

@@ -74,6 +74,19 @@ test('[BAK50] several volumes of a stack get one point, or a warning if they hav
   assert.match(await restore('db media', untagged), /^db1\+media2\n.*different restore points/);
 });
 
+test('[BAK50] a stack whose volumes were backed up separately is refused, with a command for all', async () => {
+  const older = [...point(1, ['db']), ...point(17, ['media'])];
+  const untagged = older.map((each) => ({ ...each, point: undefined }));
+  await assert.rejects(restore('shop', untagged), /only media.*: skein backup restore db media$/);
+  assert.match(await restore('db media', untagged), /^db1\+media17\n.*16s apart/);
+});
+
+test('[BAK50] the backups of a volume that the stack no longer uses do not count', async () => {
+  const output = await restore('shop', [...point(1), ...point(2, ['former'])]);
+  assert.match(output, /^db1\+media1\n/);
+  assert.doesNotMatch(output, /is newer/);
+});
+
 test('[BAK51] restoring a part names the rest, with the command', async () => {
   assert.match(await restore('db --id p1'), /^db1\n.*: skein backup restore db media --id p1\n/);
   assert.match(await restore('--lost'), /^media2\n.*: skein backup restore media db --id p2\n/);
