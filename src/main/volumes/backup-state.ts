@@ -112,7 +112,9 @@ export const mayLackFiles = (view: View, recordId: string, snapshot: Snapshot): 
 
 /** The backups that restores and drills are reading. */
 export const snapshotsInUse = (view: View): readonly VolumeSnapshot[] => [
-  ...volumeRecords.all(view).flatMap(({ value }) => value.operation?.snapshot ?? []),
+  ...volumeRecords
+    .all(view)
+    .flatMap(({ value }) => (value.operation ?? value.unswapped)?.snapshot ?? []),
   ...backupStates.all(view).flatMap(({ value }) => value.drill?.scratch?.snapshots ?? []),
 ];
 

@@ -52,3 +52,8 @@ test('[BAK17] [BAK34] an empty volume leaves a point complete, and displaces non
   assert.deepEqual(kept({ last: 1 }, 'a b0', 'a b0', 'a b0'), [2]);
   assert.deepEqual(kept({ last: 1 }, 'a b', 'a', 'a b0', 'a b0'), [0, 3]);
 });
+
+test('[BAK34] the last point with all the data outlasts a part that failed until it was removed, or was emptied', () => {
+  assert.deepEqual(kept({ last: 1 }, 'a b c', 'a b c-', 'a b c-', 'a b'), [0, 2, 3]);
+  assert.deepEqual(kept({ last: 1 }, 'a b c', 'a b', 'a b0 c'), [0, 1, 2]);
+});

@@ -24,6 +24,21 @@ function keptBy(keep: VolumeRetention, points: readonly RestorePoint[]): readonl
 const volumesOf = ({ backups, missing }: RestorePoint): ReadonlySet<string> =>
   new Set([...backups, ...missing].map(({ recordId }) => recordId));
 
+const filledOf = ({ backups }: RestorePoint): ReadonlySet<string> =>
+  new Set(backups.flatMap(({ recordId, isEmpty }) => (isEmpty ? [] : recordId)));
+
+/** The points for which no newer one has all their volumes, with data wherever they have data. */
+function unreplaced(points: readonly RestorePoint[]): readonly RestorePoint[] {
+  const found: RestorePoint[] = [];
+  for (const point of points.toReversed()) {
+    const replaces = (newer: RestorePoint): boolean =>
+      volumesOf(newer).isSupersetOf(volumesOf(point)) &&
+      filledOf(newer).isSupersetOf(filledOf(point));
+    if (!found.some(replaces)) found.push(point);
+  }
+  return found;
+}
+
 /**
  * @param points the oldest first
  * @param retentions by record ID, of the volumes whose repositories were read
@@ -32,14 +47,13 @@ export function expiredPoints(
   points: readonly RestorePoint[],
   retentions: ReadonlyMap<string, VolumeRetention>,
 ): readonly RestorePoint[] {
-  const isComplete = ({ missing }: RestorePoint): boolean =>
+  // A part whose volume is gone may be in a target that was not read.
+  const mayBeComplete = ({ missing }: RestorePoint): boolean =>
     missing.every(({ recordId }) => !retentions.has(recordId));
-  const kept = new Set<RestorePoint | undefined>();
-  // The last complete point of any set of volumes stays.
-  for (const point of points.filter(isComplete).toReversed()) {
-    if (![...kept].some((newer) => newer && volumesOf(newer).isSupersetOf(volumesOf(point))))
-      kept.add(point);
-  }
+  const kept = new Set<RestorePoint | undefined>([
+    ...unreplaced(points.filter(({ isComplete }) => isComplete)),
+    ...unreplaced(points.filter(mayBeComplete)),
+  ]);
   for (const [id, keep] of retentions) {
     const partOf = ({ backups }: RestorePoint) => backups.find(({ recordId }) => recordId === id);
     kept.add(points.findLast(partOf));
@@ -47,7 +61,7 @@ export function expiredPoints(
       const part = partOf(point);
       return part !== undefined && !part.isEmpty && !part.isIncomplete;
     });
-    const complete = usable.filter(isComplete);
+    const complete = usable.filter(({ isComplete }) => isComplete);
     const shared = complete.filter(({ backups }) => backups.length > 1);
     // Each kind is counted by itself, so that a lesser point displaces no better one.
     for (const point of [usable, complete, shared].flatMap((kind) => keptBy(keep, kind)))

@@ -1,6 +1,7 @@
 /** Removes expired restore points from the repositories of all their volumes (BAK34). */
 import { DEFAULT_RETENTION } from '../../../shared/model/backups.ts';
 import { pointIdOf, restorePoints } from '../../../shared/model/restore-points.ts';
+import type { VolumeBackup } from '../../../shared/wire/gen/backups.ts';
 import { backupStateOf, snapshotsInUse } from '../backup-state.ts';
 import { expiredPoints } from './expiry.ts';
 import { readHistory } from './history.ts';
@@ -8,10 +9,52 @@ import { writableTarget } from './hold.ts';
 import { applicationOf } from './members.ts';
 import { allTargets } from './stored.ts';
 import type { Term } from './term.ts';
-import { type Group, isRegular } from './volume-backup.ts';
+import { type Group, isRegular, KEEP_ALL } from './volume-backup.ts';
+
+type Reader = Pick<Term, 'store' | 'open' | 'queue'>;
+type Place = Pick<VolumeBackup, 'target' | 'recordId' | 'name'>;
+
+const keyOf = ({ target, recordId }: Place): string => `${recordId} ${target.toLowerCase()}`;
+
+/** Reads each repository once, if its volume was ever backed up there. */
+async function readHistories(term: Reader, places: readonly Place[], signal: AbortSignal) {
+  const histories = [];
+  for (const place of new Map(places.map((each) => [keyOf(each), each])).values()) {
+    const hasRepository = term.store.view((view) =>
+      allTargets(view).some(
+        ({ target }) =>
+          target.name.toLowerCase() === place.target.toLowerCase() &&
+          backupStateOf(view, place.recordId)?.targetIds.includes(target.id),
+      ),
+    );
+    if (hasRepository) histories.push(await readHistory(term, place, signal));
+  }
+  return histories;
+}
+
+/** The points of these repositories, including the parts whose volumes were removed or now use another target. */
+async function readPoints(term: Reader, places: readonly Place[], signal: AbortSignal) {
+  const histories = await readHistories(term, places, signal);
+  const listed = histories.flatMap(({ backups }) => backups);
+  const read = new Set(places.map(keyOf));
+  const unread = listed
+    .flatMap(({ point, target }) =>
+      (point?.parts ?? []).map(({ recordId, name }) => ({ recordId, name, target })),
+    )
+    .filter((place) => !read.has(keyOf(place)));
+  const pointIds = new Set(listed.map(pointIdOf));
+  const further = (await readHistories(term, unread, signal))
+    .flatMap(({ backups }) => backups)
+    .filter((backup) => pointIds.has(pointIdOf(backup)));
+  return { histories, points: restorePoints([...listed, ...further]) };
+}
 
 /** Call it in the queue of the group. It removes nothing unless it can read every repository. */
-export async function applyRetention(term: Term, group: Group, signal: AbortSignal): Promise<void> {
+export async function applyRetention(
+  term: Reader,
+  group: Group,
+  signal: AbortSignal,
+): Promise<void> {
   const { store, queue } = term;
   const [first] = group;
   const own = new Set(group.map(({ id }) => id));
@@ -20,25 +63,18 @@ export async function applyRetention(term: Term, group: Group, signal: AbortSign
       .filter(({ id }) => !own.has(id))
       .map((each) => {
         const to = (isRegular(view, first) && each.backup.to) || first.backup.to;
-        return { ...each, backup: { ...each.backup, to } };
+        // Its settings say nothing about the backups in a target that they do not name.
+        const keep = to === each.backup.to ? each.backup.keep : KEEP_ALL;
+        return { ...each, backup: { ...each.backup, to, keep } };
       }),
   );
   const members = [...group, ...others];
-  const histories = [];
-  for (const { id: recordId, record, backup } of members) {
-    const hasRepository = store.view((view) =>
-      allTargets(view).some(
-        ({ target }) =>
-          target.name.toLowerCase() === backup.to.toLowerCase() &&
-          backupStateOf(view, recordId)?.targetIds.includes(target.id),
-      ),
-    );
-    if (hasRepository)
-      histories.push(
-        await readHistory(term, { recordId, name: record.name, target: backup.to }, signal),
-      );
-  }
-  const points = restorePoints(histories.flatMap(({ backups }) => backups));
+  const places = members.map(({ id, record, backup }) => ({
+    recordId: id,
+    name: record.name,
+    target: backup.to,
+  }));
+  const { histories, points } = await readPoints(term, places, signal);
   const retentions = new Map(
     members.map(({ id, backup }) => [id, backup.keep ?? DEFAULT_RETENTION]),
   );

@@ -104,7 +104,7 @@ export function readyRecord(view: View, { id }: Member): VolumeRecord {
 }
 
 /** The leader applies the retention, so an older node must remove nothing. */
-const KEEP_ALL = { last: 999_999 };
+export const KEEP_ALL = { last: 999_999, hourly: 0, daily: 0, weekly: 0, monthly: 0, yearly: 0 };
 
 async function hooksOf(term: Term, member: Member, signal: AbortSignal): Promise<BackupHooks> {
   const { before, after } = member.backup;
