@@ -3,6 +3,7 @@
  * finish a request on the new data that it began on the old.
  */
 import { withDependencies } from '../../../shared/model/depends-on.ts';
+import { isUp } from '../../../shared/model/task-condition.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { RestartPolicyRestartCondition, TaskState } from '../../../shared/wire/gen/types.ts';
@@ -77,11 +78,12 @@ function servicesBefore(view: View, stack: string, serviceId: string): readonly 
 
 /** A task that must end before the halt stops this one, because it may need this one to finish its work. */
 export function taskToStopBefore(view: View, stack: string, row: TaskRow): TaskRow | undefined {
-  if (row.state !== TaskState.RUNNING || !isAlive(view, row)) return undefined;
+  if (!isUp(row, view.nodes.get(row.nodeId)) || !isAlive(view, row)) return undefined;
   const volumes = volumeRecords.all(view).filter(({ value }) => haltedStackOf(value) === stack);
   const willStop = (other: TaskRow): boolean =>
     stopsWithStack(other) ||
-    (other.state === TaskState.RUNNING && volumes.some(({ id }) => isBoundTo(view, other, id)));
+    (other.desiredState === TaskState.RUNNING &&
+      volumes.some(({ id }) => isBoundTo(view, other, id)));
   return servicesBefore(view, stack, row.serviceId)
     .flatMap(({ id }) => view.tasks.byService(id))
     .find((other) => isAlive(view, other) && willStop(other));
