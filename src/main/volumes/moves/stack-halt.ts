@@ -3,13 +3,12 @@
  * finish a request on the new data that it began on the old.
  */
 import { withDependencies } from '../../../shared/model/depends-on.ts';
-import { isUp } from '../../../shared/model/task-condition.ts';
+import { isNodeDown, isUp } from '../../../shared/model/task-condition.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { RestartPolicyRestartCondition, TaskState } from '../../../shared/wire/gen/types.ts';
 import { VolumeProgress } from '../../../shared/wire/gen/volume_jobs.ts';
 import { VolumeOperationStep, type VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
-import { hasEnded, isDead } from '../../leader/services/core/tasks.ts';
 import type { TaskRow, View } from '../../store/view.ts';
 import { volumeRecords } from '../stored.ts';
 import { isBoundTo, type Volume } from './groups.ts';
@@ -52,8 +51,11 @@ export const haltedTasksOf = (view: View, stack: string): readonly TaskRow[] =>
     .filter(stopsWithStack);
 
 /** Whether the task may have a container on a node that can still report its end. */
-const isAlive = (view: View, row: TaskRow): boolean =>
-  row.state >= TaskState.ASSIGNED && !hasEnded(row) && !isDead(view.nodes.get(row.nodeId));
+function isAlive(view: View, { state, nodeId }: TaskRow): boolean {
+  const node = view.nodes.get(nodeId);
+  if (node === undefined || isNodeDown(node)) return false;
+  return state >= TaskState.ASSIGNED && state <= TaskState.RUNNING;
+}
 
 /** A service stops after its dependents. Those with data, and what they depend on, also stop after all others. */
 function servicesBefore(view: View, stack: string, serviceId: string): readonly Service[] {
