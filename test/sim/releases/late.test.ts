@@ -176,3 +176,13 @@ test('[RLS17] a rollback returns to a good release beside a failing service', as
   const { release } = await shop.nodes.during(planRollback(shop.connect(), 'shop'));
   assert.equal(release.number, 2);
 });
+
+test('[RLS14] a rollback without a number does not leave the release that an undo has restored', async () => {
+  const shop = await Shop.open();
+  assert.equal(await shop.deploy(NEXT), 'ok');
+  shop.broken.add('api:3');
+  await shop.deploy({ web: web('3'), api: api('3') });
+  await shop.nodes.during(
+    assert.rejects(planRollback(shop.connect(), 'shop'), /release, 2, already runs/),
+  );
+});
