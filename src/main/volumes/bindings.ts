@@ -75,7 +75,8 @@ function bindingOf(
   const record =
     own ??
     records.find(({ value }) => canShare(view, value, claimant.spec)) ??
-    records.find(({ value }) => canBring(view, value, service));
+    records.find(({ value }) => canBring(view, value, service)) ??
+    records.find(({ value }) => isUnclaimed(value));
   const isOfAllSlots =
     scope === 'slot' ||
     isSerialJob(service) ||
@@ -136,6 +137,10 @@ function canBring(view: View, { users, mode }: VolumeRecord, service: Service): 
   });
   return isOfStack && isSticky(mode) && nodesOfGroup(service.spec, view.nodes.all()).length > 0;
 }
+
+/** Data that no service has used yet, as after the restore of a removed volume. The first one gets it on any node (VOL7). */
+export const isUnclaimed = ({ users, mode }: VolumeRecord): boolean =>
+  users.length === 0 && mode === VolumeMode.FOLLOW;
 
 /** The names of the local volumes that a task can write to, tracked or not. */
 export const writtenNamesOf = (view: View, row: TaskRow): string[] => [

@@ -187,8 +187,12 @@ function progressText({ kind, step }: VolumeOperation, progress: VolumeProgress)
 /** How to continue without the node for whose swap a whole stack waits. */
 function wayOutText(name: string, { step, error, stack, snapshot }: VolumeOperation): string {
   if (step !== SWAPPING || error === '' || stack === '') return '';
-  const command = `skein backup restore ${name}${snapshot ? ` --id ${snapshot.id}` : ''}`;
-  return `. Stack ${stack} stays stopped until that is done. If the node is lost, run "${command}"`;
+  const restore = (what: string): string =>
+    `"skein backup restore ${what}${snapshot ? ` --id ${snapshot.id}` : ''}"`;
+  return (
+    `. Stack ${stack} stays stopped until that is done. If the node is lost, run ${restore(stack)}, ` +
+    `after which no volume of the restore point has later writes. Or restore each waiting volume, this one with ${restore(name)}`
+  );
 }
 
 /** Such as `moving from a to b: copying, 1.2GiB of 3.4GiB`; empty without an operation. */

@@ -6,7 +6,11 @@ import {
   beginIfSupported,
   beginRestore,
   cancelOperation,
+  createRestoredRecord,
 } from '../../../src/main/volumes/moves/begin.ts';
+import { changeBackupState } from '../../../src/main/volumes/backup-state.ts';
+import { updatePolicy, volumeRecords } from '../../../src/main/volumes/stored.ts';
+import { timestampOf } from '../../../src/shared/model/time.ts';
 import { revert } from '../../../src/main/volumes/moves/revert.ts';
 import { haltProgressOf } from '../../../src/main/volumes/moves/stack-halt.ts';
 import { removeSetAside } from '../../../src/main/volumes/operations.ts';
@@ -17,6 +21,7 @@ import {
 } from '../../../src/shared/model/volume-moves.ts';
 import {
   VolumeOperationStep,
+  VolumeSettings,
   VolumeSnapshot,
 } from '../../../src/shared/wire/gen/volume_records.ts';
 import { MovingCluster } from './moving-cluster.ts';
@@ -222,7 +227,7 @@ for (const isRemoved of [false, true]) {
     for (const name of ['db', 'files', 'api'])
       assert.match(
         cluster.errorOf(name),
-        /node n\d (is down|was removed).*"skein backup restore uploads --id monday"/,
+        /node n\d (is down|was removed).*"skein backup restore shop --id monday".*"skein backup restore uploads --id monday"/,
       );
     await assert.rejects(
       cluster.write((tx) => shop.begin(tx, 'friday', ['uploads'])),
@@ -279,4 +284,40 @@ test('[BAK45] with an older manager, only a restore of one part begins', async (
   await restore(['data']);
   const begun = VOLUMES.filter((name) => cluster.record(name).operation !== undefined);
   assert.deepEqual(begun, ['data']);
+});
+
+test('[VOL7] restored volumes move to the node to which their first service is constrained', async () => {
+  const cluster = await MovingCluster.withDb({ serviceLabels }, 1n);
+  cluster.accept('uploads', (data) => data === 'monday');
+  await cluster.write((tx) => {
+    const recordId = createRestoredRecord(tx, cluster.env, 'uploads');
+    const snapshot = VolumeSnapshot.create({ id: 'monday' });
+    beginRestore(tx, cluster.env, { recordId, snapshot, dataAt: undefined, nodeId: 'n2' });
+  });
+  await cluster.until('it is restored', () => cluster.record('uploads').operation === undefined);
+  const starts: string[] = [];
+  cluster.onStart = (engine) => {
+    starts.push(`${engine.id}:${engine.volumes.get('uploads')}`);
+  };
+  await cluster.deploy('files', { volume: 'uploads', constraints: ['node.id==n1'] });
+  await cluster.until('it runs', () => cluster.where('files').length > 0);
+  assert.deepEqual([starts, cluster.records('uploads').length], [['n1:monday'], 1]);
+});
+
+test("[VOL4] the advice for a lost volume offers its stack's restore point first", async () => {
+  const { cluster } = await Shop.open();
+  await cluster.write((tx) => {
+    const settings = VolumeSettings.create({ backup: { to: 'vault' } });
+    for (const volume of volumeRecords.all(tx)) {
+      volumeRecords.update(tx, volume.id, { ...volume.value, stack: 'shop' });
+      updatePolicy(tx, volume.value.name, { settings }, cluster.env.newId);
+      changeBackupState(tx, volume, () => ({ lastAt: timestampOf(1) }));
+    }
+  });
+  cluster.home('uploads').kill(true);
+  await cluster.pass(120);
+  assert.match(
+    cluster.errorOf('files'),
+    /losing the later writes.*restore uploads data".*has lost.*restore uploads"/,
+  );
 });

@@ -126,6 +126,20 @@ export async function planStack(
   return planned;
 }
 
+/** The other volumes of a stuck restore that this one completes. Their stack has not run since (BAK42). */
+function fellowParts(
+  planned: readonly PlannedRestore[],
+  all: readonly NamedVolume[],
+): NamedVolume[] {
+  const names = new Set(
+    planned.flatMap(({ volume, backup }) => {
+      const { snapshot, otherNames = [] } = volume?.record?.operation ?? {};
+      return snapshot?.id === backup.id ? otherNames : [];
+    }),
+  );
+  return all.filter(({ name }) => names.has(name) && planned.every((each) => each.name !== name));
+}
+
 function* mixtureNotes(
   stack: string,
   planned: readonly PlannedRestore[],
@@ -141,7 +155,12 @@ function* mixtureNotes(
     yield `${point.apartMs > 0 ? 'Warning' : 'Note'}: restore point ${point.id} has ${namesOf(planned)} (${apartText(point)})`;
   const isInPoint = ({ name }: NamedVolume): boolean =>
     point.missing.some((part) => part.name === name);
+  const fellows = fellowParts(planned, all);
+  const waiting = fellows.filter(({ record }) => record?.operation !== undefined);
+  if (waiting.length > 0)
+    yield `Note: stack ${stack} also waits for the restore of ${namesOf(waiting)}; see "skein volume ls"`;
   const rest = usedVolumesOf(stack, all)
+    .filter((volume) => !fellows.includes(volume))
     .filter(({ id }) => planned.every(({ volume }) => volume?.id !== id))
     .filter((volume) => volume.backupAt !== undefined || isInPoint(volume));
   if (rest.length === 0) return;

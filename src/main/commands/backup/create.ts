@@ -14,6 +14,14 @@ import type { Cluster } from '../../../shared/client/cluster.ts';
 import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
 import { restorePoints } from '../../../shared/model/restore-points.ts';
 import { stackVolumes } from '../../cli/backup/stack-volumes.ts';
+import { Code, DialError, hasCode, RpcError } from '../../../shared/rpc/errors.ts';
+
+/** A backup ends with its leader's term (BAK22). */
+function explainLostLeader(error: unknown): never {
+  if (error instanceof DialError || !hasCode(error, Code.UNAVAILABLE)) throw error;
+  const text = `the backup may be incomplete: ${error.message}. Run the command again, or check "skein backup ls"`;
+  throw new RpcError(error.code, text, { cause: error });
+}
 
 export class BackupCreateCommand extends ClientCommand {
   static override summary = "Back up stacks or volumes, and the cluster's state, now";
@@ -66,7 +74,9 @@ export class BackupCreateCommand extends ClientCommand {
       for (const warning of partialBackupWarnings(volumes, await listVolumes(cluster)))
         this.terminal.err(`Warning: ${warning}\n`);
       const recordIds = volumes.map(({ id }) => id);
-      return cluster.backups.CreateBackup({ recordIds, target: flags.target ?? '' });
+      return cluster.backups
+        .CreateBackup({ recordIds, target: flags.target ?? '' })
+        .catch(explainLostLeader);
     });
     // An older leader makes no restore points.
     const points = restorePoints(backups.map(({ backup }) => backup).filter(({ point }) => point));

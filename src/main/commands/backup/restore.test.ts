@@ -29,7 +29,7 @@ const POINTS = [
 ];
 
 /** Returns the backups of each request, and the messages. The node of `media` is down. */
-async function restore(words: string, listed = POINTS): Promise<string> {
+async function restore(words: string, listed = POINTS, isStuck = false): Promise<string> {
   const calls: string[] = [];
   const backups = implement('Backups', {
     ListBackups: ({ name }) =>
@@ -47,7 +47,15 @@ async function restore(words: string, listed = POINTS): Promise<string> {
           name,
           usedBy: [name],
           status: name === 'media' ? NamedVolumeStatus.NODE_DOWN : NamedVolumeStatus.READY,
-          record: { name, stack: 'shop', users: [{ service: name }] },
+          record: {
+            name,
+            stack: 'shop',
+            users: [{ service: name }],
+            ...(isStuck &&
+              name === 'media' && {
+                operation: { snapshot: { id: 'media1' }, otherNames: ['db'] },
+              }),
+          },
           ...(name !== 'cache' && { backupAt: timestampOf(1) }),
         })),
       }),
@@ -91,4 +99,9 @@ test('[BAK51] restoring a part names the rest, with the command', async () => {
   assert.match(await restore('db --id p1'), /^db1\n.*: skein backup restore db media --id p1\n/);
   assert.match(await restore('--lost'), /^media2\n.*: skein backup restore media db --id p2\n/);
   assert.match(await restore('shop --id p4'), /^db4\n.*: skein backup restore db media\n/s);
+});
+
+test('[BAK42] completing a stuck restore does not warn about its other parts', async () => {
+  assert.doesNotMatch(await restore('media --id p1', POINTS, true), /leaves out/);
+  assert.match(await restore('media --id p2', POINTS, true), /leaves out db/);
 });

@@ -11,7 +11,7 @@ import {
   VolumeRecordState,
 } from '../../../shared/wire/gen/volume_records.ts';
 import type { TaskRow, View } from '../../store/view.ts';
-import { type Binding, bindingsOf, claimantOf } from '../../volumes/bindings.ts';
+import { type Binding, bindingsOf, claimantOf, isUnclaimed } from '../../volumes/bindings.ts';
 import { isSameMachine } from '../../volumes/machines.ts';
 import { placedTasks } from '../../volumes/mounts.ts';
 import { placeOf, rehomed } from '../../volumes/stored.ts';
@@ -58,13 +58,13 @@ export function nextEdit(
   return undefined;
 }
 
-/** Lists a sharing service in the record of a volume that it has yet to use, so that they move together (DATA5). */
+/** Lists a sharing service, or the first one, in the record of a volume that it has yet to use, so that they move together (DATA5, VOL7). */
 export function enlist(view: View, service: Service): Edit | undefined {
-  if (!sharesData(service.spec)) return undefined;
   const claimant = claimantOfSlot(service, Number(service.spec.mode?.case === 'replicated'));
   for (const binding of bindingsOf(view, claimant)) {
     const { record, isUser, name } = binding;
     if (isUser || record === undefined || !isSticky(record.value.mode)) continue;
+    if (!sharesData(service.spec) && !isUnclaimed(record.value)) continue;
     if (placedTasks(view, [service.spec.annotations.name], name).length > 0) continue;
     return { id: record.id, record: withUser(record.value, claimant, binding) };
   }

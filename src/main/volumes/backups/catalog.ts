@@ -160,9 +160,14 @@ export async function listBackups(
     unread.filter(({ isExpected }) => isExpected || backups.length === 0).map(({ text }) => text),
   );
   const warnings = unread.map(({ text }) => text).filter((text) => !errors.has(text));
-  for (const { id, name } of backups.filter(({ isIncomplete }) => isIncomplete)) {
+  for (const { id, name, recordId, pauseId } of backups.filter(
+    ({ isIncomplete }) => isIncomplete,
+  )) {
+    const isNewest = backups.findLast((each) => each.recordId === recordId)?.pauseId === pauseId;
+    const state =
+      isNewest && term.queue.isBusy(recordId) ? 'has not finished' : 'failed or was interrupted';
     warnings.push(
-      `backup ${id} of volume ${name} failed or was interrupted, and may lack files; restores prefer any other`,
+      `backup ${id} of volume ${name} ${state}, and may lack files; restores prefer any other`,
     );
   }
   return { backups, errors: [...errors], warnings };

@@ -8,10 +8,11 @@ import { expiredPoints } from './expiry.ts';
 
 const MONDAY = Date.UTC(2030, 0, 7);
 
-/** One point a day. After a volume's letter, `-` is a missing backup, `?` an incomplete one and `0` an empty one. */
+/** One point a day. After a volume's letter, `-` is a missing backup, `?` an incomplete one and `0` an empty one. `@2` is the release. */
 function kept(keep: Partial<VolumeRetention>, ...days: string[]): number[] {
   const backups = days.flatMap((text, day) => {
-    const words = text.split(' ');
+    const [volumes = '', release = '0'] = text.split(' @');
+    const words = volumes.split(' ');
     const time = timestampOf(MONDAY + day * 86_400_000);
     const parts = words.map((word) => ({ recordId: word.charAt(0) }));
     return words
@@ -23,7 +24,7 @@ function kept(keep: Partial<VolumeRetention>, ...days: string[]): number[] {
           createdAt: time,
           isEmpty: word.endsWith('0'),
           isIncomplete: word.endsWith('?'),
-          point: { parts, earliest: time, latest: time },
+          point: { parts, release: Number(release), earliest: time, latest: time },
         }),
       );
   });
@@ -56,4 +57,12 @@ test('[BAK17] [BAK34] an empty volume leaves a point complete, and displaces non
 test('[BAK34] the last point with all the data outlasts a part that failed until it was removed, or was emptied', () => {
   assert.deepEqual(kept({ last: 1 }, 'a b c', 'a b c-', 'a b c-', 'a b'), [0, 2, 3]);
   assert.deepEqual(kept({ last: 1 }, 'a b c', 'a b', 'a b0 c'), [0, 1, 2]);
+});
+
+test('[BAK34] the last complete point of the previous release stays', () => {
+  assert.deepEqual(kept({ last: 1 }, 'a b @1', 'a b @1'), [1]);
+  assert.deepEqual(
+    kept({ last: 1 }, 'a b @1', 'a b @2', 'a b @2', 'a b- @2', 'a b @3', 'a b @3'),
+    [2, 5],
+  );
 });

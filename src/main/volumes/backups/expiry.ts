@@ -21,6 +21,13 @@ function keptBy(keep: VolumeRetention, points: readonly RestorePoint[]): readonl
   ];
 }
 
+/** The way back from a bad migration, which the next backup of the same day would otherwise displace. */
+function lastOfPreviousRelease(points: readonly RestorePoint[]): RestorePoint | undefined {
+  const newest = points.at(-1);
+  const current = Math.max(newest?.release ?? 0, newest?.unfinishedRelease ?? 0);
+  return points.findLast(({ release }) => release > 0 && release < current);
+}
+
 const volumesOf = ({ backups, missing }: RestorePoint): ReadonlySet<string> =>
   new Set([...backups, ...missing].map(({ recordId }) => recordId));
 
@@ -66,6 +73,7 @@ export function expiredPoints(
     // Each kind is counted by itself, so that a lesser point displaces no better one.
     for (const point of [usable, complete, shared].flatMap((kind) => keptBy(keep, kind)))
       kept.add(point);
+    for (const kind of [complete, shared]) kept.add(lastOfPreviousRelease(kind));
   }
   return points.filter((point) => !kept.has(point));
 }

@@ -29,8 +29,11 @@ export class VolumeBackups {
   lack(): (Fix & { readonly text: string }) | undefined {
     const { id, backupAt, drillError, settings } = this.#volume;
     const state = this.#facts.backupStates.find(({ recordId }) => recordId === id);
-    if (state === undefined || backupAt === undefined)
-      return { text: 'it has no backup', ...this.#setUp() };
+    if (state === undefined || backupAt === undefined) {
+      const chosen = this.#facts.targets.find(({ target }) => target.name === settings?.backup?.to);
+      const obstacle = chosen && this.#flawOf(chosen);
+      return { text: `it has no backup${obstacle ? ` (${obstacle})` : ''}`, ...this.#setUp() };
+    }
     // A target is listed before its first backup, which may have failed.
     const used = state.targetIds.slice(
       Number(state.failure !== undefined && state.targetIds.length > 1),
