@@ -211,11 +211,13 @@ const repeats = (view: View, request: BeginReleaseRequest, newest: StoredRelease
   newest.release.commit === request.commit &&
   newest.digest === digestsOf(view, request.stack).digest;
 
-const endWatch = ({ store }: ReleasesContext, request: LockedStackRequest): Promise<void> =>
-  store.update((tx) => {
+async function endWatch({ store }: ReleasesContext, request: LockedStackRequest): Promise<void> {
+  if (store.view((view) => watchedCheck(view, request.stack)) === undefined) return;
+  await store.update((tx) => {
     requireLock(tx, request);
     if (watchedCheck(tx, request.stack)) CHECK.remove(tx, stackKey(request.stack));
   });
+}
 
 export async function begin(
   context: ReleasesContext,

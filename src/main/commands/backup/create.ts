@@ -27,7 +27,7 @@ export class BackupCreateCommand extends ClientCommand {
   static override summary = "Back up stacks or volumes, and the cluster's state, now";
   static override description =
     'The containers that write to a volume are paused for a moment, unless its settings say otherwise. ' +
-    "A stack's volumes are captured at one instant, as one restore point. A stack's name stands for its volumes " +
+    "A stack's volumes are captured at one instant, as one restore point. A stack's name selects its volumes " +
     'that have backup settings, or for all if none has or with --target. Interrupting the command cancels the backup.';
 
   static override examples = [
