@@ -111,8 +111,8 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
     changes: [
       { right: 'tries.findLast(isEnd)', wrong: 'tries.find(isEnd)' },
       {
-        right: '&& !this.failed.has(slot)) this.failed.set(slot, taskId)',
-        wrong: ') this.failed.set(taskId, taskId)',
+        right: '&& !this.failed.has(slot)) this.failed.set(slot, failedId)',
+        wrong: ') this.failed.set(failedId, failedId)',
       },
     ],
   },
