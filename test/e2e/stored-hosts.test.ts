@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { existsSync, globSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
+import { StoredCheck } from '../../src/shared/wire/gen/releases.ts';
 import { VolumeStorage } from '../../src/shared/wire/gen/volume_records.ts';
 import { whyNoDisk } from '../../src/workers/volumes/testing/fake-engine.ts';
 import { whyNoEngine } from '../support/dockerd.ts';
@@ -35,6 +36,11 @@ function assertReadsItsFiles(host: string): void {
     .filter((line) => /"level":[456]0/.test(line) && line.includes(join(HOME, host, 'state')));
   assert.deepEqual(warnings, [], 'a node that cannot read one of its files warns with its path');
 }
+
+/** The check of a successful release is deleted two minutes after its deploy (RLS93). */
+const expires = (key: string, content: string): boolean =>
+  key.startsWith('com.skein.release-check/') &&
+  StoredCheck.decode(Buffer.from(content, 'hex')).hasPassed;
 
 test('some fixture has an object of each kind that the source stores', () => {
   const source = join(import.meta.dirname, '../../src');
@@ -80,7 +86,7 @@ for (const name of RUNS_LONG ? oldestFirst : oldestFirst.slice(-1)) {
     const before = [...privateObjects(join(folder, FILES.backup))];
     const now = privateObjects(join(HOME, 'now.backup'));
     assert.deepEqual(
-      before.filter(([key, content]) => now.get(key) !== content),
+      before.filter(([key, content]) => now.get(key) !== content && !expires(key, content)),
       [],
     );
 
@@ -163,6 +169,8 @@ for (const name of RUNS_LONG ? oldestFirst : oldestFirst.slice(-1)) {
         'written',
       ]);
     }
+    if (Number(/\d+/.exec(name)) >= 18)
+      assert.match(await host.sh('skein backup ls --target vault pair'), /one instant/);
     assertReadsItsFiles('a');
   });
 }
