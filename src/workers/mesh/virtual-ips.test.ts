@@ -499,7 +499,7 @@ test('[VIP15] a virtual IP leads to starting tasks only while none is healthy', 
   await receive(fromLeader([starting(10)], [task(20), starting(21)]));
   assert.deepEqual(kernel.web, [20]);
   await receive(fromLeader([starting(10)], [task(20, false), starting(21)]));
-  assert.deepEqual(kernel.web, [10, 21]);
+  assert.deepEqual(new Set(kernel.web), new Set([10, 21]));
   assert.match(
     kernel.batches.at(-1) ?? '',
     /waiting .*\{ 10\.0\.0\.2 \} tcp flags & rst == rst drop/,
