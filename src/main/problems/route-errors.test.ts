@@ -676,13 +676,14 @@ test('[EDG92] known requests keep their failures and ages under another clock', 
   }
 });
 
+const goodCart: Traffic = () => times(50, () => [1, 'POST /cart', 200]);
+const flakyCart: Traffic = () => times(9, (at) => [1, 'POST /cart', at % 3 === 2 ? 500 : 200]);
+
 test('[PRB51] intermittent failures stay one problem through a run of successes', async () => {
   const { run } = await setUp();
-  const good: Traffic = () => times(50, () => [1, 'POST /cart', 200]);
-  const third: Traffic = () => times(9, (at) => [1, 'POST /cart', at % 3 === 2 ? 500 : 200]);
-  await run(1, good);
-  assert.match(await run(3, third), /^-+x+$/);
+  await run(1, goodCart);
+  assert.match(await run(3, flakyCart), /^-+x+$/);
   let steps = 0;
-  assert.match(await run(3, (step) => (steps++ % 6 < 2 ? good : third)(step)), /^x+$/);
-  assert.match(await run(3, good), /^x+-+$/);
+  assert.match(await run(3, (step) => (steps++ % 6 < 2 ? goodCart : flakyCart)(step)), /^x+$/);
+  assert.match(await run(3, goodCart), /^x+-+$/);
 });

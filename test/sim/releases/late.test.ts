@@ -89,8 +89,9 @@ test('[RLS93] a service update ends the watch', async () => {
   assert.deepEqual([shop.history[1], shop.image('api')], ['succeeded', 'api:2']);
 });
 
+const on = (id: string) => ({ deploy: { placement: { constraints: [`node.id==${id}`] } } });
+
 test("[RLS93] crashes after the loss of the database's node do not count", async () => {
-  const on = (id: string) => ({ deploy: { placement: { constraints: [`node.id==${id}`] } } });
   const placed = (tag: string) => ({
     web: { ...web(tag), ...on('n1') },
     api: { ...api(tag), ...on('n1') },

@@ -137,13 +137,14 @@ test('[BAK41] the stack runs until all is downloaded, and nothing of it runs dur
   assert.ok(!shop.starts.some((start) => start.startsWith('stranger')));
 });
 
+const needing = (name: string) => ({
+  ...serviceLabels,
+  [`com.skein.depends-on.${name}`]: 'started',
+});
+
 test('[BAK41] services without data stop first, and dependents before what they depend on', async () => {
   const shop = await Shop.open();
   const { cluster } = shop;
-  const needing = (name: string) => ({
-    ...serviceLabels,
-    [`com.skein.depends-on.${name}`]: 'started',
-  });
   await cluster.deploy('api', { serviceLabels: needing('db'), mounts: [], replicas: 2 });
   await cluster.deploy('files', { serviceLabels: needing('api'), volume: 'uploads' });
   await cluster.pass(30);
