@@ -91,12 +91,13 @@ test('[RLS93] a service update ends the watch', async () => {
 
 const on = (id: string) => ({ deploy: { placement: { constraints: [`node.id==${id}`] } } });
 
+const placed = (tag: string) => ({
+  web: { ...web(tag), ...on('n1') },
+  api: { ...api(tag), ...on('n1') },
+  db: { ...db, ...on('n2') },
+});
+
 test("[RLS93] crashes after the loss of the database's node do not count", async () => {
-  const placed = (tag: string) => ({
-    web: { ...web(tag), ...on('n1') },
-    api: { ...api(tag), ...on('n1') },
-    db: { ...db, ...on('n2') },
-  });
   const shop = await Shop.open(placed('1'), 1n, 2);
   assert.equal(await shop.deploy(placed('2')), 'ok');
   const lost = shop.nodes.engines[1] ?? assert.fail();
