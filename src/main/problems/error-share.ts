@@ -55,7 +55,7 @@ function withoutWorst(samples: Samples, key: 'client' | 'path'): Samples {
 const unexplained = (samples: Samples): Samples =>
   withoutWorst(withoutWorst(samples, 'client'), 'path');
 
-/** The samples since the errors began; empty unless their share has been high for a minute, and they go on. */
+/** The samples since the errors began; empty unless their share has been high for a minute, and they continue. */
 export function lastingSamples(samples: Samples): Samples {
   const periods = Map.groupBy(samples, ({ ageMs }) => Math.floor(ageMs / SAMPLES.periodMs));
   const bad = [...periods.values()].filter((period) => shareOf(period) >= SHARE.high);

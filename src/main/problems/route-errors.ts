@@ -107,7 +107,7 @@ function quietMsOf(broken: readonly Broken[], parts: readonly ServiceSamples[]):
   return Math.min(QUIET.maxMs, QUIET.intervals * Math.max(0, ...intervals));
 }
 
-/** The problem, if its intermittent failures go on. */
+/** The problem, if its intermittent failures continue. */
 function stillIntermittent(
   listed: Listed,
   parts: readonly ServiceSamples[],
