@@ -142,6 +142,6 @@ export class EdgeThread {
     else if (message.t === 'shed') this.gateway.onShed?.(message);
     else if (message.t === 'counts') this.#counted(message.services);
     else if (message.t === 'listeners') this.#options.onListeners(message.listeners);
-    else this.#options.onOutages(message.outages);
+    else if (message.t === 'outages') this.#options.onOutages(message.outages);
   }
 }

@@ -12,12 +12,14 @@ import type {
 } from '../wire/gen/edge.ts';
 import type { CallMessage, ReplyMessage } from './calls.ts';
 import type { IdentityMessage } from './common.ts';
+import type { FromHandover, HandoverData, ToHandover } from './handover.ts';
 import type { RequestBatch } from './request-batches.ts';
 
 export type ListenAddress = { readonly host: string; readonly port: number };
 
 /** Empty lists on a node that does not listen. The host `::` stands for all IPv4 and IPv6 addresses. */
 export type EdgeThreadData = {
+  readonly handover?: HandoverData | undefined;
   readonly http: readonly ListenAddress[];
   readonly https: readonly ListenAddress[];
   /** Whether nftables rules make new connections wait while the node restarts. */
@@ -81,6 +83,7 @@ export type ShedMessage = {
 };
 
 export type ToEdge =
+  | ToHandover
   | KnownMessage
   | ToGateway
   | CallMessage
@@ -94,6 +97,7 @@ export type ToEdge =
   | { readonly t: 'update'; readonly message: Uint8Array };
 
 export type FromEdge =
+  | FromHandover
   | KnownMessage
   | RequestBatch
   | ReplyMessage

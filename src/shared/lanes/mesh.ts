@@ -14,6 +14,7 @@ import type {
   TaskAddress,
   ToGateway,
 } from './edge.ts';
+import type { FromHandover, HandoverData, ToHandover } from './handover.ts';
 import type { StopReason } from '../model/node-status.ts';
 import type { PortOptions } from '../model/port-options.ts';
 import type { Bridge, Gate, NamedTask } from '../model/named-tasks.ts';
@@ -63,6 +64,7 @@ export type OpenTask = {
 };
 
 export type MeshThreadData = {
+  readonly handover?: HandoverData | undefined;
   /** The host addresses on which ports are published; empty if the node publishes none. */
   readonly publish: readonly string[];
   /** The listen address for other nodes' connections; port 0 picks a free one. */
@@ -105,6 +107,7 @@ export type MeshCalls = GatewayCalls & {
 };
 
 export type ToMesh =
+  | ToHandover
   | ToGateway
   | CallMessage
   | SuspectMessage
@@ -141,6 +144,7 @@ export type ToMesh =
   | { readonly t: 'gone'; readonly taskIds: readonly string[] };
 
 export type FromMesh =
+  | FromHandover
   | ShedMessage
   | ReplyMessage
   /** All silent paths to other nodes, when they have changed. */

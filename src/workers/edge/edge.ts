@@ -123,7 +123,7 @@ export class Edge {
       else if (message.t === 'silentPeers') this.#peers.silent = new Set(message.nodeIds);
       else if (message.t === 'call') this.#calls.receive(message);
       else if (message.t === 'reply') this.#passwords.receive(message);
-      else this.#gateway.setTargets(message.targets);
+      else if (message.t === 'targets') this.#gateway.setTargets(message.targets);
     }
     this.#context.destinations.update(this.#backends, this.#nodeId);
   }
