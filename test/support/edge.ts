@@ -9,6 +9,7 @@ import { Role } from '../../src/main/rpc/authorise.ts';
 import { Caller, Responder, threadStopped } from '../../src/shared/lanes/calls.ts';
 import type { LogMessage } from '../../src/shared/lanes/common.ts';
 import type { FromEdge, EdgeCalls, ToEdge, ToGateway } from '../../src/shared/lanes/edge.ts';
+import type { HandoverData } from '../../src/shared/lanes/handover.ts';
 import { EdgeRoute, EdgeUpdate } from '../../src/shared/wire/gen/edge.ts';
 import type { Init } from '../../src/shared/wire/runtime.ts';
 import { Edge } from '../../src/workers/edge/edge.ts';
@@ -28,6 +29,8 @@ export type TestEdgeOptions = {
   readonly limits?: Partial<EdgeLimits>;
   readonly peerLimits?: Partial<HostLimits>;
   readonly httpPort?: number;
+  readonly handover?: HandoverData;
+  readonly peerHandover?: HandoverData;
 };
 
 export class TestEdge implements AsyncDisposable {
@@ -50,11 +53,12 @@ export class TestEdge implements AsyncDisposable {
   private constructor(options: TestEdgeOptions) {
     const host = '127.0.0.1';
     this.#options = options;
-    this.peer = new TestMesh([], options.peerLimits);
+    this.peer = new TestMesh([], options.peerLimits, options.peerHandover);
     this.#edge = new Edge(
       {
         http: [{ host, port: options.httpPort ?? 0 }],
         https: [{ host, port: 0 }],
+        handover: options.handover,
         fallback: fallbackCertificate(Date.now()),
       },
       (message) => {
@@ -138,6 +142,11 @@ export class TestEdge implements AsyncDisposable {
 
   hasFinished(taskId: string): boolean {
     return this.#finished.has(taskId);
+  }
+
+  /** Its tasks and clients stay. */
+  stop(): Promise<void> {
+    return this.#edge.close();
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -5,7 +5,8 @@ import type { TestCluster } from '../../src/main/ca/testing/identities.ts';
 import { Role } from '../../src/main/rpc/authorise.ts';
 import { Caller, threadStopped } from '../../src/shared/lanes/calls.ts';
 import type { LogMessage } from '../../src/shared/lanes/common.ts';
-import type { FromMesh, MeshCalls, MeshPort } from '../../src/shared/lanes/mesh.ts';
+import type { HandoverData } from '../../src/shared/lanes/handover.ts';
+import type { FromMesh, MeshCalls, MeshPort, ToMesh } from '../../src/shared/lanes/mesh.ts';
 import { NO_PORT_OPTIONS } from '../../src/shared/model/port-options.ts';
 import { RouteChanges } from '../../src/shared/wire/gen/routes.ts';
 import type { Init } from '../../src/shared/wire/runtime.ts';
@@ -24,7 +25,11 @@ export class TestMesh implements AsyncDisposable {
     () => threadStopped('mesh'),
   );
 
-  constructor(publish: readonly string[], limits: Partial<HostLimits> = {}) {
+  constructor(
+    publish: readonly string[],
+    limits: Partial<HostLimits> = {},
+    handover?: HandoverData,
+  ) {
     const lane = {
       full: false,
       ready: () => Promise.resolve(),
@@ -33,7 +38,7 @@ export class TestMesh implements AsyncDisposable {
         return this.received.push(message) > 0;
       },
     };
-    this.mesh = new Mesh({ publish, listen: { host: '127.0.0.1', port: 0 } }, lane, {
+    this.mesh = new Mesh({ publish, listen: { host: '127.0.0.1', port: 0 }, handover }, lane, {
       ...hostLimits(),
       ...limits,
     });
@@ -60,6 +65,10 @@ export class TestMesh implements AsyncDisposable {
 
   gone(taskId: string): void {
     this.mesh.handle([{ t: 'gone', taskIds: [taskId] }]);
+  }
+
+  handle(message: ToMesh): void {
+    this.mesh.handle([message]);
   }
 
   get ports(): readonly MeshPort[] {

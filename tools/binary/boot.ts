@@ -7,7 +7,6 @@ declare const SCRIPTS: Readonly<Record<string, string>>;
 
 function scriptFor(words: readonly string[]): string {
   if (words[0] === '--unpause-containers') return 'guard';
-  if (words[0] === '--dns-standby') return 'standby';
   const names = [words[0] ?? '', words.slice(0, 2).join('/')];
   const last = names.findIndex((name) => Object.hasOwn(SCRIPTS, name));
   const end = words.indexOf('--');

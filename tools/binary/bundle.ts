@@ -212,16 +212,15 @@ export async function bundleAll(): Promise<Scripts> {
     // Of every command its words and flags are there, for help.
     isLeftOut: (module, by) => by !== COMMANDS && needsNode(inputs, module),
   });
-  const [boot, thread, guard, standby, client, toolsScript, frequent, daemons] = await Promise.all([
+  const [boot, thread, guard, client, toolsScript, frequent, daemons] = await Promise.all([
     bundle('tools/binary/boot.ts', { define }),
     bundle('tools/binary/thread.ts', {}),
     bundle('tools/binary/guard.ts', SCRIPT),
-    bundle('tools/binary/standby.ts', SCRIPT),
     // Its libraries stay in it, and so in its code cache.
     bundle(START, { ...SCRIPT, plugins: [standIns, lateImportsOfOclif, sources] }),
     bundleCommands(START, tools),
     bundleFrequent(),
     bundleDaemons(),
   ]);
-  return { boot, thread, guard, standby, client, tools: toolsScript, ...frequent, ...daemons };
+  return { boot, thread, guard, client, tools: toolsScript, ...frequent, ...daemons };
 }

@@ -1,9 +1,11 @@
-/** Linux's options of a TCP socket that Node.js has no method for. Elsewhere, and on a closed socket, none applies. */
-import type { Socket } from 'node:net';
+/** Linux's options of a socket that Node.js has no method for. Elsewhere, and on a closed socket, none applies. */
+import type { Socket as UdpSocket } from 'node:dgram';
+import type { Server, Socket } from 'node:net';
 import { loadFfi } from './ffi.ts';
 
 type Option = readonly [level: number, name: number];
 
+const SO_REUSEADDR: Option = [1, 2];
 const SO_RCVBUF: Option = [1, 8];
 const SO_LINGER: Option = [1, 13];
 const SO_MEMINFO: Option = [1, 55];
@@ -17,6 +19,7 @@ function openLibc() {
   if (process.platform !== 'linux' || loadFfi() === undefined) return false;
   return loadFfi().dlopen(null, {
     getsockopt: { arguments: ['i32', 'i32', 'i32', 'buffer', 'buffer'], return: 'i32' },
+    getsockname: { arguments: ['i32', 'buffer', 'buffer'], return: 'i32' },
     setsockopt: { arguments: ['i32', 'i32', 'i32', 'buffer', 'u32'], return: 'i32' },
   }).functions;
 }
@@ -25,7 +28,28 @@ let libc: ReturnType<typeof openLibc> | undefined;
 const value = Buffer.alloc(24);
 const length = Buffer.alloc(4);
 
-const descriptorOf = (socket: Socket): number => Number(Reflect.get(socket, '_handle')?.fd ?? -1);
+/** Node.js has no public way to get it. */
+function udpHandleOf(socket: UdpSocket): { fd: number; recvStop(): void } | undefined {
+  const key = Object.getOwnPropertySymbols(socket).find(
+    ({ description }) => description === 'state symbol',
+  );
+  return key && Reflect.get(socket, key)?.handle;
+}
+
+/** Negative if the socket is not open. */
+export const descriptorOf = (socket: Socket | Server | UdpSocket): number =>
+  Number(('bind' in socket ? udpHandleOf(socket) : Reflect.get(socket, '_handle'))?.fd ?? -1);
+
+/** The socket can still send. */
+export const stopReceiving = (socket: UdpSocket): void => udpHandleOf(socket)?.recvStop();
+
+export function boundPort(fd: number): number {
+  value.fill(0);
+  length.writeUInt32LE(value.length);
+  libc ??= openLibc();
+  if (libc !== false) libc.getsockname(fd, value, length);
+  return value.readUInt16BE(2);
+}
 
 /** Zeros if the socket does not have the option. Valid until the next call. */
 function read(socket: Socket, [level, name]: Option): Buffer {
@@ -36,7 +60,11 @@ function read(socket: Socket, [level, name]: Option): Buffer {
   return value;
 }
 
-function write(socket: Socket, [level, name]: Option, ...numbers: readonly number[]): void {
+function write(
+  socket: Socket | UdpSocket,
+  [level, name]: Option,
+  ...numbers: readonly number[]
+): void {
   for (const [at, number] of numbers.entries()) value.writeInt32LE(number, 4 * at);
   libc ??= openLibc();
   if (libc !== false) libc.setsockopt(descriptorOf(socket), level, name, value, 4 * numbers.length);
@@ -65,6 +93,22 @@ export function reset(socket: Socket): void {
   write(socket, SO_LINGER, 1, 0);
   socket.destroy();
 }
+
+/**
+ * Makes the kernel reset the connection if it closes before `end` has passed on all data, even if this process is
+ * killed. Otherwise a stream that is cut would look complete (MSH17).
+ */
+export function resetUnlessEnded(socket: Socket): void {
+  write(socket, SO_LINGER, 1, 0);
+  socket.off('finish', closeNormally).on('finish', closeNormally);
+}
+
+function closeNormally(this: Socket): void {
+  write(this, SO_LINGER, 0, 0);
+}
+
+/** Node.js allows reuse on a UDP socket that it is given, so another user's program could take the port's datagrams. */
+export const forbidAddressReuse = (socket: UdpSocket): void => write(socket, SO_REUSEADDR, 0);
 
 /** After a normal close, the kernel keeps unsent data for minutes if the peer does not read. This frees it at the close. */
 export function abandonQueues(socket: Socket): void {

@@ -1,7 +1,8 @@
 /**
  * How the mesh or edge thread of a new traffic process replaces that of the old one:
  *
- * 1. The successor starts with `isSuccessor`, and is sent the whole state. It does not listen yet.
+ * 1. The successor starts with `isSuccessor`, and is sent the whole state. It reports and answers as usual, but
+ *    leaves the old thread's sockets to that thread.
  * 2. On `takeOver` it accepts on the old thread's sockets too, and reports `serving`. The threads pass the sockets
  *    between themselves. Until the next step, the successor can be ended without closing a port.
  * 3. On `retire` the old thread stops accepting. It reports `drained` when its last connection has closed.

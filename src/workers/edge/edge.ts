@@ -21,7 +21,7 @@ import { Exchange, type ExchangeContext, TOO_LARGE } from './exchange.ts';
 import { Front } from './front.ts';
 import { type EdgeLimits, edgeLimits } from './limits.ts';
 import { Listener } from './listener.ts';
-import { ListenerHold } from './listener-hold.ts';
+import { Listeners, RETIRE_GRACE_MS } from '../../shared/host/listeners/listeners.ts';
 import { Outages } from './outages.ts';
 import { RequestRecorder } from './request-recorder.ts';
 import type { PasswordCalls } from '../../shared/lanes/passwords.ts';
@@ -56,6 +56,7 @@ export class Edge {
   );
   readonly #options: RouteOptions;
   readonly #front: Front;
+  readonly #sockets: Listeners;
   readonly #shares: Shares;
   readonly #recorder = new RequestRecorder((message) => this.#send(message));
   readonly #saving = setInterval(() => this.#saveKnown(), SAVE_EVERY_MS).unref();
@@ -67,8 +68,6 @@ export class Edge {
   #identity: PeerIdentity | undefined;
   #nodeId = '';
   #requests = 0;
-  #hold: ListenerHold | undefined;
-  #isBackSoon = true;
 
   constructor(
     data: EdgeThreadData,
@@ -77,6 +76,7 @@ export class Edge {
   ) {
     this.#data = data;
     this.#send = send;
+    this.#sockets = new Listeners({ thread: 'edge', handover: data.handover, send });
     this.#calls = new Responder<EdgeCalls>(
       { send },
       {
@@ -116,8 +116,8 @@ export class Edge {
         this.#nodeId = nodeId;
         this.#identity = { clusterId, context: createSecureContext({ cert, key, ca }) };
         this.#peers.renew();
-        this.#startHold();
-      } else if (message.t === 'final') this.#isBackSoon = false;
+      } else if (message.t === 'takeOver') this.#takeOver();
+      else if (message.t === 'retire') this.#retire();
       else if (message.t === 'update') this.#update(EdgeUpdate.decode(message.message));
       else if (message.t === 'known') this.#restoreKnown(message.saved);
       else if (message.t === 'silentPeers') this.#peers.silent = new Set(message.nodeIds);
@@ -132,13 +132,9 @@ export class Edge {
   async close(): Promise<void> {
     clearInterval(this.#saving);
     this.#saveKnown();
-    const hold = this.#hold;
-    // The rules keep the ports that are about to close.
-    this.#hold = undefined;
-    if (this.#isBackSoon) await hold?.beforeRestart();
+    this.#sockets.close();
     this.#closeListeners();
-    this.#front.close();
-    await hold?.close(this.#isBackSoon);
+    this.#front.close(0);
     const untilMs = performance.now() + STOP_GRACE_MS;
     while (this.#requests > 0 && performance.now() < untilMs) await sleep(STOP_POLL_MS);
     // For the last responses to be written.
@@ -151,7 +147,20 @@ export class Edge {
     this.#recorder.stop();
   }
 
+  #takeOver(): void {
+    void this.#sockets.takeOver(this.#listeners.map(({ opened }) => opened));
+  }
+
+  /** The listeners stay in the list, because redirects name the HTTPS port. */
+  #retire(): void {
+    if (this.#sockets.isRetired) return;
+    this.#sockets.retire(() => this.#requests === 0);
+    for (const listener of this.#listeners) listener.close();
+    this.#front.close(RETIRE_GRACE_MS);
+  }
+
   #saveKnown(): void {
+    if (this.#sockets.isRetired) return;
     const saved = this.#recorder.samples.save(now());
     if (saved !== undefined) this.#send({ t: 'known', saved });
   }
@@ -163,13 +172,6 @@ export class Edge {
       const text = 'cannot use the saved list of working requests; learning them again';
       this.#warn(text, text, { reason: whyOf(error) });
     }
-  }
-
-  #startHold(): void {
-    if (this.#data.holdsOnRestart !== true) return;
-    const text =
-      'cannot write nftables rules; HTTP routes will refuse requests while this node restarts';
-    this.#hold ??= new ListenerHold(this.#nodeId, (reason) => this.#warn('hold', text, { reason }));
   }
 
   #update(update: EdgeUpdate): void {
@@ -199,11 +201,12 @@ export class Edge {
   }
 
   #openListeners(): void {
-    if (this.#listeners.length > 0) return;
+    if (this.#listeners.length > 0 || this.#sockets.isRetired) return;
     this.#listeners = (['http', 'https'] as const).flatMap((scheme) =>
       this.#data[scheme].map(
         (address) =>
           new Listener(scheme, address, {
+            listeners: this.#sockets,
             onConnection: (socket) => this.#front.accept(socket, scheme === 'https'),
             onChange: () => this.#reportListeners(),
           }),
@@ -219,8 +222,7 @@ export class Edge {
 
   #reportListeners(): void {
     const listeners = this.#listeners.flatMap(({ state }) => state ?? []);
-    this.#hold?.update(listeners);
-    this.#send({ t: 'listeners', listeners });
+    if (!this.#sockets.isRetired) this.#send({ t: 'listeners', listeners });
   }
 
   #serve(client: Incoming): void {

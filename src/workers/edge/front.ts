@@ -71,10 +71,13 @@ export class Front {
     });
   }
 
-  /** Requests in progress continue. */
-  close(): void {
-    this.#http1.close();
-    this.#http2.close();
+  /**
+   * Requests in progress continue. A client is told with its next response to use a new connection. Closing an idle
+   * connection could cross a request, so that waits for `graceMs`.
+   */
+  close(graceMs: number): void {
+    this.#http1.close(graceMs);
+    this.#http2.close(graceMs);
   }
 
   destroy(): void {

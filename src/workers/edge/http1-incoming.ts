@@ -8,6 +8,7 @@ import {
 } from 'node:http';
 import type { Duplex, Readable } from 'node:stream';
 import { TLSSocket } from 'node:tls';
+import { resetUnlessEnded } from '../../shared/host/socket-options.ts';
 import type { OnWritten } from '../../shared/host/peers/http/read-buffer.ts';
 import type { Incoming, IncomingEvents, Connection, ResponseHead } from './incoming.ts';
 import { Trace } from './trace.ts';
@@ -77,8 +78,10 @@ export class Http1Incoming implements Incoming {
     if (status === 204) delete headers['content-length'];
     response.writeHead(status, headers);
     this.trace.head(status);
+    if (headers['content-length'] !== undefined) return;
+    if (this.#request.httpVersion === '1.0') resetUnlessEnded(this.#request.socket);
     // An event stream may send nothing else for a long time. `flushHeaders` would encode the headers as UTF-8.
-    if (headers['content-length'] === undefined) response.write(NO_BYTES);
+    response.write(NO_BYTES);
   }
 
   write(chunk: Buffer, onWritten?: OnWritten): boolean {
@@ -107,6 +110,7 @@ export class Http1Incoming implements Incoming {
     socket.write(`HTTP/1.1 101 Switching Protocols\r\n${lines.join('')}\r\n`, 'latin1');
     // The task may still reply after the client has ended its side.
     socket.allowHalfOpen = true;
+    resetUnlessEnded(socket);
     this.trace.head(101);
     this.trace.end();
     return socket;

@@ -18,7 +18,7 @@ export class Http1Server {
   readonly #server: Server;
   readonly #limits: EdgeLimits;
   readonly #onRequest: (client: Incoming) => void;
-  readonly #states = new WeakMap<Duplex, State>();
+  readonly #states = new Map<Duplex, State>();
   #isClosing = false;
 
   constructor(limits: EdgeLimits, onRequest: (client: Incoming) => void) {
@@ -47,13 +47,19 @@ export class Http1Server {
 
   accept(socket: Socket, connection: Connection, account: ConnectionAccount): void {
     this.#states.set(socket, { ...connection, account, pipelined: 0 });
+    socket.on('close', () => this.#states.delete(socket));
     this.#server.emit('connection', socket);
   }
 
-  /** Closes idle connections, and the others after their next response. */
-  close(): void {
+  /** Closes each connection after its next response, or when it has been idle for `graceMs`. */
+  close(graceMs: number): void {
     this.#isClosing = true;
-    this.#server.close();
+    // The server's own `close` would also destroy a connection whose last response is still being written.
+    const idleMs = (this.#server.keepAliveTimeout = Math.max(1, graceMs));
+    for (const socket of this.#states.keys()) {
+      // Only a connection between two requests has a timeout.
+      if (socket instanceof Socket && (socket.timeout ?? 0) > 0) socket.setTimeout(idleMs);
+    }
   }
 
   /** A pipelined request waits for the response before it. */

@@ -28,6 +28,7 @@ export class Http2Server {
   readonly #sessions = new Map<ServerHttp2Session, State>();
   /** Runs while there are sessions. */
   #sweeper: NodeJS.Timeout | undefined;
+  #isClosing = false;
 
   constructor(limits: EdgeLimits, onRequest: (client: Incoming) => void) {
     this.#limits = limits;
@@ -59,6 +60,7 @@ export class Http2Server {
       'stream',
       (stream: ServerHttp2Stream, headers: IncomingHttpHeaders, _flags: number, raw: string[]) => {
         state.streams.add(stream);
+        if (this.#isClosing) setImmediate(() => session.close());
         state.deadlineMs = performance.now() + idleMs;
         stream.on('error', ignoreError).on('close', () => state.streams.delete(stream));
         // With an unread body, a stream that the client has reset does not close by itself.
@@ -74,10 +76,12 @@ export class Http2Server {
     );
   }
 
-  /** Clients finish their requests, and send new ones elsewhere. */
-  close(): void {
-    clearInterval(this.#sweeper);
-    for (const session of this.#sessions.keys()) session.close();
+  /** After its next request or `graceMs`, a client is told to finish its requests and to send new ones elsewhere. */
+  close(graceMs: number): void {
+    this.#isClosing = true;
+    setTimeout(() => {
+      for (const session of this.#sessions.keys()) session.close();
+    }, graceMs).unref();
   }
 
   /** Pings and unfinished headers do not keep a connection open. */

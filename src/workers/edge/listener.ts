@@ -1,6 +1,7 @@
 /** One listening address of the proxy. If it cannot be opened, that is reported and retried (EDG12). */
 import { createServer, type Server, type Socket } from 'node:net';
-import { whyOf } from '../../shared/kit/why.ts';
+import type { Listeners } from '../../shared/host/listeners/listeners.ts';
+import { codeOf, whyOf } from '../../shared/kit/why.ts';
 import type { ListenAddress } from '../../shared/lanes/edge.ts';
 import type { EdgeListener } from '../../shared/wire/gen/edge.ts';
 
@@ -13,7 +14,8 @@ const REASONS: Readonly<Record<string, string>> = {
   EADDRNOTAVAIL: 'the host does not have this address',
 };
 
-export type ListenerEvents = {
+export type ListenerOptions = {
+  readonly listeners: Listeners;
   readonly onConnection: (socket: Socket) => void;
   readonly onChange: () => void;
 };
@@ -21,42 +23,47 @@ export type ListenerEvents = {
 export class Listener {
   /** Undefined until the first try has ended, and for `::1` on a host without IPv6. */
   state: EdgeListener | undefined;
-  readonly #scheme: string;
-  readonly #events: ListenerEvents;
+  /** Resolves after the first try. */
+  readonly opened: Promise<void>;
+  readonly #scheme: 'http' | 'https';
+  readonly #options: ListenerOptions;
   #server: Server | undefined;
   #retry: NodeJS.Timeout | undefined;
+  #isClosed = false;
 
-  constructor(scheme: 'http' | 'https', address: ListenAddress, events: ListenerEvents) {
+  constructor(scheme: 'http' | 'https', address: ListenAddress, options: ListenerOptions) {
     this.#scheme = scheme;
-    this.#events = events;
-    this.#open(address);
+    this.#options = options;
+    this.opened = this.#open(address);
   }
 
   close(): void {
+    this.#isClosed = true;
     clearTimeout(this.#retry);
     this.#server?.close();
   }
 
-  #open({ host, port }: ListenAddress): void {
-    const server = (this.#server = createServer(OPTIONS, this.#events.onConnection));
-    server.on('error', (error: NodeJS.ErrnoException) => {
-      // Out of descriptors, for example: the next connection may be accepted.
-      if (server.listening) return;
-      const lacksIpv6 = error.code === 'EAFNOSUPPORT' || error.code === 'EADDRNOTAVAIL';
+  async #open({ host, port }: ListenAddress): Promise<void> {
+    const { listeners, onConnection } = this.#options;
+    const server = createServer(OPTIONS, onConnection);
+    try {
+      const bound = await listeners.listen(this.#scheme, server, { host, port, backlog: 4096 });
+      this.#server = server;
+      if (this.#isClosed) server.close();
+      else this.#report({ host, port: bound }, '');
+    } catch (error) {
+      const code = String(codeOf(error));
+      const lacksIpv6 = code === 'EAFNOSUPPORT' || code === 'EADDRNOTAVAIL';
+      if (this.#isClosed || (lacksIpv6 && host === '::1')) return;
       if (lacksIpv6 && host === '::') return this.#open({ host: '0.0.0.0', port });
-      if (lacksIpv6 && host === '::1') return;
-      this.#report({ host, port }, REASONS[error.code ?? ''] ?? whyOf(error));
-      this.#retry = setTimeout(() => this.#open({ host, port }), RETRY_MS);
-    });
-    server.listen({ host, port, backlog: 4096 }, () => {
-      const bound = server.address();
-      this.#report({ host, port: typeof bound === 'object' ? (bound?.port ?? port) : port }, '');
-    });
+      this.#report({ host, port }, REASONS[code] ?? whyOf(error));
+      this.#retry = setTimeout(() => void this.#open({ host, port }), RETRY_MS);
+    }
   }
 
   #report(address: ListenAddress, error: string): void {
     if (this.state?.error === error) return;
     this.state = { scheme: this.#scheme, ...address, error };
-    this.#events.onChange();
+    this.#options.onChange();
   }
 }

@@ -1,87 +1,59 @@
-/** This node's nftables rules for restarts (MSH16) and for the tunnel ports (MSH19). */
+/** The nftables tables that are named after this node: the guard of the tunnel ports (MSH19), and obsolete ones. */
+import { KernelTables } from '../../shared/host/netlink.ts';
+import { type Nftables, tableName } from '../../shared/host/nftables.ts';
+import { whyOf } from '../../shared/kit/why.ts';
 import { type LogMessage, logMessage } from '../../shared/lanes/common.ts';
 import type { Sender } from '../../shared/lanes/lane.ts';
-import type { MeshStop, MeshThreadData } from '../../shared/lanes/mesh.ts';
-import type { Endpoint } from '../../shared/host/peers/core/restart-rules.ts';
-import type { Nftables } from '../../shared/host/nftables.ts';
-import type { PublishedPorts } from './published-ports.ts';
-import { RestartHold } from '../../shared/host/peers/restart-hold.ts';
 import { TunnelGuard } from './tunnel-guard.ts';
 
-const DNS_PORT = 53;
-const NO_HOLD =
-  'cannot write nftables rules; published ports and DNS will refuse requests while this node restarts';
+/** When Skein 0.3 stops, it leaves tables that make clients wait for the next process. They work for this long. */
+const OBSOLETE = { purposes: ['restart', 'restart_http'], afterMs: 30_000 } as const;
 const NO_GUARD =
   "cannot write nftables rules; this host's containers can reach the tunnel ports of all nodes";
 
 export type HostRulesOptions = {
-  readonly data: MeshThreadData;
+  readonly nodeId: string;
+  readonly runsContainers: boolean;
   readonly nftables: Nftables;
-  readonly ports: PublishedPorts;
-  /** The networks on which this node has tasks. */
-  readonly networks: () => ReadonlySet<string>;
   readonly lane: Sender<LogMessage>;
 };
 
 export class HostRules {
   readonly #options: HostRulesOptions;
-  /** By network: where the DNS server listens; empty if it does not. */
-  readonly #gateways = new Map<string, string>();
-  #hold: RestartHold | undefined;
-  #guard: TunnelGuard | undefined;
+  readonly #guard: TunnelGuard | undefined;
+  readonly #cleanup = setTimeout(() => void this.#deleteObsolete(), OBSOLETE.afterMs).unref();
 
   constructor(options: HostRulesOptions) {
+    const { nftables, nodeId, runsContainers } = options;
     this.#options = options;
+    if (runsContainers)
+      this.#guard = new TunnelGuard(nftables, nodeId, (problem) => this.#warn(NO_GUARD, problem));
   }
 
-  /** Tables are named after the node. Later calls do nothing. */
-  start(nodeId: string): void {
-    const { data, nftables, ports, networks } = this.#options;
-    if (data.runsContainers === true) {
-      this.#guard ??= new TunnelGuard(nftables, nodeId, (problem) => this.#warn(NO_GUARD, problem));
-    }
-    if (data.holdsOnRestart !== true) return;
-    this.#hold ??= new RestartHold({
-      nftables,
-      nodeId,
-      endpoints: () => [...ports.endpoints, ...this.#dnsEndpoints()],
-      isComplete: () => ports.isSettled && networks().isSubsetOf(this.#gateways),
-      onProblem: (problem) => this.#warn(NO_HOLD, problem),
-    });
-  }
-
-  portsChanged(): void {
-    this.#hold?.update();
-  }
-
-  /** Resolves when the bridge's containers may start. */
-  async bridge(networkId: string, gateway: string): Promise<void> {
-    this.#gateways.set(networkId, gateway);
-    this.#hold?.update();
+  /** Resolves when the containers of a new bridge may start. */
+  async update(): Promise<void> {
     await this.#guard?.update();
   }
 
-  /** Resolves with whether the kernel now drops new connections to published ports. */
-  async beforeRestart(): Promise<boolean> {
-    return (await this.#hold?.beforeClose()) ?? false;
+  async close(hasLeft: boolean): Promise<void> {
+    clearTimeout(this.#cleanup);
+    await this.#guard?.close(hasLeft);
+    if (hasLeft) await this.#deleteObsolete();
   }
 
-  /** Without a reason the node has failed, and its supervisor will start it again. */
-  async close(reason: MeshStop | undefined): Promise<void> {
-    const isBackSoon = reason === undefined || reason === 'restart';
-    await (isBackSoon ? this.#hold?.keep() : this.#hold?.remove());
-    await this.#guard?.close(reason === 'leave');
-  }
-
-  #dnsEndpoints(): readonly Endpoint[] {
-    const used = this.#options.networks();
-    for (const id of this.#gateways.keys()) if (!used.has(id)) this.#gateways.delete(id);
-    return [...this.#gateways.values()]
-      .filter((address) => address !== '')
-      .flatMap((address): Endpoint[] => [
-        { protocol: 'udp', address, port: DNS_PORT },
-        { protocol: 'tcp', address, port: DNS_PORT },
-      ]);
+  async #deleteObsolete(): Promise<void> {
+    const { nftables, nodeId } = this.#options;
+    const kernel = new KernelTables();
+    try {
+      for (const purpose of OBSOLETE.purposes) {
+        const name = tableName('inet', purpose, nodeId);
+        if (kernel.has(name)) await nftables.delete(name);
+      }
+    } catch (error) {
+      this.#warn('cannot delete the nftables tables of an earlier version', whyOf(error));
+    } finally {
+      kernel.close();
+    }
   }
 
   #warn(text: string, reason: string): void {

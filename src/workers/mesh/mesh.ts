@@ -1,9 +1,9 @@
 /** The mesh of one node: serves the published ports, and forwards their connections to tasks. */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { createSecureContext } from 'node:tls';
 import { Responder } from '../../shared/lanes/calls.ts';
 import { type IdentityMessage, type LogMessage, logMessage } from '../../shared/lanes/common.ts';
 import { runNft } from '../../shared/host/nft.ts';
+import type { ToHandover } from '../../shared/lanes/handover.ts';
 import type { Sender } from '../../shared/lanes/lane.ts';
 import {
   type FromMesh,
@@ -33,18 +33,15 @@ import { meshPaths, type PeerPath } from './core/peer-paths.ts';
 import { PeerHealth } from './peer-health.ts';
 import { PublishedPorts } from './published-ports.ts';
 import { RefusingTasks } from './refusing-tasks.ts';
-import { DnsStandby } from './standby.ts';
+import { DnsForwarder } from './dns-forwarder.ts';
+import { Listeners, RETIRE_GRACE_MS } from '../../shared/host/listeners/listeners.ts';
 import { Tunnels } from './tunnels.ts';
 import { VirtualIps } from './virtual-ips.ts';
 import { isLoopback } from '../../shared/model/engines.ts';
 import { SourceFilter } from './source-filter.ts';
 
-/** Time for TCP handshakes in progress to complete before the listeners close. */
-const HANDSHAKE_MS = 200;
 const NO_FILTER =
   'cannot write nftables rules; hosts outside the cluster may reach the tunnel ports';
-const NO_STANDBY =
-  'cannot prepare the standby DNS server; names may not resolve while this node is down';
 
 export class Mesh {
   readonly #data: MeshThreadData;
@@ -76,7 +73,7 @@ export class Mesh {
     this.#lane.send({ t: 'nftables', problem }),
   );
   readonly #names = new NameTable();
-  readonly #nameServer = new NameServer(this.#names);
+  readonly #nameServer: NameServer;
   readonly #tunnels = new Tunnels({
     onProblem: (tunnel, problem) => {
       const text = 'cannot set up a tunnel; containers on other hosts may be unreachable';
@@ -103,8 +100,11 @@ export class Mesh {
     },
   });
   readonly #ports: PublishedPorts;
-  readonly #rules: HostRules;
-  readonly #standby: DnsStandby | undefined;
+  readonly #listeners: Listeners;
+  /** Bridges and gates that are being set up. */
+  readonly #joining = new Set<Promise<unknown>>();
+  #rules: HostRules | undefined;
+  #rulesClosed: Promise<void> | undefined;
   #nodeId = '';
   #identity: PeerIdentity | undefined;
   #server: Promise<PeerServer | undefined> | undefined;
@@ -117,8 +117,11 @@ export class Mesh {
   ) {
     this.#data = data;
     this.#lane = lane;
+    const { handover } = data;
+    this.#listeners = new Listeners({ thread: 'mesh', handover, send: (each) => lane.send(each) });
+    this.#nameServer = new NameServer(this.#names, new DnsForwarder(), this.#listeners);
     this.#calls = new Responder<MeshCalls>(lane, {
-      bridge: (bridge) => this.#bridge(bridge),
+      bridge: (bridge) => this.#track(this.#bridge(bridge)),
       drain: ({ taskIds, waitMs }) => this.#drain(taskIds, waitMs),
       apply: () => this.#virtualIps.applied(),
       finish: (taskId) => this.#requests.finishTask(taskId),
@@ -134,55 +137,73 @@ export class Mesh {
       dialler: this.#dialler,
       refusing: this.#refusing,
       lane,
-      onChange: () => this.#rules.portsChanged(),
-    });
-    if (data.holdsOnRestart === true && data.directory !== undefined) {
-      this.#standby = new DnsStandby({
-        directory: data.directory,
-        table: this.#names,
-        sockets: () => this.#nameServer.sockets(),
-        onProblem: (problem) => lane.send(logMessage('warn', NO_STANDBY, { problem })),
-      });
-      this.#nameServer.onChange = () => this.#standby?.changed();
-    }
-    const networks = (): ReadonlySet<string> => this.#names.networks();
-    this.#rules = new HostRules({
-      data,
-      nftables: this.#nftables,
-      ports: this.#ports,
-      networks,
-      lane,
+      listeners: this.#listeners,
     });
     if (!isLoopback(data.listen.host)) void this.#filter.adopt();
   }
 
   handle(messages: readonly ToMesh[]): void {
-    for (const message of messages) this.#take(message);
+    for (const message of messages) {
+      if (message.t === 'takeOver') this.#takeOver();
+      else if (message.t === 'retire') this.#retire();
+      else this.#take(message);
+    }
     this.#health.update();
   }
 
   async close(): Promise<void> {
     this.#health.close();
+    this.#listeners.close();
     if (this.#stopReason !== undefined) await this.#finishRequests();
-    await this.#rules.close(this.#stopReason);
     this.#ports.close();
     this.#dialler.end();
     this.#refusing.close();
-    this.#standby?.close((this.#stopReason ?? 'restart') === 'restart');
     this.#nameServer.close();
-    await this.#tunnels.close(this.#stopReason === 'leave');
     this.#peers.end();
     (await this.#server)?.close();
-    await this.#virtualIps.close(this.#stopReason === 'leave');
-    await this.#filter.close(this.#stopReason === 'leave');
+    await this.#ports.host.traffic.finish(0);
+    await (this.#rulesClosed ??= this.#closeRules(this.#stopReason === 'leave'));
+  }
+
+  /** Nothing changes the kernel's rules, routes or addresses after this. They stay unless the node has left. */
+  async #closeRules(hasLeft: boolean): Promise<void> {
+    await Promise.all([
+      this.#rules?.close(hasLeft),
+      this.#tunnels.close(hasLeft),
+      this.#virtualIps.close(hasLeft),
+      this.#filter.close(hasLeft),
+    ]);
     await this.#nftables.close();
+  }
+
+  #takeOver(): void {
+    const joined = Promise.allSettled(this.#joining);
+    const opened = [this.#server, this.#requests.loaded(), this.#ports.opened(), joined];
+    void this.#listeners.takeOver(opened);
+  }
+
+  #retire(): void {
+    if (this.#listeners.isRetired) return;
+    this.#listeners.retire(() => this.#ports.host.traffic.isEmpty);
+    this.#health.close();
+    this.#refusing.close();
+    this.#ports.stopAccepting();
+    void this.#server?.then((server) => server?.retire());
+    this.#rulesClosed = this.#closeRules(false);
+    setTimeout(() => {
+      this.#ports.close();
+      this.#nameServer.close();
+    }, RETIRE_GRACE_MS).unref();
+  }
+
+  #track<T>(joining: Promise<T>): Promise<T> {
+    this.#joining.add(joining);
+    return joining.finally(() => this.#joining.delete(joining));
   }
 
   /** DNS and UDP ports keep working meanwhile (MSH17). */
   async #finishRequests(): Promise<void> {
     (await this.#server)?.stopAccepting();
-    if (this.#stopReason === 'restart' && (await this.#rules.beforeRestart()))
-      await sleep(HANDSHAKE_MS);
     this.#ports.stopAccepting();
     const [requests] = await Promise.all([
       this.#ports.host.traffic.finish(STOP_GRACE_MS),
@@ -193,7 +214,7 @@ export class Mesh {
     this.#lane.send(logMessage('warn', text, { connections: requests }));
   }
 
-  #take(message: ToMesh): void {
+  #take(message: Exclude<ToMesh, ToHandover>): void {
     switch (message.t) {
       case 'identity':
         this.#identify(message);
@@ -224,7 +245,7 @@ export class Mesh {
         this.#nameTasks(message.tasks);
         break;
       case 'restoredGates':
-        this.#restoreGates(message.gates).catch((error: unknown) => {
+        this.#track(this.#restoreGates(message.gates)).catch((error: unknown) => {
           const text = 'cannot answer DNS queries before the containers have been found';
           this.#lane.send(logMessage('warn', text, { error: String(error) }));
         });
@@ -279,7 +300,6 @@ export class Mesh {
   async #drain(taskIds: readonly string[], waitMs: number): Promise<void> {
     this.#virtualIps.drain(taskIds);
     for (const id of taskIds) this.#names.drain(id);
-    this.#standby?.changed();
     for (const id of taskIds) this.#backends.drain(id);
     for (const id of taskIds) this.#dialler.leave(id);
     if (waitMs > 0) await this.#dialler.answered(taskIds, waitMs);
@@ -307,6 +327,7 @@ export class Mesh {
     }
     this.#nameServer.changed();
     await this.#virtualIps.problem;
+    if (this.#listeners.isRetired) return;
     // After a failure, `#bridge` tries again and reports the cause.
     await Promise.all(gates.map((gate) => this.#nameServer.serve(gate)));
     this.#nameServer.changed();
@@ -317,8 +338,9 @@ export class Mesh {
     this.#nameServer.changed();
     // Until this is known, DNS would answer with task addresses.
     await this.#virtualIps.problem;
+    if (this.#listeners.isRetired) return '';
     const problem = bridge.gateway === '' ? '' : await this.#nameServer.serve(bridge);
-    await this.#rules.bridge(bridge.networkId, problem === '' ? bridge.gateway : '');
+    await this.#rules?.update();
     // A cluster on loopback, as from `skein up`, must not replace the rules of a real node on its host.
     if (bridge.tunnel !== '' && !isLoopback(this.#data.listen.host))
       await this.#filter.guardTunnels();
@@ -349,7 +371,12 @@ export class Mesh {
   #identify(message: IdentityMessage): void {
     const { nodeId, clusterId, cert, key, ca } = message;
     this.#nodeId = nodeId;
-    this.#rules.start(nodeId);
+    this.#rules ??= new HostRules({
+      nodeId,
+      runsContainers: this.#data.runsContainers === true,
+      nftables: this.#nftables,
+      lane: this.#lane,
+    });
     this.#identity = { clusterId, context: createSecureContext({ cert, key, ca }) };
     this.#peers.renew();
     const shown = { clusterId, cert, key, ca };
@@ -371,7 +398,8 @@ export class Mesh {
         transferSocket: this.#data.transferSocket,
       });
       try {
-        this.#lane.send({ t: 'listening', port: await server.listen(host, wanted) });
+        const bound = await server.listen(host, wanted, this.#listeners);
+        this.#lane.send({ t: 'listening', port: bound });
         return server;
       } catch (error) {
         const text = 'cannot listen on the mesh port for connections from other nodes';

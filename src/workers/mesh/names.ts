@@ -2,7 +2,7 @@
  * The worker's DNS server. It listens on port 53 of the gateway of each cluster network's bridge, where
  * Docker Engine sends the queries that it cannot answer itself (SPEC.md, NAM rules).
  */
-import { createSocket, type Socket as UdpSocket } from 'node:dgram';
+import { createSocket } from 'node:dgram';
 import { createServer, type Socket } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import type { Gate } from '../../shared/model/named-tasks.ts';
@@ -20,6 +20,7 @@ import {
   reverseAddress,
 } from './dns-messages.ts';
 import { listenProblem } from './port-problems.ts';
+import { Listeners } from '../../shared/host/listeners/listeners.ts';
 import { budgetBytes } from '../../shared/host/memory-budget.ts';
 import { CONNECTION_BYTES, MeteredConnections } from '../../shared/host/metered-connections.ts';
 import { Shares } from '../../shared/host/peers/core/shares.ts';
@@ -35,20 +36,15 @@ const MAX_HELD_BYTES = 1024;
 const MAX_CLIENTS = 1024;
 const SEARCH_SUFFIX = `.${SEARCH_DOMAIN}`;
 
-type Descriptors = Readonly<Record<Transport, number>>;
-export type GateSockets = { readonly gate: Gate; readonly fds: Descriptors };
 type Origin = { readonly gate: Gate; readonly from: string; readonly transport: Transport };
-type Listener = { readonly fd: number; close(): void };
-type Served = { readonly sockets: GateSockets; close(): void };
+type Served = { close(): void };
 
 export class NameServer {
-  /** Called when the names or the sockets may have changed. */
-  onChange: (() => void) | undefined;
+  readonly #listeners: Listeners;
   readonly #table: NameTable;
   readonly #forwarder: DnsForwarder;
   /** By network: the listeners on its gateway, or the error. */
   readonly #served = new Map<string, Promise<Served | string>>();
-  readonly #sockets = new Map<string, GateSockets>();
   #waiting = new Set<() => void>();
   readonly #held = new Shares(MAX_HELD);
   readonly #clients = new MeteredConnections({
@@ -57,26 +53,19 @@ export class NameServer {
   });
   #turn = 0;
 
-  constructor(table: NameTable, forwarder = new DnsForwarder()) {
+  constructor(table: NameTable, forwarder = new DnsForwarder(), listeners = new Listeners()) {
+    this.#listeners = listeners;
     this.#forwarder = forwarder;
     this.#table = table;
   }
 
-  /**
-   * Serves DNS on the bridge. Resolves with the error message, or with '' on success.
-   *
-   * @param fds sockets that are bound already
-   */
-  async serve(gate: Gate, fds?: Descriptors): Promise<string> {
+  /** Serves DNS on the bridge. Resolves with the error message, or with '' on success. */
+  async serve(gate: Gate): Promise<string> {
     const { networkId } = gate;
-    const serving = this.#served.get(networkId) ?? this.#listen(gate, fds);
+    const serving = this.#served.get(networkId) ?? this.#listen(gate);
     this.#served.set(networkId, serving);
     const result = await serving;
-    if (typeof result !== 'string') {
-      if (this.#served.get(networkId) === serving) this.#sockets.set(networkId, result.sockets);
-      this.onChange?.();
-      return '';
-    }
+    if (typeof result !== 'string') return '';
     // Retry for the next container.
     this.#served.delete(networkId);
     return result;
@@ -88,35 +77,26 @@ export class NameServer {
     this.#waiting = new Set();
     for (const go of waiting) go();
     const used = this.#table.networks();
-    for (const networkId of this.#served.keys()) if (!used.has(networkId)) this.stop(networkId);
-    this.onChange?.();
+    for (const networkId of this.#served.keys()) if (!used.has(networkId)) this.#stop(networkId);
   }
 
-  /** An entry is the same object for as long as its sockets are open. */
-  sockets(): readonly GateSockets[] {
-    return [...this.#sockets.values()];
-  }
-
-  stop(networkId: string): void {
+  #stop(networkId: string): void {
     void this.#served.get(networkId)?.then(close);
     this.#served.delete(networkId);
-    this.#sockets.delete(networkId);
   }
 
   close(): void {
-    for (const networkId of this.#served.keys()) this.stop(networkId);
+    for (const networkId of this.#served.keys()) this.#stop(networkId);
     for (const go of this.#waiting) go();
+    this.#clients.closeAll();
   }
 
-  async #listen(gate: Gate, fds: Descriptors | undefined): Promise<Served | string> {
+  async #listen(gate: Gate): Promise<Served | string> {
     try {
-      const datagrams = await this.#listenUdp(gate, fds?.udp);
+      const datagrams = await this.#listenUdp(gate);
       try {
-        const streams = await this.#listenTcp(gate, fds?.tcp);
-        return {
-          sockets: { gate, fds: { udp: datagrams.fd, tcp: streams.fd } },
-          close: () => [datagrams, streams].forEach((one) => one.close()),
-        };
+        const streams = await this.#listenTcp(gate);
+        return { close: () => [datagrams, streams].forEach((one) => one.close()) };
       } catch (error) {
         datagrams.close();
         throw error;
@@ -126,16 +106,11 @@ export class NameServer {
     }
   }
 
-  async #listenUdp(gate: Gate, fd: number | undefined): Promise<Listener> {
+  async #listenUdp(gate: Gate): Promise<Served> {
     const address = gate.gateway;
     // Workers of one engine share its bridges, and have the same records.
     const socket = createSocket({ type: address.includes(':') ? 'udp6' : 'udp4', reusePort: true });
-    const { promise, resolve, reject } = Promise.withResolvers<void>();
-    socket.once('error', reject);
-    socket.bind(fd === undefined ? { address, port: PORT } : { fd }, resolve);
-    await promise;
-    socket.off('error', reject);
-    socket.on('error', () => undefined);
+    await this.#listeners.bind(socket, { host: address, port: PORT });
     let isOpen = true;
     socket.on('message', (query, { address: from, port }) => {
       void this.#answer(query, { gate, from, transport: 'udp' }, (reply) => {
@@ -144,7 +119,6 @@ export class NameServer {
       });
     });
     return {
-      fd: descriptorOf(socket),
       close: () => {
         isOpen = false;
         socket.close();
@@ -153,18 +127,14 @@ export class NameServer {
   }
 
   /** For answers that are too long for a datagram. */
-  async #listenTcp(gate: Gate, fd: number | undefined): Promise<Listener> {
+  async #listenTcp(gate: Gate): Promise<Served> {
     const server = createServer((client) => this.#converse(client, gate));
-    const { promise, resolve, reject } = Promise.withResolvers<void>();
-    server.once('error', reject);
-    server.listen(
-      fd === undefined ? { host: gate.gateway, port: PORT, reusePort: true } : { fd },
-      resolve,
-    );
-    await promise;
-    server.off('error', reject);
-    server.on('error', () => undefined);
-    return { fd: Number(Reflect.get(server, '_handle')?.fd), close: () => server.close() };
+    await this.#listeners.listen('tcp', server, {
+      host: gate.gateway,
+      port: PORT,
+      reusePort: true,
+    });
+    return server;
   }
 
   #converse(client: Socket, gate: Gate): void {
@@ -268,14 +238,6 @@ export function runningGates(gates: readonly Gate[]): readonly Gate[] {
     Object.values(networkInterfaces()).flatMap((all = []) => all.map(({ cidr }) => cidr)),
   );
   return gates.filter(({ gateway, subnet }) => own.has(subnet.replace(/^[^/]*/, gateway)));
-}
-
-/** Node has no public way to get it. */
-function descriptorOf(socket: UdpSocket): number {
-  const key = Object.getOwnPropertySymbols(socket).find(
-    (one) => one.description === 'state symbol',
-  );
-  return Number(key && Reflect.get(socket, key)?.handle?.fd);
 }
 
 const close = (served: Served | string): void => {

@@ -1,6 +1,7 @@
 /** The contract between a published port and the listeners of its protocol. */
 import type { ServedPort } from '../../shared/host/peers/core/backends.ts';
 import type { Dialler } from '../../shared/host/peers/dial.ts';
+import type { Listeners } from '../../shared/host/listeners/listeners.ts';
 import type { LocalAddresses } from './local-addresses.ts';
 import type { PortLimits } from '../../shared/host/peers/port-limits.ts';
 import type { Traffic } from '../../shared/host/peers/traffic.ts';
@@ -9,6 +10,7 @@ import type { Traffic } from '../../shared/host/peers/traffic.ts';
 export type PortHost = {
   readonly publish: readonly string[];
   readonly dialler: Dialler;
+  readonly listeners: Listeners;
   readonly limits: PortLimits;
   readonly traffic: Traffic;
   readonly addresses: LocalAddresses;

@@ -2,10 +2,8 @@
  * One published port of this node: listens on its addresses, retries after a failure, and keeps counters. Clients
  * are handled by tcp.ts and udp-listener.ts.
  */
-import { isIP } from 'node:net';
 import type { MeshPort } from '../../shared/lanes/mesh.ts';
-import { addressesOf, listenAddresses, protocolWord } from '../../shared/model/port-options.ts';
-import type { Endpoint } from '../../shared/host/peers/core/restart-rules.ts';
+import { addressesOf, listenAddresses } from '../../shared/model/port-options.ts';
 import type { ServedPort } from '../../shared/host/peers/core/backends.ts';
 import { lacksFamily, listenProblem, reservedProblem } from './port-problems.ts';
 import type { Listening, PortHost } from './port-use.ts';
@@ -15,11 +13,12 @@ import { listenUdp } from './udp-listener.ts';
 const RETRY_MS = 2000;
 
 export class PublishedPort {
+  /** Resolves after the first attempt to listen on the current addresses. */
+  opened: Promise<void>;
   readonly #host: PortHost;
   readonly #counters = { connections: 0, bytes: 0, refused: 0 };
   #served: ServedPort;
   #listening: Listening[] = [];
-  #endpoints: readonly Endpoint[] = [];
   #error: string | undefined;
   #timer: NodeJS.Timeout | undefined;
   /** Counts releases: a listener that opens after one is for an address that no longer applies. */
@@ -28,7 +27,7 @@ export class PublishedPort {
   constructor(served: ServedPort, host: PortHost) {
     this.#served = served;
     this.#host = host;
-    void this.#open();
+    this.opened = this.#open();
   }
 
   /** Undefined until the first attempt to listen has finished. */
@@ -44,18 +43,13 @@ export class PublishedPort {
     return this.#served;
   }
 
-  /** Where it listens, or listened before `close`. */
-  get endpoints(): readonly Endpoint[] {
-    return this.#endpoints;
-  }
-
   /** Applies a new description, and listens again if the addresses have changed. */
   update(served: ServedPort): void {
     const isMoved = addressesOf(served).join() !== addressesOf(this.#served).join();
     this.#served = served;
     if (!isMoved) return;
     this.#release();
-    void this.#open();
+    this.opened = this.#open();
   }
 
   /** Established connections stay open. */
@@ -115,17 +109,6 @@ export class PublishedPort {
     }
     if (problem !== '' || generation !== this.#generation) for (const one of listening) one.close();
     else this.#listening = listening;
-    if (generation === this.#generation) {
-      const word = protocolWord(protocol) === 'udp' ? 'udp' : 'tcp';
-      // A label's address may be a host name that happens to consist of hexadecimal digits.
-      this.#endpoints = (problem === '' ? bound.filter((address) => isIP(address) !== 0) : []).map(
-        (address) => ({
-          protocol: word,
-          address,
-          port: published,
-        }),
-      );
-    }
     return problem;
   }
 }

@@ -5,7 +5,7 @@ import type { Sender } from '../../shared/lanes/lane.ts';
 import type { FromMesh, MeshPort } from '../../shared/lanes/mesh.ts';
 import { protocolWord } from '../../shared/model/port-options.ts';
 import { PortConfigProtocol } from '../../shared/wire/gen/types.ts';
-import type { Endpoint } from '../../shared/host/peers/core/restart-rules.ts';
+import type { Listeners } from '../../shared/host/listeners/listeners.ts';
 import type { Destination, ServedPort, Backends } from '../../shared/host/peers/core/backends.ts';
 import type { Dialler } from '../../shared/host/peers/dial.ts';
 import { LocalAddresses } from './local-addresses.ts';
@@ -26,8 +26,7 @@ export type PublishedPortsOptions = {
   readonly dialler: Dialler;
   readonly refusing: RefusingTasks;
   readonly lane: Sender<FromMesh | LogMessage>;
-  /** Called when a port was opened or closed, or has failed. */
-  readonly onChange: () => void;
+  readonly listeners: Listeners;
 };
 
 export class PublishedPorts {
@@ -41,12 +40,13 @@ export class PublishedPorts {
   #warnAtMs = 0;
 
   constructor(options: PublishedPortsOptions) {
-    const { publish, dialler, limits } = options;
+    const { publish, dialler, limits, listeners } = options;
     this.#options = options;
     dialler.onError = (error) => this.#onDialError(whyOf(error));
     this.host = {
       publish,
       dialler,
+      listeners,
       limits: new PortLimits(
         limits,
         (destination, text) => this.#onLimit(destination, text),
@@ -61,15 +61,9 @@ export class PublishedPorts {
     };
   }
 
-  get endpoints(): readonly Endpoint[] {
-    return [...this.#ports.values()].flatMap(({ endpoints }) => endpoints);
-  }
-
-  /** Whether the node knows its ports, and has tried to open each. */
-  get isSettled(): boolean {
-    const { routes, source } = this.#options.backends;
-    const isKnown = routes.isLoaded || source !== 'routes';
-    return isKnown && this.#ports.values().every(({ state }) => state !== undefined);
+  /** Resolves when each port has been tried. */
+  async opened(): Promise<void> {
+    await Promise.all(this.#ports.values().map(({ opened }) => opened));
   }
 
   /** Opens new ports, and closes those that are no longer published. */
@@ -98,6 +92,7 @@ export class PublishedPorts {
   /** Accepts no more connections. UDP ports keep working until `close`. */
   stopAccepting(): void {
     this.#isStopping = true;
+    clearInterval(this.#timer);
     for (const port of this.#ports.values()) {
       if (port.served.protocol === PortConfigProtocol.TCP) port.close();
     }
@@ -131,9 +126,7 @@ export class PublishedPorts {
     this.#isReportDue = true;
     setImmediate(() => {
       this.#isReportDue = false;
-      if (this.#isStopping) return;
-      this.#report();
-      this.#options.onChange();
+      if (!this.#isStopping) this.#report();
     });
   }
 

@@ -46,7 +46,7 @@ export class SourceFilter {
 
   /** The host has a tunnel. Resolves when the kernel has the rules, or has refused them. */
   async guardTunnels(): Promise<void> {
-    if (!this.#hasTunnels) {
+    if (!this.#hasTunnels && !this.#isClosed) {
       this.#hasTunnels = true;
       this.update();
     }
@@ -57,7 +57,7 @@ export class SourceFilter {
   async adopt(): Promise<void> {
     // A process that cannot list tables cannot write them either, and `HostRules` reports that.
     const tables: readonly string[] = await this.#options.nftables.list().catch(() => []);
-    if (tables.includes(TABLE) && !this.#isClosed) await this.guardTunnels();
+    if (tables.includes(TABLE)) await this.guardTunnels();
   }
 
   /** Until the sources are known, the rules of an earlier process are left alone. */

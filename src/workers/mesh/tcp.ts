@@ -23,13 +23,8 @@ export async function listenTcp(
     keepAliveInitialDelay: KEEPALIVE_MS,
   };
   const server = createServer(options, (client) => void serve(client, use));
-  const { promise, resolve, reject } = Promise.withResolvers<void>();
-  server.once('error', reject);
-  server.listen({ ...where, backlog: BACKLOG, ipv6Only: where.host === '::1' }, resolve);
-  await promise;
-  server.off('error', reject);
-  // An accept error, such as EMFILE, affects only one connection.
-  server.on('error', () => undefined);
+  const ipv6Only = where.host === '::1';
+  await use.host.listeners.listen('tcp', server, { ...where, backlog: BACKLOG, ipv6Only });
   return server;
 }
 
@@ -52,6 +47,7 @@ async function serve(client: Socket, use: PortUse): Promise<void> {
       return;
     }
     account.setTask(task);
+    host.traffic.addTask(task);
     onActivity(false);
   } while (await isLostUnused(client, task));
   pipeBoth(client, task, (bytes, isFromClient) => {

@@ -122,7 +122,7 @@ export class Tunnels {
 
   /** Changes that arrive during an update are combined into one further update. */
   #settle(networkId: string, tunnel: Tunnel): void {
-    if (tunnel.isWaiting) return;
+    if (tunnel.isWaiting || this.#isClosed) return;
     tunnel.isWaiting = true;
     tunnel.settled = this.#program(networkId, tunnel);
   }

@@ -3,7 +3,6 @@
  * client, and Node cannot set another. So each of the host's addresses gets its own socket as well (MSH15).
  */
 import { createSocket, type Socket } from 'node:dgram';
-import { once } from 'node:events';
 import { whyOf } from '../../shared/kit/why.ts';
 import { lacksAddress } from './port-problems.ts';
 import type { Listening, PortUse } from './port-use.ts';
@@ -12,30 +11,21 @@ import { UdpPort } from './udp.ts';
 type Where = { readonly host: string; readonly port: number };
 
 export async function listenUdp(where: Where, use: PortUse): Promise<Listening> {
-  const exclusive = await bind(where, false);
+  const exclusive = await bind(where, false, use);
   if (where.host !== '::' && where.host !== '0.0.0.0') return new UdpPort(exclusive, use);
   // That bind has shown that no other program has the port. This port's own sockets have to share it.
   await exclusive[Symbol.asyncDispose]();
-  const listener = new WildcardListener(new UdpPort(await bind(where, true), use), where, use);
+  const listener = new WildcardListener(new UdpPort(await bind(where, true, use), use), where, use);
   await listener.follow(use.host.addresses.current);
   if (listener.problem === '') return listener;
   listener.close();
   throw new Error(listener.problem);
 }
 
-async function bind({ host: address, port }: Where, reusePort: boolean): Promise<Socket> {
-  const type = address.includes(':') ? 'udp6' : 'udp4';
-  const socket = createSocket({ type, reusePort, ipv6Only: address === '::1' });
-  try {
-    const listening = once(socket, 'listening');
-    socket.bind({ address, port });
-    await listening;
-  } catch (error) {
-    socket.close();
-    throw error;
-  }
-  // A failed receive concerns one datagram.
-  socket.on('error', () => undefined);
+async function bind(where: Where, reusePort: boolean, { host }: PortUse): Promise<Socket> {
+  const type = where.host.includes(':') ? 'udp6' : 'udp4';
+  const socket = createSocket({ type, reusePort, ipv6Only: where.host === '::1' });
+  await host.listeners.bind(socket, where);
   return socket;
 }
 
@@ -87,7 +77,7 @@ class WildcardListener implements Listening {
     let free: (() => void) | undefined;
     try {
       free = this.#use.host.limits.listener(this.#use.served());
-      const socket = await bind({ host: address, port: this.#where.port }, true);
+      const socket = await bind({ host: address, port: this.#where.port }, true, this.#use);
       const port = new UdpPort(socket, this.#use);
       const close = (): void => {
         port.close();

@@ -64,6 +64,7 @@ export class VirtualIps {
   #hasRoutes = true;
   #canServe = false;
   #hasWarned = false;
+  #isClosed = false;
 
   /** Call `tableChanged` after each change of `table`. `onUsable` is called if a `problem` has ended. */
   constructor(table: MachineTable, parts: BridgeParts, onUsable: () => void = () => undefined) {
@@ -96,6 +97,7 @@ export class VirtualIps {
     const { networkId, device, tunnel } = joined;
     if (device === '') return;
     const problem = await this.problem;
+    if (this.#isClosed) return;
     if (problem !== '') {
       const text = 'cannot serve virtual IPs; service names resolve to task addresses';
       if (!this.#hasWarned) this.#parts.warn(text, { problem });
@@ -197,6 +199,7 @@ export class VirtualIps {
 
   /** The rules stay in the kernel, unless their bridge is gone or this node is the last to leave it. */
   async close(isLeaving = false): Promise<void> {
+    this.#isClosed = true;
     clearInterval(this.#sweeping);
     await Promise.all([...this.#networks.values()].map(({ bridge }) => bridge.close()));
     for (const [networkId, { bridge }] of isLeaving ? this.#networks : []) {
@@ -261,6 +264,7 @@ export class VirtualIps {
 
   /** @param localIds the tasks of this host that may have changed */
   #changed(localIds: Iterable<string> = []): void {
+    if (this.#isClosed) return;
     const { virtualIps } = this.#table;
     for (const id of localIds) {
       for (const [networkId, network] of this.#networks) this.#setLocal(networkId, network, id);

@@ -102,7 +102,7 @@ export class WireGuard {
   async #apply(mustCheck: boolean): Promise<void> {
     const { table } = this.#options;
     const { own } = table;
-    if (own === undefined || this.#keys === undefined) return;
+    if (own === undefined || this.#keys === undefined || this.#isClosed) return;
     const { publicKey, privateKey } = this.#keys;
     const isRestored = this.#options.isRestored();
     const peers = distinctPeers(own, table.peers());

@@ -6,7 +6,6 @@ import { reset } from '../socket-options.ts';
 import { connectAs, natProblem, repliesReturn, type Visit } from './client-address.ts';
 import { CompanionPaths } from './companion-paths.ts';
 import { choose, Suspects } from './core/choose.ts';
-import { LEASE_SECONDS } from './core/restart-rules.ts';
 import type { Destination, ServedPort, Backend, Backends } from './core/backends.ts';
 import { Hold, HOLD_MS } from './hold.ts';
 import { PendingConnections } from './pending-connections.ts';
@@ -15,6 +14,8 @@ import type { Peer, Peers } from './peers.ts';
 import { TaskSocket } from './task-socket.ts';
 
 const CONNECT_MS = 1000;
+/** How long a connection waits for a task whose node is restarting. */
+const RESTART_HOLD_MS = 30_000;
 const KEEPALIVE_MS = 60_000;
 /** To one task, if it has not seen the client's address. */
 const HANDSHAKES = 2;
@@ -119,7 +120,7 @@ export class Dialler {
         return found;
       }
       const isRestart = port.holdSeconds === 0 && this.#awaitsRestart(port);
-      const untilMs = startMs + (isRestart ? LEASE_SECONDS * 1000 : holdMs);
+      const untilMs = startMs + (isRestart ? RESTART_HOLD_MS : holdMs);
       if (this.#isEnded || !mayWait() || !(await this.#wait(port.serviceId, untilMs)))
         return undefined;
     }

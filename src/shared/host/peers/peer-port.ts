@@ -1,6 +1,6 @@
 /** The TCP side of the mesh port: decides which connections get a TLS handshake, and limits them until it ends (MSH31, MSH34). */
-import { once } from 'node:events';
 import { createServer, type Socket } from 'node:net';
+import type { Listeners } from '../listeners/listeners.ts';
 import { budgetBytes, plainAddress } from '../memory-budget.ts';
 import { CONNECTION_BYTES, MeteredConnections } from '../metered-connections.ts';
 
@@ -23,11 +23,8 @@ export class PeerPort {
   }
 
   /** Resolves with the port. Rejects if it cannot be bound. */
-  async listen(host: string, port: number): Promise<number> {
-    await once(this.#server.listen({ host, port }), 'listening');
-    this.#server.on('error', () => undefined);
-    const address = this.#server.address();
-    return typeof address === 'object' && address !== null ? address.port : 0;
+  listen(host: string, port: number, listeners: Listeners): Promise<number> {
+    return listeners.listen('peer', this.#server, { host, port });
   }
 
   /** The connection has shown the certificate of a current node. */

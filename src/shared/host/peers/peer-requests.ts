@@ -25,6 +25,11 @@ export class PeerRequests {
     this.#loading ??= this.#load();
   }
 
+  /** Resolves when requests for the targets can be served. */
+  async loaded(): Promise<void> {
+    await this.#loading;
+  }
+
   setBusy(message: BusyMessage): void {
     this.#loaded?.gateway.setBusy(message);
   }

@@ -14,6 +14,7 @@ import {
 import { TLSSocket } from 'node:tls';
 import type { Duplex } from 'node:stream';
 import { PortConfigProtocol } from '../../wire/gen/types.ts';
+import { Listeners } from '../listeners/listeners.ts';
 import { pipeBoth, cut } from './pipe-both.ts';
 import { clientIn } from './client-address.ts';
 import type { Destination } from './core/backends.ts';
@@ -54,6 +55,7 @@ export class PeerServer {
   /** The peer's node ID for each session; empty if it is not a node of this cluster. */
   readonly #sessions = new Map<Http2Session, string>();
   #clusterId: string;
+  #isRetired = false;
 
   constructor(options: PeerServerOptions) {
     const { clusterId, ...secrets } = options.identity;
@@ -80,6 +82,7 @@ export class PeerServer {
       session.setLocalWindowSize(PEER.sessionWindow);
       session.on('error', () => session.destroy());
       session.once('close', () => this.#sessions.delete(session));
+      if (this.#isRetired) session.close();
     });
     this.#server.on('stream', (stream, headers) => {
       if (isAnswerable(stream)) void this.#serve(stream, headers);
@@ -88,8 +91,8 @@ export class PeerServer {
   }
 
   /** Resolves with the port. Rejects if it cannot be bound. */
-  listen(host: string, port: number): Promise<number> {
-    return this.#port.listen(host, port);
+  listen(host: string, port: number, listeners = new Listeners()): Promise<number> {
+    return this.#port.listen(host, port, listeners);
   }
 
   renew({ clusterId, ...secrets }: ShownIdentity): void {
@@ -100,6 +103,12 @@ export class PeerServer {
   /** Other nodes send new connections elsewhere from now on; open ones continue. */
   stopAccepting(): void {
     this.#port.close();
+    this.retire();
+  }
+
+  /** Other nodes open a new session for new connections. Each old one closes after its last stream. */
+  retire(): void {
+    this.#isRetired = true;
     for (const session of this.#sessions.keys()) session.close();
   }
 
@@ -153,6 +162,7 @@ export class PeerServer {
       const { account, onActivity } = admitted;
       onActivity(false);
       account.setTask(task);
+      this.#options.host.traffic.addTask(task);
       pipeBoth(stream, task, (bytes, isFromClient) => {
         account.moved(bytes);
         onActivity(isFromClient);

@@ -29,7 +29,7 @@ const one = (value: string | readonly string[] | undefined): string =>
 export const pathOf = ({ serviceId, protocol, target }: Destination): string =>
   `/${serviceId}/${protocol}/${target}`;
 
-const isPeerStream = (stream: Duplex): stream is Http2Stream => 'session' in stream;
+export const isPeerStream = (stream: Duplex): stream is Http2Stream => 'session' in stream;
 
 /** The connection to the node that carries this stream; undefined for a direct connection to a task. */
 export const sessionOf = (stream: Duplex): Http2Session | undefined =>

@@ -5,6 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
+import { kernelBytes, resetUnlessEnded } from '../socket-options.ts';
 import { cut } from './pipe-both.ts';
 
 /** A connection on which the task has sent last counts as idle after this time. */
@@ -18,10 +19,24 @@ export type OnActivity = (isFromClient: boolean) => void;
 
 export class Traffic {
   readonly #connections = new Map<Duplex, Activity>();
+  #tasks = 0;
+
+  get isEmpty(): boolean {
+    return this.#connections.size === 0 && this.#tasks === 0;
+  }
+
+  /** A connection's other half, which may still be sending the end of an upload after the client has closed. */
+  addTask(task: Duplex): void {
+    if (task.destroyed) return;
+    if (task instanceof Socket) resetUnlessEnded(task);
+    this.#tasks += 1;
+    task.on('close', () => (this.#tasks -= 1));
+  }
 
   /** Tracks the connection until it closes. */
   add(client: Duplex): OnActivity {
     const activity = { isAwaitingTask: true, lastMs: performance.now() };
+    if (client instanceof Socket) resetUnlessEnded(client);
     this.#connections.set(client, activity);
     client.once('close', () => this.#connections.delete(client));
     return (isFromClient) => {
@@ -31,16 +46,16 @@ export class Traffic {
   }
 
   /**
-   * Waits until no request is in progress, at most `withinMs`, and then closes every connection. Resolves with the
-   * number of requests that were still in progress; they are reset, so that none looks complete.
+   * Waits until no request is in progress, at most `withinMs`, and then resets every connection: a quiet one may be in
+   * the middle of a response. Resolves with the number of requests that were still in progress.
    */
   async finish(withinMs: number): Promise<number> {
     const untilMs = performance.now() + withinMs;
     while (this.#busy().size > 0 && performance.now() < untilMs) await sleep(POLL_MS);
     const busy = this.#busy();
     for (const client of this.#connections.keys()) {
-      // A reset would discard the end of a response that the kernel has yet to deliver.
-      if (client instanceof Socket && !busy.has(client)) client.destroy();
+      // If the task has ended its response, the kernel still delivers the rest.
+      if (client instanceof Socket && client.writableEnded) client.destroy();
       else cut(client);
     }
     return busy.size;
@@ -50,8 +65,11 @@ export class Traffic {
     const quietSinceMs = performance.now() - QUIET_MS;
     const busy = new Set<Duplex>();
     for (const [client, { isAwaitingTask, lastMs }] of this.#connections) {
-      if (isAwaitingTask || lastMs > quietSinceMs || client.writableLength > 0) busy.add(client);
+      if (isAwaitingTask || lastMs > quietSinceMs || hasQueuedData(client)) busy.add(client);
     }
     return busy;
   }
 }
+
+const hasQueuedData = (client: Duplex): boolean =>
+  client.writableLength > 0 || (client instanceof Socket && kernelBytes(client) > 0);

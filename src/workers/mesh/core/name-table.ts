@@ -21,13 +21,6 @@ export type DnsClient = {
 /** Returns a service's virtual IP on a network, but only while this node serves it. */
 export type VirtualIps = (networkId: string, serviceId: string) => string | undefined;
 
-/** The names at one moment, as plain data. */
-export type NameSnapshot = {
-  readonly tasks: readonly NamedTask[];
-  /** By `NETWORK_ID/SERVICE_ID`. */
-  readonly virtualIps: Readonly<Record<string, string | undefined>>;
-};
-
 /** One task on one network. */
 type Endpoint = { readonly place: NamedAttachment; task: NamedTask };
 
@@ -92,29 +85,6 @@ export class NameTable {
   /** Service names of tasks that are gone, by `network/name`, in order of expiry. */
   readonly #remembered = new Map<string, { serviceId: string; untilMs: number }>();
   #virtualIps: VirtualIps = () => undefined;
-
-  static from({ tasks, virtualIps }: NameSnapshot): NameTable {
-    const table = new NameTable();
-    table.updateOthers(tasks, 0);
-    table.setVirtualIps((networkId, serviceId) => virtualIps[`${networkId}/${serviceId}`]);
-    return table;
-  }
-
-  snapshot(): NameSnapshot {
-    const tasks = new Map<NamedTask, NamedTask>();
-    const virtualIps: Record<string, string | undefined> = {};
-    const lists = [...this.#remote.values(), ...this.#own.values()];
-    for (const endpoint of [...this.#others.values(), ...lists.flat()]) {
-      const { networkId, serviceId } = endpoint.place;
-      tasks.set(endpoint.task, {
-        ...endpoint.task,
-        isHealthy: this.#isHealthy(endpoint),
-        isStarting: this.#isStarting(endpoint),
-      });
-      virtualIps[`${networkId}/${serviceId}`] ??= this.#virtualIps(networkId, serviceId);
-    }
-    return { tasks: [...tasks.values()], virtualIps };
-  }
 
   setVirtualIps(virtualIps: VirtualIps): void {
     this.#virtualIps = virtualIps;
