@@ -62,7 +62,6 @@ const SCRIPT = `
   import { runNft } from ${from('./nft.ts')};
   import { Nftables } from ${from('./nftables.ts')};
   import { guardTable, sourcesTable } from ${from('../../workers/mesh/core/guard-rules.ts')};
-  import { restartTable } from ${from('./peers/core/restart-rules.ts')};
   import { clampMss } from ${from('../../workers/tasks/executors/docker/mss-clamp.ts')};
   ${PLAN}
   for (let n = 0; n < 20; n += 1) serve('10.1.0.' + n, '10.2.0.' + n);
@@ -72,7 +71,6 @@ const SCRIPT = `
   await write('inet skein_guard_a', guardTable(['docker0', 'br-0123456789ab']));
   await write('inet skein_sources', sourcesTable([]));
   await write('inet skein_sources', sourcesTable(['10.0.0.1/32', '10.0.0.0/16', '10.1.0.0/32', '::1/128']));
-  await write('inet skein_restart_a', restartTable([{ protocol: 'tcp', address: '0.0.0.0', port: 80 }], false));
   // More than a pipe holds, and text that a shell would expand.
   await write('ip skein_vip_a', tableContent('lo', rules()) + '\\n# $(echo; echo bad)'.repeat(5000));
   serve('10.1.0.1', '10.2.0.1', { isHealthy: false, isStarting: true });
@@ -110,7 +108,6 @@ for (const { name, directory, skip } of [OLD_PROGRAMS, HOST, NEW_PROGRAMS]) {
     assert.deepEqual(ruleset.match(/(?<=^table \w+ skein_)[a-z]+/gm), [
       'guard',
       'sources',
-      'restart',
       'vip',
       'mss',
     ]);

@@ -1,4 +1,4 @@
-/** What happens to connections when a node stops, on loopback. The kernel's part is in test/e2e/published-nodes.test.ts. */
+/** What happens to connections when a node stops, on loopback. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
@@ -7,9 +7,6 @@ import { test, type TestContext } from 'node:test';
 import { testCluster } from '../../main/ca/testing/identities.ts';
 import { freePort } from '../../../test/support/cluster.ts';
 import { until } from '../../../test/support/until.ts';
-import { type Endpoint, restartTable } from '../../shared/host/peers/core/restart-rules.ts';
-import { Nftables } from '../../shared/host/nftables.ts';
-import { RestartHold } from '../../shared/host/peers/restart-hold.ts';
 import {
   ask,
   TIMEOUT_MS,
@@ -62,13 +59,13 @@ async function twoNodes(t: TestContext, entry: TestMesh, far: TestMesh): Promise
   return [published, task];
 }
 
-test('[MSH17] a node that stops closes its listeners, finishes a request, and closes an idle connection', async (t) => {
+test('[MSH17] a node that stops closes its listeners, finishes a request, and resets a quiet connection', async (t) => {
   await using mesh = new TestMesh(['127.0.0.1']);
   const [port, task] = [await freePort(), await startTask(t, 'one')];
   mesh.routes(service(port));
   mesh.open('one', task.port);
   await served(mesh, port);
-  const idle = await connectTo(port, task);
+  const quiet = assert.rejects(text(await connectTo(port, task)), { code: 'ECONNRESET' });
   const busy = await connectTo(port, task, 'first ');
   const stopped = stop(mesh);
   const isRefused = (): Promise<boolean> =>
@@ -79,7 +76,7 @@ test('[MSH17] a node that stops closes its listeners, finishes a request, and cl
   await until('the port is closed', TIMEOUT_MS, isRefused);
   assert.equal(await text(busy.end('last')), 'one:first last');
   await stopped;
-  assert.equal(await text(idle), '');
+  await quiet;
 });
 
 test('[MSH17] a request that another node proxies through it finishes too, and new ones go elsewhere', async (t) => {
@@ -120,60 +117,4 @@ test('[MSH18] a connection that has carried data is reset, and never replayed', 
   const used = await connectTo(port, task, 'first ');
   entry.open('next', (await startTask(t, 'next')).port);
   await Promise.all([assert.rejects(text(used), { code: 'ECONNRESET' }), far.mesh.close()]);
-});
-
-const WEB: Endpoint = { protocol: 'tcp', address: '::', port: 8080 };
-
-test('[MSH16] the rules name exactly the addresses and ports that the node listens on', () => {
-  const endpoints: Endpoint[] = [
-    ...[8082, 8080, 8081, 443].map((port) => ({ ...WEB, port })),
-    { ...WEB, address: '0.0.0.0', port: 81 },
-    { ...WEB, address: 'fe80::1%a"b' },
-    { protocol: 'udp', address: '10.0.1.1', port: 53 },
-  ];
-  assert.deepEqual(restartTable(endpoints, false).match(/\S.*(?= jump hold)/g), [
-    'tcp dport { 443, 8080-8082 }',
-    'meta nfproto ipv4 tcp dport { 81 }',
-    'ip6 daddr fe80::1 tcp dport { 8080 }',
-    'ip daddr 10.0.1.1 udp dport { 53 }',
-  ]);
-  assert.throws(
-    () => restartTable([{ ...WEB, address: '1.1.1.1 accept' }], false),
-    /invalid address/,
-  );
-});
-
-test("[MSH16] the previous process's rules stay until the node listens again; then they are renewed, or removed", async (t) => {
-  t.mock.timers.enable({ apis: ['setInterval'] });
-  const batches: string[] = [];
-  const nftables = new Nftables(async ([command], input = '') => {
-    if (command === '-f') batches.push(input);
-    return 'table inet skein_restart_n1\n';
-  });
-  let isComplete = false;
-  const hold = new RestartHold({
-    nftables,
-    nodeId: 'n1',
-    endpoints: () => [WEB],
-    isComplete: () => isComplete,
-    onProblem: assert.fail,
-  });
-  const written = async (): Promise<readonly string[]> => {
-    await new Promise(setImmediate);
-    return batches.splice(0);
-  };
-  hold.update();
-  assert.deepEqual(await written(), []);
-  isComplete = true;
-  hold.update();
-  assert.match((await written()).join(), /tcp dport \{ 8080 \}/);
-  hold.update();
-  assert.deepEqual(await written(), []);
-  t.mock.timers.tick(10_000);
-  assert.match((await written()).join(), /flush set .* lease.*ipv4 timeout 30s/s);
-  await hold.remove();
-  t.mock.timers.tick(10_000);
-  assert.deepEqual(await written(), [
-    'add table inet skein_restart_n1\ndelete table inet skein_restart_n1\n',
-  ]);
 });

@@ -165,20 +165,6 @@ test('[NAM8] a task resolves by its own names and in reverse, also before it is 
   assert.deepEqual([find('web.1.t1'), table.nameOf(client, '10.0.1.1')], [undefined, undefined]);
 });
 
-test('[NAM10] a table from a snapshot gives the same answers', () => {
-  const { table, client, find } = setUp();
-  table.setVirtualIps((_, service) => (service === 'web-id' ? '10.0.1.200' : undefined));
-  table.update(task(1, 'web'));
-  table.drain('t1');
-  table.updateOthers(
-    [task(2, 'web'), task(3, 'db'), task(4, 'hidden', { networks: ['front'] })],
-    0,
-  );
-  const copy = NameTable.from(table.snapshot());
-  for (const name of ['web', 'tasks.web', 'db.back', 'host-1', 'hidden'])
-    assert.deepEqual(copy.find(client, name, 0), find(name), name);
-});
-
 const starting = (number: number, service = 'web'): NamedTask => ({
   ...task(number, service, { isHealthy: false }),
   isStarting: true,
@@ -190,7 +176,7 @@ test('[NAM12] a name leads to starting tasks only while it has no healthy one', 
   table.updateOthers([starting(2)], 0);
   assert.deepEqual(find('web'), ['10.0.1.1', '10.0.1.2']);
   table.drain('t1');
-  assert.deepEqual(NameTable.from(table.snapshot()).find(client, 'tasks.alias', 0), ['10.0.1.2']);
+  assert.deepEqual(table.find(client, 'tasks.alias', 0), ['10.0.1.2']);
   table.updateOthers([starting(2), task(3, 'web')], 0);
   assert.deepEqual(find('web'), ['10.0.1.3']);
 });
