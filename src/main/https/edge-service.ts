@@ -4,6 +4,7 @@
  */
 import { isEngineNode } from '../../shared/model/engines.ts';
 import { routeLabels } from '../../shared/model/http-routes.ts';
+import type { NodeCounts } from '../../shared/model/task-counts.ts';
 import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import { Encoded } from '../../shared/rpc/service.ts';
 import {
@@ -120,6 +121,22 @@ export class EdgeService {
   /** The port is 0 for a node without a companion. */
   setCompanionPort(nodeId: string, port: number): void {
     if (this.#backends.setCompanionPort(nodeId, port)) this.#feed.wakeAll();
+  }
+
+  setLastResorts(counts: NodeCounts): void {
+    this.#backends.setLastResorts(counts);
+    this.#feed.wakeAll();
+  }
+
+  /** An encoded `EdgeUpdate` with a node's table and all its backends. */
+  snapshotFor(nodeId: string): Uint8Array {
+    return this.#store.view((view) => {
+      if (this.#isTableStale) this.#readTable(view);
+      this.#backends.refresh(view);
+      const isEntry = this.#isEntry(nodeId, view);
+      const backends = this.#backends.changesSince(0, { isEntry, takesChanges: false });
+      return Buffer.concat([isEntry ? this.#table : NO_TABLE, backends ?? new Uint8Array()]);
+    });
   }
 
   #note({ kind, action, object }: Change): void {

@@ -51,6 +51,7 @@ import { readEdgeSupply } from '../https/supply.ts';
 import { readyEntryIds } from '../https/entry-nodes.ts';
 import { responseSamples } from '../https/response-samples.ts';
 import { EdgeService } from '../https/edge-service.ts';
+import { TablePusher } from '../mesh/table-pusher.ts';
 import { MeshService } from '../mesh/service.ts';
 import type { Listener } from '../rpc/listener.ts';
 import type { LocalCall } from '../rpc/local-calls.ts';
@@ -359,6 +360,14 @@ export class ManagerComponents {
       this.links,
       clusterEnv.nowMs,
     );
+    routes.onLastResorts = (counts) => edge.setLastResorts(counts);
+    const pusher = new TablePusher({
+      store,
+      identity: () => security.identity,
+      confirmTerm: () => this.#context.confirmTerm(AbortSignal.timeout(LEASE_CALL_MS)),
+      tablesOf: (nodeId) => ({ ...routes.snapshotFor(nodeId), edge: edge.snapshotFor(nodeId) }),
+      log,
+    });
     const companions = (this.#companions = new Companions({
       store,
       onMeshPort: (nodeId, port) => {
@@ -387,6 +396,7 @@ export class ManagerComponents {
       component('log broker', broker, broker.implementations),
       component('routes', routes, [routes.implementation]),
       component('edge', edge, [edge.implementation]),
+      component('table pusher', pusher),
       component('companions', companions, [companions.implementation]),
       component('volumes', this.#nodeVolumes, [this.#nodeVolumes.implementation]),
       component('volume jobs', this.#volumeJobs, [this.#volumeJobs.implementation]),

@@ -12,7 +12,7 @@ import { Feed, notLeader } from '../link/feed.ts';
 import type { Sink } from '../rpc/service.ts';
 import type { Change, Store } from '../store/transaction.ts';
 import type { View } from '../store/view.ts';
-import { NetworkIndex } from './core/network-index.ts';
+import { NetworkIndex, type TaskTest } from './core/network-index.ts';
 import { NetworkReader } from './core/network-reader.ts';
 import { hasFailedOver, withFailedOverTasks } from './failed-over.ts';
 import { NetworkSync, type SyncedStream } from './network-sync.ts';
@@ -38,8 +38,10 @@ export class NetworkFeed {
   }
 
   /** The caller passes each later commit to `commit`. */
-  start(): void {
-    const index = (this.#index = this.#store.view((view) => new NetworkIndex(view, hasFailedOver)));
+  start(isLastResort?: TaskTest): void {
+    const index = (this.#index = this.#store.view(
+      (view) => new NetworkIndex(view, hasFailedOver, isLastResort),
+    ));
     const { promise, resolve } = Promise.withResolvers<void>();
     const load = (): void => {
       if (
@@ -85,6 +87,16 @@ export class NetworkFeed {
         this.#sync.remove(stream);
       }
     });
+  }
+
+  /** An encoded `NetworkChanges` with all of a node's tables. */
+  snapshotFor(nodeId: string): Uint8Array {
+    if (this.#index === undefined || this.#loading !== undefined) throw notLeader();
+    const request = { virtualIps: true, journal: false };
+    const reader = new NetworkReader(this.#index, nodeId, request, () => undefined);
+    const message = reader.next()!;
+    reader.close();
+    return message;
   }
 
   sync(nodeId: string, request: SyncNetworksRequest): Promise<SyncNetworksResponse> {

@@ -151,8 +151,8 @@ export class NodeMesh {
   }
 
   opened(tasks: readonly OpenTask[]): void {
-    const published = tasks.filter(({ ports }) => ports.length > 0);
-    if (published.length > 0) this.#thread.open(published);
+    const watched = tasks.filter(({ ports, address }) => ports.length > 0 || address?.container);
+    if (watched.length > 0) this.#thread.open(watched);
   }
 
   named(tasks: readonly NamedTask[]): void {

@@ -2,7 +2,8 @@
  * The leader's `Routes` service: sends Skein's nodes the backends of published ports and the tasks on their networks,
  * and keeps their reports of the ports that they serve and the peers that they cannot reach.
  */
-import type { PortState, ReportPortsRequest } from '../../shared/wire/gen/routes.ts';
+import type { NodeCounts } from '../../shared/model/task-counts.ts';
+import type { PortState, PushedTables, ReportPortsRequest } from '../../shared/wire/gen/routes.ts';
 import { NodeStatusState } from '../../shared/wire/gen/types.ts';
 import { Feed, notLeader } from '../link/feed.ts';
 import type { Caller } from '../rpc/authorise.ts';
@@ -10,11 +11,14 @@ import { Encoded } from '../../shared/rpc/service.ts';
 import { implement, type Implementation, type Sink } from '../rpc/service.ts';
 import type { Neighbours, RouteChanges } from '../../shared/wire/gen/routes.ts';
 import type { Store } from '../store/transaction.ts';
+import type { View } from '../store/view.ts';
+import { LastResorts } from './core/last-resorts.ts';
 import { PathReports } from './core/path-reports.ts';
 import { PortIndex } from './core/port-index.ts';
 import { ProbeReports } from './core/probe-reports.ts';
 import { NeighbourIndex } from './core/neighbours.ts';
 import { SidelinedTasks } from './core/sidelined.ts';
+import { isFenced } from './failed-over.ts';
 import { NetworkFeed } from './network-feed.ts';
 
 /** Changes are gathered for this long, and for a millisecond per node in a large cluster: at most a twentieth of a core. */
@@ -33,6 +37,8 @@ type Indexes = {
 
 export class MeshService {
   readonly implementation: Implementation;
+  /** Gets the tasks that keep their traffic on nodes that are down, for the HTTP routes. */
+  onLastResorts: ((counts: NodeCounts) => void) | undefined;
   readonly #store: Store;
   readonly #reported = new Map<string, readonly PortState[]>();
   readonly #paths = new PathReports();
@@ -81,6 +87,14 @@ export class MeshService {
       routes: new PortIndex(view, sidelined.tasks),
       neighbours: new NeighbourIndex(view),
     })));
+    const lastResorts = store.view((view) => new LastResorts(view, isFenced));
+    const publishLastResorts = (view: View): void => {
+      const counts = lastResorts.counts();
+      routes.setLastResorts(counts, view);
+      this.#routes.wakeAll();
+      this.onLastResorts?.(counts);
+    };
+    store.view(publishLastResorts);
     const unwatch = store.watch(({ changes }) =>
       store.view((view) => {
         const { urgentChanges } = routes;
@@ -91,12 +105,14 @@ export class MeshService {
         const withSidelined = sidelined.commit(changes, view);
         if (routes.setSidelined(sidelined.tasks, view)) this.#routes.wakeAll();
         if (neighbours.commit(withSidelined)) this.#neighbours.wakeAll();
-        this.#networks.commit(withSidelined, view);
+        const withLastResorts = lastResorts.commit(withSidelined, view);
+        if (withLastResorts !== undefined) publishLastResorts(view);
+        this.#networks.commit(withLastResorts ?? withSidelined, view);
       }),
     );
     this.#routes.start(unwatch);
     this.#neighbours.start();
-    this.#networks.start();
+    this.#networks.start(lastResorts.has);
   }
 
   stop(): void {
@@ -105,6 +121,12 @@ export class MeshService {
     this.#reported.clear();
     this.#paths.clear();
     this.#probes.clear();
+  }
+
+  /** A node's complete tables. */
+  snapshotFor(nodeId: string): Pick<PushedTables, 'routes' | 'networks'> {
+    const routes = this.#requireIndexes().routes.changesSince(0, false)!;
+    return { routes, networks: this.#networks.snapshotFor(nodeId) };
   }
 
   /** The nodes whose hosts have stopped answering several others. */

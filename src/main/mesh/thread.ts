@@ -172,7 +172,8 @@ export class MeshThread {
 
   /** Whether the task is reachable through a published port or DNS. */
   isOpen(taskId: string): boolean {
-    return this.#open.has(taskId) || this.#named.get(taskId)?.isHealthy === true;
+    const isPublished = (this.#open.get(taskId)?.ports.length ?? 0) > 0;
+    return isPublished || this.#named.get(taskId)?.isHealthy === true;
   }
 
   named(tasks: readonly NamedTask[]): void {

@@ -33,6 +33,8 @@ export type TaskAddress = {
   /** For ports that are not in `mapped`; empty if those cannot be reached. */
   readonly host: string;
   readonly mapped: readonly (ListenAddress & { readonly target: number })[];
+  /** The address is the task's only while this process of its container runs. */
+  readonly container?: { readonly id: string; readonly pid: number };
 };
 
 /** A port of a healthy task of this node that a route names. */

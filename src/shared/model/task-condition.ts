@@ -62,7 +62,7 @@ export type TrafficClass = 'serving' | 'paused' | 'stopping' | 'none';
  * Whether a task gets traffic. It differs from `taskCondition` on purpose:
  *
  * - The node does not count. Visitors may still reach a node that the leader cannot, and containers can outlive their
- *   engine, so a table drops a node only when its tasks are given up (`isGivenUp`, `isUnresponsive`).
+ *   engine, so a table drops a node only when it is given up, and keeps its last resorts even then (AWAY1).
  * - A service's last task still gets traffic while it is paused or stopping: a late answer is better than none.
  * - A job's task gets none.
  */
@@ -94,11 +94,12 @@ export function getsTraffic(task: PlacedTask, view: Siblings): boolean {
   return kind === 'serving' || (kind === 'paused' && !hasServingTask(task.serviceId, view));
 }
 
-/** While this is true, the service's paused tasks get no traffic. */
-export function hasServingTask(serviceId: string, view: Siblings): boolean {
-  for (const task of view.tasks.byService(serviceId)) {
-    const node = trafficClass(task) === 'serving' ? view.nodes.get(task.nodeId) : undefined;
-    if (node !== undefined && !isGivenUp(node)) return true;
-  }
-  return false;
+/** Whether a task serves on a node that has not been given up. */
+export function isServingBackend(task: PlacedTask, view: Siblings): boolean {
+  const node = trafficClass(task) === 'serving' ? view.nodes.get(task.nodeId) : undefined;
+  return node !== undefined && !isGivenUp(node);
 }
+
+/** While this is true, the service's paused tasks get no traffic. */
+export const hasServingTask = (serviceId: string, view: Siblings): boolean =>
+  view.tasks.byService(serviceId).some((task) => isServingBackend(task, view));

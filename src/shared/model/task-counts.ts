@@ -6,6 +6,9 @@ import { EditionMap, type Editions } from '../kit/editions.ts';
 
 export type TaskCount = { readonly nodeId: string; readonly count: number };
 
+/** By node, and then by service. */
+export type NodeCounts = ReadonlyMap<string, ReadonlyMap<string, number>>;
+
 /** A count of 0 removes its node. */
 export type CountChanges = { readonly serviceId: string; readonly tasks: readonly TaskCount[] };
 

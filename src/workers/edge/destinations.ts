@@ -137,6 +137,13 @@ export class Destinations {
     return [tiers?.best, tiers?.fallback].some((tier) => tier?.backends.some(isOther) === true);
   };
 
+  readonly #isListed = ({ serviceId, port }: TaskRequest, wanted: string): boolean => {
+    const tiers = this.#tiers(serviceId, port);
+    return [tiers?.best, tiers?.silent].some(
+      (tier) => tier?.backends.some(({ key }) => key === wanted) === true,
+    );
+  };
+
   #waysTo(
     node: EdgeNode | undefined,
     serviceId: string,
@@ -145,7 +152,12 @@ export class Destinations {
   ): Backend[] {
     if (node === undefined) return [];
     const { id: nodeId, peer: address, engine: host } = node;
-    const way = { peer: { nodeId, address }, peers: this.#peers, hasOther: this.#hasOther };
+    const way = {
+      peer: { nodeId, address },
+      peers: this.#peers,
+      hasOther: this.#hasOther,
+      isListed: this.#isListed,
+    };
     const load = this.#kept.loads.getOrInsertComputed(
       `${nodeId} ${serviceId} ${target}`,
       (id) => before.loads.get(id) ?? new Load(),

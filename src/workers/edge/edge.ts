@@ -4,6 +4,7 @@ import { createSecureContext } from 'node:tls';
 import { whyOf } from '../../shared/kit/why.ts';
 import { Caller, Responder, threadStopped } from '../../shared/lanes/calls.ts';
 import { type LogMessage, logMessage } from '../../shared/lanes/common.ts';
+import { type Correction, watchCorrections } from '../../shared/lanes/corrections.ts';
 import type { EdgeThreadData, FromEdge, EdgeCalls, ToEdge } from '../../shared/lanes/edge.ts';
 import { STOP_GRACE_MS } from '../../shared/lanes/mesh.ts';
 import { mergeBackends } from '../../shared/model/edge-backends.ts';
@@ -65,6 +66,7 @@ export class Edge {
   #router = this.#routerFor(EdgeTable.create({}));
   #backends = EdgeBackends.create({});
   #listeners: readonly Listener[] = [];
+  #unwatch: (() => void) | undefined;
   #identity: PeerIdentity | undefined;
   #nodeId = '';
   #requests = 0;
@@ -114,6 +116,7 @@ export class Edge {
       if (message.t === 'identity') {
         const { nodeId, clusterId, cert, key, ca } = message;
         this.#nodeId = nodeId;
+        this.#unwatch ??= watchCorrections(nodeId, (correction) => this.#correct(correction));
         this.#identity = { clusterId, context: createSecureContext({ cert, key, ca }) };
         this.#peers.renew();
       } else if (message.t === 'takeOver') this.#takeOver();
@@ -130,6 +133,7 @@ export class Edge {
 
   /** Requests in progress get time to finish. */
   async close(): Promise<void> {
+    this.#unwatch?.();
     clearInterval(this.#saving);
     this.#saveKnown();
     this.#sockets.close();
@@ -163,6 +167,11 @@ export class Edge {
     if (this.#sockets.isRetired) return;
     const saved = this.#recorder.samples.save(now());
     if (saved !== undefined) this.#send({ t: 'known', saved });
+  }
+
+  #correct({ withdrawn, update }: Correction): void {
+    this.#gateway.setWithdrawn(withdrawn);
+    this.handle(update === undefined ? [] : [{ t: 'update', message: update }]);
   }
 
   #restoreKnown(saved: Uint8Array): void {

@@ -28,6 +28,8 @@ type Way = {
   readonly peers: Peers;
   /** Whether a backend other than this one is likely to take the request. */
   readonly hasOther: (request: TaskRequest, key: string) => boolean;
+  /** Whether the leader still lists this backend. */
+  readonly isListed: (request: TaskRequest, key: string) => boolean;
 };
 
 export class PeerBackend implements Backend {
@@ -101,6 +103,8 @@ class PeerAttempt extends StreamAttempt {
       isComplete,
     );
     this.watch(stream);
+    const { key, way } = this.#backend;
+    session.keep(stream, () => way.isListed(request, key) && !way.hasOther(request, key));
     stream.on('headers', (headers: ResponseHeaders) => {
       const hints = readFields(headers[PEER_HEADER.hints]);
       if (hints !== undefined) this.interim(103, hints);

@@ -35,6 +35,7 @@ import { PublishedPorts } from './published-ports.ts';
 import { RefusingTasks } from './refusing-tasks.ts';
 import { DnsForwarder } from './dns-forwarder.ts';
 import { Listeners, RETIRE_GRACE_MS } from '../../shared/host/listeners/listeners.ts';
+import { TableGuard } from './table-guard.ts';
 import { Tunnels } from './tunnels.ts';
 import { VirtualIps } from './virtual-ips.ts';
 import { isLoopback } from '../../shared/model/engines.ts';
@@ -68,6 +69,17 @@ export class Mesh {
     this.#peers,
     (...result) => void this.#refusing.dialled(...result),
   );
+  readonly #guard = new TableGuard({
+    apply: (messages) => {
+      for (const message of messages) this.#take(message);
+      this.#health.update();
+    },
+    onWithdrawn: (taskId) => this.#dialler.leave(taskId),
+    onResetError: (error) => {
+      const text = 'cannot reset the connections to a task whose data has moved to another node';
+      this.#lane.send(logMessage('warn', text, { error: String(error) }));
+    },
+  });
   readonly #requests = new PeerRequests();
   readonly #nftables = new Nftables(runNft, (problem) =>
     this.#lane.send({ t: 'nftables', problem }),
@@ -146,7 +158,7 @@ export class Mesh {
     for (const message of messages) {
       if (message.t === 'takeOver') this.#takeOver();
       else if (message.t === 'retire') this.#retire();
-      else this.#take(message);
+      else this.#take(this.#guard.fromDaemon(message));
     }
     this.#health.update();
   }
@@ -158,6 +170,7 @@ export class Mesh {
     this.#ports.close();
     this.#dialler.end();
     this.#refusing.close();
+    this.#guard.close();
     this.#nameServer.close();
     this.#peers.end();
     (await this.#server)?.close();
@@ -394,6 +407,7 @@ export class Mesh {
         allows: this.#filter.allows,
         reach: (destination) => this.#dialler.here(destination),
         requests: this.#requests,
+        takeTables: (tables) => this.#guard.fromLeader(tables),
         host: this.#ports.host,
         transferSocket: this.#data.transferSocket,
       });

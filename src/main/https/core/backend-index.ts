@@ -10,7 +10,7 @@ import {
   type TrafficClass,
   trafficClass,
 } from '../../../shared/model/task-condition.ts';
-import { addCount, CountTable } from '../../../shared/model/task-counts.ts';
+import { addCount, CountTable, type NodeCounts } from '../../../shared/model/task-counts.ts';
 import {
   type EdgeBackendChanges,
   type EdgeNode,
@@ -41,11 +41,16 @@ type Routed = {
 /** Without a healthy task, those that are being replaced count, if their nodes drain them (EDG60). */
 function backendsOf(
   { service, tasks }: Routed,
+  lastResorts: NodeCounts,
   view: View,
 ): { counts: ReadonlyMap<string, number>; isStopping: boolean } {
   const counts = new Map(tasks.serving);
   if (tasks.paused.size > 0 && !hasServingTask(service.id, view))
     for (const [nodeId, count] of tasks.paused) addCount(counts, nodeId, count);
+  for (const [nodeId, services] of lastResorts) {
+    counts.delete(nodeId);
+    addCount(counts, nodeId, services.get(service.id) ?? 0);
+  }
   if (counts.size > 0) return { counts, isStopping: false };
   for (const [nodeId, count] of tasks.stopping) {
     const node = view.nodes.get(nodeId);
@@ -64,6 +69,7 @@ export class BackendIndex {
   readonly #stale = new Set<Routed>();
   /** The services whose backends or old ports can change although their counts do not, as with the state of a node. */
   readonly #volatile = new Set<Routed>();
+  #lastResorts: NodeCounts = new Map();
 
   get edition(): number {
     return this.#editions.current;
@@ -110,6 +116,13 @@ export class BackendIndex {
     return hasNodeChanged || this.#stale.size > 0;
   }
 
+  /** These nodes stay in the table although they are down, with only these tasks. */
+  setLastResorts(counts: NodeCounts): void {
+    for (const id of [...this.#lastResorts.keys(), ...counts.keys()]) this.#table.nodeChanged(id);
+    for (const routed of this.#routed.values()) this.#stale.add(routed);
+    this.#lastResorts = counts;
+  }
+
   /** The port is 0 for a node without a companion. Returns whether `refresh` has work. */
   setCompanionPort(nodeId: string, port: number): boolean {
     if (port === 0) this.#companionPorts.delete(nodeId);
@@ -123,7 +136,7 @@ export class BackendIndex {
     this.#stale.clear();
     this.#table.updateNodes((id) => {
       const node = view.nodes.get(id);
-      if (node === undefined || isGivenUp(node)) return undefined;
+      if (node === undefined || (isGivenUp(node) && !this.#lastResorts.has(id))) return undefined;
       const peer = meshAddress(node) ?? companionAddress(node, this.#companionPorts.get(id) ?? 0);
       return { id, peer, engine: engineAddress(node) ?? '' };
     });
@@ -188,7 +201,7 @@ export class BackendIndex {
 
   #derive(routed: Routed, view: View): void {
     const { service, tasks, oldTasks } = routed;
-    const { counts, isStopping } = backendsOf(routed, view);
+    const { counts, isStopping } = backendsOf(routed, this.#lastResorts, view);
     const { moved, taskIds } = oldPortsOf(service.id, view);
     const oldPorts = taskIds.size === 0 ? [] : moved.map((port) => ({ ...port, taskIds: [] }));
     this.#table.setService({ ...service, isStopping, oldPorts });

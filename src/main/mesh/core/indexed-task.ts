@@ -28,7 +28,7 @@ export type Worker = {
   /** Its public WireGuard key. Without one, its tasks on encrypted networks are sent to no other host. */
   readonly key: string | undefined;
   readonly servesVirtualIps: boolean;
-  /** It or its engine does not respond: its tasks may be kept, but DNS does not return them. */
+  /** It or its engine does not respond: its tasks may be kept, but only last resorts get traffic. */
   readonly isUnresponsive: boolean;
   /** Its Docker Engine is down, so the state of its containers is unknown. */
   readonly isEngineDown: boolean;

@@ -90,6 +90,7 @@ const hasSameRecords = (a: Worker, b: Worker): boolean =>
 
 export class NetworkIndex {
   readonly #hasFailedOver: TaskTest;
+  readonly #isLastResort: TaskTest;
   readonly #members = new Map<string, Member>();
   readonly #hosts = new Map<string, Host>();
   readonly #networks = new Map<string, Network>();
@@ -107,7 +108,12 @@ export class NetworkIndex {
   readonly #unread: { readonly nodes: string[]; readonly services: string[] };
 
   /** The index is incomplete, and must not be read, until `load` has returned true. */
-  constructor(view: View, hasFailedOver: TaskTest = () => false) {
+  constructor(
+    view: View,
+    hasFailedOver: TaskTest = () => false,
+    isLastResort: TaskTest = () => false,
+  ) {
+    this.#isLastResort = isLastResort;
     this.#hasFailedOver = hasFailedOver;
     this.#unread = {
       nodes: Array.from(view.nodes.all(), ({ id }) => id).toReversed(),
@@ -285,7 +291,7 @@ export class NetworkIndex {
     });
     const isOffered = !isUnresponsive && withdrawn?.has(id) !== true;
     const remote = internedHealth({
-      healthy: local.healthy && isOffered,
+      healthy: isUnresponsive ? this.#isLastResort(row, view) : local.healthy && isOffered,
       lastResort: isEngineDown || isUnresponsive,
       abandoned: local.abandoned || (isToStop && isUnresponsive),
       starting: local.starting && isOffered && !isEngineDown,

@@ -9,7 +9,7 @@ import { companionAddress, engineAddress, meshAddress } from '../../../shared/mo
 import { isGivenUp } from '../../../shared/model/node-status.ts';
 import { routePorts } from '../../../shared/model/port-options.ts';
 import { isBackend } from '../../../shared/model/task-condition.ts';
-import { addCount, CountTable } from '../../../shared/model/task-counts.ts';
+import { addCount, CountTable, type NodeCounts } from '../../../shared/model/task-counts.ts';
 import type { Cluster, Node } from '../../../shared/wire/gen/objects.ts';
 import {
   RouteChanges,
@@ -33,6 +33,7 @@ export class PortIndex {
   );
   readonly #companionPorts = new Map<string, number>();
   #sidelined: readonly SidelinedTask[] = [];
+  #lastResorts: NodeCounts = new Map();
   #sidelinedEdition = 0;
   #sidelinedByService: ReadonlyMap<string, readonly SidelinedTask[]> = new Map();
 
@@ -80,6 +81,17 @@ export class PortIndex {
     for (const { serviceId, nodeId } of [...before, ...tasks]) this.#publish(serviceId, nodeId);
     this.#updateNodes(view);
     return true;
+  }
+
+  /** These nodes stay in the table although they are down, with only these tasks. */
+  setLastResorts(counts: NodeCounts, view: View): void {
+    const nodeIds = new Set([...this.#lastResorts.keys(), ...counts.keys()]);
+    this.#lastResorts = counts;
+    for (const nodeId of nodeIds) {
+      for (const serviceId of this.#healthy.keys()) this.#publish(serviceId, nodeId);
+      this.#table.nodeChanged(nodeId);
+    }
+    this.#updateNodes(view);
   }
 
   /** The port is 0 for a node without a companion. Returns whether any route has changed. */
@@ -131,6 +143,7 @@ export class PortIndex {
     if (this.#healthy.has(id)) return;
     this.#healthy.set(id, new Map());
     for (const row of view.tasks.byService(id)) if (isBackend(row)) this.#count(row, 1);
+    for (const nodeId of this.#lastResorts.keys()) this.#publish(id, nodeId);
   }
 
   #task(change: TaskChange): void {
@@ -154,20 +167,21 @@ export class PortIndex {
     let count = this.#healthy.get(serviceId)?.get(nodeId) ?? 0;
     for (const task of this.#sidelinedByService.get(serviceId) ?? [])
       if (task.nodeId === nodeId) count -= 1;
+    const lastResorts = this.#lastResorts.get(nodeId);
+    if (lastResorts !== undefined) count = lastResorts.get(serviceId) ?? 0;
     this.#table.setCount(serviceId, nodeId, count);
   }
 
   #updateNodes(view: View): void {
     this.#table.updateNodes((id) => {
       const node = view.nodes.get(id);
-      return node && routeNode(node, this.#companionPorts.get(id) ?? 0);
+      if (node === undefined || (isGivenUp(node) && !this.#lastResorts.has(id))) return undefined;
+      return routeNode(node, this.#companionPorts.get(id) ?? 0);
     });
   }
 }
 
-/** A node's addresses. Undefined if it is down, unless it is held: other nodes may still reach it then. */
-function routeNode(node: Node, companionPort: number): RouteNode | undefined {
-  if (isGivenUp(node)) return undefined;
+function routeNode(node: Node, companionPort: number): RouteNode {
   const peer = meshAddress(node) ?? '';
   const engine = engineAddress(node) ?? '';
   return { id: node.id, peer, engine, companion: companionAddress(node, companionPort) };

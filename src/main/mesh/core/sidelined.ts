@@ -11,7 +11,7 @@ import type { TaskRow, View } from '../../store/view.ts';
 export type SidelinedTask = Pick<TaskRow, 'id' | 'serviceId' | 'nodeId'>;
 
 /** A new leader does not read the tasks of other services, which can be millions. */
-const isReachable = ({ spec, endpoint }: Service): boolean =>
+export const isReachable = ({ spec, endpoint }: Service): boolean =>
   spec.task.networks.length + spec.networks.length + (endpoint?.ports.length ?? 0) > 0 ||
   routeLabels(spec.annotations.labels).length > 0;
 
@@ -20,6 +20,19 @@ const hasBecomeReachable = (change: Change): boolean =>
   change.action !== 'remove' &&
   isReachable(change.object) &&
   (change.action === 'create' || !isReachable(change.old));
+
+/** Adds a change for each of these tasks, so that an index judges it again. */
+export const withUpdates = (
+  changes: readonly Change[],
+  taskIds: readonly string[],
+  view: View,
+): readonly Change[] => [
+  ...changes,
+  ...taskIds.flatMap((id): Change | [] => {
+    const row = view.tasks.get(id);
+    return row === undefined ? [] : { kind: 'task', action: 'update', object: row, old: row };
+  }),
+];
 
 const ALL = '*';
 
@@ -56,13 +69,8 @@ export class SidelinedTasks {
     }
     if (this.#paused.size + this.#tasks.length === 0) return changes;
     const touched = new Set(changes.map(scopeOf));
-    const flipped = this.#judge(view, touched.has(ALL) ? undefined : touched).flatMap(
-      (id): Change | [] => {
-        const row = view.tasks.get(id);
-        return row === undefined ? [] : { kind: 'task', action: 'update', object: row, old: row };
-      },
-    );
-    return flipped.length === 0 ? changes : [...changes, ...flipped];
+    const flipped = this.#judge(view, touched.has(ALL) ? undefined : touched);
+    return flipped.length === 0 ? changes : withUpdates(changes, flipped, view);
   }
 
   #read(serviceId: string, view: View): void {

@@ -30,6 +30,7 @@ export function lead(store: Store): Leader {
     }),
     new NodeLinks({ node: () => undefined, isRemoved: () => false, log: silentLog }),
   );
+  mesh.onLastResorts = (counts) => edge.setLastResorts(counts);
   mesh.start();
   edge.start();
   return { mesh, edge, [Symbol.dispose]: () => (mesh.stop(), edge.stop()) };

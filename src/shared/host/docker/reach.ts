@@ -69,6 +69,8 @@ type Endpoint = {
 
 /** The fields of a container inspection that are used here. */
 type Inspected = {
+  readonly Id?: string;
+  readonly State?: { readonly Pid: number };
   readonly HostConfig: { readonly NetworkMode?: string | undefined };
   readonly NetworkSettings: {
     readonly Networks: Readonly<Record<string, Endpoint>>;
@@ -91,7 +93,8 @@ export function containerAddress(found: Inspected): TaskAddress {
     if (local === undefined || !key.endsWith('/tcp')) return [];
     return { target: Number.parseInt(key), host: LOOPBACK, port: Number(local.HostPort) };
   });
-  return { host: hostOf(found), mapped };
+  const { Id: id, State: state } = found;
+  return { host: hostOf(found), mapped, ...(id && state && { container: { id, pid: state.Pid } }) };
 }
 
 /** Docker gives the default route to the first network by name that is not internal, and prefers one with IPv6. */

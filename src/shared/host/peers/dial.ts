@@ -161,7 +161,7 @@ export class Dialler {
       const backend = choose({ ...question, silent, turn: this.#turn, nowMs: performance.now() });
       if (backend === undefined) return undefined;
       tried.add(backend.key);
-      const found = await this.#go(backend, destination);
+      const found = await this.#go(backend, destination, currentBackends);
       if (backend.to === 'task') this.#onDialled?.(backend.key, destination, found !== undefined);
       if (found === undefined) this.#suspects.mark(backend.key, performance.now());
       else this.#suspects.clear(backend.key);
@@ -169,9 +169,26 @@ export class Dialler {
     }
   }
 
-  #go(backend: Backend, destination: Destination): Promise<Duplex | undefined> {
+  /** Whether the node is still a backend, and no other responds (PEER7). */
+  #isOnlyBackend(nodeId: string, backends: readonly Backend[]): boolean {
+    const others = backends.filter(({ key }) => key !== nodeId);
+    return (
+      others.length < backends.length && others.every(({ key }) => this.#peers.silent.has(key))
+    );
+  }
+
+  #go(
+    backend: Backend,
+    destination: Destination,
+    currentBackends: () => readonly Backend[],
+  ): Promise<Duplex | undefined> {
     if (backend.to === 'peer') {
-      return this.#peers.reach({ nodeId: backend.key, address: backend.address }, destination);
+      const { key: nodeId, address } = backend;
+      // A UDP client loses nothing by a new stream, which works sooner.
+      const isNeeded = (): boolean =>
+        destination.protocol !== PortConfigProtocol.UDP &&
+        this.#isOnlyBackend(nodeId, currentBackends());
+      return this.#peers.reach({ nodeId, address }, destination, isNeeded);
     }
     if (backend.to === 'task' || backend.companion === undefined) {
       return this.#direct(backend, destination);

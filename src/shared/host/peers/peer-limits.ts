@@ -4,7 +4,7 @@ export const PEER = {
   answerMs: 5000,
   /** A node that has not responded for this long is pinged, with the same timeout. */
   silenceMs: 700,
-  /** The ping interval while streams are open. A connection that then stays silent for as long is closed. */
+  /** The ping interval while streams are open. A connection that then stays silent for as long takes no new ones. */
   checkMs: 5000,
   /** To one node. Another is opened only while bulk data delays the others. */
   connections: 4,

@@ -25,6 +25,7 @@ import { callerIn, type PortLimits } from './port-limits.ts';
 import type { OnActivity, Traffic } from './traffic.ts';
 import { relayToVolumes, VOLUMES_PATH } from './volume-relay.ts';
 import type { Account } from './accounts.ts';
+import { receiveTables, TABLES_PATH, type TakeTables } from './pushed-tables.ts';
 import { PeerPort } from './peer-port.ts';
 
 /** The node's certificate and key, and the root CA that verifies peers; PEM. */
@@ -44,6 +45,7 @@ export type PeerServerOptions = {
   readonly reach: (destination: Destination) => Promise<Duplex | undefined>;
   readonly requests: Pick<PeerRequests, 'serve'>;
   readonly host: { readonly limits: PortLimits; readonly traffic: Traffic };
+  readonly takeTables?: TakeTables;
   /** Where the volumes thread accepts transfers. */
   readonly transferSocket?: string | undefined;
 };
@@ -124,21 +126,26 @@ export class PeerServer {
 
   async #serve(stream: ServerHttp2Stream, headers: IncomingHttpHeaders): Promise<void> {
     stream.on('error', () => stream.destroy());
-    const refuse = (status: number): void => {
-      if (!stream.destroyed) stream.respond({ ':status': status }, { endStream: true });
+    const answer = (status: number): void => {
+      if (!stream.destroyed && !stream.closed)
+        stream.respond({ ':status': status }, { endStream: true });
     };
     const caller = (stream.session && this.#sessions.get(stream.session)) ?? '';
     if (caller === '' || this.#options.isRevoked(caller)) {
-      refuse(403);
+      answer(403);
       return;
     }
     const path = headers[':path'] ?? '';
     if (path === REQUEST_PATH) {
       const { requests, host } = this.#options;
-      if (!requests.serve(stream, headers, host.limits)) refuse(503);
+      if (!requests.serve(stream, headers, host.limits)) answer(503);
       return;
     }
-    const { transferSocket } = this.#options;
+    const { transferSocket, takeTables } = this.#options;
+    if (path === TABLES_PATH && takeTables !== undefined) {
+      answer(await receiveTables(stream, Number(headers['content-length']), takeTables));
+      return;
+    }
     if (path === VOLUMES_PATH && transferSocket !== undefined) {
       relayToVolumes(stream, caller, transferSocket);
       return;
@@ -154,7 +161,7 @@ export class PeerServer {
     const admitted = this.#admit(stream, destination);
     const task = admitted && (await this.#options.reach(destination));
     if (admitted === undefined || task === undefined) {
-      refuse(503);
+      answer(503);
     } else if (stream.destroyed) {
       task.destroy();
     } else {

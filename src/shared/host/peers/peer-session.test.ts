@@ -53,6 +53,30 @@ test('[PEER5] data counts as an answer, and a connection without any is closed',
   assert.equal(socket.destroyed, true);
 });
 
+test('[PEER7] a stream outlasts a silence for as long as it is needed', async (t) => {
+  const { session, socket } = await slowSession(t);
+  const pass = async (checks: number): Promise<void> => {
+    for (let count = 0; count < checks; count += 1) {
+      t.mock.timers.tick(PEER.checkMs);
+      await nextTurn();
+    }
+  };
+  const [only, replicated] = [session.request('/'), session.request('/')];
+  await Promise.all([once(only, 'data'), once(replicated, 'data')]);
+  let isNeeded = true;
+  session.keep(only, () => isNeeded);
+  await Promise.all([once(replicated, 'error'), pass(60)]);
+  assert.deepEqual([only.destroyed, session.isOpen], [false, false]);
+  await once(session.http.request().end(), 'data');
+  t.mock.timers.tick(PEER.silenceMs);
+  assert.equal(session.isOpen, true);
+  await pass(5);
+  assert.equal(socket.destroyed, false);
+  isNeeded = false;
+  await pass(1);
+  assert.equal(socket.destroyed, true);
+});
+
 test('[PEER5] an attempt to connect ends, and closes its socket', async (t) => {
   t.mock.timers.enable({ apis: ['setTimeout', 'setInterval'] });
   const socket = createConnection({ host: 'peer', port: 1, lookup: () => undefined });

@@ -1,6 +1,7 @@
 /**
- * A connection to another node. A host that loses power does not close its connections, so this one closes itself
- * when nothing arrives. Any byte counts: on a saturated link, the reply to a ping waits behind the data (PEER5).
+ * A connection to another node. A host that loses power does not close its connections, so when nothing
+ * arrives, this one closes the streams that another task could serve (PEER7). Any byte counts: on a saturated link, the
+ * reply to a ping waits behind the data (PEER5).
  */
 import type { ClientHttp2Session, ClientHttp2Stream, OutgoingHttpHeaders } from 'node:http2';
 import type { Socket } from 'node:net';
@@ -13,7 +14,10 @@ export class PeerSession {
   readonly connected: Promise<string>;
   readonly #socket: Socket;
   readonly #waiting = new Set<(isThere: boolean) => void>();
-  #streams = 0;
+  readonly #kept = new WeakMap<ClientHttp2Stream, () => boolean>();
+  readonly #streams = new Set<ClientHttp2Stream>();
+  /** Set while the node is silent. */
+  #stall: NodeJS.Timeout | undefined;
   #isPinging = false;
   #isCongested = false;
   #respondedMs = -Infinity;
@@ -25,7 +29,10 @@ export class PeerSession {
     // A session that is closing gracefully cannot ping.
     socket.setKeepAlive(true, PEER.checkMs);
     const timer = setInterval(() => void this.#check(), PEER.checkMs);
-    socket.once('close', () => clearInterval(timer));
+    socket.once('close', () => {
+      clearInterval(timer);
+      clearInterval(this.#stall);
+    });
     this.connected = whenConnected(http, PEER.checkMs).then((problem) => {
       // A new attempt succeeds as soon as the node is back, while this one would wait for the kernel's backoff.
       if (problem === '') this.#responded();
@@ -34,13 +41,14 @@ export class PeerSession {
     });
   }
 
+  /** Whether it takes new streams. After a silence, a new connection works sooner than the kernel's next retry. */
   get isOpen(): boolean {
-    return !this.http.closed && !this.http.destroyed;
+    return !this.http.closed && !this.http.destroyed && this.#stall === undefined;
   }
 
   /** Whether a new stream would wait behind the data of others. */
   get isCongested(): boolean {
-    return this.#isCongested && this.#streams > 0;
+    return this.#isCongested && this.#streams.size > 0;
   }
 
   /** Whether the node has responded a moment ago. */
@@ -53,9 +61,14 @@ export class PeerSession {
       { ':method': 'POST', ':path': path, ...headers },
       { endStream },
     );
-    this.#streams += 1;
-    stream.on('response', this.#responded).on('close', () => (this.#streams -= 1));
+    this.#streams.add(stream);
+    stream.on('response', this.#responded).on('close', () => this.#streams.delete(stream));
     return stream;
+  }
+
+  /** The stream outlasts a silence of the node for as long as `isNeeded` returns true. */
+  keep(stream: ClientHttp2Stream, isNeeded: () => boolean): void {
+    this.#kept.set(stream, isNeeded);
   }
 
   /** Whether anything arrives from the node. Callers share one ping, but each has its own time limit. */
@@ -107,8 +120,25 @@ export class PeerSession {
   }
 
   async #check(): Promise<void> {
-    if (this.#streams === 0 && !this.#isPinging) {
+    if (this.#streams.size === 0 && !this.#isPinging) {
       if (performance.now() - this.#usedMs > PEER.idleMs) this.destroy();
-    } else if (this.isOpen && !(await this.answers(PEER.checkMs))) this.destroy();
+    } else if (this.isOpen && !(await this.answers(PEER.checkMs))) this.#awaitNode();
+  }
+
+  #awaitNode(): void {
+    if (this.#stall !== undefined || this.#socket.destroyed) return;
+    const { bytesRead } = this.#socket;
+    this.#stall = setInterval(() => {
+      if (this.#socket.bytesRead === bytesRead) return this.#closeUnneeded();
+      clearInterval(this.#stall);
+      this.#stall = undefined;
+    }, PEER.silenceMs);
+    this.#closeUnneeded();
+  }
+
+  #closeUnneeded(): void {
+    const unneeded = [...this.#streams].filter((stream) => this.#kept.get(stream)?.() !== true);
+    if (unneeded.length === this.#streams.size) return this.destroy();
+    for (const stream of unneeded) stream.destroy(new Error("the task's node does not respond"));
   }
 }

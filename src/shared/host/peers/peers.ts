@@ -75,8 +75,15 @@ export class Peers {
     this.session(peer);
   }
 
-  /** Connects to one of the peer's tasks; undefined if none accepts. */
-  reach(peer: Peer, destination: Destination): Promise<Duplex | undefined> {
+  /**
+   * Connects to one of the peer's tasks; undefined if none accepts.
+   * @param isNeeded whether the connection should outlast a silence of the peer
+   */
+  reach(
+    peer: Peer,
+    destination: Destination,
+    isNeeded?: () => boolean,
+  ): Promise<Duplex | undefined> {
     const session = this.session(peer);
     if (session === undefined) return Promise.resolve(undefined);
     return new Promise((resolve) => {
@@ -84,6 +91,7 @@ export class Peers {
         [CALLER_HEADER]: destination.caller,
         ...clientHeader(destination.client),
       });
+      if (isNeeded !== undefined) session.keep(stream, isNeeded);
       // A graceful close would wait for a session that may never connect.
       const giveUp = (): void => void stream.destroy();
       const timer = setTimeout(giveUp, PEER.answerMs);

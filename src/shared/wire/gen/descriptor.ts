@@ -3368,6 +3368,13 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['is_http_server', 'isHttpServer', 2, 'bool', 'optional'],
     ['is_in_use', 'isInUse', 3, 'bool', 'optional'],
   ],
+  'skein.v1.PushedTables': [
+    ['routes', 'routes', 1, 'bytes', 'optional'],
+    ['networks', 'networks', 2, 'bytes', 'optional'],
+    ['edge', 'edge', 3, 'bytes', 'optional'],
+    ['replaced_task_ids', 'replacedTaskIds', 4, 'string', 'repeated'],
+    ['fenced_task_ids', 'fencedTaskIds', 5, 'string', 'repeated'],
+  ],
   'skein.v1.CreateRunRequest': [
     ['service_id', 'serviceId', 1, 'string', 'optional'],
     ['command', 'command', 2, 'string', 'repeated'],

@@ -57,7 +57,14 @@ export function remoteMember(
   const member = listedMember(task);
   // A host that joined under an older leader has no route back to this one.
   if (!isCurrent && !host.hasAttachment) return { ...member, isHealthy: false, isStarting: false };
-  return isSilent ? { ...member, isLastResort: true, isSilent } : member;
+  if (!isSilent) return member;
+  // With both signs of a dead host, clients wait for the replacement, and reach it as soon as it listens (VIP15).
+  return {
+    ...member,
+    isHealthy: member.isHealthy && !task.abandoned,
+    isLastResort: true,
+    isSilent,
+  };
 }
 
 /** What is known of one task of this host. A later field takes precedence. */

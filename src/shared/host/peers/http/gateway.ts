@@ -14,6 +14,8 @@ export class Gateway {
   readonly #taskIds = new Map<Endpoint, string>();
   readonly #finishing = new Map<string, PromiseWithResolvers<void>>();
   #balancers = new Map<string, Balancer>();
+  #targets: readonly Target[] = [];
+  #withdrawn: ReadonlySet<string> = new Set();
 
   /** Resolves once the task has no request in progress. */
   async finish(taskId: string): Promise<void> {
@@ -38,7 +40,15 @@ export class Gateway {
       this.#endpoints.get(key)?.load.setOthers(requests, performance.now());
   }
 
-  setTargets(targets: readonly Target[]): void {
+  /** These tasks get no requests, although they are among the targets. */
+  setWithdrawn(taskIds: ReadonlySet<string>): void {
+    this.#withdrawn = taskIds;
+    this.setTargets(this.#targets);
+  }
+
+  setTargets(all: readonly Target[]): void {
+    this.#targets = all;
+    const targets = all.filter(({ taskId }) => !this.#withdrawn.has(taskId));
     const before = this.#endpoints;
     const after = (this.#endpoints = new Map<string, Endpoint>());
     const groups = Map.groupBy(targets, (each) => destinationKey(each.serviceId, each.target));
