@@ -18,6 +18,7 @@ import { oldPortsOf } from '../https/core/old-ports.ts';
 import { openMemoryStore } from '../store/testing/memory-log.ts';
 import type { Transaction } from '../store/transaction.ts';
 import type { TaskRow, View } from '../store/view.ts';
+import { LastResorts } from './core/last-resorts.ts';
 import { BackendFollower, lead } from './testing/backend-feeds.ts';
 
 const { STARTING, RUNNING, FAILED, SHUTDOWN } = TaskState;
@@ -148,14 +149,21 @@ const expand = (tasks: readonly TaskCount[]): string[] =>
     tasks.flatMap(({ nodeId, count }) => (assert.ok(count > 0), Array<string>(count).fill(nodeId))),
   );
 
-/** What a node must know, read from the tasks without any index. */
+/** What a node must know, read from the tasks without any history. */
 function expected(view: View, nodeId: string) {
   const services = [...view.services.all()];
-  const healthy = (id: string) => view.tasks.byService(id).filter((row) => getsTraffic(row, view));
+  const lastResorts = new LastResorts(view, () => false);
+  const silent = lastResorts.counts();
+  const healthy = (id: string) =>
+    view.tasks
+      .byService(id)
+      .filter((row) => (silent.has(row.nodeId) ? lastResorts.has(row) : getsTraffic(row, view)));
   const addresses = (ids: readonly string[]) =>
     sorted(new Set(ids)).flatMap((id) => {
       const node = view.nodes.get(id);
-      return node === undefined || isGivenUp(node) ? [] : `${id} ${node.status.addr}:7947`;
+      return node === undefined || (isGivenUp(node) && !silent.has(id))
+        ? []
+        : `${id} ${node.status.addr}:7947`;
     });
   const ports = services
     .filter(({ endpoint }) => endpoint?.ports.length === 1)
