@@ -2,21 +2,31 @@
 import assert from 'node:assert/strict';
 import { randomInt } from 'node:crypto';
 import type { Resolver } from 'node:dns/promises';
+import { once } from 'node:events';
+import type { RequestOptions } from 'node:https';
 import { createServer } from 'node:net';
 import { createInterface } from 'node:readline';
 import { createSecureContext, type SecureContext } from 'node:tls';
 import type { Host } from './lab/host.ts';
-import type { Audit, Observations, Order, Path, Sample } from './observations.ts';
-import { requestJson, takeSample } from './requests.ts';
+import type { Audit, Cut, Observations, Order, Path, Sample } from './observations.ts';
+import { openRequest, requestJson, takeSample } from './requests.ts';
 
 const SITE = 'shop.localhost';
 export const ZONE = 'example.test';
 export const PUBLIC_SITE = `shop.${ZONE}`;
 const ORDER_PERIOD_MS = 3000;
 const CHECK_TIMEOUT_MS = 20_000;
+const DOWNLOAD_TIMEOUT_MS = 600_000;
 
 type Entry = 'port' | 'route' | 'name';
 export type Page = { readonly release: string; readonly replica: string };
+
+type Download = {
+  readonly what: string;
+  readonly replica: string;
+  /** Returns when it was cut, if it was. */
+  readonly close: () => number | undefined;
+};
 
 export class Clients {
   /** Set once `PUBLIC_SITE` has address records. */
@@ -31,8 +41,9 @@ export class Clients {
     this.#seen = seen;
     createServer((input) => {
       createInterface({ input }).on('line', (line) => {
-        const report: Order | Sample = JSON.parse(line);
+        const report: Cut | Order | Sample = JSON.parse(line);
         if ('item' in report) seen.orders.push(report);
+        else if ('what' in report) seen.cuts.push(report);
         else seen.samples.push(report);
       });
     }).listen(probeSocket);
@@ -58,7 +69,39 @@ export class Clients {
     }, periodMs);
   }
 
-  request<Body>({ address }: Host, entry: Entry, line: string, timeoutMs?: number): Promise<Body> {
+  request<Body>(host: Host, entry: Entry, line: string, timeoutMs?: number): Promise<Body> {
+    return requestJson(this.#optionsOf(host, entry, line), timeoutMs);
+  }
+
+  /** Responses that never end, several through each host's port and route. */
+  openDownloads(): Promise<Download[]> {
+    const entries = Array.from({ length: 3 }, () => ['port', 'route'] as const).flat();
+    return Promise.all(
+      this.#hosts.flatMap((host) => entries.map((entry) => this.#download(host, entry))),
+    );
+  }
+
+  async #download(host: Host, entry: Entry): Promise<Download> {
+    const response = await openRequest(
+      this.#optionsOf(host, entry, 'GET /download'),
+      DOWNLOAD_TIMEOUT_MS,
+    );
+    assert.equal(response.statusCode, 200);
+    const replica = String(await once(response, 'data')).slice(0, 12);
+    let cutMs: number | undefined;
+    response.on('close', () => (cutMs = Date.now()));
+    const close = (): number | undefined => {
+      response.destroy();
+      return cutMs;
+    };
+    return {
+      what: `a download from ${replica} through the ${entry} of ${host.name}`,
+      replica,
+      close,
+    };
+  }
+
+  #optionsOf({ address }: Host, entry: Entry, line: string): RequestOptions {
     const [method, path] = line.split(' ');
     const site = entry === 'name' ? PUBLIC_SITE : SITE;
     const route = {
@@ -67,10 +110,7 @@ export class Clients {
       headers: { host: site },
       secureContext: this.#secureContext,
     };
-    return requestJson(
-      { host: address, method, path, ...(entry === 'port' ? { port: 8080 } : route) },
-      timeoutMs,
-    );
+    return { host: address, method, path, ...(entry === 'port' ? { port: 8080 } : route) };
   }
 
   /** Returns the item of the acknowledged order. */

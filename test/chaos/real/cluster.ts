@@ -279,6 +279,24 @@ export class Cluster {
     );
   }
 
+  async awaitStandbyCopy(): Promise<void> {
+    await until('the volume has a standby copy', CONVERGE_MS, async () => {
+      await sleep(1000);
+      return (await this.volume()).standbys.some(({ directory }) => directory !== '');
+    });
+  }
+
+  /** Records the listeners at which connections wait to be accepted, on each host that is on. */
+  async recordAcceptQueues(): Promise<void> {
+    await responses(
+      this.hosts.map(async (host) => {
+        const [atMs, table] = [Date.now(), await host.shell('ss -ltn')];
+        for (const [, length, listener = ''] of table.matchAll(/^LISTEN +([1-9]\d*) +\d+ +(\S+)/gm))
+          this.seen.acceptQueues.push({ atMs, host: host.name, listener, length: Number(length) });
+      }),
+    );
+  }
+
   alerts(): JsonMessage['firing'] {
     return this.#webhook.messages('/alerts').flatMap(({ firing }) => firing);
   }

@@ -72,6 +72,7 @@ async function stopSkein(host: Host, signal: NodeJS.Signals, lasts: Scene['lasts
 }
 
 const POWER_CUT = { isSilent: true, reboots: true } as const;
+const ONLY_DAEMON = { isOnlyDaemon: true, keeps: PATHS } as const;
 const BROKEN_DISK = { breaksDisk: true, failsChecks: true, weight: 0 } as const;
 
 export const FAULTS = {
@@ -105,18 +106,18 @@ export const FAULTS = {
       }),
   },
   'kill-skein': {
-    keeps: ['name', 'vip', 'outbound'],
+    ...ONLY_DAEMON,
     isInstant: true,
     weight: 2,
     run: ({ host }) => host.skein.signal('SIGKILL'),
   },
   'stop-skein': {
-    keeps: ['name', 'vip', 'outbound'],
+    ...ONLY_DAEMON,
     isPlanned: true,
     run: ({ host, lasts }) => stopSkein(host, 'SIGTERM', lasts),
   },
   'freeze-skein': {
-    keeps: ['outbound'],
+    ...ONLY_DAEMON,
     async run({ host, lasts }) {
       await host.skein.signal('SIGSTOP');
       await host.skein.signal(
@@ -223,15 +224,30 @@ export const FAULTS = {
   },
 } as const satisfies Record<string, Fault>;
 
+/** Lasts until the process is gone. Virtual IPs are in the kernel, and do not need it. */
+const signalTraffic = (signal: 'KILL' | 'STOP'): Fault => ({
+  keeps: ['vip', 'single', 'outbound'],
+  async run({ host }) {
+    const pid = Number(await host.shell('pgrep --newest --exact skein-traffic'));
+    await host.shell(`kill -${signal} ${pid}`);
+    await until('the traffic process has ended', 4 * WATCHDOG_MS, async () => {
+      await sleep(1000);
+      return (await host.shell(`[ ! -e /proc/${pid}/exe ] || echo running`)) === '';
+    });
+  },
+});
+
+export const TRAFFIC_FAULTS = { kill: signalTraffic('KILL'), freeze: signalTraffic('STOP') };
+
 /** These keep Skein away for as long as they last: nothing restarts it. */
 export const LASTING_FAULTS = {
   cutManagers: {
     keeps: ['name', 'outbound'],
     run: (scene) => drop([...inbound(scene), ...outbound(scene)], scene.lasts, 'tcp dport 2377'),
   },
-  kill: { keeps: ['outbound'], run: ({ host, lasts }) => stopSkein(host, 'SIGKILL', lasts) },
+  kill: { ...ONLY_DAEMON, run: ({ host, lasts }) => stopSkein(host, 'SIGKILL', lasts) },
   freeze: {
-    keeps: ['outbound'],
+    ...ONLY_DAEMON,
     async run({ host, lasts }) {
       await host.skein.signal('SIGSTOP');
       await lasts();

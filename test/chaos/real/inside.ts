@@ -57,6 +57,8 @@ async function leftoversOn(host: Host): Promise<string[]> {
       ...leftovers(listing, await host.shell(listing.command)).map((line) => `${kind} ${line}`),
     );
   }
+  const proxies = Number(await host.shell('pgrep --count --exact skein-traffic || true'));
+  if (proxies > 1) found.push(`${proxies} traffic processes`);
   return found.map((text) => `${host.name}: ${text}`);
 }
 

@@ -36,6 +36,17 @@ export type Order = Span & {
   readonly pool?: string;
 };
 
+/** An open connection that has ended although its client still used it. */
+export type Cut = { readonly atMs: number; readonly what: string; readonly isToDatabase?: boolean };
+
+/** The connections that waited for a listener to accept them. Empty queues are not recorded. */
+export type AcceptQueue = {
+  readonly atMs: number;
+  readonly host: string;
+  readonly listener: string;
+  readonly length: number;
+};
+
 /** The contents of the database, read after `atMs`. The balances of its accounts must add up to 0. */
 export type Audit = {
   readonly atMs: number;
@@ -51,6 +62,8 @@ export type Effect = {
   readonly keeps?: readonly Path[];
   /** The other hosts lose all contact with them. With a quorum, their tasks must be replaced. */
   readonly isSilent?: boolean;
+  /** Their containers and traffic processes keep running, so no client may notice. */
+  readonly isOnlyDaemon?: boolean;
   /** They boot again. */
   readonly reboots?: boolean;
   /** The operator has asked for it, so it is not listed as a problem. */
@@ -126,6 +139,8 @@ export type Observations = {
   readonly traits: readonly Trait[];
   readonly steps: StepRecord[];
   readonly samples: Sample[];
+  readonly cuts: Cut[];
+  readonly acceptQueues: AcceptQueue[];
   readonly orders: Order[];
   readonly audits: Audit[];
   /** The periods whose writes a failover or restore has said that it discards. */
@@ -159,6 +174,8 @@ export const noObservations = (traits: readonly Trait[] = []): Observations => (
   traits,
   steps: [],
   samples: [],
+  cuts: [],
+  acceptQueues: [],
   orders: [],
   audits: [],
   statedLosses: [],

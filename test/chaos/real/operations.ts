@@ -20,6 +20,7 @@ import { POOL_PATH, VOLUME } from './observations.ts';
 import { DEPLOY_FILES } from './sent-files.ts';
 import { SCALE_SHARED } from './shared-volume.ts';
 import type { Operation, Scene, StepRun } from './step.ts';
+import { TRAFFIC_OPERATIONS } from './traffic.ts';
 
 const WAIT_MS = 150_000;
 
@@ -76,13 +77,6 @@ async function backUp({ step, host }: Scene): Promise<{ id: string; time: string
 async function drain({ step, host, peer }: Scene): Promise<void> {
   step.disturb([host], { isPlanned: true, keeps: ['port', 'route'] });
   await step.insist(peer, ['node', 'drain', host.name]);
-}
-
-async function awaitStandbyCopy(cluster: Cluster): Promise<void> {
-  await until('the volume has a standby copy', WAIT_MS, async () => {
-    await sleep(1000);
-    return (await cluster.volume()).standbys.some(({ directory }) => directory !== '');
-  });
 }
 
 async function failOver(step: StepRun, manager: Host): Promise<Finished> {
@@ -264,7 +258,7 @@ export const OPERATIONS = {
     async run({ step, cluster }) {
       const old = step.before.database;
       const [manager] = cluster.others(old);
-      await awaitStandbyCopy(cluster);
+      await cluster.awaitStandbyCopy();
       await step.inject(FAULTS['power-cut'], old, async () => {
         await until(`${old.name} is down`, WAIT_MS, async () => {
           await sleep(1000);
@@ -286,7 +280,7 @@ export const OPERATIONS = {
     faults: [],
     async run({ step, cluster }) {
       const old = step.before.database;
-      await awaitStandbyCopy(cluster);
+      await cluster.awaitStandbyCopy();
       await step.inject(FAULTS['fail-disk'], old, () =>
         until('the failover is accepted', WAIT_MS, async () => {
           await sleep(10_000);
@@ -417,6 +411,7 @@ export const OPERATIONS = {
   },
   ...FAILOVER_OPERATIONS,
   ...HAZARDS,
+  ...TRAFFIC_OPERATIONS,
   ...APP_DEPLOYS,
   ...APP_RESTORES,
 } as const satisfies Record<string, Operation>;

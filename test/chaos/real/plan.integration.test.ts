@@ -14,10 +14,10 @@ import {
   traitsOf,
 } from './plan.ts';
 
-const plans = Array.from({ length: 100 }, (_, seed) => planOf(seed, 13));
+const plans = Array.from({ length: 100 }, (_, seed) => planOf(seed, 16));
 
 test('a seed always gives the same steps, and a longer run only adds steps', () => {
-  for (const [seed, plan] of plans.entries()) assert.deepEqual(planOf(seed, 20).slice(0, 13), plan);
+  for (const [seed, plan] of plans.entries()) assert.deepEqual(planOf(seed, 20).slice(0, 16), plan);
   assert.equal(new Set(plans.map(String)).size, plans.length);
 });
 

@@ -188,6 +188,9 @@ function openingOf(seed: number, dice: Dice): string[] {
     ...(volumePoolsOf(seed).length > 0 ? ofPools : []),
     pickAppDeploy(seed, dice),
     `app-restore-${inTurn(seed, RESTORE_VICTIMS)}-${inTurn(seed, RESTORE_LAYOUTS)}@follower`,
+    `traffic-${inTurn(seed, ['kill', 'freeze'])}-daemon@${inTurn(seed, ['db', 'leader', 'follower'])}`,
+    `traffic-${inTurn(seed, ['freeze', 'kill'])}-proxy@${inTurn(seed, TARGETS.slice(1))}`,
+    ...inTurn(seed, [['traffic-failover@db'], [], ['traffic-restore@db'], [], []]),
   ];
 }
 

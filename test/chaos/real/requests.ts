@@ -4,17 +4,22 @@ import { request as httpsRequest, type RequestOptions } from 'node:https';
 import { text } from 'node:stream/consumers';
 import { type Path, REQUEST_TIMEOUT_MS, type Sample } from './observations.ts';
 
-/** Uses a new connection, with TLS if there is a `servername`. @throws Error unless the status is 200 */
-export async function requestJson<Body>(
-  options: RequestOptions,
-  timeoutMs = REQUEST_TIMEOUT_MS,
-): Promise<Body> {
+/** Uses a new connection, with TLS if there is a `servername`. */
+export function openRequest(options: RequestOptions, timeoutMs: number): Promise<IncomingMessage> {
   const { promise, resolve, reject } = Promise.withResolvers<IncomingMessage>();
   const request = options.servername === undefined ? httpRequest : httpsRequest;
   request({ ...options, agent: false, signal: AbortSignal.timeout(timeoutMs) }, resolve)
     .on('error', reject)
     .end();
-  const response = await promise;
+  return promise;
+}
+
+/** @throws Error unless the status is 200 */
+export async function requestJson<Body>(
+  options: RequestOptions,
+  timeoutMs = REQUEST_TIMEOUT_MS,
+): Promise<Body> {
+  const response = await openRequest(options, timeoutMs);
   const content = await text(response);
   if (response.statusCode !== 200)
     throw new Error(`${response.statusCode} ${content.trim().slice(0, 200)}`);

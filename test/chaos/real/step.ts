@@ -343,6 +343,7 @@ export class StepRun {
     const isFailing = Date.now() - (lastFailure?.endMs ?? 0) < 2 * WATCH_MS;
     const [containers] = await Promise.all([
       cluster.visibleContainers(),
+      cluster.recordAcceptQueues(),
       isFailing && cluster.problemLists(),
     ]);
     this.#censuses.push(containers);

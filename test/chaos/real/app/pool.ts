@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { connect } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { openSession } from '../../../../examples/shop/app/postgres.ts';
-import type { Order } from '../observations.ts';
+import type { Cut, Order } from '../observations.ts';
 
 const RETRY_MS = 500;
 const ORDER =
@@ -11,12 +11,14 @@ const ORDER =
 
 export async function orderThroughPool(
   host: string,
-  report: (order: Order) => void,
+  report: (event: Order | Cut) => void,
 ): Promise<never> {
   for (;;) {
     const socket = connect({ host: 'db', port: 5432, family: 4 });
+    let isOpen = false;
     try {
       const query = await openSession(socket);
+      isOpen = true;
       for (;;) {
         const [item, startMs] = [`${host}-pooled-${randomUUID()}`, Date.now()];
         const database = Number((await query(ORDER, item))[0]?.[0]);
@@ -26,6 +28,7 @@ export async function orderThroughPool(
       }
     } catch (error) {
       process.stderr.write(`${String(error)}\n`);
+      if (isOpen) report({ atMs: Date.now(), what: `the pool on ${host}`, isToDatabase: true });
     } finally {
       socket.destroy();
     }

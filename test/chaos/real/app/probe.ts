@@ -2,7 +2,13 @@
 import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
 import { connect } from 'node:net';
-import { type Order, type Path, REQUEST_TIMEOUT_MS, type Sample } from '../observations.ts';
+import {
+  type Cut,
+  type Order,
+  type Path,
+  REQUEST_TIMEOUT_MS,
+  type Sample,
+} from '../observations.ts';
 import { requestJson, takeSample } from '../requests.ts';
 import { orderThroughPool } from './pool.ts';
 
@@ -27,7 +33,7 @@ async function connectOutside(): Promise<void> {
   }
 }
 
-function report(result: Order | Sample): void {
+function report(result: Cut | Order | Sample): void {
   reports.write(`${JSON.stringify(result)}\n`);
 }
 

@@ -50,6 +50,11 @@ async function respond(url: string): Promise<string> {
 }
 
 const server = createServer((request, response) => {
+  if (request.url === '/download') {
+    const timer = setInterval(() => response.write(replica), 1000);
+    response.on('close', () => clearInterval(timer));
+    return;
+  }
   respond(request.url ?? '').then(
     (body) => response.end(body),
     (error: unknown) => response.writeHead(500).end(`${replica}: ${String(error)}`),

@@ -1,5 +1,6 @@
 /** Which requests may fail in a step, and for how long. */
 import {
+  type AcceptQueue,
   type Disturbance,
   LEASE_LEFT_MS,
   type Observations,
@@ -116,12 +117,29 @@ export const judgedSamples = (step: StepRecord, samples: readonly Sample[]): Sam
 export const describeOutage = ({ path, host, startMs, endMs, count, last }: Outage): string =>
   `${path} at ${host} failed for ${seconds(endMs - startMs)} s (${count} requests, the last with "${last.error}")`;
 
-export function* checkOutages({ steps, samples }: Observations): Generator<Violation> {
+/** The longest queue of each listener. A long one shows that its thread was starved or blocked. */
+export function describeQueues(queues: readonly AcceptQueue[], { startMs, last }: Outage): string {
+  const during = queues.filter(({ atMs }) => atMs >= startMs && atMs <= last.endMs);
+  const longest = Array.from(
+    Map.groupBy(during, ({ host, listener }) => `${host} ${listener}`),
+    ([name, own]) => `${Math.max(...own.map(({ length }) => length))} at ${name}`,
+  );
+  return `accept queues: ${longest.join(', ') || 'none seen'}`;
+}
+
+export function* checkOutages({
+  steps,
+  samples,
+  acceptQueues,
+}: Observations): Generator<Violation> {
   for (const step of steps) {
     for (const outage of outagesOf(judgedSamples(step, samples))) {
       const goal = goalOf(step, outage.last) ?? 0;
       if (outage.endMs - outage.startMs > limitMs(goal))
-        yield { atMs: outage.startMs, text: `${describeOutage(outage)}; the goal is ${goal} s` };
+        yield {
+          atMs: outage.startMs,
+          text: `${describeOutage(outage)}; the goal is ${goal} s; ${describeQueues(acceptQueues, outage)}`,
+        };
     }
     // How long the process takes to start depends on the machine's load.
     const followMs = step.rejoin ? step.rejoin.followMs - step.rejoin.respondMs : 0;

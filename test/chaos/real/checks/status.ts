@@ -7,7 +7,14 @@ import {
   type Violation,
 } from '../observations.ts';
 import { recoveryMsOf } from '../traits.ts';
-import { describeOutage, goalOf, type Outage, outagesOf, samplesOf } from './outages.ts';
+import {
+  describeOutage,
+  describeQueues,
+  goalOf,
+  type Outage,
+  outagesOf,
+  samplesOf,
+} from './outages.ts';
 
 const UNEXPLAINED_MS = 20_000;
 const UNALERTED_MS = 30_000;
@@ -34,7 +41,7 @@ function isPlanned(step: StepRecord, { path, last }: Outage): boolean {
 
 function* unexplained(
   step: StepRecord,
-  { traits, samples, problemLists }: Observations,
+  { traits, samples, problemLists, acceptQueues }: Observations,
 ): Generator<Violation> {
   for (const outage of outagesOf(samplesOf(step, samples))) {
     // A database that recovers within its start period is not a problem.
@@ -52,7 +59,10 @@ function* unexplained(
       ({ hosts, reboots }) => reboots && hosts.length === 3,
     );
     if (!wereAllOff && listed.every(({ code }) => NO_CAUSE.test(code)))
-      yield { atMs: dueMs, text: `${describeOutage(outage)}, and no problem named a cause` };
+      yield {
+        atMs: dueMs,
+        text: `${describeOutage(outage)}, and no problem named a cause; ${describeQueues(acceptQueues, outage)}`,
+      };
   }
 }
 

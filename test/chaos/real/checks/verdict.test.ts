@@ -128,13 +128,25 @@ test('an outage of 20 s needs a cause, unless the operator has asked for it', ()
   fails({ ...seen, problemLists: [list(21, 'rolled-back')] }, /no problem named a cause/);
   passes({ ...seen, problemLists: [list(21, 'quorum')] });
   passes({ ...seen, samples: failing('order', 'h2', 18) });
-  passes({ ...seen, steps: [step('stop-skein', 'h3')] });
+  passes({ ...seen, steps: [{ ...step('stop-skein', 'h3'), changes: ['nodes'] }] });
   passes({ ...seen, steps: [{ ...step('drop-udp', 'h3'), changes: ['database'] }] });
 });
 
 test('names must outlive a killed Skein', () => {
   const seen = { samples: failing('name', 'h2', 24), problemLists: [list(21)] };
   fails({ ...seen, steps: [step('kill-skein', 'h2')] }, /name at h2 failed/);
+});
+
+test('no request may fail and no connection be cut when only a daemon is hit', () => {
+  const frozen = step('freeze-skein', 'h3');
+  const acceptQueues = [{ atMs: 50, host: 'h3', listener: '*:8080', length: 82 }];
+  const samples = failing('port', 'h3', 0);
+  fails({ steps: [frozen], samples, acceptQueues }, /only a daemon.*82 at h3 \*:8080/);
+  passes({ steps: [step('power-cut', 'h3')], samples });
+  const cuts = [{ atMs: 40_000, what: 'the pool', isToDatabase: true }];
+  fails({ steps: [frozen], cuts }, /the pool was cut/);
+  passes({ steps: [{ ...frozen, isLeased: true }], cuts });
+  fails({ steps: [{ ...step('freeze-skein', 'h2'), isLeased: true }], cuts }, /was cut/);
 });
 
 test('only a failure that a command has reported may stay listed', () => {

@@ -13,6 +13,7 @@ import { checkOutages, judgedSamples, outagesOf } from './outages.ts';
 import { checkPools } from './pools.ts';
 import { checkStatus } from './status.ts';
 import { checkHealth, checkMemory } from './tasks.ts';
+import { checkTraffic } from './traffic.ts';
 
 const failed = (findings: readonly Finding[]): Violation[] =>
   findings
@@ -30,6 +31,7 @@ const CHECKS: Readonly<Record<string, (seen: Observations) => Iterable<Violation
   status: checkStatus,
   convergence: ({ convergence }) => failed(convergence),
   outages: checkOutages,
+  traffic: checkTraffic,
 };
 
 /** Oldest first, each with its time, check and step. */

@@ -26,10 +26,10 @@ const NO_LOG_FLUSH = 2;
 /** This file is in a host's directory while its disk stalls. */
 const STALLED = 'stalled';
 /**
- * The hosts share this machine's CPUs. Without priority, one host's work could delay another's raft heartbeats and
- * cause an election that no step has asked for. Other threads and child processes do not inherit it.
+ * The hosts share this machine's CPUs. Without priority, one host's Docker or commands could delay another's raft
+ * heartbeats and cause an election that no step has asked for. All threads and the traffic process inherit it.
  */
-const MAIN_THREAD_FIRST = ['chrt', '--other', '--reset-on-fork', '0', 'nice', '-n', '-10'];
+const SKEIN_FIRST = ['nice', '-n', '-5'];
 
 const addressOf = (name: string): string => `10.64.0.1${name.slice(1)}`;
 const macOf = (name: string): string => `02:64:00:00:00:1${name.slice(1)}`;
@@ -116,7 +116,7 @@ export class Host {
     this.skein = new Unit(join(logs, `${name}-skein.log`), () =>
       this.#inside(
         ...this.memory.skeinPrefix,
-        ...MAIN_THREAD_FIRST,
+        ...SKEIN_FIRST,
         this.binary,
         'manager',
         '--state-dir=/var/lib/skein/state',
