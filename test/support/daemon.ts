@@ -2,6 +2,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, openSync, readFileSync, readSync, statSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { signalTrafficProcess, trafficPids } from '../../src/main/traffic/locate.ts';
 import { skeinCommand } from './skein-command.ts';
 import type { Undo } from './undo.ts';
 
@@ -27,12 +28,17 @@ export type DaemonOptions = {
 
 export type Ended = { readonly code: number | null; readonly signal: NodeJS.Signals | null };
 
+function stateDirOf(args: readonly string[]): string | undefined {
+  const words = args.flatMap((arg) => arg.split('='));
+  return words.includes('--state-dir') ? words[words.indexOf('--state-dir') + 1] : undefined;
+}
+
 /** Workers listen on a control socket too, and by default on the machine's. This puts it beside their state. */
 function privateSocket(args: readonly string[]): readonly string[] {
   const words = args.flatMap((arg) => arg.split('='));
   if (words[0] === 'companion' || words.includes('--listen-control-api')) return [];
   if (!words.includes('--state-dir')) throw new Error('a node in a test needs --state-dir');
-  return [`--listen-control-api=${words[words.indexOf('--state-dir') + 1]}.sock`];
+  return [`--listen-control-api=${stateDirOf(args)}.sock`];
 }
 
 export class Daemon {
@@ -42,7 +48,7 @@ export class Daemon {
 
   constructor(options: DaemonOptions) {
     this.#options = options;
-    options.undo.add(`end ${options.name}`, () => this.#child?.kill('SIGKILL'));
+    options.undo.add(`end ${options.name}`, () => this.#signalAll('SIGKILL'));
   }
 
   get name(): string {
@@ -69,7 +75,7 @@ export class Daemon {
     const { binary } = this.#options;
     const command = [...(binary ? [binary] : skeinCommand(entry)), ...args, ...privateSocket(args)];
     const [program = process.execPath, ...rest] = [...prefix, ...command];
-    // Only a node in a network namespace of its own may leave nftables rules behind.
+    // Only a node in a network namespace of its own has a traffic process: the others start faster without.
     const hold = { SKEIN_HOLD_ON_RESTART: prefix.some((word) => /net/.test(word)) ? '1' : '0' };
     const child = spawn(program, rest, {
       stdio: ['ignore', log, log],
@@ -94,27 +100,48 @@ export class Daemon {
     return this.#ended;
   }
 
-  /** Sends a signal, and does not wait for what comes of it. */
+  /** Sends a signal to the daemon alone, and does not wait for what comes of it. */
   signal(signal: NodeJS.Signals): void {
     this.#child?.kill(signal);
   }
 
-  /** Kill -9; resolves when the process is gone. */
+  /** The node's traffic processes, oldest first. */
+  get trafficPids(): readonly number[] {
+    const stateDir = stateDirOf(this.#options.args);
+    return stateDir === undefined ? [] : trafficPids(stateDir);
+  }
+
+  #signalAll(signal: NodeJS.Signals): void {
+    this.signal(signal);
+    for (const pid of this.trafficPids) signalTrafficProcess(pid, signal);
+  }
+
+  /** Kills the daemon and its traffic processes, as the host's death would. Resolves when they are gone. */
   async kill(): Promise<void> {
-    this.#child?.kill('SIGKILL');
+    this.#signalAll('SIGKILL');
+    await this.#ended;
+    while (this.trafficPids.length > 0) {
+      this.#signalAll('SIGKILL');
+      await sleep(5);
+    }
+  }
+
+  /** Kills only the daemon. Its traffic process keeps serving. */
+  async crash(): Promise<void> {
+    this.signal('SIGKILL');
     await this.#ended;
   }
 
-  /** Stands still until {@link thaw}: its connections stay open, and its time passes unnoticed. */
+  /** Freezes the daemon and its traffic processes until {@link thaw}. Their connections stay open. */
   freeze(): void {
-    this.#child?.kill('SIGSTOP');
+    this.#signalAll('SIGSTOP');
   }
 
   thaw(): void {
-    this.#child?.kill('SIGCONT');
+    this.#signalAll('SIGCONT');
   }
 
-  /** Asks the process to end, leaving its tasks; resolves with how it did. */
+  /** Asks the daemon to end, leaving its tasks and its traffic process; resolves with how it did. */
   async stop(): Promise<Ended> {
     this.#child?.kill('SIGTERM');
     return this.#ended;

@@ -6,6 +6,7 @@ import { load } from './load.ts';
 declare const SCRIPTS: Readonly<Record<string, string>>;
 
 function scriptFor(words: readonly string[]): string {
+  if (words[0] === '--traffic') return 'traffic';
   if (words[0] === '--unpause-containers') return 'guard';
   const names = [words[0] ?? '', words.slice(0, 2).join('/')];
   const last = names.findIndex((name) => Object.hasOwn(SCRIPTS, name));

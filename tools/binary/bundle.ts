@@ -179,6 +179,7 @@ type Scripts = Readonly<Record<string, Bundle>>;
 /** The scripts that nodes and companions run, by name. */
 export async function bundleDaemons(): Promise<Scripts> {
   const entries = [
+    ['traffic', 'src/main/daemon/traffic-entry.ts'] as const,
     ...Object.entries(threadEntries()),
     ...Object.entries(LIBRARIES).map(([name, { entry }]) => [name, entry] as const),
   ];

@@ -261,7 +261,7 @@ export function meshSettingsOf(flags: {
     edge: { http: listeners('listen-http', 80), https: listeners('listen-https', 443) },
     listen,
     ...(advertise !== undefined && { advertise }),
-    holdsOnRestart: process.env['SKEIN_HOLD_ON_RESTART'] !== '0',
+    outlivesDaemon: process.env['SKEIN_HOLD_ON_RESTART'] !== '0',
   };
 }
 

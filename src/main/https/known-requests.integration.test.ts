@@ -4,6 +4,7 @@ import { mkdtempDisposable, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { identityMessage } from '../../shared/lanes/common.ts';
 import { EdgeUpdate } from '../../shared/wire/gen/edge.ts';
 import { ResponseSampler } from '../../workers/edge/response-sampler.ts';
 import { CacheFile } from '../agent/cache-file.ts';
@@ -11,7 +12,7 @@ import { readIdentity } from '../ca/security-context.ts';
 import { testCluster } from '../ca/testing/identities.ts';
 import { silentLog } from '../log.ts';
 import { Role } from '../rpc/authorise.ts';
-import { GatewayLink } from './gateway-link.ts';
+import { TrafficThreads } from '../traffic/threads.ts';
 import { NodeEdge } from './node.ts';
 
 const nothing = (): void => undefined;
@@ -40,17 +41,21 @@ test('[EDG92] a restart keeps the requests of routed services, and survives a da
   };
   const identity = readIdentity(await (await testCluster()).member('a', Role.WORKER), Date.now());
   const startAndStop = async () => {
+    const listen = { host: '127.0.0.1', port: 0 };
+    const traffic = new TrafficThreads({ publish: [], listen }, log);
+    traffic.send(identityMessage(identity));
     const edge = new NodeEdge({
       listen: { http: [], https: [] },
-      mesh: new GatewayLink(nothing, { call: () => assert.fail() }),
-      peers: { silentNodeIds: [], watch: nothing, setRoutedNodes: nothing, toMesh: nothing },
-      security: { identity, watch: () => nothing },
+      traffic,
+      onNodes: nothing,
       openFile,
       onRequests: nothing,
       onCounted: nothing,
       log,
     });
     await edge.start();
+    await traffic.start();
+    await traffic.stop(undefined);
     await edge.stop();
   };
   const routes = [{ host: 'shop.test', path: '/', serviceId: 'web', port: 80 }];

@@ -4,7 +4,7 @@
  */
 import { deepEqual } from '../../shared/kit/deep-equal.ts';
 import { whyOf } from '../../shared/kit/why.ts';
-import type { EdgeThreadData } from '../../shared/lanes/edge.ts';
+import type { EdgeThreadData, FromEdge } from '../../shared/lanes/edge.ts';
 import type { OpenTask } from '../../shared/lanes/mesh.ts';
 import type { RequestTotals } from '../../shared/lanes/telemetry.ts';
 import type { RequestBatch } from '../../shared/lanes/request-batches.ts';
@@ -13,30 +13,33 @@ import type { ServiceClient } from '../../shared/rpc/service.ts';
 import {
   EdgeBackends,
   type EdgeListener,
+  type EdgeNode,
   type EdgeOutage,
+  EdgeRoute,
   type EdgeService,
   EdgeUpdate,
+  type RequestCounts,
 } from '../../shared/wire/gen/edge.ts';
-import type { SecurityContext } from '../ca/security-context.ts';
 import { follow, report } from '../link/feed.ts';
 import type { Log } from '../log.ts';
 import { implement, type Implementation } from '../rpc/service.ts';
 import { updatedCertificates } from './core/certificate-index.ts';
-import { EdgeThread, type PeerHealth } from './edge-thread.ts';
-import type { GatewayLink } from './gateway-link.ts';
+import type { Traffic } from '../traffic/traffic.ts';
+import { fallbackCertificate } from '../x509/sites.ts';
+import { countedSince } from './request-totals.ts';
 import { RoutedTasks } from './routed-tasks.ts';
 import { type Drained, drainRequests } from './drain.ts';
-import { threadStopped } from '../../shared/lanes/calls.ts';
+import { ifAnswered } from '../../shared/lanes/calls.ts';
 import { Overload } from './overload.ts';
 
 const NO_ROUTES = EdgeUpdate.create({ table: {}, certificates: {}, backends: {} });
 
 export type NodeEdgeOptions = {
   readonly listen: EdgeThreadData;
-  /** To the mesh thread, which receives the requests of other entry nodes. */
-  readonly mesh: GatewayLink;
-  readonly peers: PeerHealth;
-  readonly security: Pick<SecurityContext, 'identity' | 'watch'>;
+  /** Start it after this object, and stop it before. */
+  readonly traffic: Traffic;
+  /** Receives the nodes to which requests are sent. */
+  readonly onNodes: (nodes: readonly EdgeNode[]) => void;
   /** Opens an encrypted file in the state directory. */
   readonly openFile: (name: string, content: string, encode: () => Uint8Array) => SavedFile;
   readonly onRequests: (batch: RequestBatch) => void;
@@ -57,16 +60,16 @@ export class NodeEdge {
   /** For the node's links. */
   readonly implementation: Implementation = implement('NodeEdge', {
     RequestRoutes: async ({ routes }) => {
-      await this.#starting;
-      const thread = this.#thread;
-      if (thread === undefined) throw threadStopped('edge');
-      const checks = await Promise.all(routes.map((route) => thread.check(route)));
+      const { traffic } = this.#options;
+      const checks = await Promise.all(
+        routes.map((route) => traffic.call('check', EdgeRoute.encode(route))),
+      );
       return { node: '', checks, visits: [], brokenRequests: [], notListening: false };
     },
     GetResponseSamples: async (request) => ({
-      services: (await this.#thread?.samples(request)) ?? [],
+      services: this.#hasThread ? await this.#options.traffic.call('samples', request) : [],
     }),
-    GetRequestCounts: () => ({ services: this.#thread?.counts ?? [], shed: this.#overload.counts }),
+    GetRequestCounts: () => ({ services: this.#counts ?? [], shed: this.#overload.counts }),
   });
   readonly #options: NodeEdgeOptions;
   readonly #file: SavedFile;
@@ -76,18 +79,18 @@ export class NodeEdge {
   readonly #overload: Overload;
   #known: Uint8Array = new Uint8Array();
   #state = NO_ROUTES;
-  #thread: EdgeThread | undefined;
-  #starting: Promise<void> | undefined;
-  #unwatch: (() => void) | undefined;
+  #counts: readonly RequestCounts[] | undefined;
   #listeners: readonly EdgeListener[] = [];
   #outages: readonly EdgeOutage[] = [];
   #onReportChanged: (() => void) | undefined;
 
   constructor(options: NodeEdgeOptions) {
     this.#options = options;
-    options.peers.watch(() => this.#thread?.peersChanged());
     this.#overload = new Overload(options.log, () => this.#onReportChanged?.());
-    options.mesh.onShed = (message) => this.#overload.add('ports', message);
+    options.traffic.listen(({ t, message }) => {
+      if (message.t === 'shed') this.#overload.add(t === 'fromMesh' ? 'ports' : 'proxy', message);
+      else if (t === 'fromEdge') this.#handle(message);
+    });
     this.#file = options.openFile('edge.bin', 'routes', () => EdgeUpdate.encode(this.#state));
     this.#knownFile = options.openFile(
       'known-requests.bin',
@@ -101,12 +104,19 @@ export class NodeEdge {
     return table !== undefined && table.routes.length > 0 && !table.requestLog;
   }
 
+  get #hasThread(): boolean {
+    return this.#options.traffic.state.has('edge');
+  }
+
   async start(): Promise<void> {
-    const { security, log } = this.#options;
-    this.#unwatch = security.watch(() => this.#thread?.renew());
+    const { traffic, log } = this.#options;
+    const { state } = traffic;
+    // A process that already serves keeps its routes and tasks (TRF4).
+    const targets = state.latest('targets')?.targets ?? [];
+    this.#tasks.open(targets.flatMap(({ taskId }) => state.open.get(taskId) ?? []));
     await this.#readKnown();
     try {
-      const saved = await this.#file.read();
+      const saved = state.latest('update')?.message ?? (await this.#file.read());
       if (saved !== undefined) this.#apply(EdgeUpdate.decode(saved));
     } catch (error) {
       const text = 'cannot read the saved HTTP routes; none is served until a manager responds';
@@ -123,12 +133,9 @@ export class NodeEdge {
     }
   }
 
-  async stop(isBackSoon = true): Promise<void> {
+  async stop(): Promise<void> {
     this.#stopped.abort();
-    this.#unwatch?.();
-    await this.#starting;
-    await Promise.all([this.#thread?.stop(isBackSoon), this.#file.close()]);
-    await this.#knownFile.close();
+    await Promise.all([this.#file.close(), this.#knownFile.close()]);
   }
 
   opened(tasks: readonly OpenTask[]): void {
@@ -155,8 +162,7 @@ export class NodeEdge {
       pause: () => {
         this.#tasks.drain(taskId);
         this.#sendTargets();
-        const links = [this.#options.mesh, this.#thread?.gateway];
-        return Promise.all(links.map(async (link) => link?.finish(taskId)));
+        return ifAnswered(this.#options.traffic.call('finish', taskId));
       },
       resume: () => {
         this.#tasks.resume(taskId);
@@ -177,7 +183,7 @@ export class NodeEdge {
       report(stream, 'the HTTP listeners', {
         watch: (changed) => (this.#onReportChanged = changed),
         read: () =>
-          this.#thread === undefined && this.#overload.counts.ports === 0
+          !this.#hasThread && this.#overload.counts.ports === 0
             ? undefined
             : {
                 listeners: this.#listeners,
@@ -212,46 +218,46 @@ export class NodeEdge {
       backendChanges: undefined,
       certificateChanges: undefined,
     };
-    if (this.#thread !== undefined) this.#thread.update(update);
-    else if ((this.#state.table?.routes.length ?? 0) > 0) this.#startThread();
-    this.#options.peers.setRoutedNodes(backends.nodes);
+    const { traffic } = this.#options;
+    const message = EdgeUpdate.encode(traffic.state.has('update') ? update : this.#state);
+    traffic.send({ t: 'update', message });
+    if (!this.#hasThread && (this.#state.table?.routes.length ?? 0) > 0) this.#startThread();
+    this.#options.onNodes(backends.nodes);
     this.#tasks.setServices(backends.services);
     this.#options.onServices?.(backends.services);
     this.#sendTargets();
   }
 
   #startThread(): void {
-    const { listen, peers, security, log } = this.#options;
-    if (this.#stopped.signal.aborted) return;
-    if (this.#known.length === 0)
-      log.info({ file: this.#knownFile.path }, 'no working requests are known yet');
-    this.#thread = new EdgeThread({
-      listen,
-      peers,
-      identity: () => security.identity,
-      state: () => this.#state,
-      known: () => this.#known,
-      onKnown: (saved) => {
-        this.#known = saved;
-        this.#knownFile.changed(true);
-      },
-      onListeners: (listeners) => this.#setListeners(listeners),
-      onRequests: this.#options.onRequests,
-      onCounted: this.#options.onCounted,
-      onOutages: (outages) => this.#setOutages(outages),
-      log,
-    });
-    this.#thread.gateway.onShed = (message) => this.#overload.add('proxy', message);
-    this.#starting = this.#thread.start().catch((error: unknown) => {
-      log.error({ error }, 'cannot start the HTTP proxy; retrying at the next change of a route');
-      this.#thread = undefined;
-    });
+    const { listen, traffic, log } = this.#options;
+    if (this.#known.length > 0) traffic.send({ t: 'known', saved: new Uint8Array(this.#known) });
+    else log.info({ file: this.#knownFile.path }, 'no working requests are known yet');
+    traffic.send({ t: 'edge', data: { ...listen, fallback: fallbackCertificate(Date.now()) } });
   }
 
   #sendTargets(): void {
+    const { traffic } = this.#options;
     const targets = this.#tasks.targets();
-    this.#options.mesh.setTargets(targets);
-    this.#thread?.gateway.setTargets(targets);
+    // The first message makes the mesh thread load its HTTP code.
+    if (targets.length > 0 || traffic.state.has('targets')) traffic.send({ t: 'targets', targets });
+  }
+
+  #handle(message: FromEdge): void {
+    if (message.t === 'requests') this.#options.onRequests(message);
+    else if (message.t === 'counts') this.#setCounts(message.services);
+    else if (message.t === 'listeners') this.#setListeners(message.listeners);
+    else if (message.t === 'outages') this.#setOutages(message.outages);
+    else if (message.t === 'known') {
+      this.#known = message.saved;
+      this.#knownFile.changed(true);
+    }
+  }
+
+  /** The first counts are from before this daemon's start. */
+  #setCounts(counts: readonly RequestCounts[]): void {
+    if (this.#counts !== undefined && counts.length > 0)
+      this.#options.onCounted(countedSince(this.#counts, counts));
+    this.#counts = counts;
   }
 
   #setListeners(listeners: readonly EdgeListener[]): void {

@@ -25,6 +25,7 @@ import { programStatus } from '../kit/programs/status.ts';
 import { follow, report } from '../link/feed.ts';
 import type { Log } from '../log.ts';
 import type { NodeEdge } from '../https/node.ts';
+import type { Traffic } from '../traffic/traffic.ts';
 import { FEED_REQUESTS, REPORT_PAUSES_MS } from './feed-requests.ts';
 import { MeshThread } from './thread.ts';
 import { NetworkStream } from './network-stream.ts';
@@ -49,6 +50,8 @@ export type MeshSettings = {
   readonly advertise?: string;
   /** Whether clients wait while the node restarts, instead of being refused. */
   readonly holdsOnRestart?: boolean;
+  /** Whether a traffic process runs the mesh and the HTTP proxy. By default the daemon does. */
+  readonly outlivesDaemon?: boolean;
   /** Where HTTP routes are served; by default nowhere. */
   readonly edge?: EdgeThreadData;
 };
@@ -58,6 +61,7 @@ export type NodeMeshOptions = {
   readonly runsContainers?: boolean;
   readonly directory?: string;
   readonly transferSocket?: string | undefined;
+  readonly traffic?: Traffic | undefined;
   readonly security: SecurityContext;
   /** Keeps the leader's tables across restarts; closed when the mesh stops. */
   readonly file: MeshFile;
@@ -105,6 +109,7 @@ export class NodeMesh {
       runsContainers: options.runsContainers ?? false,
       directory: options.directory,
       transferSocket: options.transferSocket,
+      traffic: options.traffic,
       identity: () => security.identity,
       log,
       tables: file.tables,
@@ -118,7 +123,6 @@ export class NodeMesh {
     this.#unwatch = security.watch(() => this.#thread.renew());
   }
 
-  /** For tests that kill the thread. */
   get thread(): MeshThread {
     return this.#thread;
   }
@@ -139,6 +143,7 @@ export class NodeMesh {
       (task): NamedTask | [] => {
         const { state } = task.status;
         const places = namedAttachments(task, reportedIdentity(task, undefined));
+        if (this.#thread.traffic.state.named.has(task.id)) return [];
         if (state < TaskState.STARTING || state > TaskState.RUNNING || places.length === 0)
           return [];
         for (const gate of gatesOf(task)) gates.set(gate.networkId, gate);
@@ -151,8 +156,7 @@ export class NodeMesh {
   }
 
   opened(tasks: readonly OpenTask[]): void {
-    const watched = tasks.filter(({ ports, address }) => ports.length > 0 || address?.container);
-    if (watched.length > 0) this.#thread.open(watched);
+    this.#thread.open(tasks);
   }
 
   named(tasks: readonly NamedTask[]): void {
@@ -273,6 +277,7 @@ export class NodeMesh {
   }
 
   async #drain(taskId: string, drainMs: number | undefined): Promise<void> {
+    await this.#thread.traffic.handedOver?.();
     await Promise.all([
       this.#drainConnections(taskId, drainMs ?? DRAIN_MS),
       this.edge?.drain(taskId, drainMs ?? REQUESTS_MS),

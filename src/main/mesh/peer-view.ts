@@ -1,31 +1,27 @@
-/** The main thread's copy of the mesh thread's view of other nodes, for the edge thread and the leader. */
+/** The main thread's copy of the mesh thread's view of other nodes, for the leader. */
 import { deepEqual } from '../../shared/kit/deep-equal.ts';
-import { silentNodeIds, type ToMesh } from '../../shared/lanes/mesh.ts';
 import type { EdgeNode } from '../../shared/wire/gen/edge.ts';
 import type { SilentPath } from '../../shared/wire/gen/routes.ts';
 import type { Log } from '../log.ts';
+import type { Change } from '../traffic/traffic.ts';
 
 const nameOf = ({ isTunnel, host, port }: SilentPath): string =>
   `${isTunnel ? 'UDP' : 'TCP'} port ${port} of ${host}`;
 
 export class PeerView {
-  readonly #send: (message: ToMesh) => void;
+  readonly #send: (change: Change) => void;
   readonly #log: Log;
   readonly #listeners: (() => void)[] = [];
   #paths: readonly SilentPath[] = [];
   #routed: readonly EdgeNode[] = [];
 
-  constructor(send: (message: ToMesh) => void, log: Log) {
+  constructor(send: (change: Change) => void, log: Log) {
     this.#send = send;
     this.#log = log;
   }
 
   get silentPaths(): readonly SilentPath[] {
     return this.#paths;
-  }
-
-  get silentNodeIds(): readonly string[] {
-    return silentNodeIds(this.#paths);
   }
 
   watch(listener: () => void): void {
@@ -36,16 +32,6 @@ export class PeerView {
     if (deepEqual(nodes, this.#routed)) return;
     this.#routed = nodes;
     this.#send({ t: 'routedNodes', nodes });
-  }
-
-  toMesh(message: ToMesh): void {
-    this.#send(message);
-  }
-
-  /** Returns what a new mesh thread needs. It starts without a silent path. */
-  restart(): ToMesh {
-    this.receive([]);
-    return { t: 'routedNodes', nodes: this.#routed };
   }
 
   receive(paths: readonly SilentPath[]): void {

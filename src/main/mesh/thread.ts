@@ -1,18 +1,13 @@
-/**
- * The main side of the mesh thread. It keeps what the thread was sent, for a new thread after a crash. Connections
- * through the crashed thread are lost, and the ports reopen immediately.
- */
-import { Caller, ifAnswered, threadStopped } from '../../shared/lanes/calls.ts';
+/** The daemon's side of the mesh thread. */
+import assert from 'node:assert/strict';
+import { ifAnswered } from '../../shared/lanes/calls.ts';
 import { identityMessage } from '../../shared/lanes/common.ts';
-import {
-  type FromMesh,
-  type MeshCalls,
-  type MeshPort,
-  type MeshStop,
-  type MeshThreadData,
-  type OpenTask,
-  STOP_GRACE_MS,
-  type ToMesh,
+import type {
+  FromMesh,
+  MeshPort,
+  MeshStop,
+  MeshThreadData,
+  OpenTask,
 } from '../../shared/lanes/mesh.ts';
 import {
   type Bridge,
@@ -23,24 +18,22 @@ import {
 import { type NeighbourTask, NetworkChanges, RouteChanges } from '../../shared/wire/gen/routes.ts';
 import type { NodeIdentity } from '../ca/security-context.ts';
 import type { Log } from '../log.ts';
-import { ThreadPool } from '../threads/thread-pool.ts';
-import type { Outlet } from '../threads/thread-options.ts';
-import { workerEntry } from '../threads/entry.ts';
-import { GatewayLink } from '../https/gateway-link.ts';
+import { TrafficThreads } from '../traffic/threads.ts';
+import type { Change, Traffic } from '../traffic/traffic.ts';
 import { MeshTables } from './mesh-tables.ts';
 import { PeerView } from './peer-view.ts';
 import { wireGuardKeys } from './wireguard-keys.ts';
 
 /** How long a task's stop waits for the thread to confirm a drain. */
 const DRAIN_ANSWER_MS = 1000;
-/** Time for the thread to stop, beyond the grace period of requests. */
-const STOP_MS = 5000;
 /** Includes the wait for the network's virtual IPs. */
 const BRIDGE_ANSWER_MS = 15_000;
 
 export type MeshThreadOptions = MeshThreadData & {
   readonly identity: () => NodeIdentity;
   readonly log: Log;
+  /** By default, the threads run in this process. */
+  readonly traffic?: Traffic | undefined;
   /** What the node knew before its restart; empty unless given. */
   readonly tables?: MeshTables;
   /** Called with all of this node's ports when any has changed. */
@@ -51,68 +44,49 @@ const networksOf = ({ places }: NamedTask): readonly string[] =>
   places.map(({ networkId }) => networkId);
 
 export class MeshThread {
-  readonly #calls = new Caller<MeshCalls>({ send: (message) => this.#send(message) }, () =>
-    threadStopped('mesh'),
-  );
-  readonly gateway = new GatewayLink((message) => this.#send(message), this.#calls);
+  readonly traffic: Traffic;
   readonly peers: PeerView;
   readonly #options: MeshThreadOptions;
-  readonly #pool: ThreadPool<ToMesh, FromMesh>;
   readonly #tables: MeshTables;
-  readonly #open = new Map<string, OpenTask>();
-  readonly #named = new Map<string, NamedTask>();
-  readonly #bridges = new Map<string, Bridge>();
+  /** With their own health, also while they are sidelined. */
+  readonly #named: Map<string, NamedTask>;
   readonly #probed = Promise.withResolvers<void>();
   readonly #listening = Promise.withResolvers<void>();
   #nftables = { canServeVirtualIps: false, problem: '' };
   #sidelined: ReadonlySet<string> = new Set();
   #port = 0;
-  #areSourcesCurrent = false;
 
   constructor(options: MeshThreadOptions) {
-    const { holdsOnRestart = false, runsContainers = false } = options;
-    const { publish, listen, transferSocket, log } = options;
+    const { identity: _, traffic, tables, onPorts, log, ...data } = options;
     this.#options = options;
-    this.peers = new PeerView((message) => this.#send(message), log);
-    this.#tables = options.tables ?? new MeshTables();
-    const data: MeshThreadData = {
-      holdsOnRestart,
-      directory: options.directory,
-      runsContainers,
-      publish,
-      listen,
-      transferSocket,
-    };
-    this.#pool = new ThreadPool({
-      name: 'mesh',
-      entry: workerEntry('mesh'),
-      threads: 1,
-      log,
-      data,
-      onStart: (lane) => {
-        this.#nftables = { ...this.#nftables, problem: '' };
-        this.#feed(lane);
-      },
-      onMessages: (messages) => messages.forEach((message) => this.#handle(message)),
-      onEnd: () => this.#calls.failAll(),
+    this.traffic = traffic ?? new TrafficThreads(data, log);
+    this.peers = new PeerView((change) => this.#send(change), log);
+    this.#tables = tables ?? new MeshTables();
+    this.#named = new Map(this.traffic.state.named);
+    this.traffic.listen(({ t, message }) => {
+      if (message.t === 'ports') onPorts(message.ports);
+      else if (t === 'fromMesh') this.#handle(message);
     });
+    this.renew();
+    // The tables of a process that already serves are newer than the saved ones (TRF4).
+    if (!this.traffic.state.has('portSource')) this.#sendSavedTables();
   }
 
-  async start(): Promise<void> {
-    await this.#pool.start();
+  start(): Promise<void> {
+    return this.traffic.start();
   }
 
   /** With a reason, requests in progress get time to finish. */
   async stop(reason?: MeshStop): Promise<void> {
     this.#listening.resolve();
     this.#probed.resolve();
-    if (reason !== undefined) this.#send({ t: 'stopping', reason });
-    await this.#pool.stop(STOP_GRACE_MS + STOP_MS);
+    await this.traffic.stop(reason);
   }
 
   /** Terminates the thread as a crash would: for tests. */
   async kill(): Promise<void> {
-    await this.#pool.kill(0);
+    assert(this.traffic instanceof TrafficThreads, 'the thread runs in another process');
+    await this.traffic.kill('mesh');
   }
 
   /** The mesh port, once it is known; 0 if the node does not listen on one. */
@@ -135,7 +109,7 @@ export class MeshThread {
 
   /** Resolves with whether the kernel had the virtual IPs of all earlier messages in time. */
   async applied(timeoutMs: number): Promise<boolean> {
-    const applied = this.#calls.call('apply', undefined, { timeoutMs });
+    const applied = this.traffic.call('apply', undefined, { timeoutMs });
     return (await ifAnswered(applied.then(() => true))) ?? false;
   }
 
@@ -147,7 +121,7 @@ export class MeshThread {
   }
 
   routes(changes: RouteChanges): void {
-    const before = this.#tables.portSource;
+    const before = this.traffic.state.latest('portSource')?.source;
     this.#tables.mergeRoutes(changes);
     this.#send({ t: 'routes', message: RouteChanges.encode(changes) });
     if (before !== 'routes') this.#send({ t: 'portSource', source: 'routes' });
@@ -155,7 +129,6 @@ export class MeshThread {
   }
 
   setSourcesCurrent(isCurrent: boolean): void {
-    this.#areSourcesCurrent = isCurrent;
     this.#send({ t: 'sourcesCurrent', isCurrent });
   }
 
@@ -166,13 +139,12 @@ export class MeshThread {
   }
 
   open(tasks: readonly OpenTask[]): void {
-    for (const task of tasks) this.#open.set(task.taskId, task);
     this.#send({ t: 'open', tasks });
   }
 
   /** Whether the task is reachable through a published port or DNS. */
   isOpen(taskId: string): boolean {
-    const isPublished = (this.#open.get(taskId)?.ports.length ?? 0) > 0;
+    const isPublished = (this.traffic.state.open.get(taskId)?.ports.length ?? 0) > 0;
     return isPublished || this.#named.get(taskId)?.isHealthy === true;
   }
 
@@ -192,7 +164,7 @@ export class MeshThread {
     if (own.length > 0) this.#send(this.#namesMessage(own));
   }
 
-  #namesMessage(tasks: readonly NamedTask[]): ToMesh {
+  #namesMessage(tasks: readonly NamedTask[]): Change {
     const shown = (task: NamedTask): NamedTask =>
       this.#sidelined.has(task.taskId) ? { ...task, isHealthy: false } : task;
     return { t: 'names', tasks: tasks.map(shown) };
@@ -216,75 +188,46 @@ export class MeshThread {
 
   /** Resolves with why DNS is not served on the bridge; empty if it is. */
   async bridge(bridge: Bridge): Promise<string> {
-    this.#bridges.set(bridge.networkId, bridge);
-    const problem = this.#calls.call('bridge', bridge, { timeoutMs: BRIDGE_ANSWER_MS });
+    this.#send({ t: 'bridge', bridge });
+    const problem = this.traffic.call('bridge', bridge, { timeoutMs: BRIDGE_ANSWER_MS });
     return (await ifAnswered(problem)) ?? 'the routing mesh does not respond';
   }
 
   /** The tasks get no new connections. Waits at most `waitMs` for them to respond on their open ones. */
   async drain(taskIds: readonly string[], waitMs: number): Promise<void> {
     const timeoutMs = DRAIN_ANSWER_MS + waitMs;
-    await ifAnswered(this.#calls.call('drain', { taskIds, waitMs }, { timeoutMs }));
+    await ifAnswered(this.traffic.call('drain', { taskIds, waitMs }, { timeoutMs }));
   }
 
   gone(taskIds: readonly string[]): void {
     const known = taskIds.filter((id) => {
       const wasNamed = this.#named.delete(id);
-      return this.#open.delete(id) || wasNamed;
+      return this.traffic.state.open.has(id) || wasNamed;
     });
     if (known.length > 0) this.#send({ t: 'gone', taskIds: known });
   }
 
-  /** A message is lost while the thread restarts; `#feed` then sends the whole state. */
-  #send(message: ToMesh): boolean {
-    return this.#pool.lane(0)?.send(message) ?? false;
+  #send(change: Change): void {
+    this.traffic.send(change);
   }
 
-  #feed(lane: Outlet<ToMesh>): void {
-    this.renew();
+  #sendSavedTables(): void {
     const { routes, machines, neighbours, portSource, areMachinesRestored } = this.#tables;
-    lane.send({ t: 'portSource', source: portSource });
-    if (routes.isLoaded) lane.send({ t: 'routes', message: routes.complete() });
-    lane.send({ t: 'sourcesCurrent', isCurrent: this.#areSourcesCurrent });
-    lane.send({ t: 'sidelined', taskIds: [...this.#sidelined] });
-    lane.send({ t: 'open', tasks: [...this.#open.values()] });
-    for (const message of this.gateway.restart()) lane.send(message);
-    lane.send(this.peers.restart());
-    lane.send(this.#namesMessage([...this.#named.values()]));
-    lane.send({ t: 'neighbours', tasks: neighbours.map(namedTask) });
-    lane.send({ t: 'networks', message: machines.complete(), isRestored: areMachinesRestored });
-    const used = new Set([...this.#named.values()].flatMap(networksOf));
-    for (const [networkId, bridge] of this.#bridges) {
-      if (used.has(networkId)) void this.bridge(bridge);
-      else this.#bridges.delete(networkId);
-    }
+    this.#send({ t: 'portSource', source: portSource });
+    if (routes.isLoaded) this.#send({ t: 'routes', message: routes.complete() });
+    this.#send({ t: 'neighbours', tasks: neighbours.map(namedTask) });
+    this.#send({ t: 'networks', message: machines.complete(), isRestored: areMachinesRestored });
   }
 
   #handle(message: FromMesh): void {
-    switch (message.t) {
-      case 'listening':
-        this.#port = message.port;
-        this.#listening.resolve();
-        break;
-      case 'ports':
-        this.#options.onPorts(message.ports);
-        break;
-      case 'silentPaths':
-        this.peers.receive(message.paths);
-        break;
-      case 'shed':
-        this.gateway.onShed?.(message);
-        break;
-      case 'reply':
-        this.#calls.receive(message);
-        break;
-      case 'virtualIps':
-        this.#nftables = { ...this.#nftables, canServeVirtualIps: message.canServe };
-        this.#probed.resolve();
-        break;
-      case 'nftables':
-        this.#nftables = { ...this.#nftables, problem: message.problem };
-        break;
-    }
+    if (message.t === 'listening') {
+      this.#port = message.port;
+      this.#listening.resolve();
+    } else if (message.t === 'virtualIps') {
+      this.#nftables = { ...this.#nftables, canServeVirtualIps: message.canServe };
+      this.#probed.resolve();
+    } else if (message.t === 'nftables') {
+      this.#nftables = { ...this.#nftables, problem: message.problem };
+    } else if (message.t === 'silentPaths') this.peers.receive(message.paths);
   }
 }

@@ -33,6 +33,8 @@ import type { Channel } from '../rpc/client.ts';
 import type { Implementation } from '../rpc/service.ts';
 import { VolumeAgent } from '../volumes/worker/volume-agent.ts';
 import { transferSocketIn, VolumeWork } from '../volumes/worker/volume-work.ts';
+import { endTrafficProcesses, TrafficSupervisor } from '../traffic/supervisor.ts';
+import { TRAFFIC_PLUGIN } from '../../shared/model/node-faults.ts';
 import { CacheFile } from '../agent/cache-file.ts';
 import { ConnectionLog } from './connection-log.ts';
 import { NodeEdge } from '../https/node.ts';
@@ -112,6 +114,7 @@ export class WorkerPart implements Component {
   #monitor: EngineMonitor | undefined;
   #volumeWork: VolumeWork | undefined;
   #edge: NodeEdge | undefined;
+  #supervisor: TrafficSupervisor | undefined;
   #probe: PortProbe | undefined;
   #requestLog: Telemetry | undefined;
   #disks: Disks | undefined;
@@ -157,8 +160,8 @@ export class WorkerPart implements Component {
     else if (executor.kind !== 'simulated') await this.#startRecords(executor, database);
     if (executor !== undefined && executor.kind !== 'simulated')
       await this.#startProbe(runsContainers, database);
-    if (!isRemoved) await this.#startMesh(runsContainers);
-    if (runsContainers) this.mesh?.restoreNames(database.all());
+    await this.#openTraffic(runsContainers, database);
+    if (!isRemoved) await this.#startMesh(runsContainers, database);
     const controllers = await this.#startControllers(
       executor && { ...executor, isRemoved },
       database,
@@ -267,7 +270,23 @@ export class WorkerPart implements Component {
     });
   }
 
-  async #startMesh(runsContainers: boolean): Promise<void> {
+  async #openTraffic(runsContainers: boolean, database: TaskDatabase): Promise<void> {
+    const { stateDir, mesh: settings, isRemoved, security, log } = this.#options;
+    if (isRemoved || settings?.outlivesDaemon !== true) return endTrafficProcesses(stateDir, log);
+    const { publish, listen, edge } = settings;
+    const supervisor = (this.#supervisor = await TrafficSupervisor.open({
+      stateDir,
+      data: { publish, listen, runsContainers, transferSocket: this.#transferSocket },
+      settings: [security.identity.nodeId, edge],
+      hasEnded: (id) => (database.status(id)?.state ?? TaskState.REMOVE) > TaskState.RUNNING,
+      onProblem: () => this.agent?.refresh(),
+      log,
+    }));
+    // The mesh stops it, unless the node's start fails before that runs.
+    await this.#components.start({ name: 'traffic', stop: () => supervisor.stop(undefined) });
+  }
+
+  async #startMesh(runsContainers: boolean, database: TaskDatabase): Promise<void> {
     const { mesh: settings, taskKey: key, isNewNode, security, log } = this.#options;
     if (settings === undefined) return;
     const file = await MeshFile.open({ directory: this.#directory, key, isNewNode, log });
@@ -279,9 +298,12 @@ export class WorkerPart implements Component {
       settings,
       security,
       file,
+      traffic: this.#supervisor,
       probe: this.#probe,
       log,
     });
+    if (runsContainers) mesh.restoreNames(database.all());
+    await this.#startEdge(mesh, settings);
     await this.#components.start({
       name: 'mesh',
       start: () =>
@@ -295,21 +317,14 @@ export class WorkerPart implements Component {
       onRemoved: (ids) => mesh.removed(ids),
     });
     this.mesh = mesh;
-    await this.#startEdge(mesh, settings);
   }
 
   async #startEdge(mesh: NodeMesh, settings: MeshSettings): Promise<void> {
-    const { taskKey: key, security, log } = this.#options;
+    const { taskKey: key, log } = this.#options;
     const edge = new NodeEdge({
-      listen: {
-        http: [],
-        https: [],
-        ...settings.edge,
-        holdsOnRestart: settings.holdsOnRestart === true,
-      },
-      mesh: mesh.thread.gateway,
-      peers: mesh.thread.peers,
-      security,
+      listen: { http: [], https: [], ...settings.edge },
+      traffic: mesh.thread.traffic,
+      onNodes: (nodes) => mesh.thread.peers.setRoutedNodes(nodes),
       onRequests: (batch) => this.#requestLog?.logRequests(batch),
       onCounted: (added) => this.#requestLog?.countRequests(added),
       onServices: (services) => this.#probe?.setRouted(services),
@@ -321,7 +336,7 @@ export class WorkerPart implements Component {
       name: 'edge',
       services: [edge.implementation],
       start: () => edge.start(),
-      stop: () => edge.stop((mesh.stopReason ?? 'restart') === 'restart'),
+      stop: () => edge.stop(),
       follow: (channel, signal) => edge.follow(channel.service('Edge'), signal),
       onStatuses: (updates) => {
         const ended = updates.filter(({ status }) => status.state > TaskState.RUNNING);
@@ -546,6 +561,11 @@ export class WorkerPart implements Component {
     });
   }
 
+  #trafficFaults(): PluginDescription[] {
+    const name = this.#supervisor?.problem ?? '';
+    return name === '' ? [] : [{ type: TRAFFIC_PLUGIN, name }];
+  }
+
   #sessionEvents(): NonNullable<AgentOptions['sessions']> {
     const { security, env, log, onNoSession } = this.#options;
     const connection = new ConnectionLog({
@@ -583,6 +603,7 @@ export class WorkerPart implements Component {
       plugins: () => [
         ...(this.#disks?.plugins ?? []),
         ...this.#options.faults(),
+        ...this.#trafficFaults(),
         { type: VERSION_PLUGIN, name: BUILD_VERSION },
       ],
       tlsInfo: () => security.identity.tlsInfo,

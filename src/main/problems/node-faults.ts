@@ -1,9 +1,10 @@
-/** Nodes that report that their manager has stopped, or that their host has lost its address. */
+/** Nodes that report that their manager has stopped, that their traffic process fails, or that their host has lost its address. */
 import { nodeName, skeinCommand } from '../../shared/client/diagnosis.ts';
 import {
   ADDRESS_LOST_PLUGIN,
   faultOf,
   MANAGER_STOPPED_PLUGIN,
+  TRAFFIC_PLUGIN,
 } from '../../shared/model/node-faults.ts';
 import { printable } from '../../shared/restic/output.ts';
 import type { Node } from '../../shared/wire/gen/objects.ts';
@@ -20,13 +21,18 @@ export const whyManagerStopped = (node: Node): string | undefined =>
 
 function* problemsOf(node: Node, lostAddress: string | undefined): Generator<Found> {
   const stopped = whyManagerStopped(node);
-  if (stopped === undefined && lostAddress === undefined) return;
+  const traffic = reported(node, TRAFFIC_PLUGIN);
+  if ((stopped ?? lostAddress ?? traffic) === undefined) return;
   const command = skeinCommand('cluster', 'status');
   const about = { kind: 'node', objectId: node.id, name: nodeName(node), command } as const;
   if (stopped !== undefined)
     yield { ...about, code: 'quorum', cause: 'manager-stopped', reason: printable(stopped) };
   if (lostAddress !== undefined)
     yield { ...about, code: 'address', reason: printable(lostAddress) };
+  if (traffic !== undefined) {
+    const inspect = skeinCommand('node', 'inspect', nodeName(node));
+    yield { ...about, code: 'traffic', reason: printable(traffic), command: inspect };
+  }
 }
 
 export function nodeFaults(

@@ -30,9 +30,16 @@ const STOP_DEADLINE_MS = 5_000;
 /** The pools of this process that have started and not stopped, with their names. */
 const running = new Map<{ stats(): readonly ThreadStats[] }, string>();
 
+export type NamedThreadStats = ThreadStats & { readonly name: string };
+
+/** The threads that another process runs for this one. */
+export const remoteThreads = new Set<() => readonly NamedThreadStats[]>();
+
 /** For metrics. */
-export const runningThreads = (): (ThreadStats & { readonly name: string })[] =>
-  [...running].flatMap(([pool, name]) => pool.stats().map((stats) => ({ ...stats, name })));
+export const runningThreads = (): NamedThreadStats[] => [
+  ...[...running].flatMap(([pool, name]) => pool.stats().map((stats) => ({ ...stats, name }))),
+  ...[...remoteThreads].flatMap((read) => read()),
+];
 
 export class ThreadPool<Out, In> implements AsyncDisposable {
   readonly #supervisors: readonly ThreadSupervisor<Out, In>[];

@@ -3,6 +3,7 @@ import type { NodeDescription } from '../wire/gen/types.ts';
 
 export const MANAGER_STOPPED_PLUGIN = 'ManagerStopped';
 export const ADDRESS_LOST_PLUGIN = 'AddressLost';
+export const TRAFFIC_PLUGIN = 'TrafficFault';
 
 export const faultOf = (
   description: NodeDescription | undefined,

@@ -61,6 +61,7 @@ export const PROBLEM_CODES = [
   'node-down',
   'node-unreachable',
   'address',
+  'traffic',
   'disk-low',
   'pool-fault',
   'pool-low',

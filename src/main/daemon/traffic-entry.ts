@@ -1,0 +1,50 @@
+/** Where a traffic process begins. Its arguments are `--traffic` and the state directory. */
+import { closeSync, existsSync, readdirSync, readlinkSync } from 'node:fs';
+import { getPriority, setPriority } from 'node:os';
+import { setFlagsFromString } from 'node:v8';
+import { nameThread } from '../../shared/host/thread-name.ts';
+import { type Log, silentLog } from '../log.ts';
+import { TrafficProcess } from '../traffic/process.ts';
+import { endIfLingering } from './exit.ts';
+import { returnFreeMemory } from './free-memory.ts';
+import { tuneGarbageCollector } from './garbage-collector.ts';
+
+/** Relative to the daemon's nice value. */
+const NICE = { step: -10, lowest: -20 } as const;
+const LINGER_MS = 2000;
+
+/** Each thread has its own priority, which new threads inherit. */
+function raisePriority(log: Log): void {
+  const nice = Math.max(NICE.lowest, getPriority() + NICE.step);
+  try {
+    for (const thread of readdirSync('/proc/self/task')) setPriority(Number(thread), nice);
+  } catch (error) {
+    // Usual without root and in a container.
+    log.debug({ error }, "cannot raise the traffic process's priority");
+  }
+}
+
+/** LMDB opens its files without close-on-exec. */
+function closeInheritedFiles(stateDir: string): void {
+  for (const fd of readdirSync('/proc/self/fd').map(Number)) {
+    const link = `/proc/self/fd/${fd}`;
+    if (fd > 2 && existsSync(link) && readlinkSync(link).startsWith(`${stateDir}/`)) closeSync(fd);
+  }
+}
+
+async function main(stateDir: string): Promise<void> {
+  const traffic = new TrafficProcess(stateDir);
+  nameThread('skein-traffic');
+  closeInheritedFiles(stateDir);
+  raisePriority(traffic.log);
+  returnFreeMemory(traffic.log);
+  // As in tools/binary/daemon.ts.
+  setFlagsFromString('--max-old-space-size=0');
+  // The daemon gives the same warning.
+  tuneGarbageCollector(silentLog);
+  for (const signal of ['SIGTERM', 'SIGINT']) process.on(signal, () => traffic.end('hostShutdown'));
+  await traffic.run();
+  endIfLingering(LINGER_MS, traffic.log);
+}
+
+void main(process.argv[3] ?? '');
