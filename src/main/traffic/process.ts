@@ -147,6 +147,7 @@ export class TrafficProcess {
   #start({ fingerprint, data, snapshot }: Start): void {
     const threads = (this.#threads = new TrafficThreads(data, this.log));
     this.#fingerprint = fingerprint;
+    if (data.handover?.isSuccessor !== true) this.#phase = 'serving';
     threads.listen((report) => this.#report(report));
     for (const change of snapshot) threads.send(change);
     threads.start().catch((error: unknown) => {

@@ -1,0 +1,63 @@
+/** Real traffic processes that replace each other. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { eventually, openSite, request } from './testing/site.ts';
+
+test('[TRF10] [TRF11] the old process serves until a successor has everything, and then finishes its requests', async (t) => {
+  const site = await openSite(t);
+  const { published, routed, changes } = site;
+  const answers = async () => [await request(published), await request(routed)];
+  const first = await site.start(['port', 'task', 'route']);
+  await eventually('the site answers', answers);
+  const [old] = site.pids();
+  const slow = await site.hold(routed);
+  await first.stop('restart');
+
+  const broken = await site.start(['port', 'task', 'route'], {
+    settings: 2,
+    launch: () => Promise.reject(new Error('broken')),
+  });
+  await eventually('it is a problem', () => /has not taken over/.test(broken.problem));
+  await broken.stop('restart');
+
+  const daemon = await site.start([], { settings: 2 });
+  for (const next of [changes.port, changes.task, changes.route]) {
+    await daemon.call('apply', undefined);
+    for (let tries = 0; tries < 5; tries += 1)
+      assert.deepEqual(await answers(), ['200 ok', '200 ok']);
+    for (const change of next) daemon.send(change);
+  }
+  await daemon.handedOver();
+  assert.deepEqual(await answers(), ['200 ok', '200 ok']);
+
+  daemon.send({ t: 'targets', targets: [] });
+  let hasFinished = false;
+  const finished = daemon.call('finish', 't').then(() => (hasFinished = true));
+  await daemon.call('finish', 'another');
+  assert.equal(hasFinished, false);
+  slow.release();
+  assert.equal(await slow.answer, '200 late');
+  await finished;
+  await eventually('the old process has ended', () => site.pids().every((pid) => pid !== old));
+  assert.equal(await request(published), '200 ok');
+});
+
+test('[TRF11] only two old processes keep their connections', async (t) => {
+  const site = await openSite(t);
+  const held = [];
+  for (const settings of [1, 2, 3, 4]) {
+    const daemon = await site.start(['port', 'task'], { settings });
+    await daemon.handedOver();
+    // The old thread has then handled `retire`.
+    await daemon.call('finish', '');
+    await site.serves();
+    held.push(await site.hold(site.published));
+    await daemon.stop('restart');
+  }
+  assert.equal(await held.shift()?.answer, 'cut');
+  for (const { answer, release } of held) {
+    release();
+    assert.equal(await answer, '200 late');
+  }
+  await eventually('one process is left', () => site.pids().length === 1);
+});
