@@ -98,7 +98,7 @@ describe('mesh', () => {
     assert.equal(await ask(port, 'x'), 'new:x');
     kept.end('last');
     assert.equal(isDrained, false, 'it has a connection to answer');
-    const [data] = await once(kept, 'data');
+    const [[data]] = await Promise.all([once(kept, 'data'), once(kept, 'end')]);
     await until('it has answered', TIMEOUT_MS, () => isDrained);
     assert.equal(String(data), 'old:first last');
   });
