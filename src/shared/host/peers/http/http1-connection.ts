@@ -2,6 +2,7 @@
 import { Socket } from 'node:net';
 import type { ListenAddress } from '../../../lanes/edge.ts';
 import { TASK_HTTP } from './limits.ts';
+import { copyOfRead, SHARED_READS } from './read-buffer.ts';
 import { unreadChunks } from './streams.ts';
 
 type Done = (error?: Error | null) => void;
@@ -19,7 +20,10 @@ export class Http1Connection extends Socket {
   #isUpgraded = false;
 
   constructor({ host, port }: ListenAddress) {
-    super({ allowHalfOpen: true });
+    super({
+      allowHalfOpen: true,
+      onread: { buffer: SHARED_READS, callback: (length) => this.push(copyOfRead(length)) },
+    });
     this.on('data', this.#onData).on('end', this.#onEnd).on('error', this.#onClosed);
     this.on('close', () => this.user?.onClosed(new Error('the connection was closed')));
     // If this thread was blocked, the connection may be established already.

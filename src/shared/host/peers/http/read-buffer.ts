@@ -2,11 +2,26 @@
  * Frees the buffer of a socket read as soon as its content has been passed on. Left to the garbage collector, the
  * buffers of a download cause full collections, which cost as much as forwarding it.
  */
+import { isSmallNode } from '../../memory-budget.ts';
 
 /** A stream's write callback. */
 export type OnWritten = (error?: Error | null) => void;
 
 const WORTHWHILE_BYTES = 16 << 10;
+
+/**
+ * All of a thread's HTTP/1.1 connections to tasks read into this. By itself Node.js reads only 64 KiB at a time, and
+ * each read leads to a write. A slow client holds one read.
+ */
+export const SHARED_READS = Buffer.allocUnsafeSlow(isSmallNode() ? 64 << 10 : 256 << 10);
+
+/** Only copies leave the shared buffer, so a write that waits cannot send the bytes of a later read. */
+export function copyOfRead(length: number): Buffer {
+  const copy =
+    length < WORTHWHILE_BYTES ? Buffer.allocUnsafe(length) : Buffer.allocUnsafeSlow(length);
+  SHARED_READS.copy(copy, 0, 0, length);
+  return copy;
+}
 
 export class ReadBuffer {
   readonly #memory: ArrayBuffer;
