@@ -5,7 +5,8 @@
  * `bind` would also give the port. But it takes it from all destinations and programs, so clients could use up the
  * host's ephemeral ports.
  */
-import { addressBytes, type Endpoint, portBytes } from './conntrack.ts';
+import { formatIpv4 } from '../model/addresses.ts';
+import { type Endpoint, writeAddress } from './conntrack.ts';
 import { loadFfi } from './ffi.ts';
 
 const AF_INET = 2;
@@ -16,6 +17,10 @@ const IPPROTO_TCP = 6;
 const OPTIONS = [30, 34];
 const ON = Buffer.from(Int32Array.of(1).buffer);
 const MSG_NOSIGNAL = 0x4000;
+
+/** A `sockaddr_in`. */
+const name = Buffer.alloc(16);
+const nameLength = Buffer.from(Uint32Array.of(name.length).buffer);
 
 const openLibc = () =>
   loadFfi().dlopen(null, {
@@ -42,6 +47,9 @@ export type DeferredConnection = {
  */
 export function deferredConnect(to: Endpoint): DeferredConnection | undefined {
   const libc = (opened ??= openLibc());
+  name.writeUInt16LE(AF_INET);
+  name.writeUInt16BE(to.port, 2);
+  writeAddress(name, to.address, 4);
   const fd = libc.socket(AF_INET, SOCKET_TYPE, 0);
   if (fd < 0) throw new Error('cannot open a socket');
   const abandon = (): void => void libc.close(fd);
@@ -49,14 +57,9 @@ export function deferredConnect(to: Endpoint): DeferredConnection | undefined {
     abandon();
     return undefined;
   }
-  // A `sockaddr_in`.
-  const name = Buffer.concat(
-    [Buffer.of(AF_INET, 0), portBytes(to.port), addressBytes(to.address)],
-    16,
-  );
   const isDeferred = libc.connect(fd, name, name.length) === 0;
-  libc.getsockname(fd, name, Buffer.from(Uint32Array.of(name.length).buffer));
-  const from = { address: name.subarray(4, 8).join('.'), port: name.readUInt16BE(2) };
+  libc.getsockname(fd, name, nameLength);
+  const from = { address: formatIpv4(name.readUInt32BE(4)), port: name.readUInt16BE(2) };
   if (!isDeferred) {
     abandon();
     if (from.port === 0) throw new Error(`no route or free local port for ${to.address}`);

@@ -126,16 +126,16 @@ export function attribute(type: number, ...parts: readonly Buffer[]): Buffer {
 }
 
 /** The value of the attribute at this path of nested types. */
-export function findAttribute(
-  bytes: Buffer,
-  ...[type, ...rest]: readonly number[]
-): Buffer | undefined {
-  if (type === undefined) return bytes;
-  for (let at = 0; at < bytes.length; at += aligned(bytes.readUInt16LE(at))) {
-    if ((bytes.readUInt16LE(at + 2) & ATTRIBUTE_TYPE_MASK) === type)
-      return findAttribute(bytes.subarray(at + 4, at + bytes.readUInt16LE(at)), ...rest);
+export function findAttribute(bytes: Buffer, ...path: readonly number[]): Buffer | undefined {
+  let [at, end] = [0, bytes.length];
+  for (const type of path) {
+    while (at < end && (bytes.readUInt16LE(at + 2) & ATTRIBUTE_TYPE_MASK) !== type)
+      at += aligned(bytes.readUInt16LE(at));
+    if (at >= end) return undefined;
+    end = at + bytes.readUInt16LE(at);
+    at += 4;
   }
-  return undefined;
+  return bytes.subarray(at, end);
 }
 
 const NFT = {

@@ -43,7 +43,7 @@ export function parseCidr(text: string): Cidr | undefined {
   const slash = text.indexOf('/');
   if (slash < 0) return undefined;
   const address = parseAddress(text.slice(0, slash));
-  const prefix = parseDecimal(text.slice(slash + 1), 128);
+  const prefix = parseDecimal(text, 128, slash + 1, text.length);
   if (address === undefined || prefix === undefined) return undefined;
   return prefix > addressBits(address.family) ? undefined : { address, prefix };
 }
@@ -97,11 +97,11 @@ function firstAddress(subnet: Subnet): Address {
 }
 
 /** A plain decimal number without sign or leading zero, at most `limit`. */
-function parseDecimal(text: string, limit: number): number | undefined {
-  if (text.length === 0 || text.length > 3) return undefined;
-  if (text.length > 1 && text.startsWith('0')) return undefined;
+function parseDecimal(text: string, limit: number, start: number, end: number): number | undefined {
+  if (end <= start || end - start > 3) return undefined;
+  if (end - start > 1 && text[start] === '0') return undefined;
   let value = 0;
-  for (let i = 0; i < text.length; i++) {
+  for (let i = start; i < end; i++) {
     const digit = text.charCodeAt(i) - 48;
     if (digit < 0 || digit > 9) return undefined;
     value = value * 10 + digit;
@@ -109,19 +109,25 @@ function parseDecimal(text: string, limit: number): number | undefined {
   return value > limit ? undefined : value;
 }
 
-function parseIpv4(text: string): Address | undefined {
-  const parts = text.split('.');
-  if (parts.length !== 4) return undefined;
+/** Reads dotted decimal as a number. It allocates nothing, because each proxied connection needs it many times. */
+export function ipv4Value(text: string): number | undefined {
   let value = 0;
-  for (const part of parts) {
-    const byte = parseDecimal(part, 255);
+  for (let part = 0, start = 0; part < 4; part++) {
+    const end = part === 3 ? text.length : text.indexOf('.', start);
+    const byte = parseDecimal(text, 255, start, end);
     if (byte === undefined) return undefined;
     value = value * 256 + byte;
+    start = end + 1;
   }
-  return { family: 4, value: BigInt(value) };
+  return value;
 }
 
-function formatIpv4(value: number): string {
+function parseIpv4(text: string): Address | undefined {
+  const value = ipv4Value(text);
+  return value === undefined ? undefined : { family: 4, value: BigInt(value) };
+}
+
+export function formatIpv4(value: number): string {
   return `${value >>> 24}.${(value >>> 16) & 255}.${(value >>> 8) & 255}.${value & 255}`;
 }
 

@@ -10,7 +10,7 @@ import {
   RECURSION_DESIRED,
   TRUNCATED_RESPONSE,
 } from 'dns-packet';
-import { formatAddress, parseAddress } from '../../shared/model/addresses.ts';
+import { formatAddress, ipv4Value, parseAddress } from '../../shared/model/addresses.ts';
 import type { Transport } from './dns-forwarder.ts';
 
 export const Rcode = { NOERROR: 0, SERVFAIL: 2, NXDOMAIN: 3, REFUSED: 5 } as const;
@@ -20,8 +20,11 @@ const ANSWER_COUNT_OFFSET = 6;
 const MESSAGE_BYTES = { udp: 512, edns: 4096, tcp: 65_535 } as const;
 /** A compressed name that points to the name in the question. */
 const QUESTION_NAME = Buffer.from([0xc0, HEADER_BYTES]);
+/** That name, type A, class IN, no TTL, and the length of an address. */
+const A_RECORD_HEAD = Buffer.of(...QUESTION_NAME, 0, 1, 0, 1, 0, 0, 0, 0, 0, 4);
 
-export type Query = Question & {
+export type Query = {
+  readonly question: Question;
   readonly id: number;
   readonly flags: number;
   /** The size of the largest reply that the client accepts. */
@@ -43,7 +46,7 @@ export function decodeQuery(data: Buffer, transport: Transport): Query | undefin
   if (type !== 'query' || question === undefined) return undefined;
   const offered = additionals.find((record) => record.type === 'OPT')?.udpPayloadSize ?? 0;
   const udpBytes = Math.min(Math.max(offered, MESSAGE_BYTES.udp), MESSAGE_BYTES.edns);
-  return { ...question, id, flags, maxBytes: transport === 'tcp' ? MESSAGE_BYTES.tcp : udpBytes };
+  return { question, id, flags, maxBytes: transport === 'tcp' ? MESSAGE_BYTES.tcp : udpBytes };
 }
 
 /** Encodes as many records as fit. If some are left out, the reply says so and the client retries over TCP. */
@@ -59,8 +62,14 @@ export function encodeReply(
     (query.flags & RECURSION_DESIRED) |
     (isAnswer ? AUTHORITATIVE_ANSWER : 0);
   const head = (extraFlags: number): Buffer =>
-    encode({ id: query.id, type: 'response', flags: flags | extraFlags, questions: [query] });
-  let room = query.maxBytes - head(0).length;
+    encode({
+      id: query.id,
+      type: 'response',
+      flags: flags | extraFlags,
+      questions: [query.question],
+    });
+  const complete = head(0);
+  let room = query.maxBytes - complete.length;
   const fitting: Buffer[] = [];
   for (const record of records) {
     const bytes = encodeRecord(record);
@@ -68,13 +77,20 @@ export function encodeReply(
     if (room < 0) break;
     fitting.push(bytes);
   }
-  const reply = Buffer.concat([head(room < 0 ? TRUNCATED_RESPONSE : 0), ...fitting]);
+  const reply = Buffer.concat([room < 0 ? head(TRUNCATED_RESPONSE) : complete, ...fitting]);
   reply.writeUInt16BE(fitting.length, ANSWER_COUNT_OFFSET);
   return reply;
 }
 
 /** dns-packet does not compress names, which would halve the number of addresses in a datagram. */
 function encodeRecord(record: DnsRecord): Buffer {
+  const address = record.type === 'A' ? ipv4Value(record.data) : undefined;
+  if (address !== undefined) {
+    const bytes = Buffer.allocUnsafe(A_RECORD_HEAD.length + 4);
+    bytes.set(A_RECORD_HEAD);
+    bytes.writeUInt32BE(address, A_RECORD_HEAD.length);
+    return bytes;
+  }
   const answer: Answer = { ...record, name: '.', ttl: 0 };
   const afterRootName = encode({ answers: [answer] }).subarray(HEADER_BYTES + 1);
   return Buffer.concat([QUESTION_NAME, afterRootName]);

@@ -115,7 +115,7 @@ export class NameServer {
     socket.on('message', (query, { address: from, port }) => {
       void this.#answer(query, { gate, from, transport: 'udp' }, (reply) => {
         // A lost reply is retried by the client. Port 0 cannot be sent to.
-        if (isOpen && port !== 0) socket.send(reply, port, from, () => undefined);
+        if (isOpen && port !== 0) socket.send(reply, port, from);
       });
     });
     return {
@@ -172,9 +172,9 @@ export class NameServer {
 
   /** Answers from the name table. Resolves with undefined if the query is for outside servers. */
   async #resolve(query: Query, client: DnsClient, holdMs: number): Promise<Buffer | undefined> {
-    const { type } = query;
-    const isSearched = query.name.toLowerCase().endsWith(SEARCH_SUFFIX);
-    const name = isSearched ? query.name.slice(0, -SEARCH_SUFFIX.length) : query.name;
+    const { type, name: asked } = query.question;
+    const isSearched = asked.toLowerCase().endsWith(SEARCH_SUFFIX);
+    const name = isSearched ? asked.slice(0, -SEARCH_SUFFIX.length) : asked;
     if (type === 'PTR' && !isSearched) {
       const data = this.#table.nameOf(client, reverseAddress(name) ?? '');
       return data === undefined ? undefined : encodeReply(query, Rcode.NOERROR, [{ type, data }]);

@@ -8,7 +8,13 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { isIPv4 } from 'node:net';
 import { whyOf } from '../../kit/why.ts';
 import type { ReturnPath } from '../../lanes/mesh.ts';
-import { contains, formatAddress, parseAddress, parseSubnet } from '../../model/addresses.ts';
+import {
+  contains,
+  formatAddress,
+  parseAddress,
+  parseSubnet,
+  type Subnet,
+} from '../../model/addresses.ts';
 import {
   deleteEntry,
   type Endpoint,
@@ -55,10 +61,14 @@ export function clientIn(headers: IncomingHttpHeaders): Endpoint | undefined {
   return clientOf(address, Number(port));
 }
 
+const directSubnets = new WeakMap<ReturnPath, readonly Subnet[]>();
+
 /** Whether the container would send its replies for this client to its gateway. */
-export function repliesReturn(client: Endpoint, { subnets }: ReturnPath): boolean {
+export function repliesReturn(client: Endpoint, path: ReturnPath): boolean {
   const address = parseAddress(client.address);
-  const direct = [...UNROUTED, ...subnets].flatMap((text) => parseSubnet(text) ?? []);
+  const direct = directSubnets.getOrInsertComputed(path, ({ subnets }) =>
+    [...UNROUTED, ...subnets].flatMap((text) => parseSubnet(text) ?? []),
+  );
   return address !== undefined && !direct.some((subnet) => contains(subnet, address));
 }
 

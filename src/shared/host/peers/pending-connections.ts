@@ -13,7 +13,7 @@ export class PendingConnections {
       all.delete(answered);
       if (all.size === 0) this.#byTask.delete(taskId);
     };
-    void answered.finally(forget);
+    void answered.then(forget);
   }
 
   /** Resolves when these tasks have no pending connections, or after `withinMs`. */

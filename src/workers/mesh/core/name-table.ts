@@ -149,12 +149,12 @@ export class NameTable {
     const lower = name.toLowerCase();
     const lookup = { nowMs, asker: this.#endpointOf(client)?.task.taskId };
     const plain = networks.flatMap(({ networkId }) => this.#match(networkId, lower, lookup) ?? []);
-    const qualified = networks.flatMap(({ networkId, networkName }) => {
+    const qualified = ({ networkId, networkName }: ClientNetwork): Match | [] => {
       const suffix = `.${networkName.toLowerCase()}`;
       if (!lower.endsWith(suffix)) return [];
       return this.#match(networkId, lower.slice(0, -suffix.length), lookup) ?? [];
-    });
-    const matches = plain.length > 0 ? plain : qualified;
+    };
+    const matches = plain.length > 0 ? plain : networks.flatMap(qualified);
     const [first] = matches;
     if (first === undefined) return undefined;
     // A later network may supply the same service, but never another service with the same name.
