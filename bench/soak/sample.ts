@@ -1,7 +1,8 @@
 /** What a node holds at one moment, and the rule by which each of these series is judged. */
-import { lstatSync, readdirSync, readFileSync } from 'node:fs';
+import { lstatSync, readdirSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { LOG_STORE } from '../../src/shared/model/log-store.ts';
+import { bytesOf, ProcessStat } from '../support/process-stat.ts';
 import type { Rule } from './verdict.ts';
 
 const MIB = 1 << 20;
@@ -24,16 +25,14 @@ const BOUNDS: Readonly<Record<string, number>> = {
 const OTHER_FILES = 'other files';
 
 export function readProcess(pid: number): Reading[] {
-  const memory = readFileSync(`/proc/${pid}/smaps_rollup`, 'utf8');
-  const megabytes = (field: string): number =>
-    (Number(new RegExp(`^${field}:\\s+(\\d+) kB`, 'm').exec(memory)?.[1]) * 1024) / 1e6;
-  const count = (directory: string): number => readdirSync(`/proc/${pid}/${directory}`).length;
+  const stat = new ProcessStat(pid);
+  const megabytes = (field: string): number => bytesOf(stat.pids, 'smaps_rollup', field) / 1e6;
   return [
     { name: 'PSS', unit: 'MB', value: megabytes('Pss'), tolerance: 4 },
     // Without the pages of files, which the kernel takes back when it needs memory.
     { name: 'anonymous', unit: 'MB', value: megabytes('Pss_Anon'), tolerance: 4 },
-    { name: 'fds', unit: '', value: count('fd'), tolerance: 4 },
-    { name: 'threads', unit: '', value: count('task'), tolerance: 1 },
+    { name: 'fds', unit: '', value: stat.descriptors(), tolerance: 4 },
+    { name: 'threads', unit: '', value: stat.list('task').length, tolerance: 1 },
   ];
 }
 

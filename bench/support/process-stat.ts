@@ -1,7 +1,8 @@
-/** What the kernel knows of a process: its processor time and memory. */
+/** What the kernel knows of a process: its processor time and memory. A node's figures include its traffic processes. */
 import assert from 'node:assert/strict';
 import { existsSync, readFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { isTrafficProcess, readProcessFile } from '../../src/main/traffic/locate.ts';
 import { clockMs } from '../crowd/messages.ts';
 import { sum } from '../kit/stats.ts';
 
@@ -55,6 +56,22 @@ export function cpuByThread(before: Usage, after: Usage): ReadonlyMap<string, nu
   return used;
 }
 
+/** The traffic processes that a daemon has started. */
+const trafficChildren = (pid: number): number[] =>
+  (readProcessFile(pid, `task/${pid}/children`).match(/\d+/g) ?? [])
+    .map(Number)
+    .filter(isTrafficProcess);
+
+/** A field of a file in /proc/PID, summed over the processes. */
+export function bytesOf(pids: readonly number[], file: string, field: string): number {
+  const pattern = new RegExp(`^${field}:\\s+(\\d+) kB`, 'm');
+  return sum(
+    pids.map(
+      (pid) => Number(pattern.exec(readFileSync(`/proc/${pid}/${file}`, 'utf8'))?.[1]) * 1024,
+    ),
+  );
+}
+
 export class ProcessStat {
   readonly pid: number;
   readonly #folder: string;
@@ -67,57 +84,67 @@ export class ProcessStat {
     this.#folder = `/proc/${pid}`;
   }
 
-  /** User and system time of all threads so far. */
-  cpuSeconds(): number {
-    return seconds(readFileSync(`${this.#folder}/stat`, 'utf8'));
+  get pids(): readonly number[] {
+    return [this.pid, ...trafficChildren(this.pid)];
   }
 
-  /** Exact CPU time by thread, and the bytes written to files and sockets so far. */
+  /** User and system time of all threads so far. */
+  cpuSeconds(): number {
+    return sum(this.pids.map((pid) => seconds(readFileSync(`/proc/${pid}/stat`, 'utf8'))));
+  }
+
+  /** Exact CPU time by thread, and the bytes that the daemon has written to files and sockets so far. */
   usage(): Usage {
     const threads = new Map<string, ThreadUsage>();
-    for (const id of readdirSync(`${this.#folder}/task`)) {
+    for (const id of this.list('task')) {
       const read = (file: string): string =>
-        readFileSync(`${this.#folder}/task/${id}/${file}`, 'utf8').trim();
+        readFileSync(`/proc/${id}/task/${id}/${file}`, 'utf8').trim();
       try {
         const name = this.#folder.endsWith(`/${id}`) ? 'main' : read('comm');
         const [ranNs = 0] = read('schedstat').split(' ').map(Number);
         threads.set(id, { name: THREAD_NAMES[name] ?? name, cpuMs: ranNs / 1e6 });
       } catch (error) {
         // A thread may end at any time.
-        if (existsSync(`${this.#folder}/task/${id}`)) throw error;
+        if (existsSync(`/proc/${id}`)) throw error;
       }
     }
     const [, written] = /wchar: (\d+)/.exec(readFileSync(`${this.#folder}/io`, 'utf8')) ?? [];
     return { threads, cpuMs: this.cpuSeconds() * 1000, writtenBytes: Number(written) };
   }
 
+  /** The IDs of the threads, or the descriptors. */
+  list(directory: 'task' | 'fd'): string[] {
+    return this.pids.flatMap((pid) => readdirSync(`/proc/${pid}/${directory}`));
+  }
+
   /** Open files and sockets. */
   descriptors(): number {
-    return readdirSync(`${this.#folder}/fd`).length;
+    return this.list('fd').length;
   }
 
   /** Resident size now, in bytes. */
   residentBytes(): number {
-    const [, kib] = /VmRSS:\s+(\d+) kB/.exec(readFileSync(`${this.#folder}/status`, 'utf8')) ?? [];
-    return Number(kib) * 1024;
+    return bytesOf([this.pid], 'status', 'VmRSS') + this.#trafficBytes();
   }
 
   /** PSS now, in bytes, and the part of it that no file backs. */
   proportionalBytes(): { readonly total: number; readonly anonymous: number } {
-    const text = readFileSync(`${this.#folder}/smaps_rollup`, 'utf8');
-    const bytes = (name: string): number =>
-      Number(new RegExp(`^${name}:\\s+(\\d+) kB`, 'm').exec(text)?.[1]) * 1024;
+    const bytes = (field: string): number => bytesOf(this.pids, 'smaps_rollup', field);
     return { total: bytes('Pss'), anonymous: bytes('Anonymous') };
   }
 
-  /** Largest resident size since `resetPeak`, in bytes. */
+  /** Largest resident size since `resetPeak`, in bytes. Traffic processes count with their current size. */
   peakBytes(): number {
-    const [, kib] = /VmHWM:\s+(\d+) kB/.exec(readFileSync(`${this.#folder}/status`, 'utf8')) ?? [];
-    return Number(kib) * 1024;
+    return bytesOf([this.pid], 'status', 'VmHWM') + this.#trafficBytes();
   }
 
   resetPeak(): void {
     writeFileSync(`${this.#folder}/clear_refs`, '5');
+  }
+
+  /** Without the executable, which they share with the daemon. */
+  #trafficBytes(): number {
+    return bytesOf(trafficChildren(this.pid), 'status', 'RssAnon');
   }
 }
 

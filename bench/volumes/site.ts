@@ -13,12 +13,13 @@ import { missingCommands, run } from '../../test/support/run.ts';
 import { loadPostgres } from '../../test/support/shop/busy-database.ts';
 import type { Undo } from '../../test/support/undo.ts';
 import { until } from '../../test/support/until.ts';
+import { endedProgramsMs } from '../peers/processes.ts';
+import { ProcessStat } from '../support/process-stat.ts';
 import type { Plan } from './plan.ts';
 
 /** The first copy of a large database takes minutes. */
 export const LONG_MS = 30 * 60_000;
 export const STACK = 'bench';
-const TICKS_PER_SECOND = 100;
 
 export type Run = {
   readonly plan: Plan;
@@ -133,12 +134,8 @@ export class Site {
 
   /** Of Skein and the programs that it has run. */
   cpuSeconds(host: Host): number {
-    const stat = readFileSync(`/proc/${this.hosts.node(host)?.pid}/stat`, 'utf8');
-    const ticks = stat
-      .slice(stat.lastIndexOf(')') + 2)
-      .split(' ')
-      .slice(11, 15);
-    return ticks.reduce((sum, each) => sum + Number(each), 0) / TICKS_PER_SECOND;
+    const stat = new ProcessStat(this.hosts.node(host)?.pid);
+    return stat.cpuSeconds() + endedProgramsMs(stat.pids) / 1000;
   }
 
   async deploy(file: object): Promise<void> {

@@ -34,7 +34,7 @@ export function socketPids(directory: string): number[] {
     .toSorted((a, b) => createdMs(a) - createdMs(b));
 }
 
-const isTrafficProcess = (pid: number): boolean =>
+export const isTrafficProcess = (pid: number): boolean =>
   readProcessFile(pid, 'cmdline').split('\0').includes(TRAFFIC_ARGUMENT);
 
 /** The running processes, oldest first. All but the last are finishing their connections. */
