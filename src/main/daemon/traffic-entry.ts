@@ -2,6 +2,7 @@
 import { closeSync, existsSync, readdirSync, readlinkSync } from 'node:fs';
 import { getPriority, setPriority } from 'node:os';
 import { setFlagsFromString } from 'node:v8';
+import { acceptDelegatedRuns } from '../../shared/host/delegated-run.ts';
 import { nameThread } from '../../shared/host/thread-name.ts';
 import { type Log, silentLog } from '../log.ts';
 import { TrafficProcess } from '../traffic/process.ts';
@@ -43,6 +44,7 @@ async function main(stateDir: string): Promise<void> {
   // The daemon gives the same warning.
   tuneGarbageCollector(silentLog);
   for (const signal of ['SIGTERM', 'SIGINT']) process.on(signal, () => traffic.end('hostShutdown'));
+  acceptDelegatedRuns();
   await traffic.run();
   endIfLingering(LINGER_MS, traffic.log);
 }

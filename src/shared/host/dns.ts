@@ -1,5 +1,6 @@
 /** The host's resolver settings, as Docker Engine reads them: daemon.json overrides /etc/resolv.conf. */
 import { readFileSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
 import { isIP } from 'node:net';
 
 const DAEMON_JSON = '/etc/docker/daemon.json';
@@ -34,6 +35,15 @@ export function readHostDns(read: (path: string) => string = readOptional): Host
     search: setting('dns-search', directives(text, 'search', 'domain').at(-1) ?? []),
     options: setting('dns-opts', directives(text, 'options').flat()),
   };
+}
+
+/** The same `servers`, without blocking the thread. */
+export async function loadHostDnsServers(): Promise<readonly string[]> {
+  const texts = new Map<string, string>();
+  // Both are optional, as in `readOptional`.
+  for (const path of [DAEMON_JSON, RESOLV_CONF])
+    texts.set(path, await readFile(path, 'utf8').catch(() => ''));
+  return readHostDns((path) => texts.get(path) ?? '').servers;
 }
 
 const isNotLoopback = (server: string): boolean => !/^(127\.|::1$)/.test(server);

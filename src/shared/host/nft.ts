@@ -1,5 +1,6 @@
 /** Runs `nft`. */
-import { run, RunError } from './run.ts';
+import { delegateRun } from './delegated-run.ts';
+import { RunError } from './run.ts';
 
 /** Resolves with the output. Rejects with the error message. */
 export type RunNft = (args: readonly string[], input?: string) => Promise<string>;
@@ -29,7 +30,7 @@ export const nftProblem = (message: string): string =>
 
 async function runCommand([program = '', ...args]: readonly string[], input = ''): Promise<string> {
   try {
-    return await run(program, args, { timeoutMs: TIMEOUT_MS, input });
+    return await delegateRun(program, args, { timeoutMs: TIMEOUT_MS, input });
   } catch (error) {
     if (!(error instanceof RunError)) throw error;
     throw program === 'nsenter' && error.failure === 'missing' ? error : new Error(causeOf(error));

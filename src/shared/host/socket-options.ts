@@ -12,8 +12,9 @@ const SO_MEMINFO: Option = [1, 55];
 const TCP_INFO: Option = [6, 11];
 const TCP_NOTSENT_LOWAT: Option = [6, 25];
 
-/** Byte offsets of `tcpi_retransmits`, `SK_MEMINFO_RMEM_ALLOC` and `SK_MEMINFO_WMEM_QUEUED`. */
-const AT = { retransmits: 2, received: 0, queued: 20 } as const;
+/** Byte offsets of `tcpi_state`, `tcpi_retransmits`, `SK_MEMINFO_RMEM_ALLOC` and `SK_MEMINFO_WMEM_QUEUED`. */
+const AT = { state: 0, retransmits: 2, received: 0, queued: 20 } as const;
+const TCP_CLOSE = 7;
 
 function openLibc() {
   if (process.platform !== 'linux' || loadFfi() === undefined) return false;
@@ -73,6 +74,10 @@ function write(
 /** How often the oldest unacknowledged packet has timed out. */
 export const retransmitsOf = (socket: Socket): number =>
   read(socket, TCP_INFO).readUInt8(AT.retransmits);
+
+/** Whether the peer has reset the connection. A socket that is not being read emits no event for that. */
+export const wasReset = (socket: Socket): boolean =>
+  read(socket, TCP_INFO).readUInt8(AT.state) === TCP_CLOSE;
 
 /** The memory of the socket's queues, which the kernel charges to the process's cgroup. */
 export function kernelBytes(socket: Socket): number {

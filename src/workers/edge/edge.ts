@@ -158,7 +158,7 @@ export class Edge {
   /** The listeners stay in the list, because redirects name the HTTPS port. */
   #retire(): void {
     if (this.#sockets.isRetired) return;
-    this.#sockets.retire(() => this.#requests === 0);
+    this.#sockets.retire(() => this.#requests === 0 && this.#front.isEmpty);
     for (const listener of this.#listeners) listener.close();
     this.#front.close(RETIRE_GRACE_MS);
   }

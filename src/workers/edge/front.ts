@@ -50,6 +50,10 @@ export class Front {
     this.tls = new TlsServer(certificates, fallback, limits.headersMs);
   }
 
+  get isEmpty(): boolean {
+    return this.#sockets.size === 0;
+  }
+
   accept(socket: Socket, isTls: boolean): void {
     const { isTrusted } = this.#options;
     const peer = plainAddress(socket.remoteAddress);

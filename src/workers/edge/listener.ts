@@ -1,12 +1,12 @@
 /** One listening address of the proxy. If it cannot be opened, that is reported and retried (EDG12). */
-import { createServer, type Server, type Socket } from 'node:net';
+import type { Server, Socket } from 'node:net';
+import { createBatchServer } from '../../shared/host/listeners/batch-accept.ts';
 import type { Listeners } from '../../shared/host/listeners/listeners.ts';
 import { codeOf, whyOf } from '../../shared/kit/why.ts';
 import type { ListenAddress } from '../../shared/lanes/edge.ts';
 import type { EdgeListener } from '../../shared/wire/gen/edge.ts';
 
 const RETRY_MS = 2000;
-const OPTIONS = { noDelay: true, keepAlive: true, keepAliveInitialDelay: 60_000 } as const;
 
 const REASONS: Readonly<Record<string, string>> = {
   EADDRINUSE: 'the port is in use',
@@ -45,7 +45,7 @@ export class Listener {
 
   async #open({ host, port }: ListenAddress): Promise<void> {
     const { listeners, onConnection } = this.#options;
-    const server = createServer(OPTIONS, onConnection);
+    const server = createBatchServer(onConnection);
     try {
       const bound = await listeners.listen(this.#scheme, server, { host, port, backlog: 4096 });
       this.#server = server;

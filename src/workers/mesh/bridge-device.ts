@@ -2,7 +2,7 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { crc32 } from 'node:zlib';
 import { translated } from '../../shared/host/conntrack.ts';
-import { run } from '../../shared/host/run.ts';
+import { delegateRun } from '../../shared/host/delegated-run.ts';
 import { namespacesWithIds, type TcpSocket, resetSockets } from '../../shared/host/tcp-sockets.ts';
 import { whyOf } from '../../shared/kit/why.ts';
 
@@ -12,7 +12,10 @@ const LIMITS = { timeoutMs: 60_000 };
 async function ipBatch(lines: readonly string[]): Promise<void> {
   if (lines.length === 0) return;
   try {
-    await run('ip', ['-force', '-batch', '-'], { ...LIMITS, input: `${lines.join('\n')}\n` });
+    await delegateRun('ip', ['-force', '-batch', '-'], {
+      ...LIMITS,
+      input: `${lines.join('\n')}\n`,
+    });
   } catch (error) {
     const harmless =
       /^Command failed -|Address not found|Cannot assign|Cannot find device|No such [df]/;
@@ -33,7 +36,7 @@ export type Flow = {
 
 async function deleteEntries(filter: readonly string[]): Promise<void> {
   try {
-    await run('conntrack', ['-D', ...filter], LIMITS);
+    await delegateRun('conntrack', ['-D', ...filter], LIMITS);
   } catch (error) {
     if (!whyOf(error).includes(' 0 flow entries')) throw error;
   }
@@ -41,7 +44,11 @@ async function deleteEntries(filter: readonly string[]): Promise<void> {
 
 /** The IDs of the network namespaces of a bridge's containers. */
 async function namespaceIds(device: string): Promise<ReadonlySet<number>> {
-  const text = await run('ip', ['-j', 'link', 'show', 'master', device, 'type', 'veth'], LIMITS);
+  const text = await delegateRun(
+    'ip',
+    ['-j', 'link', 'show', 'master', device, 'type', 'veth'],
+    LIMITS,
+  );
   return new Set(Array.from(text.matchAll(/"link_netnsid":(\d+)/g), ([, id]) => Number(id)));
 }
 
@@ -67,7 +74,7 @@ export const kernel = {
     open: readonly string[] = [],
   ): Promise<void> {
     const priority = (POLICY_TAG << 24) | (crc32(owner) >>> 8);
-    const text = await run('ip', ['-o', 'xfrm', 'policy', 'list', 'dir', 'in'], LIMITS);
+    const text = await delegateRun('ip', ['-o', 'xfrm', 'policy', 'list', 'dir', 'in'], LIMITS);
     const present = new Set<string>();
     for (const [, address = '', found] of text.matchAll(
       / dst ([\d.]+)\/32 .* block priority (\d+)/g,
@@ -90,7 +97,7 @@ export const kernel = {
 
   /** The /32 addresses of a bridge. Docker's gateway address has the prefix of its subnet. */
   async addresses(device: string): Promise<ReadonlySet<string>> {
-    const text = await run('ip', ['-4', '-o', 'address', 'show', 'dev', device], LIMITS);
+    const text = await delegateRun('ip', ['-4', '-o', 'address', 'show', 'dev', device], LIMITS);
     return new Set(Array.from(text.matchAll(/ inet ([\d.]+)\/32 /g), ([, found = '']) => found));
   },
 
@@ -102,18 +109,18 @@ export const kernel = {
 
   /** Resolves with why running containers could not be notified of a new MAC address, or with ''. */
   async setMac(device: string, mac: string): Promise<string> {
-    const text = await run('ip', ['-o', 'link', 'show', 'dev', device], LIMITS);
+    const text = await delegateRun('ip', ['-o', 'link', 'show', 'dev', device], LIMITS);
     // Until its address has been set, a bridge takes that of a port, so an equal one is set too.
     const isNew = !text.includes(`link/ether ${mac} `);
     const setting = `/proc/sys/net/ipv4/conf/${device}/arp_notify`;
     const problem = isNew ? await writeFile(setting, '1').then(() => '', whyOf) : '';
-    await run('ip', ['link', 'set', 'dev', device, 'address', mac], LIMITS);
+    await delegateRun('ip', ['link', 'set', 'dev', device, 'address', mac], LIMITS);
     return problem;
   },
 
   /** With br_netfilter, a connection that is balanced back to its own task must leave by the port it came in on. */
   async enableHairpin(device: string): Promise<void> {
-    const text = await run(
+    const text = await delegateRun(
       'ip',
       ['-o', '-d', 'link', 'show', 'master', device, 'type', 'veth'],
       LIMITS,
@@ -131,7 +138,7 @@ export const kernel = {
     withUntranslated: boolean,
   ): Promise<readonly Flow[]> {
     const filter = [...MOVABLE[protocol], ...(withUntranslated ? [] : ['--dst-nat'])];
-    const text = await run('conntrack', ['-L', '-f', 'ipv4', ...filter], LIMITS);
+    const text = await delegateRun('conntrack', ['-L', '-f', 'ipv4', ...filter], LIMITS);
     const rows = text.matchAll(/ dst=([\d.]+) .*? src=([\d.]+) /g);
     return Array.from(rows, ([, virtualIp = '', task = '']) => ({ protocol, virtualIp, task }));
   },

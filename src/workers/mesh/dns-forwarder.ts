@@ -1,8 +1,9 @@
 /** Forwards DNS queries for outside names to the host's resolvers, byte for byte (SPEC.md, rule NAM4). */
 import { createSocket } from 'node:dgram';
 import { connect, isIPv6 } from 'node:net';
-import { readHostDns } from '../../shared/host/dns.ts';
+import { loadHostDnsServers } from '../../shared/host/dns.ts';
 import { framed, Unframer } from '../../shared/host/peers/datagrams.ts';
+import { ioTimeout } from '../../shared/kit/io-timeout.ts';
 
 export const FORWARD_LIMITS = {
   /** For all servers together. Docker Engine waits four seconds for the worker. */
@@ -22,16 +23,17 @@ const REFUSED = 5;
 
 export type Transport = 'udp' | 'tcp';
 type Server = { readonly host: string; readonly port: number };
+type Servers = readonly Server[] | Promise<readonly Server[]>;
 /** Sends a query, and returns a function that closes the socket. An undefined reply is a failure. */
 type Send = (query: Buffer, server: Server, onReply: (reply?: Buffer) => void) => () => void;
 
 export class DnsForwarder {
-  readonly #readServers: () => readonly Server[];
-  #cached: { readonly servers: readonly Server[]; readonly untilMs: number } | undefined;
+  readonly #readServers: () => Servers;
+  #cached: { readonly servers: Servers; readonly untilMs: number } | undefined;
   readonly #pending = new Map<string, number>();
   #total = 0;
 
-  constructor(readServers: () => readonly Server[] = hostServers) {
+  constructor(readServers: () => Servers = hostServers) {
     this.#readServers = readServers;
   }
 
@@ -50,7 +52,7 @@ export class DnsForwarder {
   }
 
   async #ask(query: Buffer, send: Send): Promise<Buffer | undefined> {
-    const servers = this.#servers();
+    const servers = (await this.#servers()).slice(0, MAX_SERVERS);
     const timeoutMs = FORWARD_LIMITS.timeoutMs / servers.length;
     for (const server of servers) {
       const reply = await exchange(send, query, server, timeoutMs);
@@ -59,11 +61,10 @@ export class DnsForwarder {
     return undefined;
   }
 
-  #servers(): readonly Server[] {
+  #servers(): Servers {
     const nowMs = performance.now();
     if (this.#cached === undefined || this.#cached.untilMs <= nowMs) {
-      const servers = this.#readServers().slice(0, MAX_SERVERS);
-      this.#cached = { servers, untilMs: nowMs + SETTINGS_TTL_MS };
+      this.#cached = { servers: this.#readServers(), untilMs: nowMs + SETTINGS_TTL_MS };
     }
     return this.#cached.servers;
   }
@@ -76,8 +77,8 @@ export class DnsForwarder {
   }
 }
 
-const hostServers = (): readonly Server[] =>
-  readHostDns().servers.map((host) => ({ host, port: 53 }));
+const hostServers = async (): Promise<readonly Server[]> =>
+  (await loadHostDnsServers()).map((host) => ({ host, port: 53 }));
 
 const isFailure = (reply: Buffer): boolean => [SERVFAIL, REFUSED].includes(reply.readUInt8(3) & 15);
 
@@ -88,7 +89,7 @@ async function exchange(
   timeoutMs: number,
 ): Promise<Buffer | undefined> {
   const { promise, resolve } = Promise.withResolvers<Buffer | undefined>();
-  const timer = setTimeout(resolve, timeoutMs, undefined);
+  const cancel = ioTimeout(timeoutMs, () => resolve(undefined));
   const close = send(query, server, (reply) => {
     if (reply === undefined) resolve(undefined);
     else if (reply.length >= HEADER_BYTES && reply.readUInt16BE() === query.readUInt16BE()) {
@@ -98,7 +99,7 @@ async function exchange(
   try {
     return await promise;
   } finally {
-    clearTimeout(timer);
+    cancel();
     close();
   }
 }

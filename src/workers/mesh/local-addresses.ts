@@ -1,5 +1,6 @@
 /** The host's addresses that need a UDP socket of their own, so that replies come from them (MSH15). */
 import { networkInterfaces } from 'node:os';
+import { RoutingChanges } from '../../shared/host/netlink.ts';
 import { NETWORK_BRIDGE } from '../../shared/model/tunnels.ts';
 
 const PERIOD_MS = 1000;
@@ -20,6 +21,7 @@ function read(): readonly string[] {
 export class LocalAddresses {
   readonly #listeners = new Set<Listener>();
   readonly #onError: (error: unknown) => void;
+  readonly #changes = new RoutingChanges();
   #addresses: readonly string[] = [];
   #hasFailed = false;
   #timer: NodeJS.Timeout | undefined;
@@ -46,10 +48,13 @@ export class LocalAddresses {
       if (this.#listeners.size > 0) return;
       clearInterval(this.#timer);
       this.#timer = undefined;
+      this.#changes.close();
     };
   }
 
   #read(): void {
+    // Listing the interfaces blocks the thread, and each container adds one.
+    if (!this.#changes.take() && !this.#hasFailed) return;
     try {
       this.#addresses = read();
       this.#hasFailed = false;

@@ -117,6 +117,7 @@ export class Mesh {
   readonly #joining = new Set<Promise<unknown>>();
   #rules: HostRules | undefined;
   #rulesClosed: Promise<void> | undefined;
+  #haveBackendsChanged = false;
   #nodeId = '';
   #identity: PeerIdentity | undefined;
   #server: Promise<PeerServer | undefined> | undefined;
@@ -160,6 +161,7 @@ export class Mesh {
       else if (message.t === 'retire') this.#retire();
       else this.#take(this.#guard.fromDaemon(message));
     }
+    this.#updatePorts();
     this.#health.update();
   }
 
@@ -190,6 +192,7 @@ export class Mesh {
   }
 
   #takeOver(): void {
+    this.#updatePorts();
     const joined = Promise.allSettled(this.#joining);
     const opened = [this.#server, this.#requests.loaded(), this.#ports.opened(), joined];
     void this.#listeners.takeOver(opened);
@@ -244,15 +247,15 @@ export class Mesh {
       case 'portSource':
         this.#backends.source = message.source;
         this.#virtualIps.setHasRoutes(message.source === 'routes');
-        this.#changed();
+        this.#haveBackendsChanged = true;
         break;
       case 'open':
         for (const task of message.tasks) this.#backends.open(task);
-        this.#changed();
+        this.#haveBackendsChanged = true;
         break;
       case 'sidelined':
         this.#backends.sidelined = new Set(message.taskIds);
-        this.#changed();
+        this.#haveBackendsChanged = true;
         break;
       case 'names':
         this.#nameTasks(message.tasks);
@@ -307,7 +310,7 @@ export class Mesh {
     this.#nameServer.changed();
     for (const id of taskIds) this.#backends.gone(id);
     for (const id of taskIds) this.#dialler.leave(id);
-    this.#changed();
+    this.#haveBackendsChanged = true;
   }
 
   async #drain(taskIds: readonly string[], waitMs: number): Promise<void> {
@@ -328,7 +331,7 @@ export class Mesh {
   #mergeRoutes(changes: RouteChanges): void {
     this.#backends.routes.merge(changes);
     if (changes.sources.length + changes.removedSources.length > 0) this.#filter.update();
-    this.#changed();
+    this.#haveBackendsChanged = true;
   }
 
   /** All tunnels come first: a container asks one gateway for the names of all its networks. */
@@ -375,8 +378,10 @@ export class Mesh {
     return [...meshPaths(addresses), ...this.#virtualIps.paths()];
   }
 
-  /** Opens new ports, closes those that are no longer published, and retries waiting connections. */
-  #changed(): void {
+  /** Opens and closes ports, and retries held connections. It visits every port, so a batch of messages shares one run. */
+  #updatePorts(): void {
+    if (!this.#haveBackendsChanged) return;
+    this.#haveBackendsChanged = false;
     this.#ports.update();
     this.#dialler.retry();
   }

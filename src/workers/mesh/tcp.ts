@@ -1,28 +1,23 @@
 /** The TCP proxy: each client gets its own connection to a task (MSH1 to MSH5, MSH8). */
-import { createServer, type Socket } from 'node:net';
+import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { proxyHeader } from './core/proxy-header.ts';
+import { createBatchServer } from '../../shared/host/listeners/batch-accept.ts';
 import { clientOf } from '../../shared/host/peers/client-address.ts';
 import { pipeBoth } from '../../shared/host/peers/pipe-both.ts';
 import { sessionOf } from '../../shared/host/peers/peers.ts';
 import type { Listening, PortUse } from './port-use.ts';
 import { callerOf } from '../../shared/host/memory-budget.ts';
+import { wasReset } from '../../shared/host/socket-options.ts';
 
-const KEEPALIVE_MS = 60_000;
 const BACKLOG = 4096;
 
 export async function listenTcp(
   where: { readonly host: string; readonly port: number },
   use: PortUse,
 ): Promise<Listening> {
-  const options = {
-    allowHalfOpen: true,
-    pauseOnConnect: true,
-    noDelay: true,
-    keepAlive: true,
-    keepAliveInitialDelay: KEEPALIVE_MS,
-  };
-  const server = createServer(options, (client) => void serve(client, use));
+  const options = { allowHalfOpen: true, pauseOnConnect: true };
+  const server = createBatchServer((client) => void serve(client, use), options);
   const ipv6Only = where.host === '::1';
   await use.host.listeners.listen('tcp', server, { ...where, backlog: BACKLOG, ipv6Only });
   return server;
@@ -32,6 +27,8 @@ async function serve(client: Socket, use: PortUse): Promise<void> {
   const { served, host, counters } = use;
   client.on('error', () => client.destroy());
   counters.connections += 1;
+  // The client has reset the connection while it waited to be accepted.
+  if (client.remoteAddress === undefined) return void client.destroy();
   const caller = callerOf(client.remoteAddress);
   const account = host.limits.connection({ ...served(), caller }, client);
   if (account === undefined) {
@@ -77,8 +74,10 @@ async function connect(
     : undefined;
   const port = { ...served(), caller, client: kept };
   let free: (() => void) | undefined;
-  const mayWait = (): boolean =>
-    !client.destroyed && (free ??= host.limits.waiting(port)) !== undefined;
+  const mayWait = (): boolean => {
+    if (wasReset(client)) client.destroy();
+    return !client.destroyed && (free ??= host.limits.waiting(port)) !== undefined;
+  };
   const task = await host.dialler.anywhere(port, mayWait);
   free?.();
   if (task === undefined || client.destroyed) {

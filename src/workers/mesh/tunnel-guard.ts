@@ -2,19 +2,12 @@
  * Keeps the rules of core/guard-rules.ts in the kernel. Docker masquerades a container's packets, so without them a
  * container passes a firewall that opens the tunnel ports to the cluster's hosts only (MSH19).
  */
-import { readFileSync } from 'node:fs';
+import { kernel } from './bridge-device.ts';
 import { guardTable } from './core/guard-rules.ts';
 import { type Nftables, type NftTable, tableName } from '../../shared/host/nftables.ts';
 import { isDockerBridge } from '../../shared/model/tunnels.ts';
 
 const PERIOD_MS = 5000;
-
-/** `os.networkInterfaces()` omits interfaces without an address or a carrier. */
-const interfaces = (): readonly string[] =>
-  Array.from(
-    readFileSync('/proc/net/dev', 'utf8').matchAll(/^\s*([^\s:]+):/gm),
-    ([, name = '']) => name,
-  );
 
 export class TunnelGuard {
   readonly #nftables: Nftables;
@@ -23,6 +16,7 @@ export class TunnelGuard {
   readonly #timer = setInterval(() => void this.update(), PERIOD_MS);
   #isUsable: Promise<boolean> | undefined;
   #content = '';
+  #compared = Promise.resolve();
   #written: Promise<unknown> = Promise.resolve();
 
   constructor(nftables: Nftables, nodeId: string, onProblem: (problem: string) => void) {
@@ -39,8 +33,22 @@ export class TunnelGuard {
 
   /** Resolves when the rules match the host's interfaces. A host without Docker's bridges gets no rules. */
   async update(): Promise<void> {
+    this.#compared = this.#compared.then(() => this.#compare());
+    await this.#compared;
+    await this.#written;
+  }
+
+  /** The rules stay as long as the node's containers may be running. */
+  async close(hasLeft: boolean): Promise<void> {
+    clearInterval(this.#timer);
+    await this.#compared;
+    await this.#written;
+    if (hasLeft && (await this.#isUsable) === true) await this.#table.remove();
+  }
+
+  async #compare(): Promise<void> {
     try {
-      const names = interfaces();
+      const names = [...(await kernel.devices())];
       const content = guardTable(names);
       if (content !== this.#content && names.some(isDockerBridge)) {
         this.#content = content;
@@ -49,14 +57,6 @@ export class TunnelGuard {
     } catch (error) {
       this.#onProblem(String(error));
     }
-    await this.#written;
-  }
-
-  /** The rules stay as long as the node's containers may be running. */
-  async close(hasLeft: boolean): Promise<void> {
-    clearInterval(this.#timer);
-    await this.#written;
-    if (hasLeft && (await this.#isUsable) === true) await this.#table.remove();
   }
 
   async #write(): Promise<void> {

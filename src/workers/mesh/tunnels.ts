@@ -2,7 +2,8 @@
  * Programs the kernel's VXLAN tunnels with the host of each container (SPEC.md, rules TUN1 to TUN5 and TUN10). The
  * leader sends all entries, so the kernel learns nothing from packets and broadcasts nothing.
  */
-import { run, RunError } from '../../shared/host/run.ts';
+import { delegateRun } from '../../shared/host/delegated-run.ts';
+import { RunError } from '../../shared/host/run.ts';
 import { whyOf } from '../../shared/kit/why.ts';
 import type { WireGuardKeys } from '../../shared/lanes/mesh.ts';
 import type { HostTask } from '../../shared/model/host-tasks.ts';
@@ -34,7 +35,7 @@ export type TunnelsOptions = {
   readonly onProblem: (device: string, problem: string) => void;
   /** Called when this host's containers can reach a task of another host, and when they no longer can. */
   readonly onReachable: (entry: HostTask, isReachable: boolean) => void;
-  readonly run?: typeof run;
+  readonly run?: typeof delegateRun;
 };
 
 export class Tunnels {
@@ -184,7 +185,10 @@ export class Tunnels {
   ): Promise<string> {
     const input = lines.map((line) => `${line}\n`).join('');
     try {
-      return await (this.#options.run ?? run)(command, args, { input, timeoutMs: TIMEOUT_MS });
+      return await (this.#options.run ?? delegateRun)(command, args, {
+        input,
+        timeoutMs: TIMEOUT_MS,
+      });
     } catch (error) {
       // Another worker has already removed the entry.
       const isGone =

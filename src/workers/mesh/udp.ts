@@ -10,8 +10,10 @@ import type { Account } from '../../shared/host/peers/accounts.ts';
 
 /** A client is forgotten after this idle time. */
 const IDLE_MS = 60_000;
-/** How many datagrams are queued per client until it has a task. */
-const WAITING_MAX = 64;
+/** The memory of the datagrams that are queued for a client until it has a task. */
+const WAITING_BYTES = 1 << 20;
+/** An estimate of what a queued datagram needs besides its data. */
+const DATAGRAM_BYTES = 512;
 
 type Client = {
   readonly address: string;
@@ -19,6 +21,7 @@ type Client = {
   readonly waiting: Buffer[];
   readonly flow: Flow;
   readonly account: Account;
+  waitingBytes: number;
   task: Duplex | undefined;
   lastPacketMs: number;
 };
@@ -46,7 +49,7 @@ export class UdpPort implements Listening {
     const { counters } = this.#use;
     const from = `${address} ${port}`;
     const client = this.#clients.get(from) ?? this.#open(from, address, port);
-    const isFull = client === undefined || client.waiting.length >= WAITING_MAX;
+    const isFull = client === undefined || client.waitingBytes >= WAITING_BYTES;
     if (isFull) {
       counters.refused += 1;
       return;
@@ -55,8 +58,10 @@ export class UdpPort implements Listening {
     client.flow.touch();
     client.account.moved(data.length);
     counters.bytes += data.length;
-    if (client.task === undefined) client.waiting.push(data);
-    else client.task.write(framed(data));
+    if (client.task === undefined) {
+      client.waiting.push(data);
+      client.waitingBytes += data.length + DATAGRAM_BYTES;
+    } else client.task.write(framed(data));
   }
 
   #open(from: string, address: string, port: number): Client | undefined {
@@ -68,12 +73,13 @@ export class UdpPort implements Listening {
       { ...served(), caller: callerOf(address) },
       { onShed: forget },
     );
-    account.otherBytes = () => client.waiting.reduce((sum, { length }) => sum + length, 0);
+    account.otherBytes = () => client.waitingBytes;
     const lastPacketMs = performance.now();
     const client: Client = {
       address,
       port,
       waiting: [],
+      waitingBytes: 0,
       flow,
       account,
       task: undefined,
@@ -113,6 +119,7 @@ export class UdpPort implements Listening {
     client.task = task;
     client.account.setTask(task);
     for (const data of client.waiting.splice(0)) task.write(framed(data));
+    client.waitingBytes = 0;
   }
 
   #forget(from: string, client: Client): void {

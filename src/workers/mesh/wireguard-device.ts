@@ -5,7 +5,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readlinkSync, statSync } from 'node:fs';
-import { run } from '../../shared/host/run.ts';
+import { delegateRun } from '../../shared/host/delegated-run.ts';
 import { whyOf } from '../../shared/kit/why.ts';
 import { wireGuardNames } from '../../shared/model/tunnels.ts';
 
@@ -25,7 +25,7 @@ export type WireGuardDevice = {
 };
 
 const execute = ([command = '', ...args]: readonly string[], input = ''): Promise<string> =>
-  run(command, args, { input, timeoutMs: TIMEOUT_MS });
+  delegateRun(command, args, { input, timeoutMs: TIMEOUT_MS });
 
 export class HostWireGuardDevice implements WireGuardDevice {
   readonly #names = wireGuardNames(readlinkSync('/proc/self/ns/net'));

@@ -1,5 +1,6 @@
 /** Connects to a task anywhere in the cluster (MSH1 to MSH3). */
 import type { Duplex } from 'node:stream';
+import { ioTimeout } from '../../kit/io-timeout.ts';
 import { PortConfigProtocol } from '../../wire/gen/types.ts';
 import type { Endpoint } from '../conntrack.ts';
 import { reset } from '../socket-options.ts';
@@ -10,7 +11,7 @@ import type { Destination, ServedPort, Backend, Backends } from './core/backends
 import { Hold, HOLD_MS } from './hold.ts';
 import { PendingConnections } from './pending-connections.ts';
 import { datagramStream } from './datagrams.ts';
-import type { Peer, Peers } from './peers.ts';
+import { pathOf, type Peer, type Peers } from './peers.ts';
 import { TaskSocket } from './task-socket.ts';
 
 const CONNECT_MS = 1000;
@@ -29,13 +30,13 @@ function reach(socket: TaskSocket, to?: Endpoint): Promise<Duplex | undefined> {
   return new Promise((resolve) => {
     socket.setNoDelay(true);
     socket.setKeepAlive(true, KEEPALIVE_MS);
-    const timer = setTimeout(() => (to ? socket.destroy() : reset(socket)), CONNECT_MS);
+    const cancel = ioTimeout(CONNECT_MS, () => (to ? socket.destroy() : reset(socket)));
     const finish = (error?: Error | null): void => {
-      clearTimeout(timer);
+      cancel();
       resolve(error || socket.destroyed ? undefined : socket);
     };
     socket.on('error', () => socket.destroy());
-    socket.once('close', () => finish());
+    socket.on('close', () => finish());
     // A write without data completes when the handshake has.
     if (to === undefined) socket.write(NO_DATA, finish);
     else socket.connect({ host: to.address, port: to.port }, finish);
@@ -68,6 +69,7 @@ export class Dialler {
   readonly #peers: Peers;
   readonly #companions: CompanionPaths;
   readonly #suspects = new Suspects();
+  /** By port: a task may accept on one port and refuse on another. */
   readonly #holds = new Map<string, Hold>();
   /** UDP streams by task. UDP does not signal that a task has stopped, so `leave` closes them. */
   readonly #datagrams = new Map<string, Set<Duplex>>();
@@ -84,7 +86,7 @@ export class Dialler {
 
   /** Retries the held connections. Call when the tasks have changed. */
   retry(): void {
-    for (const hold of this.#holds.values()) hold.release();
+    for (const hold of this.#holds.values()) hold.retryOldest();
   }
 
   /** Moves this task's UDP clients to other tasks. */
@@ -104,7 +106,7 @@ export class Dialler {
 
   /**
    * Connects to any task of the service; undefined if none accepts in time.
-   * @param mayWait called before the connection is held
+   * @param mayWait called before the connection is held, and before each further try
    */
   async anywhere(
     port: ServedPort & Destination,
@@ -112,17 +114,22 @@ export class Dialler {
   ): Promise<Duplex | undefined> {
     const holdMs = port.holdSeconds === 0 ? HOLD_MS : port.holdSeconds * 1000;
     const startMs = performance.now();
+    const key = pathOf(port);
+    const backends = (): readonly Backend[] => this.#backends.everywhere(port);
     for (;;) {
-      const found = await this.#try(() => this.#backends.everywhere(port), port, port.localFirst);
-      const hold = this.#holds.get(port.serviceId);
+      const found = await this.#try(backends, port, port.localFirst);
       if (found !== undefined) {
-        hold?.release();
+        this.#holds.get(key)?.release();
         return found;
       }
       const isRestart = port.holdSeconds === 0 && this.#awaitsRestart(port);
       const untilMs = startMs + (isRestart ? RESTART_HOLD_MS : holdMs);
-      if (this.#isEnded || !mayWait() || !(await this.#wait(port.serviceId, untilMs)))
+      const isOver = this.#isEnded || performance.now() >= untilMs;
+      if (isOver || !mayWait() || !(await this.#wait(key, untilMs))) return undefined;
+      if (!mayWait()) {
+        this.#holds.get(key)?.retryOldest();
         return undefined;
+      }
     }
   }
 
@@ -140,11 +147,9 @@ export class Dialler {
     return this.#try(() => this.#backends.here(destination), destination, false);
   }
 
-  async #wait(serviceId: string, untilMs: number): Promise<boolean> {
-    const hold = this.#holds.get(serviceId) ?? new Hold();
-    this.#holds.set(serviceId, hold);
-    const mayTry = await hold.wait(untilMs);
-    if (hold.size === 0) this.#holds.delete(serviceId);
+  async #wait(key: string, untilMs: number): Promise<boolean> {
+    const mayTry = await this.#holds.getOrInsertComputed(key, () => new Hold()).wait(untilMs);
+    if (this.#holds.get(key)?.size === 0) this.#holds.delete(key);
     return mayTry;
   }
 
@@ -156,9 +161,15 @@ export class Dialler {
     const tried = new Set<string>();
     this.#turn += 1;
     for (;;) {
-      const question = { backends: currentBackends(), tried, suspects: this.#suspects, localFirst };
-      const { silent } = this.#peers;
-      const backend = choose({ ...question, silent, turn: this.#turn, nowMs: performance.now() });
+      const backend = choose({
+        backends: currentBackends(),
+        tried,
+        suspects: this.#suspects,
+        silent: this.#peers.silent,
+        localFirst,
+        turn: this.#turn,
+        nowMs: performance.now(),
+      });
       if (backend === undefined) return undefined;
       tried.add(backend.key);
       const found = await this.#go(backend, destination, currentBackends);

@@ -31,6 +31,11 @@ export class Hold {
     });
   }
 
+  retryOldest(): void {
+    this.#waiters.shift()?.go(true);
+    this.#rest();
+  }
+
   /** Lets all connections retry. */
   release(): void {
     const waiters = this.#waiters;
@@ -50,8 +55,7 @@ export class Hold {
   #tick(): void {
     const nowMs = performance.now();
     while ((this.#waiters[0]?.untilMs ?? Infinity) <= nowMs) this.#waiters.shift()?.go(false);
-    this.#waiters.shift()?.go(true);
-    this.#rest();
+    this.retryOldest();
   }
 
   #rest(): void {

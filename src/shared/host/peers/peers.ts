@@ -5,6 +5,7 @@
 import { connect, type Http2Session, type Http2Stream } from 'node:http2';
 import type { Duplex } from 'node:stream';
 import { connect as connectTls, type PeerCertificate, type SecureContext } from 'node:tls';
+import { ioTimeout } from '../../kit/io-timeout.ts';
 import { clientHeader } from './client-address.ts';
 import type { Destination } from './core/backends.ts';
 import { CALLER_HEADER, PEER } from './peer-limits.ts';
@@ -94,21 +95,26 @@ export class Peers {
       if (isNeeded !== undefined) session.keep(stream, isNeeded);
       // A graceful close would wait for a session that may never connect.
       const giveUp = (): void => void stream.destroy();
-      const timer = setTimeout(giveUp, PEER.answerMs);
+      const cancel = ioTimeout(PEER.answerMs, giveUp);
       let hasResponse = false;
+      // Starting again would only give a slow node more work.
+      const onSilent = (): void => {
+        if (!stream.destroyed && isNeeded?.() === true) silence.refresh();
+        else giveUp();
+      };
       const silence = setTimeout(() => {
-        void this.responds(peer, session).then((isThere) => isThere || hasResponse || giveUp());
+        void this.responds(peer, session).then((isThere) => isThere || hasResponse || onSilent());
       }, PEER.silenceMs);
       stream.on('error', () => stream.destroy());
       stream.once('response', (headers) => {
         hasResponse = true;
-        clearTimeout(timer);
+        cancel();
         clearTimeout(silence);
         if (headers[':status'] === 200) resolve(stream);
         else stream.close();
       });
       stream.once('close', () => {
-        clearTimeout(timer);
+        cancel();
         clearTimeout(silence);
         resolve(undefined);
       });
