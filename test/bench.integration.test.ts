@@ -11,6 +11,7 @@ import { figure, keeps, readLines, type FigureLine } from '../bench/kit/lines.ts
 import { BENCHES } from '../bench/kit/list.ts';
 import { report } from '../bench/kit/report.ts';
 import { inUnit, median, short } from '../bench/kit/stats.ts';
+import { whyNoTraffic } from '../bench/traffic.ts';
 import { whyNoSite } from '../bench/volumes/site.ts';
 import { whyNoEngine } from './support/dockerd.ts';
 import { longTest } from './support/long.ts';
@@ -29,6 +30,7 @@ function bench(...args: readonly string[]): { readonly status: number | null; ou
 
 const WHY_NOT: Readonly<Record<string, () => string | undefined>> = {
   peers: () => whyNoEngine('28'),
+  traffic: whyNoTraffic,
   volumes: whyNoSite,
 };
 

@@ -33,7 +33,7 @@ export type Proxies = {
   readonly countLogged: () => Promise<number>;
 };
 
-const HOST = 'bench.test';
+export const HOST = 'bench.test';
 const REPLICAS_HOST = 'replicas.test';
 
 const TASK = `
@@ -43,9 +43,17 @@ const TASK = `
 
 type Rival = { readonly directory: string; readonly port: number; readonly task: string };
 
-function caddy({ directory, port, task }: Rival): string[] {
+/** Writes the certificate that the rivals show, and resolves with its root CA. */
+export async function writeCertificate(directory: string): Promise<string> {
+  const { certificatePem, keyPem, rootPem } = await (await testCluster()).member(HOST, Role.WORKER);
+  writeFileSync(join(directory, 'cert.pem'), certificatePem);
+  writeFileSync(join(directory, 'key.pem'), keyPem);
+  return rootPem;
+}
+
+export function caddy({ directory, port, task }: Rival, address = '127.0.0.1'): string[] {
   const server = {
-    listen: [`127.0.0.1:${port}`],
+    listen: [`${address}:${port}`],
     protocols: ['h1', 'h2'],
     automatic_https: { disable: true },
     tls_connection_policies: [{}],
@@ -162,13 +170,7 @@ export async function startProxies(undo: Undo, rivalNames: readonly string[]): P
   const { cluster, ...own } = await startSkein(undo);
   const [task = ''] = await reached(cluster, own.oneNode);
   const { directory } = cluster;
-  const {
-    certificatePem,
-    keyPem,
-    rootPem: ca,
-  } = await (await testCluster()).member(HOST, Role.WORKER);
-  writeFileSync(join(directory, 'cert.pem'), certificatePem);
-  writeFileSync(join(directory, 'key.pem'), keyPem);
+  const ca = await writeCertificate(directory);
   const rivals: Proxy[] = [];
   for (const { name, command, argsOf } of programs) {
     const port = await freePort();

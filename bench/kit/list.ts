@@ -21,6 +21,7 @@ export const BENCHES: Readonly<Record<string, () => Promise<{ readonly bench: Be
   problems: () => import('../problems.ts'),
   mesh: () => import('../mesh.ts'),
   edge: () => import('../edge.ts'),
+  traffic: () => import('../traffic.ts'),
   usage: () => import('../usage.ts'),
   metrics: () => import('../metrics.ts'),
   console: () => import('../console.ts'),
