@@ -72,6 +72,7 @@ export class Mesh {
   readonly #guard = new TableGuard({
     apply: (messages) => {
       for (const message of messages) this.#take(message);
+      this.#updatePorts();
       this.#health.update();
     },
     onWithdrawn: (taskId) => this.#dialler.leave(taskId),
