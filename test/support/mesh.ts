@@ -20,6 +20,7 @@ export const TIMEOUT_MS = 20_000;
 export class TestMesh implements AsyncDisposable {
   readonly mesh: Mesh;
   readonly received: (FromMesh | LogMessage)[] = [];
+  onMessage: ((message: FromMesh | LogMessage) => void) | undefined;
   readonly calls = new Caller<MeshCalls>(
     { send: (message) => (this.mesh.handle([message]), true) },
     () => threadStopped('mesh'),
@@ -35,6 +36,7 @@ export class TestMesh implements AsyncDisposable {
       ready: () => Promise.resolve(),
       send: (message: FromMesh | LogMessage) => {
         if (message.t === 'reply') this.calls.receive(message);
+        this.onMessage?.(message);
         return this.received.push(message) > 0;
       },
     };

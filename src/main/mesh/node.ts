@@ -6,7 +6,12 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { abortable } from '../../shared/kit/abortable.ts';
 import { hostPort } from '../../shared/kit/host-port.ts';
 import type { EdgeThreadData } from '../../shared/lanes/edge.ts';
-import type { MeshPort, MeshStop, OpenTask } from '../../shared/lanes/mesh.ts';
+import {
+  FOLLOWING_MS,
+  type MeshPort,
+  type MeshStop,
+  type OpenTask,
+} from '../../shared/lanes/mesh.ts';
 import type { Bridge, Gate, NamedTask } from '../../shared/model/named-tasks.ts';
 import { gatesOf, namedAttachments, reportedIdentity } from '../../shared/model/named-places.ts';
 import { printable } from '../../shared/restic/output.ts';
@@ -329,12 +334,17 @@ export class NodeMesh {
           pauseMs: REPORT_PAUSES_MS.probes,
         });
       }
+      const timer = setInterval(
+        () => this.#thread.traffic.send({ t: 'following' }),
+        FOLLOWING_MS,
+      ).unref();
       try {
         for await (const changes of routes.Watch(FEED_REQUESTS.Watch, { signal })) {
           this.#thread.routes(changes);
           if (changes.sidelined !== undefined) this.#setSidelined(changes.sidelined.taskIds);
         }
       } finally {
+        clearInterval(timer);
         this.#thread.setSourcesCurrent(false);
         // Without a leader, nobody would say that the pause has ended or that the other tasks have failed.
         this.#setSidelined([]);

@@ -29,6 +29,10 @@ async function setUp(t: TestContext, hasVolume: boolean) {
   t.after(() => cleanup.disposeAsync());
   const edge = cleanup.use(await TestEdge.start(cluster));
   const mesh = cleanup.use(new TestMesh(['127.0.0.1']));
+  mesh.onMessage = (message) => {
+    if (message.t === 'withdrawn') edge.handle(message);
+    if (message.t === 'pushed') edge.handle({ t: 'update', message: message.tables.edge });
+  };
   await mesh.identify(cluster, 'entry');
   const task = (name: string): Promise<number> =>
     edge.listen(createServer({ keepAliveTimeout: 0 }, (_request, response) => response.end(name)));
@@ -72,7 +76,7 @@ async function setUp(t: TestContext, hasVolume: boolean) {
       names.add((await ask(publishedPort, GET)).slice(-3)).add((await client.fetch('/')).text);
     return [...names].join();
   };
-  return { ...stored, cluster, mesh, pooled, answering, tablesOf, publishedPort };
+  return { ...stored, cluster, mesh, pooled, answering, tablesOf };
 }
 
 function skipAhead(t: TestContext): void {
@@ -112,20 +116,22 @@ test(
   { skip },
   async (t) => {
     const { store, pooled } = await setUp(t, true);
+    skipAhead(t);
     await store.update(timeOut);
     await store.update((tx) => tx.nodes.remove('entry'));
     await until('the connection is reset', TIMEOUT_MS, () => pooled.errored !== null);
   },
 );
 
-test('[AWAY3] a node takes tables only from a manager, and not just after those of its daemon', async (t) => {
-  const { cluster, mesh, tablesOf, answering, publishedPort } = await setUp(t, false);
+test('[AWAY3] a node takes tables only from a manager, and not while its daemon follows a leader', async (t) => {
+  const { cluster, mesh, tablesOf, answering } = await setUp(t, false);
+  skipAhead(t);
   const post = async (role: Role, bytes: Uint8Array): Promise<void> => {
     const { certificatePem: cert, keyPem: key, rootPem: ca } = await cluster.member('sender', role);
     const context = createSecureContext({ cert, key, ca });
     const peers = new Peers(() => ({ clusterId: cluster.organization, context }));
     const session = peers.session({ nodeId: 'entry', address: await mesh.address() });
-    mesh.routes(service(publishedPort));
+    mesh.mesh.handle([{ t: 'following' }]);
     await postTables(session ?? assert.fail(), bytes).finally(() => peers.end());
   };
   const tables = PushedTables.encode(

@@ -22,7 +22,7 @@ const TICK_MS = 250;
 /** Limits the cost of many dead hosts. */
 const NODES_PER_TICK = 8;
 const RETRY_MS = 2000;
-/** Unchanged tables are sent again, because a daemon that crashes in a loop replaces them with its saved ones. */
+/** Unchanged tables are sent again, for a mesh thread that has restarted. */
 const REPEAT_MS = 15_000;
 /** The pause after building tables, as a multiple of the time that it took. */
 const PAUSE_FACTOR = 20;

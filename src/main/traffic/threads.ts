@@ -20,6 +20,7 @@ import {
   type ToMesh,
 } from '../../shared/lanes/mesh.ts';
 import type { PasswordCalls } from '../../shared/lanes/passwords.ts';
+import type { PushedTables } from '../../shared/wire/gen/routes.ts';
 import type { Log } from '../log.ts';
 import { workerEntry } from '../threads/entry.ts';
 import type { Outlet } from '../threads/thread-options.ts';
@@ -51,6 +52,7 @@ export class TrafficThreads implements Traffic {
   #handover: HandoverData | undefined;
   #step: Step | undefined;
   #silentNodeIds: readonly string[] = [];
+  #withdrawnIds: readonly string[] = [];
   #isRunning = false;
 
   constructor(data: MeshThreadData, log: Log) {
@@ -210,6 +212,7 @@ export class TrafficThreads implements Traffic {
     );
     this.#fromEdge({ t: 'outages', outages: [] });
     this.#fromEdge({ t: 'counts', services: [] });
+    lane.send({ t: 'withdrawn', taskIds: this.#withdrawnIds });
     lane.send({ t: 'silentPeers', nodeIds: this.#silentNodeIds });
     for (const kind of ['identity', 'targets', 'known', 'update'] as const) {
       const change = this.state.latest(kind);
@@ -228,7 +231,20 @@ export class TrafficThreads implements Traffic {
     if (t === 'identity' || t === 'targets' || t === 'update') this.#edge?.lane(0)?.send(change);
   }
 
+  /** The mesh thread has applied its part already. */
+  #takePushed({ routes, networks, edge }: PushedTables): void {
+    this.state.record({ t: 'routes', message: routes });
+    this.state.record({ t: 'networks', message: networks, isRestored: false });
+    if (this.state.has('update')) this.send({ t: 'update', message: edge });
+  }
+
   #fromMesh(message: FromMesh): void {
+    if (message.t === 'pushed') return this.#takePushed(message.tables);
+    if (message.t === 'withdrawn') {
+      this.#withdrawnIds = message.taskIds;
+      this.#edge?.lane(0)?.send(message);
+      return;
+    }
     if (message.t === 'silentPaths') {
       this.#silentNodeIds = silentNodeIds(message.paths);
       this.#edge?.lane(0)?.send({ t: 'silentPeers', nodeIds: this.#silentNodeIds });

@@ -84,7 +84,11 @@ export type ShedMessage = {
   readonly budgetBytes: number;
 };
 
+/** From the mesh thread: all local tasks that get no requests, although the daemon lists them (AWAY4, AWAY5). */
+export type WithdrawnMessage = { readonly t: 'withdrawn'; readonly taskIds: readonly string[] };
+
 export type ToEdge =
+  | WithdrawnMessage
   | ToHandover
   | KnownMessage
   | ToGateway

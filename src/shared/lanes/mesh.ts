@@ -13,13 +13,14 @@ import type {
   SuspectMessage,
   TaskAddress,
   ToGateway,
+  WithdrawnMessage,
 } from './edge.ts';
 import type { FromHandover, HandoverData, ToHandover } from './handover.ts';
 import type { StopReason } from '../model/node-status.ts';
 import type { PortOptions } from '../model/port-options.ts';
 import type { Bridge, Gate, NamedTask } from '../model/named-tasks.ts';
 import type { EdgeNode } from '../wire/gen/edge.ts';
-import type { SilentPath } from '../wire/gen/routes.ts';
+import type { PushedTables, SilentPath } from '../wire/gen/routes.ts';
 
 /** In base64, as `wg` reads them. */
 export type WireGuardKeys = { readonly privateKey: string; readonly publicKey: string };
@@ -85,6 +86,8 @@ export type MeshStop = StopReason | 'leave';
 /** How long a node that stops waits for requests in progress. */
 export const STOP_GRACE_MS = 5000;
 
+export const FOLLOWING_MS = 2000;
+
 /** A port of this node as `skein.v1.PortState` has it. */
 export type MeshPort = {
   readonly port: number;
@@ -132,6 +135,8 @@ export type ToMesh =
   | { readonly t: 'wireGuardKeys'; readonly keys: WireGuardKeys }
   /** A `skein.v1.RouteChanges`. */
   | { readonly t: 'routes'; readonly message: Uint8Array }
+  /** Every `FOLLOWING_MS` while the daemon receives the leader's tables. */
+  | { readonly t: 'following' }
   /** Whether a leader is keeping the allowed sources up to date. */
   | { readonly t: 'sourcesCurrent'; readonly isCurrent: boolean }
   /** Replaces the list of paused tasks that get no new connections. */
@@ -144,6 +149,9 @@ export type ToMesh =
   | { readonly t: 'gone'; readonly taskIds: readonly string[] };
 
 export type FromMesh =
+  | WithdrawnMessage
+  /** The thread has applied these tables, which the leader has sent to it directly. */
+  | { readonly t: 'pushed'; readonly tables: PushedTables }
   | FromHandover
   | ShedMessage
   | ReplyMessage

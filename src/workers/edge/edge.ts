@@ -4,7 +4,6 @@ import { createSecureContext } from 'node:tls';
 import { whyOf } from '../../shared/kit/why.ts';
 import { Caller, Responder, threadStopped } from '../../shared/lanes/calls.ts';
 import { type LogMessage, logMessage } from '../../shared/lanes/common.ts';
-import { type Correction, watchCorrections } from '../../shared/lanes/corrections.ts';
 import type { EdgeThreadData, FromEdge, EdgeCalls, ToEdge } from '../../shared/lanes/edge.ts';
 import { STOP_GRACE_MS } from '../../shared/lanes/mesh.ts';
 import { mergeBackends } from '../../shared/model/edge-backends.ts';
@@ -66,7 +65,6 @@ export class Edge {
   #router = this.#routerFor(EdgeTable.create({}));
   #backends = EdgeBackends.create({});
   #listeners: readonly Listener[] = [];
-  #unwatch: (() => void) | undefined;
   #identity: PeerIdentity | undefined;
   #nodeId = '';
   #requests = 0;
@@ -116,12 +114,12 @@ export class Edge {
       if (message.t === 'identity') {
         const { nodeId, clusterId, cert, key, ca } = message;
         this.#nodeId = nodeId;
-        this.#unwatch ??= watchCorrections(nodeId, (correction) => this.#correct(correction));
         this.#identity = { clusterId, context: createSecureContext({ cert, key, ca }) };
         this.#peers.renew();
       } else if (message.t === 'takeOver') this.#takeOver();
       else if (message.t === 'retire') this.#retire();
       else if (message.t === 'update') this.#update(EdgeUpdate.decode(message.message));
+      else if (message.t === 'withdrawn') this.#gateway.setWithdrawn(new Set(message.taskIds));
       else if (message.t === 'known') this.#restoreKnown(message.saved);
       else if (message.t === 'silentPeers') this.#peers.silent = new Set(message.nodeIds);
       else if (message.t === 'call') this.#calls.receive(message);
@@ -133,7 +131,6 @@ export class Edge {
 
   /** Requests in progress get time to finish. */
   async close(): Promise<void> {
-    this.#unwatch?.();
     clearInterval(this.#saving);
     this.#saveKnown();
     this.#sockets.close();
@@ -158,6 +155,7 @@ export class Edge {
   /** The listeners stay in the list, because redirects name the HTTPS port. */
   #retire(): void {
     if (this.#sockets.isRetired) return;
+    this.#peers.keepsStreams = false;
     this.#sockets.retire(() => this.#requests === 0 && this.#front.isEmpty);
     for (const listener of this.#listeners) listener.close();
     this.#front.close(RETIRE_GRACE_MS);
@@ -167,11 +165,6 @@ export class Edge {
     if (this.#sockets.isRetired) return;
     const saved = this.#recorder.samples.save(now());
     if (saved !== undefined) this.#send({ t: 'known', saved });
-  }
-
-  #correct({ withdrawn, update }: Correction): void {
-    this.#gateway.setWithdrawn(withdrawn);
-    this.handle(update === undefined ? [] : [{ t: 'update', message: update }]);
   }
 
   #restoreKnown(saved: Uint8Array): void {

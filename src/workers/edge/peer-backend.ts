@@ -104,7 +104,10 @@ class PeerAttempt extends StreamAttempt {
     );
     this.watch(stream);
     const { key, way } = this.#backend;
-    session.keep(stream, () => way.isListed(request, key) && !way.hasOther(request, key));
+    session.keep(
+      stream,
+      () => way.peers.keepsStreams && way.isListed(request, key) && !way.hasOther(request, key),
+    );
     stream.on('headers', (headers: ResponseHeaders) => {
       const hints = readFields(headers[PEER_HEADER.hints]);
       if (hints !== undefined) this.interim(103, hints);

@@ -70,11 +70,8 @@ export class Mesh {
     (...result) => void this.#refusing.dialled(...result),
   );
   readonly #guard = new TableGuard({
-    apply: (messages) => {
-      for (const message of messages) this.#take(message);
-      this.#updatePorts();
-      this.#health.update();
-    },
+    apply: (messages) => this.#apply(messages),
+    send: (message) => this.#lane.send(message),
     onWithdrawn: (taskId) => this.#dialler.leave(taskId),
     onResetError: (error) => {
       const text = 'cannot reset the connections to a task whose data has moved to another node';
@@ -157,10 +154,14 @@ export class Mesh {
   }
 
   handle(messages: readonly ToMesh[]): void {
+    this.#apply(messages.values().map((message) => this.#guard.fromDaemon(message)));
+  }
+
+  #apply(messages: Iterable<ToMesh>): void {
     for (const message of messages) {
       if (message.t === 'takeOver') this.#takeOver();
       else if (message.t === 'retire') this.#retire();
-      else this.#take(this.#guard.fromDaemon(message));
+      else if (message.t !== 'following') this.#take(message);
     }
     this.#updatePorts();
     this.#health.update();
@@ -201,6 +202,7 @@ export class Mesh {
 
   #retire(): void {
     if (this.#listeners.isRetired) return;
+    this.#peers.keepsStreams = false;
     this.#listeners.retire(() => this.#ports.host.traffic.isEmpty);
     this.#health.close();
     this.#refusing.close();
@@ -231,7 +233,7 @@ export class Mesh {
     this.#lane.send(logMessage('warn', text, { connections: requests }));
   }
 
-  #take(message: Exclude<ToMesh, ToHandover>): void {
+  #take(message: Exclude<ToMesh, ToHandover | { t: 'following' }>): void {
     switch (message.t) {
       case 'identity':
         this.#identify(message);

@@ -3,19 +3,24 @@
  * and withdraws this node's tasks that have ended, were replaced, or are fenced.
  */
 import { resetSockets } from '../../shared/host/tcp-sockets.ts';
-import { sendCorrection } from '../../shared/lanes/corrections.ts';
 import type { Target } from '../../shared/lanes/edge.ts';
-import type { OpenTask, ToMesh } from '../../shared/lanes/mesh.ts';
+import {
+  FOLLOWING_MS,
+  type FromMesh,
+  type OpenTask,
+  type ToMesh,
+} from '../../shared/lanes/mesh.ts';
 import type { NamedTask } from '../../shared/model/named-tasks.ts';
 import type { PushedTables } from '../../shared/wire/gen/routes.ts';
 import { ContainerWatch } from './container-watch.ts';
 
-/** A push that arrives this soon after a table from the daemon may be the older of the two. */
-const DAEMON_QUIET_MS = 10_000;
+/** A daemon that has sent nothing for this long is away, or has no leader. */
+const DAEMON_QUIET_MS = 3 * FOLLOWING_MS;
 
 export type TableGuardOptions = {
   /** Applies messages as if the daemon had sent them. */
   readonly apply: (messages: readonly ToMesh[]) => void;
+  readonly send: (message: FromMesh) => void;
   readonly onWithdrawn: (taskId: string) => void;
   readonly onResetError: (error: unknown) => void;
 };
@@ -34,7 +39,6 @@ export class TableGuard {
   });
   #sidelined: readonly string[] = [];
   #targets: readonly Target[] = [];
-  #nodeId = '';
   #daemonMs = -Infinity;
 
   constructor(options: TableGuardOptions) {
@@ -43,8 +47,7 @@ export class TableGuard {
 
   /** Records a message of the daemon, and returns it with the withdrawn tasks left out. */
   fromDaemon(message: ToMesh): ToMesh {
-    if (message.t === 'identity') this.#nodeId = message.nodeId;
-    if (message.t === 'routes' || message.t === 'networks') this.#daemonMs = performance.now();
+    if (['following', 'routes', 'networks'].includes(message.t)) this.#daemonMs = performance.now();
     if (message.t === 'sidelined') this.#sidelined = message.taskIds;
     if (message.t === 'targets') this.#targets = message.targets;
     if (message.t === 'names') for (const task of message.tasks) this.#named.set(task.taskId, task);
@@ -53,17 +56,18 @@ export class TableGuard {
     return this.#corrected(message);
   }
 
-  /** Returns whether the tables were applied. Tasks are fenced in either case. */
-  fromLeader({ routes, networks, edge, replacedTaskIds, fencedTaskIds }: PushedTables): boolean {
+  /** Refuses, and returns false, while the daemon follows a leader: the sender may no longer be one. */
+  fromLeader(tables: PushedTables): boolean {
+    if (performance.now() - this.#daemonMs < DAEMON_QUIET_MS) return false;
+    const { routes, networks, replacedTaskIds, fencedTaskIds } = tables;
     this.#withdraw(fencedTaskIds);
     this.#resetConnections(new Set(fencedTaskIds).difference(this.#ended));
     if (routes.length === 0) return true;
-    if (performance.now() - this.#daemonMs < DAEMON_QUIET_MS) return false;
     this.#options.apply([
       { t: 'routes', message: routes },
       { t: 'networks', message: networks, isRestored: false },
     ]);
-    sendCorrection(this.#nodeId, { withdrawn: this.#withdrawn(), update: edge });
+    this.#options.send({ t: 'pushed', tables });
     this.#withdraw(replacedTaskIds);
     return true;
   }
@@ -100,7 +104,7 @@ export class TableGuard {
     if (this.#targets.length > 0) messages.push({ t: 'targets', targets: this.#targets });
     this.#options.apply(messages.map((message) => this.#corrected(message)));
     const withdrawn = this.#withdrawn();
-    sendCorrection(this.#nodeId, { withdrawn });
+    this.#options.send({ t: 'withdrawn', taskIds: [...withdrawn] });
     for (const id of taskIds) if (withdrawn.has(id)) this.#options.onWithdrawn(id);
   }
 

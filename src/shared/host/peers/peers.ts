@@ -39,6 +39,8 @@ export const sessionOf = (stream: Duplex): Http2Session | undefined =>
 export class Peers {
   /** The nodes that do not respond, in this node's view of its peers. They are tried last. */
   silent: ReadonlySet<string> = new Set();
+  /** Whether streams may outlast a silence (PEER7). A retired thread would not learn that their tasks are replaced. */
+  keepsStreams = true;
   readonly #identity: () => PeerIdentity | undefined;
   readonly #onSuspect: ((nodeId: string) => void) | undefined;
   /** By address. */
@@ -92,7 +94,7 @@ export class Peers {
         [CALLER_HEADER]: destination.caller,
         ...clientHeader(destination.client),
       });
-      if (isNeeded !== undefined) session.keep(stream, isNeeded);
+      if (isNeeded !== undefined) session.keep(stream, () => this.keepsStreams && isNeeded());
       // A graceful close would wait for a session that may never connect.
       const giveUp = (): void => void stream.destroy();
       const cancel = ioTimeout(PEER.answerMs, giveUp);

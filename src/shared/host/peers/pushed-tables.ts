@@ -8,7 +8,7 @@ export const TABLES_PATH = '/tables';
 
 const MANAGER_ROLE = 'swarm-manager';
 
-/** Returns false if the node's daemon has sent tables that may be newer. */
+/** Returns false if the node's daemon follows a leader itself. */
 export type TakeTables = (tables: PushedTables) => boolean;
 
 /** Rejects unless the node has applied the encoded `PushedTables`. */
