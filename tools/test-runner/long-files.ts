@@ -3,6 +3,7 @@ export const LONG_FILES: ReadonlySet<string> = new Set([
   // Load and random faults.
   'test/e2e/chaos-real.test.ts',
   'test/e2e/chaos.test.ts',
+  'test/e2e/handover.test.ts',
   'test/e2e/load.test.ts',
   'test/e2e/one-host.test.ts',
   'test/e2e/ordinary-deploys.test.ts',

@@ -452,6 +452,17 @@ test('[VIP6] rules stay when the process stops, and go when the node leaves', as
   assert.deepEqual([kernel.batches, kernel.present.size], [[deletion(TABLE)], 0]);
 });
 
+test('[MSH16] a retired thread changes no rules, even when its last task has gone', async (t) => {
+  const { kernel, virtualIps, receive } = await serving(t);
+  await virtualIps.close();
+  kernel.batches = [];
+  virtualIps.drain(['t10']);
+  virtualIps.gone(['t10']);
+  await receive(NetworkChanges.create({ virtualIps: {} }));
+  await virtualIps.join({ ...BRIDGE, device: 'br-2' });
+  assert.deepEqual([kernel.batches, kernel.present.size], [[], 3]);
+});
+
 test('[VIP7] without root, no name resolves to a virtual IP, and the log says why once', async (t) => {
   const kernel = new FakeKernel();
   kernel.nftError = 'Operation not permitted';

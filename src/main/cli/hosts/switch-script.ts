@@ -7,6 +7,7 @@ import { STATE_DIR } from '../setup/facts.ts';
 export const WORK_DIR = '/usr/local/lib/skein-upgrade';
 /** In memory, and only for root. */
 export const RUN_DIR = '/run/skein-upgrade';
+export const TRAFFIC_DIR = `${STATE_DIR}/worker/traffic`;
 export const SWITCH_UNIT = 'skein-upgrade';
 
 /** How long a process must run before it counts as started. */
@@ -58,7 +59,7 @@ for name in ${job.isUndo ? '' : 'next '}previous; do
   install -m 755 $name "$path.$name" && sync "$path.$name" || finish ${job.isUndo ? 'down' : 'untouched'}
 done
 if ${!job.isUndo}; then
-  # The process that stops may run its own binary once more, for the standby DNS server.
+  # The traffic process keeps serving. Version 0.3 has none, and runs its own binary once more when it stops.
   systemctl stop "$unit"
   touch stopped
   mv "$path.next" "$path" && start && finish upgraded

@@ -7,7 +7,7 @@ import { runScript } from '../../ssh/script.ts';
 import { STATE_DIR, valuesOf } from '../setup/facts.ts';
 import { BINARY_PATH } from '../setup/install.ts';
 import { NEEDRESTART_PATH, ROLES, unitName } from '../setup/units.ts';
-import { ownNodeFlag, RUN_DIR, WORK_DIR } from './switch-script.ts';
+import { ownNodeFlag, RUN_DIR, TRAFFIC_DIR, WORK_DIR } from './switch-script.ts';
 
 const UNITS = ROLES.map(unitName).join(' ');
 const HOLDER_LABEL = 'com.skein.retiring';
@@ -100,6 +100,9 @@ if [ -d ${STATE_DIR} ]; then find ${STATE_DIR}/ -xdev -mindepth 1 -delete; fi`;
 for unit in ${UNITS}; do
   if systemctl cat $unit >/dev/null 2>&1; then systemctl disable --quiet --now $unit; fi
 done
+[ ! -d /run/systemd/system ] || systemctl stop 'skein-traffic-*.scope'
+# A traffic process outside a scope ends when its socket is gone.
+rm -rf ${TRAFFIC_DIR}
 ${REMOVE_HOLDERS}
 ${deletedVolumes === undefined ? '' : deletion}
 if dpkg-query -s skein >/dev/null 2>&1; then dpkg --purge skein >&2; fi

@@ -7,12 +7,20 @@ import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { realEnv } from '../../env.ts';
 import type { SshAddress } from '../../ssh/address.ts';
 import { runScript } from '../../ssh/script.ts';
+import { TRAFFIC_ARGUMENT } from '../../traffic/locate.ts';
 import { CommandError } from '../command-error.ts';
 import { valuesOf } from '../setup/facts.ts';
 import { installPackage, type Package, stagePackage } from '../setup/install.ts';
 import { NEEDRESTART_SCRIPT, ROLES, unitName } from '../setup/units.ts';
 import { type Build, buildOf } from './build.ts';
-import { RUN_DIR, type Switch, SWITCH_UNIT, switchScript, WORK_DIR } from './switch-script.ts';
+import {
+  RUN_DIR,
+  type Switch,
+  SWITCH_UNIT,
+  switchScript,
+  TRAFFIC_DIR,
+  WORK_DIR,
+} from './switch-script.ts';
 
 const POLL_MS = 1000;
 
@@ -57,6 +65,14 @@ echo "unit=$unit"; echo "path=$path"; echo "pid=$pid"
 if dpkg-query -L skein 2>/dev/null | grep -qxF "$path"; then echo packaged=yes; fi
 sed -n "s/^$sum /package=/p" ${WORK_DIR}/installed 2>/dev/null || true`;
 
+/** A traffic process offers its listeners until a successor has taken them. */
+const FIND_OTHER_BUILDS = `${FIND_BINARY}
+for each in $(ls ${TRAFFIC_DIR} 2>/dev/null | grep '\\.listeners$' | cut -d. -f1 | uniq); do
+  if grep -qse ${TRAFFIC_ARGUMENT} /proc/$each/cmdline; then
+    [ /proc/$each/exe -ef "$binary" ] || cmp -s /proc/$each/exe "$binary" || echo other=$each
+  fi
+done`;
+
 const LOCK = `mkdir -p -m 700 ${RUN_DIR}; exec 9>${RUN_DIR}/lock; flock 9`;
 
 const valueOf = (output: string, key: string): string => valuesOf(output, key)[0] ?? '';
@@ -100,6 +116,13 @@ owner=$(cat ${RUN_DIR}/owner) || { echo 'the host has rebooted; run the command 
       isPackaged: valueOf(output, 'packaged') !== '',
       packageSha256: valuesOf(output, 'package')[0],
     };
+  }
+
+  /** Undefined if only the daemon's own build accepts connections (UPG9). */
+  async whyNotHandedOver(): Promise<string | undefined> {
+    const output = await this.#run('inspect the traffic process', FIND_OTHER_BUILDS);
+    if (valueOf(output, 'other') === '') return undefined;
+    return `the traffic process of another build still serves the ports of ${this.address.text}`;
   }
 
   /** From now on, no earlier run can change this host. */

@@ -77,8 +77,10 @@ export class Upgrade {
     }
     await this.#requireServing();
     // An earlier run may have ended between a restart and its last step.
-    for (const { host, installed, upload, next } of staged.filter((step) => !needsRestart(step)))
+    for (const { host, installed, upload, next } of staged.filter((step) => !needsRestart(step))) {
+      await this.#require(() => host.whyNotHandedOver());
       if (installed.packageSha256 !== upload.sha256) await host.finish(upload, next);
+    }
 
     const upgraded = new Map<Node, string>();
     for (;;) {
@@ -129,14 +131,18 @@ export class Upgrade {
   }
 
   /** @param next the node that is about to restart */
-  async #requireServing(next?: Node): Promise<void> {
-    const why = await this.#wait(
+  #requireServing(next?: Node): Promise<void> {
+    return this.#require(
       (health) =>
         [...this.#serving]
           .map(([node, ports]) => whyNotServing(health, node, ports))
           .find(Boolean) ??
         (next && whyQuorumNeeds(health.managers, next)),
     );
+  }
+
+  async #require(obstacleIn: (health: Health) => Why | Promise<Why>): Promise<void> {
+    const why = await this.#wait(obstacleIn);
     if (why === undefined) return;
     throw new CommandError(
       [
@@ -158,7 +164,8 @@ export class Upgrade {
       const closed = ports.find(
         (each) => each.kind !== 'udp' && health.isUsed(each) && !listeningPorts.includes(each.port),
       );
-      return closed && `the host does not listen on port ${closed.port}`;
+      if (closed !== undefined) return `the host does not listen on port ${closed.port}`;
+      return host.whyNotHandedOver();
     });
   }
 

@@ -87,7 +87,7 @@ export class ClusterUpgradeCommand extends ClientCommand {
       if (!plan.steps.every(isCurrent)) {
         await confirm(
           flags,
-          'This restarts Skein on one node at a time. Tasks keep running, but open connections through that node are closed.',
+          'This restarts Skein on one node at a time. Tasks keep running. Open connections get an hour to finish, but are closed if either version is 0.3 or older.',
         );
         if (!flags['no-backup']) await this.#backUp(cluster, flags.backup, passphrase);
       }

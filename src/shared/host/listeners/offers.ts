@@ -1,4 +1,7 @@
-/** The Unix sockets on which threads offer their listeners to a successor, one for each thread that is not retired. */
+/**
+ * The Unix sockets on which threads offer their listeners to a successor, one for each thread that is not retired.
+ * Their names begin with the process ID, from which `cluster upgrade` learns which builds accept connections.
+ */
 import { randomUUID } from 'node:crypto';
 import { closeSync, constants, openSync } from 'node:fs';
 import { open, readdir, rm } from 'node:fs/promises';
@@ -26,7 +29,7 @@ export function offer(
     sendDescriptors(socket, descriptors());
   });
   server.on('error', onError).once('close', () => closeSync(directoryFd));
-  server.listen(shortPath(directoryFd, `${randomUUID()}.${thread}.listeners`));
+  server.listen(shortPath(directoryFd, `${process.pid}.${randomUUID()}.${thread}.listeners`));
   return () => void server.close();
 }
 

@@ -45,11 +45,11 @@ export function hostTemplate(host: Host): Promise<string> {
   });
 }
 
-/** Builds the single file of the last release from the git history. */
-export async function lastRelease(): Promise<string> {
-  const directory = await cached(`skein-${LAST_RELEASE}`, (draft) =>
+/** Builds the single file of the last release, or of another commit, from the git history. */
+export async function lastRelease(commit = LAST_RELEASE): Promise<string> {
+  const directory = await cached(`skein-${commit}`, (draft) =>
     shell(`mkdir ${draft}/source; cd ${draft}/source
-      git -C '${ROOT}' archive ${LAST_RELEASE} | tar -x
+      git -C '${ROOT}' archive ${commit} | tar -x
       cp -a '${ROOT}/node_modules/.' node_modules
       '${process.execPath}' tools/binary/build.ts
       mv out/skein ..; rm -r ${draft}/source`),
