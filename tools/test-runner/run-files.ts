@@ -13,7 +13,7 @@ const TEST_ENV = {
   SKEIN_DEFAULT_ACME: '0',
   // No command reaches the remote cluster of a developer's current context.
   SKEIN_CONTEXT: 'default',
-  // Nodes write no nftables rules on the host that runs the tests.
+  // Nodes leave no traffic process on the host that runs the tests.
   SKEIN_HOLD_ON_RESTART: '0',
   // Thousands of processes load the same sources: each is stripped of its types and compiled once.
   NODE_COMPILE_CACHE: enableCompileCache().directory,

@@ -53,8 +53,6 @@ export type MeshSettings = {
   readonly listen: { readonly host: string; readonly port: number };
   /** The IP address that other nodes use. By default, the one that the managers see. */
   readonly advertise?: string;
-  /** Whether clients wait while the node restarts, instead of being refused. */
-  readonly holdsOnRestart?: boolean;
   /** Whether a traffic process runs the mesh and the HTTP proxy. By default the daemon does. */
   readonly outlivesDaemon?: boolean;
   /** Where HTTP routes are served; by default nowhere. */
@@ -64,7 +62,6 @@ export type MeshSettings = {
 export type NodeMeshOptions = {
   readonly settings: MeshSettings;
   readonly runsContainers?: boolean;
-  readonly directory?: string;
   readonly transferSocket?: string | undefined;
   readonly traffic?: Traffic | undefined;
   readonly security: SecurityContext;
@@ -112,7 +109,6 @@ export class NodeMesh {
     this.#thread = new MeshThread({
       ...settings,
       runsContainers: options.runsContainers ?? false,
-      directory: options.directory,
       transferSocket: options.transferSocket,
       traffic: options.traffic,
       identity: () => security.identity,

@@ -292,7 +292,6 @@ export class WorkerPart implements Component {
     const file = await MeshFile.open({ directory: this.#directory, key, isNewNode, log });
     const transferSocket = this.#transferSocket;
     const mesh = new NodeMesh({
-      directory: this.#directory,
       runsContainers,
       transferSocket,
       settings,

@@ -80,7 +80,6 @@ export class TrafficThreads implements Traffic {
   async stop(reason: MeshStop | undefined): Promise<void> {
     this.#isRunning = false;
     if (reason !== undefined) this.#mesh.lane(0)?.send({ t: 'stopping', reason });
-    if ((reason ?? 'restart') !== 'restart') this.#edge?.lane(0)?.send({ t: 'final' });
     await Promise.all([this.#mesh.stop(THREAD_STOP_MS), this.#edge?.stop(THREAD_STOP_MS)]);
     await this.#passwords.stop();
   }

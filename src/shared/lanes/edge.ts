@@ -22,8 +22,6 @@ export type EdgeThreadData = {
   readonly handover?: HandoverData | undefined;
   readonly http: readonly ListenAddress[];
   readonly https: readonly ListenAddress[];
-  /** Whether nftables rules make new connections wait while the node restarts. */
-  readonly holdsOnRestart?: boolean;
   /** A self-signed certificate in PEM, for clients that name no host and for hosts that have none yet. */
   readonly fallback?: { readonly cert: string; readonly key: string };
 };
@@ -97,8 +95,6 @@ export type ToEdge =
   | IdentityMessage
   /** The nodes whose mesh ports the mesh thread has found silent. */
   | { readonly t: 'silentPeers'; readonly nodeIds: readonly string[] }
-  /** The node stops, and will not be back soon. */
-  | { readonly t: 'final' }
   /** A `skein.v1.EdgeUpdate`. */
   | { readonly t: 'update'; readonly message: Uint8Array };
 

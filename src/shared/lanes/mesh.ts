@@ -70,10 +70,6 @@ export type MeshThreadData = {
   readonly publish: readonly string[];
   /** The listen address for other nodes' connections; port 0 picks a free one. */
   readonly listen: { readonly host: string; readonly port: number };
-  /** Whether nftables rules make clients wait while the node restarts. */
-  readonly holdsOnRestart?: boolean;
-  /** The worker's part of the state directory. Without it, DNS stops with the node. */
-  readonly directory?: string | undefined;
   /** Whether the node's executor is Docker. */
   readonly runsContainers?: boolean;
   /** Where the volumes thread accepts transfers. */

@@ -178,7 +178,7 @@ export class Mesh {
     this.#nameServer.close();
     this.#peers.end();
     (await this.#server)?.close();
-    await this.#ports.host.traffic.finish(0);
+    if (this.#listeners.isRetired) await this.#ports.host.traffic.finish(0);
     await (this.#rulesClosed ??= this.#closeRules(this.#stopReason === 'leave'));
   }
 
