@@ -224,12 +224,14 @@ async function threeManagers(t: TestContext): Promise<void> {
     assert.deepEqual(await versions(), [older, older, older]);
   });
 
-  await undisturbed('[UPG4] a binary that uses the state, and is not what it claims', async () => {
+  // Going back to a version without a traffic process closes the ports while that version starts.
+  await t.test('[UPG4] a binary that uses the state, and is not what it claims', async () => {
     await lab.writeFaulty('wrong', `exec '${binary}' "$@"`);
     assert.match(
       await lab.skein(`${UPGRADE} --package wrong --timeout 30s`, 1),
       /reports the version[^]*serves again/,
     );
+    assert.deepEqual(await containers(), before);
     assert.deepEqual(await versions(), [older, older, older]);
   });
 

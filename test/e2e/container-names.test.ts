@@ -11,7 +11,6 @@ import type { Init } from '../../src/shared/wire/runtime.ts';
 import type { Daemon } from '../support/daemon.ts';
 import { type DockerEngine, whyNoEngine } from '../support/dockerd.ts';
 import { Lab } from '../support/lab.ts';
-import { run } from '../support/run.ts';
 import { containerOf } from '../support/swarm.ts';
 import { until } from '../support/until.ts';
 import {
@@ -182,12 +181,6 @@ describe('names of containers', { skip: whyNoEngine() ?? false }, () => {
     const finds = async (): Promise<boolean> =>
       (await engine.try('exec', container, 'nslookup', 'tasks.asked')).stdout.includes(address);
     await until('the name is known', TIMEOUT_MS, finds);
-    // Their standby servers (NAM10) would hide whether the new workers answer.
-    for (const worker of workers) worker.freeze();
-    const parents = workers.map(({ pid }) => pid).join();
-    const children = run('ps', '-ww', '-o', 'pid,args', '--ppid', parents);
-    for (const [, pid] of children.matchAll(/^ *(\d+) .*standby/gm))
-      process.kill(Number(pid), 'SIGKILL');
     await Promise.all(workers.map((worker) => worker.kill()));
     assert.equal(await finds(), false, 'nobody is there to answer');
     for (const worker of workers) worker.start();

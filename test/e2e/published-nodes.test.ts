@@ -6,8 +6,6 @@
 import assert from 'node:assert/strict';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
-import { connect } from 'node:net';
-import { text } from 'node:stream/consumers';
 import { after, before, describe, test } from 'node:test';
 import type { Daemon } from '../support/daemon.ts';
 import type { Namespace } from '../support/lab-network.ts';
@@ -24,7 +22,7 @@ const PORT = 8080;
 const MARK = `SKEIN_TEST_NODES=${process.pid}`;
 const NAMES = ['one', 'two', 'three'] as const;
 
-/** Responds on TCP and closes first, which leaves the node's side in TIME_WAIT; echoes on UDP. */
+/** Responds on TCP, and echoes on UDP. */
 const TCP_AND_UDP = `
   const reply = (client) => client.on('error', () => {}).once('data', () => client.end('HTTP/1.0 200 OK\\r\\n\\r\\nok'));
   require('node:net').createServer(reply).listen(process.env.SKEIN_PORT_80);
@@ -70,7 +68,6 @@ describe('published ports of three nodes', { skip: whyNoNodes() }, () => {
     let three: Namespace;
     let daemon: Daemon;
     const onlyUrl = (name: string): string => `http://${hosts.get(name)?.address}:${TCP_PORT}/`;
-    const rules = (): string => run('ip', 'netns', 'exec', three.name, 'nft', 'list', 'ruleset');
 
     before(async () => {
       three = hosts.get('three') ?? assert.fail();
@@ -92,7 +89,6 @@ describe('published ports of three nodes', { skip: whyNoNodes() }, () => {
       });
       await lab.swarm.running(service, 1, TIMEOUT_MS);
       for (const name of NAMES) await answers(onlyUrl(name), TIMEOUT_MS);
-      await until('the rules are written', TIMEOUT_MS, () => rules().includes(`dport ${TCP_PORT}`));
     });
 
     test('[MSH15] a UDP reply comes from the address that was asked, also one that is added later', async () => {
@@ -108,27 +104,7 @@ describe('published ports of three nodes', { skip: whyNoNodes() }, () => {
       }
     });
 
-    test('[MSH16] the rules let a client reuse its source port, and other ports still refuse', async () => {
-      const target = { host: three.address, port: TCP_PORT };
-      const first = connect(target);
-      await once(first, 'connect');
-      const { localPort } = first;
-      first.write('x');
-      assert.match(await text(first), /ok$/);
-      const second = await until('the source port is free', TIMEOUT_MS, async () => {
-        const socket = connect({ ...target, localPort, signal: AbortSignal.timeout(20_000) });
-        await once(socket, 'connect');
-        return socket;
-      });
-      second.write('x');
-      assert.match(await text(second), /ok$/);
-      assert.match(rules(), /counter packets 0 bytes 0 drop/);
-      await assert.rejects(once(connect({ ...target, port: 9 }), 'connect'), {
-        code: 'ECONNREFUSED',
-      });
-    });
-
-    test('[MSH16] [MSH17] a restart loses no request, neither at that node nor through another', async () => {
+    test('[TRF1] a restart loses no request, neither at that node nor through another', async () => {
       await using direct = new Asker(onlyUrl('three'), 20);
       await using proxied = new Asker(onlyUrl('one'), 20);
       await until('both are answered', TIMEOUT_MS, () => direct.asked > 3 && proxied.asked > 3);
@@ -178,13 +154,13 @@ describe('published ports of three nodes', { skip: whyNoNodes() }, () => {
     }
   });
 
-  test('[MSH16] Ctrl-C removes the rules', async () => {
+  test('[TRF8] Ctrl-C closes the ports', async () => {
     const daemon = daemons.get('three') ?? assert.fail();
     const namespace = hosts.get('three')?.name ?? '';
-    const tables = (): string => run('ip', 'netns', 'exec', namespace, 'nft', 'list', 'tables');
-    assert.match(tables(), /skein_restart_/);
+    const ports = (): string => run('ip', 'netns', 'exec', namespace, 'ss', '-Hltn');
+    assert.match(ports(), /:8080 /);
     daemon.signal('SIGINT');
     await daemon.ended;
-    assert.equal(tables().trim(), '');
+    assert.doesNotMatch(ports(), /:8080 /);
   });
 });

@@ -64,24 +64,6 @@ const inNamespace = ({ namespace }: Host, ...command: readonly string[]): string
 const tables = (host: Host): string[] =>
   inNamespace(host, 'nft', 'list', 'tables').match(/skein_vip_\w+/g) ?? [];
 
-/** The processes other than the worker that have its DNS socket. */
-function standbys(host: Host): { name: string; pid: number }[] {
-  const users = inNamespace(host, 'ss', '-Hulpn', 'sport = 53').matchAll(/"([^"]+)",pid=(\d+)/g);
-  return Array.from(users, ([, name = '', pid]) => ({ name, pid: Number(pid) })).filter(
-    ({ pid }) => pid !== host.worker.pid,
-  );
-}
-
-const onlyShellWaits = (host: Host): Promise<boolean> =>
-  until(
-    'the standby DNS server has ended',
-    TIMEOUT_MS,
-    async () =>
-      standbys(host)
-        .map(({ name }) => name)
-        .join() === 'bash',
-  );
-
 describe('virtual IPs', { skip: whyNoEngine() ?? false }, () => {
   let lab: Lab;
   let a: Host;
@@ -189,9 +171,8 @@ describe('virtual IPs', { skip: whyNoEngine() ?? false }, () => {
     until('the name resolves', TIMEOUT_MS, async () => (await resolve('web'))[0] === virtualIp);
 
   longTest('[NAM10] names resolve while the worker hangs', async () => {
-    a.worker.freeze();
+    a.worker.signal('SIGSTOP');
     await resolvesWeb().finally(() => a.worker.thaw());
-    await onlyShellWaits(a);
   });
 
   test("[VIP20] without the rules, the virtual IP does not lead to the host's own port", async () => {
@@ -220,8 +201,9 @@ describe('virtual IPs', { skip: whyNoEngine() ?? false }, () => {
       await a.worker.stop();
       assert.equal(await nodesReached(containers.client, 'tcp'), 'a b');
       await resolvesWeb();
+      // The traffic process would hide whether a new one answers from the state directory.
+      await a.worker.kill();
       a.worker.start();
-      await onlyShellWaits(a);
       await until('the worker answers DNS', TIMEOUT_MS, async () => {
         return (await resolve('web'))[0] === virtualIp;
       });
