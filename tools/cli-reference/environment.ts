@@ -26,7 +26,7 @@ export const VARIABLES: Readonly<Record<string, string>> = {
     'Address of a directory with a release, from which hosts get [their build](nodes.md#which-build-a-host-gets)',
   SKEIN_DEBUG: 'If set, errors are followed by a stack trace',
   SKEIN_HOLD_ON_RESTART:
-    'Set to `0` on a node to run no traffic process, so that its ports, routes and DNS stop with the daemon. See [Published ports](published-ports.md)',
+    'Set to `0` on a node to run no traffic process, so that its ports, routes and DNS stop with the daemon. See [The traffic process](traffic.md)',
   SKEIN_DEFAULT_ACME:
     "Set to `0` on managers so that they order no certificates from Let's Encrypt. See [HTTPS](https.md)",
   SKEIN_DNS_PROGRAMS:

@@ -1,6 +1,7 @@
 /** Carries out the plan of `cluster upgrade`, one node at a time. */
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { nodeName } from '../../../shared/client/diagnosis.ts';
+import { faultOf, TRAFFIC_PLUGIN } from '../../../shared/model/node-faults.ts';
 import { nodeVersion } from '../../../shared/model/node-version.ts';
 import { unlockKeyText } from '../../../shared/model/unlock-key.ts';
 import { RpcError } from '../../../shared/rpc/errors.ts';
@@ -157,8 +158,12 @@ export class Upgrade {
     return this.#wait(async (health) => {
       const why = whyNotServing(health, node, ports);
       if (why !== undefined) return why;
-      const version = nodeVersion(health.nodes.find(({ id }) => id === node.id) ?? node);
+      const current = health.nodes.find(({ id }) => id === node.id) ?? node;
+      const version = nodeVersion(current);
       if (version !== build.reported) return `the node reports the version "${version}"`;
+      const fault = faultOf(current.description, TRAFFIC_PLUGIN);
+      if (fault !== undefined && faultOf(node.description, TRAFFIC_PLUGIN) === undefined)
+        return fault;
       // The leader keeps the report of the previous process until the new one sends its own.
       const { listeningPorts } = await inspectHost(host.address);
       const closed = ports.find(
