@@ -275,7 +275,11 @@ describe('virtual IPs', { skip: whyNoEngine() ?? false }, () => {
       await until('host b has no rules', TIMEOUT_MS, async () => tables(b).length === 0);
       assert.doesNotMatch(inNamespace(b, 'ip', '-o', 'address'), new RegExp(` ${virtualIp}/`));
       assert.equal(inNamespace(b, 'ip', 'xfrm', 'policy').trim(), '');
-      await until('host b has no standby', TIMEOUT_MS, async () => standbys(b).length === 0);
+      await until(
+        'host b has no DNS socket',
+        TIMEOUT_MS,
+        async () => inNamespace(b, 'ss', '-Huln', 'sport = 53').trim() === '',
+      );
       await until('both flows reach host a', TIMEOUT_MS, async () => {
         // Each attempt refreshes the conntrack entries, so they never expire by themselves.
         return (await ask(containers.client, 'udp', ...ports)).join(' ') === 'a a';

@@ -25,6 +25,10 @@ import { NodeMesh } from './node.ts';
 
 const TIMEOUT_MS = 30_000;
 
+/** A thread that ends resets the connections that it has not closed yet (MSH17). */
+const taskSaying = (text: string) =>
+  createServer((socket) => void socket.on('error', () => socket.destroy()).end(text));
+
 async function answerOf(port: number, host = '127.0.0.1'): Promise<string> {
   const socket = connect({ port, host });
   const [data] = await once(socket, 'data', { signal: AbortSignal.timeout(TIMEOUT_MS) });
@@ -33,7 +37,7 @@ async function answerOf(port: number, host = '127.0.0.1'): Promise<string> {
 }
 
 test('[MSH40] ports are served again by the successor of a thread that was killed, without sidelined tasks', async (t) => {
-  const task = createServer((socket) => void socket.end('here'));
+  const task = taskSaying('here');
   task.listen(0, '127.0.0.1');
   t.after(() => task.close());
   await once(task, 'listening');
@@ -67,7 +71,7 @@ test('[MSH40] ports are served again by the successor of a thread that was kille
   await until('the port is served', TIMEOUT_MS, isServed);
   assert.equal(await answerOf(published), 'here');
 
-  const paused = createServer((socket) => void socket.end('paused'));
+  const paused = taskSaying('paused');
   const pausedPort = await freePort();
   await once(paused.listen(pausedPort, '127.0.0.1'), 'listening');
   t.after(() => paused.close());
@@ -91,7 +95,7 @@ test('[MSH11] [NODE30] under a manager without routes, ports keep their addresse
   await using stack = new AsyncDisposableStack();
   const directory = await mkdtemp(join(tmpdir(), 'skein-mesh-'));
   stack.defer(() => rm(directory, { recursive: true }));
-  const task = stack.use(createServer((socket) => void socket.end('here')));
+  const task = stack.use(taskSaying('here'));
   const port = await freePort();
   await once(task.listen(port, '127.0.0.1'), 'listening');
   const cluster = await testCluster();
