@@ -221,6 +221,7 @@ test('[MSH35] clients that read nothing are closed with their tasks, also after 
     t.after(() => client.destroy());
   }
   await until('half are closed', TIMEOUT_MS, () => aborted >= 15);
-  assert.equal(String(await once(visitor.end('x'), 'data')), 'other:x');
+  const [answer] = await Promise.all([once(visitor.end('x'), 'data'), once(visitor, 'end')]);
+  assert.equal(String(answer), 'other:x');
   assert.match(warnings(mesh).join(), /^memory limit reached/);
 });
