@@ -9,7 +9,7 @@ import {
 import type { Duplex, Readable } from 'node:stream';
 import { TLSSocket } from 'node:tls';
 import { resetUnlessEnded } from '../../shared/host/socket-options.ts';
-import type { OnWritten } from '../../shared/host/peers/http/read-buffer.ts';
+import { type OnWritten, writeLent } from '../../shared/host/peers/http/read-buffer.ts';
 import type { Incoming, IncomingEvents, Connection, ResponseHead } from './incoming.ts';
 import { Trace } from './trace.ts';
 
@@ -86,7 +86,7 @@ export class Http1Incoming implements Incoming {
 
   write(chunk: Buffer, onWritten?: OnWritten): boolean {
     this.trace.bytes += chunk.length;
-    return this.#response.write(chunk, onWritten);
+    return writeLent(this.#response, chunk, onWritten);
   }
 
   end(trailers?: ResponseHead): void {

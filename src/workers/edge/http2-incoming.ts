@@ -2,7 +2,7 @@
 import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
 import type { Readable } from 'node:stream';
 import { cutOff } from '../../shared/host/peers/http/streams.ts';
-import type { OnWritten } from '../../shared/host/peers/http/read-buffer.ts';
+import { type OnWritten, writeLent } from '../../shared/host/peers/http/read-buffer.ts';
 import type { Incoming, IncomingEvents, Connection, ResponseHead, Rest } from './incoming.ts';
 import { Trace } from './trace.ts';
 
@@ -75,7 +75,7 @@ export class Http2Incoming implements Incoming {
   write(chunk: Buffer, onWritten?: OnWritten): boolean {
     this.trace.bytes += chunk.length;
     // Node.js ends the stream with the headers if the status allows no body.
-    return this.isGone || this.#stream.writableEnded || this.#stream.write(chunk, onWritten);
+    return this.isGone || this.#stream.writableEnded || writeLent(this.#stream, chunk, onWritten);
   }
 
   end(trailers: ResponseHead = {}): void {

@@ -1,9 +1,9 @@
-/** All connections to tasks read into one buffer. */
+/** All connections to tasks read into one buffer, and the copies are freed as soon as they are sent. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import type { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
-import { test } from 'node:test';
+import { mock, test } from 'node:test';
 import { PLACES, TestEdge } from '../../../test/support/edge.ts';
 import { VERSIONS } from '../../../test/support/https-client.ts';
 import { TIMEOUT_MS } from '../../../test/support/mesh.ts';
@@ -13,7 +13,29 @@ import { ignoreError } from '../../shared/host/peers/http/streams.ts';
 const bodyOf = (path: string): Buffer => Buffer.alloc(3 << 20, path);
 const options = { timeout: 3 * TIMEOUT_MS };
 
+// Freed memory often keeps its content, which would hide that it was freed too early.
+mock.method(ArrayBuffer.prototype, 'transfer', function overwrite(this: ArrayBuffer) {
+  return new Uint8Array(this).fill(0).buffer;
+});
+
 for (const place of PLACES) {
+  test(
+    `[EDG46] the response to an upload arrives intact from a task on ${place}`,
+    options,
+    async () => {
+      await using edge = await TestEdge.start(await testCluster(), { place });
+      await edge.task((request, response) => {
+        request.resume().on('end', () => response.end('x'.repeat(Number(request.url?.slice(1)))));
+      });
+      for (const version of VERSIONS) {
+        for (const bytes of [20_000, 60_000, 100_000, 300_000]) {
+          const { text } = await edge.client(version).fetch(`/${bytes}`, { body: 'upload' });
+          assert.ok(text === 'x'.repeat(bytes), `${bytes} bytes over ${version}`);
+        }
+      }
+    },
+  );
+
   test(
     `[EDG46] a slow client gets only its own bytes from a task on ${place}`,
     options,

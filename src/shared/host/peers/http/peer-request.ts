@@ -12,7 +12,7 @@ import {
 } from './attempt.ts';
 import type { Gateway } from './gateway.ts';
 import { encodeField, PEER_HEADER, readRequest } from './peer-protocol.ts';
-import type { OnWritten } from './read-buffer.ts';
+import { type OnWritten, writeLent } from './read-buffer.ts';
 import { cutOff, join } from './streams.ts';
 import { addTag } from './affinity.ts';
 import type { Account } from '../accounts.ts';
@@ -97,7 +97,7 @@ class PeerRequest implements Receiver {
 
   onData(chunk: Buffer, onWritten?: OnWritten): boolean {
     this.account.moved(chunk.length);
-    return this.#isGone() || this.#stream.write(chunk, onWritten);
+    return this.#isGone() || writeLent(this.#stream, chunk, onWritten);
   }
 
   onEnd(trailers: IncomingHttpHeaders | undefined): void {

@@ -2,6 +2,7 @@
  * Frees the buffer of a socket read as soon as its content has been passed on. Left to the garbage collector, the
  * buffers of a download cause full collections, which cost as much as forwarding it.
  */
+import type { Writable } from 'node:stream';
 import { isSmallNode } from '../../memory-budget.ts';
 
 /** A stream's write callback. */
@@ -22,6 +23,15 @@ export function copyOfRead(length: number): Buffer {
   SHARED_READS.copy(copy, 0, 0, length);
   return copy;
 }
+
+/**
+ * Writes a chunk that `onWritten` may free. An HTTP/2 stream can close while its last frame is still being put
+ * together, and then reports the write as done before the data has been read.
+ */
+export const writeLent = (stream: Writable, chunk: Buffer, onWritten?: OnWritten): boolean =>
+  stream.write(chunk, (error) => {
+    if (!stream.destroyed) onWritten?.(error);
+  });
 
 export class ReadBuffer {
   readonly #memory: ArrayBuffer;
@@ -44,8 +54,7 @@ export class ReadBuffer {
   }
 
   readonly #onWritten: OnWritten = (error) => {
-    // A stream that has failed may still refer to the memory. A destroyed HTTP/2 stream reports no error, which is
-    // safe only over TLS, because that copies what it sends.
+    // A stream that has failed may still refer to the memory.
     if (error) return;
     this.#writes -= 1;
     if (this.#writes === 0) this.#memory.transfer(0);
