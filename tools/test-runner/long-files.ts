@@ -57,6 +57,7 @@ export const LONG_FILES: ReadonlySet<string> = new Set([
   'test/e2e/sent-directories.test.ts',
   'test/e2e/stacks.test.ts',
   'test/e2e/team-access.test.ts',
+  'test/e2e/traffic-process.test.ts',
   'test/e2e/tutorial.test.ts',
   'test/e2e/waiting.test.ts',
   'test/e2e/way-back.test.ts',

@@ -1,5 +1,6 @@
 /** The daemon's side of the mesh thread. */
 import assert from 'node:assert/strict';
+import { deepEqual } from '../../shared/kit/deep-equal.ts';
 import { ifAnswered } from '../../shared/lanes/calls.ts';
 import { identityMessage } from '../../shared/lanes/common.ts';
 import type {
@@ -116,7 +117,9 @@ export class MeshThread {
   /** Call when the identity has changed. */
   renew(): void {
     const identity = this.#options.identity();
-    this.#send(identityMessage(identity));
+    const message = identityMessage(identity);
+    // A new identity makes the threads replace their sessions with other nodes.
+    if (!deepEqual(message, this.traffic.state.latest('identity'))) this.#send(message);
     this.#send({ t: 'wireGuardKeys', keys: wireGuardKeys(identity.credentials.keyPem) });
   }
 

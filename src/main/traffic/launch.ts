@@ -7,6 +7,7 @@ import { mkdir, open, readFile, realpath } from 'node:fs/promises';
 import { totalmem } from 'node:os';
 import { extname, join } from 'node:path';
 import { isSea } from 'node:sea';
+import { descriptorLimit } from '../../shared/host/descriptor-limit.ts';
 import { memoryLimitBytes } from '../../shared/host/memory-budget.ts';
 import { whyOf } from '../../shared/kit/why.ts';
 import { BUILD_VERSION } from '../version.ts';
@@ -19,12 +20,23 @@ const OUTPUT_TAIL = 2000;
 
 const outputFile = (stateDir: string): string => join(trafficDirectory(stateDir), 'stderr.log');
 
-/** Also tells apart builds of the same version, and edits of a checkout. */
+/** Also tells apart builds of the same version, edits of a checkout, and updates of the system's libraries. */
 export function buildIdentity(): string {
-  const files = isSea() ? [] : sourceFiles();
-  const times = ['/proc/self/exe', ...files].map((file) => statSync(file).mtimeMs);
+  const libraries = readProcessFile(process.pid, 'maps').match(/(?<= )\/\S+\.so[.\d]*$/gm) ?? [];
+  const files = ['/proc/self/exe', ...libraries, ...(isSea() ? [] : sourceFiles())];
+  const times = files.map((file) => statSync(file, { throwIfNoEntry: false })?.ctimeMs ?? 0);
   return `${BUILD_VERSION} ${statSync('/proc/self/exe').size} ${Math.max(...times)}`;
 }
+
+/** What a process inherits from the daemon, and cannot change later. */
+export const inheritedSettings = (): unknown[] => [
+  descriptorLimit(),
+  memoryLimitBytes(),
+  Object.entries(process.env)
+    .filter(([name]) => /^(?:PATH$|NODE_|SSL_)/.test(name))
+    .map((entry) => entry.join('='))
+    .toSorted(),
+];
 
 function sourceFiles(): string[] {
   const cwd = join(import.meta.dirname, '../..');

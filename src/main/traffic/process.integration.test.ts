@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { longTest } from '../../../test/support/long.ts';
 import { identityMessage } from '../../shared/lanes/common.ts';
 import { NodeEdge } from '../https/node.ts';
 import { silentLog as log } from '../log.ts';
@@ -100,16 +101,19 @@ test('[TRF7] the daemon serves by itself if no process can start', async (t) => 
   assert.match(daemon.problem, /^cannot start the traffic process.*no space left$/);
 });
 
-test('[TRF8] without a daemon, a process ends if it serves nothing or its state is deleted', async (t) => {
-  const site = await openSite(t);
-  const idle = await site.start([]);
-  await idle.call('apply', undefined);
-  await idle.stop('restart');
-  await eventually('the idle process has ended', () => site.pids().length === 0);
-  const daemon = await site.start(['port', 'task']);
-  await site.serves();
-  await daemon.stop('restart');
-  const pid = site.pids()[0] ?? assert.fail();
-  await rm(site.stateDir, { recursive: true });
-  await eventually('it has exited', () => readProcessFile(pid, 'cmdline') === '');
-});
+longTest(
+  '[TRF8] without a daemon, a process ends if it serves nothing or its state is deleted',
+  async (t) => {
+    const site = await openSite(t);
+    const idle = await site.start([]);
+    await idle.call('apply', undefined);
+    await idle.stop('restart');
+    await eventually('the idle process has ended', () => site.pids().length === 0);
+    const daemon = await site.start(['port', 'task']);
+    await site.serves();
+    await daemon.stop('restart');
+    const pid = site.pids()[0] ?? assert.fail();
+    await rm(site.stateDir, { recursive: true });
+    await eventually('it has exited', () => readProcessFile(pid, 'cmdline') === '');
+  },
+);

@@ -1,6 +1,7 @@
 /** Real traffic processes that replace each other. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { longTest } from '../../../test/support/long.ts';
 import { eventually, openSite, request } from './testing/site.ts';
 
 test('[TRF10] [TRF11] the old process serves until a successor has everything, and then finishes its requests', async (t) => {
@@ -42,7 +43,7 @@ test('[TRF10] [TRF11] the old process serves until a successor has everything, a
   assert.equal(await request(published), '200 ok');
 });
 
-test('[TRF11] only two old processes keep their connections', async (t) => {
+longTest('[TRF11] only two old processes keep their connections', async (t) => {
   const site = await openSite(t);
   const held = [];
   for (const settings of [1, 2, 3, 4]) {

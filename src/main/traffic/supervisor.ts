@@ -2,15 +2,13 @@
 import { rm } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { descriptorLimit } from '../../shared/host/descriptor-limit.ts';
-import { memoryLimitBytes } from '../../shared/host/memory-budget.ts';
 import { backoffMs } from '../../shared/kit/backoff.ts';
 import { whyOf } from '../../shared/kit/why.ts';
 import { ifAnswered, threadStopped } from '../../shared/lanes/calls.ts';
 import type { MeshStop, MeshThreadData } from '../../shared/lanes/mesh.ts';
 import type { Log } from '../log.ts';
 import { remoteThreads } from '../threads/thread-pool.ts';
-import { buildIdentity, lastOutput, launch, ownUnit } from './launch.ts';
+import { buildIdentity, inheritedSettings, lastOutput, launch, ownUnit } from './launch.ts';
 import { Link } from './link.ts';
 import { signalTrafficProcess, socketName, trafficDirectory } from './locate.ts';
 import { TrafficState } from './state.ts';
@@ -77,8 +75,12 @@ export class TrafficSupervisor implements Traffic {
     // The daemon's path may be relative, or lead through one of its descriptors.
     const transferSocket = data.transferSocket && join('..', basename(data.transferSocket));
     this.#data = { ...data, transferSocket };
-    const limits = [descriptorLimit(), memoryLimitBytes()];
-    this.#fingerprint = JSON.stringify([buildIdentity(), this.#data, settings, limits]);
+    this.#fingerprint = JSON.stringify([
+      buildIdentity(),
+      this.#data,
+      settings,
+      inheritedSettings(),
+    ]);
   }
 
   /** Connects to the processes that run. `state` then has what the one of this build serves (TRF4). */
