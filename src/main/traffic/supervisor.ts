@@ -122,10 +122,11 @@ export class TrafficSupervisor implements Traffic {
   async stop(reason: MeshStop | undefined): Promise<void> {
     this.#isStopping = true;
     remoteThreads.delete(this.#threadStats);
-    const isBackSoon = reason === undefined || reason === 'restart';
+    // The exit of a container's first process would kill it without time for its requests.
+    const stays = (reason === undefined || reason === 'restart') && process.pid !== 1;
     const links = [...this.#old, this.#current];
     await Promise.all(
-      links.map(async (link) => (isBackSoon ? link?.disconnect() : link?.end(reason))),
+      links.map(async (link) => (stays ? link?.disconnect() : link?.end(reason))),
     );
     await this.#supervising;
     await this.#fallback?.stop(reason);
