@@ -120,11 +120,12 @@ describe('a network of two machines', { skip: whyNoEngine() ?? false }, () => {
       inside('ip', 'neigh', 'show', 'nud', 'permanent').trim().split('\n').toSorted();
     const known = entries();
     assert.ok(known.join().includes(TUNNEL_PREFIX));
-    // The standby resolver answers while the worker starts, so wait for the worker's own socket.
     const restart = async (): Promise<void> => {
+      // A traffic process that kept running would hide whether the saved tables work.
+      await worker.kill();
       worker.start();
       await until('the worker answers for names', TIMEOUT_MS, () =>
-        inside('ss', '-Hulpn', 'sport = 53').includes(`pid=${worker.pid},`),
+        inside('ss', '-Hulpn', 'sport = 53').includes(`pid=${worker.trafficPids[0]},`),
       );
     };
     await lab.endManager('SIGKILL');
