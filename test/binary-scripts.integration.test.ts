@@ -42,6 +42,11 @@ test('the script of a main thread has no worker thread and no other command', ()
   }
 });
 
+test("the traffic process's script has no other part of a node", () => {
+  assert.deepEqual(matches('traffic', /^src\/main\/(\w+)\//), ['daemon', 'threads', 'traffic']);
+  assert.deepEqual(matches('traffic', /^src\/workers\/|node_modules\/(?:@oclif|lmdb|pino)\//), []);
+});
+
 test('the script of frequent commands has exactly these commands, and no part of a node', async () => {
   const command =
     /^late:src\/main\/commands\/(?!(?:index|main|configuration|typed-words)\.)(.*)\.ts$/;

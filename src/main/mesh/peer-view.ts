@@ -3,7 +3,7 @@ import { deepEqual } from '../../shared/kit/deep-equal.ts';
 import type { EdgeNode } from '../../shared/wire/gen/edge.ts';
 import type { SilentPath } from '../../shared/wire/gen/routes.ts';
 import type { Log } from '../log.ts';
-import type { Change } from '../traffic/traffic.ts';
+import type { Change } from '../traffic/state.ts';
 
 const nameOf = ({ isTunnel, host, port }: SilentPath): string =>
   `${isTunnel ? 'UDP' : 'TCP'} port ${port} of ${host}`;

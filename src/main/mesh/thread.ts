@@ -20,7 +20,8 @@ import { type NeighbourTask, NetworkChanges, RouteChanges } from '../../shared/w
 import type { NodeIdentity } from '../ca/security-context.ts';
 import type { Log } from '../log.ts';
 import { TrafficThreads } from '../traffic/threads.ts';
-import type { Change, Traffic } from '../traffic/traffic.ts';
+import type { Change } from '../traffic/state.ts';
+import type { Traffic } from '../traffic/traffic.ts';
 import { MeshTables } from './mesh-tables.ts';
 import { PeerView } from './peer-view.ts';
 import { wireGuardKeys } from './wireguard-keys.ts';

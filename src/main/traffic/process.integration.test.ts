@@ -10,10 +10,11 @@ import { silentLog as log } from '../log.ts';
 import { MeshThread } from '../mesh/thread.ts';
 import { lockStateDir } from '../node/state-lock.ts';
 import { readProcessFile, socketName, trafficDirectory } from './locate.ts';
-import { eventually, openSite, request } from './testing/site.ts';
+import { eventually, openSite, request } from '../../../test/support/traffic-site.ts';
 import { TrafficThreads } from './threads.ts';
 
 const nothing = (): void => undefined;
+const missing = async (): Promise<undefined> => undefined;
 
 test('[TRF1] [TRF2] [TRF4] [TRF5] [TRF8] a process serves without its daemon, and under one that has lost its tables', async (t) => {
   const site = await openSite(t);
@@ -26,14 +27,13 @@ test('[TRF1] [TRF2] [TRF4] [TRF5] [TRF8] a process serves without its daemon, an
   assert.equal(readProcessFile(pid, 'stat').split(' ')[5], String(pid), 'it leads its own session');
   const slow = await site.hold(published);
   await first.stop('restart');
-  await using _lock = await lockStateDir(stateDir, log);
+  await using _ = await lockStateDir(stateDir, log);
   assert.equal(await request(routed), '200 ok');
   assert.match(await request(routed, '/', 'ana:wrong'), /^401/);
 
   const traffic = await site.connect();
   const identity = () => site.identity;
   const mesh = new MeshThread({ ...site.data, traffic, identity, onPorts: nothing, log });
-  const missing = async () => undefined;
   const edge = new NodeEdge({
     listen: { http: [], https: [] },
     traffic,

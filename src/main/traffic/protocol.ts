@@ -11,7 +11,8 @@ import { Decoder, Encoder } from '../../shared/lanes/codec.ts';
 import type { MeshStop, MeshThreadData } from '../../shared/lanes/mesh.ts';
 import type { Log } from '../log.ts';
 import type { NamedThreadStats } from '../threads/thread-pool.ts';
-import type { Change, Report } from './traffic.ts';
+import type { Change } from './state.ts';
+import type { Report } from './traffic.ts';
 
 /** Ends the name of a state directory's lock if its holder knows about traffic processes (TRF9). */
 export const LOCK_SUFFIX = '_t';

@@ -1,12 +1,21 @@
 /** What the mesh and edge threads have been sent, kept for a new thread, a new process or a returning daemon. */
-import type { OpenTask } from '../../shared/lanes/mesh.ts';
+import type { EdgeThreadData, ToEdge } from '../../shared/lanes/edge.ts';
+import type { OpenTask, ToMesh } from '../../shared/lanes/mesh.ts';
 import { mergeBackends } from '../../shared/model/edge-backends.ts';
 import { MachineTable } from '../../shared/model/machine-table.ts';
 import type { Bridge, NamedTask } from '../../shared/model/named-tasks.ts';
 import { RouteTable } from '../../shared/model/route-table.ts';
 import { EdgeBackends, EdgeUpdate } from '../../shared/wire/gen/edge.ts';
 import { NetworkChanges, RouteChanges } from '../../shared/wire/gen/routes.ts';
-import type { Change } from './traffic.ts';
+
+/** A change of what the threads serve. */
+export type Change =
+  | Exclude<ToMesh, { t: 'call' | 'suspect' | 'busy' | 'stopping' | 'takeOver' | 'retire' }>
+  | Extract<ToEdge, { t: 'known' | 'update' }>
+  /** Starts the edge thread, unless it runs. */
+  | { readonly t: 'edge'; readonly data: EdgeThreadData }
+  /** A `bridge` call to repeat for each new mesh thread. */
+  | { readonly t: 'bridge'; readonly bridge: Bridge };
 
 type Kind = Change['t'];
 type Merge = (messages: readonly Uint8Array[]) => Uint8Array;

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { longTest } from '../../../test/support/long.ts';
-import { eventually, openSite, request } from './testing/site.ts';
+import { eventually, openSite, request } from '../../../test/support/traffic-site.ts';
 
 test('[TRF10] [TRF11] the old process serves until a successor has everything, and then finishes its requests', async (t) => {
   const site = await openSite(t);

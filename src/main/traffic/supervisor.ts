@@ -11,9 +11,9 @@ import { remoteThreads } from '../threads/thread-pool.ts';
 import { buildIdentity, inheritedSettings, lastOutput, launch, ownUnit } from './launch.ts';
 import { Link } from './link.ts';
 import { signalTrafficProcess, socketName, trafficDirectory } from './locate.ts';
-import { TrafficState } from './state.ts';
+import { type Change, TrafficState } from './state.ts';
 import { TrafficThreads } from './threads.ts';
-import type { Change, Report, Traffic } from './traffic.ts';
+import type { Report, Traffic } from './traffic.ts';
 
 const OLD_PROCESSES_MAX = 2;
 const RESTART = { firstMs: 20, maxMs: 5000 } as const;
@@ -125,9 +125,7 @@ export class TrafficSupervisor implements Traffic {
     // The exit of a container's first process would kill it without time for its requests.
     const stays = (reason === undefined || reason === 'restart') && process.pid !== 1;
     const links = [...this.#old, this.#current];
-    await Promise.all(
-      links.map(async (link) => (stays ? link?.disconnect() : link?.end(reason))),
-    );
+    await Promise.all(links.map(async (link) => (stays ? link?.disconnect() : link?.end(reason))));
     await this.#supervising;
     await this.#fallback?.stop(reason);
   }

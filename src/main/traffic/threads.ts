@@ -26,8 +26,8 @@ import { workerEntry } from '../threads/entry.ts';
 import type { Outlet } from '../threads/thread-options.ts';
 import { ThreadPool } from '../threads/thread-pool.ts';
 import { PasswordsThread } from './passwords-thread.ts';
-import { TrafficState } from './state.ts';
-import type { Change, Report, Traffic, TrafficCalls } from './traffic.ts';
+import { type Change, TrafficState } from './state.ts';
+import type { Report, Traffic, TrafficCalls } from './traffic.ts';
 
 /** Time for a thread to stop, including the grace period of requests. */
 export const THREAD_STOP_MS = STOP_GRACE_MS + 5000;

@@ -1,21 +1,11 @@
 /** What the daemon sees of the mesh and edge threads, whether they run in a traffic process or in its own. */
 import type { Caller } from '../../shared/lanes/calls.ts';
-import type { EdgeCalls, EdgeThreadData, FromEdge, ToEdge } from '../../shared/lanes/edge.ts';
-import type { FromMesh, MeshCalls, MeshStop, ToMesh } from '../../shared/lanes/mesh.ts';
-import type { Bridge } from '../../shared/model/named-tasks.ts';
-import type { TrafficState } from './state.ts';
+import type { EdgeCalls, FromEdge } from '../../shared/lanes/edge.ts';
+import type { FromMesh, MeshCalls, MeshStop } from '../../shared/lanes/mesh.ts';
+import type { Change, TrafficState } from './state.ts';
 
 /** `finish` waits for both threads. */
 export type TrafficCalls = MeshCalls & EdgeCalls;
-
-/** A change of what the threads serve. */
-export type Change =
-  | Exclude<ToMesh, { t: 'call' | 'suspect' | 'busy' | 'stopping' | 'takeOver' | 'retire' }>
-  | Extract<ToEdge, { t: 'known' | 'update' }>
-  /** Starts the edge thread, unless it runs. */
-  | { readonly t: 'edge'; readonly data: EdgeThreadData }
-  /** A `bridge` call to repeat for each new mesh thread. */
-  | { readonly t: 'bridge'; readonly bridge: Bridge };
 
 export type Report =
   | { readonly t: 'fromMesh'; readonly message: FromMesh }

@@ -14,7 +14,7 @@ import { Link, PING } from './link.ts';
 import { readProcessFile, socketName, socketPids, TRAFFIC_ARGUMENT } from './locate.ts';
 import { DRAIN_LIMIT_MS, TrafficProcess } from './process.ts';
 import { Connection } from './protocol.ts';
-import { eventually } from './testing/site.ts';
+import { eventually } from '../../../test/support/traffic-site.ts';
 import { THREAD_WATCH, watchThread } from './thread-watchdog.ts';
 import { TrafficThreads } from './threads.ts';
 
@@ -50,7 +50,7 @@ test('[TRF6] a thread is restarted only when it has not answered for a minute', 
   let answer = Promise.withResolvers<void>();
   const kill = t.mock.fn(async () => undefined);
   const ping = () => (answer = Promise.withResolvers()).promise;
-  using _watch = watchThread({ ping, kill }, 'mesh', silentLog);
+  using _ = watchThread({ ping, kill }, 'mesh', silentLog);
   const { periodMs, restartAfter } = THREAD_WATCH;
   t.mock.timers.tick(periodMs * restartAfter);
   answer.resolve();
