@@ -105,10 +105,13 @@ async function undisturbed(lab: UpgradeLab, work: () => Promise<void>): Promise<
   });
   await once(client.stdout, 'readable');
   const [webSockets, byName] = [text(client.stdout), lab.host('two').sh(BY_NAME)];
-  const { answered, slowestMs, failures } = await lab.underLoad(work).finally(async () => {
+  await using clients = new AsyncDisposableStack();
+  clients.defer(async () => {
     client.stdin.end();
     await lab.host('two').sh('docker exec $(docker ps -qf name=app_echo) /busybox touch /stop');
   });
+  const { answered, slowestMs, failures } = await lab.underLoad(work);
+  await clients.disposeAsync();
   assert.deepEqual(
     { failures, webSockets: await webSockets, byName: await byName },
     { failures: [], webSockets: 'open\n8 have lasted\n', byName: 'hello\n' },
@@ -143,11 +146,14 @@ test('upgrades of two hosts that serve', OPTIONS, async (t) => {
   await step('[UPG9] a build whose traffic process does not start is taken back', async () => {
     const output = '/var/lib/skein/worker/traffic/stderr.log';
     await lab.host('two').sh('rm $1; mkdir $1', output);
+    await using repair = new AsyncDisposableStack();
+    repair.defer(async () => void (await lab.host('two').sh('rmdir $1', output)));
     await undisturbed(lab, async () => {
       const said = await lab.skein(`${UPGRADE} next --skip one --timeout 40s`, 1);
       assert.match(said, /previous binary is back/);
       t.diagnostic(said);
-    }).finally(() => lab.host('two').sh('rmdir $1', output));
+    });
+    await repair.disposeAsync();
     await allPrint(TRAFFIC_MARKS, 'this');
   });
 

@@ -14,9 +14,9 @@ type Thread = {
 
 /** For all threads of one node. The directory's name is too long for the path of a Unix socket. */
 export function handoverData(t: TestContext): HandoverData {
-  const { path, remove } = mkdtempDisposableSync(join(tmpdir(), 'skein-handover-'.repeat(8)));
-  t.after(remove);
-  return { directory: path, isSuccessor: true };
+  const directory = mkdtempDisposableSync(join(tmpdir(), 'skein-handover-'.repeat(8)));
+  t.after(() => directory.remove());
+  return { directory: directory.path, isSuccessor: true };
 }
 
 export const hasReported = ({ received }: Thread, kind: FromHandover['t']): boolean =>

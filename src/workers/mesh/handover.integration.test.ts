@@ -50,8 +50,8 @@ async function serving(t: TestContext, name: string, port: number, handover: Han
 }
 
 /** The published port of another node, which forwards to this mesh. */
-async function entryTo(t: TestContext, far: TestMesh): Promise<number> {
-  const [entry, published] = [newMesh(t), await freePort()];
+async function entryTo(t: TestContext, far: TestMesh, entry = newMesh(t)): Promise<number> {
+  const published = await freePort();
   await entry.identify(cluster, 'entry');
   entry.routes({
     complete: true,
@@ -122,6 +122,28 @@ for (const place of ['this node', 'another node']) {
     });
   });
 }
+
+describe(
+  '[MSH17] a quiet connection across nodes is reset on both sides',
+  { concurrency: true },
+  () => {
+    for (const which of ['entry', 'far'] as const) {
+      for (const message of [{ t: 'retire' }, { t: 'stopping', reason: 'restart' }] as const) {
+        test(`when the ${which} node's thread ends after "${message.t}"`, async (t) => {
+          const { mesh: far, task } = await serving(t, 'far', await freePort(), handoverData(t));
+          const entry = newMesh(t);
+          const { client, atTask } = await connectTo(await entryTo(t, far, entry), task);
+          atTask.write('row');
+          await once(client, 'data');
+          const resets = [client, atTask].map((side) => assert.rejects(once(side, 'end'), RESET));
+          const { mesh } = { entry, far }[which];
+          mesh.handle([message]);
+          await Promise.all([...resets, mesh.close()]);
+        });
+      }
+    }
+  },
+);
 
 test('[MSH16] a successor that ends before the old thread retires closes no port', async (t) => {
   const [handover, port] = [handoverData(t), await freePort()];

@@ -41,14 +41,18 @@ export async function takeOffers(
   await using handle = await open(directory, constants.O_DIRECTORY);
   for (const file of await readdir(directory)) {
     if (!file.endsWith(`.${thread}.listeners`)) continue;
-    const path = shortPath(handle.fd, file);
-    try {
-      for (const [name, fd] of await receiveDescriptors(path, AbortSignal.timeout(ANSWER_MS))) {
-        if (taken.getOrInsert(name, fd) !== fd) closeDescriptor(fd);
-      }
-    } catch (error) {
-      if (codeOf(error) !== 'ECONNREFUSED' && codeOf(error) !== 'ENOENT') throw error;
-      await rm(path, { force: true });
+    for (const [name, fd] of await takeOffer(shortPath(handle.fd, file))) {
+      if (taken.getOrInsert(name, fd) !== fd) closeDescriptor(fd);
     }
+  }
+}
+
+async function takeOffer(path: string): Promise<ReadonlyMap<string, number>> {
+  try {
+    return await receiveDescriptors(path, AbortSignal.timeout(ANSWER_MS));
+  } catch (error) {
+    if (codeOf(error) !== 'ECONNREFUSED' && codeOf(error) !== 'ENOENT') throw error;
+    await rm(path, { force: true });
+    return new Map();
   }
 }
