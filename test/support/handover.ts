@@ -31,9 +31,11 @@ export async function handOver(old: Thread, successor: Thread): Promise<void> {
   old.handle({ t: 'retire' });
 }
 
-/** Repeats a request, which must never fail, until the answer is `last`. */
+/** Repeats a request, which must never fail, until five answers in a row are `last`. */
 export async function repeatUntil(last: string, request: () => Promise<string>): Promise<void> {
   const deadline = AbortSignal.timeout(TIMEOUT_MS);
-  for (let count = 0; count < 20; count = (await request()) === last ? count + 1 : 0)
-    deadline.throwIfAborted();
+  for (let inRow = 0; inRow < 5;) {
+    inRow = (await request()) === last ? inRow + 1 : 0;
+    if (inRow === 0) deadline.throwIfAborted();
+  }
 }

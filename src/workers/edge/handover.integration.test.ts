@@ -53,7 +53,9 @@ describe('a handover', { concurrency: true }, () => {
         const { upload, response } = edge.client(version).open('/download');
         upload.end();
         const { body } = await response;
-        const load = Array.from({ length: 4 }, () => edge.client(version)).map((client) =>
+        const busy = Array.from({ length: 4 }, () => edge.client(version));
+        await Promise.all(busy.map((client) => client.fetch('/')));
+        const load = busy.map((client) =>
           repeatUntil('new', async () => {
             const answer = await client.fetch('/', { body: 'cannot be repeated' });
             assert.equal(answer.status, 200);
