@@ -44,7 +44,7 @@ export async function startHost(undo: Undo, binary: string | undefined): Promise
 async function containerOf({ manager: { engine } }: Hosts, id: string) {
   const format = '--format={{.State.Pid}} {{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}';
   const [pid, address] = (await engine.docker('inspect', format, id)).split(' ');
-  return { address, pids: { containerPid: Number(pid), enginePid: Number(engine.pid) } };
+  return { address, pids: { containerPid: Number(pid), enginePid: engine.pid } };
 }
 
 export async function skeinSide(name: string, hosts: Hosts): Promise<Side> {
