@@ -1,14 +1,29 @@
-/** Releases that have failed with no client there to report it (RLS16). */
+/** Releases that have failed with no client there to report it, or after a migration (RLS16). */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { TARGET_WAIT_MS, wayBackText } from '../../shared/client/deploy/way-back.ts';
 import { skeinCommand } from '../../shared/client/diagnosis.ts';
 import { whyOf } from '../../shared/kit/why.ts';
 import { printable } from '../../shared/restic/output.ts';
+import type { Release } from '../../shared/wire/gen/releases.ts';
 import { SERVICES } from '../../shared/wire/gen/services.ts';
 import { RELEASE } from '../releases/stored.ts';
 import type { View } from '../store/view.ts';
 import { askForReports } from './ask.ts';
 import type { ProblemsContext } from './context.ts';
 import type { Found, ProblemSource } from './source.ts';
+import { millisOf } from '../../shared/model/time.ts';
+import { lacksWritesAt } from '../../shared/model/volume-rewinds.ts';
+import { servicesOf } from '../releases/snapshot.ts';
+import { backupStateOf } from '../volumes/backup-state.ts';
+import { volumesOf } from '../volumes/restored-data.ts';
+
+/** Whether backed-up data still has what the release's jobs did to it. No rollback undoes that. */
+const hasLeftMigratedData = (view: View, { stack, jobs, time }: Release): boolean =>
+  jobs.length > 0 &&
+  volumesOf(view, servicesOf(view, stack)).some(
+    ({ id, value }) =>
+      backupStateOf(view, id) !== undefined && !lacksWritesAt(value, millisOf(time)),
+  );
 
 function problemsIn(view: View): Found[] {
   const byStack = Map.groupBy(RELEASE.all(view), ({ release }) => release.stack);
@@ -17,7 +32,8 @@ function problemsIn(view: View): Found[] {
     const last = all
       .toSorted((a, b) => b.release.number - a.release.number)
       .find(({ release }) => !release.automatic || release.outcome === 'failed');
-    if (last?.unattended !== true || last.release.outcome !== 'failed') return [];
+    if (last?.release.outcome !== 'failed') return [];
+    if (!last.unattended && !hasLeftMigratedData(view, last.release)) return [];
     const { number, error, undone } = last.release;
     return {
       code: 'release-failed',
@@ -34,11 +50,16 @@ function problemsIn(view: View): Found[] {
 
 /** Retention may remove the restore point, and a target may come back. */
 const ADVICE_MS = 15 * 60_000;
+/** Enough for the leader to answer from its store, which has the newest point. */
+const FIRST_ANSWER_MS = 1000;
+const SEARCHING = 'the last restore point before it is still being looked up';
 
 type Advice = { readonly number: number; readonly atMs: number; text: string | undefined };
 
-/** Adds the way back from a release's migrations, once it is known. No list waits for a backup target (BAK54). */
-export function wayBackAdviser(context: ProblemsContext): (problem: Found) => Found {
+/** Adds the way back from a release's migrations. Only the first list waits for it, and briefly (BAK54). */
+export function wayBackAdviser(
+  context: Pick<ProblemsContext, 'call' | 'nowMs'>,
+): (problem: Found) => Promise<Found> {
   const byStack = new Map<string, Advice>();
   const lookUp = async (stack: string, advice: Advice): Promise<void> => {
     const waitMs = TARGET_WAIT_MS.unhurried;
@@ -50,22 +71,29 @@ export function wayBackAdviser(context: ProblemsContext): (problem: Found) => Fo
       advice.text = `cannot find the last restore point: ${whyOf(error)}`;
     }
   };
-  return (problem) => {
+  return async (problem) => {
     const { name: stack, occurrence: number = 0, reason } = problem;
-    const known = byStack.get(stack);
-    const text = known?.number === number ? known.text : undefined;
-    if (known?.number !== number || context.nowMs() - known.atMs > ADVICE_MS) {
-      const advice = { number, atMs: context.nowMs(), text };
+    let advice = byStack.get(stack);
+    if (advice?.number !== number) {
+      advice = { number, atMs: context.nowMs(), text: SEARCHING };
+      byStack.set(stack, advice);
+      await Promise.race([
+        lookUp(stack, advice),
+        sleep(FIRST_ANSWER_MS, undefined, { ref: false }),
+      ]);
+    } else if (context.nowMs() - advice.atMs > ADVICE_MS) {
+      advice = { ...advice, atMs: context.nowMs() };
       byStack.set(stack, advice);
       void lookUp(stack, advice);
     }
+    const { text } = advice;
     return text === undefined ? problem : { ...problem, reason: `${reason}; ${text}` };
   };
 }
 
 export function failedReleases(
   { store }: Pick<ProblemsContext, 'store'>,
-  advised = (problem: Found): Found => problem,
+  advised = (problem: Found): Promise<Found> => Promise.resolve(problem),
 ): ProblemSource {
   let found: readonly Found[] | undefined;
   return {
@@ -74,8 +102,11 @@ export function failedReleases(
     notInConditions: true,
     ignoresTasks: true,
     onChanges: (changes) => {
-      if (changes.some(({ kind }) => kind === 'secret')) found = undefined;
+      if (changes.some(({ kind }) => kind === 'secret' || kind === 'resource')) found = undefined;
     },
-    read: () => ({ found: (found ??= store.view(problemsIn)).map(advised) }),
+    read: async () => {
+      found ??= store.view(problemsIn);
+      return { found: await Promise.all(found.map(advised)) };
+    },
   };
 }

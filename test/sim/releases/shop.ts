@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict';
 import { callerOf } from '../../../src/main/dispatcher/testing/calls.ts';
 import { releaseClient } from '../../../src/main/manager/release-client.ts';
-import { failedReleases } from '../../../src/main/problems/releases.ts';
+import { failedReleases, wayBackAdviser } from '../../../src/main/problems/releases.ts';
 import { releaseJudge } from '../../../src/main/releases/judge.ts';
 import { lock, unlock } from '../../../src/main/releases/locks.ts';
 import { begin, get, list, update } from '../../../src/main/releases/service.ts';
@@ -33,6 +33,7 @@ import { ManagerFeatures } from '../../../src/shared/wire/gen/operations.ts';
 import { alone } from '../leader/alone.ts';
 import { VolumeCluster } from '../volumes/cluster.ts';
 import { EPOCH_MS, World } from '../world.ts';
+import { wayBack } from '../../../src/main/volumes/way-back.ts';
 
 const STACK = 'shop';
 const ROUTE = { 'x-skein': { routes: [{ host: 'shop.test', port: 80, tls: 'off' }] } };
@@ -92,6 +93,8 @@ export class Shop {
       implement('Releases', {
         ListReleases: ({ stack }) => list(context, stack),
         GetRelease: (request) => get(context, request),
+        GetWayBack: (request) =>
+          wayBack({ ...context, backupsOf: () => assert.fail('there is no target') }, request),
         LockStack: (request) => lock(context, request),
         UnlockStack: (request) => unlock(context, request),
         BeginRelease: (request) => begin(context, request),
@@ -123,7 +126,8 @@ export class Shop {
   }
 
   async problems(): Promise<string[]> {
-    return (await failedReleases(this.#context).read()).found.map(({ reason }) => reason);
+    const adviser = wayBackAdviser({ call: this.#call, nowMs: this.#context.env.nowMs });
+    return (await failedReleases(this.#context, adviser).read()).found.map(({ reason }) => reason);
   }
 
   image(key: string): string | undefined {

@@ -1,0 +1,46 @@
+/** The advice after a release that has migrated the data and was rolled back. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { changeBackupState } from '../../../src/main/volumes/backup-state.ts';
+import { volumeRecords } from '../../../src/main/volumes/stored.ts';
+import { planRollback } from '../../../src/shared/client/deploy/rollback.ts';
+import { timestampOf } from '../../../src/shared/model/time.ts';
+import { api, imageOf, Shop, web } from './shop.ts';
+
+const db = { image: 'db:1', volumes: ['data:/data'] };
+const WAY_BACK = /skein backup restore shop --id monday && skein stack rollback shop 1$/;
+
+const migrated = (tag: string): object => ({
+  db,
+  web: web('1'),
+  migrate: { image: 'migrate:1', depends_on: ['db'] },
+  api: { ...api(tag), depends_on: { migrate: { condition: 'service_completed_successfully' } } },
+});
+
+async function backedUpShop(): Promise<Shop> {
+  const shop = await Shop.open({ db });
+  const { nodes, world } = shop;
+  nodes.onStart = (engine, container) => {
+    if (imageOf(container.task) === 'migrate:1') world.after(300, () => engine.complete(container));
+  };
+  await nodes.write((tx) => {
+    const lastPoint = { id: 'monday', release: 1, apartMs: 0, isComplete: true, backupId: 'b' };
+    const lastAt = timestampOf(nodes.stage.nowMs());
+    for (const volume of volumeRecords.all(tx))
+      changeBackupState(tx, volume, () => ({ lastAt, lastId: 'b', lastPoint }));
+  });
+  return shop;
+}
+
+for (const options of [{}, { isDetached: true }, { atomic: true }]) {
+  test(`[BAK54] [RLS16] the first list of problems and a refused rollback have the way back: ${JSON.stringify(options)}`, async () => {
+    const shop = await backedUpShop();
+    await shop.deploy(migrated('500'), options);
+    await shop.settle();
+    assert.equal(shop.image('api'), 'api:1');
+    assert.match((await shop.problems()).join(), WAY_BACK);
+    await shop.nodes.during(assert.rejects(planRollback(shop.connect(), 'shop'), WAY_BACK));
+    assert.equal(await shop.deploy(migrated('3')), 'ok');
+    assert.deepEqual(await shop.problems(), []);
+  });
+}
