@@ -25,6 +25,29 @@ const stateIdOf = (recordId: string): string => `backup-${recordId}`;
 export const backupStateOf = (view: View, recordId: string): VolumeBackupState | undefined =>
   backupStates.get(view, stateIdOf(recordId))?.value;
 
+/** The time of the newest backup. Until a recreated volume has its own, that is the one that it was restored from (BAK56). */
+export function backedUpAt(
+  view: View,
+  { id, value }: Stored<VolumeRecord>,
+): VolumeBackupState['lastAt'] {
+  const { lastAt, lastId = '' } = backupStateOf(view, id) ?? {};
+  return lastAt ?? (lastId === '' ? undefined : value.rewinds[0]?.to);
+}
+
+/** Notes that a target has a backup under the volume's name, which an earlier volume may have made. */
+export function inheritBackup(
+  tx: Transaction,
+  volume: Stored<VolumeRecord>,
+  { id, name }: VolumeSnapshot,
+  targetId: string,
+): void {
+  if (name !== volume.value.name || backupStateOf(tx, volume.id)?.lastAt !== undefined) return;
+  changeBackupState(tx, volume, ({ targetIds }) => ({
+    lastId: id,
+    targetIds: [...new Set([...targetIds, targetId])],
+  }));
+}
+
 export function changeBackupState(
   tx: Transaction,
   { id: recordId, value: { name } }: Stored<VolumeRecord>,
@@ -93,9 +116,10 @@ export function backupHealthOf(
   if (backup === undefined) return undefined;
   const state = backupStateOf(view, id) ?? VolumeBackupState.create();
   const dueMs = state.dueAt && backup.schedule !== '' ? millisOf(state.dueAt) : undefined;
+  const lastAt = backedUpAt(view, { id, value: record });
   return {
     target: backup.to,
-    lastSuccessMs: state.lastAt && millisOf(state.lastAt),
+    lastSuccessMs: lastAt && millisOf(lastAt),
     failure:
       state.failure ?? state.clusterFailure ?? state.maintenanceFailure ?? state.retentionFailure,
     dueMs,

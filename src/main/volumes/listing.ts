@@ -20,6 +20,7 @@ import {
   backupStateOf,
   drillHealthOf,
   hookFailureOf,
+  backedUpAt,
 } from './backup-state.ts';
 import { nodesOfMachine } from './machines.ts';
 import type { JobReports } from './moves/job-board.ts';
@@ -118,7 +119,7 @@ function tracked(
     nodeIds: nodes.map((node) => node.id),
     settings: settingsOf(view, record),
     progress: haltProgressOf(view, record),
-    backupAt: backupStateOf(view, id)?.lastAt,
+    backupAt: backedUpAt(view, stored),
     backupPoint: lastPointOf(view, id),
     backupError: backupErrorOf(view, stored),
     restoreProof: drills.proof,

@@ -38,8 +38,10 @@ export const canBeRefilled = (
   (record.unconfirmed?.holders ?? record.standbys).length === 0;
 
 /** What the tasks do after `volume reset`. */
-export const afterReset = ({ receivesFiles }: VolumeRecord): string =>
-  receivesFiles ? 'start with only the files that deploys send' : 'start with an empty volume';
+export const afterReset = ({ receivesFiles, users }: VolumeRecord): string =>
+  receivesFiles && users.length > 0
+    ? 'start with only the files that deploys send'
+    : 'start with an empty volume';
 
 /** Whether the home of an unconfirmed volume has reported, and does not have it. */
 export function isAbsentAtHome({ home, state, unconfirmed }: VolumeRecord): boolean {

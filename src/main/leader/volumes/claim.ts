@@ -59,7 +59,10 @@ export function withUser(
   if (record.users.some((user) => user.service === service && user.slot === holder)) return record;
   const others = record.users.filter((user) => user.service !== service);
   const stack = record.stack || (declaringStackOf(mount) ?? '');
-  return { ...record, stack, users: [...others, { service, slot: holder }] };
+  // A volume that a restore has created learns from its stack's first mount that it is no sent directory.
+  const isPlain = stack !== record.stack && originOf(mount) === undefined;
+  const receivesFiles = record.receivesFiles && !isPlain;
+  return { ...record, stack, receivesFiles, users: [...others, { service, slot: holder }] };
 }
 
 /** A volume that was in use before it had a record keeps its behavior unless a mode is set. */

@@ -20,7 +20,7 @@ import {
 import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
 import type { View } from '../../store/view.ts';
 import { hookServiceOf } from '../backup-hooks.ts';
-import { awaitsAfterRestore, backupStateOf, hookFailureOf } from '../backup-state.ts';
+import { awaitsAfterRestore, backupStateOf, hookFailureOf, backedUpAt } from '../backup-state.ts';
 import { whyNotAutomatic } from '../leases/refusals.ts';
 import { isSameMachine } from '../machines.ts';
 import { placedTasks, type ServiceMount, serviceMounts } from '../mounts.ts';
@@ -247,9 +247,12 @@ export class Gaps {
     ) {
       const cause =
         backup.schedule === '' ? 'it has no schedule' : 'its first backup is more than a day away';
+      const past = backedUpAt(view, { id, value: record })
+        ? 'not been backed up since its restore'
+        : 'never been backed up';
       yield {
         code: 'backup-missing',
-        reason: `it has never been backed up, and ${cause}`,
+        reason: `it has ${past}, and ${cause}`,
         command,
       };
     }

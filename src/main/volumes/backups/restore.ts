@@ -12,7 +12,7 @@ import type {
 } from '../../../shared/wire/gen/backups.ts';
 import type { VolumeSnapshot } from '../../../shared/wire/gen/volume_records.ts';
 import type { Transaction } from '../../store/transaction.ts';
-import { backupStateOf, changeBackupState } from '../backup-state.ts';
+import { backupStateOf, changeBackupState, inheritBackup } from '../backup-state.ts';
 import { beginIfSupported, beginRestore, createRestoredRecord, volumeOf } from '../moves/begin.ts';
 import { owningStackOf } from '../moves/stack-halt.ts';
 import { settingsOf } from '../stored.ts';
@@ -68,8 +68,9 @@ function begin(
     (a, b) => (a.stack !== '' && a.stack === b.stack) || shareTask(a.volume.value, b.volume.value),
   );
   for (const group of groups) beginRestore(tx, env, ...group);
-  const started = restores.map(({ recordId }) => {
+  const started = restores.map(({ recordId, snapshot }) => {
     const stored = volumeOf(tx, recordId);
+    inheritBackup(tx, stored, snapshot, existingTarget(tx, snapshot.target).target.id);
     const operationId = stored.value.operation?.id ?? '';
     const hook = settingsOf(tx, stored.value)?.backup?.afterRestore;
     if (hook?.length || backupStateOf(tx, recordId)) {
