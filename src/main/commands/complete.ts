@@ -7,8 +7,8 @@ import { type Given, givenIn, isRemoteSocket, remoteOf, select } from '../cli/re
 import { withCluster, withRemote } from '../cli/connection.ts';
 import { stackOf } from '../../shared/stack/labels.ts';
 import { singleLine } from '../cli/terminal-text.ts';
-import { referenceOf } from '../cli/volume/lookup.ts';
 import { COMMANDS, HIDDEN_COMMANDS } from './index.ts';
+import { referenceOf } from '../../shared/model/volume-reference.ts';
 
 type Id = keyof typeof COMMANDS;
 

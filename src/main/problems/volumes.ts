@@ -43,6 +43,7 @@ import {
   openChecksOf,
   recentFailoverOf,
 } from '../../shared/model/volume-failover.ts';
+import { knownVolumes } from '../volumes/known-volumes.ts';
 
 /** In addition to two intervals, for a copy that takes longer than a short interval. */
 const COPY_GRACE_MS = 5 * 60_000;
@@ -230,9 +231,14 @@ function* ofMoves(view: View, volume: Volume, nowMs: number): Iterable<Finding> 
 function* ofPlace(view: View, { value: record }: Volume): Iterable<Finding> {
   // A restore or failover is about to settle it.
   if (record.operation !== undefined) return;
+  const volumes = () => knownVolumes(view);
   const doubts = [
-    ['volume-unconfirmed', unconfirmedDoubt(record, isLost(view, record)), record.unconfirmed],
-    ['volume-diverged', divergedDoubt(record), record],
+    [
+      'volume-unconfirmed',
+      unconfirmedDoubt(record, isLost(view, record), volumes),
+      record.unconfirmed,
+    ],
+    ['volume-diverged', divergedDoubt(record, volumes), record],
   ] as const;
   for (const [code, doubt, dated] of doubts) {
     if (doubt === undefined) continue;

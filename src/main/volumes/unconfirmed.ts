@@ -26,6 +26,8 @@ import { callOff, volumeOf } from './moves/begin.ts';
 import { isLost } from './moves/wishes.ts';
 import { shutDown, usersOf } from './operations.ts';
 import { placeOf, volumeRecords } from './stored.ts';
+import { restoreAdvice } from '../../shared/model/restore-advice.ts';
+import { knownVolumes } from './known-volumes.ts';
 
 const { NEW, MISSING } = VolumeRecordState;
 
@@ -128,16 +130,17 @@ export function noteReport(
 export function confirmPlace(tx: Transaction, id: string): void {
   const record = volumeOf(tx, id).value;
   const { name, home, mode, unconfirmed } = record;
+  const restore = (): string => restoreAdvice(record, knownVolumes(tx)).text;
   if (unconfirmed !== undefined && home !== undefined && !isSticky(mode) && isLost(tx, record)) {
     throw failedPrecondition(
       `cannot confirm volume ${name}: its data on node ${home.hostname} is missing or unreachable, so its task ` +
-        `would start without it. Run "skein backup restore ${name}", "skein volume adopt ${name} NODE" or "skein volume reset ${name}"`,
+        `would start without it. Run ${restore()}, "skein volume adopt ${name} NODE" or "skein volume reset ${name}"`,
     );
   }
   if (isAbsentAtHome(record) && !isLost(tx, record)) {
     throw failedPrecondition(
       `cannot confirm volume ${name}: node ${home?.hostname ?? ''} does not have it. Start the nodes that ` +
-        `have not reported, or run "skein backup restore ${name}"`,
+        `have not reported, or run ${restore()}`,
     );
   }
   const next = {

@@ -125,8 +125,9 @@ export function undoWarning(record: VolumeRecord, nodeId?: string): string {
     ? `, and its data will not match ${jointRestore.otherNames.join(', ')}`
     : '';
   const text = `A failover undoes the ${undone.verb} of ${name} at ${secondText(undone.atMs)}, because the copy is older${mixture}`;
+  const names = [name, ...(jointRestore?.otherNames ?? [])].join(' ');
   return undone.verb === 'restore'
-    ? `${text}; to repeat the restore instead, run "skein backup restore ${name} --id ID"`
+    ? `${text}; to repeat the restore instead, run "skein backup restore ${names} --id ID"`
     : text;
 }
 

@@ -7,6 +7,7 @@ import {
   type VolumeSettings,
 } from '../wire/gen/volume_records.ts';
 import { millisOf } from './time.ts';
+import { type KnownVolume, type RestoreAdvice, restoreAdvice } from './restore-advice.ts';
 
 const NAMES_SHOWN = 5;
 
@@ -52,8 +53,26 @@ export function isAbsentAtHome({ home, state, unconfirmed }: VolumeRecord): bool
   );
 }
 
+/** Is called only if a restore is advised. */
+type ListVolumes = () => readonly KnownVolume[];
+
+/** `--lost` would leave the stack's intact volumes as they are. */
+function lostAdvice(record: VolumeRecord, volumes: ListVolumes): RestoreAdvice {
+  const advice = restoreAdvice(record, volumes());
+  if (advice.effect !== '') return advice;
+  return {
+    command: ['backup', 'restore', '--lost'],
+    effect: '',
+    text: '"skein backup restore --lost"',
+  };
+}
+
 /** Undefined for a volume whose place is certain. `isLost`: its home is down or removed, or lacks the data. */
-export function unconfirmedDoubt(record: VolumeRecord, isLost: boolean): PlaceDoubt | undefined {
+export function unconfirmedDoubt(
+  record: VolumeRecord,
+  isLost: boolean,
+  volumes: ListVolumes,
+): PlaceDoubt | undefined {
   const { name, home, unconfirmed } = record;
   if (unconfirmed === undefined) return undefined;
   const { awaited, holders } = unconfirmed;
@@ -68,15 +87,16 @@ export function unconfirmedDoubt(record: VolumeRecord, isLost: boolean): PlaceDo
     return { cause, purpose, command: ['volume', 'adopt', name, 'NODE'] };
   }
   if (isLost && home !== undefined) {
+    const { command, effect } = lostAdvice(record, volumes);
     const purpose =
       `If the data on node ${home.hostname} is lost, ${afterReset(record)} by running ` +
-      `"skein volume reset ${name}", or restore it`;
-    return { cause, purpose, command: ['backup', 'restore', '--lost'] };
+      `"skein volume reset ${name}", or restore it${effect}`;
+    return { cause, purpose, command };
   }
   if (isAbsentAtHome(record)) {
     const purpose =
       `Node ${home?.hostname ?? ''} does not have it, so start the others. If they are lost, run ` +
-      `"skein backup restore ${name}". To see their state`;
+      `${restoreAdvice(record, volumes()).text}. To see their state`;
     return { cause, purpose, command: ['node', 'ls'] };
   }
   const now = home === undefined ? 'start without it' : `use the data on node ${home.hostname} now`;
@@ -85,7 +105,7 @@ export function unconfirmedDoubt(record: VolumeRecord, isLost: boolean): PlaceDo
 }
 
 /** Undefined unless tasks have run on two nodes, each with other data. */
-export function divergedDoubt(record: VolumeRecord): PlaceDoubt | undefined {
+export function divergedDoubt(record: VolumeRecord, volumes: ListVolumes): PlaceDoubt | undefined {
   const { name, home, leftBehind, superseded, formerHomes } = record;
   const here = home?.hostname ?? '';
   const former = formerHomes[0]?.hostname;
@@ -94,7 +114,7 @@ export function divergedDoubt(record: VolumeRecord): PlaceDoubt | undefined {
   if (leftBehind && former !== undefined) {
     const cause =
       `its task started on node ${here} without the data, which is on node ${former} (mode loose). ` +
-      `Return to that with "skein volume adopt ${name} ${former}", or if it is lost, run "skein backup restore --lost"`;
+      `Return to that with "skein volume adopt ${name} ${former}", or if it is lost, run ${lostAdvice(record, volumes).text}`;
     return { cause, purpose, command };
   }
   if (record.refilledAt !== undefined && former !== undefined) {

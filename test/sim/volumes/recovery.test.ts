@@ -264,7 +264,7 @@ test('[VAPI19] a volume whose node has reported that it lacks it cannot be confi
   const { cluster, id, home, report, restoreCluster } = await threeNodes();
   await restoreCluster();
   await report(home);
-  assert.deepEqual(unconfirmedDoubt(cluster.record(), false)?.command, ['node', 'ls']);
+  assert.deepEqual(unconfirmedDoubt(cluster.record(), false, () => [])?.command, ['node', 'ls']);
   await assert.rejects(
     cluster.write((tx) => confirmPlace(tx, id)),
     /does not have it/,

@@ -7,8 +7,9 @@ import {
   beginRestore,
   cancelOperation,
   createRestoredRecord,
+  volumeOf,
 } from '../../../src/main/volumes/moves/begin.ts';
-import { changeBackupState } from '../../../src/main/volumes/backup-state.ts';
+import { changeBackupState, inheritBackup } from '../../../src/main/volumes/backup-state.ts';
 import { updatePolicy, volumeRecords } from '../../../src/main/volumes/stored.ts';
 import { timestampOf } from '../../../src/shared/model/time.ts';
 import { revert } from '../../../src/main/volumes/moves/revert.ts';
@@ -25,6 +26,11 @@ import {
   VolumeSnapshot,
 } from '../../../src/shared/wire/gen/volume_records.ts';
 import { MovingCluster } from './moving-cluster.ts';
+import { planFailover } from '../../../src/main/volumes/moves/failover.ts';
+import { FailOverVolumeRequest } from '../../../src/shared/wire/gen/volumes.ts';
+import { listVolumes } from '../../../src/main/volumes/listing.ts';
+import { restoreAdvice } from '../../../src/shared/model/restore-advice.ts';
+import { markUnconfirmed } from '../../../src/main/volumes/unconfirmed.ts';
 
 const { COPYING, STOPPING, SWAPPING } = VolumeOperationStep;
 const VOLUMES = ['data', 'uploads'];
@@ -320,5 +326,49 @@ test("[VOL4] the advice for a lost volume offers its stack's restore point first
   assert.match(
     cluster.errorOf('files'),
     /losing the later writes.*restore uploads data".*has lost.*restore uploads"/,
+  );
+});
+
+test('[BAK55] [BAK56] the advice for a recreated stack is whole before its first backup', async () => {
+  const cluster = await MovingCluster.withDb({}, 1n);
+  const names = ['rows', 'uploads'];
+  await cluster.write((tx) => {
+    const settings = VolumeSettings.create({ backup: { to: 'vault' } });
+    for (const [at, name] of names.entries()) {
+      cluster.accept(name, (data) => data === 'monday');
+      const recordId = createRestoredRecord(tx, cluster.env, name);
+      const snapshot = VolumeSnapshot.create({ id: 'monday', name });
+      beginRestore(tx, cluster.env, {
+        recordId,
+        snapshot,
+        dataAt: timestampOf(1000),
+        nodeId: `n${at + 1}`,
+      });
+      inheritBackup(tx, volumeOf(tx, recordId), snapshot, 'target');
+      updatePolicy(tx, name, { settings }, cluster.env.newId);
+    }
+  });
+  await cluster.pass(30);
+  for (const volume of names) await cluster.deploy(volume, { serviceLabels, volume });
+  await cluster.pass(30);
+  cluster.home('uploads').kill(true);
+  await cluster.pass(120);
+  const whole = /"skein backup restore uploads rows"/;
+  assert.match(cluster.errorOf('uploads'), whole);
+  assert.match(cluster.errorOf('uploads'), /start with an empty volume/);
+  const { id } = cluster.record('uploads');
+  await assert.rejects(
+    cluster.write((tx) => planFailover(tx, FailOverVolumeRequest.create({ id }))),
+    whole,
+  );
+  const listed = cluster.stage.leader().store.view((view) => listVolumes(view, () => undefined));
+  assert.deepEqual(listed.find((each) => each.id === id)?.backupAt, timestampOf(1000));
+  assert.match(restoreAdvice(cluster.record('uploads'), listed).text, whole);
+  assert.equal(restoreAdvice(cluster.record(), listed).text, '"skein backup restore data"');
+  await cluster.write((tx) => markUnconfirmed(tx, cluster.env, id));
+  await cluster.pass(20);
+  assert.match(
+    cluster.errorOf('uploads'),
+    /cluster was restored.*: skein backup restore uploads rows$/,
   );
 });

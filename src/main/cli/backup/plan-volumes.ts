@@ -8,13 +8,15 @@ import { isSticky } from '../../../shared/model/volumes.ts';
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
 import { CommandError } from '../command-error.ts';
-import { listVolumes, referenceOf } from '../volume/lookup.ts';
+import { listVolumes } from '../volume/lookup.ts';
 import { isLost, placeNotes } from '../volume/notes.ts';
 import { type Selected, selectBackups } from './lookup.ts';
 import { type Choice, chooseBackup, nodesSettled, type PlannedRestore } from './plan.ts';
 import { choosePause, hasData, type History } from './same-pause.ts';
 import { planStack } from './whole-stack.ts';
 import { escapeNewlines } from '../../../shared/kit/message-lines.ts';
+import { referenceOf } from '../../../shared/model/volume-reference.ts';
+import { restoreAdvice } from '../../../shared/model/restore-advice.ts';
 
 export type Plan = { readonly planned: PlannedRestore[]; readonly failures: CommandError[] };
 
@@ -81,12 +83,14 @@ async function refusePart(
   group: Group,
   all: readonly NamedVolume[],
 ): Promise<void> {
-  const others = (await othersWithBackups(cluster, group)).map((each) => referenceOf(each, all));
-  if (others.length === 0) return;
+  const intact = await othersWithBackups(cluster, group);
+  const record = intact[0]?.record;
+  if (record === undefined) return;
+  const others = intact.map((each) => referenceOf(each, all));
   const names = group.chosen.map(({ selector }) => selector.name).join(', ');
   throw new CommandError(
     `cannot restore only ${names}: the same task also uses ${others.join(', ')}, whose data would be from another ` +
-      `time. To restore all of them, run "skein backup restore ${others.join(' ')}"; or add --separately`,
+      `time. To restore all of them, run ${restoreAdvice(record, all).text}; or add --separately`,
   );
 }
 
@@ -210,7 +214,11 @@ export async function planNamed(
 }
 
 /** Why `--lost` leaves a volume to the user; undefined if it restores it. */
-function whyNotLost(volume: NamedVolume, upNodeIds: ReadonlySet<string>): string | undefined {
+function whyNotLost(
+  volume: NamedVolume,
+  all: readonly NamedVolume[],
+  upNodeIds: ReadonlySet<string>,
+): string | undefined {
   const { name, record, backupAt } = volume;
   // The leader begins all restores or none, so this one would hold up the others.
   if (record?.operation !== undefined)
@@ -220,8 +228,8 @@ function whyNotLost(volume: NamedVolume, upNodeIds: ReadonlySet<string>): string
     ({ nodeId, hostname }) =>
       upNodeIds.has(nodeId) && (hostname === volume.hostname || !isSticky(volume.mode)),
   );
-  if (holder !== undefined)
-    return `node ${holder.hostname} has a volume of this name, which may be newer than the backup. Use it with "skein volume adopt ${name} ${holder.hostname}", or run "skein backup restore ${name}"`;
+  if (record !== undefined && holder !== undefined)
+    return `node ${holder.hostname} has a volume of this name, which may be newer than the backup. Use it with "skein volume adopt ${name} ${holder.hostname}", or run ${restoreAdvice(record, all).text}`;
   const [former] = record?.formerHomes ?? [];
   if (record?.leftBehind !== true || former === undefined) return undefined;
   const keep = `or keep the present data with "skein volume confirm ${name}"`;
@@ -243,7 +251,7 @@ export async function planLost(cluster: Cluster, choice: Choice): Promise<Plan> 
   const wanted: Selected[] = [];
   for (const volume of all) {
     if (!isLost(volume) && volume.record?.leftBehind !== true) {
-      for (const text of placeNotes(volume)) choice.note(escapeNewlines(`Warning: ${text}`));
+      for (const text of placeNotes(volume, all)) choice.note(escapeNewlines(`Warning: ${text}`));
       continue;
     }
     const isHomeUp = volume.nodeIds.some((id) => upNodeIds.has(id));
@@ -253,7 +261,7 @@ export async function planLost(cluster: Cluster, choice: Choice): Promise<Plan> 
       );
       continue;
     }
-    const cause = whyNotLost(volume, upNodeIds);
+    const cause = whyNotLost(volume, all, upNodeIds);
     if (cause === undefined) wanted.push(selected(volume, choice.target));
     else plan.failures.push(new CommandError(`cannot restore volume ${volume.name}: ${cause}`));
   }

@@ -14,9 +14,10 @@ import { durationOf, durationText, timestampOf } from '../../../shared/model/tim
 import { Code, unless } from '../../../shared/rpc/errors.ts';
 import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
 import { CommandError } from '../command-error.ts';
-import { listVolumes, referenceOf } from '../volume/lookup.ts';
+import { listVolumes } from '../volume/lookup.ts';
 import type { Choice, PlannedRestore } from './plan.ts';
 import { stackVolumes } from './stack-volumes.ts';
+import { referenceOf } from '../../../shared/model/volume-reference.ts';
 
 const usedVolumesOf = (stack: string, all: readonly NamedVolume[]): NamedVolume[] =>
   all.filter(

@@ -17,6 +17,7 @@ import { checkDrain } from '../volume/drain.ts';
 import { isUnavailable } from '../volume/notes.ts';
 import { whyImmovable, whyNoRoom, whyUnplaceable } from './drain-obstacles.ts';
 import { isUp } from './readiness.ts';
+import { restoreAdvice } from '../../../shared/model/restore-advice.ts';
 
 export const retireRefusal = (node: Node, ...causes: readonly string[]): CommandError =>
   new CommandError(causes.map((cause) => `cannot retire node ${nodeName(node)}: ${cause}`));
@@ -83,7 +84,9 @@ export async function strandedData(
           ...(record !== undefined && completeCopiesOf(record).length > 0
             ? ['use "skein volume failover"']
             : []),
-          ...(backupAt === undefined ? [] : ['use "skein backup restore"']),
+          ...(record === undefined || backupAt === undefined
+            ? []
+            : [`use ${restoreAdvice(record, listed.volumes).text}`]),
         ].join(', or ')
       : `let it move with "${skeinCommand('volume', 'update', '--mode', 'follow', name)}"`;
   const volumes = listed.volumes

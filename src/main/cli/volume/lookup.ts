@@ -4,6 +4,7 @@ import { CommandError } from '../command-error.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { requireFeature } from '../../../shared/client/features.ts';
 import { byAlphabet } from '../../../shared/kit/alphabet.ts';
+import { referenceOf } from '../../../shared/model/volume-reference.ts';
 
 /** All volumes, sorted. @throws RpcError with the reason if the leader keeps no volume records */
 export async function listVolumes(cluster: Cluster): Promise<readonly NamedVolume[]> {
@@ -12,16 +13,6 @@ export async function listVolumes(cluster: Cluster): Promise<readonly NamedVolum
   return volumes.toSorted(
     (a, b) => byAlphabet(a.name, b.name) || byAlphabet(a.hostname, b.hostname),
   );
-}
-
-/** The shortest reference that `findVolume` resolves to this volume. */
-export function referenceOf(volume: NamedVolume, all: readonly NamedVolume[]): string {
-  const namesakes = all.filter(({ name }) => name === volume.name);
-  if (namesakes.length === 1) return volume.name;
-  const isNodeUnique =
-    volume.hostname !== '' &&
-    namesakes.filter(({ hostname }) => hostname === volume.hostname).length === 1;
-  return isNodeUnique ? `${volume.name}@${volume.hostname}` : volume.id;
 }
 
 const isMeant = (reference: string, { id, name, hostname, record }: NamedVolume): boolean =>

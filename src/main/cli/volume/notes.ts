@@ -14,6 +14,7 @@ import {
 } from '../../../shared/model/volume-failover.ts';
 import { allVolumes } from '../../../shared/client/data-notes.ts';
 import type { Warning } from '../../../shared/client/consequences/check.ts';
+import { restoreAdvice } from '../../../shared/model/restore-advice.ts';
 
 const { MISSING, NODE_DOWN, NODE_REMOVED, POOL_FAULT } = NamedVolumeStatus;
 const LOST: ReadonlySet<NamedVolumeStatus> = new Set([MISSING, NODE_DOWN, NODE_REMOVED]);
@@ -24,17 +25,17 @@ export const isUnavailable = (volume: NamedVolume): boolean =>
   isLost(volume) || volume.status === POOL_FAULT;
 
 /** For a volume whose node may not have the newest data, or cannot reach it. */
-export function placeNotes(volume: NamedVolume): readonly string[] {
+export function placeNotes(volume: NamedVolume, all: readonly NamedVolume[]): readonly string[] {
   const { name, hostname, status, record } = volume;
   if (record === undefined || record.operation !== undefined) return [];
-  const unconfirmed = unconfirmedDoubt(record, isLost(volume));
-  const diverged = divergedDoubt(record);
+  const unconfirmed = unconfirmedDoubt(record, isLost(volume), () => all);
+  const diverged = divergedDoubt(record, () => all);
   return [
     ...(unconfirmed ? [`no task starts on volume ${name}: ${doubtText(unconfirmed)}`] : []),
     ...(diverged ? [`volume ${name}: ${doubtText(diverged)}`] : []),
     ...(status === POOL_FAULT
       ? [
-          `volume ${name} may be intact, but its last task could not use the pool of node ${hostname}. Repair the pool, or else run "skein volume failover ${name}" or "skein backup restore ${name}"`,
+          `volume ${name} may be intact, but its last task could not use the pool of node ${hostname}. Repair the pool, or else run "skein volume failover ${name}" or ${restoreAdvice(record, all).text}`,
         ]
       : []),
   ];

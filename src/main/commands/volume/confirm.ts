@@ -8,10 +8,12 @@ import { CommandError, ExitCode } from '../../cli/command-error.ts';
 import { confirm, yesFlag } from '../../cli/confirm.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { eachReference } from '../../cli/each-reference.ts';
-import { findTrackedVolume, listVolumes, referenceOf } from '../../cli/volume/lookup.ts';
+import { findTrackedVolume, listVolumes } from '../../cli/volume/lookup.ts';
+import { referenceOf } from '../../../shared/model/volume-reference.ts';
 
 const isInDoubt = ({ record }: NamedVolume): boolean =>
-  record !== undefined && (record.unconfirmed !== undefined || divergedDoubt(record) !== undefined);
+  record !== undefined &&
+  (record.unconfirmed !== undefined || divergedDoubt(record, () => []) !== undefined);
 
 const consequenceOf = ({ name, hostname }: NamedVolume): string =>
   hostname === ''

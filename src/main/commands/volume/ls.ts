@@ -6,7 +6,7 @@ import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
 import { ClientCommand, listFlags } from '../../cli/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { filtersOf } from '../../cli/filters.ts';
-import { listVolumes, referenceOf } from '../../cli/volume/lookup.ts';
+import { listVolumes } from '../../cli/volume/lookup.ts';
 import { placeNotes, workNotes } from '../../cli/volume/notes.ts';
 import {
   DRILL_COLUMN,
@@ -20,6 +20,7 @@ import {
 } from '../../cli/volume/present.ts';
 import { looseHint, protectionNotes } from '../../../shared/client/data-notes.ts';
 import { warningsOf } from '../../cli/present/plan.ts';
+import { referenceOf } from '../../../shared/model/volume-reference.ts';
 
 const FILTERS: Readonly<Record<string, (volume: NamedVolume, value: string) => boolean>> = {
   name: ({ name }, value) => name.startsWith(value),
@@ -75,7 +76,7 @@ export class VolumeLsCommand extends ClientCommand {
     });
     if (!isTable) return;
     const notes = [looseHint, splitNote, placeNotes, workNotes, protectionNotes];
-    const found = rows.flatMap((row) => notes.flatMap((note) => note(row) ?? []));
+    const found = rows.flatMap((row) => notes.flatMap((note) => note(row, volumes) ?? []));
     this.terminal.err([...new Set(found.map((each) => warningsOf([each])))].join(''));
   }
 }

@@ -13,7 +13,6 @@ import {
   doubtText,
   unconfirmedDoubt,
 } from '../../../shared/model/volume-place.ts';
-import { shareTask } from '../../../shared/model/volume-siblings.ts';
 import { isSticky } from '../../../shared/model/volumes.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
@@ -24,16 +23,18 @@ import {
   VolumeRecordState,
 } from '../../../shared/wire/gen/volume_records.ts';
 import type { View } from '../../store/view.ts';
-import { backupStateOf } from '../../volumes/backup-state.ts';
 import { bindingsOf } from '../../volumes/bindings.ts';
 import { nodesOfMachine } from '../../volumes/machines.ts';
 import { isGathering, isLost, mayMove, outlastsDrain } from '../../volumes/moves/wishes.ts';
-import { settingsOf, volumeRecords } from '../../volumes/stored.ts';
+import { settingsOf } from '../../volumes/stored.ts';
 import { isAvailable, isOnlyDrained } from '../../../shared/model/node-status.ts';
 import { CAUSE_WORDS } from '../../../shared/model/task-cause.ts';
 import { durationText } from '../../../shared/model/time.ts';
 import { isFailoverReady, secondText } from '../../../shared/model/volume-failover.ts';
 import { isExpendable } from '../../volumes/node-data/kept-volumes.ts';
+import { skeinCommand } from '../../../shared/client/diagnosis.ts';
+import { restoreAdvice } from '../../../shared/model/restore-advice.ts';
+import { knownVolumes } from '../../volumes/known-volumes.ts';
 
 export type Pin = {
   /** The only nodes that may get the task; undefined for any. */
@@ -77,7 +78,9 @@ export function pinOf(view: View, claimant: Claimant): Pin {
   const bound = volumes.map(({ value }) => value);
   const held = bound.find(isHalted) ?? bound.find(({ unconfirmed }) => unconfirmed !== undefined);
   if (held !== undefined) {
-    const doubt = held.operation ? undefined : unconfirmedDoubt(held, isLost(view, held));
+    const doubt = held.operation
+      ? undefined
+      : unconfirmedDoubt(held, isLost(view, held), () => knownVolumes(view));
     const why = doubt === undefined ? `, which is ${operationText(held)}` : `: ${doubtText(doubt)}`;
     const problem = `${CAUSE_WORDS.volume}${held.name}${why}${failoverHint(view, held)}`;
     return { homes: [], preferred: undefined, lead: problem, problem };
@@ -164,33 +167,16 @@ const hostnameOf = (view: View, { home }: Homed): string =>
 export const UNLESS_BACK =
   'Unless the node is back soon, the task starts without that data. To start it now, drain the node';
 
-/** The volumes in use whose data belongs to the same restore points as this one's. */
-function otherBackedUpData(view: View, record: VolumeRecord): readonly VolumeRecord[] {
-  if (record.stack === '' || record.hasOnlySentFiles) return [];
-  return volumeRecords
-    .all(view)
-    .filter(({ value }) => value.stack === record.stack && value.name !== record.name)
-    .filter(({ id }) => backupStateOf(view, id)?.lastAt !== undefined)
-    .map(({ value }) => value)
-    .filter((other) => !other.hasOnlySentFiles && settingsOf(view, other)?.backup !== undefined)
-    .filter(({ users }) =>
-      users.some(({ service }) => view.services.byName(service) !== undefined),
-    );
-}
-
 /** What to do about a volume whose node does not come back. @param isApart the task's other volumes must stay as they are */
 function recoveryAdvice(view: View, record: VolumeRecord, isApart = false): string {
   const { name } = record;
   const reset = `To ${afterReset(record)}: skein volume reset ${name}`;
   if (settingsOf(view, record)?.backup === undefined) return reset;
   const alone = `run "skein backup restore ${isApart ? '--separately ' : ''}${name}"`;
-  const others = otherBackedUpData(view, record);
-  if (others.every((other) => !isApart && shareTask(record, other)))
-    return `To use its last backup, ${alone}. ${reset}`;
-  // Unlike the stack's name, these cannot be mistaken for one volume.
-  const names = [record, ...others].map((each) => each.name).join(' ');
+  const { command, effect, text } = restoreAdvice(record, knownVolumes(view), isApart);
+  if (effect === '') return `To use its last backup, ${isApart ? alone : `run ${text}`}. ${reset}`;
   return (
-    `To return stack ${record.stack} to its last restore point, losing the later writes to all its volumes, run "skein backup restore ${names}". ` +
+    `To use its last backup${effect}, run "${skeinCommand(...command)}". ` +
     `To keep the other volumes, which may then refer to data that this one has lost, ${alone}. ${reset}`
   );
 }

@@ -65,9 +65,12 @@ async function lostAfter(...answers: (Init<SentChanges> | string)[]) {
 test('[VAPI22] a lost directory with only sent files is reset, and reported for a day', async () => {
   const { lab, record } = await lostAfter(UNWRITTEN);
   assert.deepEqual([record().home, record().unconfirmed], [undefined, undefined]);
-  assert.match(divergedDoubt(record())?.cause ?? '', /skein volume adopt conf a/);
+  assert.match(divergedDoubt(record(), () => [])?.cause ?? '', /skein volume adopt conf a/);
   await lab.pass(24 * 3_600_000);
-  assert.equal(divergedDoubt(record()), undefined);
+  assert.equal(
+    divergedDoubt(record(), () => []),
+    undefined,
+  );
 });
 
 test('[VAPI22] a directory that was written, has only placeholders or was never checked waits', async () => {

@@ -15,6 +15,8 @@ import { makeWay, refuseBusy, startOperation, targetOf, volumeOf } from './begin
 import { failoverGroupOf, type Volume } from './groups.ts';
 import { checkOn, currentChecks, whyNotPassed } from './start-checks.ts';
 import { isLost, isUp } from './wishes.ts';
+import { restoreAdvice } from '../../../shared/model/restore-advice.ts';
+import { knownVolumes } from '../known-volumes.ts';
 
 const { FAILOVER } = VolumeOperationKind;
 
@@ -42,7 +44,7 @@ function newestCopy(view: View, volume: Volume): Fallback {
   const nodes = [...new Set(copies.map(({ place }) => place.hostname))].join(', ');
   throw refuse(
     `${nodes === '' ? 'it has no copy' : `the nodes with its copies are down (${nodes})`}. ` +
-      `Wait for a node, or run "skein backup restore ${name}" or "skein volume reset ${name}"` +
+      `Wait for a node, or run ${restoreAdvice(volume.value, knownVolumes(view)).text} or "skein volume reset ${name}"` +
       (volume.value.setAside.length > 0
         ? `. "skein volume revert ${name}" can use data that was set aside`
         : ''),

@@ -4,10 +4,10 @@ import { millisOf } from '../../../../shared/model/time.ts';
 import type { BackupTargetStatus } from '../../../../shared/wire/gen/backups.ts';
 import type { NamedVolume } from '../../../../shared/wire/gen/volumes.ts';
 import { ageText } from '../../present/age.ts';
-import { referenceOf } from '../../volume/lookup.ts';
 import type { Facts } from './facts.ts';
 import type { Fix, Verdict } from './finding.ts';
 import { inherits, policyOfStack } from '../../../../shared/model/stack-policy.ts';
+import { referenceOf } from '../../../../shared/model/volume-reference.ts';
 
 export const DAILY = '0 3 * * *';
 export const CREATE_TARGET =

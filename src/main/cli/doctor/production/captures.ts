@@ -6,9 +6,9 @@ import { isEngineNode } from '../../../../shared/model/engines.ts';
 import { PAUSE_EXCEEDED } from '../../../../shared/model/volume-moves.ts';
 import type { CaptureCost } from '../../../../shared/wire/gen/volume_jobs.ts';
 import type { NamedVolume } from '../../../../shared/wire/gen/volumes.ts';
-import { referenceOf } from '../../volume/lookup.ts';
 import type { Facts } from './facts.ts';
 import type { Fix, Verdict } from './finding.ts';
+import { referenceOf } from '../../../../shared/model/volume-reference.ts';
 
 type PoolFacts = Pick<Facts, 'abilities' | 'volumes'> & {
   readonly hosts: Pick<Facts['hosts'], 'nodes'>;

@@ -22,13 +22,14 @@ import {
 } from '../../../../shared/wire/gen/volume_records.ts';
 import type { NamedVolume } from '../../../../shared/wire/gen/volumes.ts';
 import { ageText } from '../../present/age.ts';
-import { referenceOf } from '../../volume/lookup.ts';
 import { VolumeBackups } from './backups.ts';
 import { ofCaptures } from './captures.ts';
 import type { Facts } from './facts.ts';
 import type { Finding, Fix, Verdict } from './finding.ts';
 import { secondHostFix } from './services.ts';
 import { ANONYMOUS } from '../../../../shared/model/node-data.ts';
+import { referenceOf } from '../../../../shared/model/volume-reference.ts';
+import { restoreAdvice } from '../../../../shared/model/restore-advice.ts';
 
 type Volume = NamedVolume & {
   readonly record: VolumeRecord;
@@ -177,9 +178,9 @@ function* ofVolume(facts: Facts, volume: Volume): Iterable<Verdict> {
 }
 
 function withoutCopy(facts: Facts, volume: Volume, hasBackup: boolean): Verdict {
-  const restore = skeinCommand('backup', 'restore', referenceOf(volume, facts.volumes));
+  const restore = restoreAdvice(volume.record, facts.volumes).text;
   const end = hasBackup
-    ? ` until you run "${restore}". ${lossText(volume, facts.nowMs - millisOf(volume.backupAt))}`
+    ? ` until you run ${restore}. ${lossText(volume, facts.nowMs - millisOf(volume.backupAt))}`
     : `, with no copy of volume ${volume.name} to take over`;
   return {
     code: 'no-copy',
