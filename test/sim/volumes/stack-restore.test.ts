@@ -25,12 +25,14 @@ import {
   VolumeSettings,
   VolumeSnapshot,
 } from '../../../src/shared/wire/gen/volume_records.ts';
+import type { VolumeBackupState } from '../../../src/shared/wire/gen/backups.ts';
 import { MovingCluster } from './moving-cluster.ts';
 import { planFailover } from '../../../src/main/volumes/moves/failover.ts';
 import { FailOverVolumeRequest } from '../../../src/shared/wire/gen/volumes.ts';
 import { listVolumes } from '../../../src/main/volumes/listing.ts';
 import { restoreAdvice } from '../../../src/shared/model/restore-advice.ts';
 import { markUnconfirmed } from '../../../src/main/volumes/unconfirmed.ts';
+import { taskCause } from '../../../src/shared/model/task-cause.ts';
 
 const { COPYING, STOPPING, SWAPPING } = VolumeOperationStep;
 const VOLUMES = ['data', 'uploads'];
@@ -98,7 +100,7 @@ class Shop {
     const restores = names.map((name) => {
       cluster.accept(name, (data) => data === id);
       const snapshot = VolumeSnapshot.create({ id });
-      return { recordId: cluster.record(name).id, snapshot, dataAt: undefined, nodeId: '' };
+      return { recordId: cluster.record(name).id, snapshot, dataAt: timestampOf(1), nodeId: '' };
     });
     beginRestore(tx, cluster.env, ...restores);
   }
@@ -371,4 +373,43 @@ test('[BAK55] [BAK56] the advice for a recreated stack is whole before its first
     cluster.errorOf('uploads'),
     /cluster was restored.*: skein backup restore uploads rows$/,
   );
+});
+
+test('[BAK46] the stack waits for each after_restore, also after a failure and an election', async () => {
+  const shop = await Shop.open();
+  const { cluster } = shop;
+  await cluster.deploy('db', { serviceLabels: needing('agent') });
+  await cluster.deploy('files', { serviceLabels: needing('db'), volume: 'uploads' });
+  await cluster.pass(30);
+  await cluster.write((tx) => {
+    shop.begin(tx);
+    const settings = VolumeSettings.create({ backup: { to: 'vault', afterRestore: ['load'] } });
+    for (const volume of volumeRecords.all(tx)) {
+      updatePolicy(tx, volume.value.name, { settings }, cluster.env.newId);
+      changeBackupState(tx, volume, () => ({ hookOperationId: volume.value.operation?.id ?? '' }));
+    }
+  });
+  const runningAfter = async (name: string, change: Partial<VolumeBackupState>) => {
+    await cluster.write((tx) =>
+      changeBackupState(tx, volumeOf(tx, cluster.record(name).id), () => change),
+    );
+    await cluster.pass(60);
+    return shop.running();
+  };
+  await cluster.until('the database has started', () => shop.starts.includes('db:monday'));
+  await cluster.deploy('api', { serviceLabels, mounts: [], replicas: 3 });
+  await cluster.pass(60);
+  assert.deepEqual(shop.running(), ['db', 'agent']);
+  assert.equal(taskCause({ err: cluster.errorOf('api') }), 'volume-operation');
+  cluster.stage.end();
+  cluster.stage.begin();
+  assert.deepEqual(await runningAfter('data', { hookError: 'bad dump' }), ['db', 'agent']);
+  assert.match(
+    cluster.errorOf('api'),
+    /bad dump.*"skein backup after-restore data", or add --skip/,
+  );
+  const done = { hookOperationId: '', hookError: '' };
+  assert.deepEqual(await runningAfter('data', done), ['db', 'files', 'agent']);
+  assert.deepEqual(await runningAfter('uploads', done), SERVICES);
+  assert.equal(cluster.errorOf('api'), '');
 });

@@ -104,7 +104,7 @@ export class VolumeWatch {
     return volumes;
   }
 
-  /** Waits until the replicated services of these volumes run, or those of their stack if all were stopped. An abandoned job starts no task (SVC73). */
+  /** Waits until the replicated services of these volumes run, or those of their stack if all were stopped. */
   async services(volumes: readonly NamedVolume[]): Promise<void> {
     const names = new Set(volumes.flatMap(boundServices));
     if (names.size === 0) return;
@@ -117,8 +117,14 @@ export class VolumeWatch {
     const wasStopped = (service: Service): boolean =>
       stacks.has(stackOf(service) ?? '') &&
       service.spec.task.restart?.condition !== RestartPolicyRestartCondition.NONE;
+    await this.running(
+      services.filter((service) => users.includes(service) || wasStopped(service)),
+    );
+  }
+
+  /** Waits until the replicated ones of these services run. An abandoned job starts no task (SVC73). */
+  async running(services: readonly Service[]): Promise<void> {
     const waited = services
-      .filter((service) => users.includes(service) || wasStopped(service))
       .filter(({ spec }) => spec.mode?.case === 'replicated' && !isAbandoned(spec))
       .map(({ id, spec }) => ({ id, name: spec.annotations.name, acceptsRollback: true }));
     const leftMs = Math.max(1, this.#deadlineMs - this.#cluster.clock.nowMs());

@@ -4,7 +4,7 @@ import type { Cluster } from '../../../shared/client/cluster.ts';
 import { requireFeature } from '../../../shared/client/features.ts';
 import { findLiveNode } from '../../../shared/client/lookup.ts';
 import { printedLines } from '../../../shared/kit/message-lines.ts';
-import { isStopped } from '../../../shared/model/stopped.ts';
+import { awaitHooks } from '../../cli/backup/await-hooks.ts';
 import { selectBackups, targetFlag } from '../../cli/backup/lookup.ts';
 import { type Plan, planLost, planNamed } from '../../cli/backup/plan-volumes.ts';
 import {
@@ -119,7 +119,7 @@ export class BackupRestoreCommand extends ClientCommand {
         } catch (error) {
           const failure = asCommandError(error);
           if (failure === undefined || failure.exitCode === ExitCode.INTERRUPTED) throw error;
-          failures.push(failure);
+          if (failures.every(({ message }) => message !== failure.message)) failures.push(failure);
         }
       }
       if (failures.length > 0) throw combined(failures);
@@ -176,30 +176,9 @@ export class BackupRestoreCommand extends ClientCommand {
       );
       return;
     }
-    await watch.services([volume]);
-    await watch.requireSameData(volume);
-    // The leader runs `after_restore` whenever the first task has started.
-    if (volume.usedBy.length === 0 || !volume.settings?.backup?.afterRestore.length) return;
-    const hook = `the after_restore command of volume ${volume.name}`;
-    const { services } = await cluster.control.ListServices({ filters: { names: volume.usedBy } });
-    if (services.length > 0 && services.every(({ spec }) => isStopped(spec))) {
-      this.terminal.err(`Warning: ${hook} will run only when its stopped service starts.\n`);
-      return;
-    }
-    if (!wait.quiet) this.terminal.err(`Waiting for ${hook}\n`);
-    let isRetried = false;
-    await watch.until(async () => {
-      const { states } = await cluster.backups.ListStates({});
-      const state = states.find(({ recordId }) => recordId === volumeId);
-      if (!isRetried && state?.hookFailureOperationId === operationId) {
-        isRetried = true;
-        this.terminal.err(`Retrying ${hook} for up to five minutes: ${state.hookFailure?.error}\n`);
-      }
-      if (!state?.hookError) return state?.hookOperationId !== operationId;
-      throw new CommandError(
-        `the data was restored, but ${hook} failed: ${state.hookError}. Run it again with "skein backup after-restore ${volume.name}"`,
-      );
-    });
+    const note = (line: string): void => this.terminal.err(printedLines([line]));
+    if (await awaitHooks(cluster, watch, volume, { note, quiet: wait.quiet }))
+      await watch.services([volume]);
     await watch.requireSameData(volume);
   }
 }

@@ -6,7 +6,7 @@ import { isRoutedDefault, overlapsIfServer } from '../../../shared/model/routed-
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import type { TaskRow, View } from '../../store/view.ts';
 import { knownDataUses, policyOf } from '../../volumes/locate.ts';
-import { haltingVolumeOf } from '../../volumes/moves/stack-halt.ts';
+import { isHeldByRestore } from '../../volumes/restore-hold.ts';
 import { hasRoom } from '../constraints/core/violators.ts';
 import { configOf, type Rules } from './core/rules.ts';
 import { blockageOf } from './core/stall.ts';
@@ -57,7 +57,7 @@ export function rulesOfSlot(
   ofSpec: Rules,
   { rows, isHttp }: { readonly rows: readonly TaskRow[]; readonly isHttp: boolean },
 ): Rules {
-  const isGated = mayKeepVolumes(view, service) || haltingVolumeOf(view, service) !== undefined;
+  const isGated = mayKeepVolumes(view, service) || isHeldByRestore(view, service);
   const rules = isGated ? { ...ofSpec, writesData: true } : ofSpec;
   if (isHttp && mayOverlapAsServer(view, service, rows)) {
     const blockage = blockageOf(rows, ({ nodeId }) => view.nodes.get(nodeId));

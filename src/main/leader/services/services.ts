@@ -11,7 +11,7 @@ import { TaskState } from '../../../shared/wire/gen/types.ts';
 import type { Change } from '../../store/transaction.ts';
 import type { TaskRow, View } from '../../store/view.ts';
 import { slotsOf } from '../../volumes/moves/groups.ts';
-import { haltedStackOf, haltedTasksOf, haltingVolumeOf } from '../../volumes/moves/stack-halt.ts';
+import { haltedStackOf, haltedTasksOf } from '../../volumes/moves/stack-halt.ts';
 import { volumeRecords } from '../../volumes/stored.ts';
 import type { Controller, Leading, Reconciliation, Enqueue } from '../../store/controller.ts';
 import { tasksPerWrite } from './batch.ts';
@@ -40,6 +40,7 @@ import { surveyService } from './survey.ts';
 import { Waits } from './waits.ts';
 import { writesSharableData } from '../../../shared/model/data.ts';
 import { hasComposeDefaults } from '../../../shared/model/compose-defaults.ts';
+import { isHeldByRestore, isUnloaded } from '../../volumes/restore-hold.ts';
 
 /** Tasks marked for removal per write. */
 const REMOVED_AT_ONCE = 100;
@@ -52,7 +53,7 @@ export class Services implements Controller {
   readonly #waits: Waits;
   /** IDs of global services; may include removed ones. */
   readonly #global = new Set<string>();
-  /** IDs of the volumes that keep a stack stopped. */
+  /** IDs of the volumes that may keep a stack stopped. */
   readonly #halting = new Set<string>();
 
   /** @param early without it, every task is created before it is placed */
@@ -112,10 +113,10 @@ export class Services implements Controller {
   /** A new leader may replay a record after its later changes, so this reads the store. */
   #haltStack(volumeId: string, enqueue: Enqueue): void {
     this.#leading.store.head((view) => {
-      const record = volumeRecords.get(view, volumeId)?.value;
-      const stack = record === undefined ? '' : haltedStackOf(record);
-      if (stack === '') this.#halting.delete(volumeId);
-      else this.#halting.add(volumeId);
+      const volume = volumeRecords.get(view, volumeId);
+      const stack = volume === undefined ? '' : haltedStackOf(volume.value);
+      if (stack !== '' || (volume && isUnloaded(view, volume))) this.#halting.add(volumeId);
+      else this.#halting.delete(volumeId);
       for (const row of haltedTasksOf(view, stack))
         if (!hasEnded(row)) this.#enqueueSlot(row, enqueue);
     });
@@ -124,7 +125,7 @@ export class Services implements Controller {
   #isStackHalted(row: TaskRow): boolean {
     const service = this.#halting.size === 0 ? undefined : this.#serviceOf(row);
     if (service === undefined) return false;
-    return this.#leading.store.head((view) => haltingVolumeOf(view, service)) !== undefined;
+    return this.#leading.store.head((view) => isHeldByRestore(view, service));
   }
 
   #onProgress(row: TaskRow, old: TaskRow, enqueue: Enqueue): void {

@@ -7,7 +7,7 @@ import { TaskState, UpdateStatusUpdateState } from '../../../shared/wire/gen/typ
 import type { TaskRow } from '../../store/view.ts';
 import type { Leading, Enqueue } from '../../store/controller.ts';
 import { StartGate } from '../volumes/start-gate.ts';
-import { haltingVolumeOf } from '../../volumes/moves/stack-halt.ts';
+import { isHeldByRestore } from '../../volumes/restore-hold.ts';
 import { Batch } from './batch.ts';
 import type { EarlyPlacement } from './early-placement.ts';
 import { KnownPorts } from './known-ports.ts';
@@ -155,8 +155,8 @@ export class Slots {
   #firstDesired(service: Service): TaskState {
     const isHeld = (this.#waits.obstacle(service) ?? '') !== '';
     const { goal, writesData } = this.rulesOf(service);
-    const halting = this.leading.store.head((view) => haltingVolumeOf(view, service));
-    return isHeld || writesData || halting !== undefined ? TaskState.READY : goal;
+    const isRestoring = this.leading.store.head((view) => isHeldByRestore(view, service));
+    return isHeld || writesData || isRestoring ? TaskState.READY : goal;
   }
 
   /** Like `fill`, but places the tasks first where that is possible. Only the survey may wait for that. */

@@ -50,6 +50,7 @@ import { missingVolumeOf, CAUSE_WORDS } from '../../../shared/model/task-cause.t
 import { firstUsesOf } from './first-use.ts';
 import { hostGroupOf } from '../../volumes/host-groups.ts';
 import { mayKeepVolumes, waitForLastWrites } from './anonymous.ts';
+import { hookWaitText } from '../../volumes/restore-hold.ts';
 
 /** Docker Engine's default stop grace period. */
 const STOP_GRACE_MS = 10_000;
@@ -95,7 +96,8 @@ export class StartGate {
     if (mayKeep && rowsOf(view, service.id, slot).some(({ state }) => state < TaskState.RUNNING))
       this.#await(ANY, key());
     const halting = haltingVolumeOf(view, service);
-    if (halting !== undefined) this.#await(ANY, key());
+    const hookWait = hookWaitText(view, service);
+    if (halting !== undefined || hookWait !== undefined) this.#await(ANY, key());
     const stopsLater = (row: TaskRow): boolean => {
       const earlier = halting && taskToStopBefore(view, haltedStackOf(halting.value), row);
       if (earlier !== undefined) this.#await(earlier.id, key());
@@ -135,6 +137,7 @@ export class StartGate {
       isRepaired: (row) => this.#isRepaired(view, row, key),
       waitOf: (row, beside) => {
         if (halting !== undefined) return { ...SILENT, text: gatheringText(halting.value) };
+        if (hookWait !== undefined) return { ...SILENT, text: hookWait };
         if (!mayKeep && !writesSharableData(row.shared().spec)) return undefined;
         // Its slot is reconciled again when it has prepared.
         if (row.state < TaskState.READY) return SILENT;

@@ -132,7 +132,8 @@ function* ofAfterRestore(
     code: 'after-restore',
     command: skeinCommand('backup', 'after-restore', name),
   } as const;
-  const effect = 'The volume gets no backups until the command succeeds, or is skipped with --skip';
+  const effect =
+    'The volume gets no backups until the command succeeds, or is skipped with --skip. The other services of its stack start only then';
   if (failure !== undefined) {
     const retry = state.hookError === '' ? 'is being retried' : 'is no longer retried';
     const reason = `its after_restore command has failed and ${retry}: ${failure.error}. ${effect}`;
