@@ -25,6 +25,7 @@ import {
   UnfitNodeError,
 } from './plan.ts';
 import { drillSpecOf } from './spec.ts';
+import { pointMembersOf } from '../../volumes/backups/members.ts';
 
 const POLL_MS = 250;
 const COMMAND_RETRY_MS = 2000;
@@ -79,7 +80,9 @@ export class Drill {
     const { store, queue, env, sleep, requireSupport } = this.#term;
     await requireSupport();
     const task = store.view((view) => taskOf(view, this.#subject));
-    const ids = task.members.map(({ id }) => id);
+    const subject = { id: this.#subject.id, record: this.#subject.value };
+    const parts = store.view((view) => pointMembersOf(view, subject));
+    const ids = [...new Set([...task.members, ...parts].map(({ id }) => id))];
     if (ids.some((id) => queue.isBusy(id)))
       this.#onProgress('Waiting for a backup or a check of the repository');
     const scratch = await queue.run(ids, async () => {

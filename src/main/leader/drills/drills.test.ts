@@ -32,7 +32,7 @@ import { Bench } from '../../control/testing/bench.ts';
 import { silentLog } from '../../log.ts';
 import { VolumeProblems } from '../../problems/volumes.ts';
 import { reconcileOnce } from '../../store/testing/reconcile.ts';
-import { changeBackupState } from '../../volumes/backup-state.ts';
+import { changeBackupState, snapshotsInUse } from '../../volumes/backup-state.ts';
 import { putTarget, restoreOrder } from '../../volumes/backups/stored.ts';
 import { KeyedQueue } from '../../volumes/backups/term.ts';
 import { listVolumes } from '../../volumes/listing.ts';
@@ -62,7 +62,13 @@ const snapshot = (id: string, pause: number, host = VOLUME_HOST): Snapshot => ({
 class World {
   readonly bench = new Bench();
   readonly store = this.bench.context.store;
-  readonly backups = { data: [snapshot('d1', 1)], wal: [snapshot('w1', 1)] };
+  readonly backups = {
+    data: [snapshot('d1', 1)],
+    wal: [snapshot('w1', 1)],
+    media: [snapshot('m1', 1)],
+  };
+  /** The volume whose download fails. */
+  damaged = '';
   readonly freeBytes: Record<string, number> = { a: 1e6, b: 1e6 };
   readonly commands: string[] = [];
   restore: Init<VolumeJobStatus> = { state: DONE };
@@ -130,11 +136,12 @@ class World {
           VolumeAbilities.create({ hasRestic: true, freeBytes: this.freeBytes[id] ?? 0 }),
         statusOf: (id) =>
           this.jobs().includes(`restore on ${id}`)
-            ? { ...VolumeJobStatus.create(this.restore), sinceMs: 0 }
+            ? { ...VolumeJobStatus.create(this.#restoreStatus()), sinceMs: 0 }
             : undefined,
       },
       open: async ({ path }) => ({
-        snapshots: async () => this.backups[path.includes('wal') ? 'wal' : 'data'],
+        snapshots: async () =>
+          this.backups[(['wal', 'media'] as const).find((name) => path.includes(name)) ?? 'data'],
         sizes: async () => ({ bytes: 1000, holeBytes: 0 }),
       }),
       attach: async () => assert.ok(!this.jobs().join().includes('restore')),
@@ -152,6 +159,11 @@ class World {
     };
     const scheduler = new DrillScheduler(term);
     return { end, scheduler, job: drillsController(term, async () => scheduler) };
+  }
+
+  #restoreStatus(): Init<VolumeJobStatus> {
+    const isDamaged = this.store.view(snapshotsInUse).some(({ name }) => name === this.damaged);
+    return isDamaged ? { state: FAILED, error: 'damaged pack' } : this.restore;
   }
 
   async elect(): Promise<void> {
@@ -271,6 +283,20 @@ test('[DRL1] a drill accepts no backup of an incomplete restore point', async ()
     { ...snapshot('d2', 2), tags: ['pause=2', 'stack=shop', 'part=data-data', 'part=wal-wal'] },
   ];
   assert.match(await world.drill().catch(String), /no complete restore point .*backup create shop/);
+});
+
+test("[DRL1] a drill fails if another service's part of its restore point is damaged", async () => {
+  const world = await World.create();
+  const media = VolumeRecord.create({ name: 'media', state: VolumeRecordState.BOUND });
+  await world.bench.write((tx) => volumeRecords.create(tx, 'media', media));
+  await world.set('media', {});
+  const tags = ['pause=2', 'part=data-data', 'part=wal-wal', 'part=media-media'];
+  for (const [name, backups] of Object.entries(world.backups))
+    backups.push({ ...snapshot(`${name}2`, 2), tags });
+  assert.equal(await world.drill(), 'data2 on b');
+  assert.deepEqual(world.proofs(), ['data2', 'wal2']);
+  world.damaged = 'media';
+  assert.match(await world.drill(), /media2 of media.*damaged pack.*backup check media/);
 });
 
 const FAULTS: readonly (readonly [string, (world: World) => unknown, RegExp])[] = [

@@ -93,7 +93,7 @@ export function taskOf(view: View, subject: Subject): DrilledTask {
 const isEmpty = (backup: VolumeBackup): boolean => backup.isEmpty;
 const pauseOf = ({ pauseId }: VolumeBackup): string | undefined => pauseId || undefined;
 
-/** The members' histories, in which `all` has only the backups of complete restore points. */
+/** The histories of the members, and then of their points' other volumes. `all` has only the backups of complete points. */
 async function completeHistories(term: DrillTerm, members: readonly Member[], signal: AbortSignal) {
   const histories = [];
   // It grows by the other parts of the points. One that is no longer backed up is not required.
@@ -113,9 +113,10 @@ async function completeHistories(term: DrillTerm, members: readonly Member[], si
       .filter(({ missing }) => missing.every(({ recordId }) => !read.has(recordId)))
       .flatMap(({ backups }) => backups),
   );
-  return histories
-    .filter(({ of }) => members.some(({ id }) => id === of.recordId))
-    .map((each) => ({ ...each, all: each.backups.filter((backup) => complete.has(backup)) }));
+  return histories.map((each) => ({
+    ...each,
+    all: each.backups.filter((backup) => complete.has(backup)),
+  }));
 }
 
 /** @param newest the last backup of each member. Those of older versions have no pause. */
@@ -137,7 +138,8 @@ export async function chooseSnapshots(
 ): Promise<readonly VolumeSnapshot[]> {
   const histories = [];
   const read = await completeHistories(term, members, signal);
-  for (const [index, { of, repository, backups, all }] of read.entries()) {
+  const own = read.filter(({ of }) => members.some(({ id }) => id === of.recordId));
+  for (const [index, { of, repository, backups, all }] of own.entries()) {
     const { name, target } = of;
     const whole = backups.at(-1)?.point?.stack || name;
     const last = all.at(-1);
@@ -169,6 +171,23 @@ export async function chooseSnapshots(
     if (pause === undefined && isEmpty(last)) continue;
     const { id } = byPause.get(pause ?? '') ?? newest;
     snapshots.push({ ...of, id, ...(await repository.sizes(id)) });
+  }
+  return withOtherParts(snapshots, read);
+}
+
+/** Adds the rest of the subject's restore point, which is useless if any part is damaged. */
+async function withOtherParts(
+  mounted: readonly VolumeSnapshot[],
+  histories: Awaited<ReturnType<typeof completeHistories>>,
+): Promise<readonly VolumeSnapshot[]> {
+  const pauseId = histories[0]?.all.find(({ id }) => id === mounted[0]?.id)?.pauseId;
+  if (!pauseId) return mounted;
+  const snapshots = [...mounted];
+  for (const { of, repository, all } of histories) {
+    const id = all.findLast((each) => each.pauseId === pauseId && !isEmpty(each))?.id;
+    // A node has one scratch directory for each name.
+    if (id !== undefined && snapshots.every(({ name }) => name !== of.name))
+      snapshots.push({ ...of, id, ...(await repository.sizes(id)) });
   }
   return snapshots;
 }
