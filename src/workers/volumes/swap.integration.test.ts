@@ -105,3 +105,12 @@ describe('swaps with a pool', { skip: whyNoDisk('btrfs') }, () => {
     }
   });
 });
+
+test('a former home keeps neither a container that never started nor its empty volume', async (t) => {
+  using engine = await FakeEngine.start();
+  writeFileSync(join((await engine.create('data')).path, 'file'), 'old');
+  engine.unstarted.add('data');
+  await setAside(engine, { name: 'data', recordId: 'rec', epoch: 2, directory: 'old' }, t.signal);
+  assert.deepEqual([engine.names, engine.unstarted.size], [['data.skein-old'], 0]);
+  assert.equal(await contentOf(engine, 'data.skein-old'), 'old in docker');
+});

@@ -38,6 +38,8 @@ export class FakeEngine implements VolumeEngine, Disposable {
   readonly root = join(this.directory, 'volumes');
   readonly socket = join(this.directory, 'engine.sock');
   readonly containers = new Map<string, Container>();
+  /** The volumes to which a container that has never started refers. */
+  readonly unstarted = new Set<string>();
   /** `pause ID`, `unpause ID`, `stop ID` and `exec COMMAND`, in order. */
   readonly calls: string[] = [];
   /** Runs before the engine responds to one of those calls, and may throw for `exec`. */
@@ -119,7 +121,7 @@ export class FakeEngine implements VolumeEngine, Disposable {
   }
 
   async remove(name: string): Promise<boolean> {
-    if ((await this.users([name])).length > 0) return false;
+    if (this.unstarted.has(name) || (await this.users([name])).length > 0) return false;
     rmSync(join(this.root, name), { recursive: true, force: true });
     if (this.#pooled.delete(name)) await this.#pool?.pool.deleteDirectory(name);
     return true;
@@ -135,7 +137,8 @@ export class FakeEngine implements VolumeEngine, Disposable {
       .map(([id, user]) => ({ id, name: id, ...user }));
   }
 
-  removeUnstarted(): Promise<void> {
+  removeUnstarted(name: string): Promise<void> {
+    this.unstarted.delete(name);
     return Promise.resolve();
   }
 
