@@ -1,5 +1,6 @@
 /** Runs an external program to completion, with a timeout or an abort signal. */
 import { spawn, spawnSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import type { Readable } from 'node:stream';
 import { whyOf } from '../kit/why.ts';
 import { withOomScore } from './oom-score.ts';
@@ -152,10 +153,24 @@ type LineOptions = {
   readonly signal: AbortSignal;
   readonly onOutput: (line: string) => void;
   readonly onError: (line: string) => void;
+  /** Is called every second with the bytes that the program has written, if the kernel counts them. */
+  readonly onWritten?: ((bytes: number) => void) | undefined;
 };
 
 /** After SIGINT restic removes its lock, unless the storage does not respond. */
 const KILL_AFTER_MS = 5000;
+const WRITTEN_POLL_MS = 1000;
+
+function reportWritten(pid: number | undefined, onWritten: (bytes: number) => void): void {
+  let counters: string;
+  try {
+    counters = readFileSync(`/proc/${pid}/io`, 'utf8');
+  } catch {
+    // The program has just ended, or the kernel keeps no such counters.
+    return;
+  }
+  onWritten(Number(/^wchar: (\d+)/m.exec(counters)?.[1] ?? 0));
+}
 
 async function readLines(output: Readable, onLine: (line: string) => void): Promise<void> {
   let rest = '';
@@ -174,7 +189,7 @@ async function readLines(output: Readable, onLine: (line: string) => void): Prom
  */
 export async function runByLines(
   [program = '', ...args]: readonly string[],
-  { env, cwd = '/', signal, onOutput, onError }: LineOptions,
+  { env, cwd = '/', signal, onOutput, onError, onWritten }: LineOptions,
 ): Promise<number | string> {
   signal.throwIfAborted();
   const child = spawn(...withOomScore([program, ...args], { env, cwd }), { env, cwd });
@@ -194,12 +209,14 @@ export async function runByLines(
     ended.reject(new Error(`cannot run ${program}: ${whyOf(cause)}`, { cause })),
   );
   child.once('close', (code, name) => ended.resolve(code ?? name ?? 'a signal'));
+  const poll = onWritten && setInterval(() => reportWritten(child.pid, onWritten), WRITTEN_POLL_MS);
   try {
     const reads = [readLines(child.stdout, onOutput), readLines(child.stderr, onError)];
     const [exit] = await Promise.race([Promise.all([ended.promise, ...reads]), killed.promise]);
     signal.throwIfAborted();
     return exit;
   } finally {
+    clearInterval(poll);
     clearTimeout(timer);
     signal.removeEventListener('abort', stop);
   }

@@ -25,6 +25,10 @@ export type RestorePoint = {
 /** The earliest versions did not tag their backups, so each of those is a point of its own. */
 export const pointIdOf = ({ pauseId, id }: VolumeBackup): string => shortBackupId(pauseId || id);
 
+/** When the data was captured. The parts of one instant are stored one after the other, so their snapshots' times differ. */
+export const dataTimeOf = ({ point, createdAt }: VolumeBackup): VolumeBackup['createdAt'] =>
+  point?.earliest ?? createdAt;
+
 /** An older node keeps only the newest backup of a volume that has always been empty. It fits the earlier points. */
 function emptySince(all: readonly VolumeBackup[], recordId: string, timeMs: number) {
   const oldest = all.find((each) => each.recordId === recordId);

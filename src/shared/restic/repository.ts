@@ -67,6 +67,7 @@ type Call = {
   /** Calling `progressed` restarts the time limit. */
   readonly onOutput?: (line: string, progressed: () => void) => void;
   readonly onMessage?: ((message: Message) => void) | undefined;
+  readonly onWritten?: (bytes: number) => void;
 };
 
 type Limit = { readonly ms: number; readonly text: string; readonly retries: number };
@@ -311,12 +312,24 @@ export class Repository {
     onBytes?: (bytes: number) => void,
   ): Promise<boolean> {
     const knowsSparse = restoresHoles(await this.#requireVersion());
+    let printsProgress = false;
     const onOutput = (line: string): void => {
       const json = jsonOf(line);
-      if (isObject(json)) onBytes?.(numberIn(json, 'bytes_restored'));
+      if (!isObject(json)) return;
+      printsProgress = true;
+      onBytes?.(numberIn(json, 'bytes_restored'));
+    };
+    // Older versions of restic print no progress for a restore.
+    const onWritten = (bytes: number): void => {
+      if (!printsProgress) onBytes?.(bytes);
     };
     const args = ['restore', '--json', '--no-lock', `--target=${directory}`, id];
-    await this.#run({ args: knowsSparse ? [...args, '--sparse'] : args, limit: LONG, onOutput });
+    await this.#run({
+      args: knowsSparse ? [...args, '--sparse'] : args,
+      limit: LONG,
+      onOutput,
+      onWritten,
+    });
     return knowsSparse;
   }
 
@@ -418,6 +431,7 @@ export class Repository {
         cwd,
         signal: AbortSignal.any([this.#signal, given.signal]),
         onOutput: (line) => onOutput?.(line, () => timer.refresh()),
+        onWritten: call.onWritten,
         onError: (line) => messagesOf(line).forEach(onMessage),
       });
       return { exit, messages: [...messages.values()] };

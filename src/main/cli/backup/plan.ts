@@ -10,6 +10,7 @@ import { CommandError, ExitCode } from '../command-error.ts';
 import { isUnavailable } from '../volume/notes.ts';
 import { backupAge, backupTime } from './present.ts';
 import { defaultsOf, isNamedBy } from './same-pause.ts';
+import { dataTimeOf } from '../../../shared/model/restore-points.ts';
 
 export type Choice = {
   readonly id: string | undefined;
@@ -84,7 +85,7 @@ export function consequenceOf({ backup, volume, name }: PlannedRestore, nowMs: n
     ? ", which is of a removed volume of that name, or of another cluster's"
     : '';
   const hasNewerCopy = volume?.record?.standbys.some(
-    ({ capturedAt }) => millisOf(capturedAt) > millisOf(backup.createdAt),
+    ({ capturedAt }) => millisOf(capturedAt) > millisOf(dataTimeOf(backup)),
   );
   const hint =
     hasNewerCopy === true && volume !== undefined && isUnavailable(volume)

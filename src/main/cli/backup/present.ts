@@ -1,5 +1,10 @@
 /** Backups as table rows and as JSON. */
-import { apartText, pointIdOf, type RestorePoint } from '../../../shared/model/restore-points.ts';
+import {
+  apartText,
+  pointIdOf,
+  type RestorePoint,
+  dataTimeOf,
+} from '../../../shared/model/restore-points.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import type { VolumeBackup } from '../../../shared/wire/gen/backups.ts';
 import { ageText } from '../present/age.ts';
@@ -7,10 +12,10 @@ import type { Column } from '../present/table.ts';
 
 const timeText = (ms: number): string => new Date(ms).toISOString().replace(/\.\d+Z$/, 'Z');
 
-export const backupTime = ({ createdAt }: VolumeBackup): string => timeText(millisOf(createdAt));
+export const backupTime = (backup: VolumeBackup): string => timeText(millisOf(dataTimeOf(backup)));
 
-export const backupAge = ({ createdAt }: VolumeBackup, nowMs: number): string =>
-  `${ageText(nowMs - millisOf(createdAt))} ago`;
+export const backupAge = (backup: VolumeBackup, nowMs: number): string =>
+  `${ageText(nowMs - millisOf(dataTimeOf(backup)))} ago`;
 
 export const backupColumns = (nowMs: number): readonly Column<VolumeBackup>[] => [
   { title: 'id', cell: ({ id }) => id },
@@ -57,12 +62,23 @@ const namesOf = (volumes: readonly { readonly name: string }[]): string =>
 const stateText = (point: RestorePoint): string =>
   point.isComplete ? apartText(point) : `incomplete, without ${namesOf(point.missing)}`;
 
-export const pointColumns = (nowMs: number): readonly Column<RestorePoint>[] => [
+export const isRunning = (
+  { id, isComplete }: RestorePoint,
+  runningIds: readonly string[],
+): boolean => !isComplete && runningIds.includes(id);
+
+export const pointColumns = (
+  nowMs: number,
+  runningIds: readonly string[],
+): readonly Column<RestorePoint>[] => [
   { title: 'id', cell: ({ id }) => id },
   { title: 'time', cell: ({ timeMs }) => timeText(timeMs) },
   { title: 'created', cell: ({ timeMs }) => `${ageText(nowMs - timeMs)} ago` },
   { title: 'release', cell: releaseText },
-  { title: 'captured', cell: stateText },
+  {
+    title: 'captured',
+    cell: (point) => (isRunning(point, runningIds) ? 'in progress' : stateText(point)),
+  },
   { title: 'volumes', cell: ({ backups }) => namesOf(backups) },
 ];
 

@@ -9,6 +9,7 @@ import {
   pointColumns,
   pointJson,
   VOLUME_COLUMN,
+  isRunning,
 } from '../../cli/backup/present.ts';
 import { ClientCommand, listFlags } from '../../cli/client-command.ts';
 import { combined, CommandError } from '../../cli/command-error.ts';
@@ -57,7 +58,7 @@ export class BackupLsCommand extends ClientCommand {
 
   async run(): Promise<void> {
     const { args, flags } = await this.parse(BackupLsCommand);
-    const { backups, points, errors, warnings } = await withCluster(
+    const { backups, points, errors, warnings, runningPointIds } = await withCluster(
       flags.socket,
       async (cluster): Promise<Listing> => {
         if (args.volume === undefined) {
@@ -75,8 +76,8 @@ export class BackupLsCommand extends ClientCommand {
       this.list(options, {
         rows: points,
         id: ({ id }) => id,
-        columns: () => pointColumns(realEnv.nowMs()),
-        json: pointJson,
+        columns: () => pointColumns(realEnv.nowMs(), runningPointIds),
+        json: (point) => ({ ...pointJson(point), inProgress: isRunning(point, runningPointIds) }),
       });
     else
       this.list(options, {

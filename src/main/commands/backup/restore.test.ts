@@ -105,3 +105,25 @@ test('[BAK42] completing a stuck restore does not warn about its other parts', a
   assert.doesNotMatch(await restore('media --id p1', POINTS, true), /leaves out/);
   assert.match(await restore('media --id p2', POINTS, true), /leaves out db/);
 });
+
+test('the parts of one instant have one time, although they were stored one after the other', async () => {
+  const stored = point(1).map((each, at) => ({
+    ...each,
+    createdAt: timestampOf(5000 + at * 16_000),
+  }));
+  assert.match(
+    await restore('shop', stored),
+    /db1 of 1970-01-01T00:00:01Z.*media1 of 1970-01-01T00:00:01Z/,
+  );
+});
+
+test('backup ls tells a point that is being made from one that has failed', async () => {
+  const listed = [1, 2].flatMap((number) => point(number, ['db'], ['db', 'media']));
+  const backups = implement('Backups', {
+    ListBackups: ({ name }) =>
+      ListBackupsResponse.create({ backups: name ? [] : listed, runningPointIds: ['p2'] }),
+  });
+  await using own = await openControlSocket({ services: [backups] });
+  const { stdout } = await run('backup:ls', ['shop'], new FakeTerminal(), own);
+  assert.match(stdout, /p1 .*incomplete, without media.*\np2 .*in progress/);
+});

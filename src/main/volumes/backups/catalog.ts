@@ -23,6 +23,7 @@ import { listRepositories } from './listing.ts';
 import { openRepository } from './local-restic.ts';
 import { allTargets, clusterAccess, existingTarget, type Target, volumeAccess } from './stored.ts';
 import type { Term } from './term.ts';
+import { pointIdOf } from '../../../shared/model/restore-points.ts';
 
 type Found = Pick<VolumeBackup, 'target' | 'recordId' | 'name'> & {
   readonly access: BackupRepository;
@@ -130,6 +131,7 @@ export async function listBackups(
   signal: AbortSignal,
 ): Promise<ListBackupsResponse> {
   const listed: VolumeBackup[] = [];
+  const running = new Set<string>();
   const { found, unread } = await repositoriesOf(term, selector, signal);
   const { stack } = selector;
   const isOfStack = stackTest(term, stack);
@@ -142,7 +144,9 @@ export async function listBackups(
       });
       for (const snapshot of snapshots) {
         const isIncomplete = term.store.view((view) => mayLackFiles(view, recordId, snapshot));
-        listed.push(backupOf(snapshot, { target, name, recordId, isIncomplete }));
+        const backup = backupOf(snapshot, { target, name, recordId, isIncomplete });
+        listed.push(backup);
+        if (term.queue.isBusy(backup.pauseId)) running.add(pointIdOf(backup));
       }
     } catch (error) {
       signal.throwIfAborted();
@@ -160,17 +164,14 @@ export async function listBackups(
     unread.filter(({ isExpected }) => isExpected || backups.length === 0).map(({ text }) => text),
   );
   const warnings = unread.map(({ text }) => text).filter((text) => !errors.has(text));
-  for (const { id, name, recordId, pauseId } of backups.filter(
-    ({ isIncomplete }) => isIncomplete,
-  )) {
-    const isNewest = backups.findLast((each) => each.recordId === recordId)?.pauseId === pauseId;
-    const state =
-      isNewest && term.queue.isBusy(recordId) ? 'has not finished' : 'failed or was interrupted';
+  for (const backup of backups.filter(({ isIncomplete }) => isIncomplete)) {
+    const { id, name } = backup;
+    const state = running.has(pointIdOf(backup)) ? 'has not finished' : 'failed or was interrupted';
     warnings.push(
       `backup ${id} of volume ${name} ${state}, and may lack files; restores prefer any other`,
     );
   }
-  return { backups, errors: [...errors], warnings };
+  return { backups, errors: [...errors], warnings, runningPointIds: [...running] };
 }
 
 /** Damage to the repository that a volume's regular backups go to is a problem until all its data is verified. */

@@ -85,7 +85,11 @@ class PointRun {
     });
   }
 
-  async run(): Promise<GroupOutcome> {
+  run(): Promise<GroupOutcome> {
+    return this.#term.queue.run([this.#attempt.pauseId], () => this.#make());
+  }
+
+  async #make(): Promise<GroupOutcome> {
     const ready = (await Promise.all(this.#order.group.map((each) => this.#ifReady(each)))).flat();
     await this.#inOrder([
       nodeGroups(ready.filter((each) => !this.#older.has(each))),

@@ -19,6 +19,7 @@ import { settingsOf } from '../stored.ts';
 import { openRepository } from './local-restic.ts';
 import { existingTarget, volumeAccess } from './stored.ts';
 import type { Term } from './term.ts';
+import { dataTimeOf } from '../../../shared/model/restore-points.ts';
 
 /** Reads the backup's size, which also shows that it exists. */
 async function snapshotOf(
@@ -55,7 +56,7 @@ function begin(
     return {
       recordId,
       snapshot,
-      dataAt: backup.point?.earliest ?? backup.createdAt,
+      dataAt: dataTimeOf(backup),
       nodeId,
       volume,
       stack,

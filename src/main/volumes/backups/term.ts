@@ -37,7 +37,7 @@ export type Term = BackupsContext & {
     access: BackupRepository,
     signal: AbortSignal,
   ) => Promise<Pick<Repository, 'snapshots' | 'remove'>>;
-  /** By the ID of a volume's record, or of a target for its cluster repository. */
+  /** By the ID of a volume's record, or of a target for its cluster repository. A pause ID is busy while its restore point is being made. */
   readonly queue: KeyedQueue;
 };
 

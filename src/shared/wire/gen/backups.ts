@@ -1914,9 +1914,10 @@ export type ListBackupsResponse = {
   readonly backups: readonly VolumeBackup[];
   readonly errors: readonly string[];
   readonly warnings: readonly string[];
+  readonly runningPointIds: readonly string[];
 };
 
-const KNOWN_ListBackupsResponse: ReadonlySet<number> = new Set([1, 2, 3]);
+const KNOWN_ListBackupsResponse: ReadonlySet<number> = new Set([1, 2, 3, 4]);
 export const ListBackupsResponse: Codec<ListBackupsResponse> = {
   name: 'skein.v1.ListBackupsResponse',
   create(init: Init<ListBackupsResponse> = {}): ListBackupsResponse {
@@ -1924,12 +1925,17 @@ export const ListBackupsResponse: Codec<ListBackupsResponse> = {
       backups: (init.backups ?? []).map((v) => VolumeBackup.create(v)),
       errors: [...(init.errors ?? [])],
       warnings: [...(init.warnings ?? [])],
+      runningPointIds: [...(init.runningPointIds ?? [])],
     };
   },
   encode: (message) => encodeWith(ListBackupsResponse.write, message),
   decode: (bytes) => decodeWith('skein.v1.ListBackupsResponse', ListBackupsResponse.read, bytes),
   write(w: Writer, m: ListBackupsResponse): void {
     let mark = 0;
+    for (let i = m.runningPointIds.length - 1; i >= 0; i -= 1) {
+      w.string(m.runningPointIds[i]!);
+      w.varint(34);
+    }
     for (let i = m.warnings.length - 1; i >= 0; i -= 1) {
       w.string(m.warnings[i]!);
       w.varint(26);
@@ -1950,6 +1956,7 @@ export const ListBackupsResponse: Codec<ListBackupsResponse> = {
     const _backups: VolumeBackup[] = [];
     const _errors: string[] = [];
     const _warnings: string[] = [];
+    const _runningPointIds: string[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1963,6 +1970,9 @@ export const ListBackupsResponse: Codec<ListBackupsResponse> = {
         case 26:
           _warnings.push(r.string());
           break;
+        case 34:
+          _runningPointIds.push(r.string());
+          break;
         default:
           r.skip(tag, KNOWN_ListBackupsResponse);
       }
@@ -1971,6 +1981,7 @@ export const ListBackupsResponse: Codec<ListBackupsResponse> = {
       backups: _backups,
       errors: _errors,
       warnings: _warnings,
+      runningPointIds: _runningPointIds,
     };
   },
 };

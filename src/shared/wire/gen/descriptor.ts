@@ -1704,6 +1704,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['backups', 'backups', 1, 'skein.v1.VolumeBackup', 'repeated'],
     ['errors', 'errors', 2, 'string', 'repeated'],
     ['warnings', 'warnings', 3, 'string', 'repeated'],
+    ['running_point_ids', 'runningPointIds', 4, 'string', 'repeated'],
   ],
   'skein.v1.CheckBackupsRequest': [
     ['of', 'of', 1, 'skein.v1.BackupSelector', 'optional'],

@@ -69,7 +69,7 @@ export async function restore(
   const repository = await openRepository(tools, access, signal);
   onProgress(0, bytes);
   const hasHoles = await repository.restore(snapshotId, directory, (done) =>
-    onProgress(done, bytes),
+    onProgress(Math.min(done, bytes), bytes),
   );
   if (!hasHoles) await digHoles(join(directory, DATA), join(directory, 'attributes'), signal);
   onProgress(bytes, bytes);

@@ -1,7 +1,7 @@
 /** What differs between versions of restic: errors, holes, and versions that are too old. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
@@ -183,3 +183,21 @@ chmod +x restic`);
     },
   );
 }
+
+test(
+  'a restore reports the written bytes if restic prints no progress',
+  { skip: !existsSync('/proc/self/io') && "needs the kernel's I/O counters" },
+  async (t) => {
+    const { repository, standIn, sh } = site(t);
+    standIn(
+      'printf %5000s x >_data/a; for i in $(seq 300); do [ -e seen ] || sleep 0.1; done',
+      'restore',
+    );
+    let reported = 0;
+    await repository.restore('12345678', 'unused', (bytes) => {
+      reported = bytes;
+      if (bytes >= 5000) sh('touch seen');
+    });
+    assert.ok(reported >= 5000);
+  },
+);
