@@ -13,16 +13,19 @@ const WAY_BACK = /skein backup restore shop --id monday && skein stack rollback 
 const migrated = (tag: string): object => ({
   db,
   web: web('1'),
-  migrate: { image: 'migrate:1', depends_on: ['db'] },
+  migrate: { image: `migrate:${tag}`, depends_on: ['db'] },
   api: { ...api(tag), depends_on: { migrate: { condition: 'service_completed_successfully' } } },
 });
 
 async function backedUpShop(): Promise<Shop> {
-  const shop = await Shop.open({ db });
+  const shop = new Shop(1n);
   const { nodes, world } = shop;
   nodes.onStart = (engine, container) => {
-    if (imageOf(container.task) === 'migrate:1') world.after(300, () => engine.complete(container));
+    if (imageOf(container.task).startsWith('migrate'))
+      world.after(300, () => engine.complete(container));
   };
+  await nodes.open();
+  assert.equal(await shop.deploy(migrated('1')), 'ok');
   await nodes.write((tx) => {
     const lastPoint = { id: 'monday', release: 1, apartMs: 0, isComplete: true, backupId: 'b' };
     const lastAt = timestampOf(nodes.stage.nowMs());
