@@ -45,7 +45,7 @@ test('a target with the backups of another cluster', needsRestic, async (t) => {
     const { backups, ...rest } = await listBackups(term, selector, signal);
     return { ids: backups.map((each) => `${each.name} ${each.recordId} ${each.id}`), ...rest };
   };
-  const found = { ids: [`data r ${id}`], errors: [], warnings: [] };
+  const found = { ids: [`data r ${id}`], errors: [], warnings: [], runningPointIds: [] };
 
   await t.test(
     '[BAK18] they are found without a record, also after the target was created again',
