@@ -144,10 +144,10 @@ export async function listBackups(
       });
       for (const snapshot of snapshots) {
         const isIncomplete = term.store.view((view) => mayLackFiles(view, recordId, snapshot));
-        const backup = backupOf(snapshot, { target, name, recordId, isIncomplete });
-        listed.push(backup);
-        if (term.queue.isBusy(backup.pauseId)) running.add(pointIdOf(backup));
+        listed.push(backupOf(snapshot, { target, name, recordId, isIncomplete }));
       }
+      for (const backup of listed.filter(({ pauseId }) => term.queue.isBusy(pauseId)))
+        running.add(pointIdOf(backup));
     } catch (error) {
       signal.throwIfAborted();
       // The first backup to it may have failed.
