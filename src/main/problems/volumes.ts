@@ -2,6 +2,7 @@
 import { skeinCommand } from '../../shared/client/diagnosis.ts';
 import { DEFAULT_DRILL_TIMEOUT_MS } from '../../shared/model/backups.ts';
 import { engineOutageOf } from '../../shared/model/engine-outage.ts';
+import { failoverReport } from '../../shared/model/failover-mismatch.ts';
 import { isRestarting, NODE_MESSAGE } from '../../shared/model/node-status.ts';
 import { durationMs, millisOf } from '../../shared/model/time.ts';
 import {
@@ -38,7 +39,6 @@ import { protectionProblems, stackOfServices } from './protections.ts';
 import type { Found, ProblemSource, SourceReport } from './source.ts';
 import {
   checkText,
-  failedOverText,
   isFailing,
   openChecksOf,
   recentFailoverOf,
@@ -151,7 +151,7 @@ function* ofFailover(view: View, { value: record }: Volume, nowMs: number): Iter
       code: 'failed-over',
       occurrence: millisOf(done.at),
       sinceMs: millisOf(done.at),
-      reason: failedOverText(done),
+      reason: failoverReport(record, done, knownVolumes(view)),
       command,
     };
   }

@@ -1,4 +1,5 @@
 /** Warnings and hints about volumes, for the commands that list volumes and remove nodes (VAPI14). */
+import { failoverReport } from '../../../shared/model/failover-mismatch.ts';
 import { operationText } from '../../../shared/model/volume-moves.ts';
 import { divergedDoubt, doubtText, unconfirmedDoubt } from '../../../shared/model/volume-place.ts';
 import { directoryVolumeName } from '../../../shared/model/volumes.ts';
@@ -9,7 +10,6 @@ import { warningsOf } from '../present/plan.ts';
 import {
   checkText,
   failedChecksOf,
-  failedOverText,
   recentFailoverOf,
 } from '../../../shared/model/volume-failover.ts';
 import { allVolumes } from '../../../shared/client/data-notes.ts';
@@ -42,12 +42,10 @@ export function placeNotes(volume: NamedVolume, all: readonly NamedVolume[]): re
 }
 
 /** What a table's cell has no room for. */
-export function workNotes({
-  name,
-  record,
-  progress,
-  protectionWarnings,
-}: NamedVolume): readonly Warning[] {
+export function workNotes(
+  { name, record, progress, protectionWarnings }: NamedVolume,
+  all: readonly NamedVolume[],
+): readonly Warning[] {
   if (record === undefined) return [];
   const { operation, outcome, copyFailure, failoverObstacle } = record;
   const failover = recentFailoverOf(record, Date.now());
@@ -66,7 +64,7 @@ export function workNotes({
       .map(checkText)
       .filter((text) => failoverObstacle?.error.includes(text) !== true)
       .map((text) => `the tasks of volume ${name} could not start on its standby: ${text}`),
-    ...(failover ? [`volume ${name} ${failedOverText(failover)}`] : []),
+    ...(failover ? [`volume ${name} ${failoverReport(record, failover, all)}`] : []),
   ];
 }
 

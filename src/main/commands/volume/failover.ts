@@ -2,6 +2,7 @@
 import { Flags } from '@oclif/core';
 import { requireFeature } from '../../../shared/client/features.ts';
 import { findLiveNode } from '../../../shared/client/lookup.ts';
+import { mismatchSentences } from '../../../shared/model/failover-mismatch.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import { undoWarning } from '../../../shared/model/volume-moves.ts';
 import {
@@ -57,7 +58,8 @@ export class VolumeFailoverCommand extends ClientCommand {
         flags.to === undefined ? '' : (await findLiveNode(cluster.control, flags.to)).id;
       const request = { id: volume.id, nodeId };
       const plan = await cluster.volumes.FailOver({ ...request, dryRun: true });
-      const warnings = undoWarnings(volume, await listVolumes(cluster), plan);
+      const all = await listVolumes(cluster);
+      const warnings = [...undoWarnings(volume, all, plan), ...mismatchWarnings(volume, all, plan)];
       const loss = [lossText(volume, plan, Date.now()), ...warnings].join(' ');
       const isJson = flags.format === 'json';
       if (flags['dry-run']) return this.print(isJson ? planJson(plan) : loss);
@@ -105,6 +107,20 @@ const undoWarnings = (
     .map(({ record }) => (record === undefined ? '' : undoWarning(record, source?.nodeId)))
     .filter((warning) => warning !== '')
     .map((warning) => `${warning}.`);
+
+function mismatchWarnings(
+  { record }: NamedVolume,
+  all: readonly NamedVolume[],
+  { names, uncopiedNames }: FailOverVolumeResponse,
+): readonly string[] {
+  if (record === undefined) return [];
+  const lost = new Set([...names, ...uncopiedNames]);
+  return mismatchSentences(
+    record,
+    all,
+    ({ name, home }) => lost.has(name) && home?.nodeId === record.home?.nodeId,
+  ).map((sentence) => `${sentence}.`);
+}
 
 function lossText(
   { hostname, status }: NamedVolume,
