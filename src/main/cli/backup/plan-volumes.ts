@@ -1,6 +1,7 @@
 /** Chooses the volumes that `skein backup restore` restores, and keeps those of one task together (BAK20, BAK21). */
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { requireFeature } from '../../../shared/client/features.ts';
+import { restorePoints } from '../../../shared/model/restore-points.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import { shareTask, tiedGroups } from '../../../shared/model/volume-siblings.ts';
 import { canBeRefilled } from '../../../shared/model/volume-place.ts';
@@ -10,8 +11,15 @@ import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
 import { CommandError } from '../command-error.ts';
 import { listVolumes } from '../volume/lookup.ts';
 import { isLost, placeNotes } from '../volume/notes.ts';
+import { EmptiedVolumeError, refuseEmptied } from './emptied.ts';
 import { type Selected, selectBackups } from './lookup.ts';
-import { type Choice, chooseBackup, nodesSettled, type PlannedRestore } from './plan.ts';
+import {
+  type Choice,
+  chooseBackup,
+  nodesSettled,
+  type PlannedRestore,
+  targetWords,
+} from './plan.ts';
 import { choosePause, hasData, type History } from './same-pause.ts';
 import { planStack } from './whole-stack.ts';
 import { escapeNewlines } from '../../../shared/kit/message-lines.ts';
@@ -110,9 +118,10 @@ async function wholeTask(
 
 async function planGroup(
   cluster: Cluster,
-  chosen: readonly Selected[],
-  { id, separately, note }: Choice,
+  parts: readonly Part[],
+  { id, separately, note, target }: Choice,
 ): Promise<Plan> {
+  const chosen = parts.flat();
   const histories = new Map<Selected, History>();
   for (const each of chosen.length > 1 && !separately ? chosen : []) {
     const history = await historyOf(cluster, each, note);
@@ -120,6 +129,15 @@ async function planGroup(
   }
   const together = histories.size > 1 ? [...histories.keys()] : [];
   const pause = together.length > 0 ? choosePause([...histories.values()], id) : undefined;
+  if (pause !== undefined && id === undefined && parts.length > 1) {
+    const points = restorePoints([...histories.values()].flatMap(({ backups }) => backups));
+    const names = together.map(({ selector }) => selector.name);
+    const all = await listVolumes(cluster);
+    const references = together.map(({ volume, selector }) =>
+      volume === undefined ? selector.name : referenceOf(volume, all),
+    );
+    refuseEmptied(pause.backups, points, names, [...references, ...targetWords(target)]);
+  }
   for (const line of pause?.notes ?? []) note(line);
   const plan: Plan = { planned: [], failures: [] };
   for (const each of chosen) {
@@ -169,11 +187,12 @@ async function planParts(cluster: Cluster, parts: readonly Part[], choice: Choic
   const plan: Plan = { planned: [], failures: [] };
   for (const own of byStack(parts)) {
     const together: Plan = { planned: [], failures: [] };
-    await collect(together, () => planGroup(cluster, own.flat(), choice));
-    if (together.planned.length > 0 || own.length === 1 || choice.id !== undefined) {
+    await collect(together, () => planGroup(cluster, own, choice));
+    const needsId = together.failures.some((each) => each instanceof EmptiedVolumeError);
+    if (together.planned.length > 0 || needsId || own.length === 1 || choice.id !== undefined) {
       plan.planned.push(...together.planned);
       plan.failures.push(...together.failures);
-    } else for (const part of own) await collect(plan, () => planGroup(cluster, part, choice));
+    } else for (const part of own) await collect(plan, () => planGroup(cluster, [part], choice));
   }
   return plan;
 }

@@ -20,6 +20,10 @@ export type Choice = {
   readonly note: (line: string) => void;
 };
 
+/** Repeats the user's choice of a target in a printed command. */
+export const targetWords = (target: string): string[] =>
+  target === '' ? [] : ['--target', target];
+
 export type PlannedRestore = {
   readonly backup: VolumeBackup;
   /** The volume whose data is replaced; undefined if one is created. */

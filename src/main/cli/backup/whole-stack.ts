@@ -15,7 +15,8 @@ import { Code, unless } from '../../../shared/rpc/errors.ts';
 import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
 import { CommandError } from '../command-error.ts';
 import { listVolumes } from '../volume/lookup.ts';
-import type { Choice, PlannedRestore } from './plan.ts';
+import { refuseEmptied } from './emptied.ts';
+import { type Choice, type PlannedRestore, targetWords } from './plan.ts';
 import { stackVolumes } from './stack-volumes.ts';
 import { referenceOf } from '../../../shared/model/volume-reference.ts';
 
@@ -28,11 +29,14 @@ const usedVolumesOf = (stack: string, all: readonly NamedVolume[]): NamedVolume[
 const namesOf = (some: readonly { readonly name: string }[]): string =>
   some.map(({ name }) => name).join(', ');
 
+const refusal = (stack: string, cause: string): Error =>
+  new CommandError(`cannot restore stack ${stack}: ${cause}`);
+
 function choosePoint(
   points: readonly RestorePoint[],
   volumes: readonly NamedVolume[],
-  { id, note }: Choice,
-  refuse: (cause: string) => Error,
+  { id, note, target }: Choice,
+  stack: string,
 ): RestorePoint | undefined {
   if (id !== undefined)
     return points.find((point) =>
@@ -54,14 +58,18 @@ function choosePoint(
   // Without services, nothing tells which of its volumes the stack needs.
   const wanted = names.length > 0 ? names : [...listed];
   if (point !== undefined && !wanted.every((name) => hasVolume(point, name))) {
-    throw refuse(
+    throw refusal(
+      stack,
       `its volumes were backed up separately, and restore point ${point.id} has only ${namesOf(point.backups)}. ` +
         `To restore only that, add --id ${point.id}. To restore all in one operation, with data that may not match, ` +
         `run: ${skeinCommand('backup', 'restore', ...wanted)}`,
     );
   }
+  if (point === undefined) return undefined;
+  const complete = among.filter(({ isComplete }) => isComplete);
+  refuseEmptied(point.backups, complete, wanted, [stack, ...targetWords(target)]);
   const newest = points.findLast((each) => wanted.some((name) => hasVolume(each, name)));
-  if (point !== undefined && newest !== undefined && point !== newest) {
+  if (newest !== undefined && point !== newest) {
     note(
       `Note: restore point ${newest.id} is newer, but lacks data of this stack's volumes. To use it, add --id ${newest.id}`,
     );
@@ -95,11 +103,10 @@ export async function planStack(
   );
   if (points.length + own.length === 0) return undefined;
   for (const warning of warnings) note(`Warning: ${warning}`);
-  const refuse = (cause: string): Error =>
-    new CommandError(`cannot restore stack ${stack}: ${cause}`);
+  const refuse = (cause: string): Error => refusal(stack, cause);
   const used = [...usedVolumesOf(stack, all), ...external];
   const canChoose = errors.length === 0 || id !== undefined;
-  const point = canChoose ? choosePoint(points, used, choice, refuse) : undefined;
+  const point = canChoose ? choosePoint(points, used, choice, stack) : undefined;
   if (errors.length > 0 && point?.isComplete !== true)
     throw refuse(`${errors[0]}. Choose another target with --target`);
   if (point === undefined) {

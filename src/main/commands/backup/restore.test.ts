@@ -127,3 +127,17 @@ test('backup ls tells a point that is being made from one that has failed', asyn
   const { stdout } = await run('backup:ls', ['shop'], new FakeTerminal(), own);
   assert.match(stdout, /p1 .*incomplete, without media.*\np2 .*in progress/);
 });
+
+test('[BAK58] a volume that has become empty leaves the choice of the point to the user', async () => {
+  const emptied = point(2).map((each) => ({ ...each, isEmpty: each.name === 'media' }));
+  const listed = [...point(1), ...emptied];
+  for (const words of ['shop', 'db media']) {
+    const both = new RegExp(
+      `no data in media.*restore ${words} --id p2".*restore ${words} --id p1"`,
+    );
+    await assert.rejects(restore(words, listed), both);
+    assert.match(await restore(`${words} --id p2`, listed), /^db2\+media2\n/);
+    assert.match(await restore(words, emptied), /^db2\+media2\n/);
+    assert.match(await restore(words, [...listed, ...point(3)]), /^db3\+media3\n/);
+  }
+});
