@@ -20,8 +20,8 @@ import {
   type PlannedRestore,
   targetWords,
 } from './plan.ts';
-import { choosePause, hasData, type History } from './same-pause.ts';
-import { planStack } from './whole-stack.ts';
+import { chooseAround, choosePause, hasData, type History } from './same-pause.ts';
+import { planStack, withOlderParts } from './whole-stack.ts';
 import { escapeNewlines } from '../../../shared/kit/message-lines.ts';
 import { referenceOf } from '../../../shared/model/volume-reference.ts';
 import { restoreAdvice } from '../../../shared/model/restore-advice.ts';
@@ -123,12 +123,17 @@ async function planGroup(
 ): Promise<Plan> {
   const chosen = parts.flat();
   const histories = new Map<Selected, History>();
-  for (const each of chosen.length > 1 && !separately ? chosen : []) {
+  for (const each of chosen.length > 1 && (!separately || id !== undefined) ? chosen : []) {
     const history = await historyOf(cluster, each, note);
     if (history.backups.length > 0) histories.set(each, history);
   }
   const together = histories.size > 1 ? [...histories.keys()] : [];
-  const pause = together.length > 0 ? choosePause([...histories.values()], id) : undefined;
+  const tasks = (separately ? chosen.map((each) => [each]) : parts)
+    .map((part) => part.flatMap((each) => histories.get(each) ?? []))
+    .filter(({ length }) => length > 0);
+  const choose = () =>
+    id === undefined ? choosePause(tasks.flat(), id) : chooseAround(tasks, id, separately);
+  const pause = together.length > 0 ? choose() : undefined;
   if (pause !== undefined && id === undefined && parts.length > 1) {
     const points = restorePoints([...histories.values()].flatMap(({ backups }) => backups));
     const names = together.map(({ selector }) => selector.name);
@@ -207,6 +212,9 @@ export async function planNamed(
   const [first = '', ...more] = references;
   const planned = more.length === 0 ? await planStack(cluster, first, all, choice) : undefined;
   if (planned !== undefined) {
+    const whole =
+      choice.id === undefined || choice.separately ? [] : withOlderParts(first, planned, all);
+    if (whole.length > planned.length) return planNamed(cluster, whole, choice);
     const chosen = planned.flatMap(({ volume }) => (volume ? selected(volume, choice.target) : []));
     if (!choice.separately) {
       for (const group of groupsOf(chosen, all)) await refusePart(cluster, group, all);
@@ -222,7 +230,7 @@ export async function planNamed(
   const parts: Part[] = [];
   for (const group of groupsOf([...wanted.values()], all))
     parts.push(await wholeTask(cluster, group, choice));
-  if (choice.id !== undefined && (choice.separately ? wanted.size : byStack(parts).length) > 1) {
+  if (choice.id !== undefined && byStack(parts).length > 1) {
     throw new CommandError(
       'cannot restore these volumes with --id: it selects one backup, or one restore point of a task or stack. ' +
         'Restore them one after the other',

@@ -1,7 +1,7 @@
 /** Finds the backups of some volumes that are from one restore point, or from one pause of an older version (BAK20). */
 import { shortBackupId } from '../../../shared/model/backups.ts';
-import { pointIdOf } from '../../../shared/model/restore-points.ts';
-import { millisOf } from '../../../shared/model/time.ts';
+import { dataTimeOf, pointIdOf } from '../../../shared/model/restore-points.ts';
+import { durationOf, durationText, millisOf } from '../../../shared/model/time.ts';
 import type { VolumeBackup } from '../../../shared/wire/gen/backups.ts';
 import { CommandError } from '../command-error.ts';
 import { backupTime } from './present.ts';
@@ -132,4 +132,65 @@ export function choosePause(volumes: readonly History[], id: string | undefined)
       `from its pause. To use it, ${howToRestore(volumes, newer.at(-1))}`,
   );
   return { backups, notes: [...skipped, ...assumed(backups)] };
+}
+
+const offsetMs = (backup: VolumeBackup, from: VolumeBackup): number =>
+  millisOf(dataTimeOf(backup)) - millisOf(dataTimeOf(from));
+
+/** The backups of the task's pause that is nearest to another task's backup. */
+function nearestSet(anchor: VolumeBackup, task: readonly History[]) {
+  const usable = task.map((each) => {
+    const complete = each.backups.filter(({ isIncomplete }) => !isIncomplete);
+    const inTarget = complete.filter(({ target }) => target === anchor.target);
+    return { ...each, backups: inTarget.length > 0 ? inTarget : complete };
+  });
+  const own = usable.find(hasData) ?? usable[0];
+  return own?.backups
+    .toSorted((a, b) => Math.abs(offsetMs(a, anchor)) - Math.abs(offsetMs(b, anchor)))
+    .map((backup) => setOf(backup, own, usable))
+    .find((set) => set !== undefined);
+}
+
+function nearestNote(backup: VolumeBackup, anchor: VolumeBackup): string {
+  const ms = offsetMs(backup, anchor);
+  const apart = durationText(durationOf(Math.ceil(Math.abs(ms) / 1000) * 1000));
+  return (
+    `Note: volume ${backup.name} was not backed up together with ${anchor.name}. Its nearest backup, ` +
+    `${backup.id}, is ${apart} ${ms < 0 ? 'older' : 'newer'}${backup.isEmpty ? ' and empty' : ''}.`
+  );
+}
+
+/**
+ * The pause of one backup, and the nearest pause of each task that was backed up apart from it (BAK59).
+ * @param fillsGaps also replaces a part that the backup's restore point should have had
+ * @throws CommandError if a task has no such pause
+ */
+export function chooseAround(
+  tasks: readonly (readonly History[])[],
+  id: string,
+  fillsGaps: boolean,
+): PauseChoice {
+  const all = tasks.flat();
+  const anchor = all.flatMap(({ backups }) => backups).find((each) => isNamedBy(each, id));
+  if (anchor === undefined) return choosePause(all, id);
+  const isInPoint = ({ name, backups }: History): boolean =>
+    backups.some((each) => pointIdOf(each) === pointIdOf(anchor)) ||
+    (!fillsGaps && anchor.point?.parts.some((part) => part.name === name) === true);
+  const inPoint = tasks.filter((task) => task.some(isInPoint)).flat();
+  const pause = choosePause(inPoint, id);
+  const notes = [...pause.notes];
+  const backups = tasks.flatMap((task) => {
+    if (task.some(isInPoint))
+      return task.flatMap((each) => pause.backups[inPoint.indexOf(each)] ?? []);
+    const set = nearestSet(anchor, task);
+    if (set === undefined) {
+      const names = task.map(({ name }) => name).join(', ');
+      throw new CommandError(
+        `cannot restore ${names} with backup ${anchor.id}: there are no complete backups from one pause; see "skein backup ls"`,
+      );
+    }
+    notes.push(...set.map((each) => nearestNote(each, anchor)));
+    return set;
+  });
+  return { backups, notes };
 }

@@ -61,7 +61,7 @@ function choosePoint(
     throw refusal(
       stack,
       `its volumes were backed up separately, and restore point ${point.id} has only ${namesOf(point.backups)}. ` +
-        `To restore only that, add --id ${point.id}. To restore all in one operation, with data that may not match, ` +
+        `To restore only that, add --separately --id ${point.id}. To restore all in one operation, with data that may not match, ` +
         `run: ${skeinCommand('backup', 'restore', ...wanted)}`,
     );
   }
@@ -134,6 +134,21 @@ export async function planStack(
   return planned;
 }
 
+/** An older version backed up each task by itself, so its backup stands for all these volumes of the stack (BAK59). */
+export function withOlderParts(
+  stack: string,
+  planned: readonly PlannedRestore[],
+  all: readonly NamedVolume[],
+): string[] {
+  const isOlder = planned.every(
+    ({ backup, volume }) => backup.point === undefined && volume?.record?.stack === stack,
+  );
+  const rest = (isOlder ? usedVolumesOf(stack, all) : []).filter(
+    (each) => each.backupAt !== undefined && planned.every(({ volume }) => volume !== each),
+  );
+  return [...referencesOf(planned, all), ...rest.map((each) => referenceOf(each, all))];
+}
+
 /** The other volumes of a stuck restore that this one completes. Their stack has not run since (BAK42). */
 function fellowParts(
   planned: readonly PlannedRestore[],
@@ -148,10 +163,13 @@ function fellowParts(
   return all.filter(({ name }) => names.has(name) && planned.every((each) => each.name !== name));
 }
 
+const idWords = (id: string | undefined): string[] => (id === undefined ? [] : ['--id', id]);
+
 function* mixtureNotes(
   stack: string,
   planned: readonly PlannedRestore[],
   all: readonly NamedVolume[],
+  chosenId: string | undefined,
 ): Iterable<string> {
   const [point, ...others] = restorePoints(planned.map(({ backup }) => backup));
   if (point === undefined) return;
@@ -173,7 +191,7 @@ function* mixtureNotes(
     .filter((volume) => volume.backupAt !== undefined || isInPoint(volume));
   if (rest.length === 0) return;
   const names = [...referencesOf(planned, all), ...rest.map((each) => referenceOf(each, all))];
-  const id = others.length === 0 && rest.every(isInPoint) ? ['--id', point.id] : [];
+  const id = idWords(others.length === 0 && rest.every(isInPoint) ? point.id : chosenId);
   yield (
     `Warning: this leaves out ${namesOf(rest)} of stack ${stack}, whose data may then not match. ` +
     `To restore all, run: ${skeinCommand('backup', 'restore', ...names, ...id)}`
@@ -187,7 +205,7 @@ async function* releaseNotes(
   { releases }: Cluster,
   stack: string,
   planned: readonly PlannedRestore[],
-  all: readonly NamedVolume[],
+  restore: readonly string[],
 ): AsyncIterable<string> {
   const [point] = restorePoints(planned.map(({ backup }) => backup));
   if (point === undefined) return;
@@ -202,8 +220,6 @@ async function* releaseNotes(
     if (release > 0) yield `Note: ${belongs}`;
     return;
   }
-  const isOnePoint = planned.every(({ backup }) => pointIdOf(backup) === point.id);
-  const restore = [...referencesOf(planned, all), ...(isOnePoint ? ['--id', point.id] : [])];
   yield (
     `Warning: ${belongs}, and ${way.jobs.join(', ')} ran between that and the current release. ` +
     'A restore changes no service and runs no job; the next deploy runs the awaited jobs that the data lacks'
@@ -218,6 +234,7 @@ async function* releaseNotes(
 export async function* stackNotes(
   cluster: Cluster,
   planned: readonly PlannedRestore[],
+  chosenId: string | undefined,
 ): AsyncIterable<string> {
   const all = await listVolumes(cluster);
   const byStack = Map.groupBy(
@@ -226,7 +243,9 @@ export async function* stackNotes(
   );
   byStack.delete('');
   for (const [stack, own] of byStack) {
-    yield* mixtureNotes(stack, own, all);
-    yield* releaseNotes(cluster, stack, own, all);
+    yield* mixtureNotes(stack, own, all, chosenId);
+    const [pointId, ...others] = new Set(own.map(({ backup }) => pointIdOf(backup)));
+    const id = idWords(others.length === 0 ? pointId : chosenId);
+    yield* releaseNotes(cluster, stack, own, [...referencesOf(own, all), ...id]);
   }
 }

@@ -141,3 +141,22 @@ test('[BAK58] a volume that has become empty leaves the choice of the point to t
     assert.match(await restore(words, [...listed, ...point(3)]), /^db3\+media3\n/);
   }
 });
+
+test("[BAK59] an older version's backup is restored with the nearest of the other volumes", async () => {
+  const listed = [point(10, ['db']), point(15, ['media']), point(60, ['media']), point(64, ['db'])]
+    .flat()
+    .map((each) => ({ ...each, point: undefined }));
+  for (const words of ['shop', 'db media', 'db media --separately'])
+    assert.match(await restore(`${words} --id db10`, listed), /^db10\+media15\n.*5s newer/);
+  assert.match(await restore('db media --id p60', listed), /^db64\+media60\n.*4s apart/s);
+  for (const words of ['db', 'shop --separately'])
+    assert.match(
+      await restore(`${words} --id p10`, listed),
+      /^db10\n.*restore db media --id p10\n/s,
+    );
+});
+
+test('[BAK59] a part that has failed is replaced only with --separately', async () => {
+  await assert.rejects(restore('db media --id p3'), /no backup of media.*--separately/);
+  assert.match(await restore('db media --id p3 --separately'), /^db3\+media2\n/);
+});

@@ -107,7 +107,7 @@ export class BackupRestoreCommand extends ClientCommand {
       });
       if (planned.length + failures.length === 0) this.print('No volume is lost.');
       if (flags.as === undefined)
-        for await (const line of stackNotes(cluster, planned))
+        for await (const line of stackNotes(cluster, planned, flags.id))
           this.terminal.err(printedLines([line]));
       const started = await this.#begin(cluster, planned, { nodeId, yes: flags.yes });
       for (const [index, restore] of planned.entries()) {
