@@ -98,7 +98,7 @@ test('[BAK50] the backups of a volume that the stack no longer uses do not count
 test('[BAK51] restoring a part names the rest, with the command', async () => {
   assert.match(await restore('db --id p1'), /^db1\n.*: skein backup restore db media --id p1\n/);
   assert.match(await restore('--lost'), /^media2\n.*: skein backup restore media db --id p2\n/);
-  assert.match(await restore('shop --id p4'), /^db4\n.*: skein backup restore db media\n/s);
+  assert.match(await restore('shop --id p4'), /^db4\n.*: skein backup restore db media --id p4\n/s);
 });
 
 test('[BAK42] completing a stuck restore does not warn about its other parts', async () => {
