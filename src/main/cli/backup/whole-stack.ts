@@ -74,6 +74,17 @@ function choosePoint(
       `Note: restore point ${newest.id} is newer, but lacks data of this stack's volumes. To use it, add --id ${newest.id}`,
     );
   }
+  const former = points.findLast(
+    ({ isComplete, backups }) =>
+      isComplete &&
+      backups.some(({ name, isEmpty }) => !isEmpty && wanted.includes(name)) &&
+      backups.every(({ recordId }) => volumes.every((each) => each.id !== recordId)),
+  );
+  if (own.length > 0 && former !== undefined && former !== newest) {
+    note(
+      `Note: removed volumes of these names, or another cluster's, have restore points too. To use their newest, add --id ${former.id}`,
+    );
+  }
   return point;
 }
 

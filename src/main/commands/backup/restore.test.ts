@@ -160,3 +160,16 @@ test('[BAK59] a part that has failed is replaced only with --separately', async 
   await assert.rejects(restore('db media --id p3'), /no backup of media.*--separately/);
   assert.match(await restore('db media --id p3 --separately'), /^db3\+media2\n/);
 });
+
+test('[BAK50] the restore of a recreated stack names the last point of its removed volumes', async () => {
+  const removed = point(1).map((each) => ({
+    ...each,
+    recordId: `old-${each.name}`,
+    point: undefined,
+  }));
+  assert.match(
+    await restore('shop', [...removed, ...point(2)]),
+    /^db2\+media2\n.*removed volumes.*--id p1\n/,
+  );
+  assert.doesNotMatch(await restore('shop'), /removed volumes/);
+});
