@@ -69,3 +69,8 @@ test('[BAK34] the last complete point stays when a failing volume is removed or 
   for (const other of ['removed', 'elsewhere'] as const)
     assert.deepEqual(await removed(other, ['a b', 'a b-', 'a b-']), ['a1']);
 });
+
+test('[BAK34] a point stays whole while a volume that has left keeps its part', async () => {
+  for (const other of ['removed', 'elsewhere'] as const)
+    assert.deepEqual(await removed(other, ['a b', 'a b', 'a', 'a']), ['a2']);
+});

@@ -79,12 +79,16 @@ export async function applyRetention(
     members.map(({ id, backup }) => [id, backup.keep ?? DEFAULT_RETENTION]),
   );
   const inUse = new Set(store.view(snapshotsInUse).map(({ id }) => id));
+  // A volume that was removed or has another target keeps its backups, so their points stay whole.
+  const removable = new Set(places.map(keyOf));
   // A point with a volume that other work is using is left to the next backup.
-  const expired = expiredPoints(points, retentions).filter(({ backups }) =>
-    backups.every(
-      ({ id, recordId }) => !inUse.has(id) && (own.has(recordId) || !queue.isBusy(recordId)),
-    ),
-  );
+  const expired = expiredPoints(points, retentions)
+    .filter(({ backups }) => backups.every((each) => removable.has(keyOf(each))))
+    .filter(({ backups }) =>
+      backups.every(
+        ({ id, recordId }) => !inUse.has(id) && (own.has(recordId) || !queue.isBusy(recordId)),
+      ),
+    );
   const kept = new Set(points.flatMap((point) => (expired.includes(point) ? [] : point.backups)));
   const expiredIds = new Set(expired.map(({ id }) => id));
   const removals = histories.map(async ({ repository, backups, of }) => {
