@@ -147,7 +147,7 @@ test("[BAK59] an older version's backup is restored with the nearest of the othe
     .flat()
     .map((each) => ({ ...each, point: undefined }));
   for (const words of ['shop', 'db media', 'db media --separately'])
-    assert.match(await restore(`${words} --id db10`, listed), /^db10\+media15\n.*5s newer/);
+    assert.match(await restore(`${words} --id db10`, listed), /^db10\+media15\n.*5s newer/s);
   assert.match(await restore('db media --id p60', listed), /^db64\+media60\n.*4s apart/s);
   for (const words of ['db', 'shop --separately'])
     assert.match(
