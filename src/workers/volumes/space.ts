@@ -1,6 +1,6 @@
 /** Keeps a copy from filling the disk, which would harm the node's running tasks. */
 import { statfs } from 'node:fs/promises';
-import { growFor } from '../../shared/host/pool/growth.ts';
+import { growFor, poolLimitText } from '../../shared/host/pool/growth.ts';
 
 const RESERVE = { bytesMax: 256 << 20, share: 0.05 } as const;
 /** An application may write fast, and deleting a large mirror takes a while. */
@@ -30,7 +30,10 @@ export async function requireSpace(path: string, bytes: number): Promise<void> {
   await growFor(path, bytes);
   const { free, reserve } = await spaceOf(path);
   const needed = Math.max(0, bytes) + reserve;
-  if (free < needed) throw new Error(shortageText(free, needed));
+  if (free >= needed) return;
+  const shortage = shortageText(free, needed);
+  const limit = await poolLimitText(path);
+  throw new Error(limit === undefined ? shortage : `${shortage}. ${limit}`);
 }
 
 export async function isNearlyFull(path: string): Promise<boolean> {

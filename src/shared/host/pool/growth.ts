@@ -82,3 +82,18 @@ export async function growFor(path: string, bytes: number): Promise<void> {
   if (growableBytes > 0 && bytes < bavail * bsize + growableBytes)
     await growIfNeeded(new Pool(root), config.source, Math.max(0, bytes));
 }
+
+/** Why a pool has less room than its disk, and what to do about it. Undefined unless the path is in a pool. */
+export async function poolLimitText(path: string): Promise<string | undefined> {
+  const root = poolRootOf(path);
+  const config = root === undefined ? undefined : await readConfig(root);
+  if (config === undefined) return undefined;
+  if (config.kind !== 'file')
+    return `That is the space in the node's pool. Delete data in it, or enlarge ${config.source}`;
+  const { blocks, bsize } = await statfs(config.source);
+  const kept = sizeText(hostReserve(blocks * bsize), 'spaced');
+  return (
+    `That is the space in the node's pool, which grows by itself only while ${kept} of its disk stay free. ` +
+    'Free space on that disk, or use its reserve with "skein node pool grow NODE --size SIZE"'
+  );
+}

@@ -15,7 +15,7 @@ import { createSubvolume, parseUsage, runTool, snapshot, usageOf } from './btrfs
 import { readConfig } from './config.ts';
 import { requireEmptyDevice } from './device.ts';
 import { watchGrowth } from './growth-watch.ts';
-import { growFor } from './growth.ts';
+import { growFor, poolLimitText } from './growth.ts';
 import { deleteOrphans } from './orphans.ts';
 import { Pool } from './pool.ts';
 import {
@@ -235,6 +235,8 @@ describe('pools', { skip: whyNoDisk('btrfs') }, () => {
     await createPool(root, FILE);
     const data = await write('db', 'rows');
     await growFor(data, 5000 * MIB);
+    assert.match((await poolLimitText(data)) ?? '', /pool.* MiB of its disk.*node pool grow/);
+    assert.equal(await poolLimitText(root), undefined);
     assert.equal((await status('db')).sizeBytes, FILE.bytes);
     sh('fallocate --length 320M "$1"', file);
     assert.equal((await status('db')).sizeBytes, 320 * MIB);
