@@ -2,14 +2,13 @@
 import { glob, readFile, statfs } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { FillRate } from './fill-rate.ts';
 import { growIfNeeded, lackingBytes } from './growth.ts';
 import type { Pool } from './pool.ts';
 import { loopOf } from './setup.ts';
 
 const CHECK_EVERY_MS = 250;
 const RETRY_MS = 5000;
-/** A growth waits for a busy disk. The pool keeps room for this long at the present rate of writes. */
-const LOOKAHEAD = { ms: 10_000, bytesMax: 2 * 2 ** 30 } as const;
 
 /** The kernel's counters of data that is not on the disk yet. `statfs` reports its space as free. */
 async function pendingCounters(file: string): Promise<readonly string[]> {
@@ -24,15 +23,13 @@ async function pendingCounters(file: string): Promise<readonly string[]> {
 /** Resolves when the pool is no longer mounted. It does not keep the process alive. */
 export async function watchGrowth(pool: Pool, file: string): Promise<void> {
   const counters = await pendingCounters(file);
-  let last = { usedBytes: Infinity, atMs: 0 };
+  const rate = new FillRate();
   while (await pool.isMounted()) {
     const { bavail, blocks, bsize } = await statfs(pool.path);
     const counts = await Promise.all(counters.map((path) => readFile(path, 'utf8')));
     const pending = counts.reduce((sum, count) => sum + Number(count), 0);
     const now = { usedBytes: (blocks - bavail) * bsize + pending, atMs: performance.now() };
-    const bytesPerMs = Math.max(0, now.usedBytes - last.usedBytes) / (now.atMs - last.atMs);
-    const coming = pending + Math.min(LOOKAHEAD.bytesMax, bytesPerMs * LOOKAHEAD.ms);
-    last = now;
+    const coming = pending + rate.expectedAfter(now);
     const isBlocked =
       lackingBytes(blocks * bsize, bavail * bsize, coming) > 0 &&
       (await growIfNeeded(pool, file, coming)).growableBytes === 0;
