@@ -8,7 +8,7 @@ import {
 } from '../../shared/wire/gen/volume_records.ts';
 import { SetVolumeSettingsRequest } from '../../shared/wire/gen/volumes.ts';
 import { FakeTerminal } from '../cli/testing/control-socket.ts';
-import { changesBackups } from '../volumes/stack-policies.ts';
+import { changesBackups, endsInheritedBackups } from '../volumes/stack-policies.ts';
 import { settingsOf, volumeNamed, volumePolicies, volumeRecords } from '../volumes/stored.ts';
 import { run, socket, useCluster } from './testing/typed.ts';
 
@@ -119,6 +119,28 @@ describe("a stack's backups and copies", () => {
     assert.deepEqual(summary('add_data'), ['vault', 2]);
     await deploy('add', file({}));
     assert.equal(settings('add_data'), undefined);
+  });
+
+  test('[VAPI40] [VAPI42] mode loose is dangerous, changes the backups, and is named while it stays', async () => {
+    await addRecord('mode');
+    await deploy('mode', file(BLOCK));
+    const ends = (mode: VolumeMode): boolean =>
+      socket.store.view((view) =>
+        endsInheritedBackups(view, { name: 'mode_data', mode, dryRun: false }),
+      );
+    assert.deepEqual([ends(VolumeMode.LOOSE), ends(VolumeMode.PINNED)], [true, false]);
+    const loose = file(BLOCK, { mode: 'loose' });
+    await assert.rejects(deploy('mode', loose, '--refuse-dangerous'), /dangerous/);
+    assert.match(
+      await deploy('mode', loose),
+      /mode_data gets no more backups and loses its standby copies/,
+    );
+    assert.equal(ends(VolumeMode.LOOSE), false);
+    assert.doesNotMatch(await deploy('mode', loose), /gets no more|do not include/);
+    assert.match(
+      await deploy('mode', file(BLOCK)),
+      /do not include volume mode_data: .*mode loose/,
+    );
   });
 
   test('[VAPI42] the plan names the data that they miss', async () => {

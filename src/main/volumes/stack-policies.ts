@@ -1,9 +1,13 @@
 /** Changes the policies that stacks set for all their volumes (VAPI40). */
 import { deepEqual } from '../../shared/kit/deep-equal.ts';
 import { inherits, stackPolicyName, withInherited } from '../../shared/model/stack-policy.ts';
+import { isSticky } from '../../shared/model/volumes.ts';
 import { stackOf } from '../../shared/stack/labels.ts';
 import { VolumeSettings } from '../../shared/wire/gen/volume_records.ts';
-import type { SetVolumeSettingsRequest } from '../../shared/wire/gen/volumes.ts';
+import type {
+  SetVolumeModeRequest,
+  SetVolumeSettingsRequest,
+} from '../../shared/wire/gen/volumes.ts';
 import type { Transaction } from '../store/transaction.ts';
 import type { View } from '../store/view.ts';
 import {
@@ -51,6 +55,16 @@ export function changesBackups(view: View, request: SetVolumeSettingsRequest): b
       withInherited(stored, value, own)?.backup,
       withInherited(request, value, own)?.backup,
     );
+  });
+}
+
+/** Whether the mode takes a volume out of its stack's backups. */
+export function endsInheritedBackups(view: View, { name, mode }: SetVolumeModeRequest): boolean {
+  if (isSticky(mode)) return false;
+  return volumeRecords.all(view).some(({ value }) => {
+    if (value.name !== name && value.source !== name) return false;
+    const policy = stackPolicyOf(view, value)?.value;
+    return policy?.settings?.backup !== undefined && inherits(policy, value, 'backup');
   });
 }
 

@@ -27,7 +27,7 @@ import {
 import { unlessAllowed } from './finding.ts';
 import { type Ownership, repositoryOf } from './ownership.ts';
 import { isStackPolicyName, stackPolicyName } from '../../../shared/model/stack-policy.ts';
-import { changesBackups } from '../../volumes/stack-policies.ts';
+import { changesBackups, endsInheritedBackups } from '../../volumes/stack-policies.ts';
 
 /** A rule that only looks at the request. */
 const checked = <Request, Response>(
@@ -164,7 +164,11 @@ export const DEPLOYER_RULES: ReadonlyMap<string, StackRule> = new Map([
   }),
   checked(Control.RemoveConfig, ({ configId }, own) => requireOwn(own, 'config', configId)),
 
-  checked(Volumes.SetMode, checkVolume),
+  checked(Volumes.SetMode, (request, own) => {
+    checkVolume(request, own);
+    const isAllowed = request.dryRun || !endsInheritedBackups(own.view, request);
+    refuse(own, unlessAllowed(isAllowed, `the backups of volume ${request.name}`));
+  }),
   checked(Volumes.SetSettings, (request, own) => {
     const { name, settings, parts, dryRun } = request;
     if (name === stackPolicyName(own.token.stack)) {

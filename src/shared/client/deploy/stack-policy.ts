@@ -4,7 +4,13 @@ import { hasHooks } from '../../model/backup-hooks.ts';
 import { claimantOfSlot, type DataUse, dataText, possibleDataUses } from '../../model/data.ts';
 import { ANONYMOUS, bindModeOf } from '../../model/node-data.ts';
 import { inherits, type StackPolicy, stackPolicyName } from '../../model/stack-policy.ts';
-import { isLocalVolume, isSticky, localVolumesOf, SETTINGS_PARTS } from '../../model/volumes.ts';
+import {
+  isLocalVolume,
+  isSticky,
+  localVolumesOf,
+  modeName,
+  SETTINGS_PARTS,
+} from '../../model/volumes.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { type StackCoverage, VolumeMode, VolumeSettings } from '../../wire/gen/volume_records.ts';
 import { type Finding, warning } from '../consequences/facts.ts';
@@ -28,7 +34,13 @@ function whyMissed(
     return bindModeOf(spec) === 'unpinned'
       ? undefined
       : 'it is a path on the host. Keep data in a named volume, or add ":ro"';
-  if (kind === 'anonymous' || mount === undefined || isCache(draft, mount.source)) return undefined;
+  if (kind === 'anonymous' || mount === undefined) return undefined;
+  if (isCache(draft, mount.source)) {
+    const isInFiles = draft.desired.volumes.some((each) => each.name === mount.source);
+    return isInFiles || modeOf(draft, mount.source) !== VolumeMode.LOOSE
+      ? undefined
+      : 'it was given mode loose, which stays until another is set. Give it "x-skein: { mode: follow }", or "mode: loose" if it is a cache';
+  }
   if (!isLocalVolume(mount))
     return 'it has a driver or driver options. Protect it where it is stored';
   const volume = draft.current.volumes?.find((each) => each.name === name);
@@ -94,6 +106,10 @@ function newlyInheriting(draft: Draft, next: StackPolicy, part: 'backup' | 'copi
   );
 }
 
+const LOSS_TEXTS = { backup: 'gets no more backups', copies: 'loses its standby copies' } as const;
+
+const danger = (text: string): Finding => warning('unprotected-data', '', '', text);
+
 function* losses(draft: Draft, next: StackPolicy): Iterable<string> {
   const cause = next.coverage?.expendable
     ? 'the files declare its data expendable'
@@ -101,7 +117,7 @@ function* losses(draft: Draft, next: StackPolicy): Iterable<string> {
   for (const part of ['backup', 'copies'] as const) {
     const before = [draft.current.stackPolicy, ...newlyInheriting(draft, next, part)];
     if (next.settings?.[part] === undefined && before.some((each) => each?.settings?.[part]))
-      yield `stack ${draft.desired.owner.value} ${part === 'backup' ? 'gets no more backups' : 'loses its standby copies'}, because ${cause}`;
+      yield `stack ${draft.desired.owner.value} ${LOSS_TEXTS[part]}, because ${cause}`;
   }
   const ofStack = next.settings?.backup;
   if (ofStack === undefined) return;
@@ -109,6 +125,23 @@ function* losses(draft: Draft, next: StackPolicy): Iterable<string> {
     const own = settings?.backup;
     if (own && (hasHooks(own) || own.drill || (own.keep && !deepEqual(own.keep, ofStack.keep))))
       yield `volume ${name} loses the hooks, drill or retention of its backups, because the files do not have them; add them to its x-skein.backup`;
+  }
+}
+
+/** What volumes stop inheriting because the deploy changes their modes. */
+function* lossesByMode({ steps, current }: Draft): Iterable<string> {
+  for (const step of steps) {
+    if (step.op !== 'set-volume-mode' || isSticky(step.mode)) continue;
+    for (const { name, record, settings } of current.volumes ?? []) {
+      if (record === undefined || ![name, record.source].includes(step.name)) continue;
+      const lost = (['backup', 'copies'] as const)
+        .filter(
+          (part) => settings?.[part] !== undefined && inherits(current.stackPolicy, record, part),
+        )
+        .map((part) => LOSS_TEXTS[part]);
+      if (lost.length > 0)
+        yield `volume ${name} ${lost.join(' and ')}, because mode ${modeName(step.mode)} inherits nothing from the stack`;
+    }
   }
 }
 
@@ -131,8 +164,10 @@ function coverageChanges(
 /** Call it after `planVolumes`, so that no volume is without settings between two steps. Returns the dangers. */
 export function planStackPolicy(draft: Draft): readonly Finding[] {
   const { desired, current } = draft;
+  const byMode = Array.from(lossesByMode(draft), danger);
   // A deploy of some services removes nothing.
-  if (desired.stackPolicy === undefined && (desired.selection || !current.stackPolicy)) return [];
+  if (desired.stackPolicy === undefined && (desired.selection || !current.stackPolicy))
+    return byMode;
   const name = stackPolicyName(desired.owner.value);
   const subject = { kind: 'volume', name: `defaults of ${desired.owner.value}` } as const;
   const check = current.volumeSettings?.get(name);
@@ -151,10 +186,8 @@ export function planStackPolicy(draft: Draft): readonly Finding[] {
     ...settingsChanges(current.stackPolicy?.settings ?? VolumeSettings.create(), request),
     ...coverageChanges(current.stackPolicy?.coverage, coverage),
   ];
-  if (details.length === 0) return [];
+  if (details.length === 0) return byMode;
   draft.steps.push({ op: 'set-volume-settings', ...request });
   draft.record('updated', subject, details);
-  return Array.from(losses(draft, { settings, coverage }), (text) =>
-    warning('unprotected-data', '', '', text),
-  );
+  return [...byMode, ...Array.from(losses(draft, { settings, coverage }), danger)];
 }
