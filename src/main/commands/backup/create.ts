@@ -12,6 +12,7 @@ import { backupNotes } from '../../../shared/client/data-notes.ts';
 import { warningsOf } from '../../cli/present/plan.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
+import { captureRank } from '../../../shared/model/capture-order.ts';
 import { restorePoints } from '../../../shared/model/restore-points.ts';
 import { stackVolumes } from '../../cli/backup/stack-volumes.ts';
 import { Code, DialError, hasCode, RpcError } from '../../../shared/rpc/errors.ts';
@@ -119,6 +120,11 @@ export class BackupCreateCommand extends ClientCommand {
       const cause = record ? ifTracked : 'the cluster does not track where its data is';
       this.terminal.err(`Warning: volume ${name} is left out, because ${cause}.\n`);
     }
-    return chosen;
+    if (chosen.length < 2) return chosen;
+    // An older leader captures the volumes in the order of the request.
+    const { services } = await cluster.control.ListServices({});
+    const rankOf = ({ record, settings }: NamedVolume): number =>
+      captureRank(record, settings?.backup, services);
+    return chosen.toSorted((a, b) => rankOf(a) - rankOf(b));
   }
 }

@@ -1,6 +1,6 @@
 /** Makes one restore point: has the nodes capture its volumes, together if they can (BAK30 to BAK33). */
 import { whyOf } from '../../../shared/kit/why.ts';
-import { needsOf } from '../../../shared/model/depends-on.ts';
+import { captureRank } from '../../../shared/model/capture-order.ts';
 import { restorePoints } from '../../../shared/model/restore-points.ts';
 import { timestampOf } from '../../../shared/model/time.ts';
 import { printable } from '../../../shared/restic/output.ts';
@@ -45,17 +45,8 @@ function releaseOf(view: View, stack: string): { number: number; isSettled: bool
   return { number: release.number, isSettled: hasEnded && checkOf(view, release) === undefined };
 }
 
-/** A row is written after its file, so dumps and the services that others depend on are captured first (BAK32). */
-function rankOf(view: View, { record, backup }: Member): number {
-  if (backup.before.length > 0) return 0;
-  if (backup.noPause) return 3;
-  const needed = new Set(
-    [...view.services.all()]
-      .flatMap(({ spec }) => needsOf(spec.annotations.labels))
-      .map(({ name }) => name),
-  );
-  return record.users.some(({ service }) => needed.has(service)) ? 1 : 2;
-}
+const rankOf = (view: View, { record, backup }: Member): number =>
+  captureRank(record, backup, [...view.services.all()]);
 
 class PointRun {
   readonly #term: Term;

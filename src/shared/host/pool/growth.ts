@@ -94,6 +94,6 @@ export async function poolLimitText(path: string): Promise<string | undefined> {
   const kept = sizeText(hostReserve(blocks * bsize), 'spaced');
   return (
     `That is the space in the node's pool, which grows by itself only while ${kept} of its disk stay free. ` +
-    'Free space on that disk, or use its reserve with "skein node pool grow NODE --size SIZE"'
+    'Free space on that disk, or use part of that reserve with "skein node pool grow NODE --size SIZE"'
   );
 }

@@ -1,0 +1,58 @@
+/** Commands for a stack whose database refers to the files of another volume. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { withNeeds } from '../../shared/model/depends-on.ts';
+import { timestampOf } from '../../shared/model/time.ts';
+import { CreateBackupResponse } from '../../shared/wire/gen/backups.ts';
+import { Service } from '../../shared/wire/gen/objects.ts';
+import { VolumeRecordState } from '../../shared/wire/gen/volume_records.ts';
+import { FailOverVolumeResponse, ListNamedVolumesResponse } from '../../shared/wire/gen/volumes.ts';
+import { FakeTerminal, openControlSocket } from '../cli/testing/control-socket.ts';
+import { implement } from '../rpc/service.ts';
+import { run, useCluster } from './testing/typed.ts';
+
+useCluster();
+
+const volumes = implement('Volumes', {
+  ListNamedVolumes: () =>
+    ListNamedVolumesResponse.create({
+      volumes: ['media', 'pg'].map((name) => ({
+        id: name,
+        name,
+        usedBy: [name],
+        backupAt: timestampOf(1),
+        record: { name, stack: 'shop', state: VolumeRecordState.BOUND, users: [{ service: name }] },
+      })),
+    }),
+  FailOver: () => FailOverVolumeResponse.create({ names: ['media'], dataAt: timestampOf(1) }),
+});
+
+test('[BAK57] a manual failover names the volumes that it leaves ahead', async () => {
+  await using own = await openControlSocket({ hasVolumes: false, services: [volumes] });
+  const failOver = (flag: string) =>
+    run('volume:failover', [flag, 'media'], new FakeTerminal(), own);
+  const advice = /leaves pg of stack shop ahead.*restore media pg --id ID/;
+  await assert.rejects(failOver('-d'), advice);
+  assert.match((await failOver('--dry-run')).stdout, advice);
+  assert.match((await failOver('-dy')).stderr, advice);
+});
+
+test('[BAK32] the backup of a stack asks for the database first, as an older leader keeps that order', async () => {
+  const asked: string[] = [];
+  const backups = implement('Backups', {
+    CreateBackup: ({ recordIds }) => {
+      asked.push(...recordIds);
+      return CreateBackupResponse.create();
+    },
+  });
+  await using own = await openControlSocket({ hasVolumes: false, services: [volumes, backups] });
+  const annotations = {
+    name: 'media',
+    labels: withNeeds({}, [{ name: 'pg', condition: 'started' }]),
+  };
+  await own.store.update((tx) =>
+    tx.services.create(Service.create({ id: 'media', spec: { annotations } })),
+  );
+  await run('backup:create', ['shop'], new FakeTerminal(), own);
+  assert.deepEqual(asked, ['pg', 'media']);
+});
