@@ -54,6 +54,7 @@ async function recordsOf(app: App): Promise<VolumeRecord[]> {
   );
   return volumes
     .filter(({ name }) => volumesOf(app).includes(name))
+    .toSorted((a, b) => a.name.localeCompare(b.name))
     .flatMap(({ record }) => record ?? []);
 }
 
