@@ -2,6 +2,7 @@
 import { skeinCommand } from '../../shared/client/diagnosis.ts';
 import { DEFAULT_DRILL_TIMEOUT_MS } from '../../shared/model/backups.ts';
 import { engineOutageOf } from '../../shared/model/engine-outage.ts';
+import { failoverReport } from '../../shared/model/failover-mismatch.ts';
 import { isRestarting, NODE_MESSAGE } from '../../shared/model/node-status.ts';
 import { durationMs, millisOf } from '../../shared/model/time.ts';
 import {
@@ -38,11 +39,11 @@ import { protectionProblems, stackOfServices } from './protections.ts';
 import type { Found, ProblemSource, SourceReport } from './source.ts';
 import {
   checkText,
-  failedOverText,
   isFailing,
   openChecksOf,
   recentFailoverOf,
 } from '../../shared/model/volume-failover.ts';
+import { knownVolumes } from '../volumes/known-volumes.ts';
 
 /** In addition to two intervals, for a copy that takes longer than a short interval. */
 const COPY_GRACE_MS = 5 * 60_000;
@@ -150,7 +151,7 @@ function* ofFailover(view: View, { value: record }: Volume, nowMs: number): Iter
       code: 'failed-over',
       occurrence: millisOf(done.at),
       sinceMs: millisOf(done.at),
-      reason: failedOverText(done),
+      reason: failoverReport(record, done, knownVolumes(view)),
       command,
     };
   }
@@ -230,9 +231,14 @@ function* ofMoves(view: View, volume: Volume, nowMs: number): Iterable<Finding> 
 function* ofPlace(view: View, { value: record }: Volume): Iterable<Finding> {
   // A restore or failover is about to settle it.
   if (record.operation !== undefined) return;
+  const volumes = () => knownVolumes(view);
   const doubts = [
-    ['volume-unconfirmed', unconfirmedDoubt(record, isLost(view, record)), record.unconfirmed],
-    ['volume-diverged', divergedDoubt(record), record],
+    [
+      'volume-unconfirmed',
+      unconfirmedDoubt(record, isLost(view, record), volumes),
+      record.unconfirmed,
+    ],
+    ['volume-diverged', divergedDoubt(record, volumes), record],
   ] as const;
   for (const [code, doubt, dated] of doubts) {
     if (doubt === undefined) continue;

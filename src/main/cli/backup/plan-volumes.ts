@@ -1,6 +1,7 @@
 /** Chooses the volumes that `skein backup restore` restores, and keeps those of one task together (BAK20, BAK21). */
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { requireFeature } from '../../../shared/client/features.ts';
+import { restorePoints } from '../../../shared/model/restore-points.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import { shareTask, tiedGroups } from '../../../shared/model/volume-siblings.ts';
 import { canBeRefilled } from '../../../shared/model/volume-place.ts';
@@ -8,13 +9,22 @@ import { isSticky } from '../../../shared/model/volumes.ts';
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
 import { CommandError } from '../command-error.ts';
-import { listVolumes, referenceOf } from '../volume/lookup.ts';
+import { listVolumes } from '../volume/lookup.ts';
 import { isLost, placeNotes } from '../volume/notes.ts';
+import { EmptiedVolumeError, refuseEmptied } from './emptied.ts';
 import { type Selected, selectBackups } from './lookup.ts';
-import { type Choice, chooseBackup, nodesSettled, type PlannedRestore } from './plan.ts';
-import { choosePause, hasData, type History } from './same-pause.ts';
-import { planStack } from './whole-stack.ts';
+import {
+  type Choice,
+  chooseBackup,
+  nodesSettled,
+  type PlannedRestore,
+  targetWords,
+} from './plan.ts';
+import { chooseAround, choosePause, hasData, type History } from './same-pause.ts';
+import { planStack, withOlderParts } from './whole-stack.ts';
 import { escapeNewlines } from '../../../shared/kit/message-lines.ts';
+import { referenceOf } from '../../../shared/model/volume-reference.ts';
+import { restoreAdvice } from '../../../shared/model/restore-advice.ts';
 
 export type Plan = { readonly planned: PlannedRestore[]; readonly failures: CommandError[] };
 
@@ -81,12 +91,14 @@ async function refusePart(
   group: Group,
   all: readonly NamedVolume[],
 ): Promise<void> {
-  const others = (await othersWithBackups(cluster, group)).map((each) => referenceOf(each, all));
-  if (others.length === 0) return;
+  const intact = await othersWithBackups(cluster, group);
+  const record = intact[0]?.record;
+  if (record === undefined) return;
+  const others = intact.map((each) => referenceOf(each, all));
   const names = group.chosen.map(({ selector }) => selector.name).join(', ');
   throw new CommandError(
     `cannot restore only ${names}: the same task also uses ${others.join(', ')}, whose data would be from another ` +
-      `time. To restore all of them, run "skein backup restore ${others.join(' ')}"; or add --separately`,
+      `time. To restore all of them, run ${restoreAdvice(record, all).text}; or add --separately`,
   );
 }
 
@@ -106,16 +118,31 @@ async function wholeTask(
 
 async function planGroup(
   cluster: Cluster,
-  chosen: readonly Selected[],
-  { id, separately, note }: Choice,
+  parts: readonly Part[],
+  { id, separately, note, target }: Choice,
 ): Promise<Plan> {
+  const chosen = parts.flat();
   const histories = new Map<Selected, History>();
-  for (const each of chosen.length > 1 && !separately ? chosen : []) {
+  for (const each of chosen.length > 1 && (!separately || id !== undefined) ? chosen : []) {
     const history = await historyOf(cluster, each, note);
     if (history.backups.length > 0) histories.set(each, history);
   }
   const together = histories.size > 1 ? [...histories.keys()] : [];
-  const pause = together.length > 0 ? choosePause([...histories.values()], id) : undefined;
+  const tasks = (separately ? chosen.map((each) => [each]) : parts)
+    .map((part) => part.flatMap((each) => histories.get(each) ?? []))
+    .filter(({ length }) => length > 0);
+  const choose = () =>
+    id === undefined ? choosePause(tasks.flat(), id) : chooseAround(tasks, id, separately);
+  const pause = together.length > 0 ? choose() : undefined;
+  if (pause !== undefined && id === undefined && parts.length > 1) {
+    const points = restorePoints([...histories.values()].flatMap(({ backups }) => backups));
+    const names = together.map(({ selector }) => selector.name);
+    const all = await listVolumes(cluster);
+    const references = together.map(({ volume, selector }) =>
+      volume === undefined ? selector.name : referenceOf(volume, all),
+    );
+    refuseEmptied(pause.backups, points, names, [...references, ...targetWords(target)]);
+  }
   for (const line of pause?.notes ?? []) note(line);
   const plan: Plan = { planned: [], failures: [] };
   for (const each of chosen) {
@@ -165,11 +192,12 @@ async function planParts(cluster: Cluster, parts: readonly Part[], choice: Choic
   const plan: Plan = { planned: [], failures: [] };
   for (const own of byStack(parts)) {
     const together: Plan = { planned: [], failures: [] };
-    await collect(together, () => planGroup(cluster, own.flat(), choice));
-    if (together.planned.length > 0 || own.length === 1 || choice.id !== undefined) {
+    await collect(together, () => planGroup(cluster, own, choice));
+    const needsId = together.failures.some((each) => each instanceof EmptiedVolumeError);
+    if (together.planned.length > 0 || needsId || own.length === 1 || choice.id !== undefined) {
       plan.planned.push(...together.planned);
       plan.failures.push(...together.failures);
-    } else for (const part of own) await collect(plan, () => planGroup(cluster, part, choice));
+    } else for (const part of own) await collect(plan, () => planGroup(cluster, [part], choice));
   }
   return plan;
 }
@@ -184,6 +212,9 @@ export async function planNamed(
   const [first = '', ...more] = references;
   const planned = more.length === 0 ? await planStack(cluster, first, all, choice) : undefined;
   if (planned !== undefined) {
+    const whole =
+      choice.id === undefined || choice.separately ? [] : withOlderParts(first, planned, all);
+    if (whole.length > planned.length) return planNamed(cluster, whole, choice);
     const chosen = planned.flatMap(({ volume }) => (volume ? selected(volume, choice.target) : []));
     if (!choice.separately) {
       for (const group of groupsOf(chosen, all)) await refusePart(cluster, group, all);
@@ -199,7 +230,7 @@ export async function planNamed(
   const parts: Part[] = [];
   for (const group of groupsOf([...wanted.values()], all))
     parts.push(await wholeTask(cluster, group, choice));
-  if (choice.id !== undefined && (choice.separately ? wanted.size : byStack(parts).length) > 1) {
+  if (choice.id !== undefined && byStack(parts).length > 1) {
     throw new CommandError(
       'cannot restore these volumes with --id: it selects one backup, or one restore point of a task or stack. ' +
         'Restore them one after the other',
@@ -210,7 +241,11 @@ export async function planNamed(
 }
 
 /** Why `--lost` leaves a volume to the user; undefined if it restores it. */
-function whyNotLost(volume: NamedVolume, upNodeIds: ReadonlySet<string>): string | undefined {
+function whyNotLost(
+  volume: NamedVolume,
+  all: readonly NamedVolume[],
+  upNodeIds: ReadonlySet<string>,
+): string | undefined {
   const { name, record, backupAt } = volume;
   // The leader begins all restores or none, so this one would hold up the others.
   if (record?.operation !== undefined)
@@ -220,8 +255,8 @@ function whyNotLost(volume: NamedVolume, upNodeIds: ReadonlySet<string>): string
     ({ nodeId, hostname }) =>
       upNodeIds.has(nodeId) && (hostname === volume.hostname || !isSticky(volume.mode)),
   );
-  if (holder !== undefined)
-    return `node ${holder.hostname} has a volume of this name, which may be newer than the backup. Use it with "skein volume adopt ${name} ${holder.hostname}", or run "skein backup restore ${name}"`;
+  if (record !== undefined && holder !== undefined)
+    return `node ${holder.hostname} has a volume of this name, which may be newer than the backup. Use it with "skein volume adopt ${name} ${holder.hostname}", or run ${restoreAdvice(record, all).text}`;
   const [former] = record?.formerHomes ?? [];
   if (record?.leftBehind !== true || former === undefined) return undefined;
   const keep = `or keep the present data with "skein volume confirm ${name}"`;
@@ -243,7 +278,7 @@ export async function planLost(cluster: Cluster, choice: Choice): Promise<Plan> 
   const wanted: Selected[] = [];
   for (const volume of all) {
     if (!isLost(volume) && volume.record?.leftBehind !== true) {
-      for (const text of placeNotes(volume)) choice.note(escapeNewlines(`Warning: ${text}`));
+      for (const text of placeNotes(volume, all)) choice.note(escapeNewlines(`Warning: ${text}`));
       continue;
     }
     const isHomeUp = volume.nodeIds.some((id) => upNodeIds.has(id));
@@ -253,7 +288,7 @@ export async function planLost(cluster: Cluster, choice: Choice): Promise<Plan> 
       );
       continue;
     }
-    const cause = whyNotLost(volume, upNodeIds);
+    const cause = whyNotLost(volume, all, upNodeIds);
     if (cause === undefined) wanted.push(selected(volume, choice.target));
     else plan.failures.push(new CommandError(`cannot restore volume ${volume.name}: ${cause}`));
   }

@@ -14,9 +14,11 @@ import { durationOf, durationText, timestampOf } from '../../../shared/model/tim
 import { Code, unless } from '../../../shared/rpc/errors.ts';
 import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
 import { CommandError } from '../command-error.ts';
-import { listVolumes, referenceOf } from '../volume/lookup.ts';
-import type { Choice, PlannedRestore } from './plan.ts';
+import { listVolumes } from '../volume/lookup.ts';
+import { refuseEmptied } from './emptied.ts';
+import { type Choice, type PlannedRestore, targetWords } from './plan.ts';
 import { stackVolumes } from './stack-volumes.ts';
+import { referenceOf } from '../../../shared/model/volume-reference.ts';
 
 const usedVolumesOf = (stack: string, all: readonly NamedVolume[]): NamedVolume[] =>
   all.filter(
@@ -27,11 +29,14 @@ const usedVolumesOf = (stack: string, all: readonly NamedVolume[]): NamedVolume[
 const namesOf = (some: readonly { readonly name: string }[]): string =>
   some.map(({ name }) => name).join(', ');
 
+const refusal = (stack: string, cause: string): Error =>
+  new CommandError(`cannot restore stack ${stack}: ${cause}`);
+
 function choosePoint(
   points: readonly RestorePoint[],
   volumes: readonly NamedVolume[],
-  { id, note }: Choice,
-  refuse: (cause: string) => Error,
+  { id, note, target }: Choice,
+  stack: string,
 ): RestorePoint | undefined {
   if (id !== undefined)
     return points.find((point) =>
@@ -53,16 +58,31 @@ function choosePoint(
   // Without services, nothing tells which of its volumes the stack needs.
   const wanted = names.length > 0 ? names : [...listed];
   if (point !== undefined && !wanted.every((name) => hasVolume(point, name))) {
-    throw refuse(
+    throw refusal(
+      stack,
       `its volumes were backed up separately, and restore point ${point.id} has only ${namesOf(point.backups)}. ` +
-        `To restore only that, add --id ${point.id}. To restore all in one operation, with data that may not match, ` +
-        `run: ${skeinCommand('backup', 'restore', ...wanted)}`,
+        `To restore only that, add --separately --id ${point.id}. To restore all in one operation, with data that may not match, ` +
+        `upgrade any older managers and run: ${skeinCommand('backup', 'restore', ...wanted)}`,
     );
   }
+  if (point === undefined) return undefined;
+  const complete = among.filter(({ isComplete }) => isComplete);
+  refuseEmptied(point.backups, complete, wanted, [stack, ...targetWords(target)]);
   const newest = points.findLast((each) => wanted.some((name) => hasVolume(each, name)));
-  if (point !== undefined && newest !== undefined && point !== newest) {
+  if (newest !== undefined && point !== newest) {
     note(
       `Note: restore point ${newest.id} is newer, but lacks data of this stack's volumes. To use it, add --id ${newest.id}`,
+    );
+  }
+  const former = points.findLast(
+    ({ isComplete, backups }) =>
+      isComplete &&
+      backups.some(({ name, isEmpty }) => !isEmpty && wanted.includes(name)) &&
+      backups.every(({ recordId }) => volumes.every((each) => each.id !== recordId)),
+  );
+  if (own.length > 0 && former !== undefined && former !== newest) {
+    note(
+      `Note: removed volumes of these names, or another cluster's, have restore points too. To use their newest, add --id ${former.id}`,
     );
   }
   return point;
@@ -94,11 +114,10 @@ export async function planStack(
   );
   if (points.length + own.length === 0) return undefined;
   for (const warning of warnings) note(`Warning: ${warning}`);
-  const refuse = (cause: string): Error =>
-    new CommandError(`cannot restore stack ${stack}: ${cause}`);
+  const refuse = (cause: string): Error => refusal(stack, cause);
   const used = [...usedVolumesOf(stack, all), ...external];
   const canChoose = errors.length === 0 || id !== undefined;
-  const point = canChoose ? choosePoint(points, used, choice, refuse) : undefined;
+  const point = canChoose ? choosePoint(points, used, choice, stack) : undefined;
   if (errors.length > 0 && point?.isComplete !== true)
     throw refuse(`${errors[0]}. Choose another target with --target`);
   if (point === undefined) {
@@ -126,6 +145,21 @@ export async function planStack(
   return planned;
 }
 
+/** An older version backed up each task by itself, so its backup stands for all these volumes of the stack (BAK59). */
+export function withOlderParts(
+  stack: string,
+  planned: readonly PlannedRestore[],
+  all: readonly NamedVolume[],
+): string[] {
+  const isOlder = planned.every(
+    ({ backup, volume }) => backup.point === undefined && volume?.record?.stack === stack,
+  );
+  const rest = (isOlder ? usedVolumesOf(stack, all) : []).filter(
+    (each) => each.backupAt !== undefined && planned.every(({ volume }) => volume !== each),
+  );
+  return [...referencesOf(planned, all), ...rest.map((each) => referenceOf(each, all))];
+}
+
 /** The other volumes of a stuck restore that this one completes. Their stack has not run since (BAK42). */
 function fellowParts(
   planned: readonly PlannedRestore[],
@@ -140,10 +174,13 @@ function fellowParts(
   return all.filter(({ name }) => names.has(name) && planned.every((each) => each.name !== name));
 }
 
+const idWords = (id: string | undefined): string[] => (id === undefined ? [] : ['--id', id]);
+
 function* mixtureNotes(
   stack: string,
   planned: readonly PlannedRestore[],
   all: readonly NamedVolume[],
+  chosenId: string | undefined,
 ): Iterable<string> {
   const [point, ...others] = restorePoints(planned.map(({ backup }) => backup));
   if (point === undefined) return;
@@ -165,7 +202,7 @@ function* mixtureNotes(
     .filter((volume) => volume.backupAt !== undefined || isInPoint(volume));
   if (rest.length === 0) return;
   const names = [...referencesOf(planned, all), ...rest.map((each) => referenceOf(each, all))];
-  const id = others.length === 0 && rest.every(isInPoint) ? ['--id', point.id] : [];
+  const id = idWords(others.length === 0 && rest.every(isInPoint) ? point.id : chosenId);
   yield (
     `Warning: this leaves out ${namesOf(rest)} of stack ${stack}, whose data may then not match. ` +
     `To restore all, run: ${skeinCommand('backup', 'restore', ...names, ...id)}`
@@ -179,7 +216,7 @@ async function* releaseNotes(
   { releases }: Cluster,
   stack: string,
   planned: readonly PlannedRestore[],
-  all: readonly NamedVolume[],
+  restore: readonly string[],
 ): AsyncIterable<string> {
   const [point] = restorePoints(planned.map(({ backup }) => backup));
   if (point === undefined) return;
@@ -194,8 +231,6 @@ async function* releaseNotes(
     if (release > 0) yield `Note: ${belongs}`;
     return;
   }
-  const isOnePoint = planned.every(({ backup }) => pointIdOf(backup) === point.id);
-  const restore = [...referencesOf(planned, all), ...(isOnePoint ? ['--id', point.id] : [])];
   yield (
     `Warning: ${belongs}, and ${way.jobs.join(', ')} ran between that and the current release. ` +
     'A restore changes no service and runs no job; the next deploy runs the awaited jobs that the data lacks'
@@ -210,6 +245,7 @@ async function* releaseNotes(
 export async function* stackNotes(
   cluster: Cluster,
   planned: readonly PlannedRestore[],
+  chosenId: string | undefined,
 ): AsyncIterable<string> {
   const all = await listVolumes(cluster);
   const byStack = Map.groupBy(
@@ -218,7 +254,9 @@ export async function* stackNotes(
   );
   byStack.delete('');
   for (const [stack, own] of byStack) {
-    yield* mixtureNotes(stack, own, all);
-    yield* releaseNotes(cluster, stack, own, all);
+    yield* mixtureNotes(stack, own, all, chosenId);
+    const [pointId, ...others] = new Set(own.map(({ backup }) => pointIdOf(backup)));
+    const id = idWords(others.length === 0 ? pointId : chosenId);
+    yield* releaseNotes(cluster, stack, own, [...referencesOf(own, all), ...id]);
   }
 }

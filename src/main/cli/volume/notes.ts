@@ -1,4 +1,5 @@
 /** Warnings and hints about volumes, for the commands that list volumes and remove nodes (VAPI14). */
+import { failoverReport } from '../../../shared/model/failover-mismatch.ts';
 import { operationText } from '../../../shared/model/volume-moves.ts';
 import { divergedDoubt, doubtText, unconfirmedDoubt } from '../../../shared/model/volume-place.ts';
 import { directoryVolumeName } from '../../../shared/model/volumes.ts';
@@ -9,11 +10,11 @@ import { warningsOf } from '../present/plan.ts';
 import {
   checkText,
   failedChecksOf,
-  failedOverText,
   recentFailoverOf,
 } from '../../../shared/model/volume-failover.ts';
 import { allVolumes } from '../../../shared/client/data-notes.ts';
 import type { Warning } from '../../../shared/client/consequences/check.ts';
+import { restoreAdvice } from '../../../shared/model/restore-advice.ts';
 
 const { MISSING, NODE_DOWN, NODE_REMOVED, POOL_FAULT } = NamedVolumeStatus;
 const LOST: ReadonlySet<NamedVolumeStatus> = new Set([MISSING, NODE_DOWN, NODE_REMOVED]);
@@ -24,29 +25,27 @@ export const isUnavailable = (volume: NamedVolume): boolean =>
   isLost(volume) || volume.status === POOL_FAULT;
 
 /** For a volume whose node may not have the newest data, or cannot reach it. */
-export function placeNotes(volume: NamedVolume): readonly string[] {
+export function placeNotes(volume: NamedVolume, all: readonly NamedVolume[]): readonly string[] {
   const { name, hostname, status, record } = volume;
   if (record === undefined || record.operation !== undefined) return [];
-  const unconfirmed = unconfirmedDoubt(record, isLost(volume));
-  const diverged = divergedDoubt(record);
+  const unconfirmed = unconfirmedDoubt(record, isLost(volume), () => all);
+  const diverged = divergedDoubt(record, () => all);
   return [
     ...(unconfirmed ? [`no task starts on volume ${name}: ${doubtText(unconfirmed)}`] : []),
     ...(diverged ? [`volume ${name}: ${doubtText(diverged)}`] : []),
     ...(status === POOL_FAULT
       ? [
-          `volume ${name} may be intact, but its last task could not use the pool of node ${hostname}. Repair the pool, or else run "skein volume failover ${name}" or "skein backup restore ${name}"`,
+          `volume ${name} may be intact, but its last task could not use the pool of node ${hostname}. Repair the pool, or else run "skein volume failover ${name}" or ${restoreAdvice(record, all).text}`,
         ]
       : []),
   ];
 }
 
 /** What a table's cell has no room for. */
-export function workNotes({
-  name,
-  record,
-  progress,
-  protectionWarnings,
-}: NamedVolume): readonly Warning[] {
+export function workNotes(
+  { name, record, progress, protectionWarnings }: NamedVolume,
+  all: readonly NamedVolume[],
+): readonly Warning[] {
   if (record === undefined) return [];
   const { operation, outcome, copyFailure, failoverObstacle } = record;
   const failover = recentFailoverOf(record, Date.now());
@@ -65,7 +64,7 @@ export function workNotes({
       .map(checkText)
       .filter((text) => failoverObstacle?.error.includes(text) !== true)
       .map((text) => `the tasks of volume ${name} could not start on its standby: ${text}`),
-    ...(failover ? [`volume ${name} ${failedOverText(failover)}`] : []),
+    ...(failover ? [`volume ${name} ${failoverReport(record, failover, all)}`] : []),
   ];
 }
 

@@ -98,10 +98,78 @@ test('[BAK50] the backups of a volume that the stack no longer uses do not count
 test('[BAK51] restoring a part names the rest, with the command', async () => {
   assert.match(await restore('db --id p1'), /^db1\n.*: skein backup restore db media --id p1\n/);
   assert.match(await restore('--lost'), /^media2\n.*: skein backup restore media db --id p2\n/);
-  assert.match(await restore('shop --id p4'), /^db4\n.*: skein backup restore db media\n/s);
+  assert.match(await restore('shop --id p4'), /^db4\n.*: skein backup restore db media --id p4\n/s);
 });
 
 test('[BAK42] completing a stuck restore does not warn about its other parts', async () => {
   assert.doesNotMatch(await restore('media --id p1', POINTS, true), /leaves out/);
   assert.match(await restore('media --id p2', POINTS, true), /leaves out db/);
+});
+
+test('the parts of one instant have one time, although they were stored one after the other', async () => {
+  const stored = point(1).map((each, at) => ({
+    ...each,
+    createdAt: timestampOf(5000 + at * 16_000),
+  }));
+  assert.match(
+    await restore('shop', stored),
+    /db1 of 1970-01-01T00:00:01Z.*media1 of 1970-01-01T00:00:01Z/,
+  );
+});
+
+test('backup ls tells a point that is being made from one that has failed', async () => {
+  const listed = [1, 2].flatMap((number) => point(number, ['db'], ['db', 'media']));
+  const backups = implement('Backups', {
+    ListBackups: ({ name }) =>
+      ListBackupsResponse.create({ backups: name ? [] : listed, runningPointIds: ['p2'] }),
+  });
+  await using own = await openControlSocket({ services: [backups] });
+  const { stdout } = await run('backup:ls', ['shop'], new FakeTerminal(), own);
+  assert.match(stdout, /p1 .*incomplete, without media.*\np2 .*in progress/);
+});
+
+test('[BAK58] a volume that has become empty leaves the choice of the point to the user', async () => {
+  const emptied = point(2).map((each) => ({ ...each, isEmpty: each.name === 'media' }));
+  const listed = [...point(1), ...emptied];
+  for (const words of ['shop', 'db media']) {
+    const both = new RegExp(
+      `no data in media.*restore ${words} --id p2".*restore ${words} --id p1"`,
+    );
+    await assert.rejects(restore(words, listed), both);
+    assert.match(await restore(`${words} --id p2`, listed), /^db2\+media2\n/);
+    assert.match(await restore(words, emptied), /^db2\+media2\n/);
+    assert.match(await restore(words, [...listed, ...point(3)]), /^db3\+media3\n/);
+  }
+});
+
+test("[BAK59] an older version's backup is restored with the nearest of the other volumes", async () => {
+  const listed = [point(10, ['db']), point(15, ['media']), point(60, ['media']), point(64, ['db'])]
+    .flat()
+    .map((each) => ({ ...each, point: undefined }));
+  for (const words of ['shop', 'db media', 'db media --separately'])
+    assert.match(await restore(`${words} --id db10`, listed), /^db10\+media15\n.*5s newer/s);
+  assert.match(await restore('db media --id p60', listed), /^db64\+media60\n.*4s apart/s);
+  for (const words of ['db', 'shop --separately'])
+    assert.match(
+      await restore(`${words} --id p10`, listed),
+      /^db10\n.*restore db media --id p10\n/s,
+    );
+});
+
+test('[BAK59] a part that has failed is replaced only with --separately', async () => {
+  await assert.rejects(restore('db media --id p3'), /no backup of media.*--separately/);
+  assert.match(await restore('db media --id p3 --separately'), /^db3\+media2\n/);
+});
+
+test('[BAK50] the restore of a recreated stack names the last point of its removed volumes', async () => {
+  const removed = point(1).map((each) => ({
+    ...each,
+    recordId: `old-${each.name}`,
+    point: undefined,
+  }));
+  assert.match(
+    await restore('shop', [...removed, ...point(2)]),
+    /^db2\+media2\n.*removed volumes.*--id p1\n/,
+  );
+  assert.doesNotMatch(await restore('shop'), /removed volumes/);
 });
