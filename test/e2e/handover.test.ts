@@ -17,8 +17,9 @@ const WITHOUT_TRAFFIC_PROCESS = 'e244963a';
 const OPTIONS = { skip: whyNoSshHosts() ?? false, timeout: 2_400_000 };
 const WAIT_MS = 120_000;
 const UPGRADE = 'cluster upgrade --yes --allow-downgrade --package';
-/** A build is made different by a word after its last byte. */
-const TRAFFIC_MARKS = 'for pid in $(pgrep -x skein-traffic); do tail -c 4 /proc/$pid/exe; done';
+/** A build is made different by a word after its last byte. An old process may end meanwhile. */
+const TRAFFIC_MARKS =
+  'for pid in $(pgrep -x skein-traffic); do tail -c 4 /proc/$pid/exe || true; done';
 const CONTAINERS =
   'docker inspect -f "{{.Name}} {{.State.StartedAt}} {{.State.Status}}" $(docker ps -aq)';
 
@@ -151,7 +152,6 @@ test('upgrades of two hosts that serve', OPTIONS, async (t) => {
     await undisturbed(lab, async () => {
       const said = await lab.skein(`${UPGRADE} next --skip one --timeout 40s`, 1);
       assert.match(said, /previous binary is back/);
-      t.diagnostic(said);
     });
     await repair.disposeAsync();
     await allPrint(TRAFFIC_MARKS, 'this');
