@@ -33,6 +33,8 @@ export class GoneTasks {
   #hasStarted = false;
   /** By address: the IDs of tasks that became unhealthy behind a silent tunnel, which is then no longer probed. */
   readonly #unreachable = new Map<string, string>();
+  /** By address: the IDs of tasks that were fenced while they answered, and would go on taking writes. */
+  readonly #fenced = new Map<string, string>();
   /** By virtual IP: since when it has had no task in place of one that has gone. */
   readonly #outages = new Map<string, number>();
   #departures: Departures | undefined;
@@ -54,7 +56,12 @@ export class GoneTasks {
       (virtualIps.get(virtualIp)?.kind ?? 'healthy') !== 'healthy';
     const addresses =
       changed?.tasks ??
-      new Set([...this.#present.keys(), ...this.#unreachable.keys(), ...tasks.keys()]);
+      new Set([
+        ...this.#present.keys(),
+        ...this.#unreachable.keys(),
+        ...this.#fenced.keys(),
+        ...tasks.keys(),
+      ]);
     for (const address of addresses) {
       const old = this.#present.get(address);
       this.#judge(address, old, tasks.get(address));
@@ -63,7 +70,9 @@ export class GoneTasks {
       this.#pending().tasks.set(address, taskId);
       if (virtualIp === undefined) continue;
       this.#pending().virtualIps.add(virtualIp);
-      if (isDown(virtualIp)) this.#outages.getOrInsert(virtualIp, nowMs);
+      // After a failover, clients must not wait for their next SYN, however short the outage was.
+      const sinceMs = this.#fenced.has(address) ? -Infinity : nowMs;
+      if (isDown(virtualIp)) this.#outages.getOrInsert(virtualIp, sinceMs);
       else this.#pending().serving.add(virtualIp);
     }
     for (const virtualIp of changed?.virtualIps ?? this.#outages.keys()) {
@@ -113,8 +122,18 @@ export class GoneTasks {
       task?.isHealthy === false && (wasSilent || this.#unreachable.get(address) === task.taskId);
     if (isUnreachable) this.#unreachable.set(address, task.taskId);
     else this.#unreachable.delete(address);
+    const hasAnswered = old?.taskId === task?.taskId && old?.isHealthy === true && !old.isSilent;
+    const isFenced =
+      task?.isAbandoned === true &&
+      !task.isHealthy &&
+      (task.isLocal ||
+        (hasAnswered && !task.isSilent) ||
+        this.#fenced.get(address) === task.taskId);
+    if (isFenced) this.#fenced.set(address, task.taskId);
+    else this.#fenced.delete(address);
     // Until another task serves, a client would only wait for that, and an unreachable one may return.
-    const isGone = task === undefined || (task.isServiceUp && (task.isAbandoned || isUnreachable));
+    const isGone =
+      task === undefined || isFenced || (task.isServiceUp && (task.isAbandoned || isUnreachable));
     if (isGone) this.#present.delete(address);
     else this.#present.set(address, task);
   }
