@@ -236,11 +236,21 @@ test('[VIP9] connections leave an abandoned task on a host that answers, also on
   const { kernel, left } = await serving(t);
   const [old, successor] = [task(30, true, 'dnsrr'), task(31, true, 'dnsrr')];
   await left(fromLeader([task(10)], [old]));
-  const open = (kernel.sockets = [connection(2, 10), connection(2, 10, 500), connection(30)]);
-  assert.deepEqual(await left(fromLeader([abandoned(task(10))], [abandoned(old)])), open);
-  const remote = [abandoned(old), task(22)];
-  assert.deepEqual(await left(fromLeader([abandoned(task(10))], remote)), [connection(30)]);
-  assert.deepEqual(await left(fromLeader([abandoned(task(10))], [...remote, successor])), []);
+  kernel.sockets = [connection(2, 10), connection(2, 10, 500), connection(30)];
+  const lastResort = { ...old, abandoned: true, lastResort: true };
+  assert.deepEqual(await left(fromLeader([abandoned(task(10))], [lastResort])), [connection(30)]);
+  assert.deepEqual(await left(fromLeader([abandoned(task(10))], [lastResort, successor])), []);
+});
+
+test('[AWAY2] [VIP9] clients leave a fenced task before another serves, and do not wait for a late SYN', async (t) => {
+  const { kernel, virtualIps, left } = await serving(t);
+  virtualIps.drain(['t10']);
+  const client = task(10, false);
+  await left(fromLeader([client], [{ ...task(20), lastResort: true }]));
+  kernel.sockets = [connection(2, 20)];
+  assert.deepEqual(await left(fromLeader([client], [abandoned(task(20))])), []);
+  kernel.sockets = [connection(2, undefined, 9000)];
+  assert.deepEqual(await left(fromLeader([client], [abandoned(task(20)), task(22)])), []);
 });
 
 test('[VIP9] connections to a task whose address another has taken are reset once', async (t) => {
