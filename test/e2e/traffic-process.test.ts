@@ -27,7 +27,7 @@ test('a node under a unit of version 0.3', OPTIONS, async (t) => {
   await host.sh(INSTALL, old);
   await lab.laptop.sh('"$1" cluster init ssh://root@$2 --executor process', old, host.address);
   await host.sh(`mkdir /run/www; echo hello >/run/www/index.html
-    skein service create --name web --publish 8080:80 none -- sh -c 'exec busybox httpd -f -h /run/www -p $PORT'`);
+    skein service create --name web --publish 8080:80 none sh -c 'exec busybox httpd -f -h /run/www -p $PORT'`);
   await host.sh(`${INSTALL}; ${RESTART}`, binary);
   await eventually(GET);
 
