@@ -39,6 +39,8 @@ export type Facts = {
   /** The roles whose unit is running or restarting. */
   readonly activeUnits: readonly Role[];
   readonly enabledUnits: readonly Role[];
+  /** Also one that was started by hand. Open ports prove nothing, because a traffic process keeps them. */
+  readonly hasDaemon: boolean;
   /** An earlier `node add` did not finish. */
   readonly isJoining: boolean;
   readonly listeningPorts: readonly number[];
@@ -48,6 +50,12 @@ export type Facts = {
   /** For rsync and restic, if they are installed but too old: why, and the fix. */
   readonly outdatedPrograms: readonly string[];
 };
+
+/** A daemon listens on the lock of its state directory. */
+export const findDaemonScript = (stateDir: string): string =>
+  `for lock in ${shellQuote(stateDir)}/lock-*; do
+  if grep -qsF "/\${lock##*/}" /proc/net/unix; then echo daemon=yes; fi
+done`;
 
 const SCRIPT = `set +e
 has() { command -v "$1" >/dev/null; }
@@ -62,6 +70,7 @@ if [ -S /var/run/docker.sock ] && has docker; then
 elif [ -S /var/run/docker.sock ]; then echo docker=running; fi
 [ -z "$swarm" ] && [ -s /var/lib/docker/swarm/docker-state.json ] && echo swarm=active
 ${PRINT_CERTIFICATE}
+${findDaemonScript(STATE_DIR)}
 for role in ${ROLES.join(' ')}; do
   case $(systemctl is-active skein-$role 2>/dev/null) in active|activating) echo "active=$role";; esac
   systemctl is-enabled --quiet skein-$role 2>/dev/null && echo "enabled=$role"
@@ -120,6 +129,7 @@ export function factsIn(output: string): Facts {
     identity: identityIn(output),
     activeUnits: ROLES.filter((role) => all('active').includes(role)),
     enabledUnits: ROLES.filter((role) => all('enabled').includes(role)),
+    hasDaemon: last('daemon') !== '',
     isJoining: last('joining') !== '',
     listeningPorts: all('listening').map((hex) => Number.parseInt(hex, 16)),
     packageManager: PACKAGE_MANAGERS.find((name) => all('packages').includes(name)),

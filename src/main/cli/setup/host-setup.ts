@@ -32,7 +32,7 @@ import {
 } from './facts.ts';
 import { Builds } from './builds.ts';
 import { installPackage, type Package } from './install.ts';
-import { MESH_PORT, obstacles, ofPlatform } from './obstacles.ts';
+import { obstacles, ofPlatform } from './obstacles.ts';
 import { installRequirements, programWarnings } from './requirements.ts';
 import { DOCKER_SCRIPT } from './system-packages.ts';
 import {
@@ -282,7 +282,7 @@ export class HostSetup {
     await this.#complete(facts);
     const [active] = facts.activeUnits;
     // It may have been started by hand.
-    if (active !== undefined || facts.listeningPorts.includes(MESH_PORT)) return active;
+    if (active !== undefined || facts.hasDaemon) return active;
     if (facts.skeinPath === '') {
       throw new CommandError(
         `cannot start the node on ${this.address.text}: Skein is no longer installed; see docs/install.md`,
