@@ -10,15 +10,16 @@ import { ask, served, service, TestMesh, TIMEOUT_MS } from '../../../test/suppor
 import { until } from '../../../test/support/until.ts';
 import { Peers } from '../../shared/host/peers/peers.ts';
 import { postTables } from '../../shared/host/peers/pushed-tables.ts';
+import { OUTAGE_PREFIXES } from '../../shared/model/engine-outage.ts';
 import { MachineTable } from '../../shared/model/machine-table.ts';
 import { NetworkChanges, PushedTables } from '../../shared/wire/gen/routes.ts';
-import { TaskState } from '../../shared/wire/gen/types.ts';
+import { NodeStatusState, TaskState } from '../../shared/wire/gen/types.ts';
 import { testCluster } from '../ca/testing/identities.ts';
 import { silentLog } from '../log.ts';
 import { Role } from '../rpc/authorise.ts';
 import { TablePusher } from './table-pusher.ts';
 import { lead } from './testing/backend-feeds.ts';
-import { silentNodeStore, stopOld, timeOut } from './testing/silent-node.ts';
+import { setStatus, silentNodeStore, stopOld, timeOut } from './testing/silent-node.ts';
 
 const skip = process.getuid?.() !== 0 && 'resetting sockets needs root';
 const GET = 'GET / HTTP/1.1\r\nhost: s\r\n\r\n';
@@ -119,6 +120,32 @@ test(
     skipAhead(t);
     await store.update(timeOut);
     await store.update((tx) => tx.nodes.remove('entry'));
+    await until('the connection is reset', TIMEOUT_MS, () => pooled.errored !== null);
+  },
+);
+
+test(
+  '[AWAY4] so are those of a node that is removed just after its daemon has died',
+  { skip },
+  async (t) => {
+    const { store, mesh, pooled } = await setUp(t, true);
+    const pushes = t.mock.method(PushedTables, 'decode');
+    mesh.mesh.handle([{ t: 'following' }]);
+    await store.update((tx) => tx.nodes.remove('entry'));
+    await until('the node has refused a push', TIMEOUT_MS, () => pushes.mock.callCount() > 0);
+    skipAhead(t);
+    await until('the connection is reset', TIMEOUT_MS, () => pooled.errored !== null);
+  },
+);
+
+test(
+  '[AWAY3] a failover reaches a node that is down for its disk, and has no daemon',
+  { skip },
+  async (t) => {
+    const { store, rehome, pooled } = await setUp(t, true);
+    skipAhead(t);
+    const fail = setStatus(NodeStatusState.DOWN, `${OUTAGE_PREFIXES.disk}I/O error`);
+    await store.update((tx) => [fail, stopOld, rehome].map((change) => change(tx)));
     await until('the connection is reset', TIMEOUT_MS, () => pooled.errored !== null);
   },
 );

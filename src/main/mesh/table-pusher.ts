@@ -7,7 +7,7 @@ import { createSecureContext } from 'node:tls';
 import { type PeerIdentity, Peers } from '../../shared/host/peers/peers.ts';
 import { postTables } from '../../shared/host/peers/pushed-tables.ts';
 import { meshAddress } from '../../shared/model/engines.ts';
-import { isHeld, isRestarting, isTimedOut } from '../../shared/model/node-status.ts';
+import { isGivenUp, isHeld, isRestarting, isUnresponsive } from '../../shared/model/node-status.ts';
 import { hasServingTask } from '../../shared/model/task-condition.ts';
 import type { Node } from '../../shared/wire/gen/objects.ts';
 import { PushedTables } from '../../shared/wire/gen/routes.ts';
@@ -22,6 +22,8 @@ const TICK_MS = 250;
 /** Limits the cost of many dead hosts. */
 const NODES_PER_TICK = 8;
 const RETRY_MS = 2000;
+/** A node refuses the first ones if its daemon has only just stopped. */
+const TRIES_AFTER_REMOVAL = 10;
 /** Unchanged tables are sent again, for a mesh thread that has restarted. */
 const REPEAT_MS = 15_000;
 /** The pause after building tables, as a multiple of the time that it took. */
@@ -42,6 +44,7 @@ type Absent = {
   /** Needed if the node is removed, when the store may no longer have them. */
   readonly taskIds: readonly string[];
   dueMs: number;
+  triesAfterRemoval: number;
   sent?: { commits: number; readonly digest: string; readonly untilMs: number };
 };
 
@@ -78,7 +81,8 @@ export class TablePusher {
     for (const node of store.view((view) => [...view.nodes.all()])) this.#track(node);
     this.#unwatch = store.watch(({ changes }) => {
       this.#commits += 1;
-      for (const { kind, object } of changes) if (kind === 'node') this.#track(object);
+      for (const { kind, action, object } of changes)
+        if (kind === 'node') this.#track(object, action === 'remove');
     });
   }
 
@@ -94,15 +98,17 @@ export class TablePusher {
     return { clusterId: organization, context: createSecureContext({ cert, key, ca }) };
   }
 
-  #track(node: Node): void {
-    const isAway = isTimedOut(node) || isHeld(node) || isRestarting(node);
-    const address = isAway ? meshAddress(node) : undefined;
+  #track(node: Node, isRemoved = false): void {
+    const isAway = isUnresponsive(node) || isHeld(node) || isRestarting(node);
+    // A node can be removed before the leader has missed its daemon.
+    const address = isAway || (isRemoved && !isGivenUp(node)) ? meshAddress(node) : undefined;
     if (address === undefined) return void this.#absent.delete(node.id);
     this.#absent.getOrInsertComputed(node.id, (nodeId) => ({
       nodeId,
       address,
       taskIds: this.#options.store.view((view) => view.tasks.byNode(nodeId).map(({ id }) => id)),
       dueMs: 0,
+      triesAfterRemoval: 0,
     }));
     this.#timer ??= setInterval(() => this.#tick(), TICK_MS).unref();
   }
@@ -125,15 +131,17 @@ export class TablePusher {
     const { nodeId } = absent;
     const isRemoved = store.view((view) => view.nodes.get(nodeId) === undefined);
     absent.dueMs = Infinity;
+    if (isRemoved) absent.triesAfterRemoval += 1;
     try {
       await this.#push(absent);
       absent.dueMs = performance.now();
+      if (isRemoved) this.#absent.delete(nodeId);
     } catch (error) {
       // Usually the host is off, which the node's status reports.
       log.debug({ error, nodeId }, 'cannot send the traffic tables to a node that is down');
       absent.dueMs = performance.now() + RETRY_MS;
     }
-    if (isRemoved) this.#absent.delete(nodeId);
+    if (absent.triesAfterRemoval >= TRIES_AFTER_REMOVAL) this.#absent.delete(nodeId);
   }
 
   async #push(absent: Absent): Promise<void> {
