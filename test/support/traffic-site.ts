@@ -81,7 +81,7 @@ export async function openSite(t: TestContext) {
   const changes = changesFor(port, published, routed);
 
   const connect = async (options: Partial<SupervisorOptions> = {}) => {
-    const defaults = { settings: 1, hasEnded: () => false, onProblem: () => undefined };
+    const defaults = { settings: 1, hasEnded: () => false, onChange: () => undefined };
     const all = { ...defaults, stateDir, data, log: silentLog, ...options };
     const daemon = await TrafficSupervisor.open(all);
     stack.defer(() => daemon.stop('restart'));

@@ -279,7 +279,7 @@ export class WorkerPart implements Component {
       data: { publish, listen, runsContainers, transferSocket: this.#transferSocket },
       settings: [security.identity.nodeId, edge],
       hasEnded: (id) => (database.status(id)?.state ?? TaskState.REMOVE) > TaskState.RUNNING,
-      onProblem: () => this.agent?.refresh(),
+      onChange: () => this.agent?.refresh(),
       log,
     }));
     // The mesh stops it, unless the node's start fails before that runs.

@@ -45,7 +45,7 @@ export class TrafficProcess {
   readonly #ended = Promise.withResolvers<MeshStop | undefined>();
   readonly #timers = new DisposableStack();
   readonly #connections = new Set<Daemon>();
-  readonly #listening = { meshPort: 0, ports: 0, listeners: 0 };
+  readonly #listening = { meshHost: '', meshPort: 0, ports: 0, listeners: 0 };
   #attached: Daemon | undefined;
   #threads: TrafficThreads | undefined;
   #fingerprint = '';
@@ -114,12 +114,13 @@ export class TrafficProcess {
 
   #hello(): Hello {
     const state = this.#threads?.state ?? new TrafficState();
-    const { meshPort, ports, listeners } = this.#listening;
+    const { meshHost, meshPort, ports, listeners } = this.#listening;
     const isUsed = { routes: ports + state.named.size > 0, update: listeners > 0 };
     return {
       t: 'hello',
       fingerprint: this.#fingerprint,
       phase: this.#phase,
+      meshHost,
       meshPort,
       needs: {
         taskIds: [...state.open.keys()],
@@ -147,6 +148,7 @@ export class TrafficProcess {
   #start({ fingerprint, data, snapshot }: Start): void {
     const threads = (this.#threads = new TrafficThreads(data, this.log));
     this.#fingerprint = fingerprint;
+    this.#listening.meshHost = data.listen.host;
     if (data.handover?.isSuccessor !== true) this.#phase = 'serving';
     threads.listen((report) => this.#report(report));
     for (const change of snapshot) threads.send(change);

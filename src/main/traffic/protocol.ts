@@ -26,6 +26,7 @@ export type Hello = {
   /** Of its build and settings. */
   readonly fingerprint: string;
   readonly phase: Phase;
+  readonly meshHost: string;
   readonly meshPort: number;
   /** What a successor needs before it takes over. */
   readonly needs: {

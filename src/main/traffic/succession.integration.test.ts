@@ -1,6 +1,9 @@
 /** Real traffic processes that replace each other. */
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { createServer } from 'node:net';
 import { test } from 'node:test';
+import { freePort } from '../../../test/support/cluster.ts';
 import { longTest } from '../../../test/support/long.ts';
 import { eventually, openSite, request } from '../../../test/support/traffic-site.ts';
 
@@ -41,6 +44,36 @@ test('[TRF10] [TRF11] the old process serves until a successor has everything, a
   await finished;
   await eventually('the old process has ended', () => site.pids().every((pid) => pid !== old));
   assert.equal(await request(published), '200 ok');
+});
+
+test('[TRF12] a restart gets the mesh port once it is free, and keeps it at an overlapping address', async (t) => {
+  const site = await openSite(t);
+  const port = await freePort();
+  const meshPortAt = async (host: string): Promise<number> => {
+    let [reported, described] = [0, 0];
+    const daemon = await site.connect({
+      data: { ...site.data, listen: { host, port } },
+      onChange: () => (described = reported),
+    });
+    daemon.listen(({ message }) => {
+      if (message.t !== 'listening') return;
+      reported = message.port;
+      described ||= reported;
+    });
+    for (const change of [...site.changes.port, ...site.changes.task]) daemon.send(change);
+    await daemon.start();
+    await daemon.handedOver();
+    await eventually('it listens', () => reported > 0);
+    await site.serves();
+    await daemon.stop('restart');
+    return described;
+  };
+  const other = createServer().listen(port, '127.0.0.1').unref();
+  await once(other, 'listening');
+  assert.notEqual(await meshPortAt('127.0.0.1'), port);
+  other.close();
+  assert.equal(await meshPortAt('127.0.0.1'), port);
+  assert.equal(await meshPortAt('127.1'), port);
 });
 
 longTest('[TRF11] only two old processes keep their connections', async (t) => {

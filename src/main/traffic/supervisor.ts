@@ -35,8 +35,8 @@ export type SupervisorOptions = {
   readonly settings: unknown;
   /** Whether the task has ended or was removed, by the task database. */
   readonly hasEnded: (taskId: string) => boolean;
-  /** Called when `problem` may have changed. */
-  readonly onProblem: () => void;
+  /** Called when `problem` or the mesh port may have changed. */
+  readonly onChange: () => void;
   readonly log: Log;
   /** For tests. */
   readonly launch?: typeof launch;
@@ -65,6 +65,7 @@ export class TrafficSupervisor implements Traffic {
   #fallback: TrafficThreads | undefined;
   #failures: readonly { readonly atMs: number; readonly reason: string }[] = [];
   #supervising: Promise<void> | undefined;
+  #meshPort: number | undefined;
   #startedMs = Infinity;
   #isStopping = false;
 
@@ -162,8 +163,16 @@ export class TrafficSupervisor implements Traffic {
     const { hasEnded, log } = this.#options;
     const links = await Link.openAll(this.#directory, log);
     await Promise.all(links.filter(({ phase }) => phase === 'starting').map((link) => link.end()));
+    const { host, port } = this.#data.listen;
+    // A successor could neither inherit such a socket nor listen beside it (TRF12).
+    const blocking = links.filter(
+      ({ phase, hello }) =>
+        phase === 'serving' && hello?.meshPort === port && hello.meshHost !== host,
+    );
+    await Promise.all(blocking.map((link) => link.end('restart')));
     const newest = links.findLast(({ phase }) => phase === 'serving');
-    if (newest?.hello?.fingerprint === this.#fingerprint) this.#current = newest;
+    const hasPort = port === 0 || newest?.hello?.meshPort === port;
+    if (hasPort && newest?.hello?.fingerprint === this.#fingerprint) this.#current = newest;
     this.#old = links.filter((link) => link !== this.#current);
     for (const change of this.#current?.hello?.snapshot ?? []) this.state.record(change);
     for (const link of links) link.hello &&= { ...link.hello, snapshot: [] };
@@ -263,7 +272,7 @@ export class TrafficSupervisor implements Traffic {
   }
 
   #retireOld(): void {
-    const { log, onProblem } = this.#options;
+    const { log, onChange } = this.#options;
     const hadProblem = this.problem !== '';
     const targets = this.state.latest('targets');
     for (const link of this.#oldIn('serving')) {
@@ -275,24 +284,24 @@ export class TrafficSupervisor implements Traffic {
       log.info({ pid: link.pid }, 'resetting the connections of the oldest traffic process');
       void link.end();
     }
-    if (hadProblem) onProblem();
+    if (hadProblem) onChange();
   }
 
   async #failed(reason: string): Promise<void> {
     if (this.#isStopping) return;
-    const { stateDir, log, onProblem } = this.#options;
+    const { stateDir, log, onChange } = this.#options;
     const output = await lastOutput(stateDir);
     log.warn({ reason, output }, 'the traffic process has failed; starting another');
     this.#failures = [...this.#recentFailures(), { atMs: performance.now(), reason }];
     if (this.problem === '') return;
     for (const message of WITHOUT_MESH)
       if (!this.#reportedKinds.has(message.t)) this.#report({ t: 'fromMesh', message });
-    onProblem();
+    onChange();
   }
 
   async #fallBack(): Promise<void> {
     if (this.#isStopping) return;
-    const { data, log, onProblem } = this.#options;
+    const { data, log, onChange } = this.#options;
     const threads = (this.#fallback = new TrafficThreads(data, log));
     log.error({}, this.problem);
     threads.listen((report) => this.#report(report));
@@ -300,7 +309,7 @@ export class TrafficSupervisor implements Traffic {
     await threads
       .start()
       .catch((error: unknown) => log.error({ error }, 'cannot start the routing mesh'));
-    onProblem();
+    onChange();
   }
 
   #attach(link: Link): void {
@@ -315,6 +324,10 @@ export class TrafficSupervisor implements Traffic {
     this.#reportedKinds.add(report.message.t);
     if (report.message.t === 'known') this.state.record(report.message);
     for (const listener of this.#listeners) listener(report);
+    if (report.message.t !== 'listening') return;
+    const { port } = report.message;
+    if (this.#meshPort !== undefined && this.#meshPort !== port) this.#options.onChange();
+    this.#meshPort = port;
   }
 
   #oldIn(phase: Link['phase']): readonly Link[] {
