@@ -61,6 +61,7 @@ import { isRun } from '../../shared/model/runs.ts';
 import { refuseUnfenceable } from '../volumes/leases/refusals.ts';
 import { hasSucceeded, withNextRun } from '../releases/jobs.ts';
 import { inheritVolumes } from '../volumes/node-data/attach.ts';
+import { stopExpectingHooks } from '../volumes/expected-hook.ts';
 
 const { ROLLBACK_STARTED, ROLLBACK_COMPLETED } = UpdateStatusUpdateState;
 
@@ -296,6 +297,7 @@ async function remove(
   const id = required(request.serviceId, 'the service ID');
   await store.update((tx) => {
     found(tx.services.get(id), 'service', id);
+    stopExpectingHooks(tx);
     tx.services.remove(id);
   });
   return RemoveServiceResponse.create();

@@ -19,7 +19,7 @@ type Hook = {
 };
 
 /** Whether the volume has restored data that its command has yet to load. */
-export function isUnloaded(view: View, volume: Volume): boolean {
+function isUnloaded(view: View, volume: Volume): boolean {
   const { rewinds, operation } = volume.value;
   // A restore by an older version has left no rewind, and its stack has been running since.
   if (rewinds.length === 0 || !awaitsAfterRestore(view, volume)) return false;
@@ -31,13 +31,19 @@ export function isUnloaded(view: View, volume: Volume): boolean {
 function openHooksOf(view: View, stack: string): readonly Hook[] {
   return volumeRecords
     .all(view)
-    .filter((volume) => isUnloaded(view, volume) && owningStackOf(view, volume.value) === stack)
+    .filter((volume) => isUnloaded(view, volume))
     .flatMap((volume) => {
       const backup = settingsOf(view, volume.value)?.backup;
       const name = backup && hookServiceOf(view, volume, backup).service;
       const all = [...view.services.all()];
       const service = all.find(({ spec }) => spec.annotations.name === name);
-      return service ? { volume, service, needed: withDependencies([service], all) } : [];
+      // A volume that a restore has created has no stack until a task is placed.
+      if (
+        service === undefined ||
+        (owningStackOf(view, volume.value) || stackOf(service)) !== stack
+      )
+        return [];
+      return { volume, service, needed: withDependencies([service], all) };
     });
 }
 

@@ -49,6 +49,7 @@ import { refuseAutomaticFailover } from './leases/refusals.ts';
 import { foreignWriters } from './foreign/writers.ts';
 import { isStackPolicyName } from '../../shared/model/stack-policy.ts';
 import { planStackPolicy, setStackPolicy, stopInheriting } from './stack-policies.ts';
+import { stopExpectingHooks } from './expected-hook.ts';
 
 const { UNCHANGED, POOL } = VolumeStorage;
 
@@ -229,6 +230,7 @@ async function changeSettings(
   if (changed) await requireSupport('volume-moves');
   if (!changed || dryRun) return { changed, previous };
   await store.update((tx) => {
+    stopExpectingHooks(tx);
     if (isStack) setStackPolicy(tx, request, env.newId);
     else {
       updatePolicy(tx, name, { settings: planSettings(tx, request).own }, env.newId);

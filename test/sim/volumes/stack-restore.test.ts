@@ -9,7 +9,11 @@ import {
   createRestoredRecord,
   volumeOf,
 } from '../../../src/main/volumes/moves/begin.ts';
-import { changeBackupState, inheritBackup } from '../../../src/main/volumes/backup-state.ts';
+import {
+  awaitsAfterRestore,
+  changeBackupState,
+  inheritBackup,
+} from '../../../src/main/volumes/backup-state.ts';
 import { updatePolicy, volumeRecords } from '../../../src/main/volumes/stored.ts';
 import { timestampOf } from '../../../src/shared/model/time.ts';
 import { revert } from '../../../src/main/volumes/moves/revert.ts';
@@ -33,6 +37,7 @@ import { listVolumes } from '../../../src/main/volumes/listing.ts';
 import { restoreAdvice } from '../../../src/shared/model/restore-advice.ts';
 import { markUnconfirmed } from '../../../src/main/volumes/unconfirmed.ts';
 import { taskCause } from '../../../src/shared/model/task-cause.ts';
+import { expectHook } from '../../../src/main/volumes/expected-hook.ts';
 
 const { COPYING, STOPPING, SWAPPING } = VolumeOperationStep;
 const VOLUMES = ['data', 'uploads'];
@@ -412,4 +417,47 @@ test('[BAK46] the stack waits for each after_restore, also after a failure and a
   assert.deepEqual(await runningAfter('data', done), ['db', 'files', 'agent']);
   assert.deepEqual(await runningAfter('uploads', done), SERVICES);
   assert.equal(cluster.errorOf('api'), '');
+});
+
+/** The volume `dump` is restored before it has settings or services. */
+async function withRestoredDump() {
+  const cluster = await MovingCluster.withDb({}, 1n);
+  cluster.accept('dump', (data) => data === 'monday');
+  await cluster.write((tx) => {
+    const recordId = createRestoredRecord(tx, cluster.env, 'dump');
+    const snapshot = VolumeSnapshot.create({ id: 'monday', name: 'dump' });
+    beginRestore(tx, cluster.env, { recordId, snapshot, dataAt: timestampOf(1000), nodeId: '' });
+    expectHook(tx, volumeOf(tx, recordId));
+  });
+  await cluster.pass(30);
+  const settings = VolumeSettings.create({ backup: { to: 'vault', afterRestore: ['load'] } });
+  const addHook = () =>
+    cluster.write((tx) => updatePolicy(tx, 'dump', { settings }, cluster.env.newId));
+  return { cluster, addHook, id: cluster.record('dump').id };
+}
+
+test('[BAK60] a stack that is deployed after its restore waits for after_restore', async () => {
+  const { cluster, addHook, id } = await withRestoredDump();
+  await addHook();
+  await cluster.deploy('loader', { serviceLabels, volume: 'dump' });
+  await cluster.deploy('job', { serviceLabels: needing('loader'), mounts: [], isJob: true });
+  await cluster.deploy('agent', { serviceLabels, mounts: [], replicas: 'global' });
+  const running = () => ['loader', 'job', 'agent'].filter((name) => cluster.where(name).length > 0);
+  await cluster.pass(60);
+  assert.deepEqual(running(), ['loader']);
+  await cluster.write((tx) =>
+    changeBackupState(tx, volumeOf(tx, id), () => ({ hookOperationId: '' })),
+  );
+  await cluster.pass(30);
+  assert.deepEqual(running(), ['loader', 'job', 'agent']);
+});
+
+test('[BAK60] an after_restore that is added after a service has used the data is not due', async () => {
+  const { cluster, addHook, id } = await withRestoredDump();
+  await cluster.deploy('loader', { serviceLabels, volume: 'dump' });
+  await cluster.pass(30);
+  await cluster.remove('loader');
+  await addHook();
+  const { store } = cluster.stage.leader();
+  assert.ok(!store.view((view) => awaitsAfterRestore(view, volumeOf(view, id))));
 });

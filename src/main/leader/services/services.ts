@@ -40,7 +40,8 @@ import { surveyService } from './survey.ts';
 import { Waits } from './waits.ts';
 import { writesSharableData } from '../../../shared/model/data.ts';
 import { hasComposeDefaults } from '../../../shared/model/compose-defaults.ts';
-import { isHeldByRestore, isUnloaded } from '../../volumes/restore-hold.ts';
+import { isHeldByRestore } from '../../volumes/restore-hold.ts';
+import { backupStateOf } from '../../volumes/backup-state.ts';
 
 /** Tasks marked for removal per write. */
 const REMOVED_AT_ONCE = 100;
@@ -115,7 +116,8 @@ export class Services implements Controller {
     this.#leading.store.head((view) => {
       const volume = volumeRecords.get(view, volumeId);
       const stack = volume === undefined ? '' : haltedStackOf(volume.value);
-      if (stack !== '' || (volume && isUnloaded(view, volume))) this.#halting.add(volumeId);
+      if (stack !== '' || (volume && backupStateOf(view, volumeId)?.hookOperationId))
+        this.#halting.add(volumeId);
       else this.#halting.delete(volumeId);
       for (const row of haltedTasksOf(view, stack))
         if (!hasEnded(row)) this.#enqueueSlot(row, enqueue);

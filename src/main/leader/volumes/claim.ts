@@ -23,6 +23,7 @@ import { isSameMachine } from '../../volumes/machines.ts';
 import { placeOf, updatePolicy, volumeRecords } from '../../volumes/stored.ts';
 import { newestFirst } from '../services/core/tasks.ts';
 import { hasStarted } from './evidence.ts';
+import { stopExpectingHook } from '../../volumes/expected-hook.ts';
 
 const { NEW, BOUND } = VolumeRecordState;
 
@@ -143,6 +144,7 @@ export class VolumeClaims {
       volumeRecords.create(tx, this.#env.newId(), newRecord(row, binding, place, nowMs));
       return;
     }
+    stopExpectingHook(tx, record);
     let next = withUser(record.value, claimantOf(row), binding);
     if (next.home === undefined) next = { ...next, home: placeOf(node), since: timestampOf(nowMs) };
     else if (next.home.nodeId !== node.id && isSameMachine(tx, next.home.nodeId, node.id)) {

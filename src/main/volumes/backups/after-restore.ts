@@ -12,6 +12,7 @@ import { settingsOf, volumeRecords } from '../stored.ts';
 import { failedAgain, isHookDue, isHookGivenUp } from './core/due.ts';
 import { homeClient, type Term } from './term.ts';
 import { changeState, type Member, requireHookService } from './volume-backup.ts';
+import { isMounted } from '../expected-hook.ts';
 
 type Change = (state: VolumeBackupState) => Partial<VolumeBackupState>;
 
@@ -74,14 +75,16 @@ export function dueAfterRestore(
   if (operationId === '') return undefined;
   // After a revert the restored data is gone, and the command could damage the data that is back.
   const isReverted = outcome?.isRevert === true && outcome.error === '';
-  if (isReverted || member.backup.afterRestore.length === 0)
+  const hasHook = member.backup.afterRestore.length > 0;
+  const volume = { id: member.id, value: member.record };
+  if (isReverted || (!hasHook && term.store.view((view) => isMounted(view, volume))))
     return () => record(term, member, operationId, finished);
   if (outcome?.operationId === operationId && outcome.error !== '')
     return () => record(term, member, operationId, undone);
-  if (state.hookError !== '' || !isHookDue(hookFailureOf(state), term.env.nowMs()))
+  if (!hasHook || state.hookError !== '' || !isHookDue(hookFailureOf(state), term.env.nowMs()))
     return undefined;
   const tasks = term.store.view((view) => {
-    const { service } = hookServiceOf(view, { id: member.id, value: member.record }, member.backup);
+    const { service } = hookServiceOf(view, volume, member.backup);
     return placedTasks(view, service === '' ? users.map((user) => user.service) : [service], name);
   });
   if (!tasks.some((task) => task.state === TaskState.RUNNING)) return undefined;

@@ -12,10 +12,10 @@ import type {
 } from '../../../shared/wire/gen/backups.ts';
 import type { VolumeSnapshot } from '../../../shared/wire/gen/volume_records.ts';
 import type { Transaction } from '../../store/transaction.ts';
-import { backupStateOf, changeBackupState, inheritBackup } from '../backup-state.ts';
+import { inheritBackup } from '../backup-state.ts';
 import { beginIfSupported, beginRestore, createRestoredRecord, volumeOf } from '../moves/begin.ts';
 import { owningStackOf } from '../moves/stack-halt.ts';
-import { settingsOf } from '../stored.ts';
+import { expectHook } from '../expected-hook.ts';
 import { openRepository } from './local-restic.ts';
 import { existingTarget, volumeAccess } from './stored.ts';
 import type { Term } from './term.ts';
@@ -73,11 +73,7 @@ function begin(
     const stored = volumeOf(tx, recordId);
     inheritBackup(tx, stored, snapshot, existingTarget(tx, snapshot.target).target.id);
     const operationId = stored.value.operation?.id ?? '';
-    const hook = settingsOf(tx, stored.value)?.backup?.afterRestore;
-    if (hook?.length || backupStateOf(tx, recordId)) {
-      const hookOperationId = hook?.length ? operationId : '';
-      changeBackupState(tx, stored, () => ({ hookOperationId, hookError: '' }));
-    }
+    expectHook(tx, stored);
     return { recordId, operationId };
   });
   return { started };

@@ -461,6 +461,16 @@ test('[BAK12] after_restore runs when a task does, and is retried before any bac
   );
 });
 
+test('[BAK60] restored data expects an after_restore until a service mounts it', async () => {
+  const world = await World.create();
+  await world.setState({ hookOperationId: 'o' });
+  await world.at(MINUTE);
+  assert.equal(world.state.hookOperationId, 'o');
+  await world.addService('db');
+  await world.at(2 * MINUTE);
+  assert.deepEqual([world.state.hookOperationId, world.calls], ['', []]);
+});
+
 test('[BAK12] after five minutes only a user runs or skips after_restore', async () => {
   for (const skip of [false, true]) {
     const world = await restored();

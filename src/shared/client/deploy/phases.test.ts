@@ -155,3 +155,20 @@ test('[RLS11] a migration that inherits the settings of a server still completes
       [ON_FAILURE, UpdateConfigFailureAction.PAUSE],
     );
   }));
+
+test('[BAK60] a deploy stores after_restore, and then its service before the others', () =>
+  inCluster(async (cluster) => {
+    const desired = compose(`
+  cron: { image: app }
+  migrate: { image: app, depends_on: [db] }
+  web: { image: app, ${after('migrate')} }
+  db: { image: db, volumes: ["dump:/dump"] }
+volumes:
+  dump: { x-skein: { backup: { to: vault, after_restore: [load] } } }`);
+    const planned = await planLive(cluster, desired);
+    assert.deepEqual(
+      planned.steps.map(({ name }) => name).filter((name) => name !== 'shop_default'),
+      ['shop_dump', 'shop_db', 'shop_cron', 'shop_migrate', 'shop_web'],
+    );
+    assert.deepEqual(phasesOf(planned), ['cron db migrate']);
+  }));

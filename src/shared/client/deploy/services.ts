@@ -38,6 +38,7 @@ import { Jobs } from './jobs.ts';
 import { retiredNames, withRestartedClients } from './renames.ts';
 import { runsOf } from './phases.ts';
 import { variablesOf, withRecord, withStoredRecord } from '../variables-label.ts';
+import { loadersFirst } from './volumes.ts';
 
 const { PAUSED, ROLLBACK_PAUSED } = UpdateStatusUpdateState;
 
@@ -69,7 +70,7 @@ export function planServices(
   const writer = new ServiceSteps(draft, objects, data, jobs);
   for (const { old, awaitsTasks } of earlierWriters(transitions))
     writer.remove(old, awaitsTasks ? { awaitsTasks } : undefined);
-  const moves = orderOf(transitions);
+  const moves = orderOf(loadersFirst(draft, transitions));
   draft.runs = runsOf(transitions, moves, jobs, { idle: new Set(draft.current.idle), isRollback });
   for (const move of moves) {
     if (move.what === 'apply') writer.freeRoutes(move.transition, transitions);

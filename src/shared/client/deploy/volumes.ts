@@ -4,10 +4,13 @@ import { hasHooks, hookCandidates, severalWritersText } from '../../model/backup
 import { localVolumesOf, modeName, SETTINGS_PARTS } from '../../model/volumes.ts';
 import { settingsTexts } from '../../spec/volume-settings.ts';
 import { VolumeMode, VolumeSettings } from '../../wire/gen/volume_records.ts';
-import type { Draft } from './draft.ts';
+import { type Draft, nameOf } from './draft.ts';
 import { checkVolumeOwners } from './volume-clashes.ts';
 import { unfenceableText, whyUnfenceable } from '../../model/unfenceable.ts';
 import type { VolumeProtection } from '../../stack/volume-settings.ts';
+import { scopedName } from '../../model/stack-names.ts';
+import { stackOf } from '../../stack/labels.ts';
+import type { Transition } from './order.ts';
 
 /** The changes in words; undefined if the leader refuses them. */
 type Details = readonly string[] | undefined;
@@ -43,6 +46,24 @@ function hookServicesOf(
       localVolumesOf(spec.task).flatMap((mount) => (mount.source === name ? { spec, mount } : [])),
     ),
   );
+}
+
+/** Puts new services that run `after_restore` first: the leader holds back the others only once these exist (BAK60). */
+export function loadersFirst(
+  draft: Draft,
+  transitions: readonly Transition[],
+): readonly Transition[] {
+  const names = (draft.desired.volumeProtections ?? []).flatMap(({ name, settings }) =>
+    settings.backup?.afterRestore.length
+      ? settings.backup.service || hookServicesOf(draft, name, settings)
+      : [],
+  );
+  const loaders = transitions.filter(
+    ({ role, after }) =>
+      role === 'created' &&
+      names.some((name) => [name, scopedName(stackOf(after) ?? '', name)].includes(nameOf(after))),
+  );
+  return [...new Set([...loaders, ...transitions])];
 }
 
 /** The leader would refuse these services, but only in the middle of the deploy. */
