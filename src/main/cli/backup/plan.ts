@@ -11,6 +11,13 @@ import { isUnavailable } from '../volume/notes.ts';
 import { backupAge, backupTime } from './present.ts';
 import { defaultsOf, isNamedBy } from './same-pause.ts';
 import { dataTimeOf } from '../../../shared/model/restore-points.ts';
+import { isJob } from '../../../shared/model/checks/service-checks.ts';
+import { isGone } from '../../../shared/client/outage.ts';
+import { whyOf } from '../../../shared/kit/why.ts';
+import { isStopped } from '../../../shared/model/stopped.ts';
+import { shareTask, tiedGroups } from '../../../shared/model/volume-siblings.ts';
+import { stackOf } from '../../../shared/stack/labels.ts';
+import type { Service } from '../../../shared/wire/gen/objects.ts';
 
 export type Choice = {
   readonly id: string | undefined;
@@ -128,4 +135,39 @@ export function hookWarnings(
       `${others.join(', ')} is not set aside, and "skein volume revert" does not undo it`
     );
   });
+}
+
+/** Only a restore of several tasks' volumes stops the whole stack (BAK41). Otherwise its services run during `after_restore`. */
+export function halfLoadedWarnings(
+  planned: readonly PlannedRestore[],
+  services: readonly Service[],
+): string[] {
+  const volumes = planned.flatMap(({ volume }) => volume ?? []);
+  const nameOf = ({ spec }: Service): string => spec.annotations.name;
+  return [...Map.groupBy(services, stackOf)].flatMap(([stack, members]) => {
+    const own = volumes.filter(({ usedBy }) =>
+      members.some((each) => usedBy.includes(nameOf(each))),
+    );
+    const hooked = own.find(({ settings }) => settings?.backup?.afterRestore.length);
+    const records = own.flatMap(({ record }) => record ?? []);
+    if (!stack || hooked === undefined || tiedGroups(records, shareTask).length > 1) return [];
+    const running = members
+      .filter(({ spec }) => !isStopped(spec) && !isJob(spec))
+      .map(nameOf)
+      .filter((name) => own.every(({ usedBy }) => !usedBy.includes(name)));
+    if (running.length === 0) return [];
+    return (
+      `Warning: these services keep running during the after_restore command of volume ${hooked.name}, and may see or change ` +
+      `half-loaded data: ${running.join(', ')}. Stop those that use the data first, with "skein service stop"`
+    );
+  });
+}
+
+/** A leader that is lost before it answers may have stored the restore. */
+export function explainLostAnswer(error: unknown): never {
+  if (!isGone(error)) throw error;
+  throw new CommandError(
+    `cannot tell whether the restore has begun: ${whyOf(error)}. If "skein volume ls" shows it, it continues in the cluster. ` +
+      'Otherwise run this command again',
+  );
 }

@@ -11,6 +11,8 @@ import {
   type Choice,
   chooseBackup,
   consequenceOf,
+  explainLostAnswer,
+  halfLoadedWarnings,
   hookWarnings,
   incompleteWarnings,
   type PlannedRestore,
@@ -144,6 +146,8 @@ export class BackupRestoreCommand extends ClientCommand {
     if (consequences.length > 0) {
       for (const line of hookWarnings(planned, await listVolumes(cluster)))
         this.terminal.err(`${line}\n`);
+      const { services } = await cluster.control.ListServices({});
+      for (const line of halfLoadedWarnings(planned, services)) this.terminal.err(`${line}\n`);
       const text = [...consequences, 'The tasks will not see any later changes.'].join(' ');
       if (yes) this.terminal.err(`${text}\n`);
       await confirm({ yes }, text);
@@ -153,7 +157,7 @@ export class BackupRestoreCommand extends ClientCommand {
       nodeId,
       ...(volume === undefined ? { newName: name } : { recordId: volume.id }),
     }));
-    return (await cluster.backups.Restore({ restores })).started;
+    return (await cluster.backups.Restore({ restores }).catch(explainLostAnswer)).started;
   }
 
   async #follow(
