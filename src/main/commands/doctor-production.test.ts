@@ -19,6 +19,7 @@ import { NodeRole, NodeStatusState, TaskState } from '../../shared/wire/gen/type
 import { VolumeAbilities, VolumeCaptures } from '../../shared/wire/gen/volume_jobs.ts';
 import {
   VolumeMode,
+  VolumePolicy,
   VolumeRecord,
   VolumeRecordState,
   StartCheckState,
@@ -30,7 +31,7 @@ import { findingsOf, losesData, reportText } from '../cli/doctor/production/repo
 import { FakeTerminal, openControlSocket } from '../cli/testing/control-socket.ts';
 import { implement } from '../rpc/service.ts';
 import { backupStates, changeBackupState } from '../volumes/backup-state.ts';
-import { volumeRecords } from '../volumes/stored.ts';
+import { updatePolicy, volumeRecords } from '../volumes/stored.ts';
 import { COMMANDS } from './index.ts';
 
 process.env['DOCKER_SERVICE_PREFER_OFFLINE_IMAGE'] = '1';
@@ -457,4 +458,35 @@ test('a stack gets one block, which can be pasted, unless its data is expendable
   assert.ok(losesData(await cluster.findings()));
   await deploy('x-skein: { expendable: true }');
   assert.ok(!losesData(await cluster.findings()));
+});
+
+test('the advice names only the constraints that the user wrote', async () => {
+  await using cluster = await openCluster();
+  const own = '--constraint engine.labels.com.skein.join==true';
+  await cluster.service('db', `${MOUNT} --constraint node.hostname==a ${own}`, 'a');
+  await cluster.volume({});
+  assert.match((await cluster.find('no-copy')).advice ?? '', /constraints node.hostname==a, or/);
+});
+
+test('a volume that is left out in favor of a dump needs no backup of its own', async () => {
+  await using cluster = await openCluster();
+  await cluster.service('db', `${MOUNT} --mount source=dump,target=/dump`, 'a');
+  await cluster.volume({ stack: 'shop' });
+  const { settings, coverage } = VolumePolicy.create({
+    settings: { backup: { to: 'vault', before: ['dump'], afterRestore: ['load'] } },
+    coverage: { ownBackup: ['data', 'dump'] },
+  });
+  await cluster.store.update((tx) => {
+    const { value } = volumeRecords.get(tx, 'v') ?? assert.fail();
+    volumeRecords.create(tx, 'd', { ...value, name: 'dump' });
+    updatePolicy(tx, 'dump', { settings }, () => 'of-dump');
+  });
+  const lost = async () =>
+    (await cluster.findings())
+      .filter(({ code }) => code === 'unprotected-volume')
+      .map(({ name }) => name);
+  assert.deepEqual(await lost(), ['data', 'dump']);
+  await cluster.store.update((tx) => updatePolicy(tx, 'stack:shop', { coverage }, () => 'of-shop'));
+  assert.deepEqual(await lost(), ['dump']);
+  assert.match((await cluster.find('no-backup')).text, /the dump in volume dump/);
 });

@@ -219,3 +219,6 @@ export function* hostLabelProblems(labels: Labels): Generator<string, void> {
     if (problem !== undefined) yield `invalid device: ${problem}`;
   }
 }
+
+/** Skein adds these for a node's abilities. */
+export const OWN_CONSTRAINT = /^engine\.labels\.com\.skein\./;

@@ -5,7 +5,7 @@ import { constraintTest } from '../../model/constraints.ts';
 import { isTmpfsVolume, needsOneHost, volumeSourcesOf } from '../../model/data-groups.ts';
 import { concurrencyOf, keepsReplicasApart } from '../../model/data-sharing.ts';
 import { type DataUse, isOnNode, specDataUses } from '../../model/data.ts';
-import { joinsOf } from '../../model/host-access.ts';
+import { joinsOf, OWN_CONSTRAINT } from '../../model/host-access.ts';
 import { containerOf } from '../../spec/edit.ts';
 import { DOCKER_LABEL } from '../../stack/labels.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
@@ -23,9 +23,6 @@ export type HostLink = {
 const nameIn = ({ annotations }: ServiceSpec): string => annotations.name;
 const constraintsOf = ({ task }: ServiceSpec): readonly string[] =>
   task.placement?.constraints ?? [];
-
-/** Skein adds these for a node's abilities. */
-const OWN_CONSTRAINT = /^engine\.labels\.com\.skein\./;
 
 const holdsOnNode = (use: DataUse): boolean => use.writes && isOnNode(use) && !isTmpfsVolume(use);
 

@@ -53,6 +53,21 @@ export class VolumeBackups {
     return drillError === '' ? undefined : repeat('its last restore drill has failed', 'drill');
   }
 
+  /** For a volume that is left out of its stack's backups: the volume whose hooks dump and load its service's data. */
+  dump(): NamedVolume | undefined {
+    const { volumes, stackPolicies } = this.#facts;
+    const { record, settings, usedBy } = this.#volume;
+    if (!record || settings?.backup || usedBy.length === 0) return undefined;
+    const own = policyOfStack(stackPolicies, record.stack)?.coverage?.ownBackup ?? [];
+    if (!own.includes(record.name)) return undefined;
+    return volumes.find(
+      (other) =>
+        other.settings?.backup?.before.length &&
+        other.settings.backup.afterRestore.length > 0 &&
+        usedBy.every((service) => other.usedBy.includes(service)),
+    );
+  }
+
   /** For backups that would bring the data back. */
   *risks(): Iterable<Verdict> {
     const { name, settings, backupAt, backupError, restoreProof: proof } = this.#volume;

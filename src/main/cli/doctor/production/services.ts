@@ -27,6 +27,7 @@ import { ADD_NODE, type Finding, type Fix, type Verdict } from './finding.ts';
 import { gatherCommands, shareCommand } from '../../../../shared/client/consequences/fixes.ts';
 import { scheduleOf } from '../../../../shared/model/schedule.ts';
 import { ofSwarmDefaults } from './swarm-defaults.ts';
+import { OWN_CONSTRAINT } from '../../../../shared/model/host-access.ts';
 
 type Placed = Verdict & Pick<Finding, 'hosts'>;
 
@@ -58,9 +59,12 @@ export function secondHostFix(
     ...new Set(services.flatMap(({ spec }) => spec.task.placement?.constraints ?? [])),
   ];
   if (hosts.hasOther(host, constraints)) return undefined;
+  const written = constraints.filter((each) => !OWN_CONSTRAINT.test(each));
+  if (hosts.hasOther(host, written))
+    return { advice: 'Run a current Skein worker with Docker, as root, on another node' };
   if (hosts.hasOther(host, []))
     return {
-      advice: `Make another node meet the constraints ${constraints.join(', ')}, or remove them`,
+      advice: `Make another node meet the constraints ${written.join(', ')}, or remove them`,
     };
   const hasIdle = hosts.nodes.some(({ id }) => !hosts.isOn(id, host));
   return {

@@ -156,7 +156,15 @@ function* ofVolume(facts: Facts, volume: Volume): Iterable<Verdict> {
   const copy = completeCopiesOf(record).find(
     ({ place }) => place && facts.hosts.isUp(place.nodeId) && !facts.hosts.isOn(place.nodeId, host),
   );
-  if (lack !== undefined && copy === undefined) {
+  const dump = lack && backups.dump();
+  // The dump's volume has a finding of its own if its backups would not survive.
+  if (dump !== undefined)
+    yield {
+      code: 'no-backup',
+      severity: 'note',
+      text: `volume ${name} is left out of the backups: only what the dump in volume ${dump.name} contains can be restored`,
+    };
+  else if (lack !== undefined && copy === undefined) {
     const lost = {
       code: 'unprotected-volume',
       text: `volume ${name} is lost: no running host has a copy, and ${lack.text}`,
