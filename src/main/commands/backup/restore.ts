@@ -96,7 +96,7 @@ export class BackupRestoreCommand extends ClientCommand {
     }
     if (flags.as !== undefined && argv.length > 1)
       throw new CommandError('specify one volume with --as', ExitCode.USAGE);
-    const wait = { timeoutMs: timeoutMsOf(flags.timeout), quiet: flags.quiet };
+    const timeoutMs = timeoutMsOf(flags.timeout);
     await withCluster(flags.socket, async (cluster) => {
       await requireFeature(cluster, 'backups', 'managers');
       const nodeId =
@@ -112,8 +112,12 @@ export class BackupRestoreCommand extends ClientCommand {
         for await (const line of stackNotes(cluster, planned, flags.id))
           this.terminal.err(printedLines([line]));
       const started = await this.#begin(cluster, planned, { nodeId, yes: flags.yes });
+      const endMs = cluster.clock.nowMs() + timeoutMs;
       for (const [index, restore] of planned.entries()) {
         const operation = started[index];
+        // All volumes share the timeout, and 0 means no limit.
+        const leftMs = timeoutMs > 0 ? Math.max(1, endMs - cluster.clock.nowMs()) : 0;
+        const wait = { timeoutMs: leftMs, quiet: flags.quiet };
         try {
           if (operation && !flags.detach) await this.#follow(cluster, operation, wait);
           const verb = flags.detach ? 'Restoring' : 'Restored';
