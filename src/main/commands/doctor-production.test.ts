@@ -490,3 +490,13 @@ test('a volume that is left out in favor of a dump needs no backup of its own', 
   assert.deepEqual(await lost(), ['dump']);
   assert.match((await cluster.find('no-backup')).text, /the dump in volume dump/);
 });
+
+test("a stack's block does not repeat a target that is on the host of its data", async () => {
+  await using cluster = await openCluster();
+  await cluster.volume({ stack: 'shop' });
+  await cluster.type('skein volume update --backup-to vault data');
+  const block = async () => (await cluster.find('unprotected-volume')).stackFix?.compose ?? '';
+  assert.match(await block(), /to: vault/);
+  cluster.outside.targets = [{ ...VAULT, localTo: 'a' }];
+  assert.match(await block(), /to: TARGET/);
+});

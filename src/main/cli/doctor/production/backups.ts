@@ -31,7 +31,7 @@ export class VolumeBackups {
     const state = this.#facts.backupStates.find(({ recordId }) => recordId === id);
     if (state === undefined || backupAt === undefined) {
       const chosen = this.#facts.targets.find(({ target }) => target.name === settings?.backup?.to);
-      const obstacle = chosen && this.#flawOf(chosen);
+      const obstacle = chosen && this.flawOf(chosen);
       return { text: `it has no backup${obstacle ? ` (${obstacle})` : ''}`, ...this.#setUp() };
     }
     // A target is listed before its first backup, which may have failed.
@@ -40,7 +40,7 @@ export class VolumeBackups {
     );
     const targets = this.#facts.targets.filter(({ target }) => used.includes(target.id));
     const status = targets.find(({ target }) => target.name === settings?.backup?.to) ?? targets[0];
-    const flaw = status === undefined ? 'its backup target was removed' : this.#flawOf(status);
+    const flaw = status === undefined ? 'its backup target was removed' : this.flawOf(status);
     if (flaw !== undefined) return { text: flaw, ...this.#setUp() };
     const repeat = (text: string, verb: string) => ({
       text,
@@ -135,7 +135,7 @@ export class VolumeBackups {
     );
   }
 
-  #flawOf({ target, localTo, diskError }: BackupTargetStatus): string | undefined {
+  flawOf({ target, localTo, diskError }: BackupTargetStatus): string | undefined {
     if (diskError !== '') return `backup target ${target.name} cannot be read (${diskError})`;
     const isHere = this.#facts.hosts.nodes.some(
       (node) => nodeName(node) === localTo && this.#volume.nodeIds.includes(node.id),
@@ -146,7 +146,7 @@ export class VolumeBackups {
   #setUp(): Fix {
     const backup = this.#volume.settings?.backup;
     const usable = this.#facts.targets.filter(
-      (each) => !each.isReadOnly && this.#flawOf(each) === undefined,
+      (each) => !each.isReadOnly && this.flawOf(each) === undefined,
     );
     // The leader's own directory is probably not mounted on the volume's node.
     const status =

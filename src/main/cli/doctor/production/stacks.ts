@@ -5,7 +5,7 @@ import { policyOfStack } from '../../../../shared/model/stack-policy.ts';
 import { whyUnfenceable } from '../../../../shared/model/unfenceable.ts';
 import { writesLocalVolume } from '../../../../shared/model/volumes.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
-import { CREATE_TARGET, DAILY } from './backups.ts';
+import { CREATE_TARGET, DAILY, VolumeBackups } from './backups.ts';
 import type { Facts } from './facts.ts';
 import type { Finding, Fix } from './finding.ts';
 
@@ -41,7 +41,11 @@ function stackFixOf(facts: Facts, stack: string): Fix {
   const usable = targets.find(
     (each) => !each.isReadOnly && each.localTo === '' && each.diskError === '',
   );
-  const to = backup?.to ?? usable?.target.name;
+  const current = targets.find(({ target }) => target.name === backup?.to);
+  const isFlawed =
+    current !== undefined &&
+    volumes.some((volume) => new VolumeBackups(facts, volume).flawOf(current) !== undefined);
+  const to = (isFlawed ? undefined : backup?.to) ?? usable?.target.name;
   const isAutomatic = canFailOver(facts, stack);
   const hasStandby = hosts.of(hosts.nodes.map(({ id }) => id)).length > 1;
   const copies = `count: ${policy?.settings?.copies?.count ?? 1}${isAutomatic ? ', failover: auto' : ''}`;
