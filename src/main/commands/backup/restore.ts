@@ -11,6 +11,8 @@ import {
   type Choice,
   chooseBackup,
   consequenceOf,
+  explainLostAnswer,
+  halfLoadedWarnings,
   hookWarnings,
   incompleteWarnings,
   type PlannedRestore,
@@ -94,7 +96,7 @@ export class BackupRestoreCommand extends ClientCommand {
     }
     if (flags.as !== undefined && argv.length > 1)
       throw new CommandError('specify one volume with --as', ExitCode.USAGE);
-    const wait = { timeoutMs: timeoutMsOf(flags.timeout), quiet: flags.quiet };
+    const timeoutMs = timeoutMsOf(flags.timeout);
     await withCluster(flags.socket, async (cluster) => {
       await requireFeature(cluster, 'backups', 'managers');
       const nodeId =
@@ -110,8 +112,12 @@ export class BackupRestoreCommand extends ClientCommand {
         for await (const line of stackNotes(cluster, planned, flags.id))
           this.terminal.err(printedLines([line]));
       const started = await this.#begin(cluster, planned, { nodeId, yes: flags.yes });
+      const endMs = cluster.clock.nowMs() + timeoutMs;
       for (const [index, restore] of planned.entries()) {
         const operation = started[index];
+        // All volumes share the timeout, and 0 means no limit.
+        const leftMs = timeoutMs > 0 ? Math.max(1, endMs - cluster.clock.nowMs()) : 0;
+        const wait = { timeoutMs: leftMs, quiet: flags.quiet };
         try {
           if (operation && !flags.detach) await this.#follow(cluster, operation, wait);
           const verb = flags.detach ? 'Restoring' : 'Restored';
@@ -144,6 +150,8 @@ export class BackupRestoreCommand extends ClientCommand {
     if (consequences.length > 0) {
       for (const line of hookWarnings(planned, await listVolumes(cluster)))
         this.terminal.err(`${line}\n`);
+      const { services } = await cluster.control.ListServices({});
+      for (const line of halfLoadedWarnings(planned, services)) this.terminal.err(`${line}\n`);
       const text = [...consequences, 'The tasks will not see any later changes.'].join(' ');
       if (yes) this.terminal.err(`${text}\n`);
       await confirm({ yes }, text);
@@ -153,7 +161,7 @@ export class BackupRestoreCommand extends ClientCommand {
       nodeId,
       ...(volume === undefined ? { newName: name } : { recordId: volume.id }),
     }));
-    return (await cluster.backups.Restore({ restores })).started;
+    return (await cluster.backups.Restore({ restores }).catch(explainLostAnswer)).started;
   }
 
   async #follow(
