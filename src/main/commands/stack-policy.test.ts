@@ -50,6 +50,11 @@ const summary = (name: string) => [settings(name)?.backup?.to, settings(name)?.c
 const versionOf = (name: string) =>
   socket.store.view((view) => view.services.byName(name)?.meta.version.index);
 
+const endsBackups = (mode: VolumeMode): boolean =>
+  socket.store.view((view) =>
+    endsInheritedBackups(view, { name: 'mode_data', mode, dryRun: false }),
+  );
+
 describe("a stack's backups and copies", () => {
   useCluster();
 
@@ -124,18 +129,17 @@ describe("a stack's backups and copies", () => {
   test('[VAPI40] [VAPI42] mode loose is dangerous, changes the backups, and is named while it stays', async () => {
     await addRecord('mode');
     await deploy('mode', file(BLOCK));
-    const ends = (mode: VolumeMode): boolean =>
-      socket.store.view((view) =>
-        endsInheritedBackups(view, { name: 'mode_data', mode, dryRun: false }),
-      );
-    assert.deepEqual([ends(VolumeMode.LOOSE), ends(VolumeMode.PINNED)], [true, false]);
+    assert.deepEqual(
+      [endsBackups(VolumeMode.LOOSE), endsBackups(VolumeMode.PINNED)],
+      [true, false],
+    );
     const loose = file(BLOCK, { mode: 'loose' });
     await assert.rejects(deploy('mode', loose, '--refuse-dangerous'), /dangerous/);
     assert.match(
       await deploy('mode', loose),
       /mode_data gets no more backups and loses its standby copies/,
     );
-    assert.equal(ends(VolumeMode.LOOSE), false);
+    assert.equal(endsBackups(VolumeMode.LOOSE), false);
     assert.doesNotMatch(await deploy('mode', loose), /gets no more|do not include/);
     assert.match(
       await deploy('mode', file(BLOCK)),

@@ -71,7 +71,7 @@ test('[VMOV21] a standby that fails keeps getting copies and is a problem, until
   await cluster.pass(300);
   const cause = `node ${standby.engine.id} cannot run the task: no matching manifest`;
   assert.equal(problems(), `standby-unusable: its tasks could not start on its standby: ${cause}`);
-  assert.deepEqual(workNotes(NamedVolume.create({ name: 'data', record: cluster.record() })), [
+  assert.deepEqual(workNotes(NamedVolume.create({ name: 'data', record: cluster.record() }), []), [
     `the tasks of volume data could not start on its standby: ${cause}`,
   ]);
   assert.ok(copyAgeMs(cluster) < 30_000 && standby.pulls <= 7, `${standby.pulls} pulls`);
