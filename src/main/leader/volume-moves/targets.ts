@@ -155,7 +155,8 @@ function asTarget(context: Context, search: Search, node: Node): End | Refusal {
   const needed = Math.ceil(bytes * ROOM_FACTOR);
   if (needed > freeBytes) {
     const free = `${sizeText(freeBytes)} free${usesPool ? ' in its pool' : ''}`;
-    return noSpace(node, `has ${free}, and needs ${sizeText(needed)}`);
+    const advice = usesPool ? ' (free some disk space, or run "skein node pool grow")' : '';
+    return noSpace(node, `has ${free}, and needs ${sizeText(needed)}${advice}`);
   }
   const sourceOwner = reports.abilitiesOf(search.sourceId ?? '')?.rootOwner ?? rootOwner;
   if (sourceOwner !== rootOwner) return refusal(node, 'has another userns-remap setting');
