@@ -147,7 +147,7 @@ test('[VMOV31] a move into a pool that is absent, faulty or full fails before an
   assert.match((await moved(cluster, POOL)) ?? '', /has no pool$/);
   for (const [pool, error] of [
     [{ fault: 'it is not mounted' }, /cannot use its pool: it is not mounted$/],
-    [{ freeBytes: 0 }, /has 0B free in its pool, and needs 2B$/],
+    [{ freeBytes: 0 }, /has 0B free in its pool, and needs 2B \(.*"skein node pool grow"\)$/],
   ] as const) {
     node.setPool(pool);
     await cluster.pass(1);
