@@ -76,7 +76,8 @@ export async function openSite(t: TestContext) {
   const [port, published, routed] = [await freePort(), await freePort(), await freePort()];
   await once(task.listen(port, host), 'listening');
   stack.defer(() => task.close().closeAllConnections());
-  const identity = readIdentity(await (await testCluster()).member('a', Role.WORKER), Date.now());
+  const cluster = await testCluster();
+  const identity = readIdentity(await cluster.member('a', Role.WORKER), Date.now());
   const data = { publish: [host], listen: { host, port: 0 } };
   const changes = changesFor(port, published, routed);
 
@@ -102,6 +103,6 @@ export async function openSite(t: TestContext) {
     return { answer, release: () => void response?.end('late') };
   };
   const serves = () => eventually('the port answers', () => request(published));
-  const parts = { stateDir, identity, data, changes, published, routed };
+  const parts = { stateDir, cluster, identity, data, changes, published, routed };
   return { ...parts, pids, connect, start, hold, serves };
 }

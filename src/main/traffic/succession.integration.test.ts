@@ -6,6 +6,7 @@ import { test } from 'node:test';
 import { freePort } from '../../../test/support/cluster.ts';
 import { longTest } from '../../../test/support/long.ts';
 import { eventually, openSite, request } from '../../../test/support/traffic-site.ts';
+import { Link } from './link.ts';
 
 test('[TRF10] [TRF11] the old process serves until a successor has everything, and then finishes its requests', async (t) => {
   const site = await openSite(t);
@@ -44,6 +45,30 @@ test('[TRF10] [TRF11] the old process serves until a successor has everything, a
   await finished;
   await eventually('the old process has ended', () => site.pids().every((pid) => pid !== old));
   assert.equal(await request(published), '200 ok');
+});
+
+test('[TRF10] the next daemon finishes a handover that was interrupted before the old process retired', async (t) => {
+  const site = await openSite(t);
+  const first = await site.start(['port', 'task']);
+  await site.serves();
+  const slow = await site.hold(site.published);
+  await first.stop('restart');
+
+  const retire = t.mock.method(Link.prototype, 'retire', () => undefined);
+  const dying = await site.start(['port', 'task'], { settings: 2 });
+  await eventually('the successor serves', () => retire.mock.callCount() > 0);
+  await dying.stop(undefined);
+  retire.mock.restore();
+  for (let tries = 0; tries < 10; tries += 1) assert.equal(await request(site.published), '200 ok');
+  const both = site.pids();
+  assert.equal(both.length, 2);
+
+  await (await site.start([], { settings: 2 })).handedOver();
+  slow.release();
+  assert.equal(await slow.answer, '200 late');
+  await eventually('the old process has ended', () => site.pids().length === 1);
+  assert.deepEqual(site.pids(), both.slice(1));
+  assert.equal(await request(site.published), '200 ok');
 });
 
 test('[TRF12] a restart gets the mesh port once it is free, and keeps it at an overlapping address', async (t) => {
