@@ -115,12 +115,14 @@ const downWith = ({ status }: Node, message: string): Partial<Node> => ({
 type Failure = {
   readonly change?: (tx: Transaction) => void;
   readonly probes?: MemoryReports['probes'];
+  /** The node on which another program has the published port. */
+  readonly takenOn?: string;
   /** Of the only entry node, c. */
   readonly listeners?: readonly Init<EdgeListener>[];
   readonly tracker?: Partial<ProblemsContext>;
 };
 
-async function openLab({ change, probes = {}, listeners = [HTTP], tracker }: Failure) {
+async function openLab({ change, probes = {}, listeners = [HTTP], tracker, takenOn }: Failure) {
   await using cleanup = new AsyncDisposableStack();
   const entryNodes = [{ nodeId: 'a' }, { nodeId: 'b' }, { nodeId: 'c', listeners }];
   const socket = await openControlSocket({
@@ -155,7 +157,10 @@ async function openLab({ change, probes = {}, listeners = [HTTP], tracker }: Fai
   if (change !== undefined) await store.update(change);
   const reports: MemoryReports = {
     probes: { a: { open: [80] }, b: { open: [80] }, ...probes },
-    ports: ['a', 'b', 'c'].map((nodeId) => ({ nodeId, ports: [{ port: 8080 }] })),
+    ports: ['a', 'b', 'c'].map((nodeId) => ({
+      nodeId,
+      ports: [{ port: 8080, error: nodeId === takenOn ? 'in use' : '' }],
+    })),
     entryNodes,
   };
   const problems: ReturnType<typeof memoryProblems> = memoryProblems(store, reports, {
@@ -349,6 +354,17 @@ const TABLE: Readonly<Record<string, Row>> = {
     problem: '',
     doctor: '',
     deploy: 'succeeds',
+    release: 'true',
+  },
+  'another program has the port on one host': {
+    takenOn: 'c',
+    traffic: 'a b',
+    names: 'a b',
+    state: 'degraded',
+    endpoints: 'answers answers',
+    problem: 'port-not-served',
+    doctor: 'degraded',
+    deploy: 'warns: port-not-served',
     release: 'true',
   },
   'a task is paused': {

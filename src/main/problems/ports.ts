@@ -1,4 +1,4 @@
-/** Published ports that no node or task serves, or that have reached a limit. The nodes report them to the leader. */
+/** Published ports that a host or every task fails to serve, or that have reached a limit. The nodes report them to the leader. */
 import {
   diagnosePorts,
   PortMesh,

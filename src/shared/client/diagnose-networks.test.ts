@@ -5,7 +5,7 @@ import { Network, NetworkAttachment, Node, Service, Task } from '../wire/gen/obj
 import { NodePorts } from '../wire/gen/routes.ts';
 import { NodeStatusState, TaskState } from '../wire/gen/types.ts';
 import type { TaskRow } from './lists.ts';
-import { PortMesh, servedPortTexts } from './published-ports.ts';
+import { diagnosePorts, PortMesh, servedPortTexts } from './published-ports.ts';
 import { diagnoseReach } from './diagnose.ts';
 
 const ports = [{ targetPort: 80, publishedPort: 8080 }];
@@ -43,6 +43,25 @@ test('a port is shown as served where a node answers, or an engine that has task
   const both = [ours('a', 'x'), stock];
   assert.equal(textOf(new PortMesh(both, failing, new Set())), why);
   assert.equal(textOf(new PortMesh(both, failing, new Set(['web']))), '*:8080->80/tcp');
+});
+
+test('[PRB12] a port is not served on a host where every node fails to listen', () => {
+  const reported = [
+    ...printed('in use'),
+    NodePorts.create({ nodeId: 'b', ports: [{ port: 8080 }] }),
+  ];
+  const beside = (...others: Node[]) => new PortMesh([ours('a', 'x'), ...others], reported);
+  const apart = beside(ours('b', 'y'));
+  assert.deepEqual(
+    diagnosePorts(web, apart).map(({ code, message }) => [code, message]),
+    [['port-not-served', 'port *:8080->80/tcp (not served on a: in use)']],
+  );
+  assert.deepEqual(diagnosePorts(web, beside(ours('b', 'x'))), []);
+  assert.deepEqual(diagnosePorts(web, beside(node('b', [{ type: 'Mesh', name: '7947' }]))), []);
+  assert.deepEqual(diagnosePorts(web, beside(ours('b', 'y'), ours('unreported', 'x'))), []);
+  const labels = { 'com.skein.port.8080/tcp': 'address=192.0.2.2' };
+  const bound = Service.create({ spec: { annotations: { labels }, endpoint: { ports } } });
+  assert.deepEqual(diagnosePorts(bound, apart), []);
 });
 
 const onNetwork = (options: Record<string, string>): Task['networks'] => {

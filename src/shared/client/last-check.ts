@@ -53,12 +53,20 @@ function failureOf(service: Service, condition: Condition): Diagnosis | undefine
  * A published port may be optional, tasks need not reach each other, a route may fail only in part, and a long task
  * may have done its work, so these alone are no failure.
  */
-const WARNED = ['port-closed', 'network-split', 'route-errors', 'stopped'] as const;
+const WARNED = [
+  'port-closed',
+  'network-split',
+  'route-errors',
+  'stopped',
+  'port-not-served',
+] as const;
 
-function warningOf(service: Service, { causes }: Condition): Diagnosis | undefined {
+function warningOf(service: Service, { causes, endpoints }: Condition): Diagnosis | undefined {
+  // A port that no host serves has been reported before the rollout.
+  const isReported = endpoints.some(({ kind, state }) => kind === 'port' && state === 'fails');
   const [warning] = WARNED.flatMap((code) =>
     causes
-      .filter((cause) => cause.code === code)
+      .filter((cause) => cause.code === code && !(isReported && code === 'port-not-served'))
       .map(({ reason: message, command }) => ({
         code: code === 'stopped' ? ('task-stopped' as const) : code,
         object: serviceObject(service),

@@ -3,7 +3,8 @@
  * serve it, and why not; a stock Docker Engine serves them all.
  */
 import { isEngineNode, MESH_PLUGIN } from '../model/engines.ts';
-import { addressesOf, portOptionsOf } from '../model/port-options.ts';
+import { HOST_PLUGIN } from '../model/plugins.ts';
+import { addressesOf, isWildcard, portOptionsOf } from '../model/port-options.ts';
 import type { Node, Service } from '../wire/gen/objects.ts';
 import type { NodePorts, PortState } from '../wire/gen/routes.ts';
 import { NodeStatusState, type PortConfig, PortConfigPublishMode } from '../wire/gen/types.ts';
@@ -41,12 +42,26 @@ export function portAddresses({ spec }: Service, port: PortConfig): readonly str
   return addresses.length === 0 ? [''] : addresses;
 }
 
-const pluginsOf = ({ description }: Node): readonly { readonly type: string }[] =>
+const pluginsOf = ({
+  description,
+}: Node): readonly { readonly type: string; readonly name: string }[] =>
   description?.engine?.plugins ?? [];
 
 const isReady = ({ status }: Node): boolean => status.state === NodeStatusState.READY;
 
 const hasMesh = (node: Node): boolean => pluginsOf(node).some(({ type }) => type === MESH_PLUGIN);
+
+const hostOf = (node: Node): string | undefined =>
+  pluginsOf(node).find(({ type }) => type === HOST_PLUGIN)?.name;
+
+const isOnEveryHost = (address: string): boolean =>
+  isWildcard(address) || address === '::1' || address.startsWith('127.');
+
+/** A node that runs no tasks does not name its host, so only a different address sets it apart. */
+const shareHost = (a: Node, b: Node): boolean =>
+  hostOf(a) === undefined || hostOf(b) === undefined
+    ? a.status.addr === b.status.addr || [a.status.addr, b.status.addr].some(isOnEveryHost)
+    : hostOf(a) === hostOf(b);
 
 /** What is known of who answers where. */
 export class PortMesh {
@@ -112,6 +127,26 @@ export class PortMesh {
     return [...new Set(states.map(({ error }) => error))].join('; ');
   }
 
+  /** Where and why a port that other hosts serve is not served; empty if there is no such host (PRB12). */
+  gapOf(service: Service, port: PortConfig): string {
+    if (!isMeshPort(port) || this.problemOf(service, port) !== undefined) return '';
+    const states = this.#states.get(`${port.publishedPort}/${port.protocol}`) ?? [];
+    const errors = new Map(
+      states.filter(({ error }) => error !== '').map(({ nodeId, error }) => [nodeId, error]),
+    );
+    if (errors.size === 0 || !portAddresses(service, port).every(isOnEveryHost)) return '';
+    // Only one node of a host can have the port, and it may not have reported that yet.
+    const others = this.#nodes.filter(
+      (node) => !errors.has(node.id) && (hasMesh(node) || isEngineNode(node)),
+    );
+    const [first, ...rest] = this.#nodes.filter(
+      (node) => errors.has(node.id) && !others.some((other) => shareHost(node, other)),
+    );
+    if (first === undefined) return '';
+    const more = rest.length === 0 ? '' : ` and ${rest.length} more`;
+    return `not served on ${nodeName(first)}${more}: ${errors.get(first.id) ?? ''}`;
+  }
+
   /** How many tasks behind a port refuse all connections. */
   refusingTasks(port: PortConfig): number {
     const states = isMeshPort(port)
@@ -174,14 +209,16 @@ export const servedPortTexts = (
 ): string[] =>
   portTexts(service, ports, (port) => {
     const problem = mesh.problemOf(service, port);
-    if (problem === undefined) return mesh.warningOf(port);
+    if (problem === undefined) return mesh.gapOf(service, port) || mesh.warningOf(port);
     return problem === '' ? 'not served' : `not served: ${problem}`;
   });
 
-/** One diagnosis for each published port or range on which no node listens, or which has reached a limit. */
+/** One diagnosis for each published port or range on which some host does not listen, or which has reached a limit. */
 export function diagnosePorts(service: Service, mesh: PortMesh): Diagnosis[] {
   const { unserved = [], served = [] } = Object.groupBy(portsOfService(service), (port) =>
-    mesh.problemOf(service, port) === undefined ? 'served' : 'unserved',
+    mesh.problemOf(service, port) === undefined && mesh.gapOf(service, port) === ''
+      ? 'served'
+      : 'unserved',
   );
   const diagnose = (code: Diagnosis['code'], ports: readonly PortConfig[]): Diagnosis[] =>
     servedPortTexts(service, mesh, ports).map((text) => ({

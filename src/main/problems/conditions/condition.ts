@@ -81,7 +81,9 @@ function wayCauses(service: Service, { mesh, entrance }: Reports): Cause[] {
       isProblem: false,
     });
   }
-  if (tcpPortsOf(service).some((port) => mesh.problemOf(service, port))) {
+  if (
+    tcpPortsOf(service).some((port) => mesh.problemOf(service, port) ?? mesh.gapOf(service, port))
+  ) {
     const [found] = diagnosePorts(service, mesh);
     const [reason, command] = [found?.message ?? '', found?.command ?? ''];
     causes.push({ code: 'port-not-served', reason, command, isProblem: false });

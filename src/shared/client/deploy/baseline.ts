@@ -19,11 +19,12 @@ export type Baseline = {
   readonly isChecking: boolean;
 };
 
-/** Failing requests are no reason to leave a service out: the release may be meant to repair them. */
+/** Failing requests or ports are no reason to leave a service out: the release may be meant to repair them. */
 const isCheckable = (condition: Condition | undefined): boolean =>
   condition === undefined ||
   condition.state === 'serving' ||
-  (condition.state === 'degraded' && condition.causes.every(({ code }) => code === 'route-errors'));
+  (condition.state === 'degraded' &&
+    condition.causes.every(({ code }) => code === 'route-errors' || code === 'port-not-served'));
 
 export async function takeBaseline(
   cluster: Cluster,
