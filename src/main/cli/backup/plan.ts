@@ -137,13 +137,14 @@ export function hookWarnings(
   });
 }
 
+const nameOf = ({ spec }: Service): string => spec.annotations.name;
+
 /** Only a restore of several tasks' volumes stops the whole stack (BAK41). Otherwise its services run during `after_restore`. */
 export function halfLoadedWarnings(
   planned: readonly PlannedRestore[],
   services: readonly Service[],
 ): string[] {
   const volumes = planned.flatMap(({ volume }) => volume ?? []);
-  const nameOf = ({ spec }: Service): string => spec.annotations.name;
   return [...Map.groupBy(services, stackOf)].flatMap(([stack, members]) => {
     const own = volumes.filter(({ usedBy }) =>
       members.some((each) => usedBy.includes(nameOf(each))),
