@@ -84,7 +84,10 @@ test('[PEER5] an attempt to connect ends, and closes its socket', async (t) => {
     connect('http://peer', { createConnection: () => socket }),
     socket,
   );
+  const closed = once(socket, 'close');
   t.mock.timers.tick(PEER.checkMs);
   assert.equal(await session.connected, 'connection timed out');
   assert.equal(socket.destroyed, true);
+  // Under the next test's mock, clearing its timer would remove one of that test's.
+  await closed;
 });
