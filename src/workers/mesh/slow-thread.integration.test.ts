@@ -108,14 +108,16 @@ test(
     const task = await startTask(t);
     far.open('a', task.port);
     const farPort = Number((await far.address()).split(':')[1]);
-    let replies: Socket | undefined;
+    // The health probe of a slow node opens further connections.
+    const replies: Socket[] = [];
     const relay = createServer((near) => {
       const socket = connect(farPort, host).on('error', () => near.destroy());
       near
         .on('error', () => socket.destroy())
         .pipe(socket)
         .pipe(near);
-      replies = socket;
+      replies.push(socket);
+      t.after(() => [near, socket].forEach((each) => each.destroy()));
     });
     t.after(() => relay.close());
     const [port, relayPort] = [await freePort(), await freePort()];
@@ -129,10 +131,10 @@ test(
     await served(entry, port);
     assert.equal(await ask(port, 'fast'), 'a:fast');
     const before = task.connections;
-    replies?.pause();
+    for (const socket of replies) socket.pause();
     const answer = ask(port, 'slow');
     await sleep(3 * PEER.silenceMs);
-    replies?.resume();
+    for (const socket of replies) socket.resume();
     assert.equal(await answer, 'a:slow');
     assert.equal(task.connections - before, 1);
   },
