@@ -6,7 +6,8 @@ import { acceptDelegatedRuns } from '../../shared/host/delegated-run.ts';
 import { nameThread } from '../../shared/host/thread-name.ts';
 import { type Log, silentLog } from '../log.ts';
 import { TrafficProcess } from '../traffic/process.ts';
-import { endIfLingering } from './exit.ts';
+import { THREAD_STOP_MS } from '../traffic/threads.ts';
+import { endIfLingering, killAfter } from './exit.ts';
 import { returnFreeMemory } from './free-memory.ts';
 import { tuneGarbageCollector } from './garbage-collector.ts';
 
@@ -45,6 +46,8 @@ async function main(stateDir: string): Promise<void> {
   tuneGarbageCollector(silentLog);
   for (const signal of ['SIGTERM', 'SIGINT']) process.on(signal, () => traffic.end('hostShutdown'));
   acceptDelegatedRuns();
+  // A thread can hang in Node's own cleanup, and no daemon may be there to notice.
+  void traffic.stopping.then(() => killAfter(2 * THREAD_STOP_MS, traffic.log));
   await traffic.run();
   endIfLingering(LINGER_MS, traffic.log);
 }

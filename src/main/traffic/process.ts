@@ -43,6 +43,8 @@ export class TrafficProcess {
   readonly #directory: string;
   readonly #stateDir: string;
   readonly #ended = Promise.withResolvers<MeshStop | undefined>();
+  /** Resolves when the process begins to stop. */
+  readonly stopping: Promise<unknown> = this.#ended.promise;
   readonly #timers = new DisposableStack();
   readonly #connections = new Set<Daemon>();
   readonly #listening = { meshHost: '', meshPort: 0, ports: 0, listeners: 0 };
