@@ -46,8 +46,12 @@ function freeSubnet(range: keyof typeof RANGES): string {
   throw new Error('no free subnet on this machine');
 }
 
+/** A benchmark has two networks when it compares two builds. */
+const freeName = (name: string): string =>
+  name in networkInterfaces() ? freeName(`${name}b`) : name;
+
 export class LabNetwork {
-  readonly #bridge = `sk${process.pid}`;
+  readonly #bridge = freeName(`sk${process.pid}`);
   readonly #subnet: string;
   readonly #undo: Undo;
   #namespaces = 0;
