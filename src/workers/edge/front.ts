@@ -76,7 +76,7 @@ export class Front {
   }
 
   /**
-   * Requests in progress continue. A client is told with its next response to use a new connection. Closing an idle
+   * Requests in progress continue. The next response asks the client to use a new connection. Closing an idle
    * connection could cross a request, so that waits for `graceMs`.
    */
   close(graceMs: number): void {

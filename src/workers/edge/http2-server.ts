@@ -76,7 +76,7 @@ export class Http2Server {
     );
   }
 
-  /** After its next request or `graceMs`, a client is told to finish its requests and to send new ones elsewhere. */
+  /** After its next request or `graceMs`, a client is asked to finish its requests and to send new ones elsewhere. */
   close(graceMs: number): void {
     this.#isClosing = true;
     setTimeout(() => {

@@ -33,7 +33,7 @@ export class GoneTasks {
   #hasStarted = false;
   /** By address: the IDs of tasks that became unhealthy behind a silent tunnel, which is then no longer probed. */
   readonly #unreachable = new Map<string, string>();
-  /** By address: the IDs of tasks that were fenced while they answered, and would go on taking writes. */
+  /** By address: the IDs of tasks that were fenced while they answered, and would keep taking writes. */
   readonly #fenced = new Map<string, string>();
   /** By virtual IP: since when it has had no task in place of one that has gone. */
   readonly #outages = new Map<string, number>();
