@@ -46,14 +46,15 @@ function healthcheckOf({ health, name, port }: Service): Mapping | undefined {
   if (health === undefined) return undefined;
   const host = health === 'own name' ? name : '127.0.0.1';
   const test = ['CMD', 'wget', '-qO-', `http://${host}:${port}/cgi-bin/name`];
-  if (health === 'slow start') return { test, interval: '3s', retries: 1 };
+  // The crash can kill one check, which must not make the container unhealthy.
+  if (health === 'slow start') return { test, interval: '3s', retries: 2 };
   // Each check costs a process, so they end with the first success.
   return { test, start_period: '10m', start_interval: '1s', interval: '1h' };
 }
 
 function commandOf(service: Service): readonly string[] {
   if (!isServer(service)) return ['once', String(service.exitCode)];
-  const startSeconds = service.health === undefined ? 0 : service.health === 'slow start' ? 5 : 2;
+  const startSeconds = service.health === undefined ? 0 : service.health === 'slow start' ? 8 : 2;
   return ['serve', String(service.port), String(startSeconds)];
 }
 
