@@ -93,10 +93,14 @@ export const limitUnsent = (socket: Socket, bytes: number): void =>
 export const limitUnread = (socket: Socket, bytes: number): void =>
   write(socket, SO_RCVBUF, bytes / 2);
 
-/** Frees the queues at once. Unlike `resetAndDestroy`, it also works with TLS, and on a socket that is ending. */
+/**
+ * Resets the connection, and frees its queues at once. Use it instead of `resetAndDestroy`, which fails with TLS, and
+ * never closes a socket that is ending: its descriptor leaks, and its thread cannot exit.
+ */
 export function reset(socket: Socket): void {
   write(socket, SO_LINGER, 1, 0);
-  socket.destroy();
+  if (libc === false && !socket.writableEnded && !('encrypted' in socket)) socket.resetAndDestroy();
+  else socket.destroy();
 }
 
 /**

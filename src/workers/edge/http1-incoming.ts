@@ -8,7 +8,7 @@ import {
 } from 'node:http';
 import type { Duplex, Readable } from 'node:stream';
 import { TLSSocket } from 'node:tls';
-import { resetUnlessEnded } from '../../shared/host/socket-options.ts';
+import { reset, resetUnlessEnded } from '../../shared/host/socket-options.ts';
 import { type OnWritten, writeLent } from '../../shared/host/peers/http/read-buffer.ts';
 import type { Incoming, IncomingEvents, Connection, ResponseHead } from './incoming.ts';
 import { Trace } from './trace.ts';
@@ -121,7 +121,7 @@ export class Http1Incoming implements Incoming {
     const { socket, httpVersion } = this.#request;
     // In HTTP/1.0 a normal close completes a body without a length. With TLS, the closing alert is missing.
     const needsReset = httpVersion === '1.0' && !(socket instanceof TLSSocket);
-    if (needsReset && !socket.destroyed) socket.resetAndDestroy();
+    if (needsReset && !socket.destroyed) reset(socket);
     this.#response.destroy();
   }
 

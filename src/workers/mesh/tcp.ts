@@ -8,7 +8,7 @@ import { pipeBoth } from '../../shared/host/peers/pipe-both.ts';
 import { sessionOf } from '../../shared/host/peers/peers.ts';
 import type { Listening, PortUse } from './port-use.ts';
 import { callerOf } from '../../shared/host/memory-budget.ts';
-import { wasReset } from '../../shared/host/socket-options.ts';
+import { reset, wasReset } from '../../shared/host/socket-options.ts';
 
 const BACKLOG = 4096;
 
@@ -60,7 +60,7 @@ const isClosed = ({ closed, destroyed }: Pick<Duplex, 'closed' | 'destroyed'>): 
 function refuse(client: Socket, { counters }: PortUse): void {
   if (client.destroyed) return;
   counters.refused += 1;
-  client.resetAndDestroy();
+  reset(client);
 }
 
 /** Resolves with a connection to a task, or with undefined if there is none in time or the client has gone. */

@@ -2,6 +2,7 @@
 import { once } from 'node:events';
 import { createServer, type Socket } from 'node:net';
 import { TaskStream, type WithAccess } from '../../../shared/client/access.ts';
+import { reset } from '../../../shared/host/socket-options.ts';
 
 export type ForwardOptions = {
   readonly taskId: string;
@@ -28,7 +29,7 @@ async function carry(cluster: WithAccess, socket: Socket, options: ForwardOption
     socket.destroySoon();
   } catch (error) {
     if (socket.destroyed) return;
-    socket.resetAndDestroy();
+    reset(socket);
     onError(error);
   }
 }

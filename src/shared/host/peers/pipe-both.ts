@@ -1,6 +1,7 @@
 /** Pipes two connections into each other, propagating half-closes, resets and backpressure (MSH5). */
 import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
+import { reset } from '../socket-options.ts';
 import { unreadChunks, watchEnd } from './http/streams.ts';
 import { isPeerStream } from './peers.ts';
 import { TaskSocket } from './task-socket.ts';
@@ -51,7 +52,7 @@ export function pipeBoth(
 /** Aborts a connection, so that the other side sees an error. */
 export function cut(stream: Duplex): void {
   if (stream.destroyed) return;
-  if (stream instanceof Socket) stream.resetAndDestroy();
+  if (stream instanceof Socket) reset(stream);
   // Without an error, an HTTP/2 stream would close cleanly.
   else stream.destroy(new Error('the peer aborted the connection'));
 }
