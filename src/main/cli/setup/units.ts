@@ -67,7 +67,7 @@ if systemctl cat ${other} >/dev/null 2>&1; then systemctl disable --quiet --now 
 export const NEEDRESTART_PATH = '/etc/needrestart/conf.d/skein.conf';
 
 /** The file of packaging/needrestart. Ubuntu would restart all nodes in the same hour after an update of libc (SET42). */
-export const NEEDRESTART_TEXT = `# A restart closes the connections through this node, so restart one node at a time yourself.
+export const NEEDRESTART_TEXT = `# Managers that restart together lose their quorum, so restart one node at a time yourself.
 $nrconf{override_rc}{qr(^skein-)} = 0;
 `;
 
