@@ -30,6 +30,7 @@ import {
   VolumeSnapshot,
 } from '../../../src/shared/wire/gen/volume_records.ts';
 import type { VolumeBackupState } from '../../../src/shared/wire/gen/backups.ts';
+import { RUNS_LONG } from '../../support/long.ts';
 import { MovingCluster } from './moving-cluster.ts';
 import { planFailover } from '../../../src/main/volumes/moves/failover.ts';
 import { FailOverVolumeRequest } from '../../../src/shared/wire/gen/volumes.ts';
@@ -187,7 +188,7 @@ test('[BAK41] services without data stop first, and dependents before what they 
 for (const [name, step] of Object.entries({ COPYING, STOPPING, SWAPPING })) {
   for (const victim of ['leader', ...VOLUMES]) {
     test(`[BAK40] all volumes are restored or none if the node of the ${victim} dies in ${name}`, async () => {
-      for (const seed of [1, 2, 3, 4]) {
+      for (const seed of RUNS_LONG ? [1, 2, 3, 4] : [1, 2]) {
         const shop = await Shop.open(BigInt(seed), seed !== 4);
         const { cluster } = shop;
         await shop.restoreUntil(step);
