@@ -37,6 +37,7 @@ import {
   UFW_DIRECTORY,
 } from '../../test/support/ssh-hosts.ts';
 import { QEMU_DIRECTORY, WANTS_QEMU } from '../../test/support/virtual-machine.ts';
+import { VM_IMAGE, whyNoVms } from '../../test/support/vm-lab.ts';
 import { ACTIONLINT_DIRECTORY, ACTIONLINT_VERSION } from '../../test/support/actionlint.ts';
 import { KNOT_DIRECTORY } from '../../test/support/knot.ts';
 import { PEBBLE_DIRECTORY } from '../../test/support/pebble.ts';
@@ -72,6 +73,9 @@ const PACKAGES = {
   xfsprogs: 'mkfs.xfs',
   zsh: 'zsh',
 } as const;
+
+/** What set-up installs on a node. */
+const NODE_PACKAGES = [...LIBRARIES, ...PROGRAMS].map(({ name }) => name);
 
 const hasProgram = (name: string): boolean =>
   ['/usr/local/bin', '/usr/sbin', '/usr/bin'].some((path) => existsSync(join(path, name)));
@@ -144,15 +148,24 @@ function installResticAndNft(): void {
 
 /** Only the long stage boots these. Their repository has what `cluster init --install-docker` asks for. */
 function installServers(): void {
-  const packages = [...LIBRARIES, ...PROGRAMS].map(({ name }) => name);
   for (const suite of SERVER_SUITES) {
     const directory = serverDirectory(suite);
     if (!RUNS_LONG || existsSync(directory) || !isDebian()) continue;
     process.stderr.write(`bootstrapping Debian ${suite} in ${directory} ...\n`);
     execute('apt-get', 'update', '-qq');
     execute('apt-get', 'install', '-y', '-qq', 'debian-archive-keyring', 'wget');
-    build(directory, 'debian-server.sh', suite, 'docker.io', 'docker-cli', ...packages);
+    build(directory, 'debian-server.sh', suite, 'docker.io', 'docker-cli', ...NODE_PACKAGES);
   }
+}
+
+/** Only the long stage boots virtual machines. */
+function installVms(): void {
+  if (!RUNS_LONG || process.arch !== 'x64' || !isDebian() || whyNoVms() === undefined) return;
+  process.stderr.write(`installing qemu, and its image in ${VM_IMAGE} ...\n`);
+  const packages = ['qemu-system-x86', 'qemu-utils', 'mmdebstrap', 'debian-archive-keyring'];
+  execute('apt-get', 'update', '-qq');
+  execute('apt-get', 'install', '-y', '-qq', '--no-install-recommends', ...packages);
+  if (!existsSync(VM_IMAGE)) build(VM_IMAGE, 'vm-image.sh', ...NODE_PACKAGES);
 }
 
 /** The tests with a version of rsync are skipped on hosts that lack its source. */
@@ -260,6 +273,7 @@ export function installTestDependencies(): void {
   installBackupPrograms();
   installResticAndNft();
   installServers();
+  installVms();
   installOldRsyncs();
   installQemu();
   installCli(DEFAULT_CLI);
