@@ -25,18 +25,30 @@ import { until } from './until.ts';
 
 export const VM_IMAGE: string = join(TEST_CACHE, 'vm-trixie');
 
+const FAKETIME = '/usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1';
 const SUBNET = '203.0.113';
 /** The limit of a boot or a command. Emulation is slow, and more so on a busy host. */
 const LIMIT_SECONDS = 1200;
+
+/** They slow the boot down, and neither Docker nor Skein uses them. */
+const MASKED_UNITS = [
+  // It compiles the profiles of desktop programs for minutes. Docker loads its own profile without it.
+  'apparmor.service',
+  'e2scrub_reap.service',
+  'getty.target',
+  'modprobe@.service',
+  'systemd-binfmt.service',
+  'user@.service',
+];
 
 const KERNEL_OPTIONS = [
   'root=/dev/vda ro console=ttyS0 quiet systemd.ssh_auto=no',
   // The checks of the clock fail when qemu waits for a CPU.
   'no_timer_check tsc=reliable',
   // These save CPU time. With fixed addresses, qemu can reuse the code that it has translated.
-  'mitigations=off cryptomgr.notests norandmaps',
-  // The unit compiles the profiles of desktop programs for minutes. Docker loads its own profile without it.
-  'systemd.mask=apparmor.service',
+  'mitigations=off cryptomgr.notests init_on_alloc=0 preempt=none norandmaps',
+  'systemd.default_timeout_start_sec=600 systemd.default_device_timeout_sec=600',
+  ...MASKED_UNITS.map((unit) => `systemd.mask=${unit}`),
 ];
 
 /**
@@ -50,12 +62,13 @@ function sshScript(directory: string): string {
     `UserKnownHostsFile=${VM_IMAGE}/known_hosts`,
     'BatchMode=yes',
     'ConnectTimeout=300',
+    'ServerAliveInterval=60',
     'KexAlgorithms=curve25519-sha256',
     'ControlMaster=auto',
     `ControlPath=${directory}/ssh-%h`,
     'ControlPersist=yes',
   ].map((option) => `-o ${shellQuote(option)}`);
-  return `#!/bin/sh\nexec /usr/bin/ssh -F none ${options.join(' ')} "$@"\n`;
+  return `#!/bin/sh\nunset LD_PRELOAD\nexec /usr/bin/ssh -F none ${options.join(' ')} "$@"\n`;
 }
 
 export function whyNoVms(): string | undefined {
@@ -75,11 +88,15 @@ export class VmLab {
   /** The laptop's home and working directory. */
   readonly directory: string = mkdtempSync(join(tmpdir(), 'skein-vms-'));
   readonly address: string = `${SUBNET}.254`;
+  readonly slowdown: number;
   /** The arguments of `nsenter` before a command of the laptop. */
   readonly #prefix: readonly string[];
+  readonly #startMs = Date.now();
   #machines = 0;
 
-  constructor(undo: Undo) {
+  /** @param slowdown makes the lab's clocks so many times slower, so that timeouts hold under emulation */
+  constructor(undo: Undo, slowdown = 1) {
+    this.slowdown = slowdown;
     const { directory } = this;
     const namespace = basename(directory);
     undo.add('remove the disks', () => rmSync(directory, { recursive: true, force: true }));
@@ -106,6 +123,16 @@ export class VmLab {
       'DOCKER_SERVICE_PREFER_OFFLINE_IMAGE=1',
       'SKEIN_DEFAULT_ACME=0',
     ];
+  }
+
+  nowMs(): number {
+    return this.#startMs + (Date.now() - this.#startMs) / this.slowdown;
+  }
+
+  /** Put before a command of the laptop that starts now, these words give it the machines' clock. */
+  clock(): readonly string[] {
+    const behindSeconds = (Date.now() - this.nowMs()) / 1000;
+    return ['env', `LD_PRELOAD=${FAKETIME}`, `FAKETIME=-${behindSeconds} x${1 / this.slowdown}`];
   }
 
   write(name: string, text: string, mode = 0o644): void {
@@ -140,13 +167,9 @@ export class VmLab {
     return readFileSync(join(this.directory, `${name}.log`), 'utf8');
   }
 
-  /**
-   * Boots the next of up to nine servers: h1, h2 and so on. Skein will not contact a registry or an ACME server there.
-   *
-   * @param slowdown makes its clock so many times slower, so that timeouts hold. Its time then differs from other hosts'.
-   */
-  async boot(slowdown = 1): Promise<Vm> {
-    const vm = new Vm(this, (this.#machines += 1), slowdown);
+  /** Boots the next of up to nine servers: h1, h2 and so on. Skein will not contact a registry or an ACME server there. */
+  async boot(): Promise<Vm> {
+    const vm = new Vm(this, (this.#machines += 1));
     await this.sh(`ip tuntap add ${vm.name} mode tap
       ip link set ${vm.name} master lan up
       qemu-img create -q -f qcow2 -F raw -b ${VM_IMAGE}/disk ${vm.name}.qcow2`);
@@ -174,12 +197,16 @@ export class Vm {
   readonly #qemuArguments: readonly string[];
   #qemu: ChildProcess | undefined;
 
-  constructor(lab: VmLab, number: number, slowdown: number) {
+  constructor(lab: VmLab, number: number) {
     this.#lab = lab;
     this.name = `h${number}`;
     this.address = `${SUBNET}.${number}`;
     this.login = `ssh://root@${this.address}`;
-    const options = [...KERNEL_OPTIONS, ...clockOptions(slowdown), `systemd.hostname=${this.name}`];
+    const options = [
+      ...KERNEL_OPTIONS,
+      ...clockOptions(lab.slowdown),
+      `systemd.hostname=${this.name}`,
+    ];
     this.#qemuArguments = [
       // With cx16, Linux 6.12 can crash in qemu 7.2.
       ['-accel', 'tcg,tb-size=1024', '-cpu', 'Westmere,-cx16', '-m', '1024'],
@@ -219,14 +246,15 @@ export class Vm {
 
   /** Resolves when SSH and Docker are ready. */
   async powerOn(): Promise<void> {
-    this.#qemu = this.#lab.start(this.name, 'qemu-system-x86_64', ...this.#qemuArguments);
+    const clock = ['-rtc', `base=${new Date(this.#lab.nowMs()).toISOString().slice(0, 19)}`];
+    this.#qemu = this.#lab.start(this.name, 'qemu-system-x86_64', ...clock, ...this.#qemuArguments);
     this.#qemu.once('exit', () => (this.#qemu = undefined));
-    await until(
-      `${this.name} boots`,
-      LIMIT_SECONDS * 1000,
-      () => !this.isOn || this.sh('systemctl start docker'),
-    );
+    await until(`${this.name} boots`, LIMIT_SECONDS * 1000, () => !this.isOn || this.sh('true'));
     assert.ok(this.isOn, `qemu has exited:\n${this.#lab.logOf(this.name)}`);
+    // The hardware clock is not slowed. Long time slices save CPU time, because each switch empties qemu's caches.
+    await this.sh(`date -s @${this.#lab.nowMs() / 1000}
+      echo 20000000 >/sys/kernel/debug/sched/base_slice_ns
+      systemctl start docker`);
   }
 
   /** The server loses what it has not written to its disk. */
