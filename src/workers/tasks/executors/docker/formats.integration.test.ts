@@ -122,9 +122,7 @@ test('[DOC11] every option of a mount goes to an engine that knows it, and to no
   const { Mounts } = storage(ContainerSpec.create({ mounts: plain }), [], 40);
   assert.equal(Mounts?.length, 2);
   const made = { ...bind, bindOptions: { createmountpoint: true } };
-  assert.deepEqual(storage(ContainerSpec.create({ mounts: [made] }), [], 41).Binds, [
-    '/s:/b:rw,rprivate',
-  ]);
+  assert.deepEqual(storage(ContainerSpec.create({ mounts: [made] }), [], 41).Binds, ['/s:/b:rw']);
   const wrong = { ...tmpfs, tmpfsOptions: { options: 'noexec' } };
   assert.throws(
     () => storage(ContainerSpec.create({ mounts: [wrong] }), [], 46),

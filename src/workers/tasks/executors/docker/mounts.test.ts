@@ -27,7 +27,7 @@ const bound = (source: string, hasSelinux: boolean) => {
 };
 
 test('[DOC153] only a source that exists is relabeled, and only with SELinux', () => {
-  assert.deepEqual(bound(tmpdir(), true), [[`${tmpdir()}:/d:ro,rprivate,Z`], 0]);
+  assert.deepEqual(bound(tmpdir(), true), [[`${tmpdir()}:/d:ro,Z`], 0]);
   assert.deepEqual(bound(tmpdir(), false), [[], 1]);
   assert.deepEqual(bound('/no/such/directory', true), [[], 1]);
 });
