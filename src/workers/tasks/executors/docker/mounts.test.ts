@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { tmpdir } from 'node:os';
 import { test } from 'node:test';
 import { ContainerSpec } from '../../../../shared/wire/gen/specs.ts';
-import { MountType } from '../../../../shared/wire/gen/types.ts';
+import { MountBindOptionsPropagation, MountType } from '../../../../shared/wire/gen/types.ts';
 import { storage } from './mounts.ts';
 
 test('[DOC152] the options of a tmpfs reach an old engine, and no others do', () => {
@@ -30,4 +30,18 @@ test('[DOC153] only a source that exists is relabeled, and only with SELinux', (
   assert.deepEqual(bound(tmpdir(), true), [[`${tmpdir()}:/d:ro,Z`], 0]);
   assert.deepEqual(bound(tmpdir(), false), [[], 1]);
   assert.deepEqual(bound('/no/such/directory', true), [[], 1]);
+});
+
+test('[DOC4] the engine chooses the propagation, unless the mount names one', () => {
+  const mounts = [{}, { propagation: MountBindOptionsPropagation.RSHARED }].map((bindOptions) => ({
+    type: MountType.BIND,
+    source: '/',
+    target: '/rootfs',
+    bindOptions,
+  }));
+  const { Mounts = [] } = storage(ContainerSpec.create({ mounts }), [], 47);
+  assert.deepEqual(
+    Mounts.map(({ BindOptions }) => BindOptions),
+    [{}, { Propagation: 'rshared' }],
+  );
 });

@@ -10,6 +10,7 @@ import { hasSelinux } from './selinux.ts';
 
 type HostConfig = NonNullable<Docker.ContainerCreateOptions['HostConfig']>;
 type MountSettings = NonNullable<HostConfig['Mounts']>[number];
+type BindSettings = NonNullable<MountSettings['BindOptions']>;
 
 /** A host file that is mounted in the container. */
 export type FileMount = {
@@ -143,17 +144,19 @@ export function withBindHint(error: unknown, hostname: string): unknown {
   );
 }
 
-/** Indexed by the protobuf enum. */
-const PROPAGATIONS = ['rprivate', 'private', 'rshared', 'shared', 'rslave', 'slave'] as const;
+/**
+ * Indexed by the protobuf enum, which cannot tell `rprivate` from no choice. The engine's default is `rprivate` too,
+ * except around its own directory, where it refuses that mode and uses `rslave`.
+ */
+const PROPAGATIONS = [undefined, 'private', 'rshared', 'shared', 'rslave', 'slave'] as const;
 const CONSISTENCIES = [undefined, 'consistent', 'cached', 'delegated'] as const;
 
-function propagation(mount: Mount): Docker.MountPropagation {
-  return PROPAGATIONS[mount.bindOptions?.propagation ?? 0] ?? 'rprivate';
-}
+const propagationOf = ({ bindOptions }: Mount): Docker.MountPropagation | undefined =>
+  PROPAGATIONS[bindOptions?.propagation ?? 0];
 
 function bindText(mount: Mount, relabel: string | undefined): string {
-  const options = [mount.readonly ? 'ro' : 'rw', propagation(mount), ...(relabel ? [relabel] : [])];
-  return `${mount.source}:${mount.target}:${options.join(',')}`;
+  const options = [mount.readonly ? 'ro' : 'rw', propagationOf(mount), relabel];
+  return `${mount.source}:${mount.target}:${options.filter(Boolean).join(',')}`;
 }
 
 function mountSettings(mount: Mount): MountSettings {
@@ -203,16 +206,18 @@ function mountSettings(mount: Mount): MountSettings {
   throw new FatalError(`this node cannot mount ${mount.target}: unsupported mount type`);
 }
 
-function bindSettings(mount: Mount): NonNullable<MountSettings['BindOptions']> {
+function bindSettings(mount: Mount): BindSettings {
   const options = mount.bindOptions;
+  const Propagation = propagationOf(mount);
+  // oxlint-disable-next-line typescript/no-unsafe-type-assertion -- dockerode's type requires Propagation, the engine does not
   return {
-    Propagation: propagation(mount),
+    ...(Propagation !== undefined && { Propagation }),
     ...(options?.nonrecursive === true && { NonRecursive: true }),
     ...(options?.createmountpoint === true && { CreateMountpoint: true }),
     // Engines that predate this option never make read-only binds recursive.
     ...(options?.readonlynonrecursive === true && { ReadOnlyNonRecursive: true }),
     ...(options?.readonlyforcerecursive === true && { ReadOnlyForceRecursive: true }),
-  };
+  } as BindSettings;
 }
 
 /** Docker's clients encode the options as a JSON list of lists, or as `null` for none. */
