@@ -7,6 +7,7 @@ import { listServiceData } from '../../../src/main/volumes/node-data/listing.ts'
 import { bindRecords, serviceMountsRecords } from '../../../src/main/volumes/node-data/stored.ts';
 import { believeMounts } from '../../../src/main/volumes/node-data/reports.ts';
 import { realEnv } from '../../../src/main/env.ts';
+import { DEFAULTS_LABEL } from '../../../src/shared/model/compose-defaults.ts';
 import { BIND_LABEL, VOLUMES_FROM_LABEL } from '../../../src/shared/model/node-data.ts';
 import { RUNTIME_PLUGIN } from '../../../src/shared/model/plugins.ts';
 import {
@@ -173,6 +174,41 @@ test('[BIND1] a task stays with its directory through crashes, updates, election
   assert.deepEqual(where(), [home]);
   await deploy('db', { mounts: [bind('/srv/renamed')] });
   assert.deepEqual(where(), [home]);
+});
+
+const WATCHER = { mounts: [bind('/proc', true)], labels: { [DEFAULTS_LABEL]: 'compose' } };
+
+test('[BIND16] a service that watches its host waits for it, until a constraint names another', async () => {
+  const { cluster, deploy, where, crash, crowd, set, errorOf, home, other } = await withDb(
+    WATCHER,
+    0,
+  );
+  await crowd(home);
+  await crash();
+  await deploy('db', { ...WATCHER, image: 'next' });
+  assert.deepEqual(where(), [home]);
+  await set(home, DRAIN);
+  cluster.stage.begin();
+  await set(other, ACTIVE);
+  assert.deepEqual(where(), []);
+  assert.match(errorOf(), /\/proc of the host that it watches, node \S+ \(drained\)/);
+  await set(home, ACTIVE);
+  assert.deepEqual(where(), [home]);
+  await set(home, DRAIN);
+  await deploy('db', { ...WATCHER, constraints: [`node.id==${other}`] });
+  assert.deepEqual(where(), [other]);
+});
+
+test("[BIND16] an unpinned watcher, one with Swarm's defaults and a mount below /sys do not wait", async () => {
+  for (const change of [
+    { labels: { ...WATCHER.labels, [BIND_LABEL]: 'unpinned' } },
+    { labels: {} },
+    { mounts: [bind('/sys/fs/cgroup', true)] },
+  ]) {
+    const { running, set, home } = await withDb({ ...WATCHER, ...change });
+    await set(home, DRAIN);
+    assert.notEqual(running().engine.id, home);
+  }
 });
 
 test('[BIND1] the replica with the directory stays when the service is scaled up and down', async () => {

@@ -1,6 +1,7 @@
 /** Which earlier task has the anonymous volumes that a task continues with (ANON1 to ANON3, ANON7, ANON8). */
 import { asksForOverlap } from '../../../shared/model/data-sharing.ts';
 import { isEngineNode } from '../../../shared/model/engines.ts';
+import { staysOnWatchedHost } from '../../../shared/model/host-watchers.ts';
 import {
   isSameContainer,
   VOLUMES_FROM_LABEL,
@@ -50,13 +51,15 @@ export const hasAnonymousVolumes = (view: View, service: Service): boolean =>
 
 const hasData = (row: TaskRow): boolean => row.desiredState < TaskState.REMOVE && hasStarted(row);
 
-/** The task of a slot whose container must outlive the history limit, because it holds the volumes. */
+/** The task of a slot that must outlive the history limit, because it holds the volumes or names the watched host. */
 export const volumeHolderIn = (
   view: View,
   service: Service,
   rows: readonly TaskRow[],
 ): TaskRow | undefined =>
-  hasAnonymousVolumes(view, service) ? newestFirst(rows).find(hasData) : undefined;
+  hasAnonymousVolumes(view, service) || staysOnWatchedHost(service.spec)
+    ? newestFirst(rows).find(hasData)
+    : undefined;
 
 /** The earlier tasks of the slot, newest first; none unless the service has anonymous volumes. */
 function earlierTasks(view: View, service: Service, row: TaskRow): readonly TaskRow[] {

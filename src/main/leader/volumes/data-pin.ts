@@ -2,6 +2,7 @@
 import type { Env } from '../../../shared/kit/env.ts';
 import { constraintTest } from '../../../shared/model/constraints.ts';
 import type { Claimant } from '../../../shared/model/data.ts';
+import { staysOnWatchedHost, watchedPathOf } from '../../../shared/model/host-watchers.ts';
 import { BIND_LABEL } from '../../../shared/model/node-data.ts';
 import { isAvailable, isOnlyDrained } from '../../../shared/model/node-status.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
@@ -21,8 +22,10 @@ import {
   writeBindRecord,
 } from '../../volumes/node-data/binds.ts';
 import { staysWithBinds } from '../../volumes/node-data/stored.ts';
+import { placeOf } from '../../volumes/stored.ts';
 import { gatheringText, type Pin, pinOf } from './pin.ts';
 import { CAUSE_WORDS } from '../../../shared/model/task-cause.ts';
+import { volumeHolderIn } from './anonymous.ts';
 import { withFileTies } from './file-pin.ts';
 
 /** The nodes that have a task's data; undefined if it has none yet. */
@@ -33,7 +36,7 @@ export function homesOf(view: View, claimant: Claimant): readonly string[] | und
 
 /** The pin of the named volumes, narrowed to the host that has the directories and the changed files. */
 export const dataPinOf = (view: View, claimant: Claimant): Pin =>
-  [withDirectories, withFileTies].reduce(
+  [withDirectories, withFileTies, withWatchedHost].reduce(
     (pin, rule) => rule(view, claimant, pin),
     pinOf(view, claimant),
   );
@@ -75,6 +78,23 @@ function withDirectories(view: View, claimant: Claimant, ofVolumes: Pin): Pin {
     `${ofVolumes.lead}, while directory ${tie.path} is on node ${hostname}. Run "skein volume move ` +
       `${name} ${hostname}", or copy the directory and run: skein volume adopt ${tie.path} NODE`,
   );
+}
+
+/** Keeps a task without data on the host that its predecessor has watched (BIND16). */
+function withWatchedHost(view: View, claimant: Claimant, ofData: Pin): Pin {
+  if ((ofData.homes ?? ofData.preferred) !== undefined) return ofData;
+  const service = view.services.get(claimant.serviceId);
+  if (service === undefined || !staysOnWatchedHost(service.spec)) return ofData;
+  const last = volumeHolderIn(view, service, view.tasks.byService(service.id));
+  const matches = constraintTest(claimant.spec.placement?.constraints ?? []);
+  const nodes = nodesOfMachine(view, last?.nodeId ?? '').filter(matches);
+  const [node] = nodes;
+  if (node === undefined) return ofData;
+  const lead = `${CAUSE_WORDS.directory}${watchedPathOf(service.spec)} of the host that it watches, node ${placeOf(node).hostname}`;
+  if (nodes.some(isAvailable))
+    return { ...ofData, homes: nodes.map(({ id }) => id).toSorted(), lead };
+  const problem = `${lead} ${whyNot(node, matches)}. To watch another node, constrain the service to it`;
+  return { ...ofData, homes: [], lead, problem };
 }
 
 const waysOut = ({ path }: Tie): string =>

@@ -1,6 +1,7 @@
 /** The pins of the tasks that wait for a node, kept current with the committed state. */
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
 import { groupNameOf, needsOneHost } from '../../../shared/model/data-groups.ts';
+import { staysOnWatchedHost } from '../../../shared/model/host-watchers.ts';
 import { dataBindsOf } from '../../../shared/model/node-data.ts';
 import { volumeNameOf } from '../../../shared/model/volume-names.ts';
 import { localVolumesOf } from '../../../shared/model/volumes.ts';
@@ -70,7 +71,7 @@ export class WaitingTasks {
       localVolumesOf(spec).length + keptVersionsOf(spec).length + dataBindsOf(spec).length > 0 ||
       this.#followsTasks(task) ||
       writesSharableData(spec) ||
-      this.#hasAnonymousVolumes(task)
+      this.#followsPredecessor(task)
     );
   }
 
@@ -91,11 +92,14 @@ export class WaitingTasks {
     );
   }
 
-  #hasAnonymousVolumes({ serviceId }: Model): boolean {
+  #followsPredecessor({ serviceId }: Model): boolean {
     if (serviceId === '') return false;
     return this.#store.view((view) => {
       const service = view.services.get(serviceId);
-      return service !== undefined && hasAnonymousVolumes(view, service);
+      return (
+        service !== undefined &&
+        (hasAnonymousVolumes(view, service) || staysOnWatchedHost(service.spec))
+      );
     });
   }
 

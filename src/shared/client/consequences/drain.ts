@@ -1,5 +1,6 @@
 /** What a drain does to the data on its node (VAPI18, BIND7). */
 import { isOnNode, dataText } from '../../model/data.ts';
+import { staysOnWatchedHost } from '../../model/host-watchers.ts';
 import { ANONYMOUS } from '../../model/node-data.ts';
 import { isSticky, modeName } from '../../model/volumes.ts';
 import type { PlannedDrain } from '../../wire/gen/consequences.ts';
@@ -136,6 +137,17 @@ function* unrecorded(facts: Facts, nodeId: string): Iterable<Finding> {
   }
 }
 
+/** A watcher with a volume goes where the volume does, which has its own finding. */
+function* ofWatchers(facts: Facts, drain: PlannedDrain): Iterable<Finding> {
+  for (const service of facts.services.filter(({ spec }) => staysOnWatchedHost(spec))) {
+    const { name } = service.spec.annotations;
+    if (!facts.nodeIdsOf(service).includes(drain.nodeId)) continue;
+    if (facts.volumes().some((volume) => boundServices(volume).includes(name))) continue;
+    const text = `service ${name} watches this host, so it stops until the node is active again`;
+    yield left('warning', name, '', text);
+  }
+}
+
 export function* drained(facts: Facts, drain: PlannedDrain): Iterable<Finding> {
   const { nodeId, leaveVolumes } = drain;
   for (const volume of facts.volumes())
@@ -143,5 +155,6 @@ export function* drained(facts: Facts, drain: PlannedDrain): Iterable<Finding> {
       yield* ofVolume(volume, facts.movesVolumes && !leaveVolumes);
   if (!leaveVolumes) yield* unverified(facts, nodeId);
   yield* ofDirectories(facts, drain);
+  yield* ofWatchers(facts, drain);
   yield* unrecorded(facts, nodeId);
 }

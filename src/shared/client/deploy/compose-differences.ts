@@ -1,7 +1,9 @@
 /** The ways in which a service will not run as under Docker Compose, for the plan (MNG3). */
 import { DEFAULTS_LABEL } from '../../model/compose-defaults.ts';
+import { constraintTest } from '../../model/constraints.ts';
 import { supervisesPartly } from '../../model/container-supervision.ts';
 import { fixedAddressesOf } from '../../model/fixed-addresses.ts';
+import { watchedPathOf } from '../../model/host-watchers.ts';
 import { hasHealthCheck } from '../../model/readiness.ts';
 import { containerOf } from '../../spec/edit.ts';
 import { DOCKER_LABEL, secretPrefixOf } from '../../stack/labels.ts';
@@ -74,6 +76,12 @@ export const DIFFERENCES = {
   'reader-elsewhere': {
     text: 'the proxy or tool that its labels address misses it on another node; give both the same constraint, such as node.hostname == NAME',
     applies: mayBeMissed,
+  },
+  'watches-one-node': {
+    text: 'it watches one of the nodes, and leaves it only with its volumes or its group; to watch every node, set deploy.mode: global',
+    applies: (spec, { current }) =>
+      watchedPathOf(spec) !== undefined &&
+      current.nodes.filter(constraintTest(spec.task.placement?.constraints ?? [])).length > 1,
   },
   'fixed-address': {
     text: 'ipv4_address is a virtual IP that others can connect to; the containers listen on, and connect from, other addresses',
