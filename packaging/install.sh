@@ -63,6 +63,8 @@ install_archive() {
 
 install_npm_package() {
   has npm || fail 'on macOS, install Node.js with npm first'
+  node -e 'process.exit(parseInt(process.versions.node) < 18 ? 1 : 0)' ||
+    fail "Node $(node --version) is too old; install Node 18 or newer from https://nodejs.org"
   fetch "skein-$version.tgz"
   npm install --global --prefix "$prefix" --ignore-scripts --no-audit --no-fund --loglevel=error "$work/skein-$version.tgz" >&2
 }

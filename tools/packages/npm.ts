@@ -16,6 +16,7 @@ import {
   checksumsIn,
   debName,
 } from '../../src/main/cli/setup/release-files.ts';
+import { writeTarball } from './tarball.ts';
 
 /**
  * Adds the checksums of a release to the output of `npm pack`, and the archives too unless they can be downloaded.
@@ -23,12 +24,12 @@ import {
  *
  * @param constants for src/main/version.ts, as the bundler defines them in the single file
  */
-export function addBuilds(
+export async function addBuilds(
   packed: string,
   release: string,
   hasDownloadUrl: boolean,
   constants: Readonly<Record<string, string>> = {},
-): void {
+): Promise<void> {
   using work = mkdtempDisposableSync(join(tmpdir(), 'skein-npm-'));
   execFileSync('tar', ['-xzf', packed, '-C', work.path]);
   const version = join(work.path, 'package/dist/src/main/version.js');
@@ -44,14 +45,5 @@ export function addBuilds(
   writeFileSync(join(builds, CHECKSUMS), lines.join(''));
   if (!hasDownloadUrl)
     for (const name of archives) copyFileSync(join(release, name), join(builds, name));
-  execFileSync('tar', [
-    '--owner=0',
-    '--group=0',
-    '--sort=name',
-    '-czf',
-    packed,
-    '-C',
-    work.path,
-    'package',
-  ]);
+  await writeTarball(packed, work.path, 'package');
 }

@@ -25,6 +25,7 @@ import { commitDefinitions } from '../binary/commit.ts';
 import { licencesOf } from './licences.ts';
 import { manualFiles } from './manual.ts';
 import { addBuilds } from './npm.ts';
+import { writeTarball } from './tarball.ts';
 
 const ROOT = join(import.meta.dirname, '..', '..');
 const PACKAGING = join(ROOT, 'packaging');
@@ -57,7 +58,7 @@ const manualIn = (directory: string): Files =>
     manualFiles().map((path) => [join(directory, path), { from: join(ROOT, path) }]),
   );
 
-function archive(out: string, name: string, common: Files): void {
+async function archive(out: string, name: string, common: Files): Promise<void> {
   lay(join(out, name), {
     ...common,
     ...manualIn('.'),
@@ -70,10 +71,11 @@ function archive(out: string, name: string, common: Files): void {
     'systemd/skein-manager.service': packaged('systemd/skein-manager.service'),
     'systemd/skein-worker.service': packaged('systemd/skein-worker.service'),
   });
-  const owner = ['--owner=0', '--group=0', '--numeric-owner', '--sort=name'];
-  run('tar', '-C', out, ...owner, '-czf', join(out, `${name}.tar.gz`), name);
+  await writeTarball(join(out, `${name}.tar.gz`), out, name);
   rmSync(join(out, name), { recursive: true });
 }
+
+export const hasDpkg = (): boolean => spawnSync('dpkg-deb', ['--version']).status === 0;
 
 function debianPackage(out: string, arch: string, common: Files): void {
   const folder = join(out, 'debian');
@@ -146,8 +148,9 @@ export async function buildPackages(out: string, arch: string): Promise<void> {
     LICENSE: { from: join(ROOT, 'LICENSE') },
     'LICENSES-OTHERS': { from: licences },
   } as const;
-  archive(out, basename(archiveName(arch), '.tar.gz'), common);
-  debianPackage(out, arch, common);
+  await archive(out, basename(archiveName(arch), '.tar.gz'), common);
+  if (hasDpkg()) debianPackage(out, arch, common);
+  else process.stderr.write(`Skipping ${debName(arch)}, which needs dpkg-deb. Servers are set up from the archive.\n`);
   rmSync(licences);
   writeChecksums(out);
 }
@@ -157,6 +160,6 @@ export async function buildAllPackages(out: string): Promise<void> {
   for (const arch of ARCHITECTURES) await buildPackages(out, arch);
   run('npm', 'pack', '--loglevel=error', '--pack-destination', out, ROOT);
   const packed = join(out, `${manifest.name}-${manifest.version}.tgz`);
-  addBuilds(packed, out, manifest.config.downloadUrl !== '', commitDefinitions(ROOT));
+  await addBuilds(packed, out, manifest.config.downloadUrl !== '', commitDefinitions(ROOT));
   writeChecksums(out);
 }

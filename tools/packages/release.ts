@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import manifest from '../../package.json' with { type: 'json' };
 import { CHECKSUMS } from '../../src/main/cli/setup/release-files.ts';
-import { buildAllPackages } from './packages.ts';
+import { buildAllPackages, hasDpkg } from './packages.ts';
 import { installScript, releaseNotes } from './release-texts.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
@@ -17,6 +17,7 @@ function* obstacles(tag: string, notes: string | undefined): Generator<string> {
   if (notes === undefined) yield `CHANGELOG.md does not begin with "## ${version} (YYYY-MM-DD)"`;
   if (!config.downloadUrl.startsWith('https://'))
     yield 'set config.downloadUrl in package.json to the https:// address of the release';
+  if (!hasDpkg()) yield 'the Debian packages need dpkg-deb';
   if (execFileSync('git', ['-C', ROOT, 'status', '--porcelain']).length > 0)
     yield 'the checkout has uncommitted changes';
 }
