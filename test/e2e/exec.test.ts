@@ -212,16 +212,19 @@ describe('access to a task behind NAT', { skip }, () => {
     assert.match(unknown.stderr, /cannot exec in nothing: no service or task is named nothing/);
   });
 
-  test('[ACC1] redirected input is passed without -i, unless the caller reads it too', () => {
+  test('[ACC1] redirected input is passed without -i, except a file that the caller is reading', () => {
     const cat = '"$@" exec -T shop_db -- cat';
-    assert.equal(shell(`echo piped | ${cat}; echo file >in; ${cat} <in; true`), 'piped\nfile\n');
-    const loop = shell(`printf 'a\\nb\\n' | while read line; do echo $line; ${cat}; done`);
-    assert.match(loop, /^a\nb\n(Note: standard input is not passed .* without -i\n){2}$/);
+    assert.equal(shell(`echo file >in; ${cat} <in; true`), 'file\n');
     const lines = `printf 'a\\nb\\n' >in; while read line; do echo $line; ${cat}; done <in`;
-    assert.equal(shell(lines), loop);
-    assert.equal(shell(`echo wrapped | timeout 60 ${cat}`), 'wrapped\n');
-    const wrapped = `printf 'a\\nb\\n' | while read line; do echo $line; timeout 60 ${cat}; done`;
-    assert.equal(shell(wrapped), loop);
+    assert.match(shell(lines), /^a\nb\n(Note: standard input is not passed .* without -i\n){2}$/);
+    for (const caller of [cat, `timeout 60 ${cat}`, `{ ${cat}; true; }`])
+      assert.match(
+        shell(`echo piped | ${caller}`),
+        /^piped\nNote: the command gets the piped .*\n$/,
+      );
+    const loop = `printf 'a\\nb\\n' | while read line; do echo $line; ${cat} </dev/null; done`;
+    assert.equal(shell(loop), 'a\nb\n');
+    assert.match(shell('mkfifo silent; "$@" exec shop_db -- echo done <>silent'), /^done\n/);
   });
 
   test('[ACC4] a directory is copied to the task and back', async () => {
