@@ -6,7 +6,7 @@ import type { ExecOptions } from '../../shared/client/access.ts';
 import type { TerminalSize } from '../../shared/wire/gen/access.ts';
 import { splitAtArgument } from './arguments.ts';
 import { CommandError, ExitCode } from './command-error.ts';
-import { redirectedInput } from './redirected-input.ts';
+import { redirectedInput, withPipeNotes } from './redirected-input.ts';
 import { passThrough, type Terminal } from './terminal.ts';
 import { textOrJson } from './task-target.ts';
 
@@ -76,24 +76,27 @@ export const settingsOf = ({ env, user = '', workdir = '' }: CommandFlags) => ({
   workingDir: workdir,
 });
 
-type Mode = { readonly stdin: boolean; readonly tty: boolean; readonly json: boolean };
+type Mode = { readonly stdin: ExecOptions['stdin']; readonly tty: boolean; readonly json: boolean };
 
 export function modeOf(
   flags: CommandFlags & { readonly detach?: boolean },
   terminal: Terminal,
 ): Mode {
   const json = flags.format === 'json';
-  if (flags.detach === true) return { stdin: false, tty: false, json };
+  if (flags.detach === true) return { stdin: undefined, tty: false, json };
   if (flags.tty && flags.interactive && !process.stdin.isTTY) {
     throw new CommandError('cannot use -it: standard input is not a terminal; omit -t');
   }
   const isAuto = process.stdin.isTTY && process.stdout.isTTY && !flags['no-tty'] && !json;
   const input = redirectedInput();
   // A terminal in the task would change the bytes.
-  const stdin = flags.interactive || isAuto || (input === 'own' && !flags.tty);
-  if (!stdin && input !== 'none')
+  const isPassed =
+    flags.interactive || isAuto || ((input === 'file' || input === 'pipe') && !flags.tty);
+  if (!isPassed && input !== 'none')
     terminal.err('Note: standard input is not passed to the command without -i\n');
-  return { stdin, tty: flags.tty || isAuto, json };
+  const stdin =
+    input === 'pipe' && !flags.interactive ? withPipeNotes(process.stdin, terminal) : process.stdin;
+  return { stdin: isPassed ? stdin : undefined, tty: flags.tty || isAuto, json };
 }
 
 /** Exits with the command's code, or with 125 for any error. */
@@ -120,7 +123,7 @@ export async function attached(
   process.stdout.once('error', () => outputClosed.abort());
   try {
     return await use({
-      stdin: mode.stdin ? process.stdin : undefined,
+      stdin: mode.stdin,
       terminal: mode.tty ? terminalSize() : undefined,
       signal: outputClosed.signal,
       onOutput: writerOf(terminal, mode),
