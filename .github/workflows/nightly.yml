@@ -29,3 +29,14 @@ jobs:
           init-shell: none
       - run: npm test -- install
       - run: npm test -- --all --keep-going
+
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+      - run: npm run release && SKEIN_PREFIX="$RUNNER_TEMP/skein" sh out/release/install.sh
+      # The default directory is behind a symbolic link, and too long for the tests' sockets.
+      - run: TMPDIR=/private/tmp npm test -- --keep-going client

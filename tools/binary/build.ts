@@ -52,8 +52,9 @@ function packageFolder(name: string, arch: string): string {
 /** Without what only a debugger reads: a fifth of Node. Another machine's file needs that machine's `strip`. */
 function copyStripped(from: string, to: string, arch: string): void {
   copyFileSync(from, join(PARTS, to));
-  const strip =
-    runsHere(arch) ? 'strip' : `${arch === 'arm64' ? 'aarch64' : 'x86_64'}-linux-gnu-strip`;
+  const strip = runsHere(arch)
+    ? 'strip'
+    : `${arch === 'arm64' ? 'aarch64' : 'x86_64'}-linux-gnu-strip`;
   const { error, status } = spawnSync(strip, [join(PARTS, to)]);
   if (error !== undefined || status !== 0) {
     process.stderr.write(`${to} is larger than it could be: there is no working ${strip}\n`);

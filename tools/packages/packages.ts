@@ -150,7 +150,10 @@ export async function buildPackages(out: string, arch: string): Promise<void> {
   } as const;
   await archive(out, basename(archiveName(arch), '.tar.gz'), common);
   if (hasDpkg()) debianPackage(out, arch, common);
-  else process.stderr.write(`Skipping ${debName(arch)}, which needs dpkg-deb. Servers are set up from the archive.\n`);
+  else
+    process.stderr.write(
+      `Skipping ${debName(arch)}, which needs dpkg-deb. Servers are set up from the archive.\n`,
+    );
   rmSync(licences);
   writeChecksums(out);
 }

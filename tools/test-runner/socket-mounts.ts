@@ -1,8 +1,10 @@
 /** A manager's socket mounts outlive it, so those of a test run go into one temporary directory. */
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+
+const MOUNTS = '/proc/self/mounts';
 
 export async function withTemporarySocketMounts<T>(work: () => Promise<T>): Promise<T> {
   const directory = mkdtempSync(join(tmpdir(), 'skein-mounts-'));
@@ -10,7 +12,8 @@ export async function withTemporarySocketMounts<T>(work: () => Promise<T>): Prom
   try {
     return await work();
   } finally {
-    for (const line of readFileSync('/proc/self/mounts', 'utf8').split('\n').toReversed()) {
+    const mounts = existsSync(MOUNTS) ? readFileSync(MOUNTS, 'utf8') : '';
+    for (const line of mounts.split('\n').toReversed()) {
       const [, path = ''] = line.split(' ');
       if (path.startsWith(`${directory}/`)) execFileSync('umount', ['-l', path]);
     }

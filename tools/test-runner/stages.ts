@@ -1,6 +1,7 @@
 /** The stages of the test suite, and which test files each one runs. */
 import { globSync, readFileSync } from 'node:fs';
 import { relative, resolve } from 'node:path';
+import { isClientTest } from './client-files.ts';
 import { isRequested, LONG_FILES } from './long-files.ts';
 import { SLOW_FILES } from './slow-files.ts';
 
@@ -99,11 +100,12 @@ export function planOf(args: readonly string[], files: readonly string[], cwd = 
 }
 
 function filesAt(word: string, files: readonly string[], cwd: string): readonly string[] {
+  if (word === 'client') return files.filter(isClientTest);
   const path = relative(ROOT, resolve(cwd, word));
   const found = files.filter((file) => path === '' || file === path || file.startsWith(`${path}/`));
   if (found.length > 0) return found;
   throw new UsageError(
     `cannot run "${word}": it is not a stage, a test file or a folder with tests.\n` +
-      `Usage: npm test -- [--keep-going] [--seed N|random] [--all | --ci] [STAGE... | PATH...]\nStages: ${STAGES.join(', ')}, long`,
+      `Usage: npm test -- [--keep-going] [--seed N|random] [--all | --ci] [STAGE... | PATH...]\nStages: ${STAGES.join(', ')}, long, client`,
   );
 }

@@ -7,6 +7,7 @@ import { findEngine } from '../cli/engine.ts';
 import { hostPort, logStoreBytesOf, nodeFlags } from '../cli/node-flags.ts';
 import { Places } from '../cli/places.ts';
 import { processTerminal } from '../cli/terminal.ts';
+import { requireLinux } from '../cli/linux-only.ts';
 
 export class CompanionCommand extends Command {
   static override summary = 'Run a companion for a Docker Engine node in the foreground';
@@ -42,6 +43,7 @@ export class CompanionCommand extends Command {
 
   async run(): Promise<void> {
     const { flags } = await this.parse(CompanionCommand);
+    requireLinux('companion');
     const listen = hostPort('listen-mesh', flags['listen-mesh'], COMPANION.meshPort);
     const logStoreBytes = logStoreBytesOf(flags);
     const { socketPath: engineSocket } = await findEngine(flags['engine-addr']);

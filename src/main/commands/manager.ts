@@ -14,6 +14,7 @@ import {
   nodeFlags,
   offerOf,
 } from '../cli/node-flags.ts';
+import { requireLinux } from '../cli/linux-only.ts';
 
 export class ManagerCommand extends Command {
   static override summary = 'Run a manager node in the foreground';
@@ -42,6 +43,7 @@ export class ManagerCommand extends Command {
 
   async run(): Promise<void> {
     const { flags } = await this.parse(ManagerCommand);
+    requireLinux('manager');
     const { runDaemon } = await import('../daemon/daemon.ts');
     const { daemonLog } = await import('../daemon/daemon-log.ts');
     const address = flags['join-addr'];

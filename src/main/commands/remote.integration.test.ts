@@ -13,7 +13,11 @@ async function inHome(t: TestContext, source: string): Promise<string> {
   t.after(() => rmSync(home, { recursive: true }));
   writeFileSync(join(home, 'compose.yaml'), 'services: { web: { image: a } }');
   // Without a PATH there is no ssh.
-  const options = { cwd: home, env: { HOME: home, PATH: home, XDG_RUNTIME_DIR: home } };
+  const { NODE_OPTIONS } = process.env;
+  const options = {
+    cwd: home,
+    env: { NODE_OPTIONS, HOME: home, PATH: home, XDG_RUNTIME_DIR: home },
+  };
   const args = ['--input-type=module', '--eval', source];
   return (await promisify(execFile)(process.execPath, args, options)).stdout;
 }
@@ -32,7 +36,10 @@ test('[REM2] [REM3] contexts are managed, and commands for this host refuse a re
     ...here.map(
       (line) => [line, /only acts on this host.* prod .*--context default.*\n2$/] as const,
     ),
-    ['down --context default', /no cluster was started.*\n1$/],
+    [
+      'down --context default',
+      process.platform === 'linux' ? /no cluster was started.*\n1$/ : /needs Linux.*\n1$/,
+    ],
     [
       'service rm web',
       /^Cluster: prod \(ssh:\/\/a.invalid\)\nError: .*ssh program is not installed/,
@@ -90,4 +97,15 @@ test('[REM5] client commands load nothing that is specific to Linux', async (t) 
   const specific =
     /\.node$|^node:ffi|^\/(?:proc|sys)\/|\/node_modules\/(?:lmdb|msgpackr-extract|piscina|dockerode|pino)\/|\/src\/(?:workers|main\/(?:node|manager|daemon))\//;
   assert.deepEqual([...new Set(output.split('\n').filter((line) => specific.test(line)))], []);
+});
+
+test('[REM5] on macOS, the commands of a node say that they need Linux', async (t) => {
+  const output = await inHome(
+    t,
+    `Object.defineProperty(process, 'platform', { value: 'darwin' });
+    process.stderr.write = (text) => process.stdout.write(text);
+    const { main } = await import(${moduleAt('./main.ts')});
+    console.log(await main(['worker']), await main(['doctor', '--context=default']));`,
+  );
+  assert.match(output, /^(Error: cannot run .* a node needs Linux.*\n){2}1 1\n$/);
 });

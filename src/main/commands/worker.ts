@@ -17,6 +17,7 @@ import {
   nodeFlags,
   offerOf,
 } from '../cli/node-flags.ts';
+import { requireLinux } from '../cli/linux-only.ts';
 
 export class WorkerCommand extends Command {
   static override summary = 'Run a worker node in the foreground';
@@ -35,6 +36,7 @@ export class WorkerCommand extends Command {
 
   async run(): Promise<void> {
     const { flags } = await this.parse(WorkerCommand);
+    requireLinux('worker');
     const { runDaemon } = await import('../daemon/daemon.ts');
     const { daemonLog } = await import('../daemon/daemon-log.ts');
     const { hasIdentity } = await import('../node/identity-files.ts');

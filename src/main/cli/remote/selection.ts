@@ -3,6 +3,7 @@ import { Flags } from '@oclif/core';
 import { isSshAddress, loginCommand, sshAddress, sshAddresses } from '../../ssh/address.ts';
 import type { Remote } from '../../ssh/dialer.ts';
 import { CommandError, ExitCode } from '../command-error.ts';
+import { requireLinux } from '../linux-only.ts';
 import { Places } from '../places.ts';
 import {
   contextsFile,
@@ -111,7 +112,7 @@ export const clusterName = ({ context, addresses }: Selection): string =>
  * For a command that only acts on this host (REM3). Returns the local socket.
  *
  * @param instead what to do to reach the remote cluster; by default, to run the command there
- * @throws CommandError if a remote cluster is selected
+ * @throws CommandError if a remote cluster is selected, or this machine cannot be a node
  */
 export async function requireLocal(
   command: string,
@@ -120,7 +121,10 @@ export async function requireLocal(
 ): Promise<string> {
   const selection = await select(given);
   const [first] = selection.addresses;
-  if (first === undefined) return selection.socket;
+  if (first === undefined) {
+    requireLinux(command);
+    return selection.socket;
+  }
   const there = `To run it on a remote node, log in there, e.g. "${loginCommand(sshAddress(first))} skein ${command}"`;
   throw new CommandError(
     `"skein ${command}" only acts on this host, but ${selection.source} selects the remote cluster ` +

@@ -51,10 +51,10 @@ async function openRelease(t: TestContext) {
       cache,
       ...sources,
     });
-  function npmPackage(hasDownloadUrl: boolean): string {
+  async function npmPackage(hasDownloadUrl: boolean): Promise<string> {
     mkdirSync(join(root, 'package/dist'), { recursive: true });
     sh('tar -czf npm.tgz package');
-    addBuilds(join(root, 'npm.tgz'), root, hasDownloadUrl);
+    await addBuilds(join(root, 'npm.tgz'), root, hasDownloadUrl);
     sh('tar -xzf npm.tgz');
     return join(root, 'package/dist/builds');
   }
@@ -85,7 +85,7 @@ test('[SET40] the running binary is used only for its own architecture', async (
 
 test('[SET40] without a download address, the npm package has both builds', async (t) => {
   const { builds, npmPackage } = await openRelease(t);
-  const bundled = builds({ bundled: npmPackage(false), downloadUrl: '' });
+  const bundled = builds({ bundled: await npmPackage(false), downloadUrl: '' });
   for (const arch of ARCHITECTURES) {
     const { path } = await bundled.for({ arch, isDeb: true });
     assert.equal(readFileSync(path, 'utf8'), archiveName(arch));
@@ -94,7 +94,7 @@ test('[SET40] without a download address, the npm package has both builds', asyn
 
 test('[SET40] a changed file is refused, by the npm package also with changed checksums', async (t) => {
   const { builds, npmPackage, sh, root, cache } = await openRelease(t);
-  const bundled = npmPackage(true);
+  const bundled = await npmPackage(true);
   assert.equal((await builds({}, root).for(ARM)).kind, 'archive');
   sh(`echo >>${archiveName('arm64')}`);
   await assert.rejects(builds().for(ARM), /checksum differs/);

@@ -34,6 +34,8 @@ export type Facts = {
   readonly skeinPath: string;
   readonly skeinVersion: string;
   readonly docker: 'absent' | 'stopped' | 'running';
+  /** The engine of the Docker snap runs, or starts at boot. */
+  readonly hasSnapDocker: boolean;
   readonly isInSwarm: boolean;
   readonly identity: Identity | undefined;
   /** The roles whose unit is running or restarting. */
@@ -69,6 +71,7 @@ if [ -S /var/run/docker.sock ] && has docker; then
   [ -n "$swarm" ] && echo docker=running && echo "swarm=$swarm"
 elif [ -S /var/run/docker.sock ]; then echo docker=running; fi
 [ -z "$swarm" ] && [ -s /var/lib/docker/swarm/docker-state.json ] && echo swarm=active
+for question in is-active is-enabled; do echo "snap=$(systemctl $question snap.docker.dockerd.service 2>/dev/null)"; done
 ${PRINT_CERTIFICATE}
 ${findDaemonScript(STATE_DIR)}
 for role in ${ROLES.join(' ')}; do
@@ -125,6 +128,7 @@ export function factsIn(output: string): Facts {
     skeinPath: last('skein'),
     skeinVersion: /^skein\/(\S+)/.exec(last('version'))?.[1] ?? '',
     docker: docker === 'running' || docker === 'stopped' ? docker : 'absent',
+    hasSnapDocker: all('snap').some((state) => state === 'active' || state === 'enabled'),
     isInSwarm: !['', 'inactive'].includes(last('swarm')),
     identity: identityIn(output),
     activeUnits: ROLES.filter((role) => all('active').includes(role)),

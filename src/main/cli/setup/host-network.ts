@@ -95,7 +95,7 @@ const ipv4Of = (name: string): Promise<string | undefined> =>
     () => undefined,
   );
 
-export const localShell: Shell = (script, action) =>
+const localShell: Shell = (script, action) =>
   run('/bin/sh', ['-ec', `export LC_ALL=C\n${script}`], TIMEOUT).catch((error: unknown) => {
     throw new ClientError('failed', `cannot ${action} on this host: ${whyOf(error)}`);
   });

@@ -26,11 +26,11 @@ import {
   withFlag,
 } from './address-options.ts';
 import { type Facts, valuesOf } from './facts.ts';
-import { type Host, inspectNetwork, localShell } from './host-network.ts';
+import { type Host, inspectNetwork } from './host-network.ts';
 import { type HostSetup, isReady } from './host-setup.ts';
 import { closedLines, type PortResult } from './paths.ts';
 import { type Peer, testPeers } from './peers.ts';
-import { type Endpoint, endpointOf, probeTcp } from './ports.ts';
+import { type Endpoint, endpointOf, isOpenFromHere } from './ports.ts';
 import {
   ADVERTISE_VARIABLE,
   configureScript,
@@ -94,7 +94,7 @@ async function testAlone(
   const isOwn = host.own.includes(endpoint.host);
   const result = await setup.paths.tcp(host, host, endpoint, isListening || !isOwn);
   if (result.state !== 'closed' || isOwn) return result;
-  if ((await probeTcp(localShell, endpoint)) === 'open') return { ...result, state: 'open' };
+  if (await isOpenFromHere(endpoint)) return { ...result, state: 'open' };
   // The gateway's firewall may well admit only other nodes.
   const line = `${result.port} of ${endpoint.host} could not be tested without another node`;
   // A running node is moved only to an address that SSH has shown to be its own.

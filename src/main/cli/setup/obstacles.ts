@@ -39,7 +39,8 @@ export function ofPlatform({ os, arch, glibc, hasSystemd }: Facts): readonly str
   ];
 }
 
-function ofDocker({ docker, isInSwarm, packageManager }: Facts, wanted: Wanted): readonly string[] {
+function ofDocker(facts: Facts, wanted: Wanted): readonly string[] {
+  const { docker, hasSnapDocker, isInSwarm, packageManager } = facts;
   if (isInSwarm) {
     return [
       'the host\'s Docker Engine is in a swarm. To keep its services, use "skein takeover" ' +
@@ -47,6 +48,11 @@ function ofDocker({ docker, isInSwarm, packageManager }: Facts, wanted: Wanted):
     ];
   }
   const needsEngine = wanted.executor === 'docker' || wanted.installsDocker;
+  if (needsEngine && hasSnapDocker)
+    return [
+      "Docker Engine is installed as a snap, which cannot mount all of the host's paths and has no docker.service. " +
+        'Save any data in it, run "snap remove docker" there, which deletes its containers and volumes, and add --install-docker',
+    ];
   if (needsEngine && docker === 'absent' && packageManager === undefined)
     return [
       'Docker Engine is not installed, and the host has none of apt-get, dnf and zypper; install it by hand',

@@ -1,5 +1,6 @@
 /** Tests TCP and UDP ports from one host to another. Skein need not be installed on either. */
 import { randomBytes } from 'node:crypto';
+import { probeTcp as dial } from '../../../shared/host/tcp-probe.ts';
 
 /** A lost packet is sent twice more in this time. */
 const TIMEOUT_SECONDS = 4;
@@ -39,6 +40,10 @@ esac`;
   const output = (await from(script, 'test a port')).trim();
   return TCP_OUTCOMES.find((outcome) => outcome === output) ?? 'untested';
 }
+
+/** Uses no shell, because macOS has no `timeout`. */
+export const isOpenFromHere = async (endpoint: Endpoint): Promise<boolean> =>
+  (await dial(endpoint, TIMEOUT_SECONDS * 1000)) === 'open';
 
 /** Where a datagram can be lost, each with the hook that follows it. Skein's own filter has priority -10. */
 const UDP_STAGES = [

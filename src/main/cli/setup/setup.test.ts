@@ -48,6 +48,13 @@ test('[SET1] every obstacle is named', () => {
   assert.equal(found('', { upload: { ...upload, kind: 'deb' } }), '');
 });
 
+test('[SET1] Docker from a snap is refused, also while it is stopped', () => {
+  assert.match(found('snap=active\nsnap=disabled'), /"snap remove docker"/);
+  assert.match(found('docker=\nsnap=inactive\nsnap=enabled', { installsDocker: true }), /a snap/);
+  assert.equal(found('snap=inactive\nsnap=not-found'), '');
+  assert.equal(found('snap=active', { executor: 'process' }), '');
+});
+
 test('[SET1] what cannot be installed is an obstacle', () => {
   const upload = { path: 'skein', kind: 'archive', sha256: '', bytes: 1 } as const;
   const bare = 'skein=\nversion=\nmissing=libatomic.so.1\nmissing=tar\nmissing=restic';
