@@ -14,6 +14,8 @@ import {
 } from '../../shared/lanes/mesh.ts';
 import type { Bridge, Gate, NamedTask } from '../../shared/model/named-tasks.ts';
 import { gatesOf, namedAttachments, reportedIdentity } from '../../shared/model/named-places.ts';
+import { hasComposeDefaults } from '../../shared/model/compose-defaults.ts';
+import { RESOLVER_PLUGIN } from '../../shared/model/node-faults.ts';
 import { printable } from '../../shared/restic/output.ts';
 import {
   isLoopback,
@@ -148,7 +150,12 @@ export class NodeMesh {
         if (state < TaskState.STARTING || state > TaskState.RUNNING || places.length === 0)
           return [];
         for (const gate of gatesOf(task)) gates.set(gate.networkId, gate);
-        return { taskId: task.id, places, isHealthy: isBackend(task) };
+        return {
+          taskId: task.id,
+          places,
+          isHealthy: isBackend(task),
+          ...(hasComposeDefaults(task.serviceAnnotations) && { hasComposeDefaults: true }),
+        };
       },
     );
     if (tasks.length === 0) return;
@@ -171,7 +178,7 @@ export class NodeMesh {
     const { gateway } = bridge;
     if (problem === '' || gateway === '') return problem === '';
     const text =
-      "cannot bind DNS port 53 on the bridge; using Docker's DNS, which " +
+      "cannot serve DNS on the bridge; using Docker's DNS, which " +
       "resolves only this host's containers and ignores health";
     this.#options.log.warn({ gateway, problem }, text);
     return false;
@@ -227,6 +234,9 @@ export class NodeMesh {
         plugins.push({ type: VIRTUAL_IP_PLUGIN, name: 'nftables' });
       if (problem !== '') plugins.push({ type: NFTABLES_ERROR_PLUGIN, name: printable(problem) });
     }
+    const { resolverProblem } = this.#thread;
+    if (resolverProblem !== '')
+      plugins.push({ type: RESOLVER_PLUGIN, name: printable(resolverProblem) });
     plugins.push(...clientAddressPlugins(plugins, publish));
     return { ...description, engine: { ...engine, plugins } };
   }

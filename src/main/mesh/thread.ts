@@ -48,6 +48,8 @@ const networksOf = ({ places }: NamedTask): readonly string[] =>
 export class MeshThread {
   readonly traffic: Traffic;
   readonly peers: PeerView;
+  /** Why some containers cannot use the DNS server; empty if all can. */
+  resolverProblem = '';
   readonly #options: MeshThreadOptions;
   readonly #tables: MeshTables;
   /** With their own health, also while they are sidelined. */
@@ -232,6 +234,7 @@ export class MeshThread {
       this.#probed.resolve();
     } else if (message.t === 'nftables') {
       this.#nftables = { ...this.#nftables, problem: message.problem };
-    } else if (message.t === 'silentPaths') this.peers.receive(message.paths);
+    } else if (message.t === 'resolver') this.resolverProblem = message.problem;
+    else if (message.t === 'silentPaths') this.peers.receive(message.paths);
   }
 }

@@ -1,9 +1,10 @@
-/** Nodes that report that their manager has stopped, that their traffic process fails, or that their host has lost its address. */
+/** Nodes that report that their manager has stopped, that their traffic process or DNS server fails, or that their host has lost its address. */
 import { nodeName, skeinCommand } from '../../shared/client/diagnosis.ts';
 import {
   ADDRESS_LOST_PLUGIN,
   faultOf,
   MANAGER_STOPPED_PLUGIN,
+  RESOLVER_PLUGIN,
   TRAFFIC_PLUGIN,
 } from '../../shared/model/node-faults.ts';
 import { printable } from '../../shared/restic/output.ts';
@@ -22,13 +23,23 @@ export const whyManagerStopped = (node: Node): string | undefined =>
 function* problemsOf(node: Node, lostAddress: string | undefined): Generator<Found> {
   const stopped = whyManagerStopped(node);
   const traffic = reported(node, TRAFFIC_PLUGIN);
-  if ((stopped ?? lostAddress ?? traffic) === undefined) return;
+  const resolver = reported(node, RESOLVER_PLUGIN);
+  if ((stopped ?? lostAddress ?? traffic ?? resolver) === undefined) return;
   const command = skeinCommand('cluster', 'status');
   const about = { kind: 'node', objectId: node.id, name: nodeName(node), command } as const;
   if (stopped !== undefined)
     yield { ...about, code: 'quorum', cause: 'manager-stopped', reason: printable(stopped) };
   if (lostAddress !== undefined)
     yield { ...about, code: 'address', reason: printable(lostAddress) };
+  if (resolver !== undefined) {
+    const reason = `some containers lack the node's DNS server, so service names may not resolve: ${printable(resolver)}; remove the cause, and drain the node once if the problem stays`;
+    yield {
+      ...about,
+      code: 'resolver',
+      reason,
+      command: skeinCommand('node', 'ps', nodeName(node)),
+    };
+  }
   if (traffic !== undefined) {
     const inspect = skeinCommand('node', 'inspect', nodeName(node));
     yield { ...about, code: 'traffic', reason: printable(traffic), command: inspect };

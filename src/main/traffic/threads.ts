@@ -196,6 +196,7 @@ export class TrafficThreads implements Traffic {
 
   #feedMesh(): void {
     this.#fromMesh({ t: 'nftables', problem: '' });
+    this.#fromMesh({ t: 'resolver', problem: '' });
     this.#fromMesh({ t: 'silentPaths', paths: [] });
     for (const change of this.state.snapshot()) {
       if (change.t === 'bridge') void ifAnswered(this.call('bridge', change.bridge));

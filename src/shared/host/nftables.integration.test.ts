@@ -22,7 +22,7 @@ const PLAN = `
   const rules = () => {
     plan.commit();
     const { virtualIps, starting } = plan;
-    return { source: '10.0.0.1', attachments: ['10.0.0.1'], virtualIps: virtualIps.values, starting };
+    return { source: '10.0.0.1', attachments: ['10.0.0.1'], virtualIps: virtualIps.values, starting, keepsSource: true };
   };
   const update = async () => {
     await runNft(['-f', '-'], tableChanges('ip skein_vip_a', rules(), earlier));
@@ -62,6 +62,7 @@ const SCRIPT = `
   import { runNft } from ${from('./nft.ts')};
   import { Nftables } from ${from('./nftables.ts')};
   import { guardTable, sourcesTable } from ${from('../../workers/mesh/core/guard-rules.ts')};
+  import { DnsRedirects } from ${from('../../workers/mesh/dns-redirects.ts')};
   import { clampMss } from ${from('../../workers/tasks/executors/docker/mss-clamp.ts')};
   ${PLAN}
   for (let n = 0; n < 20; n += 1) serve('10.1.0.' + n, '10.2.0.' + n);
@@ -82,6 +83,7 @@ const SCRIPT = `
   serve('10.1.0.20', '10.2.0.20');
   await update();
   await clampMss({ id: 'a', ipam: { configs: [{ subnet: '10.0.0.0/24' }] } }, 1400);
+  await new DnsRedirects(nftables, onProblem).add({ networkId: 'a', gateway: '10.0.0.1', device: 'a' });
   console.log(await runNft(['list', 'ruleset']));
   await nftables.close();
 `;
@@ -110,6 +112,7 @@ for (const { name, directory, skip } of [OLD_PROGRAMS, HOST, NEW_PROGRAMS]) {
       'sources',
       'vip',
       'mss',
+      'vip',
     ]);
     assert.match(ruleset, /10\.2\.0\.20\b/);
   });

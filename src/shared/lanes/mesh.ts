@@ -159,6 +159,8 @@ export type FromMesh =
   | { readonly t: 'ports'; readonly ports: readonly MeshPort[] }
   /** Sent after the thread has started, and again if it becomes true. */
   | { readonly t: 'virtualIps'; readonly canServe: boolean }
+  /** Why some containers cannot use the DNS server; empty when all can again. */
+  | { readonly t: 'resolver'; readonly problem: string }
   /** Why some nftables rules cannot be written; empty when all can again. */
   | { readonly t: 'nftables'; readonly problem: string };
 

@@ -25,6 +25,8 @@ export type NamedTask = {
   readonly isHealthy: boolean;
   /** It has Compose's defaults and is starting, so its service's names may lead to it already (NAM12). */
   readonly isStarting?: boolean;
+  /** Known only for this node's tasks. */
+  readonly hasComposeDefaults?: boolean;
 };
 
 export const namedTask = ({ id, healthy, starting, places }: NeighbourTask): NamedTask => ({

@@ -4,6 +4,8 @@ import type { NodeDescription } from '../wire/gen/types.ts';
 export const MANAGER_STOPPED_PLUGIN = 'ManagerStopped';
 export const ADDRESS_LOST_PLUGIN = 'AddressLost';
 export const TRAFFIC_PLUGIN = 'TrafficFault';
+/** Some of the node's containers cannot use its DNS server. */
+export const RESOLVER_PLUGIN = 'ResolverFault';
 
 export const faultOf = (
   description: NodeDescription | undefined,

@@ -71,6 +71,7 @@ export const PROBLEM_CODES = [
   'log-store',
   'nftables',
   'docker-firewall',
+  'resolver',
   'network-route',
   'network-split',
   'plain-tunnels',

@@ -5,6 +5,7 @@ import { translated } from '../../shared/host/conntrack.ts';
 import { delegateRun } from '../../shared/host/delegated-run.ts';
 import { namespacesWithIds, type TcpSocket, resetSockets } from '../../shared/host/tcp-sockets.ts';
 import { whyOf } from '../../shared/kit/why.ts';
+import { filterBridge } from './bridge-netfilter.ts';
 
 const LIMITS = { timeoutMs: 60_000 };
 
@@ -62,6 +63,8 @@ const selectors = (addresses: ReadonlySet<string>): string[] =>
   );
 
 export const kernel = {
+  filterBridge,
+
   /**
    * Makes these the owner's addresses at which the host accepts no TCP or UDP. It uses IPsec policies, because a firewall
    * reload does not delete them. They do not apply to packets that the host forwards.

@@ -1,21 +1,16 @@
 /** The host's addresses that need a UDP socket of their own, so that replies come from them (MSH15). */
-import { networkInterfaces } from 'node:os';
 import { RoutingChanges } from '../../shared/host/netlink.ts';
-import { NETWORK_BRIDGE } from '../../shared/model/tunnels.ts';
+import { separateAddresses } from '../../shared/host/stub-resolver.ts';
 
 const PERIOD_MS = 1000;
 /** The kernel chooses the right source for these by itself. */
-const IMPLIED = /^(127\.0\.0\.1$|::1$|fe80:)/;
+export const LOOPBACKS: readonly string[] = ['127.0.0.1', '::1'];
 
 type Listener = (addresses: readonly string[]) => void;
 
-function read(): readonly string[] {
-  // A container on one of Docker's networks is answered from its gateway, which is the address that it asks.
-  const addresses = Object.entries(networkInterfaces())
-    .filter(([name]) => !NETWORK_BRIDGE.test(name))
-    .flatMap(([, entries = []]) => entries.map(({ address }) => address));
-  return [...new Set(addresses)].filter((address) => !IMPLIED.test(address));
-}
+/** A container on one of Docker's networks is answered from its gateway, which is the address that it asks. */
+const read = (): readonly string[] =>
+  separateAddresses().filter((address) => !LOOPBACKS.includes(address));
 
 /** Polls while it has listeners: Node has no event for address changes. */
 export class LocalAddresses {

@@ -34,6 +34,7 @@ import { PeerHealth } from './peer-health.ts';
 import { PublishedPorts } from './published-ports.ts';
 import { RefusingTasks } from './refusing-tasks.ts';
 import { DnsForwarder } from './dns-forwarder.ts';
+import { DnsRedirects } from './dns-redirects.ts';
 import { Listeners, RETIRE_GRACE_MS } from '../../shared/host/listeners/listeners.ts';
 import { TableGuard } from './table-guard.ts';
 import { Tunnels } from './tunnels.ts';
@@ -83,6 +84,10 @@ export class Mesh {
     this.#lane.send({ t: 'nftables', problem }),
   );
   readonly #names = new NameTable();
+  readonly #redirects = new DnsRedirects(this.#nftables, (problem) => {
+    const text = 'cannot write the nftables rules for DNS; retrying';
+    if (problem !== '') this.#lane.send(logMessage('warn', text, { problem }));
+  });
   readonly #nameServer: NameServer;
   readonly #tunnels = new Tunnels({
     onProblem: (tunnel, problem) => {
@@ -130,14 +135,20 @@ export class Mesh {
     this.#lane = lane;
     const { handover } = data;
     this.#listeners = new Listeners({ thread: 'mesh', handover, send: (each) => lane.send(each) });
-    this.#nameServer = new NameServer(this.#names, new DnsForwarder(), this.#listeners);
+    this.#nameServer = new NameServer(this.#names, new DnsForwarder(), this.#listeners, {
+      redirects: this.#redirects,
+      onProblem: (problem) => lane.send({ t: 'resolver', problem }),
+    });
     this.#calls = new Responder<MeshCalls>(lane, {
       bridge: (bridge) => this.#track(this.#bridge(bridge)),
       drain: ({ taskIds, waitMs }) => this.#drain(taskIds, waitMs),
       apply: () => this.#virtualIps.applied(),
       finish: (taskId) => this.#requests.finishTask(taskId),
     });
-    this.#names.setVirtualIps((network, service) => this.#virtualIps.virtualIpOf(network, service));
+    this.#names.setVirtualIps(
+      (network, service) => this.#virtualIps.virtualIpOf(network, service),
+      (network) => this.#tunnels.table.virtualIps.services(network),
+    );
     void this.#virtualIps.problem.then((problem) =>
       lane.send({ t: 'virtualIps', canServe: problem === '' }),
     );
@@ -184,6 +195,8 @@ export class Mesh {
 
   /** Nothing changes the kernel's rules, routes or addresses after this. They stay unless the node has left. */
   async #closeRules(hasLeft: boolean): Promise<void> {
+    if (hasLeft) this.#redirects.keep((id) => this.#names.hasNeighbourOn(id));
+    this.#redirects.close();
     await Promise.all([
       this.#rules?.close(hasLeft),
       this.#tunnels.close(hasLeft),
@@ -272,6 +285,7 @@ export class Mesh {
       case 'neighbours':
         this.#virtualIps.setNeighbours(message.tasks);
         this.#names.updateOthers(message.tasks, performance.now());
+        this.#removeUnusedRedirects();
         this.#nameServer.changed();
         break;
       case 'networks':
@@ -310,10 +324,17 @@ export class Mesh {
   #forgetTasks(taskIds: readonly string[]): void {
     this.#virtualIps.gone(taskIds);
     for (const id of taskIds) this.#names.gone(id, performance.now());
+    this.#removeUnusedRedirects();
     this.#nameServer.changed();
     for (const id of taskIds) this.#backends.gone(id);
     for (const id of taskIds) this.#dialler.leave(id);
     this.#haveBackendsChanged = true;
+  }
+
+  /** The workers of one Docker Engine share a bridge's rules. */
+  #removeUnusedRedirects(): void {
+    const own = this.#names.networks();
+    this.#redirects.keep((id) => own.has(id) || this.#names.hasNeighbourOn(id));
   }
 
   async #drain(taskIds: readonly string[], waitMs: number): Promise<void> {
@@ -347,8 +368,8 @@ export class Mesh {
     this.#nameServer.changed();
     await this.#virtualIps.problem;
     if (this.#listeners.isRetired) return;
-    // After a failure, `#bridge` tries again and reports the cause.
-    await Promise.all(gates.map((gate) => this.#nameServer.serve(gate)));
+    await Promise.all(gates.map((gate) => this.#nameServer.serve(gate, gate.device)));
+    this.#removeUnusedRedirects();
     this.#nameServer.changed();
   }
 
@@ -358,13 +379,14 @@ export class Mesh {
     // Until this is known, DNS would answer with task addresses.
     await this.#virtualIps.problem;
     if (this.#listeners.isRetired) return '';
-    const problem = bridge.gateway === '' ? '' : await this.#nameServer.serve(bridge);
+    const problem = await this.#nameServer.serve(bridge, bridge.device);
     await this.#rules?.update();
     // A cluster on loopback, as from `skein up`, must not replace the rules of a real node on its host.
     if (bridge.tunnel !== '' && !isLoopback(this.#data.listen.host))
       await this.#filter.guardTunnels();
     await this.#virtualIps.join(bridge);
     this.#health.update();
+    this.#removeUnusedRedirects();
     this.#nameServer.changed();
     return problem;
   }

@@ -1,5 +1,5 @@
 /**
- * The worker's DNS server. It listens on port 53 of the gateway of each cluster network's bridge, where
+ * The worker's DNS server. It answers at port 53 of the gateway of each cluster network's bridge, where
  * Docker Engine sends the queries that it cannot answer itself (SPEC.md, NAM rules).
  */
 import { createSocket } from 'node:dgram';
@@ -19,13 +19,12 @@ import {
   Rcode,
   reverseAddress,
 } from './dns-messages.ts';
-import { listenProblem } from './port-problems.ts';
+import { DnsGateways, type DnsGatewaysOptions, type Served } from './dns-gateways.ts';
 import { Listeners } from '../../shared/host/listeners/listeners.ts';
 import { budgetBytes } from '../../shared/host/memory-budget.ts';
 import { CONNECTION_BYTES, MeteredConnections } from '../../shared/host/metered-connections.ts';
 import { Shares } from '../../shared/host/peers/core/shares.ts';
 
-const PORT = 53;
 /** How long a query waits for a healthy task. Docker Engine tries its next server after four seconds. */
 const HOLD_MS = 3500;
 /** Queries that may wait at one time. */
@@ -37,14 +36,12 @@ const MAX_CLIENTS = 1024;
 const SEARCH_SUFFIX = `.${SEARCH_DOMAIN}`;
 
 type Origin = { readonly gate: Gate; readonly from: string; readonly transport: Transport };
-type Served = { close(): void };
 
 export class NameServer {
   readonly #listeners: Listeners;
   readonly #table: NameTable;
   readonly #forwarder: DnsForwarder;
-  /** By network: the listeners on its gateway, or the error. */
-  readonly #served = new Map<string, Promise<Served | string>>();
+  readonly #gateways: DnsGateways;
   #waiting = new Set<() => void>();
   readonly #held = new Shares(MAX_HELD);
   readonly #clients = new MeteredConnections({
@@ -53,22 +50,21 @@ export class NameServer {
   });
   #turn = 0;
 
-  constructor(table: NameTable, forwarder = new DnsForwarder(), listeners = new Listeners()) {
+  constructor(
+    table: NameTable,
+    forwarder = new DnsForwarder(),
+    listeners = new Listeners(),
+    options: DnsGatewaysOptions = {},
+  ) {
+    this.#gateways = new DnsGateways((gate, port) => this.#listen(gate, port), options);
     this.#listeners = listeners;
     this.#forwarder = forwarder;
     this.#table = table;
   }
 
   /** Serves DNS on the bridge. Resolves with the error message, or with '' on success. */
-  async serve(gate: Gate): Promise<string> {
-    const { networkId } = gate;
-    const serving = this.#served.get(networkId) ?? this.#listen(gate);
-    this.#served.set(networkId, serving);
-    const result = await serving;
-    if (typeof result !== 'string') return '';
-    // Retry for the next container.
-    this.#served.delete(networkId);
-    return result;
+  serve(gate: Gate, device = ''): Promise<string> {
+    return this.#gateways.serve(gate, device);
   }
 
   /** Call when tasks have changed. Retries the waiting queries, and stops serving bridges without tasks. */
@@ -76,41 +72,31 @@ export class NameServer {
     const waiting = this.#waiting;
     this.#waiting = new Set();
     for (const go of waiting) go();
-    const used = this.#table.networks();
-    for (const networkId of this.#served.keys()) if (!used.has(networkId)) this.#stop(networkId);
-  }
-
-  #stop(networkId: string): void {
-    void this.#served.get(networkId)?.then(close);
-    this.#served.delete(networkId);
+    this.#gateways.keep(this.#table.networks());
   }
 
   close(): void {
-    for (const networkId of this.#served.keys()) this.#stop(networkId);
+    this.#gateways.keep(new Set());
     for (const go of this.#waiting) go();
     this.#clients.closeAll();
   }
 
-  async #listen(gate: Gate): Promise<Served | string> {
+  async #listen(gate: Gate, port: number): Promise<Served> {
+    const datagrams = await this.#listenUdp(gate, port);
     try {
-      const datagrams = await this.#listenUdp(gate);
-      try {
-        const streams = await this.#listenTcp(gate);
-        return { close: () => [datagrams, streams].forEach((one) => one.close()) };
-      } catch (error) {
-        datagrams.close();
-        throw error;
-      }
+      const streams = await this.#listenTcp(gate, port);
+      return { close: () => [datagrams, streams].forEach((one) => one.close()) };
     } catch (error) {
-      return listenProblem(error, gate.gateway);
+      datagrams.close();
+      throw error;
     }
   }
 
-  async #listenUdp(gate: Gate): Promise<Served> {
+  async #listenUdp(gate: Gate, ownPort: number): Promise<Served> {
     const address = gate.gateway;
     // Workers of one engine share its bridges, and have the same records.
     const socket = createSocket({ type: address.includes(':') ? 'udp6' : 'udp4', reusePort: true });
-    await this.#listeners.bind(socket, { host: address, port: PORT });
+    await this.#listeners.bind(socket, { host: address, port: ownPort });
     let isOpen = true;
     socket.on('message', (query, { address: from, port }) => {
       void this.#answer(query, { gate, from, transport: 'udp' }, (reply) => {
@@ -127,11 +113,11 @@ export class NameServer {
   }
 
   /** For answers that are too long for a datagram. */
-  async #listenTcp(gate: Gate): Promise<Served> {
+  async #listenTcp(gate: Gate, port: number): Promise<Served> {
     const server = createServer((client) => this.#converse(client, gate));
     await this.#listeners.listen('tcp', server, {
       host: gate.gateway,
-      port: PORT,
+      port,
       reusePort: true,
     });
     return server;
@@ -185,7 +171,8 @@ export class NameServer {
     if (found === undefined) return isSearched ? encodeReply(query, Rcode.NXDOMAIN) : undefined;
     // The engine then tries its next server, which is usually this one again.
     if (found.length === 0 && type === 'A') return encodeReply(query, Rcode.REFUSED);
-    const records = type === 'A' || type === 'AAAA' ? this.#records(type, found) : [];
+    const own = this.#table.preferredAddresses(client, name);
+    const records = type === 'A' || type === 'AAAA' ? this.#records(type, found, own) : [];
     return encodeReply(query, Rcode.NOERROR, records);
   }
 
@@ -199,7 +186,7 @@ export class NameServer {
     for (;;) {
       const nowMs = performance.now();
       const found = this.#table.find(client, name, nowMs);
-      const mayWait = nowMs < untilMs && this.#served.size > 0;
+      const mayWait = nowMs < untilMs && !this.#gateways.isEmpty;
       if (found?.length !== 0 || !mayWait) return found;
       const free = this.#held.take(client.from);
       if (free === undefined) return found;
@@ -208,14 +195,20 @@ export class NameServer {
     }
   }
 
-  /** The order rotates, because most clients use the first address. */
-  #records(type: 'A' | 'AAAA', found: readonly string[]): DnsRecord[] {
+  /** The order rotates, because most clients use the first address. The `preferred` ones stay in front. */
+  #records(
+    type: 'A' | 'AAAA',
+    found: readonly string[],
+    preferred: readonly string[],
+  ): DnsRecord[] {
     const records = found
       .filter((address) => address.includes(':') === (type === 'AAAA'))
       .map((data) => ({ type, data }));
     if (records.length > 1) this.#turn += 1;
     const first = this.#turn % Math.max(1, records.length);
-    return [...records.slice(first), ...records.slice(0, first)];
+    return [...records.slice(first), ...records.slice(0, first)].toSorted(
+      (a, b) => Number(preferred.includes(b.data)) - Number(preferred.includes(a.data)),
+    );
   }
 
   /** Resolves when the tasks change, or at the deadline. */
@@ -232,17 +225,18 @@ export class NameServer {
   }
 }
 
-/** The gates whose address is on an interface of this host that is up. */
-export function runningGates(gates: readonly Gate[]): readonly Gate[] {
-  const own = new Set(
-    Object.values(networkInterfaces()).flatMap((all = []) => all.map(({ cidr }) => cidr)),
+/** The gates whose address is on an interface of this host that is up, each with that interface. */
+export function runningGates(gates: readonly Gate[]): readonly (Gate & { device: string })[] {
+  const devices = new Map(
+    Object.entries(networkInterfaces()).flatMap(([device, all = []]) =>
+      all.map(({ cidr }) => [cidr, device] as const),
+    ),
   );
-  return gates.filter(({ gateway, subnet }) => own.has(subnet.replace(/^[^/]*/, gateway)));
+  return gates.flatMap((gate) => {
+    const device = devices.get(gate.subnet.replace(/^[^/]*/, gate.gateway));
+    return device === undefined ? [] : { ...gate, device };
+  });
 }
-
-const close = (served: Served | string): void => {
-  if (typeof served !== 'string') served.close();
-};
 
 function isOnNetwork({ gate, from }: Origin): boolean {
   const subnet = parseSubnet(gate.subnet);

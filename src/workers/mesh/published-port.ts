@@ -3,8 +3,10 @@
  * are handled by tcp.ts and udp-listener.ts.
  */
 import type { MeshPort } from '../../shared/lanes/mesh.ts';
-import { addressesOf, listenAddresses } from '../../shared/model/port-options.ts';
+import { addressesOf, isWildcard, listenAddresses } from '../../shared/model/port-options.ts';
 import type { ServedPort } from '../../shared/host/peers/core/backends.ts';
+import { isStubResolverPort } from '../../shared/host/stub-resolver.ts';
+import { LOOPBACKS } from './local-addresses.ts';
 import { lacksFamily, listenProblem, reservedProblem } from './port-problems.ts';
 import type { Listening, PortHost } from './port-use.ts';
 import { listenTcp } from './tcp.ts';
@@ -21,6 +23,7 @@ export class PublishedPort {
   #listening: Listening[] = [];
   #error: string | undefined;
   #timer: NodeJS.Timeout | undefined;
+  #unwatch: (() => void) | undefined;
   /** Counts releases: a listener that opens after one is for an address that no longer applies. */
   #generation = 0;
 
@@ -47,7 +50,10 @@ export class PublishedPort {
   update(served: ServedPort): void {
     const isMoved = addressesOf(served).join() !== addressesOf(this.#served).join();
     this.#served = served;
-    if (!isMoved) return;
+    if (isMoved) this.#reopen();
+  }
+
+  #reopen(): void {
     this.#release();
     this.opened = this.#open();
   }
@@ -60,14 +66,30 @@ export class PublishedPort {
   #release(): void {
     this.#generation += 1;
     clearTimeout(this.#timer);
+    this.#unwatch?.();
+    this.#unwatch = undefined;
     for (const one of this.#listening.splice(0)) one.close();
+  }
+
+  /** Beside a stub resolver, a wildcard stands for each of the host's addresses, and follows their changes (MSH60). */
+  #addresses(): readonly string[] {
+    const { addresses, publish } = this.#host;
+    const asked = listenAddresses(this.#served, publish);
+    if (!asked.some(isWildcard) || !isStubResolverPort(this.#served.published)) return asked;
+    this.#unwatch ??= addresses.watch((current) => {
+      if (current.join() !== known.join()) this.#reopen();
+    });
+    const known = addresses.current;
+    return [...LOOPBACKS, ...known].filter(
+      (address) => asked.includes('::') || !address.includes(':'),
+    );
   }
 
   async #open(): Promise<void> {
     const { published, protocol } = this.#served;
     const generation = this.#generation;
     const reserved = reservedProblem(protocol, published);
-    const addresses = listenAddresses(this.#served, this.#host.publish);
+    const addresses = this.#addresses();
     const problem = reserved === '' ? await this.#listen(addresses, generation) : reserved;
     if (generation !== this.#generation) return;
     if (problem !== '' && reserved === '') {

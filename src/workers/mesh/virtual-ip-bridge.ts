@@ -61,11 +61,12 @@ export class VirtualIpBridge {
   /** Former attachment addresses stay on the bridge for open connections, until something else gets them. */
   readonly #attachments = new Set<string>();
   #isAdopted = false;
+  #isFiltered = false;
   #queue: Promise<void> = Promise.resolve();
   #isQueued = false;
   #retry: NodeJS.Timeout | undefined;
   #isClosed = false;
-  readonly #problems = { rules: '', bridge: '', flows: '', policies: '', resets: '' };
+  readonly #problems = { rules: '', bridge: '', flows: '', policies: '', resets: '', filter: '' };
 
   /**
    * @param target undefined leaves the kernel as it is
@@ -117,7 +118,7 @@ export class VirtualIpBridge {
     const table = this.#table;
     if (table === undefined) return;
     this.#table = this.#written = this.#applied = this.#addresses = undefined;
-    this.#isAdopted = false;
+    this.#isAdopted = this.#isFiltered = false;
     this.#attachments.clear();
     // The host's proxies may still wait for its last task.
     this.#resets.update({ tasks: new Map(), virtualIps: new Map() });
@@ -154,8 +155,9 @@ export class VirtualIpBridge {
     const { plan } = this;
     const { source, attachments, restored, isComplete } = target;
     plan.commit();
+    const keepsSource = this.#isFiltered;
     const virtualIps = plan.virtualIps.values;
-    this.#wanted = { source, attachments, virtualIps, starting: plan.starting };
+    this.#wanted = { source, attachments, virtualIps, starting: plan.starting, keepsSource };
     this.#table ??= await this.#openTable(target);
     if (this.#isAdopted && restored === undefined) {
       this.#isAdopted = false;
@@ -163,6 +165,7 @@ export class VirtualIpBridge {
     }
     const isFirst = this.#applied === undefined;
     const { hasNewLocalTask, hasLostTarget, hasLostTask } = effectsOf(plan, this.#unapplied);
+    if (isFirst || (hasNewLocalTask && !keepsSource)) await this.#filter(this.#wanted);
     const isWritten =
       this.#unwritten.size === 0 && deepEqual(this.#written, attachments) && !this.isFailing;
     if (isFirst || hasNewLocalTask) await this.#parts.kernel.enableHairpin(this.device);
@@ -178,6 +181,19 @@ export class VirtualIpBridge {
     this.#applied = target;
     this.#unapplied.tasks.clear();
     this.#unapplied.virtualIps.clear();
+  }
+
+  /** Virtual IPs also work on a kernel that cannot do this, with source NAT. */
+  async #filter(rules: Rules): Promise<void> {
+    try {
+      await this.#parts.kernel.filterBridge(this.device);
+    } catch (error) {
+      if (isDeviceMissing(error)) throw error;
+      return this.#report('filter', whyOf(error));
+    }
+    if (!this.#isFiltered && !this.#isAdopted) this.#written = undefined;
+    this.#isFiltered = true;
+    this.#wanted = { ...rules, keepsSource: true };
   }
 
   #sweep(): void {
@@ -319,6 +335,8 @@ function effectsOf({ tasks, virtualIps }: VirtualIpPlan, earlier: Pending) {
 const PROBLEM_TEXTS = {
   rules: 'cannot write the nftables rules for virtual IPs; retrying',
   bridge: 'cannot set up virtual IPs on the bridge; retrying',
+  filter:
+    "cannot use the kernel module br_netfilter; servers see this host's address instead of its containers' addresses",
   flows: 'cannot delete conntrack entries; flows to a virtual IP stay with a stopped task',
   resets:
     'cannot reset connections to a task that is gone; clients that wait for its reply need a timeout',

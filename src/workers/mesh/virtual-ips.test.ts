@@ -84,6 +84,7 @@ class FakeKernel implements Kernel {
   devices = async () => this.links;
   addresses = async () => new Set(this.present);
   blockInput = async () => undefined;
+  filterBridge = async () => undefined;
   enableHairpin = async () => undefined;
   movableFlows = async (protocol: string, withUntranslated: boolean) =>
     this.flows.filter(
@@ -538,4 +539,18 @@ test('[VIP15] a task that was reported before its container started can still re
   const hairpin = t.mock.method(kernel, 'enableHairpin');
   await receive(fromLeader([task(10), task(11)], []));
   assert.equal(hairpin.mock.callCount(), 1);
+});
+
+test('[VIP16] without br_netfilter all connections get source NAT, until a task starts with it', async (t) => {
+  const { kernel, virtualIps, receive, warnings } = setUp(t);
+  const filter = t.mock.method(kernel, 'filterBridge', () =>
+    Promise.reject(new Error('no module')),
+  );
+  await receive(fromLeader([task(10)], []));
+  await virtualIps.join(BRIDGE);
+  assert.match(kernel.batches.join(''), /@addresses snat to/);
+  assert.match(warnings.join(), /br_netfilter.*no module/);
+  filter.mock.restore();
+  await receive(fromLeader([task(10), task(11)], []));
+  assert.match(kernel.batches.at(-1) ?? '', /@loops snat to/);
 });

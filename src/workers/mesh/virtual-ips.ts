@@ -12,6 +12,7 @@ import { addressesOf, localMember, type LocalSources, remoteMember } from './cor
 import { isBehind, type TunnelPath, tunnelPaths } from './core/peer-paths.ts';
 import { VirtualIpPlan } from './core/virtual-ip-plan.ts';
 import { tableContent } from './core/virtual-ip-rules.ts';
+import { dnsTableName } from './dns-redirects.ts';
 import {
   type BridgeParts,
   type Target,
@@ -31,6 +32,7 @@ const PROBE = tableContent('lo', {
     ['192.0.2.2', { kind: 'starting', groups: [['192.0.2.3', '192.0.2.4'], ['192.0.2.5']] }],
   ]),
   starting: new Set(['192.0.2.2']),
+  keepsSource: true,
 });
 
 type Network = {
@@ -341,7 +343,9 @@ export class VirtualIps {
         this.#networks.delete(networkId);
         await Promise.all([bridge.close(), bridge.clear()]);
       }
-      const kept = new Set([...devices].map(virtualIpTableName));
+      const kept = new Set(
+        [...devices].flatMap((device) => [virtualIpTableName(device), dnsTableName(device)]),
+      );
       for (const name of tables) {
         if (!name.startsWith('ip skein_vip_') || kept.has(name)) continue;
         await nftables.delete(name);

@@ -96,6 +96,7 @@ const MODULES = {
   vxlan: 'needed for overlay networks across hosts',
   ip_vs: "needed for Docker Engine's virtual IPs and ingress ports",
   nf_conntrack: 'needed to publish ports',
+  br_netfilter: "needed for servers to see their clients' addresses behind a virtual IP",
 } as const;
 
 export function kernelModules(has: (name: string) => boolean = hasModule): Seen {

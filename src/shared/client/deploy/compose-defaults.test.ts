@@ -63,6 +63,20 @@ test('[MNG3] a difference is named by the deploy that brings it about', () =>
     assert.equal(await named('b'), undefined);
   }));
 
+test('[MNG3] the plan says once that replicas share an address', () =>
+  inCluster(async (cluster) => {
+    const named = async (replicas: number) => {
+      const web = { image: 'a', deploy: { replicas } };
+      const direct = { image: 'a', deploy: { replicas, endpoint_mode: 'dnsrr' } };
+      const services = { web, direct, host: { ...web, network_mode: 'host' } };
+      const { differences = [] } = await deployFile(cluster, { services });
+      return differences.find(({ text }) => text.includes('tasks.SERVICE'))?.services;
+    };
+    assert.equal(await named(1), undefined);
+    assert.deepEqual(await named(2), ['s_web']);
+    assert.equal(await named(3), undefined);
+  }));
+
 test("[MNG65] a proxy's site exposes its ports", () =>
   inCluster(async (cluster) => {
     const plain = { image: 'a', expose: [3000, '53/udp', '4000-4010'], ports: [9000] };

@@ -7,7 +7,7 @@ import { watchedPathOf } from '../../model/host-watchers.ts';
 import { hasHealthCheck } from '../../model/readiness.ts';
 import { containerOf } from '../../spec/edit.ts';
 import { DOCKER_LABEL, secretPrefixOf } from '../../stack/labels.ts';
-import type { ServiceSpec } from '../../wire/gen/specs.ts';
+import { EndpointSpecResolutionMode, type ServiceSpec } from '../../wire/gen/specs.ts';
 import { PortConfigPublishMode } from '../../wire/gen/types.ts';
 import { expectsBridgeSubnet } from './bridge-subnets.ts';
 import { RESTART_DIFFERENCES } from './default-restart.ts';
@@ -26,6 +26,12 @@ export type Difference = {
   /** It is true of most stacks, so it shares one line with others of its kind, and a stack gets it only once. */
   readonly isGeneral?: true;
 };
+
+const sharesAddress = ({ mode, endpoint, task }: ServiceSpec): boolean =>
+  (mode?.case === 'global' || (mode?.case === 'replicated' && mode.value.replicas > 1n)) &&
+  endpoint?.mode !== EndpointSpecResolutionMode.DNSRR &&
+  // The host's network has no aliases, and no virtual IP.
+  task.networks.some(({ aliases }) => aliases.length > 0);
 
 /** By code. */
 export const DIFFERENCES = {
@@ -82,6 +88,10 @@ export const DIFFERENCES = {
     applies: (spec, { current }) =>
       watchedPathOf(spec) !== undefined &&
       current.nodes.filter(constraintTest(spec.task.placement?.constraints ?? [])).length > 1,
+  },
+  'shared-address': {
+    text: "replicas share one address under the service's name; a client that must find each replica, as Prometheus does, needs the name tasks.SERVICE",
+    applies: sharesAddress,
   },
   'fixed-address': {
     text: 'ipv4_address is a virtual IP that others can connect to; the containers listen on, and connect from, other addresses',

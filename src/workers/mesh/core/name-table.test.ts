@@ -194,3 +194,35 @@ test('[NAM12] a starting task finds itself, and other clients keep the virtual I
   table.update(task(1, 'web'));
   assert.deepEqual(own('web'), ['vip of web-id']);
 });
+
+test("[NAM15] a task finds its own address under its service's names, then those of other replicas", () => {
+  const { table, find } = setUp();
+  const client = { networkId: 'back-id', from: '10.0.1.1' };
+  table.setVirtualIps(() => '10.0.1.200');
+  table.update(task(1, 'web'));
+  assert.deepEqual(table.find(client, 'web', 0), ['10.0.1.1'], 'the only task, with any defaults');
+  const next = task(3, 'web');
+  const places = [{ ...next.places[0]!, taskNames: ['web.1.t3'] }];
+  table.updateOthers([task(2, 'web'), { ...next, places }], 0);
+  for (const isHealthy of [true, false]) {
+    table.update({ ...task(1, 'web', { isHealthy }), hasComposeDefaults: true });
+    for (const name of ['web', 'alias', 'web.back']) {
+      assert.deepEqual(table.find(client, name, 0), ['10.0.1.1', '10.0.1.2']);
+      assert.deepEqual(table.preferredAddresses(client, name), ['10.0.1.1']);
+    }
+  }
+  assert.deepEqual(
+    [find('web'), table.preferredAddresses(client, 'tasks.web')],
+    [['10.0.1.200'], []],
+  );
+});
+
+test('[NAM8] a virtual IP resolves in reverse to its service', () => {
+  const { table, client } = setUp();
+  table.setVirtualIps(
+    () => undefined,
+    () => [{ name: 'web', address: '10.0.1.200' }],
+  );
+  assert.equal(table.nameOf(client, '10.0.1.200'), 'web.back');
+  assert.equal(table.nameOf(client, '10.0.1.201'), undefined);
+});

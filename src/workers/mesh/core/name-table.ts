@@ -6,6 +6,7 @@ import {
 } from '../../../shared/model/named-tasks.ts';
 import { TASKS_PREFIX } from '../../../shared/model/named-places.ts';
 import type { HostTask } from '../../../shared/model/host-tasks.ts';
+import type { VirtualIp } from '../../../shared/wire/gen/routes.ts';
 
 /** How long a service name stays known after its last task: the replacement may be on its way. */
 export const REMEMBER_MS = 10_000;
@@ -20,6 +21,8 @@ export type DnsClient = {
 
 /** Returns a service's virtual IP on a network, but only while this node serves it. */
 export type VirtualIps = (networkId: string, serviceId: string) => string | undefined;
+
+type ListVirtualIps = (networkId: string) => Iterable<Pick<VirtualIp, 'name' | 'address'>>;
 
 /** One task on one network. */
 type Endpoint = { readonly place: NamedAttachment; task: NamedTask };
@@ -85,8 +88,10 @@ export class NameTable {
   /** Service names of tasks that are gone, by `network/name`, in order of expiry. */
   readonly #remembered = new Map<string, { serviceId: string; untilMs: number }>();
   #virtualIps: VirtualIps = () => undefined;
+  #listVirtualIps: ListVirtualIps | undefined;
 
-  setVirtualIps(virtualIps: VirtualIps): void {
+  setVirtualIps(virtualIps: VirtualIps, list?: ListVirtualIps): void {
+    this.#listVirtualIps = list;
     this.#virtualIps = virtualIps;
   }
 
@@ -138,6 +143,18 @@ export class NameTable {
     return new Set(this.#ownCounts.keys());
   }
 
+  /** Whether another node of this engine has a task on the network. */
+  hasNeighbourOn(networkId: string): boolean {
+    return this.#others.keys().some((place) => place.networkId === networkId);
+  }
+
+  /** The addresses that come first if an answer has them: a server listens on the first address of its name. */
+  preferredAddresses(client: DnsClient, name: string): readonly string[] {
+    const task = this.#endpointOf(client)?.task;
+    if (task?.hasComposeDefaults !== true || name.toLowerCase().startsWith(TASKS_PREFIX)) return [];
+    return task.places.flatMap(({ addresses }) => addresses);
+  }
+
   /** Whether the client may resolve outside names through the host's resolver. */
   usesHostDns(client: DnsClient): boolean {
     return this.#endpointOf(client)?.place.usesHostDns === true;
@@ -166,12 +183,16 @@ export class NameTable {
     return [...new Set(best?.addresses)];
   }
 
-  /** The name of the task with this address, as `CONTAINER.NETWORK`. */
+  /** The name of the task with this address, as `CONTAINER.NETWORK`, or `SERVICE.NETWORK` for a virtual IP. */
   nameOf(client: DnsClient, address: string): string | undefined {
-    for (const { networkId } of this.#networksOf(client)) {
+    for (const { networkId, networkName } of this.#networksOf(client)) {
       const place = this.#endpointOf({ networkId, from: address })?.place;
       const name = place?.taskNames[0];
       if (place !== undefined && name !== undefined) return `${name}.${place.networkName}`;
+      const service = Iterator.from(this.#listVirtualIps?.(networkId) ?? []).find(
+        (each) => each.address === address,
+      );
+      if (service !== undefined && networkName !== '') return `${service.name}.${networkName}`;
     }
     return undefined;
   }
@@ -215,16 +236,25 @@ export class NameTable {
         serviceIds: [...services.keys()],
         addresses: own.flatMap(({ place }) => place.addresses),
       };
-    const usable = healthy.length > 0 ? [...own, ...healthy] : starting;
+    const self = virtualIps && findSelf(endpoints, asker);
+    const serving = healthy.length > 0 ? [...own, ...healthy] : starting;
+    const usable =
+      self === undefined
+        ? serving
+        : [self, ...serving.filter((other) => slotOf(other) !== slotOf(self))];
     // Of several services with one alias, those without a usable task are left out.
     const answering =
       usable.length > 0 ? Map.groupBy(usable, ({ place }) => place.serviceId) : services;
     const addresses = [...answering].flatMap(([serviceId, tasks]) => {
       const virtualIp = virtualIps?.(networkId, serviceId);
-      if (virtualIp !== undefined) return [virtualIp];
+      if (virtualIp !== undefined && serviceId !== self?.place.serviceId) return [virtualIp];
       return usable.length > 0 ? tasks.flatMap(({ place }) => place.addresses) : [];
     });
-    return { serviceIds: [...services.keys()], addresses, isDown: healthy.length === 0 };
+    return {
+      serviceIds: [...services.keys()],
+      addresses,
+      isDown: healthy.length === 0 && self === undefined,
+    };
   }
 
   #isHealthy({ task }: Endpoint): boolean {
@@ -292,6 +322,16 @@ export class NameTable {
     }
   }
 }
+
+/** The asking task, if the name must resolve to its address (NAM15). With Swarm's defaults, replicas keep their virtual IP. */
+function findSelf(endpoints: readonly Endpoint[], asker: string | undefined): Endpoint | undefined {
+  const self = endpoints.find(({ task }) => task.taskId === asker);
+  return self?.task.hasComposeDefaults === true || endpoints.length === 1 ? self : undefined;
+}
+
+/** The container's name without the task ID, which a task shares with its replacement. */
+const slotOf = ({ place, task }: Endpoint): string =>
+  place.taskNames[0]?.replace(task.taskId, '') ?? task.taskId;
 
 const keyOf = (networkId: string, name: string): string => `${networkId}/${name.toLowerCase()}`;
 

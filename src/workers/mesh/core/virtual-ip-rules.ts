@@ -1,12 +1,14 @@
-/** The nftables rules for the virtual IPs of one bridge (SPEC.md, rules VIP1, VIP4, VIP15 and VIP30). Pure. */
+/** The nftables rules for the virtual IPs of one bridge (SPEC.md, rules VIP1, VIP4, VIP15, VIP16 and VIP30). Pure. */
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
 import type { Groups } from './backend-pool.ts';
 import type { Targets } from './virtual-ip-plan.ts';
 import type { Earlier } from './watched-map.ts';
 
 export type Rules = {
-  /** The source address of balanced connections. */
+  /** The source address of balanced connections that cannot keep their own. */
   readonly source: string;
+  /** Whether conntrack sees the packets that cross the bridge. */
+  readonly keepsSource?: boolean;
   /** This host's addresses on the network, `source` among them. */
   readonly attachments: readonly string[];
   readonly virtualIps: ReadonlyMap<string, Targets>;
@@ -76,9 +78,26 @@ const elements = (items: readonly string[]): string =>
   items.length === 0 ? '' : `elements = { ${items.join(', ')} };`;
 
 /**
- * The NAT chains run before Docker's. Source NAT brings replies back through this host, which has to undo the
- * destination NAT. The input chain keeps the host's own ports from being reached at these addresses.
+ * This host has to undo the destination NAT in each reply. Source NAT leads replies to it where they would bypass
+ * conntrack: on a bridge that is not filtered, and for a task that is balanced to itself.
  */
+function replyRules(device: string, { source, keepsSource = false }: Rules): readonly string[] {
+  const chain = 'chain postrouting { type nat hook postrouting priority 90;';
+  const balanced = 'ct status dnat ct original ip daddr @addresses';
+  if (!keepsSource) return [chain, `  ${balanced} snat to ${source}; }`];
+  return [
+    // nft cannot compare two fields of a packet, but it can look the pair up.
+    'set loops { type ipv4_addr . ipv4_addr; flags dynamic, timeout; timeout 1m; size 65535; }',
+    chain,
+    `  ${balanced} update @loops { ip saddr . ip saddr };`,
+    `  ${balanced} ip saddr . ip daddr @loops snat to ${source}; }`,
+    // A segment outside the TCP window gets no NAT, so the client would answer it with a reset.
+    'chain forward { type filter hook forward priority -10;',
+    `  iifname "${device}" oifname "${device}" ct state invalid tcp flags & (syn | fin | rst) == 0 drop; }`,
+  ];
+}
+
+/** The NAT chains run before Docker's. The input chain keeps the host's own ports from being reached at these addresses. */
 export function tableContent(device: string, rules: Rules): string {
   const { source, attachments } = rules;
   const waiting = waitingRules(rules);
@@ -95,8 +114,7 @@ export function tableContent(device: string, rules: Rules): string {
     `set addresses { type ipv4_addr; ${elements([...attachments, ...virtualIps])} }`,
     'chain prerouting { type nat hook prerouting priority -110;',
     `  iifname "${device}" meta l4proto != icmp ip daddr vmap @services; }`,
-    'chain postrouting { type nat hook postrouting priority 90;',
-    `  ct status dnat ct original ip daddr @addresses snat to ${source}; }`,
+    ...replyRules(device, rules),
     ...(waiting.length === 0 ? [] : [`chain waiting { ${WAITING_HOOK} ${waiting.join('; ')}; }`]),
     'chain input { type filter hook input priority -10;',
     `  iifname "${device}" ip daddr @addresses icmp type echo-request accept;`,

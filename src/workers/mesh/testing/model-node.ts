@@ -63,6 +63,7 @@ export class ModelKernel implements Kernel {
   movableFlows = async () => [];
   translatedDestination = () => undefined;
   blockInput = nothing;
+  filterBridge = nothing;
   enableHairpin = nothing;
   deleteFlows = nothing;
   resetSockets = nothing;

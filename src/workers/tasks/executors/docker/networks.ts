@@ -200,12 +200,14 @@ export class EngineNetworks {
   #announce(task: Task, identity: ContainerIdentity, phase: Phase): void {
     const places = namedAttachments(task, identity);
     if (places.length === 0) return;
-    const isStarting = phase === 'starting' && hasComposeDefaults(task.serviceAnnotations);
+    const isCompose = hasComposeDefaults(task.serviceAnnotations);
+    const isStarting = phase === 'starting' && isCompose;
     this.#parts.names.announce({
       taskId: task.id,
       places,
       isHealthy: phase === 'healthy',
       ...(isStarting && { isStarting }),
+      ...(isCompose && { hasComposeDefaults: true }),
     });
   }
 

@@ -5,7 +5,8 @@
 import type Docker from 'dockerode';
 import { DOMAIN_NAME_LABEL, EXPOSE_LABEL } from '../../../../shared/model/named-places.ts';
 import { taskName, TASK_ID_LABEL } from '../../../../shared/model/names.ts';
-import { addressesOf, portOptionsOf } from '../../../../shared/model/port-options.ts';
+import { addressesOf, isWildcard, portOptionsOf } from '../../../../shared/model/port-options.ts';
+import { isStubResolverPort, separateAddresses } from '../../../../shared/host/stub-resolver.ts';
 import { durationMs } from '../../../../shared/model/time.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import type { ContainerSpec } from '../../../../shared/wire/gen/specs.ts';
@@ -210,11 +211,19 @@ function portKey(port: PortConfig): string {
 /** A published port of 0 leaves the choice to the engine. */
 type Binding = { readonly HostIp?: string; readonly HostPort: string };
 
+/** Empty for all addresses. */
+function hostAddresses(task: Task, port: PortConfig): readonly string[] {
+  const asked = addressesOf(portOptionsOf(task.serviceAnnotations.labels, port));
+  if (!asked.every(isWildcard) || !isStubResolverPort(port.publishedPort)) return asked;
+  // A container's bindings cannot change, and IPv6 addresses often do.
+  return separateAddresses().filter((address) => !address.includes(':'));
+}
+
 function portBindings(task: Task, ports: readonly PortConfig[]): Record<string, Binding[]> {
   const bindings: Record<string, Binding[]> = {};
   for (const port of ports) {
     const list = (bindings[portKey(port)] ??= []);
-    const addresses = addressesOf(portOptionsOf(task.serviceAnnotations.labels, port));
+    const addresses = hostAddresses(task, port);
     const HostPort = port.publishedPort === 0 ? '' : String(port.publishedPort);
     if (addresses.length === 0) list.push({ HostPort });
     else list.push(...addresses.map((HostIp) => ({ HostIp, HostPort })));
