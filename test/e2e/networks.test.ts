@@ -125,7 +125,7 @@ describe('a network of two machines', { skip: whyNoEngine() ?? false }, () => {
       await worker.kill();
       worker.start();
       await until('the worker answers for names', TIMEOUT_MS, () =>
-        inside('ss', '-Hulpn', 'sport = 53').includes(`pid=${worker.trafficPids[0]},`),
+        inside('ss', '-Hulpn', 'sport = 253').includes(`pid=${worker.trafficPids[0]},`),
       );
     };
     await lab.endManager('SIGKILL');

@@ -62,7 +62,7 @@ const inNamespace = ({ namespace }: Host, ...command: readonly string[]): string
   run('nsenter', ...namespace.prefix.slice(1), ...command);
 
 const tables = (host: Host): string[] =>
-  inNamespace(host, 'nft', 'list', 'tables').match(/skein_vip_\w+/g) ?? [];
+  inNamespace(host, 'nft', 'list', 'tables').match(/skein_vip_\w+\b(?<!_dns)/g) ?? [];
 
 describe('virtual IPs', { skip: whyNoEngine() ?? false }, () => {
   let lab: Lab;
@@ -278,7 +278,7 @@ describe('virtual IPs', { skip: whyNoEngine() ?? false }, () => {
       await until(
         'host b has no DNS socket',
         TIMEOUT_MS,
-        async () => inNamespace(b, 'ss', '-Huln', 'sport = 53').trim() === '',
+        async () => inNamespace(b, 'ss', '-Huln', 'sport = 53 or sport = 253').trim() === '',
       );
       await until('both flows reach host a', TIMEOUT_MS, async () => {
         // Each attempt refreshes the conntrack entries, so they never expire by themselves.
