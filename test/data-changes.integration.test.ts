@@ -282,7 +282,11 @@ function typed(
   file = {},
 ): Promise<unknown> {
   const err = (text: string): void =>
-    text.match(/^(?:Warning|Note): (?!unlike Compose: a service without).*/gm)?.forEach(warn);
+    text
+      .match(
+        /^(?:Warning|Note): (?!unlike Compose: a service without|.*replicas share one address).*/gm,
+      )
+      ?.forEach(warn);
   return run(name, argv, Object.assign(new FakeTerminal({ input: JSON.stringify(file) }), { err }));
 }
 
