@@ -65,6 +65,7 @@ test('[MNG3] a difference is named by the deploy that brings it about', () =>
 
 test('[MNG3] the plan says once that replicas share an address', () =>
   inCluster(async (cluster) => {
+    await cluster.control.CreateNetwork({ spec: { annotations: { name: 'host' } } });
     const named = async (replicas: number) => {
       const web = { image: 'a', deploy: { replicas } };
       const direct = { image: 'a', deploy: { replicas, endpoint_mode: 'dnsrr' } };
