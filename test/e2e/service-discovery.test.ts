@@ -116,6 +116,11 @@ const QUESTIONS: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   },
 };
 
+/** Where Skein answers like Docker Compose, and not like a swarm (NAM8, NAM15). */
+const SKEIN_ANSWERS: typeof QUESTIONS = {
+  app: { 'A app': 'app.1@default', 'PTR {ip:vip:web@default}': 's_web.s_default' },
+};
+
 /** Runs in a container: prints the answers to the questions in its arguments. */
 const CLIENT_PROGRAM = `
   const dns = require('node:dns/promises');
@@ -310,8 +315,9 @@ describe('service discovery', { skip }, () => {
   });
   after(() => undo[Symbol.dispose]());
 
-  for (const [client, expected] of Object.entries(QUESTIONS)) {
+  for (const [client, common] of Object.entries(QUESTIONS)) {
     for (const name of ['Docker', 'Skein']) {
+      const expected = name === 'Skein' ? { ...common, ...SKEIN_ANSWERS[client] } : common;
       test(`${name} answers the ${Object.keys(expected).length} questions of ${client}`, async () => {
         const cluster = clusters.get(name) ?? assert.fail(`${name} has not started`);
         assert.deepEqual(await settledAnswers(cluster, client, expected), expected);
