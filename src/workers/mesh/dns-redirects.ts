@@ -10,13 +10,14 @@ export const RESOLVER_PORT = 253;
 /** Skein 0.3 listens on port 53 itself. After a downgrade, it deletes a table with this name as that of a removed bridge. */
 export const dnsTableName = (device: string): string => `${virtualIpTableName(device)}_dns`;
 
+const rules = (ruleOf: (protocol: string) => string): string =>
+  ['udp', 'tcp'].map((protocol) => `  ${ruleOf(protocol)};`).join('\n');
+
 /**
  * The port changes after the host's input rules, and back before conntrack and the output rules, so a firewall sees only
  * port 53. The NAT rule changes nothing, but keeps Docker's rule for a host-mode port 53 from taking the queries.
  */
 function redirectTable(gateway: string): string {
-  const rules = (ruleOf: (protocol: string) => string): string =>
-    ['udp', 'tcp'].map((protocol) => `  ${ruleOf(protocol)};`).join('\n');
   const query = (protocol: string): string => `ip daddr ${gateway} ${protocol} dport ${DNS_PORT}`;
   const reply = (protocol: string): string =>
     `ip saddr ${gateway} ${protocol} sport ${RESOLVER_PORT}`;
