@@ -44,18 +44,18 @@ export function withAccess(
   return entries.map((entry) => {
     const { kind, mode, path, ignoredAs } = entry;
     const old = before.get(path);
-    if (old?.kind !== kind) {
-      // Programs such as MySQL skip a configuration file that anyone can write to.
-      const isData = kind === 'directory' || ignoredAs !== undefined;
-      return isForAnyUser && isData ? { ...entry, mode: forAnyUser(mode) } : entry;
-    }
-    const bits = kind === 'directory' || ignoredAs !== undefined ? SHARING : GROUP_WRITES;
+    // Programs such as MySQL skip a configuration file that anyone can write to.
+    const isData = kind === 'directory' || ignoredAs !== undefined;
+    const firstMode = isForAnyUser && isData ? forAnyUser(mode) : mode;
+    if (old?.kind !== kind) return { ...entry, mode: firstMode };
+    const bits = isData ? SHARING : GROUP_WRITES;
     const isUsual = (mode & (SHARING | 0o004)) === (usual | 0o004) && entry.owner === undefined;
     const isKept = isUsual && (old.mode & SHARING & ~bits) === 0;
+    const ownMode = old.mode === firstMode ? firstMode : mode;
     const owner = entry.owner ?? old.owner;
     return {
       ...entry,
-      mode: isKept ? (mode & ~bits) | (old.mode & bits) : mode,
+      mode: isKept ? (mode & ~bits) | (old.mode & bits) : ownMode,
       ...(owner && { owner }),
     };
   });
