@@ -105,7 +105,8 @@ test('[REM5] on macOS, the commands of a node say that they need Linux', async (
     `Object.defineProperty(process, 'platform', { value: 'darwin' });
     process.stderr.write = (text) => process.stdout.write(text);
     const { main } = await import(${moduleAt('./main.ts')});
-    console.log(await main(['worker']), await main(['doctor', '--context=default']));`,
+    console.log(await main(['worker']), await main(['doctor', '--context=default']));
+    process.exitCode = 0;`,
   );
   assert.match(output, /^(Error: cannot run .* a node needs Linux.*\n){2}1 1\n$/);
 });

@@ -408,6 +408,9 @@ test('[REM7] the names of volumes never change, and differ for different paths',
   ]);
 });
 
+/** From macOS, every user can write to a writable directory (REM18). */
+const WRITABLE = ` directory ${process.platform === 'linux' ? 755 : 777} `;
+
 test('[REM12] a writable directory is sent to its volume, in the same way from every machine', async (t) => {
   const { deploy, write, laptop, mounts, archives, constraints, pathOf } = await open(t);
   const other = laptop('two');
@@ -418,9 +421,11 @@ test('[REM12] a writable directory is sent to its volume, in the same way from e
   fs.mkdirSync(pathOf('conf/lib'), 0o755);
   for (const at of [pathOf, other.pathOf]) fs.symlinkSync('../none', at('conf/link'));
   const text = stackWith({ a: ['./conf:/r:ro'], b: ['./conf:/w'] });
-  assert.match(await deploy(text), /send 2 files.*\n.*on one node; if they only read it, ":ro"/);
+  const anyUser = process.platform === 'linux' ? '' : ' +any user can create files.*\n';
+  const plan = `send 2 files.*\n${anyUser}.*on one node; if they only read it, ":ro"`;
+  assert.match(await deploy(text), new RegExp(plan));
   assert.deepEqual([mounts('a'), mounts('b')], [['shop_dir-conf:/r:ro'], ['shop_dir-conf:/w:rw']]);
-  const sent = [' directory 755 ', 'a file 644 1', 'lib directory 755 ', 'link link 777 ../none'];
+  const sent = [WRITABLE, 'a file 644 1', `lib${WRITABLE}`, 'link link 777 ../none'];
   assert.deepEqual([archives('a'), archives('b')], [{ '/r': sent }, { '/w': sent }]);
   assert.deepEqual(constraints('a'), [ARCHIVES_CONSTRAINT]);
   assert.equal(await other.deploy(text), UP_TO_DATE);
@@ -431,7 +436,7 @@ test('[REM12] a writable directory is sent to its volume, in the same way from e
     await deploy(text),
     /^update mount[^]*update service shop_a\n +sent files: changed\n/,
   );
-  assert.deepEqual(archives('b'), { '/w': [' directory 755 '] });
+  assert.deepEqual(archives('b'), { '/w': [WRITABLE] });
 });
 
 test('[REM12] a large read-only directory or file is an archive without a volume', async (t) => {
@@ -469,7 +474,8 @@ test('[REM12] a link that cannot be copied stays a link, and a socket is left ou
   const plain = [' directory 755 ', 'a file 644 1'];
   for (const [name, to] of Object.entries(links))
     assert.deepEqual(archives('web')[`/${name}`], [...plain, `link link 777 ${to}`]);
-  assert.deepEqual([archives('web')['/r'], archives('web')['/w']], [plain, plain]);
+  assert.deepEqual(archives('web')['/r'], plain);
+  assert.deepEqual(archives('web')['/w'], [WRITABLE, 'a file 644 1']);
 });
 
 test('[SENT7] a run is told where it gets the deployed files instead of its own', async (t) => {
@@ -590,7 +596,7 @@ test('[REM14] a directory shows the volumes inside it, also when their services 
   assert.doesNotMatch(await deploy(text), /Warning/);
   assert.deepEqual(mounts('a'), ['shop_dir-d:/d:rw', 'shop_dir-d.up:/d/up:rw']);
   assert.deepEqual(mounts('b'), ['shop_dir-d.up:/up:ro']);
-  assert.deepEqual(archives('a')['/d'], [' directory 755 ', 'a file 644 1']);
+  assert.deepEqual(archives('a')['/d'], [WRITABLE, 'a file 644 1']);
   assert.equal(await deploy(text), UP_TO_DATE);
   assert.doesNotMatch(await deploy(stackWith({ a: ['./d:/d'] })), /update/);
 });
