@@ -12,6 +12,7 @@ import { DescriptorWatch } from '../kit/descriptors.ts';
 import { MemoryWatch } from '../kit/memory-limit.ts';
 import { isHostShuttingDown } from './host-shutdown.ts';
 import { lowerOomScore } from './oom-protection.ts';
+import { reserveOnServer } from './reserve/reserve.ts';
 import { Systemd } from './systemd.ts';
 import { processTerminal } from '../cli/terminal.ts';
 import { welcome } from './welcome.ts';
@@ -53,6 +54,7 @@ export async function runDaemon({ log, skein, ...options }: DaemonOptions): Prom
   watches.defer(() => endIfLingering(LINGER_MS, log));
   watches.use(new DescriptorWatch(log));
   watches.use(new MemoryWatch(log));
+  watches.use(reserveOnServer(log));
   const onFatal = (error: unknown): void => {
     log.fatal({ err: error }, 'fatal error; stopping this node');
     killAfter(STOP_TIMEOUT_MS.failed, log);

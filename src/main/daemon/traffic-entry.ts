@@ -5,11 +5,13 @@ import { setFlagsFromString } from 'node:v8';
 import { acceptDelegatedRuns } from '../../shared/host/delegated-run.ts';
 import { nameThread } from '../../shared/host/thread-name.ts';
 import { type Log, silentLog } from '../log.ts';
+import { readProcessFile } from '../traffic/locate.ts';
 import { TrafficProcess } from '../traffic/process.ts';
 import { THREAD_STOP_MS } from '../traffic/threads.ts';
 import { endIfLingering, killAfter } from './exit.ts';
 import { returnFreeMemory } from './free-memory.ts';
 import { tuneGarbageCollector } from './garbage-collector.ts';
+import { lockCode } from './reserve/lock-code.ts';
 
 /** Relative to the daemon's nice value. */
 const NICE = { step: -10, lowest: -20 } as const;
@@ -39,6 +41,8 @@ async function main(stateDir: string): Promise<void> {
   nameThread('skein-traffic');
   closeInheritedFiles(stateDir);
   raisePriority(traffic.log);
+  // It has that scope only on a server.
+  if (readProcessFile(process.pid, 'cgroup').includes('/skein-traffic-')) lockCode(traffic.log);
   returnFreeMemory(traffic.log);
   // As in tools/binary/daemon.ts.
   setFlagsFromString('--max-old-space-size=0');

@@ -49,6 +49,8 @@ import { withOffer, withRefusals } from './offer.ts';
 import type { NodeOptions } from './options.ts';
 import { PeersFile } from './peers-file.ts';
 import { OomKills } from '../agent/oom-kills.ts';
+import { lastWatchdogKillMs } from '../agent/watchdog-kill.ts';
+import { ownUnit } from '../traffic/launch.ts';
 import { Reboot } from '../agent/reboot.ts';
 import { readBootId, ResumeFile } from '../agent/resume-file.ts';
 import { REAL_TURNS } from '../kit/turns.ts';
@@ -119,6 +121,7 @@ export class WorkerPart implements Component {
   #requestLog: Telemetry | undefined;
   #disks: Disks | undefined;
   #oomKills: OomKills | undefined;
+  #watchdogKillMs = 0;
   #links: ManagerLinks | undefined;
   #transferSocket: string | undefined;
   #imageEndpoint: Promise<WorkerEndpoint> | undefined;
@@ -154,7 +157,7 @@ export class WorkerPart implements Component {
     const storage = new RetryingStorage(database, log);
     storage.hasDiskFailed = () => this.hasDiskFailed;
     await this.#openReboot(storage);
-    await this.#startOomKills(database);
+    await this.#startKills(database);
     // Before the proxy, so that it stops later and logs the last requests.
     if (executor === undefined) await this.#startWithoutTasks();
     else if (executor.kind !== 'simulated') await this.#startRecords(executor, database);
@@ -209,8 +212,17 @@ export class WorkerPart implements Component {
     });
   }
 
-  async #startOomKills(database: TaskDatabase): Promise<void> {
+  readonly #kills = () => ({
+    oomKills: this.#oomKills?.report() ?? [],
+    watchdogKillMs: this.#watchdogKillMs,
+  });
+
+  async #startKills(database: TaskDatabase): Promise<void> {
     const { taskKey: key, log } = this.#options;
+    const unit = ownUnit();
+    // A large journal must not delay the start.
+    if (unit !== undefined)
+      void lastWatchdogKillMs(unit, log).then((ms) => (this.#watchdogKillMs = ms));
     const kills = (this.#oomKills = new OomKills({
       directory: this.#directory,
       key,
@@ -369,7 +381,7 @@ export class WorkerPart implements Component {
     const disks = (this.#disks = new Disks({ directory, engineSocket: undefined, log }));
     return this.#components.start({
       name: 'telemetry',
-      services: [...services, diskUsageService(telemetry, disks, this.#oomKills)],
+      services: [...services, diskUsageService(telemetry, disks, this.#kills)],
       start: () => telemetry.start(),
       stop: () => telemetry.stop(),
     });
@@ -388,7 +400,7 @@ export class WorkerPart implements Component {
     });
     await this.#components.start({
       name: 'telemetry',
-      services: [...services, nodeUsageService(telemetry, this.#oomKills)],
+      services: [...services, nodeUsageService(telemetry, this.#kills)],
       start: async () => {
         await telemetry.start();
         for (const { id, bytes } of database.all())

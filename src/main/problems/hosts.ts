@@ -1,4 +1,4 @@
-/** Polls the nodes for the problems of their hosts: disks, clocks and log stores. */
+/** Polls the nodes for the problems of their hosts: disks, clocks, log stores, connection tables and watchdogs. */
 import { nodeName, nodeNames, skeinCommand } from '../../shared/client/diagnosis.ts';
 import { DISK_PLUGIN } from '../../shared/model/disk-space.ts';
 import type { ProblemCode } from '../../shared/model/problems.ts';
@@ -20,6 +20,7 @@ import {
 } from './clocks.ts';
 import type { ProblemsContext } from './context.ts';
 import { diskFinding, type Mirror } from './disks.ts';
+import { connectionTableFinding, watchdogFinding } from './host-limits.ts';
 import type { Finding, Found, ProblemSource, SourceReport } from './source.ts';
 
 const POLL_MS = { usual: 30_000, soon: 5000 } as const;
@@ -52,13 +53,20 @@ const logFinding = ({ sinceMs, serviceName, cause }: LogLoss): Finding => ({
   command: skeinCommand('service', 'logs', printable(serviceName)),
 });
 
+type Cluster = {
+  readonly nowMs: number;
+  /** How far the cluster's time is ahead of this manager's. */
+  readonly clusterMs: number;
+  readonly volumes: readonly NamedVolume[];
+};
+
 function problemsOf(
   node: Node,
   report: HostReport | undefined,
   old: readonly Found[],
-  { clusterMs, volumes }: { readonly clusterMs: number; readonly volumes: readonly NamedVolume[] },
+  { nowMs, clusterMs, volumes }: Cluster,
 ): Found[] {
-  // A full disk or a wrong clock may be why the node is silent.
+  // A full disk or table, a wrong clock or a hang may be why the node is silent.
   if (report === undefined) return old.filter(({ code }) => code !== 'log-store');
   const had = (code: ProblemCode): boolean => old.some((each) => each.code === code);
   const mirrors = volumes.flatMap(({ name, nodeIds, captures }): Mirror | [] =>
@@ -68,6 +76,8 @@ function problemsOf(
     diskFinding(report, had('disk-low'), mirrors),
     clockFinding((report.aheadMs ?? clusterMs) - clusterMs, had('clock')),
     report.logLoss && logFinding(report.logLoss),
+    connectionTableFinding(report, had('connection-table')),
+    watchdogFinding(report, nowMs),
   ].flatMap((finding): Found | [] =>
     finding === undefined
       ? []
@@ -100,7 +110,7 @@ export class Hosts implements ProblemSource {
   }
 
   async read(): Promise<SourceReport> {
-    const { store } = this.#context;
+    const { store, wallMs } = this.#context;
     this.#isOutdated = false;
     const reports = await (this.#read = this.#poll()).reports;
     const clusterMs = this.#clusterAheadMs(reports);
@@ -108,8 +118,9 @@ export class Hosts implements ProblemSource {
     const volumes = isLow ? await capturedVolumes(this.#context) : [];
     const nodes = store.view((view) => [...view.nodes.all()]);
     const old = Map.groupBy(this.#found, ({ objectId }) => objectId);
+    const cluster = { nowMs: wallMs(), clusterMs, volumes };
     const found = (this.#found = nodes.flatMap((node) =>
-      problemsOf(node, reports.get(node.id), old.get(node.id) ?? [], { clusterMs, volumes }),
+      problemsOf(node, reports.get(node.id), old.get(node.id) ?? [], cluster),
     ));
     if (found.every(({ code }) => code !== 'clock')) found.push(...this.#storedTime(clusterMs));
     const unknown = nodes.filter(

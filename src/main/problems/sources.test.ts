@@ -54,6 +54,8 @@ class Lab extends LeaderLab {
             clockStepMs: 0,
             logLoss: undefined,
             oomKills: [],
+            connectionTable: undefined,
+            watchdogKillMs: 0,
             ...this.reports[id],
           },
         ]),
@@ -297,6 +299,27 @@ const webWithLimit = (memoryBytes: number) =>
     task: { resources: { limits: { memoryBytes } } },
     mode: { case: 'replicated', value: { replicas: 0n } },
   }) as const;
+
+test('[PRB71] a nearly full connection table is a problem until it has clearly more room', async () => {
+  const lab = await new Lab().withNode();
+  const listAt = (entries: number, entriesMax = 1000): Promise<string> => {
+    lab.reports = { a: { connectionTable: { entries, entriesMax } } };
+    return lab.after(36_000);
+  };
+  assert.equal(await listAt(750), '');
+  assert.match(await listAt(800), /^connection-table\/node\/a: .*nf_conntrack_max=2000/);
+  assert.match(await listAt(750), /750 of at most 1000/);
+  assert.equal(await listAt(650), '');
+  assert.equal(await listAt(650, 0), '');
+});
+
+test('[PRB72] a kill by the watchdog is a problem for a day', async () => {
+  const lab = await new Lab().withNode();
+  lab.reports = { a: { watchdogKillMs: lab.env.nowMs() } };
+  assert.match(await lab.after(36_000), /^watchdog\/node\/a: systemd's watchdog killed Skein/);
+  lab.wallAheadMs = DAY_MS;
+  assert.doesNotMatch(await lab.after(36_000), /watchdog/);
+});
 
 test('[PRB70] an out-of-memory kill is a problem for a day, or until the limit changes', async () => {
   const lab = await new Lab().withNode();

@@ -1,4 +1,5 @@
 /** The `NodeUsage` service, which a node serves on its links. */
+import { readConnectionTable } from '../../shared/host/connection-table.ts';
 import { isValidWindow } from '../../shared/model/usage.ts';
 import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import { Encoded } from '../../shared/rpc/service.ts';
@@ -7,25 +8,27 @@ import {
   GetNodeHistoryRequest,
   GetNodeUsageResponse,
   type LogLoss,
-  type OomKill,
 } from '../../shared/wire/gen/usage.ts';
 import { implement, type Implementation } from '../rpc/service.ts';
 import type { Disks } from './disks.ts';
 import type { Telemetry } from './thread.ts';
 
-type OomKills = { report(): readonly OomKill[] };
+type Kills = () => Pick<GetNodeDisksResponse, 'oomKills' | 'watchdogKillMs'>;
+
+const NO_KILLS: Kills = () => ({ oomKills: [], watchdogKillMs: 0 });
 
 const hostReport = async (
   disks: Disks,
   logLoss: LogLoss | undefined,
-  oomKills: OomKills | undefined,
+  kills: Kills,
 ): Promise<GetNodeDisksResponse> => ({
   disks: await disks.read(),
   lowDisks: disks.low,
   nowMs: Date.now(),
   clockStepMs: Math.round(Date.now() - performance.timeOrigin - performance.now()),
   logLoss,
-  oomKills: oomKills?.report() ?? [],
+  connectionTable: readConnectionTable(),
+  ...kills(),
 });
 
 async function history(telemetry: Telemetry, request: GetNodeHistoryRequest) {
@@ -37,7 +40,7 @@ async function history(telemetry: Telemetry, request: GetNodeHistoryRequest) {
   return new Encoded(await telemetry.calls.call('usageHistory', message));
 }
 
-export const nodeUsageService = (telemetry: Telemetry, oomKills?: OomKills): Implementation =>
+export const nodeUsageService = (telemetry: Telemetry, kills = NO_KILLS): Implementation =>
   implement('NodeUsage', {
     async GetNodeUsage() {
       const [message, disks] = await Promise.all([
@@ -47,17 +50,17 @@ export const nodeUsageService = (telemetry: Telemetry, oomKills?: OomKills): Imp
       return { ...GetNodeUsageResponse.decode(message), disks };
     },
     GetNodeHistory: (request) => history(telemetry, request),
-    GetNodeDisks: () => hostReport(telemetry.disks, telemetry.logLoss.current, oomKills),
+    GetNodeDisks: () => hostReport(telemetry.disks, telemetry.logLoss.current, kills),
   });
 
 /** For a node without an executor. It has no tasks, but can be an entry node, and a manager stops when its disk is full. */
 export const diskUsageService = (
   telemetry: Telemetry,
   disks: Disks,
-  oomKills?: OomKills,
+  kills: Kills,
 ): Implementation =>
   implement('NodeUsage', {
     GetNodeUsage: async () => GetNodeUsageResponse.create({ disks: await disks.read() }),
     GetNodeHistory: (request) => history(telemetry, request),
-    GetNodeDisks: () => hostReport(disks, undefined, oomKills),
+    GetNodeDisks: () => hostReport(disks, undefined, kills),
   });

@@ -10,6 +10,7 @@ import { isSea } from 'node:sea';
 import { descriptorLimit } from '../../shared/host/descriptor-limit.ts';
 import { memoryLimitBytes } from '../../shared/host/memory-budget.ts';
 import { whyOf } from '../../shared/kit/why.ts';
+import { PROTECTED_MIB } from '../../shared/model/oom-kills.ts';
 import { BUILD_VERSION } from '../version.ts';
 import { readProcessFile, TRAFFIC_ARGUMENT, trafficDirectory } from './locate.ts';
 
@@ -55,6 +56,7 @@ export function ownUnit(): string | undefined {
 function inScope(unit: string): string[] {
   const properties = [
     `CPUWeight=${CPU_WEIGHT}`,
+    `MemoryLow=${PROTECTED_MIB.traffic}M`,
     // At a shutdown, it stops after the daemon and before the network.
     `Before=${unit}`,
     'After=network.target docker.service',

@@ -7,3 +7,6 @@ export const OOM_KILLS = {
   /** For one node. */
   reportsMax: 100,
 } as const;
+
+/** `MemoryLow` of the units: about what each needs on a small host. More would only protect their page cache. */
+export const PROTECTED_MIB = { daemon: 128, traffic: 64, docker: 64, containerd: 32 } as const;

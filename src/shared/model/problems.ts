@@ -69,6 +69,8 @@ export const PROBLEM_CODES = [
   'pool-orphans',
   'clock',
   'log-store',
+  'connection-table',
+  'watchdog',
   'nftables',
   'docker-firewall',
   'resolver',

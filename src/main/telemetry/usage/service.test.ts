@@ -119,6 +119,8 @@ test('[USG3] [USG5] only the nodes of the selected tasks are asked, once', async
       clockStepMs: 0,
       logLoss: undefined,
       oomKills: [],
+      connectionTable: undefined,
+      watchdogKillMs: 0,
     }),
   });
   const nodes = { a: node('a'), b: node('b', { ...DISK, freeBytes: 11 }) };

@@ -3599,6 +3599,10 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['since_ms', 'sinceMs', 3, 'int64', 'optional'],
     ['last_ms', 'lastMs', 4, 'int64', 'optional'],
   ],
+  'skein.v1.ConnectionTable': [
+    ['entries', 'entries', 1, 'uint32', 'optional'],
+    ['entries_max', 'entriesMax', 2, 'uint32', 'optional'],
+  ],
   'skein.v1.GetNodeDisksResponse': [
     ['disks', 'disks', 1, 'skein.v1.DiskUsage', 'repeated'],
     ['low_disks', 'lowDisks', 2, 'skein.v1.LowDisk', 'repeated'],
@@ -3606,6 +3610,8 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['clock_step_ms', 'clockStepMs', 4, 'int64', 'optional'],
     ['log_loss', 'logLoss', 5, 'skein.v1.LogLoss', 'optional'],
     ['oom_kills', 'oomKills', 70, 'skein.v1.OomKill', 'repeated'],
+    ['connection_table', 'connectionTable', 71, 'skein.v1.ConnectionTable', 'optional'],
+    ['watchdog_kill_ms', 'watchdogKillMs', 72, 'int64', 'optional'],
   ],
   'skein.v1.GetNodeHistoryRequest': [
     ['ids', 'ids', 1, 'string', 'repeated'],

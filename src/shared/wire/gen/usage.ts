@@ -1589,6 +1589,55 @@ export const OomKill: Codec<OomKill> = {
   },
 };
 
+export type ConnectionTable = {
+  readonly entries: number;
+  readonly entriesMax: number;
+};
+
+const KNOWN_ConnectionTable: ReadonlySet<number> = new Set([1, 2]);
+export const ConnectionTable: Codec<ConnectionTable> = {
+  name: 'skein.v1.ConnectionTable',
+  create(init: Init<ConnectionTable> = {}): ConnectionTable {
+    return {
+      entries: init.entries ?? 0,
+      entriesMax: init.entriesMax ?? 0,
+    };
+  },
+  encode: (message) => encodeWith(ConnectionTable.write, message),
+  decode: (bytes) => decodeWith('skein.v1.ConnectionTable', ConnectionTable.read, bytes),
+  write(w: Writer, m: ConnectionTable): void {
+    if (m.entriesMax !== 0) {
+      w.varint(m.entriesMax);
+      w.varint(16);
+    }
+    if (m.entries !== 0) {
+      w.varint(m.entries);
+      w.varint(8);
+    }
+  },
+  read(r: Reader, end: number): ConnectionTable {
+    let _entries: number = 0;
+    let _entriesMax: number = 0;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 8:
+          _entries = r.uint32();
+          break;
+        case 16:
+          _entriesMax = r.uint32();
+          break;
+        default:
+          r.skip(tag, KNOWN_ConnectionTable);
+      }
+    }
+    return {
+      entries: _entries,
+      entriesMax: _entriesMax,
+    };
+  },
+};
+
 export type GetNodeDisksResponse = {
   readonly disks: readonly DiskUsage[];
   readonly lowDisks: readonly LowDisk[];
@@ -1596,9 +1645,11 @@ export type GetNodeDisksResponse = {
   readonly clockStepMs: number;
   readonly logLoss: LogLoss | undefined;
   readonly oomKills: readonly OomKill[];
+  readonly connectionTable: ConnectionTable | undefined;
+  readonly watchdogKillMs: number;
 };
 
-const KNOWN_GetNodeDisksResponse: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 70]);
+const KNOWN_GetNodeDisksResponse: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 70, 71, 72]);
 export const GetNodeDisksResponse: Codec<GetNodeDisksResponse> = {
   name: 'skein.v1.GetNodeDisksResponse',
   create(init: Init<GetNodeDisksResponse> = {}): GetNodeDisksResponse {
@@ -1609,12 +1660,27 @@ export const GetNodeDisksResponse: Codec<GetNodeDisksResponse> = {
       clockStepMs: init.clockStepMs ?? 0,
       logLoss: init.logLoss === undefined ? undefined : LogLoss.create(init.logLoss),
       oomKills: (init.oomKills ?? []).map((v) => OomKill.create(v)),
+      connectionTable:
+        init.connectionTable === undefined
+          ? undefined
+          : ConnectionTable.create(init.connectionTable),
+      watchdogKillMs: init.watchdogKillMs ?? 0,
     };
   },
   encode: (message) => encodeWith(GetNodeDisksResponse.write, message),
   decode: (bytes) => decodeWith('skein.v1.GetNodeDisksResponse', GetNodeDisksResponse.read, bytes),
   write(w: Writer, m: GetNodeDisksResponse): void {
     let mark = 0;
+    if (m.watchdogKillMs !== 0) {
+      w.signed(m.watchdogKillMs);
+      w.varint(576);
+    }
+    if (m.connectionTable !== undefined) {
+      mark = w.length;
+      ConnectionTable.write(w, m.connectionTable);
+      w.close(mark);
+      w.varint(570);
+    }
     for (let i = m.oomKills.length - 1; i >= 0; i -= 1) {
       mark = w.length;
       OomKill.write(w, m.oomKills[i]!);
@@ -1656,6 +1722,8 @@ export const GetNodeDisksResponse: Codec<GetNodeDisksResponse> = {
     let _clockStepMs: number = 0;
     let _logLoss: LogLoss | undefined;
     const _oomKills: OomKill[] = [];
+    let _connectionTable: ConnectionTable | undefined;
+    let _watchdogKillMs: number = 0;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1681,6 +1749,13 @@ export const GetNodeDisksResponse: Codec<GetNodeDisksResponse> = {
           _oomKills.push(OomKill.read(r, (inner = r.nested(end))));
           r.leave(inner);
           break;
+        case 570:
+          _connectionTable = ConnectionTable.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
+        case 576:
+          _watchdogKillMs = r.int64();
+          break;
         default:
           r.skip(tag, KNOWN_GetNodeDisksResponse);
       }
@@ -1692,6 +1767,8 @@ export const GetNodeDisksResponse: Codec<GetNodeDisksResponse> = {
       clockStepMs: _clockStepMs,
       logLoss: _logLoss,
       oomKills: _oomKills,
+      connectionTable: _connectionTable,
+      watchdogKillMs: _watchdogKillMs,
     };
   },
 };

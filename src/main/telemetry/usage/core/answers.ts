@@ -102,6 +102,7 @@ export function checkedHost(
   check(oomKills.length <= OOM_KILLS.reportsMax, 'out-of-memory kills');
   const times = [
     nowMs,
+    report.watchdogKillMs,
     logLoss?.sinceMs ?? 0,
     ...[...lowDisks, ...oomKills].map(({ sinceMs }) => sinceMs),
     ...oomKills.map(({ lastMs }) => lastMs),

@@ -1,0 +1,129 @@
+import assert from 'node:assert/strict';
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { test, type TestContext } from 'node:test';
+import { growConnectionTable, readConnectionTable } from '../../../shared/host/connection-table.ts';
+import { silentLog } from '../../log.ts';
+import { MemoryGuard } from './memory-guard.ts';
+import { protectUnits } from './protect-units.ts';
+import { serverUnit } from './reserve.ts';
+
+function fakeProc(t: TestContext) {
+  const proc = mkdtempSync(join(tmpdir(), 'skein-proc-'));
+  t.after(() => rmSync(proc, { recursive: true }));
+  const write = (file: string, ...lines: readonly string[]): void => {
+    mkdirSync(dirname(join(proc, file)), { recursive: true });
+    writeFileSync(join(proc, file), `${lines.join('\n')}\n`);
+  };
+  return { proc, write };
+}
+
+/** One second of a host with 1 GiB. */
+const THRASHING = {
+  availableMib: 20,
+  swapMib: 0,
+  arcMib: 32,
+  stalledMs: 900,
+  scans: 9000,
+  faults: 500,
+};
+type Second = Partial<typeof THRASHING>;
+
+/** The seconds, of the first 20, in which the guard starts the OOM killer. */
+function killsOn(t: TestContext, hostAt: (second: number) => Second): number[] {
+  const { proc, write } = fakeProc(t);
+  const guard = new MemoryGuard(silentLog, proc);
+  const trigger = join(proc, 'sysrq-trigger');
+  const total = { stalledMs: 0, scans: 0, faults: 0 };
+  const kills: number[] = [];
+  for (let second = 0; second < 20; second += 1) {
+    const host = { ...THRASHING, ...hostAt(second) };
+    for (const name of ['stalledMs', 'scans', 'faults'] as const) total[name] += host[name];
+    write(
+      'meminfo',
+      'MemTotal:  1048576 kB',
+      `MemAvailable:  ${host.availableMib << 10} kB`,
+      `SwapFree:  ${host.swapMib << 10} kB`,
+    );
+    write('spl/kstat/zfs/arcstats', `c_min  4  ${32 << 20}`, `size  4  ${host.arcMib << 20}`);
+    write('vmstat', `pgmajfault ${total.faults}`, `pgscan_kswapd ${total.scans}`);
+    write('pressure/memory', `some avg10=0.00 avg60=0.00 total=${total.stalledMs * 1000}`);
+    guard.check(second * 1000);
+    if (!existsSync(trigger)) continue;
+    assert.equal(readFileSync(trigger, 'utf8'), 'f');
+    rmSync(trigger);
+    kills.push(second);
+  }
+  return kills;
+}
+
+test('[OOM7] a host that thrashes gets one kill, and time to recover before the next', (t) => {
+  assert.deepEqual(
+    killsOn(t, () => ({})),
+    [4, 18],
+  );
+});
+
+test('[OOM7] short breaks in the thrashing do not prevent the kill', (t) => {
+  const kills = killsOn(t, (second) => (second % 3 === 0 ? { stalledMs: 0 } : {}));
+  assert.deepEqual(kills, [5]);
+});
+
+const HEALTHY: Readonly<Record<string, (second: number) => Second>> = {
+  'is nearly full': () => ({ stalledMs: 100 }),
+  'is nearly full, and starts a program now and then': (second) =>
+    second % 10 < 2 ? {} : { stalledMs: 0 },
+  'is nearly full, and copies a large file': () => ({ faults: 0 }),
+  'is nearly full, and has a task at its own limit': () => ({ scans: 0 }),
+  'reads more than fits into its large page cache': () => ({ availableMib: 400 }),
+  'has free swap': () => ({ swapMib: 500 }),
+  "has its memory in ZFS's cache": () => ({ arcMib: 500 }),
+};
+
+for (const [title, hostAt] of Object.entries(HEALTHY)) {
+  test(`[OOM7] nothing is killed on a host that ${title}`, (t) => {
+    assert.deepEqual(killsOn(t, hostAt), []);
+  });
+}
+
+test("[OOM5] only a service of the host itself changes the host's settings", () => {
+  const own = String(process.pid);
+  const cases = [
+    ['skein-worker.service', '', true, true],
+    ['custom.service', own, true, true],
+    ['ci-runner.service', '0', true, false],
+    ['skein-manager.service', own, false, false],
+  ] as const;
+  for (const [unit, mainPid, isHost, isServer] of cases)
+    assert.equal(serverUnit(unit, mainPid, () => isHost) === unit, isServer, unit);
+  assert.equal(serverUnit(), undefined);
+});
+
+test("[OOM6] a unit keeps its administrator's protection, and a missing one is skipped", async () => {
+  const states: Readonly<Record<string, string>> = {
+    'docker.service': 'MemoryLow=1073741824\nLoadState=loaded\n',
+    'containerd.service': 'MemoryLow=0\nLoadState=not-found\n',
+  };
+  const changes: string[] = [];
+  await protectUnits('skein-worker.service', async (command, _flag, unit = '', value) => {
+    if (command !== 'show') changes.push(`${unit} ${value}`);
+    return states[unit] ?? 'MemoryLow=0\nLoadState=loaded\n';
+  });
+  assert.deepEqual(changes, ['system.slice MemoryLow=288M', 'skein-worker.service MemoryLow=128M']);
+});
+
+test('[OOM8] the connection table grows with the memory, and never shrinks', (t) => {
+  const { proc, write } = fakeProc(t);
+  assert.equal(growConnectionTable(2 ** 30, proc), false);
+  const sizeAfter = (max: number, gib: number): number | undefined => {
+    for (const [name, value] of Object.entries({ max, buckets: 8192, count: 1 }))
+      write(`sys/net/netfilter/nf_conntrack_${name}`, String(value));
+    assert.ok(growConnectionTable(gib * 2 ** 30, proc));
+    return readConnectionTable(proc)?.entriesMax;
+  };
+  assert.equal(sizeAfter(8192, 1), 131_072);
+  assert.equal(sizeAfter(262_144, 256), 1_048_576);
+  assert.equal(sizeAfter(500_000, 1), 500_000);
+  assert.equal(sizeAfter(0, 1), 0);
+});
