@@ -31,6 +31,8 @@ const RUN_ALONE: ReadonlySet<string> = new Set([
   'test/e2e/published-nodes.test.ts',
   // A worker of the old version stops without notice, so the new one must start before its heartbeat expires.
   'test/e2e/shop-upgrade.test.ts',
+  // Its emulated machine needs a whole core.
+  'test/e2e/vm-reserve.test.ts',
   // Docker's own managers stop answering, and this test keeps three of them busy.
   'test/e2e/takeover.test.ts',
 ]);

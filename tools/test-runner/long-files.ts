@@ -16,6 +16,8 @@ export const LONG_FILES: ReadonlySet<string> = new Set([
   'test/e2e/kill-managers.test.ts',
   'test/e2e/shop.test.ts',
   'test/e2e/threads.test.ts',
+  // A server that runs out of memory, in an emulator.
+  'test/e2e/vm-reserve.test.ts',
   // Versions before the last release.
   'test/e2e/mixed-versions.test.ts',
   'test/e2e/shop-upgrade.test.ts',
