@@ -1,4 +1,5 @@
 /** Which node has the directories of a task's bind mounts (BIND1 to BIND3). */
+import { WeakCache } from '../../../shared/kit/weak-cache.ts';
 import { constraintTest } from '../../../shared/model/constraints.ts';
 import { replicasShare } from '../../../shared/model/data-sharing.ts';
 import { type Claimant, claimantOfSlot, dataUses, isWithin } from '../../../shared/model/data.ts';
@@ -130,9 +131,27 @@ function sharedRecordOf(view: View, bind: Bind): BindRecord | undefined {
     .toSorted((a, b) => rank(a) - rank(b) || (a.service < b.service ? -1 : 1))[0];
 }
 
+/** By edition of the table of services. */
+const writtenSources = new WeakCache<object, ReadonlySet<string>>();
+
+/** Each waiting task of a group asks this for every mount of every member, after every commit. */
+function hasWrittenParent(view: View, { path }: Bind): boolean {
+  let written = writtenSources.get(view.services.edition);
+  if (written === undefined) {
+    const mounts = [...view.services.all()].flatMap(({ spec }) => dataBindsOf(spec.task));
+    written = new Set(
+      mounts.flatMap(({ readonly, source }) => (readonly ? [] : cleanPath(source))),
+    );
+    writtenSources.set(view.services.edition, written);
+  }
+  for (let end = path.indexOf('/', 1); end > 0; end = path.indexOf('/', end + 1))
+    if (written.has(path.slice(0, end))) return true;
+  return false;
+}
+
 /** A service that is yet to be placed may write to a parent of this directory and of another one. */
 function siblingRecordOf(view: View, bind: Bind): BindRecord | undefined {
-  if (bind.own !== undefined) return undefined;
+  if (bind.own !== undefined || !hasWrittenParent(view, bind)) return undefined;
   for (const { value } of serviceMountsRecords.all(view)) {
     const other = view.services.get(value.serviceId);
     if (other === undefined || !dataBindsOf(other.spec.task).some(isParentOf(bind))) continue;
