@@ -140,6 +140,8 @@ export type ComposeOnly = {
   readonly omitsFailureAction: boolean;
   /** It has an `update_config` without an `order`. */
   readonly omitsOrder: boolean;
+  /** Its `entrypoint` is `[]` or `""`. */
+  readonly clearsEntrypoint?: boolean;
 };
 
 /**

@@ -96,6 +96,21 @@ test("[MNG65] a proxy's site exposes its ports", () =>
     );
   }));
 
+test("[MNG90] an empty entrypoint removes the image's, but alone it restarts nothing", () =>
+  inCluster(async (cluster) => {
+    const commandOf = async (key: string) => containerOf(await storedSpec(cluster, key)).command;
+    const text = { image: 'a', entrypoint: '' };
+    await deployFile(cluster, { services: { text, web: { image: 'a', entrypoint: null } } });
+    assert.deepEqual([await commandOf('text'), await commandOf('web')], [[''], []]);
+    const deploy = (image: string) =>
+      deployFile(cluster, { services: { text, web: { image, entrypoint: [] } } });
+    const { steps, warnings } = await deploy('a');
+    assert.deepEqual(steps, []);
+    assert.match(String(warnings), /^service s_web still runs its image's entrypoint/);
+    assert.equal((await deploy('b')).warnings, undefined);
+    assert.deepEqual(await commandOf('web'), ['']);
+  }));
+
 const updated = (config: object, image = 'a') => ({ image, deploy: { update_config: config } });
 
 test('[SVC90] a service without a route is rolled back by default, unless it names an action', () =>

@@ -14,6 +14,7 @@ import { withDomainName, withLinkedNeeds, withStableHostname } from './default-n
 import { withDefaultRestart } from './default-restart.ts';
 import { withComposeMounts } from './compose-mounts.ts';
 import type { Draft } from './draft.ts';
+import { withEmptyEntrypoint } from './empty-entrypoint.ts';
 import { withProxyDefaults, withProxyNetwork } from './socket-readers.ts';
 import { withFixedAddresses } from './fixed-addresses.ts';
 import { withLiteralBraces } from './own-templates.ts';
@@ -36,6 +37,7 @@ const DEFAULTS: readonly Default[] = [
   withDefaultOrder,
   withStableHostname,
   withDomainName,
+  withEmptyEntrypoint,
   withLinkedNeeds,
   withFixedAddresses,
   withProxyNetwork,

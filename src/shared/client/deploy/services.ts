@@ -18,6 +18,7 @@ import { ignoredMountOptions } from './compose-mounts.ts';
 import { DataDefaults, withStoredDataLabels } from './data-defaults.ts';
 import { differencesOf } from './differences.ts';
 import { byLowerName, type Draft, nameOf } from './draft.ts';
+import { entrypointWarnings, withStoredEntrypoint } from './empty-entrypoint.ts';
 import { type Move, orderOf, type Transition } from './order.ts';
 import { portsAfter, withoutPorts } from './ports.ts';
 import { type PlannedObjects, resolverOf } from './resolving.ts';
@@ -134,8 +135,9 @@ function transitionsOf(
       transitions.set(after.id, { role: 'created', before: undefined, after });
     } else if (draft.claim(subject, holder)) {
       const asStored = withStoredDefaults(withStoredDataLabels(spec, holder.spec), holder.spec);
-      const kept = updateOf(holder, asStored);
+      const kept = updateOf(holder, withStoredEntrypoint(asStored, holder.spec, draft));
       const isKept = kept.role === 'unchanged' && !data.isRegrouped(spec);
+      draft.warnings.push(...entrypointWarnings(isKept ? holder.spec : spec, draft));
       transitions.set(holder.id, jobs.withRun(isKept ? kept : updateOf(holder, labelled(spec))));
     }
   }

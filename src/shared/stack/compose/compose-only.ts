@@ -17,6 +17,12 @@ function ipv4PortsOf(service: Tree): ComposeOnly['ipv4Ports'] {
   });
 }
 
+/** Unlike null, which leaves the image's. */
+const isEmptyCommand = (tree: Tree | undefined): boolean =>
+  tree?.kind === 'list'
+    ? tree.items.length === 0
+    : tree?.kind === 'text' && tree.text.trim() === '';
+
 /** @param services by their names in the cluster */
 export function composeOnlyIn(
   services: ReadonlyMap<string, Tree>,
@@ -38,7 +44,9 @@ export function composeOnlyIn(
     const update = treeAt(service, ['deploy', 'update_config']);
     const omitsFailureAction = update !== undefined && !textOf(update, 'failure_action');
     const omitsOrder = update !== undefined && !textOf(update, 'order');
+    const clearsEntrypoint = isEmptyCommand(treeAt(service, ['entrypoint']));
     if (
+      clearsEntrypoint ||
       omitsFailureAction ||
       omitsOrder ||
       links.length + addresses.length + exposed.length + ipv4Ports.length > 0 ||
@@ -53,6 +61,7 @@ export function composeOnlyIn(
         platform,
         omitsFailureAction,
         omitsOrder,
+        ...(clearsEntrypoint && { clearsEntrypoint }),
       });
   }
   return Object.fromEntries(found);

@@ -3,10 +3,12 @@
  * DOC1, DOC2, DOC4, DOC7).
  */
 import type Docker from 'dockerode';
+import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
 import { DOMAIN_NAME_LABEL, EXPOSE_LABEL } from '../../../../shared/model/named-places.ts';
 import { taskName, TASK_ID_LABEL } from '../../../../shared/model/names.ts';
 import { addressesOf, isWildcard, portOptionsOf } from '../../../../shared/model/port-options.ts';
 import { isStubResolverPort, separateAddresses } from '../../../../shared/host/stub-resolver.ts';
+import { serviceKey, STACK_LABEL } from '../../../../shared/model/stack-names.ts';
 import { durationMs } from '../../../../shared/model/time.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import type { ContainerSpec } from '../../../../shared/wire/gen/specs.ts';
@@ -24,6 +26,7 @@ import type { Duration } from '../../../../shared/wire/gen/well-known.ts';
 import { FatalError } from '../../../../shared/host/tasks/errors.ts';
 import { taskOomScore } from '../../../../shared/host/oom-score.ts';
 import { resourceEnv } from '../resource-env.ts';
+import { entrypointOf } from '../entrypoint.ts';
 import { hostSettings } from './host-settings.ts';
 import { type FileMount, storage } from './mounts.ts';
 import {
@@ -56,7 +59,7 @@ export function containerSettings(
   return {
     name: taskName(task),
     Image: spec.image,
-    ...(spec.command.length > 0 && { Entrypoint: [...spec.command] }),
+    ...(spec.command.length > 0 && { Entrypoint: entrypointOf(spec) }),
     ...(spec.args.length > 0 && { Cmd: [...spec.args] }),
     Hostname: spec.hostname,
     ...(DOMAIN_NAME_LABEL in spec.labels && { Domainname: spec.labels[DOMAIN_NAME_LABEL] }),
@@ -90,8 +93,19 @@ export function containerSettings(
 const exposed = ({ labels: own }: ContainerSpec): string[] =>
   Array.from(own[EXPOSE_LABEL]?.match(/\d+/g) ?? [], (port) => `${port}/tcp`);
 
+/** Log shippers and dashboards name a container by these. Compose itself ignores a container without its other labels. */
+function composeLabels({ serviceAnnotations: service, spec }: Task): Record<string, string> {
+  const stack = service.labels[STACK_LABEL];
+  if (stack === undefined || !hasComposeDefaults(service) || isRun(service)) return {};
+  return {
+    'com.docker.compose.project': stack,
+    'com.docker.compose.service': serviceKey(service, spec.networks),
+  };
+}
+
 function labels(task: Task, spec: ContainerSpec): Record<string, string> {
   return {
+    ...composeLabels(task),
     ...spec.labels,
     ...task.annotations.labels,
     [`${LABEL}.task`]: '',
@@ -274,6 +288,8 @@ function protocolOf(name: string): PortConfigProtocol {
 
 function logConfig(task: Task): HostConfig {
   const driver = task.logDriver;
-  if (driver === undefined || driver.name === '') return {};
+  // A service's options without a driver are for the engine's default driver.
+  const hasOptions = Object.keys(task.spec.logDriver?.options ?? {}).length > 0;
+  if (driver === undefined || (driver.name === '' && !hasOptions)) return {};
   return { LogConfig: { Type: driver.name, Config: { ...driver.options } } };
 }

@@ -11,6 +11,7 @@ import { resourceEnv } from '../resource-env.ts';
 import type { Output } from './output.ts';
 import { portVariables, type TaskPort } from './ports.ts';
 import type { ProcessUser } from './users.ts';
+import { entrypointOf } from '../entrypoint.ts';
 
 /** The environment entry that identifies a task's processes. */
 export const taskMark = (taskId: string): string => `SKEIN_TASK_ID=${taskId}`;
@@ -30,7 +31,7 @@ export type Launch = {
 /** @throws FatalError with Docker Engine's wording, or TemporaryError if the host is out of resources */
 export async function launch(parts: Launch): Promise<ChildProcess> {
   const { spec, output } = parts;
-  const command = [...spec.command, ...spec.args];
+  const command = [...entrypointOf(spec), ...spec.args];
   const [program, args, options] = spawnArguments(parts, command);
   const [stdout, stderr] = output.open();
   try {

@@ -4,13 +4,14 @@ import { usesHostAccess } from '../../../../shared/model/host-access.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import type { ContainerSpec } from '../../../../shared/wire/gen/specs.ts';
 import { FatalError } from '../../../../shared/host/tasks/errors.ts';
+import { entrypointOf } from '../entrypoint.ts';
 
 /** Log drivers that the task's journal can replace. */
 const LOG_DRIVERS = new Set(['', 'json-file', 'local', 'none']);
 
 /** @throws FatalError naming everything that the process runtime cannot do */
 export function checkSpec(task: Task, spec: ContainerSpec): void {
-  if (spec.command.length + spec.args.length === 0) {
+  if (entrypointOf(spec).length + spec.args.length === 0) {
     throw new FatalError('the process runtime needs a command, because it does not use images');
   }
   const refused = REFUSALS.filter(([, asksFor]) => asksFor(spec)).map(([what]) => what);
