@@ -117,12 +117,15 @@ type Failure = {
   readonly probes?: MemoryReports['probes'];
   /** The node on which another program has the published port. */
   readonly takenOn?: string;
+  /** The ports that ufw blocks, by node. */
+  readonly blocked?: Readonly<Record<string, readonly number[]>>;
   /** Of the only entry node, c. */
   readonly listeners?: readonly Init<EdgeListener>[];
   readonly tracker?: Partial<ProblemsContext>;
 };
 
-async function openLab({ change, probes = {}, listeners = [HTTP], tracker, takenOn }: Failure) {
+async function openLab(failure: Failure) {
+  const { change, probes = {}, listeners = [HTTP], tracker, takenOn, blocked } = failure;
   await using cleanup = new AsyncDisposableStack();
   const entryNodes = [{ nodeId: 'a' }, { nodeId: 'b' }, { nodeId: 'c', listeners }];
   const socket = await openControlSocket({
@@ -160,6 +163,7 @@ async function openLab({ change, probes = {}, listeners = [HTTP], tracker, taken
     ports: ['a', 'b', 'c'].map((nodeId) => ({
       nodeId,
       ports: [{ port: 8080, error: nodeId === takenOn ? 'in use' : '' }],
+      blocked: (blocked?.[nodeId] ?? []).map((port) => ({ port, firewall: 'ufw' })),
     })),
     entryNodes,
   };
@@ -365,6 +369,28 @@ const TABLE: Readonly<Record<string, Row>> = {
     problem: 'port-not-served',
     doctor: 'degraded',
     deploy: 'warns: port-not-served',
+    release: 'true',
+  },
+  '[PRB92] every firewall blocks the port and the route': {
+    blocked: { a: [8080], b: [8080], c: [80, 8080] },
+    traffic: 'a b',
+    names: 'a b',
+    state: 'degraded',
+    endpoints: 'unchecked unchecked',
+    problem: 'port-blocked',
+    doctor: 'degraded',
+    deploy: 'warns: port-blocked',
+    release: 'true',
+  },
+  'only one host lets clients in': {
+    blocked: { a: [80, 8080], b: [80, 8080] },
+    traffic: 'a b',
+    names: 'a b',
+    state: 'serving',
+    endpoints: 'answers answers',
+    problem: '',
+    doctor: '',
+    deploy: 'succeeds',
     release: 'true',
   },
   'a task is paused': {

@@ -16,6 +16,7 @@ import type { Bridge, Gate, NamedTask } from '../../shared/model/named-tasks.ts'
 import { gatesOf, namedAttachments, reportedIdentity } from '../../shared/model/named-places.ts';
 import { hasComposeDefaults } from '../../shared/model/compose-defaults.ts';
 import { RESOLVER_PLUGIN } from '../../shared/model/node-faults.ts';
+import { isPublicListener } from '../../shared/model/public-addresses.ts';
 import { printable } from '../../shared/restic/output.ts';
 import {
   isLoopback,
@@ -25,7 +26,11 @@ import {
   VIRTUAL_IP_PLUGIN,
 } from '../../shared/model/engines.ts';
 import { Task } from '../../shared/wire/gen/objects.ts';
-import { type NodeDescription, TaskState } from '../../shared/wire/gen/types.ts';
+import {
+  type NodeDescription,
+  PortConfigProtocol,
+  TaskState,
+} from '../../shared/wire/gen/types.ts';
 import type { AgentControllers } from '../agent/agent.ts';
 import type { SecurityContext } from '../ca/security-context.ts';
 import { programStatus } from '../kit/programs/status.ts';
@@ -34,6 +39,7 @@ import type { Log } from '../log.ts';
 import type { NodeEdge } from '../https/node.ts';
 import type { Traffic } from '../traffic/traffic.ts';
 import { FEED_REQUESTS, REPORT_PAUSES_MS } from './feed-requests.ts';
+import { FirewallWatch } from './firewall/watch.ts';
 import { MeshThread } from './thread.ts';
 import { NetworkStream } from './network-stream.ts';
 import { clientAddressPlugins } from './client-address.ts';
@@ -93,6 +99,7 @@ export class NodeMesh {
   readonly #options: NodeMeshOptions;
   readonly #thread: MeshThread;
   readonly #networks: NetworkStream;
+  readonly #firewall = new FirewallWatch();
   readonly #unwatch: () => void;
   /** Tasks that are draining, until their controllers have received the stop. */
   readonly #ending = new Map<string, Promise<void>>();
@@ -118,12 +125,25 @@ export class NodeMesh {
       tables: file.tables,
       onPorts: (ports) => {
         this.#ports = ports;
+        this.#checkFirewall();
         this.#onReportChanged?.();
       },
     });
     this.#thread.peers.watch(() => this.#onReportChanged?.());
     this.#networks = new NetworkStream(this.#thread, log);
     this.#unwatch = security.watch(() => this.#thread.renew());
+    this.#checkFirewall();
+  }
+
+  #checkFirewall(): void {
+    const { publish, edge } = this.#options.settings;
+    const published = publish.some(isPublicListener) ? this.#ports : [];
+    this.#firewall.setPorts([
+      ...published.map(({ port, protocol }) => ({ port, protocol })),
+      ...[...(edge?.http ?? []), ...(edge?.https ?? [])]
+        .filter(({ host }) => isPublicListener(host))
+        .map(({ port }) => ({ port, protocol: PortConfigProtocol.TCP })),
+    ]);
   }
 
   get thread(): MeshThread {
@@ -326,10 +346,17 @@ export class NodeMesh {
     const outcome = await follow(scope, 'receive routes', async (stream) => {
       report(stream, 'published ports and silent paths', {
         watch: (changed) => (this.#onReportChanged = changed),
-        read: () => ({ ports: this.#ports, silentPaths: this.#thread.peers.silentPaths }),
+        read: () => ({
+          ports: this.#ports,
+          silentPaths: this.#thread.peers.silentPaths,
+          blocked: this.#firewall.blocked,
+        }),
         send: routes.Report,
         pauseMs: REPORT_PAUSES_MS.ports,
       });
+      void follow(stream, "watch the host's firewall", (watching) =>
+        this.#firewall.watch(watching, () => this.#onReportChanged?.()),
+      );
       const { probe } = this.#options;
       if (probe !== undefined) {
         const send = routes.ReportProbes;

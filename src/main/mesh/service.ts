@@ -3,7 +3,7 @@
  * and keeps their reports of the ports that they serve and the peers that they cannot reach.
  */
 import type { NodeCounts } from '../../shared/model/task-counts.ts';
-import type { PortState, PushedTables, ReportPortsRequest } from '../../shared/wire/gen/routes.ts';
+import type { NodePorts, PushedTables, ReportPortsRequest } from '../../shared/wire/gen/routes.ts';
 import { NodeStatusState } from '../../shared/wire/gen/types.ts';
 import { Feed, notLeader } from '../link/feed.ts';
 import type { Caller } from '../rpc/authorise.ts';
@@ -40,7 +40,7 @@ export class MeshService {
   /** Gets the tasks that keep their traffic on nodes that are down, for the HTTP routes. */
   onLastResorts: ((counts: NodeCounts) => void) | undefined;
   readonly #store: Store;
-  readonly #reported = new Map<string, readonly PortState[]>();
+  readonly #reported = new Map<string, NodePorts>();
   readonly #paths = new PathReports();
   readonly #probes = new ProbeReports();
   readonly #routes = new Feed<RouteChanges>(gatherMs);
@@ -169,22 +169,25 @@ export class MeshService {
     return this.#neighbours.serve(sink, { next });
   }
 
-  #report({ nodeId }: Caller, { ports, silentPaths }: ReportPortsRequest): Record<string, never> {
+  #report(
+    { nodeId }: Caller,
+    { ports, silentPaths, blocked }: ReportPortsRequest,
+  ): Record<string, never> {
     this.#routes.requireLeader();
     this.#paths.set(nodeId, silentPaths, performance.now());
-    if (ports.length === 0) this.#reported.delete(nodeId);
-    else this.#reported.set(nodeId, ports);
+    if (ports.length === 0 && blocked.length === 0) this.#reported.delete(nodeId);
+    else this.#reported.set(nodeId, { nodeId, ports, blocked });
     return {};
   }
 
-  #list(): { nodes: { nodeId: string; ports: readonly PortState[] }[] } {
+  #list(): { nodes: NodePorts[] } {
     return this.#store.view((view) => {
       const nodes = [...this.#reported].filter(([nodeId]) => {
         const state = view.nodes.get(nodeId)?.status.state;
         if (state === undefined) this.#reported.delete(nodeId);
         return state === NodeStatusState.READY;
       });
-      return { nodes: nodes.map(([nodeId, ports]) => ({ nodeId, ports })) };
+      return { nodes: nodes.map(([, report]) => report) };
     });
   }
 }

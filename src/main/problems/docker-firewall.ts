@@ -1,5 +1,5 @@
 /** Nodes whose Docker Engine has lost its own firewall rules. */
-import { nodeName, skeinCommand } from '../../shared/client/diagnosis.ts';
+import { nodeName } from '../../shared/client/diagnosis.ts';
 import { hasLostDockerRules } from '../../shared/model/engines.ts';
 import type { Node } from '../../shared/wire/gen/objects.ts';
 import { NodeStatusState } from '../../shared/wire/gen/types.ts';
@@ -18,7 +18,7 @@ const problemOf = (node: Node): Found => ({
   reason:
     "Docker's firewall rules are missing or net.ipv4.ip_forward is 0, as after a reload of the firewall or of sysctl, so its containers may reach no service or outside host " +
     `and its networks may not be isolated; set net.ipv4.ip_forward to 1 and restart Docker on ${nodeName(node)}`,
-  command: skeinCommand('node', 'ps', nodeName(node)),
+  command: "ssh root@HOST 'sysctl -w net.ipv4.ip_forward=1 && systemctl restart docker'",
 });
 
 export function lostDockerRules({ store }: Pick<ProblemsContext, 'store'>): ProblemSource {

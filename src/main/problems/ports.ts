@@ -1,4 +1,4 @@
-/** Published ports that a host or every task fails to serve, or that have reached a limit. The nodes report them to the leader. */
+/** Published ports that a host or every task fails to serve, that firewalls block, or that have reached a limit. The nodes report them to the leader. */
 import {
   diagnosePorts,
   PortMesh,
@@ -6,6 +6,7 @@ import {
   diagnoseRefusals,
 } from '../../shared/client/published-ports.ts';
 import { isEngineNode } from '../../shared/model/engines.ts';
+import { ANY_ROUTE } from '../../shared/model/http-routes.ts';
 import { isBackend, trafficClass } from '../../shared/model/task-condition.ts';
 import { millisOf } from '../../shared/model/time.ts';
 import type { Service } from '../../shared/wire/gen/objects.ts';
@@ -14,7 +15,9 @@ import { SERVICES } from '../../shared/wire/gen/services.ts';
 import { NodeStatusState, PortConfigPublishMode } from '../../shared/wire/gen/types.ts';
 import type { View } from '../store/view.ts';
 import { askForReports } from './ask.ts';
+import { Firewalls } from './blocked-ports.ts';
 import type { ProblemsContext } from './context.ts';
+import { reportedEntryNodes } from './entry-nodes.ts';
 import { eachInTurns } from './in-turns.ts';
 import { isDown } from './nodes.ts';
 import { aboutService } from './services/describe.ts';
@@ -60,11 +63,20 @@ export class Ports implements ProblemSource {
 
   async read(): Promise<SourceReport> {
     const { store, nowMs } = this.#context;
-    const services = store.view((view) => [...view.services.all()].filter(hasMeshPort));
+    const services = store.view(
+      (view) =>
+        new Set([
+          ...[...view.services.all()].filter(hasMeshPort),
+          ...view.services.find('route', ANY_ROUTE),
+        ]),
+    );
     const byService = new Map<string, readonly Found[]>();
-    if (services.length > 0) {
+    if (services.size > 0) {
       const reported = await reportedPorts(this.#context);
       const mesh = store.view((view) => meshOf(view, reported));
+      const isAnyBlocked = reported.some(({ blocked }) => blocked.length > 0);
+      const entryNodes = isAnyBlocked ? await reportedEntryNodes(this.#context) : [];
+      const firewalls = store.view((view) => new Firewalls(view, reported, entryNodes));
       const nodesChangedMs = store
         .view((view) => [...view.nodes.all()])
         .filter(({ status }) => status.state !== NodeStatusState.DOWN)
@@ -74,7 +86,9 @@ export class Ports implements ProblemSource {
         const isUnknown =
           nowMs() - changedMs < REPORT_MS &&
           portsOfService(service).some((port) => mesh.problemOf(service, port) === '');
-        const found = isUnknown ? this.#byService.get(service.id) : problemsOf(service, mesh, view);
+        const found = isUnknown
+          ? this.#byService.get(service.id)
+          : [...problemsOf(service, mesh, view), ...blocksOf(service, firewalls, view)];
         if (found !== undefined) byService.set(service.id, found);
       });
     }
@@ -96,4 +110,10 @@ function problemsOf(service: Service, mesh: PortMesh, view: View): readonly Foun
     const { command } = own[0];
     return [{ ...aboutService(service), code, tasks: tasks.length, reason, command }];
   });
+}
+
+function blocksOf(service: Service, firewalls: Firewalls, view: View): readonly Found[] {
+  const finding = firewalls.findingOf(service);
+  if (finding === undefined || !view.tasks.byService(service.id).some(isBackend)) return [];
+  return [{ ...aboutService(service), ...finding }];
 }

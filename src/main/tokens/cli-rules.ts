@@ -56,6 +56,7 @@ export const CLI_RULES: ReadonlyMap<string, StackRule> = new Map([
         const nodes = response.nodes.map((node) => ({
           ...node,
           ports: node.ports.filter(({ port }) => own.has(port)),
+          blocked: node.blocked.filter(({ port }) => own.has(port)),
         }));
         return { ...response, nodes };
       }),

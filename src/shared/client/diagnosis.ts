@@ -27,6 +27,7 @@ export const DIAGNOSIS_CODES = [
   'update-rolled-back',
   'update-superseded',
   'port-not-served',
+  'port-blocked',
   'port-at-limit',
   'port-closed',
   'not-serving',

@@ -59,6 +59,7 @@ const WARNED = [
   'route-errors',
   'stopped',
   'port-not-served',
+  'port-blocked',
 ] as const;
 
 function warningOf(service: Service, { causes, endpoints }: Condition): Diagnosis | undefined {

@@ -143,7 +143,10 @@ const NFT = {
   getTable: 0x0a01,
   newRule: 0x0a06,
   getRule: 0x0a07,
+  newGeneration: 0x0a0f,
+  getGeneration: 0x0a10,
   nameAttribute: 1,
+  generationAttribute: 1,
 } as const;
 const NLM_F_REQUEST = 1;
 export const NLM_F_ACK = 4;
@@ -175,6 +178,15 @@ export class KernelTables {
   hasRules(table: string): boolean {
     this.#socket ??= openSocket(PROTOCOLS.netfilter);
     return this.#socket?.ask(tableRequest(table, NFT.getRule, NLM_F_DUMP)) === NFT.newRule;
+  }
+
+  /** A number that changes with every change of any table; undefined if the kernel does not report it. */
+  generation(): number | undefined {
+    this.#socket ??= openSocket(PROTOCOLS.netfilter);
+    this.#socket?.send(netlinkRequest(NFT.getGeneration, 0, Buffer.alloc(4)));
+    const [answer] = this.#socket?.receive() ?? [];
+    if (answer?.type !== NFT.newGeneration) return undefined;
+    return findAttribute(answer.body.subarray(4), NFT.generationAttribute)?.readUInt32BE();
   }
 
   close(): void {

@@ -19,6 +19,7 @@ export const PROBLEM_CODES = [
   'mixed-images',
   'registry-login',
   'port-not-served',
+  'port-blocked',
   'port-closed',
   'port-at-limit',
   'listener-closed',

@@ -4,6 +4,7 @@ import { formatAddress, parseAddress } from './addresses.ts';
 import { advertisedAddress } from './engines.ts';
 import { HOST_ADDRESS_PLUGIN } from './mesh-sources.ts';
 import { isPublicIpv4 } from './network-encryption.ts';
+import { isWildcard } from './port-options.ts';
 
 /** The node label that replaces what the node reports: addresses separated by commas, or `none`. */
 export const PUBLIC_ADDRESS_LABEL = 'com.skein.public-addr';
@@ -40,3 +41,7 @@ export function publicAddresses(node: Node): PublicAddresses {
   const ipv4 = [...reported, advertisedAddress(node), ...named(HOST_ADDRESS_PLUGIN)];
   return byFamily([ipv4.find(isPublicIpv4), reported.find(isPublicIpv6)]);
 }
+
+/** Whether a port on this address is offered to IPv4 clients everywhere. */
+export const isPublicListener = (address: string): boolean =>
+  isWildcard(address) || isPublicIpv4(address);

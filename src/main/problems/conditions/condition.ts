@@ -10,6 +10,7 @@ import { ServiceCondition } from '../../../shared/wire/gen/problems.ts';
 import type { ProbeSummary } from '../../../shared/wire/gen/routes.ts';
 import { UpdateStatusUpdateState } from '../../../shared/wire/gen/types.ts';
 import type { View } from '../../store/view.ts';
+import type { Firewalls } from '../blocked-ports.ts';
 import { closedPortsOf, tcpPortsOf } from '../closed-ports.ts';
 import type { Found } from '../source.ts';
 import { type Census, censusOf } from './census.ts';
@@ -28,6 +29,7 @@ export type Reports = {
   readonly hostProblems: readonly Found[];
   readonly probes: ReadonlyMap<string, readonly ProbeSummary[]>;
   readonly mesh: PortMesh;
+  readonly firewalls: Firewalls;
   readonly entrance: Entrance;
   /** There is no leader, so the store may be out of date. */
   readonly isStale: boolean;
@@ -44,7 +46,9 @@ function problemsOf(
   const ofHosts = hostProblems.filter(({ name }) =>
     routes.some(({ host }) => coversHost(name, host)),
   );
-  return [...(problems.get(id) ?? []), ...ofHosts].map((found) => ({ ...found, isProblem: true }));
+  // Neither is a firewall, which `wayCauses` judges by the current reports.
+  const own = (problems.get(id) ?? []).filter(({ code }) => code !== 'port-blocked');
+  return [...own, ...ofHosts].map((found) => ({ ...found, isProblem: true }));
 }
 
 /** The problem list has these only after their grace period. */
@@ -66,7 +70,7 @@ function closedPortCauses(service: Service, probes: readonly ProbeSummary[]): Ca
 }
 
 /** What keeps visitors from reaching the tasks at all. */
-function wayCauses(service: Service, { mesh, entrance }: Reports): Cause[] {
+function wayCauses(service: Service, { mesh, entrance, firewalls }: Reports): Cause[] {
   const causes: Cause[] = [];
   const closed = routesOf(service.spec.annotations.labels).filter(
     (route) => entrance(route).state === 'fails',
@@ -88,6 +92,8 @@ function wayCauses(service: Service, { mesh, entrance }: Reports): Cause[] {
     const [reason, command] = [found?.message ?? '', found?.command ?? ''];
     causes.push({ code: 'port-not-served', reason, command, isProblem: false });
   }
+  const blocked = firewalls.findingOf(service);
+  if (blocked !== undefined) causes.push({ ...blocked, isProblem: true });
   return causes;
 }
 

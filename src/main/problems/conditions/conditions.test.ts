@@ -1,7 +1,7 @@
 /** The conditions of services, under the real controllers in virtual time. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { TUNNEL_PLUGIN } from '../../../shared/model/engines.ts';
+import { MESH_PLUGIN, TUNNEL_PLUGIN } from '../../../shared/model/engines.ts';
 import { RUNTIME_PLUGIN } from '../../../shared/model/plugins.ts';
 import { SCHEDULE_LABEL } from '../../../shared/model/schedule.ts';
 import { stoppedSpec } from '../../../shared/model/stopped.ts';
@@ -292,4 +292,24 @@ test('[PRB13] the conditions for a stack include no other service, even by its I
       ['web'],
     );
   }
+});
+
+test('[PRB92] a blocked port comes with both commands, unless its address is private', async () => {
+  const fleet = new Judged(1);
+  const { description } = Node.create({
+    description: { engine: { plugins: [{ type: MESH_PLUGIN, name: '7947' }] } },
+  });
+  await fleet.write((tx) =>
+    tx.nodes.update({ ...(tx.nodes.get('n1') ?? assert.fail()), description }),
+  );
+  const labels = {
+    'com.skein.port.81/tcp': 'address=127.0.0.1',
+    'com.skein.port.82/tcp': 'address=10.0.0.1',
+  };
+  await fleet.deploy('v1', { ...replicas(1), ...published(81, 82, 5432), annotations: { labels } });
+  const blocked = [81, 82, 5432].map((port) => ({ port, firewall: 'ufw' }));
+  fleet.reports.ports = [{ nodeId: 'n1', ports: blocked, blocked }];
+  const [cause] = (await fleet.conditions()).flatMap(({ causes }) => causes);
+  assert.equal(cause?.command, 'ufw allow 5432/tcp');
+  assert.match(cause.reason, /private, publish it on 127.0.0.1, or run "ufw deny 5432\/tcp"$/);
 });

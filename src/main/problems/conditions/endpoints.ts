@@ -5,6 +5,7 @@ import type { Route } from '../../../shared/model/route-syntax.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import type { ClosedPorts, ProbeSummary } from '../../../shared/wire/gen/routes.ts';
 import type { PortConfig } from '../../../shared/wire/gen/types.ts';
+import type { Firewalls } from '../blocked-ports.ts';
 import { closedText, tcpPortsOf } from '../closed-ports.ts';
 import { ANSWERS, type Check, fails, unchecked } from './check.ts';
 import { type Cause, effectOf } from './effects.ts';
@@ -18,6 +19,7 @@ export type Evidence = {
   readonly withoutTasks: Check;
   readonly probes: readonly ProbeSummary[];
   readonly mesh: PortMesh;
+  readonly firewalls: Firewalls;
   readonly entrance: Entrance;
   readonly causes: readonly Cause[];
 };
@@ -52,23 +54,27 @@ const combined = (first: Check, second: Check): Check =>
   [first, second].find(({ state }) => state === 'unchecked') ??
   first;
 
-function meshCheck(service: Service, port: PortConfig, mesh: PortMesh): Check {
+/** Not `fails`, which fails a rollout, also that of an older client. No release can change a firewall. */
+const BLOCKED = unchecked('the firewall blocks clients on other hosts');
+
+function meshCheck(service: Service, port: PortConfig, { mesh, firewalls }: Evidence): Check {
   const problem = mesh.problemOf(service, port);
-  if (problem === undefined) return ANSWERS;
+  if (problem === undefined) return firewalls.ofPort(service, port) ? BLOCKED : ANSWERS;
   return problem === ''
     ? unchecked('no node has reported that it serves the port')
     : fails(problem);
 }
 
 export function endpointsOf(service: Service, evidence: Evidence): Endpoint[] {
-  const { mesh, entrance, causes } = evidence;
+  const { firewalls, entrance, causes } = evidence;
   const listens = listeningTest(evidence);
   const ofRoute = (route: Route): Endpoint => {
     const name = routeName(route);
     const cause = causes.find(
       (each) => effectOf(each) === 'fails-routes' && each.routes?.includes(name) !== false,
     );
-    const way = cause === undefined ? entrance(route) : fails(cause.reason);
+    const entry = combined(entrance(route), firewalls.ofRoute(route) ? BLOCKED : ANSWERS);
+    const way = cause === undefined ? entry : fails(cause.reason);
     return {
       kind: 'route',
       name,
@@ -77,7 +83,7 @@ export function endpointsOf(service: Service, evidence: Evidence): Endpoint[] {
   };
   const checked = tcpPortsOf(service).map((port) => ({
     port,
-    check: combined(listens(port.targetPort), meshCheck(service, port, mesh)),
+    check: combined(listens(port.targetPort), meshCheck(service, port, evidence)),
   }));
   const alike = Map.groupBy(checked, ({ check }) => `${check.state} ${check.reason}`);
   const ofPorts = [...alike.values()].flatMap((group) => {

@@ -6,6 +6,7 @@ import { stackOf } from '../../../shared/stack/labels.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import type { ServiceCondition, ServiceConditionList } from '../../../shared/wire/gen/problems.ts';
 import type { View } from '../../store/view.ts';
+import { Firewalls } from '../blocked-ports.ts';
 import { reportedProbes, tcpPortsOf } from '../closed-ports.ts';
 import type { ProblemsContext } from '../context.ts';
 import { reportedEntryNodes } from '../entry-nodes.ts';
@@ -54,7 +55,7 @@ export async function listConditions(
     await Promise.all([
       problems(),
       ask(probedIds.length > 0, () => reportedProbes(context, probedIds)),
-      ask(services.some(hasMeshPort), () => reportedPorts(context)),
+      ask(services.some(hasMeshPort) || services.some(hasRoute), () => reportedPorts(context)),
       ask(services.some(hasRoute), () => reportedEntryNodes(context)),
     ]);
   const reports = context.store.view((view): Reports => ({
@@ -62,6 +63,7 @@ export async function listConditions(
     hostProblems: tracked.found.filter(({ kind }) => kind === 'certificate' || kind === 'cluster'),
     probes,
     mesh: meshOf(view, ports),
+    firewalls: new Firewalls(view, ports, entryNodes),
     entrance: entranceOf(view, entryNodes),
     isStale,
     nowMs: context.nowMs(),

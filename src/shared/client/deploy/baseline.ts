@@ -24,7 +24,9 @@ const isCheckable = (condition: Condition | undefined): boolean =>
   condition === undefined ||
   condition.state === 'serving' ||
   (condition.state === 'degraded' &&
-    condition.causes.every(({ code }) => code === 'route-errors' || code === 'port-not-served'));
+    condition.causes.every(({ code }) =>
+      ['route-errors', 'port-not-served', 'port-blocked'].includes(code),
+    ));
 
 export async function takeBaseline(
   cluster: Cluster,

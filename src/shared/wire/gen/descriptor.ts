@@ -3182,6 +3182,13 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
   'skein.v1.ReportPortsRequest': [
     ['ports', 'ports', 1, 'skein.v1.PortState', 'repeated'],
     ['silent_paths', 'silentPaths', 2, 'skein.v1.SilentPath', 'repeated'],
+    ['blocked', 'blocked', 3, 'skein.v1.BlockedPort', 'repeated'],
+  ],
+  'skein.v1.BlockedPort': [
+    ['port', 'port', 1, 'uint32', 'optional'],
+    ['protocol', 'protocol', 2, 'uint32', 'optional'],
+    ['firewall', 'firewall', 3, 'string', 'optional'],
+    ['chain', 'chain', 4, 'string', 'optional'],
   ],
   'skein.v1.SilentPath': [
     ['peer_id', 'peerId', 1, 'string', 'optional'],
@@ -3205,6 +3212,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
   'skein.v1.NodePorts': [
     ['node_id', 'nodeId', 1, 'string', 'optional'],
     ['ports', 'ports', 2, 'skein.v1.PortState', 'repeated'],
+    ['blocked', 'blocked', 3, 'skein.v1.BlockedPort', 'repeated'],
   ],
   'skein.v1.ProbeResult': [
     ['open', 'open', 1, 'uint32', 'repeated'],

@@ -733,21 +733,29 @@ export const PortState: Codec<PortState> = {
 export type ReportPortsRequest = {
   readonly ports: readonly PortState[];
   readonly silentPaths: readonly SilentPath[];
+  readonly blocked: readonly BlockedPort[];
 };
 
-const KNOWN_ReportPortsRequest: ReadonlySet<number> = new Set([1, 2]);
+const KNOWN_ReportPortsRequest: ReadonlySet<number> = new Set([1, 2, 3]);
 export const ReportPortsRequest: Codec<ReportPortsRequest> = {
   name: 'skein.v1.ReportPortsRequest',
   create(init: Init<ReportPortsRequest> = {}): ReportPortsRequest {
     return {
       ports: (init.ports ?? []).map((v) => PortState.create(v)),
       silentPaths: (init.silentPaths ?? []).map((v) => SilentPath.create(v)),
+      blocked: (init.blocked ?? []).map((v) => BlockedPort.create(v)),
     };
   },
   encode: (message) => encodeWith(ReportPortsRequest.write, message),
   decode: (bytes) => decodeWith('skein.v1.ReportPortsRequest', ReportPortsRequest.read, bytes),
   write(w: Writer, m: ReportPortsRequest): void {
     let mark = 0;
+    for (let i = m.blocked.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      BlockedPort.write(w, m.blocked[i]!);
+      w.close(mark);
+      w.varint(26);
+    }
     for (let i = m.silentPaths.length - 1; i >= 0; i -= 1) {
       mark = w.length;
       SilentPath.write(w, m.silentPaths[i]!);
@@ -765,6 +773,7 @@ export const ReportPortsRequest: Codec<ReportPortsRequest> = {
     let inner = 0;
     const _ports: PortState[] = [];
     const _silentPaths: SilentPath[] = [];
+    const _blocked: BlockedPort[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -776,6 +785,10 @@ export const ReportPortsRequest: Codec<ReportPortsRequest> = {
           _silentPaths.push(SilentPath.read(r, (inner = r.nested(end))));
           r.leave(inner);
           break;
+        case 26:
+          _blocked.push(BlockedPort.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_ReportPortsRequest);
       }
@@ -783,6 +796,78 @@ export const ReportPortsRequest: Codec<ReportPortsRequest> = {
     return {
       ports: _ports,
       silentPaths: _silentPaths,
+      blocked: _blocked,
+    };
+  },
+};
+
+export type BlockedPort = {
+  readonly port: number;
+  readonly protocol: number;
+  readonly firewall: string;
+  readonly chain: string;
+};
+
+const KNOWN_BlockedPort: ReadonlySet<number> = new Set([1, 2, 3, 4]);
+export const BlockedPort: Codec<BlockedPort> = {
+  name: 'skein.v1.BlockedPort',
+  create(init: Init<BlockedPort> = {}): BlockedPort {
+    return {
+      port: init.port ?? 0,
+      protocol: init.protocol ?? 0,
+      firewall: init.firewall ?? '',
+      chain: init.chain ?? '',
+    };
+  },
+  encode: (message) => encodeWith(BlockedPort.write, message),
+  decode: (bytes) => decodeWith('skein.v1.BlockedPort', BlockedPort.read, bytes),
+  write(w: Writer, m: BlockedPort): void {
+    if (m.chain !== '') {
+      w.string(m.chain);
+      w.varint(34);
+    }
+    if (m.firewall !== '') {
+      w.string(m.firewall);
+      w.varint(26);
+    }
+    if (m.protocol !== 0) {
+      w.varint(m.protocol);
+      w.varint(16);
+    }
+    if (m.port !== 0) {
+      w.varint(m.port);
+      w.varint(8);
+    }
+  },
+  read(r: Reader, end: number): BlockedPort {
+    let _port: number = 0;
+    let _protocol: number = 0;
+    let _firewall: string = '';
+    let _chain: string = '';
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 8:
+          _port = r.uint32();
+          break;
+        case 16:
+          _protocol = r.uint32();
+          break;
+        case 26:
+          _firewall = r.string();
+          break;
+        case 34:
+          _chain = r.string();
+          break;
+        default:
+          r.skip(tag, KNOWN_BlockedPort);
+      }
+    }
+    return {
+      port: _port,
+      protocol: _protocol,
+      firewall: _firewall,
+      chain: _chain,
     };
   },
 };
@@ -1066,21 +1151,29 @@ export const ListPortsResponse: Codec<ListPortsResponse> = {
 export type NodePorts = {
   readonly nodeId: string;
   readonly ports: readonly PortState[];
+  readonly blocked: readonly BlockedPort[];
 };
 
-const KNOWN_NodePorts: ReadonlySet<number> = new Set([1, 2]);
+const KNOWN_NodePorts: ReadonlySet<number> = new Set([1, 2, 3]);
 export const NodePorts: Codec<NodePorts> = {
   name: 'skein.v1.NodePorts',
   create(init: Init<NodePorts> = {}): NodePorts {
     return {
       nodeId: init.nodeId ?? '',
       ports: (init.ports ?? []).map((v) => PortState.create(v)),
+      blocked: (init.blocked ?? []).map((v) => BlockedPort.create(v)),
     };
   },
   encode: (message) => encodeWith(NodePorts.write, message),
   decode: (bytes) => decodeWith('skein.v1.NodePorts', NodePorts.read, bytes),
   write(w: Writer, m: NodePorts): void {
     let mark = 0;
+    for (let i = m.blocked.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      BlockedPort.write(w, m.blocked[i]!);
+      w.close(mark);
+      w.varint(26);
+    }
     for (let i = m.ports.length - 1; i >= 0; i -= 1) {
       mark = w.length;
       PortState.write(w, m.ports[i]!);
@@ -1096,6 +1189,7 @@ export const NodePorts: Codec<NodePorts> = {
     let inner = 0;
     let _nodeId: string = '';
     const _ports: PortState[] = [];
+    const _blocked: BlockedPort[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1106,6 +1200,10 @@ export const NodePorts: Codec<NodePorts> = {
           _ports.push(PortState.read(r, (inner = r.nested(end))));
           r.leave(inner);
           break;
+        case 26:
+          _blocked.push(BlockedPort.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_NodePorts);
       }
@@ -1113,6 +1211,7 @@ export const NodePorts: Codec<NodePorts> = {
     return {
       nodeId: _nodeId,
       ports: _ports,
+      blocked: _blocked,
     };
   },
 };

@@ -1,0 +1,47 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { iptablesFilters, nftFilters } from './listings.ts';
+import { blockedBy } from './rules.ts';
+
+const PORTS = [{ port: 8080, protocol: 0 }];
+
+test('[FWL1] a rule of iptables that may let a client in raises no alarm', () => {
+  for (const [rule, count] of [
+    ['-p tcp -m tcp ! --dport 22 -j ACCEPT', 0],
+    ['! -i lo -j ACCEPT', 0],
+    ['-m set --match-set friends src -j ACCEPT', 0],
+    ['-j NFQUEUE --queue-num 1', 0],
+    ['-i docker0 -j ACCEPT', 1],
+    ['-p tcp -m tcp --dport 8080 -j bans', 1],
+    ['-m comment --comment "no -j ACCEPT" -j DROP', 1],
+  ] as const) {
+    const listing = `:INPUT DROP\n:bans -\n-A INPUT ${rule}\n-A bans -s 192.0.2.1/32 -j REJECT\n`;
+    assert.equal(blockedBy(iptablesFilters(listing, 'ip', 'iptables'), PORTS).length, count, rule);
+  }
+});
+
+const chain = (name: string, ...rules: string[]): string =>
+  `\tchain ${name} {\n\t\t${rules.join('\n\t\t')}\n\t}\n`;
+
+test('[FWL1] neither does a rule of nftables', () => {
+  for (const [rule, count] of [
+    ['tcp dport != 22 accept', 0],
+    ['tcp dport > 1024 accept', 0],
+    ['tcp dport http-alt accept', 0],
+    ['tcp dport vmap @ports', 0],
+    ['meta l4proto . th dport { tcp . 8080 } accept', 0],
+    ['tcp sport . tcp dport vmap { 1 . 8080 : accept }', 0],
+    ['ip saddr 192.0.2.1 return', 0],
+    ['iifname "wg0" goto trusted', 0],
+    ['iifname "wg0" goto empty', 0],
+    ['iifname "wg0" jump empty', 1],
+    ['iifname "docker0" goto trusted', 1],
+    ['ct status dnat accept', 1],
+    ['meta l4proto { icmp, ipv6-icmp } accept', 1],
+  ] as const) {
+    const hook = 'type filter hook input priority filter + 10; policy accept;';
+    const input = chain('input', hook, rule, 'reject with icmpx admin-prohibited');
+    const filters = nftFilters(input + chain('trusted', 'accept') + chain('empty'), 'inet host');
+    assert.equal(blockedBy(filters, PORTS).length, count, rule);
+  }
+});
