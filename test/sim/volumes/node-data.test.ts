@@ -8,6 +8,7 @@ import { bindRecords, serviceMountsRecords } from '../../../src/main/volumes/nod
 import { believeMounts } from '../../../src/main/volumes/node-data/reports.ts';
 import { realEnv } from '../../../src/main/env.ts';
 import { DEFAULTS_LABEL } from '../../../src/shared/model/compose-defaults.ts';
+import { withNeeds } from '../../../src/shared/model/depends-on.ts';
 import { BIND_LABEL, VOLUMES_FROM_LABEL } from '../../../src/shared/model/node-data.ts';
 import { RUNTIME_PLUGIN } from '../../../src/shared/model/plugins.ts';
 import {
@@ -197,6 +198,17 @@ test('[BIND16] a service that watches its host waits for it, until a constraint 
   await set(home, DRAIN);
   await deploy('db', { ...WATCHER, constraints: [`node.id==${other}`] });
   assert.deepEqual(where(), [other]);
+});
+
+test('[BIND16] a dependent leaves the host for which a watcher waits', async () => {
+  const { deploy, where, set, home, other } = await withDb(WATCHER);
+  for (const id of ['n1', 'n2', 'n3']) if (id !== home) await set(id, PAUSE);
+  const labels = withNeeds({}, [{ name: 'db', condition: 'started' }]);
+  await deploy('charts', { mounts: [], labels });
+  assert.deepEqual(where('charts'), [home]);
+  await set(other, ACTIVE);
+  await set(home, DRAIN);
+  assert.deepEqual([where(), where('charts')], [[], [other]]);
 });
 
 test("[BIND16] an unpinned watcher, one with Swarm's defaults and a mount below /sys do not wait", async () => {

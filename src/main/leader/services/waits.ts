@@ -4,7 +4,9 @@
  */
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
 import { circleOf, circleText, type Need, needsOf } from '../../../shared/model/depends-on.ts';
+import { staysOnWatchedHost } from '../../../shared/model/host-watchers.ts';
 import { isUndone } from '../../../shared/model/job-runs.ts';
+import { isAvailable } from '../../../shared/model/node-status.ts';
 import { runsToEnd } from '../../../shared/model/run-outcome.ts';
 import { isServing } from '../../../shared/model/task-condition.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
@@ -19,6 +21,7 @@ import { serviceKey, waitKey } from './keys.ts';
 import { readProgress } from './progress.ts';
 import { isOf } from './records.ts';
 import type { Part } from '../rows.ts';
+import { volumeHolderIn } from '../volumes/anonymous.ts';
 import type { ServiceSpec, TaskSpec } from '../../../shared/wire/gen/specs.ts';
 import { hasCompletedFor } from '../../../shared/client/deploy/completed-for.ts';
 
@@ -46,6 +49,14 @@ export function isAwaited(view: View, { spec }: Service): boolean {
   const isNeed = (need: Need): boolean =>
     need.condition === 'completed' && need.name.toLowerCase() === name;
   return view.services.find('awaits', name).some((other) => needsOf(labelsOf(other)).some(isNeed));
+}
+
+/** Such a service must not keep its dependents from starting on another host (BIND16). */
+function watchesUnavailableHost(view: View, service: Service): boolean {
+  if (!staysOnWatchedHost(service.spec)) return false;
+  const last = volumeHolderIn(view, service, view.tasks.byService(service.id));
+  const node = last && view.nodes.get(last.nodeId);
+  return node !== undefined && !isAvailable(node);
 }
 
 export class Waits {
@@ -175,6 +186,8 @@ export class Waits {
     const isOver = rules.isHalted ? outcome.kind === 'open' && !progress.isBusy : rules.isStopped;
     if (condition === 'completed' && isOver)
       return { is: 'there', runs, hasStarted, ends, outcome: STOPPED };
+    if (condition !== 'completed' && store.head((view) => watchesUnavailableHost(view, other)))
+      return { is: 'there', runs: true, hasStarted: true, ends, outcome };
     return { is: 'there', runs, hasStarted, ends, outcome };
   }
 }
