@@ -27,6 +27,12 @@ test("[DOC60] only an unbounded default is replaced, and it is checked again aft
   assert.deepEqual(await Promise.all([create(), create()]), [[undefined, BOUNDED], [BOUNDED]]);
   const own = { Type: 'json-file', Config: {} };
   assert.deepEqual(await create({ HostConfig: { LogConfig: own } }), [own]);
+  const sized = { Type: '', Config: { 'max-size': '1g' } };
+  assert.deepEqual(await create({ HostConfig: { LogConfig: sized } }), [sized]);
+  const tagged = { Type: '', Config: { tag: 'web' } };
+  assert.deepEqual(await create({ HostConfig: { LogConfig: tagged } }), [
+    { ...BOUNDED, Config: { ...BOUNDED.Config, tag: 'web' } },
+  ]);
   for (engineDefault of [{ Type: 'json-file', Config: { 'max-size': '1g' } }, { Type: 'local' }]) {
     connection = {};
     assert.deepEqual([await create(), await create()], [[undefined], [undefined]]);

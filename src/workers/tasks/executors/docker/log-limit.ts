@@ -20,10 +20,15 @@ type Create = (settings: Settings) => Promise<Docker.Container>;
 const isUnbounded = (config: LogConfig | undefined): boolean =>
   config?.Type === 'json-file' && config.Config?.['max-size'] === undefined;
 
-const bounded = (settings: Settings): Settings => ({
-  ...settings,
-  HostConfig: { ...settings.HostConfig, LogConfig: BOUNDED },
-});
+/** Other options, such as a tag, leave the size to the engine's default. */
+const decidesSize = (config: LogConfig | undefined): boolean =>
+  config !== undefined && (config.Type !== '' || config.Config?.['max-size'] !== undefined);
+
+function bounded(settings: Settings): Settings {
+  const own: LogConfig | undefined = settings.HostConfig?.LogConfig;
+  const config = { ...BOUNDED, Config: { ...BOUNDED.Config, ...own?.Config } };
+  return { ...settings, HostConfig: { ...settings.HostConfig, LogConfig: config } };
+}
 
 export class LogLimit {
   readonly #events: Pick<EngineEvents, 'connection'>;
@@ -38,7 +43,7 @@ export class LogLimit {
 
   /** Calls `create` once or twice, and returns the container that is left. */
   async create(settings: Settings, create: Create): Promise<Docker.Container> {
-    if (settings.HostConfig?.LogConfig !== undefined) return await create(settings);
+    if (decidesSize(settings.HostConfig?.LogConfig)) return await create(settings);
     const connection = await this.#events.connection();
     const known = this.#known;
     if (known !== undefined && connection !== undefined && known.connection === connection) {
