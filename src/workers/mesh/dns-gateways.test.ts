@@ -47,9 +47,17 @@ test('[NAM14] a failure to listen is reported until a retry succeeds', async (t)
 
 test("[NAM14] containers that use Docker's DNS are reported until they are gone, except with a rootless engine", async (t) => {
   const { problems, gateways } = setUp(t);
-  await gateways.serve({ ...GATE, gateway: '' }, '');
+  await gateways.serve({ ...GATE, networkId: 'rootless', gateway: '' }, '');
   assert.equal(problems.length, 0);
   await gateways.serve({ ...GATE, gateway: '' }, 'br0');
   gateways.keep(new Set());
+  assert.deepEqual(problems.map(Boolean), [true, false]);
+});
+
+test('[NAM14] a node without root has no problem after it has restored its gates', async (t) => {
+  const { host, problems, gateways } = setUp(t);
+  host.hasNft = false;
+  host.ports.add(53).add(253);
+  for (const device of ['br0', '', 'br0']) await gateways.serve(GATE, device);
   assert.deepEqual(problems.map(Boolean), [true, false]);
 });

@@ -22,6 +22,8 @@ type Gateway = {
   /** The last attempt to serve it. They run one at a time. */
   attempt: Promise<string>;
   retry?: NodeJS.Timeout;
+  /** Remembered, because a gate that is restored after a restart always has a device. */
+  mayFail?: boolean;
   problem: string;
 };
 
@@ -71,9 +73,11 @@ export class DnsGateways {
     clearTimeout(gateway.retry);
     const isAsked = gate.gateway !== '';
     const problem = isAsked ? await this.#open(gateway, gate, device) : '';
-    if (device === '' || this.#gateways.get(gate.networkId) !== gateway) return problem;
+    if (this.#gateways.get(gate.networkId) !== gateway) return problem;
+    gateway.mayFail ||= device === '';
     gateway.problem = isAsked ? problem : gateway.problem || NOT_ASKED;
-    if (problem !== '')
+    if (gateway.mayFail) gateway.problem = '';
+    else if (problem !== '')
       gateway.retry = setTimeout(() => void this.serve(gate, device), RETRY_MS).unref();
     this.#report();
     return problem;
