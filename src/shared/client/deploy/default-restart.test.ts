@@ -35,6 +35,7 @@ test('[MNG10] only a service without a restart policy gets the default', () =>
       never: [{ restart: 'no' }, NONE],
       limited: [{ restart: 'on-failure:3' }, ON_FAILURE],
       periodic: [{ deploy: { restart_policy: { delay: '1h' } } }, ANY],
+      worded: [{ deploy: { restart_policy: { condition: 'unless-stopped' } } }, ANY],
       job: [{ deploy: { mode: 'replicated-job' } }, undefined],
       awaited: [{}, NONE],
       swarm: [

@@ -1,7 +1,7 @@
 /** Compose's `restart` key as a restart policy. */
 import type { Tree } from '../source/tree.ts';
 import type { Diagnostics } from './diagnostics.ts';
-import { textsAt, wordOf } from './trees.ts';
+import { entriesOf, textAt, textsAt, withEntries, wordOf } from './trees.ts';
 
 /** Swarm's own words are accepted too. */
 const CONDITIONS: ReadonlyMap<string, string> = new Map([
@@ -12,6 +12,15 @@ const CONDITIONS: ReadonlyMap<string, string> = new Map([
   ['none', 'none'],
   ['any', 'any'],
 ]);
+
+/** Compose also accepts the words of `restart` as the condition of `deploy.restart_policy`. */
+export function restartPolicyOf(policy: Tree): Tree {
+  const entry = entriesOf(policy).get('condition');
+  const condition = CONDITIONS.get(wordOf(entry?.value) ?? '');
+  if (entry === undefined || condition === undefined) return policy;
+  const value = textAt(entry.value.place, condition);
+  return withEntries(policy, [['condition', { ...entry, value }]]);
+}
 
 /** Undefined for an empty value, as from an unset variable. */
 export function restartOf(value: Tree, diagnostics: Diagnostics): Tree | undefined {
