@@ -45,7 +45,7 @@ TimeoutStartSec=180
 Delegate=yes
 `;
 
-const cgroupRoot = (): string | undefined =>
+export const cgroupRoot = (): string | undefined =>
   /^\S+ (\S+) cgroup2 rw/m.exec(readFileSync('/proc/mounts', 'utf8'))?.[1];
 
 export function whyNoSshHosts(): string | undefined {
@@ -56,7 +56,7 @@ export function whyNoSshHosts(): string | undefined {
   return missing.length > 0 ? `needs ${missing.join(', ')}` : undefined;
 }
 
-function removeCgroup(path: string): void {
+export function removeCgroup(path: string): void {
   for (const entry of readdirSync(path, { withFileTypes: true })) {
     if (entry.isDirectory()) removeCgroup(join(path, entry.name));
   }

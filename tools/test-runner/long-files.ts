@@ -24,6 +24,7 @@ export const LONG_FILES: ReadonlySet<string> = new Set([
   // Another architecture, in an emulator.
   'test/e2e/arm64.test.ts',
   // Comparisons with Docker, and further clusters with Docker Engines.
+  'test/e2e/compose-containers.test.ts',
   'test/e2e/docker-clients.test.ts',
   'test/e2e/engine-managers.test.ts',
   'test/e2e/identity.test.ts',
