@@ -83,7 +83,7 @@ export const DOCUMENTED: Readonly<Record<string, Rule>> = {
   '`Labels`': isPlatformLabel,
   '`LogConfig`': ({ field, expected }) =>
     /^LogConfig\.Config\.max-(?:size|file)$/.test(field) &&
-    !expected.keys().some((other) => other.startsWith('LogConfig.Config.')),
+    ![field, 'LogConfig.Config.max-size'].some((own) => expected.has(own)),
   '`MacAddress`': ({ field, compose }) => field === 'MacAddress' && compose === '',
   '`Mounts`': ({ compose, skein }) => compose === COPIED && skein.startsWith('bind ro '),
   '`OomScoreAdj`': ({ field, compose }) => field === 'OomScoreAdj' && compose === '',
