@@ -27,15 +27,15 @@ const LEAK = `{
 } | busybox dd of=/dev/null bs=900M iflag=fullblock`;
 
 type Server = {
-  readonly lab: Pick<VmLab, 'sh'>;
-  readonly vm: Pick<Vm, 'sh' | 'address'>;
+  readonly lab: VmLab;
+  readonly vm: Vm;
   readonly binary: string;
 };
 
 async function awaitProblem({ lab, binary }: Server, code: string, name: string): Promise<void> {
   await until(`${name} has the problem ${code}`, WAIT_MS, async () => {
     await sleep(PAUSE_MS);
-    const list = await lab.sh('"$1" problems --format json || true', binary);
+    const list = await lab.sh('"$@" problems --format json || true', ...lab.clock(), binary);
     return list
       .split('\n')
       .some((line) => line.includes(`"code":"${code}"`) && line.includes(`"name":"${name}"`));

@@ -1,15 +1,21 @@
 /**
- * Starts the kernel's OOM killer when the host thrashes (OOM7). By itself, the kernel waits for as long as it can still
+ * Starts the kernel's OOM killer before the host stalls (OOM7). By itself, the kernel waits for as long as it can still
  * drop and reread program code, and no service answers meanwhile. Because the kernel makes the kill, it obeys
  * `oom_score_adj`, and Docker and the node report it like any other.
  */
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { codeOf } from '../../../shared/kit/why.ts';
 import type { Log } from '../../log.ts';
 
 const KIB = 1024;
 /** A host that thrashes still counts the protected page cache and some of the kernel's own as available. */
 const SHORT = { bytes: 96 << 20, share: 0.01 } as const;
+/**
+ * Below both, the code of Docker and the tasks no longer fits. Waiting for the thrashing would be too late, because it
+ * can block this thread too.
+ */
+const RESERVE = { availableBytes: 32 << 20, cacheBytes: 64 << 20 } as const;
 /**
  * Waiting for memory during a part of the time is tolerated forever. Any more adds up, and less pays it back, so
  * that a program can start on a full host.
@@ -22,6 +28,8 @@ const RECOVERY_MS = 10_000;
 
 type Sample = {
   readonly atMs: number;
+  readonly isInReserve: boolean;
+  readonly kills: number;
   readonly stalledMs: number;
   /** Does not rise for a task that thrashes at its own limit. */
   readonly hostScans: number;
@@ -31,7 +39,7 @@ type Sample = {
 
 /** The last number on the line with that name; 0 without one. */
 const field = (text: string, name: string): number =>
-  Number(new RegExp(`^${name}\\b.*?(\\d+)(?: kB)?$`, 'm').exec(text)?.[1] ?? 0);
+  Number(new RegExp(`^${RegExp.escape(name)}[: ].*?(\\d+)(?: kB)?$`, 'm').exec(text)?.[1] ?? 0);
 
 export class MemoryGuard {
   readonly #log: Pick<Log, 'error'>;
@@ -45,40 +53,56 @@ export class MemoryGuard {
     this.#proc = proc;
   }
 
-  /** Call every second. Synchronous, because the thread pool may be waiting for the disk. */
+  /** Synchronous, because the thread pool may be waiting for the disk. */
   check(nowMs: number): void {
     const last = this.#last;
-    const isWatched = nowMs - this.#killedAtMs >= RECOVERY_MS && this.#isShort();
-    const sample = (this.#last = isWatched ? this.#sample(nowMs) : undefined);
-    this.#excessMs = last && sample ? Math.max(0, this.#excessMs + excessMs(last, sample)) : 0;
-    if (this.#excessMs < STALL.excessMaxMs) return;
+    const isRecovering = nowMs - this.#killedAtMs < RECOVERY_MS;
+    const sample = (this.#last = isRecovering ? undefined : this.#sample(nowMs));
+    // While the kernel's own victim exits, it would choose a second one.
+    if (last === undefined || sample === undefined || sample.kills !== last.kills) {
+      this.#excessMs = 0;
+      return;
+    }
+    this.#excessMs = Math.max(0, this.#excessMs + excessMs(last, sample));
+    const takesReserve = sample.isInReserve && sample.hostScans > last.hostScans;
+    if (!takesReserve && this.#excessMs < STALL.excessMaxMs) return;
     this.#killedAtMs = nowMs;
     writeFileSync(join(this.#proc, 'sysrq-trigger'), 'f');
     this.#log.error({}, "this host is out of memory; started the kernel's OOM killer");
   }
 
-  #isShort(): boolean {
-    const text = this.#read('meminfo');
-    const bytes = (name: string): number => field(text, name) * KIB;
-    const availableBytes = bytes('MemAvailable') + bytes('SwapFree') + this.#zfsCacheBytes();
-    return availableBytes < SHORT.bytes + SHORT.share * bytes('MemTotal');
-  }
-
   /** ZFS gives this back on demand, but the kernel counts it as used. */
   #zfsCacheBytes(): number {
-    const file = 'spl/kstat/zfs/arcstats';
-    const text = existsSync(join(this.#proc, file)) ? this.#read(file) : '';
+    const text = this.#readOptional('spl/kstat/zfs/arcstats');
     return Math.max(0, field(text, 'size') - field(text, 'c_min'));
   }
 
-  #sample(atMs: number): Sample {
+  /** Undefined unless the host is short of memory. */
+  #sample(atMs: number): Sample | undefined {
+    const text = this.#read('meminfo');
+    const bytes = (name: string): number => field(text, name) * KIB;
+    const availableBytes = bytes('MemAvailable') + bytes('SwapFree') + this.#zfsCacheBytes();
+    if (availableBytes >= SHORT.bytes + SHORT.share * bytes('MemTotal')) return undefined;
+    const cacheBytes = bytes('Active(file)') + bytes('Inactive(file)');
     const counters = this.#read('vmstat');
     return {
       atMs,
-      stalledMs: field(this.#read('pressure/memory'), 'some') / 1000,
+      isInReserve: availableBytes < RESERVE.availableBytes && cacheBytes < RESERVE.cacheBytes,
+      kills: field(counters, 'oom_kill'),
+      stalledMs: field(this.#readOptional('pressure/memory'), 'some') / 1000,
       hostScans: field(counters, 'pgscan_kswapd') + field(counters, 'pgscan_direct'),
       majorFaults: field(counters, 'pgmajfault'),
     };
+  }
+
+  /** Empty if the kernel lacks the feature, or has it turned off. */
+  #readOptional(file: string): string {
+    try {
+      return this.#read(file);
+    } catch (error) {
+      if (codeOf(error) === 'ENOENT' || codeOf(error) === 'ENOTSUP') return '';
+      throw error;
+    }
   }
 
   #read(file: string): string {

@@ -21,7 +21,9 @@ function fakeProc(t: TestContext) {
 
 /** One second of a host with 1 GiB. */
 const THRASHING = {
-  availableMib: 20,
+  availableMib: 50,
+  cacheMib: 50,
+  kills: 0,
   swapMib: 0,
   arcMib: 32,
   stalledMs: 900,
@@ -42,12 +44,18 @@ function killsOn(t: TestContext, hostAt: (second: number) => Second): number[] {
     for (const name of ['stalledMs', 'scans', 'faults'] as const) total[name] += host[name];
     write(
       'meminfo',
+      `Active(file):  ${host.cacheMib << 10} kB`,
       'MemTotal:  1048576 kB',
       `MemAvailable:  ${host.availableMib << 10} kB`,
       `SwapFree:  ${host.swapMib << 10} kB`,
     );
     write('spl/kstat/zfs/arcstats', `c_min  4  ${32 << 20}`, `size  4  ${host.arcMib << 20}`);
-    write('vmstat', `pgmajfault ${total.faults}`, `pgscan_kswapd ${total.scans}`);
+    write(
+      'vmstat',
+      `oom_kill ${host.kills}`,
+      `pgmajfault ${total.faults}`,
+      `pgscan_kswapd ${total.scans}`,
+    );
     write('pressure/memory', `some avg10=0.00 avg60=0.00 total=${total.stalledMs * 1000}`);
     guard.check(second * 1000);
     if (!existsSync(trigger)) continue;
@@ -70,6 +78,11 @@ test('[OOM7] short breaks in the thrashing do not prevent the kill', (t) => {
   assert.deepEqual(kills, [5]);
 });
 
+test('[OOM7] a leak is killed when it reaches the reserve, before anything waits', (t) => {
+  const kills = killsOn(t, (second) => ({ availableMib: 46 - second, stalledMs: 0, faults: 0 }));
+  assert.deepEqual(kills, [15]);
+});
+
 const HEALTHY: Readonly<Record<string, (second: number) => Second>> = {
   'is nearly full': () => ({ stalledMs: 100 }),
   'is nearly full, and starts a program now and then': (second) =>
@@ -77,8 +90,16 @@ const HEALTHY: Readonly<Record<string, (second: number) => Second>> = {
   'is nearly full, and copies a large file': () => ({ faults: 0 }),
   'is nearly full, and has a task at its own limit': () => ({ scans: 0 }),
   'reads more than fits into its large page cache': () => ({ availableMib: 400 }),
-  'has free swap': () => ({ swapMib: 500 }),
-  "has its memory in ZFS's cache": () => ({ arcMib: 500 }),
+  'is full, but needs no more': () => ({ availableMib: 10, scans: 0 }),
+  'has page cache that does not count as available': () => ({
+    availableMib: 10,
+    cacheMib: 200,
+    stalledMs: 0,
+  }),
+  'has just had a kill by the kernel': (second) =>
+    second < 2 ? { availableMib: 0, kills: second } : { availableMib: 500 },
+  'has free swap': () => ({ availableMib: 10, swapMib: 500 }),
+  "has its memory in ZFS's cache": () => ({ availableMib: 10, arcMib: 500 }),
 };
 
 for (const [title, hostAt] of Object.entries(HEALTHY)) {
