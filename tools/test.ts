@@ -35,6 +35,8 @@ const RUN_ALONE: ReadonlySet<string> = new Set([
   'test/e2e/vm-reserve.test.ts',
   // Docker's own managers stop answering, and this test keeps three of them busy.
   'test/e2e/takeover.test.ts',
+  // Each of its two emulated machines needs a whole core.
+  'test/e2e/virtual-machines.test.ts',
 ]);
 
 /** End-to-end tests that use little CPU. They run one at a time beside the others, from the integration stage on. */

@@ -249,7 +249,11 @@ export class Vm {
     const clock = ['-rtc', `base=${new Date(this.#lab.nowMs()).toISOString().slice(0, 19)}`];
     this.#qemu = this.#lab.start(this.name, 'qemu-system-x86_64', ...clock, ...this.#qemuArguments);
     this.#qemu.once('exit', () => (this.#qemu = undefined));
-    await until(`${this.name} boots`, LIMIT_SECONDS * 1000, () => !this.isOn || this.sh('true'));
+    await until(
+      `${this.name} boots`,
+      LIMIT_SECONDS * 1000,
+      async () => !this.isOn || (await this.try('true')).code === 0,
+    );
     assert.ok(this.isOn, `qemu has exited:\n${this.#lab.logOf(this.name)}`);
     // The hardware clock is not slowed. Long time slices save CPU time, because each switch empties qemu's caches.
     await this.sh(`date -s @${this.#lab.nowMs() / 1000}

@@ -21,8 +21,9 @@ export const LONG_FILES: ReadonlySet<string> = new Set([
   // Versions before the last release.
   'test/e2e/mixed-versions.test.ts',
   'test/e2e/shop-upgrade.test.ts',
-  // Another architecture, in an emulator.
+  // Another architecture or kernel, in an emulator.
   'test/e2e/arm64.test.ts',
+  'test/e2e/virtual-machines.test.ts',
   // Comparisons with Docker, and further clusters with Docker Engines.
   'test/e2e/compose-containers.test.ts',
   'test/e2e/docker-clients.test.ts',
