@@ -37,7 +37,7 @@ test('[NAM13] the DNS server has port 53 only while no rules can be written', as
 
 test('[NAM14] a failure to listen is reported until a retry succeeds', async (t) => {
   const { host, problems, gateways } = setUp(t);
-  host.ports.add(253);
+  host.ports.add(253).add(53);
   await gateways.serve(GATE, 'br0');
   host.ports.clear();
   t.mock.timers.tick(5000);
