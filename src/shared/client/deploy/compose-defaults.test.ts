@@ -78,6 +78,25 @@ test('[MNG3] the plan says once that replicas share an address', () =>
     assert.equal(await named(3), undefined);
   }));
 
+test('[MNG3] the plan says once that a Sentinel monitors a virtual IP', () =>
+  inCluster(async (cluster) => {
+    const named = async (image: string) => {
+      const command = 'redis-server /s.conf --sentinel';
+      const services = {
+        db: { image },
+        direct: { image, deploy: { endpoint_mode: 'dnsrr' } },
+        flag: { image, command: `${command} monitor m db 6379 2` },
+        safe: { image, command: `${command} monitor m direct 6379 2` },
+        names: { image, command: `${command} announce-hostnames yes` },
+        client: { image, command: 'app --sentinel-host flag', environment: ['SENTINEL=flag'] },
+      };
+      const { differences = [] } = await deployFile(cluster, { services });
+      return differences.find(({ text }) => text.includes('Sentinel'))?.services;
+    };
+    assert.deepEqual(await named('a'), ['s_flag']);
+    assert.equal(await named('b'), undefined);
+  }));
+
 test("[MNG65] a proxy's site exposes its ports", () =>
   inCluster(async (cluster) => {
     const plain = { image: 'a', expose: [3000, '53/udp', '4000-4010'], ports: [9000] };

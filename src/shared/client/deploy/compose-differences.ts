@@ -9,7 +9,7 @@ import { containerOf } from '../../spec/edit.ts';
 import { DOCKER_LABEL, secretPrefixOf } from '../../stack/labels.ts';
 import { EndpointSpecResolutionMode, type ServiceSpec } from '../../wire/gen/specs.ts';
 import { PortConfigPublishMode } from '../../wire/gen/types.ts';
-import { expectsBridgeSubnet } from './bridge-subnets.ts';
+import { expectsBridgeSubnet, monitoredByAddress } from './expected-addresses.ts';
 import { RESTART_DIFFERENCES } from './default-restart.ts';
 import { losesClientAddress, losesIpv6Address } from './client-address.ts';
 import { mayIgnore, splitsFile } from './compose-mounts.ts';
@@ -27,8 +27,10 @@ export type Difference = {
   readonly isGeneral?: true;
 };
 
-const sharesAddress = ({ mode, endpoint, task }: ServiceSpec): boolean =>
-  (mode?.case === 'global' || (mode?.case === 'replicated' && mode.value.replicas > 1n)) &&
+const hasReplicas = ({ mode }: ServiceSpec): boolean =>
+  mode?.case === 'global' || (mode?.case === 'replicated' && mode.value.replicas > 1n);
+
+const hasVirtualIp = ({ endpoint, task }: ServiceSpec): boolean =>
   endpoint?.mode !== EndpointSpecResolutionMode.DNSRR &&
   // The host's network has no aliases, and no virtual IP.
   task.networks.some(({ aliases }) => aliases.length > 0);
@@ -91,7 +93,11 @@ export const DIFFERENCES = {
   },
   'shared-address': {
     text: "replicas share one address under the service's name; a client that must find each replica, as Prometheus does, needs the name tasks.SERVICE",
-    applies: sharesAddress,
+    applies: (spec) => hasReplicas(spec) && hasVirtualIp(spec),
+  },
+  'two-addresses': {
+    text: 'Sentinel counts a server and its virtual IP as two, which can break a second failover; set deploy.endpoint_mode: dnsrr on the servers that it monitors',
+    applies: (spec, draft) => monitoredByAddress(spec, draft).some(hasVirtualIp),
   },
   'fixed-address': {
     text: 'ipv4_address is a virtual IP that others can connect to; the containers listen on, and connect from, other addresses',
