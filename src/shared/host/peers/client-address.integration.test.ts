@@ -84,6 +84,12 @@ const HOST = `
   seen.udp.push(await udp(flow), entries('203.0.113.11'));
   flow.destroy();
   seen.udp.push(entries('203.0.113.11'));
+  // A new network, with Docker's rule for a container on it.
+  run('ip', 'link', 'add', 'br-0123456789ab', 'up', 'type', 'bridge');
+  run('ip', 'address', 'add', '10.0.2.1/24', 'dev', 'br-0123456789ab');
+  run('nft', 'table ip raw { chain raw { type filter hook prerouting priority -300; iifname != "br-0123456789ab" ip daddr 10.0.2.5 drop; }; }');
+  nowMs += 1000;
+  seen.container = [await tcp('10.0.2.5'), await udp(await dial(1, '10.0.2.5')), await tcp('10.0.3.5')];
   // Without its entry, each new connection meets the task's TIME_WAIT of the one before.
   seen.reused = new Set();
   for (let count = 0; count < 20; count += 1) {
@@ -124,6 +130,7 @@ test(
         '10.0.0.1 other',
       ],
       ipv6: ['246.46.167.211', '246.46.167.211', '245.32.186.114', ...Array(3).fill('10.0.0.1')],
+      container: ['10.0.0.1 other', '10.0.0.1 other', '10.0.3.5 5555'],
       refused: [true, 0],
       reused: ['203.0.113.13'],
       flushed: [true, '10.0.1.1 other'],

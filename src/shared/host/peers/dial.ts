@@ -4,6 +4,7 @@ import { ioTimeout } from '../../kit/io-timeout.ts';
 import { PortConfigProtocol } from '../../wire/gen/types.ts';
 import type { Endpoint } from '../conntrack.ts';
 import { reset } from '../socket-options.ts';
+import { BridgeSubnets } from '../bridge-addresses.ts';
 import { connectAs, natProblem, repliesReturn, type Visit } from './client-address.ts';
 import { CompanionPaths } from './companion-paths.ts';
 import { choose, Suspects } from './core/choose.ts';
@@ -50,11 +51,14 @@ function targetOf(
   backend: Direct,
   { client }: Destination,
   onError: Visit['onError'],
+  bridges: BridgeSubnets,
 ): { to: Endpoint; visit?: Visit } {
   const { host, port } = backend;
   const path = backend.to === 'task' ? backend.returnPath : undefined;
   if (!client || !path || !repliesReturn(client, path) || natProblem() !== '')
     return { to: { address: host, port } };
+  // Docker drops a packet from one bridge to a container on another before conntrack can translate it back.
+  if (bridges.has(client.address)) return { to: { address: host, port } };
   return { to: { address: path.host, port }, visit: { client, gateway: path.gateway, onError } };
 }
 
@@ -66,6 +70,7 @@ export class Dialler {
   onError: Visit['onError'] = () => undefined;
   readonly #onDialled: OnDialled | undefined;
   readonly #backends: Backends;
+  readonly #bridges = new BridgeSubnets();
   readonly #peers: Peers;
   readonly #companions: CompanionPaths;
   readonly #suspects = new Suspects();
@@ -100,6 +105,7 @@ export class Dialler {
   }
 
   end(): void {
+    this.#bridges.close();
     this.#isEnded = true;
     for (const hold of this.#holds.values()) hold.end();
   }
@@ -224,7 +230,7 @@ export class Dialler {
 
   /** An error fails the attempt. A client that could cause one must not get a private address by it (MSH43). */
   async #direct(backend: Direct, destination: Destination): Promise<Duplex | undefined> {
-    const { to, visit } = targetOf(backend, destination, this.onError);
+    const { to, visit } = targetOf(backend, destination, this.onError, this.#bridges);
     try {
       if (destination.protocol === PortConfigProtocol.UDP)
         return this.#track(backend.key, await datagramStream(to, visit));
