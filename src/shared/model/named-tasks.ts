@@ -47,7 +47,9 @@ export type Bridge = {
   readonly tunnel: string;
   /** The bridge's interface; empty if this process cannot configure it. */
   readonly device: string;
+  /** The bridge was created without the DNS server, so Docker answers first, with this host's containers only. */
+  readonly hasAliases?: boolean;
 };
 
 /** Where a network's containers send their DNS queries. */
-export type Gate = Pick<Bridge, 'networkId' | 'gateway' | 'subnet'>;
+export type Gate = Pick<Bridge, 'networkId' | 'gateway' | 'subnet' | 'hasAliases'>;

@@ -140,3 +140,61 @@ test(
     assert.deepEqual(lines, ['10.0.0.11 task:wildcard', 'task:new stub:']);
   },
 );
+
+/** Starts the DNS server, and prints its problem and a container's answer. */
+const SERVE = `
+  import { TestMesh, TIMEOUT_MS } from ${from('../../../test/support/mesh.ts')};
+  import { NeighbourPlace } from ${from('../../shared/wire/gen/routes.ts')};
+  const mesh = new TestMesh(['::']);
+  const places = [NeighbourPlace.create({ networkId: 'n', addresses: ['10.0.0.11'], names: ['web'] })];
+  mesh.handle({ t: 'names', tasks: [{ taskId: 'web', isHealthy: true, places }] });
+  const problem = await mesh.calls.call('bridge', { networkId: 'n', gateway: '10.0.0.1', subnet: '10.0.0.0/24', device: '${BRIDGE}', tunnel: '' });
+  console.log(problem + await run('ip', ...inside('client', ${JSON.stringify(LOOK_UP)})));
+`;
+
+test('[NAM13] no query is redirected to another program on port 253', { skip }, () => {
+  const lines = onHost(`
+    import { createSocket } from 'node:dgram';
+    import { Nftables } from ${from('../../shared/host/nftables.ts')};
+    import { DnsRedirects } from ${from('./dns-redirects.ts')};
+    const earlier = new Nftables();
+    console.log(await new DnsRedirects(earlier, console.log).add({ networkId: 'n', gateway: '10.0.0.1', device: '${BRIDGE}' }));
+    await earlier.close();
+    await once(createSocket('udp4').bind(253), 'listening');
+    ${SERVE}`);
+  assert.deepEqual(lines, ['true', '10.0.0.11']);
+});
+
+test(
+  "[NAM16] version 0.3's standby sees a second socket, and port 53 is then free",
+  { skip },
+  () => {
+    const lines = onHost(`
+    import { createSocket } from 'node:dgram';
+    import { readFileSync } from 'node:fs';
+    import { until } from ${from('../../../test/support/until.ts')};
+    const sockets = () => readFileSync('/proc/net/udp', 'latin1').split(': 0100000A:0035 ').length - 1;
+    const standby = createSocket({ type: 'udp4', reusePort: true });
+    await once(standby.bind(53, '10.0.0.1'), 'listening');
+    ${SERVE}
+    await until('a second socket', TIMEOUT_MS, () => sockets() === 2);
+    standby.close();
+    await until('port 53 is free', TIMEOUT_MS, () => sockets() === 0)`);
+    assert.deepEqual(lines, ['10.0.0.11']);
+  },
+);
+
+test(
+  '[MSH15] the address of docker0 gets its own socket while no container is on it',
+  { skip },
+  () => {
+    const lines = onHost(`
+    import { LocalAddresses } from ${from('./local-addresses.ts')};
+    await run('ip', 'link', 'add', 'docker0', 'type', 'bridge');
+    await run('ip', 'address', 'add', '172.17.0.1/16', 'dev', 'docker0');
+    const addresses = new LocalAddresses(console.log);
+    addresses.watch(() => {});
+    console.log(addresses.current.join())`);
+    assert.deepEqual(lines, ['172.17.0.1']);
+  },
+);

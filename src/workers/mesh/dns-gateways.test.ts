@@ -61,3 +61,12 @@ test('[NAM14] a node without root has no problem after it has restored its gates
   for (const device of ['br0', '', 'br0']) await gateways.serve(GATE, device);
   assert.deepEqual(problems.map(Boolean), [true, false]);
 });
+
+test("[NAM14] a bridge with Docker's aliases is reported although the DNS server listens, until it is replaced", async (t) => {
+  const { problems, gateways } = setUp(t);
+  assert.equal(await gateways.serve({ ...GATE, hasAliases: true }, 'br0'), '');
+  await gateways.serve(GATE, 'br0');
+  assert.deepEqual(problems.map(Boolean), [true]);
+  await gateways.serve({ ...GATE, hasAliases: false }, 'br1');
+  assert.deepEqual(problems.map(Boolean), [true, false]);
+});

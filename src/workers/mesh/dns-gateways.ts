@@ -2,6 +2,7 @@
 import { DNS_PORT } from '../../shared/host/stub-resolver.ts';
 import type { Gate } from '../../shared/model/named-tasks.ts';
 import { type DnsRedirects, RESOLVER_PORT } from './dns-redirects.ts';
+import { dismissOldStandby } from './old-standby.ts';
 import { listenProblem } from './port-problems.ts';
 
 const RETRY_MS = 5000;
@@ -24,6 +25,9 @@ type Gateway = {
   retry?: NodeJS.Timeout;
   /** Remembered, because a gate that is restored after a restart always has a device. */
   mayFail?: boolean;
+  /** Remembered, because a restored gate does not say. */
+  hasAliases?: boolean;
+  dismissal?: Promise<void>;
   problem: string;
 };
 
@@ -76,6 +80,8 @@ export class DnsGateways {
     if (this.#gateways.get(gate.networkId) !== gateway) return problem;
     gateway.mayFail ||= device === '';
     gateway.problem = isAsked ? problem : gateway.problem || NOT_ASKED;
+    if (gate.hasAliases !== undefined) gateway.hasAliases = gate.hasAliases;
+    if (gateway.hasAliases === true) gateway.problem ||= NOT_ASKED;
     if (gateway.mayFail) gateway.problem = '';
     else if (problem !== '')
       gateway.retry = setTimeout(() => void this.serve(gate, device), RETRY_MS).unref();
@@ -83,7 +89,8 @@ export class DnsGateways {
     return problem;
   }
 
-  async #open({ byPort }: Gateway, gate: Gate, device: string): Promise<string> {
+  async #open(gateway: Gateway, gate: Gate, device: string): Promise<string> {
+    const { byPort } = gateway;
     const { redirects } = this.#options;
     const listenOn = async (port: number): Promise<string> => {
       try {
@@ -96,10 +103,18 @@ export class DnsGateways {
     if (device === '' || redirects === undefined) return listenOn(DNS_PORT);
     // Also if no rules can be written now, because those of an earlier process may be there.
     const problem = await listenOn(RESOLVER_PORT);
+    if (problem !== '') {
+      await redirects.remove({ ...gate, device });
+      return (await listenOn(DNS_PORT)) === '' ? '' : problem;
+    }
     if (!(await redirects.add({ ...gate, device }))) return listenOn(DNS_PORT);
     byPort.get(DNS_PORT)?.close();
     byPort.delete(DNS_PORT);
-    return problem;
+    gateway.dismissal ??= dismissOldStandby(
+      gate.gateway,
+      () => this.#gateways.get(gate.networkId) === gateway && !byPort.has(DNS_PORT),
+    );
+    return '';
   }
 
   #report(): void {

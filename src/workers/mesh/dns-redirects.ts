@@ -50,18 +50,21 @@ export class DnsRedirects {
   /** Resolves with whether the kernel has the bridge's rules. */
   async add({ networkId, gateway, device }: Omit<Bridge, 'tunnel'>): Promise<boolean> {
     const content = redirectTable(gateway);
-    this.#isSupported ||= (await this.#nftables.probe(content, 'ip')) === '';
-    if (!this.#isSupported || this.#isClosed) return false;
+    if (!(await this.#canWrite(content)) || this.#isClosed) return false;
     const old = this.#tables.get(networkId);
     if (old?.device === device) return old.table.write();
     void old?.table.remove();
-    const table = this.#nftables.table(dnsTableName(device), {
-      content: () => content,
-      changes: () => '',
-      onProblem: this.#onProblem,
-    });
+    const table = this.#table(device, content);
     this.#tables.set(networkId, { device, table });
     return table.write();
+  }
+
+  /** Removes the bridge's rules, also those of an earlier process. */
+  async remove({ networkId, gateway, device }: Omit<Bridge, 'tunnel'>): Promise<void> {
+    const content = redirectTable(gateway);
+    if (!(await this.#canWrite(content)) || this.#isClosed) return;
+    this.keep((id) => id !== networkId);
+    await this.#table(device, content).remove();
   }
 
   /** Removes the rules of all other networks. */
@@ -77,5 +80,18 @@ export class DnsRedirects {
   close(): void {
     this.#isClosed = true;
     this.#tables.clear();
+  }
+
+  async #canWrite(content: string): Promise<boolean> {
+    this.#isSupported ||= (await this.#nftables.probe(content, 'ip')) === '';
+    return this.#isSupported;
+  }
+
+  #table(device: string, content: string): NftTable {
+    return this.#nftables.table(dnsTableName(device), {
+      content: () => content,
+      changes: () => '',
+      onProblem: this.#onProblem,
+    });
   }
 }

@@ -333,6 +333,7 @@ export class EngineNetworks {
       subnet: door?.subnet ?? '',
       device: (await this.canTunnel()) ? bridgeInterface(found) : '',
       tunnel,
+      hasAliases: needsAliases,
     };
     const isServed = (await this.#parts.names.serve(bridge)) && isAsked;
     if (isServed) this.#doors.set(name, { ...door, needsAliases });
