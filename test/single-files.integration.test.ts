@@ -13,7 +13,7 @@ import { desiredStack } from '../src/main/cli/stack-files.ts';
 import { planStack } from '../src/main/cli/stack-plan.ts';
 import { FakeTerminal, openControlSocket } from '../src/main/cli/testing/control-socket.ts';
 import { realEnv } from '../src/main/env.ts';
-import { knownDataUses, locate } from '../src/main/volumes/locate.ts';
+import { knownDataUses, locatorOf } from '../src/main/volumes/locate.ts';
 import { updateMountsRecord } from '../src/main/volumes/node-data/stored.ts';
 import { apply } from '../src/shared/client/deploy/apply.ts';
 import { withProductionFiles } from '../src/shared/client/deploy/production-files.ts';
@@ -92,7 +92,7 @@ async function open(t: TestContext) {
     store.view((view) => {
       const task = claimantOfSlot(service(), 1);
       return knownDataUses(view, task)
-        .map((use) => locate(view, task, use))
+        .map((use) => locatorOf(view, task)(use))
         .map(({ home, stays }) => [home?.nodeId, stays]);
     });
   return { root, store, service, secret, checkout, reportWrite, homes, socketPath: socket.path };

@@ -25,7 +25,8 @@ import { dataUses, type DataUse } from '../../shared/model/data.ts';
 import { mountsOf } from '../../shared/model/docker-socket.ts';
 import { hasMountLabel } from '../../shared/model/mount-labels.ts';
 import { isSameMachine } from './machines.ts';
-import { guardedDirectories, mountsRecordOf } from './node-data/stored.ts';
+import { recordsAt } from './node-data/bind-index.ts';
+import { isGuarded, mountsRecordOf } from './node-data/stored.ts';
 import { settingsOf } from './stored.ts';
 import { keptMountsOf } from './node-data/kept-volumes.ts';
 
@@ -34,8 +35,9 @@ function recordedDirectoriesOf(view: View, row: TaskRow): readonly DataUse[] {
   return dataUses(claimantOf(row)).filter(
     ({ kind, key }) =>
       kind === 'directory' &&
-      guardedDirectories(view).some(
-        ({ path, home }) => path === key && isSameMachine(view, row.nodeId, home?.nodeId ?? ''),
+      recordsAt(view, key).some(
+        (record) =>
+          isGuarded(view, record) && isSameMachine(view, row.nodeId, record.home?.nodeId ?? ''),
       ),
   );
 }

@@ -54,28 +54,33 @@ export type DataLocation = {
   readonly canMove: boolean;
 };
 
-export function locate(view: View, task: Claimant, use: DataUse): DataLocation {
-  switch (use.kind) {
-    case 'volume': {
-      const { home, mode } =
-        bindingsOf(view, task).find(({ name }) => name === use.key)?.record?.value ?? {};
-      return { home, stays: isSticky(mode), canMove: mode === VolumeMode.FOLLOW };
+/** Reads the task's records once for all its mounts. The result is valid until the view changes. */
+export function locatorOf(view: View, task: Claimant): (use: DataUse) => DataLocation {
+  const bindings = bindingsOf(view, task);
+  const ties = tiesOf(view, task);
+  const binds = allBindsOf(view, task);
+  return (use) => {
+    switch (use.kind) {
+      case 'volume': {
+        const { home, mode } = bindings.find(({ name }) => name === use.key)?.record?.value ?? {};
+        return { home, stays: isSticky(mode), canMove: mode === VolumeMode.FOLLOW };
+      }
+      case 'directory': {
+        const tie = ties.find(({ source }) => source === use.key);
+        const own = binds.find(({ path }) => path === use.key)?.own?.value;
+        return { home: tie?.home ?? own?.home, stays: tie !== undefined, canMove: false };
+      }
+      case 'file': {
+        const spec = view.services.get(task.serviceId)?.spec;
+        if (spec === undefined || use.file === undefined) break;
+        const node = view.nodes.get(reachableCopiesOf(view, spec, use.file).at(-1)?.nodeId ?? '');
+        if (node === undefined) break;
+        return { home: placeOf(node), stays: staysWith(view, spec, use.file), canMove: false };
+      }
+      case 'anonymous':
+      case 'remote':
+        break;
     }
-    case 'directory': {
-      const tie = tiesOf(view, task).find(({ source }) => source === use.key);
-      const own = allBindsOf(view, task).find(({ path }) => path === use.key)?.own?.value;
-      return { home: tie?.home ?? own?.home, stays: tie !== undefined, canMove: false };
-    }
-    case 'file': {
-      const spec = view.services.get(task.serviceId)?.spec;
-      if (spec === undefined || use.file === undefined) break;
-      const node = view.nodes.get(reachableCopiesOf(view, spec, use.file).at(-1)?.nodeId ?? '');
-      if (node === undefined) break;
-      return { home: placeOf(node), stays: staysWith(view, spec, use.file), canMove: false };
-    }
-    case 'anonymous':
-    case 'remote':
-      break;
-  }
-  return { home: undefined, stays: false, canMove: false };
+    return { home: undefined, stays: false, canMove: false };
+  };
 }

@@ -4,6 +4,7 @@
  */
 import { REPORTED_VOLUMES_MAX } from '../../shared/lanes/volumes.ts';
 import type { Env } from '../../shared/kit/env.ts';
+import { ioTimeout } from '../../shared/kit/io-timeout.ts';
 import { type PlannedArchive, SentChanges } from '../../shared/wire/gen/consequences.ts';
 import {
   type CompleteVolumeOrderRequest,
@@ -33,7 +34,7 @@ import { REPORTED_CONTAINERS_MAX } from '../../shared/stack/foreign-data.ts';
 
 /** How long a node has to complete an order. It retries for 30 s while the volume is in use. */
 const ORDER_TIMEOUT_MS = 45_000;
-/** A node gives up on a path that hangs after 2 s. */
+/** How long the other nodes' answers wait for a slow node. A node gives up on a path that hangs after 2 s. */
 const EXAMINE_TIMEOUT_MS = 5000;
 
 type Report = {
@@ -173,7 +174,7 @@ export class NodeVolumes implements VolumeInventory {
 
   /** Has the node delete a volume. Resolves with the reason if it did not, and otherwise with ''. */
   async delete(nodeId: string, name: string, recordId: string): Promise<string> {
-    const { error } = await this.#order(nodeId, { name, recordId }, ORDER_TIMEOUT_MS);
+    const { error } = await this.#order(nodeId, { name, recordId });
     if (error === '') this.#forget(nodeId, name);
     return error;
   }
@@ -181,31 +182,50 @@ export class NodeVolumes implements VolumeInventory {
   async preview(nodeId: string, archive: PlannedArchive): Promise<SentChanges | string> {
     const node = this.#store.view((view) => view.nodes.get(nodeId));
     if (node?.status.state === NodeStatusState.DOWN) return 'the node is down';
-    const { error, changes } = await this.#order(nodeId, { archive }, ORDER_TIMEOUT_MS);
+    const { error, changes } = await this.#order(nodeId, { archive });
     return error || (changes ?? SentChanges.create());
   }
 
   async #examine(paths: readonly string[]): Promise<PathFindings> {
     const findings = new Map(paths.map((path) => [path, new Map<string, PathState>()]));
     const nodes = this.#store.view((view) => [...view.nodes.all()].filter(isAsked));
-    await Promise.all(
-      (paths.length === 0 ? [] : nodes).map(async ({ id }) => {
-        const { pathStates = [] } = await this.#order(id, { paths }, EXAMINE_TIMEOUT_MS);
-        for (const [at, path] of paths.entries()) {
-          const state = PATH_STATES.find((each) => each === pathStates[at]);
-          if (state !== undefined) findings.get(path)?.set(id, state);
-        }
-      }),
-    );
+    let isLate = false;
+    const answers = (paths.length === 0 ? [] : nodes).map(async ({ id }) => {
+      const answer = await this.#examineOn(id, paths);
+      // An overloaded node may be late in every round.
+      if (isLate) this.paths.addLate(id, answer);
+      else for (const [path, state] of answer) findings.get(path)?.set(id, state);
+    });
+    const timeout = Promise.withResolvers<void>();
+    const cancel = ioTimeout(EXAMINE_TIMEOUT_MS, () => timeout.resolve());
+    await Promise.race([Promise.all(answers), timeout.promise]);
+    cancel();
+    isLate = true;
     return findings;
   }
 
-  async #order(nodeId: string, order: Partial<VolumeOrder>, timeoutMs: number): Promise<Outcome> {
+  async #examineOn(
+    nodeId: string,
+    paths: readonly string[],
+  ): Promise<ReadonlyMap<string, PathState>> {
+    const { pathStates = [] } = await this.#order(nodeId, { paths });
+    const answer = new Map<string, PathState>();
+    for (const [at, path] of paths.entries()) {
+      const state = PATH_STATES.find((each) => each === pathStates[at]);
+      if (state !== undefined) answer.set(path, state);
+    }
+    return answer;
+  }
+
+  async #order(nodeId: string, order: Partial<VolumeOrder>): Promise<Outcome> {
     const stream = this.#feed.get(nodeId);
     if (stream === undefined) return { error: 'the node is not connected' };
     const id = this.#env.newId();
     const { promise, resolve } = Promise.withResolvers<Outcome>();
-    const timer = setTimeout(() => resolve({ error: 'the node did not respond' }), timeoutMs);
+    const timer = setTimeout(
+      () => resolve({ error: 'the node did not respond' }),
+      ORDER_TIMEOUT_MS,
+    );
     this.#pending.set(id, { nodeId, complete: resolve });
     stream.unsent.push(VolumeOrder.create({ ...order, id }));
     this.#feed.wake(nodeId);

@@ -5,7 +5,7 @@
 import { constraintTest } from './constraints.ts';
 import type { Node } from '../wire/gen/objects.ts';
 import type { ServiceSpec } from '../wire/gen/specs.ts';
-import { type DataUse, specDataUses } from './data.ts';
+import { type DataUse, enclosingPaths, specDataUses } from './data.ts';
 import { mountsSocket } from './docker-socket.ts';
 import { containerLabelsOf, joinsOf } from './host-access.ts';
 
@@ -54,12 +54,6 @@ export function nodesOfGroup(spec: ServiceSpec, nodes: Iterable<Node>): readonly
   return [...nodes].filter(constraintTest(constraints));
 }
 
-/** The key of some data, and those of the directories that contain it. */
-function* enclosingKeys({ key }: DataUse): Iterable<string> {
-  for (let path = key; path !== ''; path = path.slice(0, Math.max(0, path.lastIndexOf('/'))))
-    yield path;
-}
-
 /** The groups of two or more members, where one writes data that another mounts. Members keep their order. */
 export function connectedGroups<T>(
   members: readonly T[],
@@ -76,9 +70,9 @@ export function connectedGroups<T>(
   const firstUsers = new Map(mounts.toReversed().map(({ use, index }) => [use.key, index]));
   const written = mounts.flatMap(({ use }) => (use.writes ? use : []));
   const writtenKeys = new Set(written.map(({ key }) => key));
-  const aroundWritten = new Set(written.flatMap((use) => [...enclosingKeys(use)]));
+  const aroundWritten = new Set(written.flatMap(({ key }) => enclosingPaths(key)));
   for (const { use, index } of mounts) {
-    for (const key of enclosingKeys(use)) {
+    for (const key of enclosingPaths(use.key)) {
       const other = firstUsers.get(key);
       if (other !== undefined && (writtenKeys.has(key) || aroundWritten.has(use.key)))
         parents[rootOf(index)] = rootOf(other);

@@ -187,6 +187,14 @@ export const writesSharableData = (spec: TaskSpec): boolean =>
 export const isWithin = (path: string, directory: string): boolean =>
   path === directory || path.startsWith(`${directory}/`);
 
+/** A clean path or the key of some data, then the directories that contain it. */
+export function enclosingPaths(key: string): readonly string[] {
+  const paths: string[] = [];
+  for (let path = key; path !== ''; path = path.slice(0, Math.max(0, path.lastIndexOf('/'))))
+    paths.push(path);
+  return paths;
+}
+
 /** Whether two tasks on one node reach the same files through these mounts. */
 export const isSameData = (a: DataUse, b: DataUse): boolean =>
   a.scope !== 'task' && b.scope !== 'task' && (isWithin(a.key, b.key) || isWithin(b.key, a.key));

@@ -73,7 +73,7 @@ export class Placement implements Controller {
   readonly #threads: Threads<ToPlacement>;
   /** IDs of pending tasks that are no longer meant to run. */
   readonly #obsolete: string[] = [];
-  /** Decisions that were refused, to be tried again after the next commit. */
+  /** Decisions that were refused, to be tried again after the next commit or report of a node. */
   readonly #refused: Proposal[] = [];
   /** Whether the thread's initial sync is incomplete. */
   #isRestoring = true;
@@ -93,6 +93,7 @@ export class Placement implements Controller {
     const repin = (): void => {
       if (this.#isStopped) return;
       this.#withVolumes.refresh('all', (row) => this.#mirror.repin(row));
+      this.#retryRefused();
       if (this.#mirror.hasNews) this.#enqueue();
     };
     inventory.watchContainers?.(repin);
@@ -156,8 +157,12 @@ export class Placement implements Controller {
     for (const change of changes) this.#note(change);
     this.#withVolumes.refresh(changes, (row) => this.#mirror.repin(row));
     this.#refreshNetworkRules();
-    for (const proposal of this.#refused.splice(0)) this.#mirror.refused(proposal, false);
+    this.#retryRefused();
     if (this.#mirror.hasNews || this.#obsolete.length > 0) enqueue(THREAD);
+  }
+
+  #retryRefused(): void {
+    for (const proposal of this.#refused.splice(0)) this.#mirror.refused(proposal, false);
   }
 
   #refreshNetworkRules(): void {

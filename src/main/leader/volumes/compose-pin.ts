@@ -9,7 +9,7 @@ import { claimantOf } from '../../volumes/bindings.ts';
 import { firstUsesOf } from './first-use.ts';
 import { composeUsersOf, isClusterWide, placedContainers } from '../../volumes/foreign/writers.ts';
 import type { VolumeInventory } from '../../volumes/inventory.ts';
-import { locate, policyOf } from '../../volumes/locate.ts';
+import { locatorOf, policyOf } from '../../volumes/locate.ts';
 import { nodesOfMachine } from '../../volumes/machines.ts';
 import { narrow, nowhere, type Pin } from './pin.ts';
 import { groupNameOf } from '../../../shared/model/data-groups.ts';
@@ -25,6 +25,7 @@ export function withComposeData(
   const spec = view.services.get(row.serviceId)?.spec;
   if (containers.length === 0 || spec === undefined) return pin;
   const task = claimantOf(row);
+  const locate = locatorOf(view, task);
   let narrowed = pin;
   for (const use of firstUsesOf(view, row)) {
     const users = composeUsersOf(containers, task, use);
@@ -36,7 +37,7 @@ export function withComposeData(
     }
     const user = own ?? users[0];
     const isOnOneNode = concurrencyOf(spec) <= 1 || replicasShare(spec, use, policyOf(view, use));
-    if (user === undefined || !isOnOneNode || locate(view, task, use).home !== undefined) continue;
+    if (user === undefined || !isOnOneNode || locate(use).home !== undefined) continue;
     const lead = `${CAUSE_WORDS.compose}container ${user.name} has ${dataText(use)} on node ${user.hostname}`;
     const ids = nodesOfMachine(view, user.node.id)
       .filter(isAvailable)

@@ -6,7 +6,7 @@ import type { TaskRow, View } from '../../store/view.ts';
 import { claimantOf } from '../../volumes/bindings.ts';
 import { knownDataUses } from '../../volumes/locate.ts';
 import { isSameMachine } from '../../volumes/machines.ts';
-import { bindRecords } from '../../volumes/node-data/stored.ts';
+import { recordsAt } from '../../volumes/node-data/bind-index.ts';
 
 /** The node adds what only it knows: a volume's marker also proves an earlier start. */
 export function firstUsesOf(view: View, row: TaskRow): readonly DataUse[] {
@@ -22,10 +22,9 @@ export function firstUsesOf(view: View, row: TaskRow): readonly DataUse[] {
     const hasWritten = (other: TaskRow): boolean =>
       isHere(other.nodeId) &&
       dataUses(claimantOf(other)).some((use) => use.writes && use.key === key);
-    const records = key.startsWith('/') ? bindRecords.all(view) : [];
     return (
       !started.some(hasWritten) &&
-      !records.some(({ value }) => value.isUsed && value.path === key && isHere(value.home?.nodeId))
+      !recordsAt(view, key).some(({ isUsed, home }) => isUsed && isHere(home?.nodeId))
     );
   });
 }

@@ -8,7 +8,7 @@ import { CAUSE_WORDS } from '../../../shared/model/task-cause.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import type { View } from '../../store/view.ts';
 import { groupMembersOf } from '../../volumes/host-groups.ts';
-import { knownDataUses, locate, policyOf } from '../../volumes/locate.ts';
+import { knownDataUses, locatorOf, policyOf } from '../../volumes/locate.ts';
 import { isSameMachine } from '../../volumes/machines.ts';
 import { NO_PIN, type Pin } from './pin.ts';
 
@@ -18,7 +18,8 @@ export function groupPinOf(view: View, task: Claimant): Pin {
   if (service === undefined || groupNameOf(service.spec) === undefined) return NO_PIN;
   const data = groupMembersOf(view, service).flatMap((member) => {
     const owner = claimantOfSlot(member, 1);
-    return knownDataUses(view, owner).map((use) => ({ use, ...locate(view, owner, use) }));
+    const locate = locatorOf(view, owner);
+    return knownDataUses(view, owner).map((use) => ({ use, ...locate(use) }));
   });
   const uses = knownDataUses(view, task).filter(
     (use) =>

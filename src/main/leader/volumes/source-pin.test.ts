@@ -1,6 +1,6 @@
 /** Bind sources and kept files under the real placement. The tests answer for the nodes a, b and c. */
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { test, type TestContext } from 'node:test';
 import { specFacts } from '../../../shared/client/consequences/facts.ts';
 import { DEFAULTS_LABEL } from '../../../shared/model/compose-defaults.ts';
 import { GROUP_LABEL, ONE_HOST_LABEL } from '../../../shared/model/data-groups.ts';
@@ -24,9 +24,15 @@ import {
   pathsToExamine,
   sourceFindings,
 } from '../../volumes/node-data/source-findings.ts';
-import { mountsRecordOf } from '../../volumes/node-data/stored.ts';
+import {
+  bindRecords,
+  mountsRecordOf,
+  serviceMountsRecords,
+} from '../../volumes/node-data/stored.ts';
 import { PlacementCluster } from '../placement/testing/cluster.ts';
 import { BindMounts } from './bind-mounts.ts';
+import { taskPinOf } from './task-pin.ts';
+import { WaitingTasks } from './waiting-tasks.ts';
 import { Calls } from '../../dispatcher/testing/calls.ts';
 import { consequencesService } from '../../volumes/consequences.ts';
 import { NO_REPORTS } from '../../volumes/moves/job-board.ts';
@@ -116,6 +122,7 @@ async function open(disks: Record<string, PathState> = {}) {
   return {
     cluster,
     disks,
+    paths,
     outcome,
     define,
     place,
@@ -352,4 +359,57 @@ test('[BIND12] a group that needs one host waits with the state file of a member
   await lab.changeFile(first.id);
   await Promise.all([lab.end(first.id), lab.down(first.outcome)]);
   assert.match((await lab.deploy(specOf('app', [], { labels }))).outcome, /file \.\/acme\.json/);
+});
+
+/** The lookups and records that one task's pin costs, in a group of which half has started. */
+async function readsForPin(t: TestContext, services: number, mounts: number): Promise<number> {
+  await using lab = await open();
+  const labels = { [GROUP_LABEL]: 'app0' };
+  const names = Array.from({ length: services }, (_, index) => `app${index}`);
+  for (const [index, name] of names.entries()) {
+    const binds = Array.from({ length: mounts }, (_, at) => `/srv/${name}/${at}`);
+    await lab.define(specOf(name, binds, { labels }));
+    if (index < services / 2) await lab.start((await lab.place(name)).id);
+  }
+  await lab.cluster.unlead();
+  const [id = ''] = await lab.cluster.tasks(`app${services - 1}`, 1);
+  const spies = [
+    t.mock.method(bindRecords, 'all'),
+    t.mock.method(bindRecords, 'find'),
+    t.mock.method(serviceMountsRecords, 'all'),
+    t.mock.method(serviceMountsRecords, 'find'),
+  ];
+  const inventory = { holders: () => [], paths: lab.paths };
+  lab.cluster.store.view((view) => taskPinOf(view, view.tasks.get(id)!, inventory));
+  let reads = 0;
+  for (const { mock } of spies)
+    for (const { result } of mock.calls) reads += 1 + (result?.length ?? 0);
+  t.mock.reset();
+  return reads;
+}
+
+test("the records read for a pin grow no faster than its group's mounts", async (t) => {
+  const small = await readsForPin(t, 10, 2);
+  const large = await readsForPin(t, 20, 4);
+  assert.ok(small > 0 && large <= 4 * small, `${small} reads for 20 mounts, ${large} for 80`);
+});
+
+test('a decision that the answers of the nodes ruled out is retried without a commit', async (t) => {
+  await using lab = await open({ 'b /srv/db': 'content' });
+  await lab.define(specOf('db', ['/srv/db']));
+  const refused = Promise.withResolvers<void>();
+  // As when a node has not answered a plan, between the decision and its write.
+  const claim = t.mock.method(WaitingTasks.prototype, 'claim', () => {
+    refused.resolve();
+    return false;
+  });
+  lab.paths.known('/srv');
+  lab.paths.known('/srv/db');
+  await new Promise<void>((resolve) => void setTimeout(resolve, 0));
+  const [id = ''] = await lab.cluster.tasks('db', 1);
+  await refused.promise;
+  await lab.cluster.turn();
+  claim.mock.restore();
+  lab.paths.onChange();
+  assert.equal(await lab.outcome(id), 'b');
 });

@@ -62,11 +62,12 @@ function surveyed(
   if (findings.size < paths.length) return 'asking';
   const nodes = [...view.nodes.all()];
   const search = { spec: owner.spec, nodes, allowed, isTied: tiedTo !== undefined, findings };
-  if (!candidatesOf(search).some(runsContainers)) return undefined;
+  const candidates = candidatesOf(search);
+  if (!candidates.some(runsContainers)) return undefined;
   // As after a change of leader. The node answers soon, or is found to be down.
   const isAwaited = (source: Source): boolean =>
     !hasStartedWith(source) &&
-    candidatesOf(search).some((node) => isAsked(node) && !findings.get(source.path)?.has(node.id));
+    candidates.some((node) => isAsked(node) && !findings.get(source.path)?.has(node.id));
   return sources.some(isAwaited) ? 'asking' : { search, sources };
 }
 

@@ -1,5 +1,4 @@
 /** Which node has the directories of a task's bind mounts (BIND1 to BIND3). */
-import { WeakCache } from '../../../shared/kit/weak-cache.ts';
 import { constraintTest } from '../../../shared/model/constraints.ts';
 import { replicasShare } from '../../../shared/model/data-sharing.ts';
 import { type Claimant, claimantOfSlot, dataUses, isWithin } from '../../../shared/model/data.ts';
@@ -18,7 +17,8 @@ import type { TaskRow, View } from '../../store/view.ts';
 import { isSerialJob } from '../bindings.ts';
 import { isSameMachine } from '../machines.ts';
 import { placeOf } from '../stored.ts';
-import { bindRecords, mountsRecordOf, serviceMountsRecords, staysWithBinds } from './stored.ts';
+import { recordsAtOrAbove, recordsBelow, writersAbove } from './bind-index.ts';
+import { bindRecords, mountsRecordOf, staysWithBinds } from './stored.ts';
 import { isRun } from '../../../shared/model/runs.ts';
 
 /** A bind mount that has a record, or should get one. */
@@ -124,37 +124,16 @@ function sharedRecordOf(view: View, bind: Bind): BindRecord | undefined {
   };
   const rank = ({ isUsed, readonly, path }: BindRecord): number =>
     4 * Number(!isUsed) + 2 * Number(readonly) + Number(path !== bind.path);
-  return bindRecords
-    .all(view)
-    .map(({ value }) => value)
+  return [...recordsAtOrAbove(view, bind.path), ...recordsBelow(view, bind.path)]
     .filter(isShared)
     .toSorted((a, b) => rank(a) - rank(b) || (a.service < b.service ? -1 : 1))[0];
 }
 
-/** By edition of the table of services. */
-const writtenSources = new WeakCache<object, ReadonlySet<string>>();
-
-/** Each waiting task of a group asks this for every mount of every member, after every commit. */
-function hasWrittenParent(view: View, { path }: Bind): boolean {
-  let written = writtenSources.get(view.services.edition);
-  if (written === undefined) {
-    const mounts = [...view.services.all()].flatMap(({ spec }) => dataBindsOf(spec.task));
-    written = new Set(
-      mounts.flatMap(({ readonly, source }) => (readonly ? [] : cleanPath(source))),
-    );
-    writtenSources.set(view.services.edition, written);
-  }
-  for (let end = path.indexOf('/', 1); end > 0; end = path.indexOf('/', end + 1))
-    if (written.has(path.slice(0, end))) return true;
-  return false;
-}
-
 /** A service that is yet to be placed may write to a parent of this directory and of another one. */
 function siblingRecordOf(view: View, bind: Bind): BindRecord | undefined {
-  if (bind.own !== undefined || !hasWrittenParent(view, bind)) return undefined;
-  for (const { value } of serviceMountsRecords.all(view)) {
-    const other = view.services.get(value.serviceId);
-    if (other === undefined || !dataBindsOf(other.spec.task).some(isParentOf(bind))) continue;
+  if (bind.own !== undefined) return undefined;
+  for (const other of writersAbove(view, bind.path)) {
+    if (mountsRecordOf(view, other.id) === undefined) continue;
     const parent = bindsOf(view, claimantOfSlot(other, 1)).find(
       ({ path, readonly, own }) => !readonly && own === undefined && isWithin(bind.path, path),
     );
@@ -179,11 +158,6 @@ function earlierRecordOf(view: View, { service, readonly }: Bind): BindRecord | 
   const matches = constraintTest(service.spec.task.placement?.constraints ?? []);
   return node !== undefined && isAvailable(node) && matches(node) ? last : undefined;
 }
-
-const isParentOf =
-  ({ path }: Bind) =>
-  ({ source }: Mount): boolean =>
-    path !== cleanPath(source) && isWithin(path, cleanPath(source));
 
 /** The first record of a bind mount, with a tentative home. */
 export function newBindRecord(view: View, bind: Bind, node: Node, sinceMs: number): BindRecord {

@@ -37,6 +37,18 @@ export class PathSurvey {
     return states;
   }
 
+  /** Adds what a node has answered after its round ended, unless it has answered a later round. */
+  addLate(nodeId: string, answer: ReadonlyMap<string, PathState>): void {
+    let hasChanged = false;
+    for (const [path, state] of answer) {
+      const states = this.#findings.get(path);
+      if (states === undefined || states.has(nodeId)) continue;
+      this.#findings.set(path, new Map(states).set(nodeId, state));
+      hasChanged = true;
+    }
+    if (hasChanged) this.onChange();
+  }
+
   stop(): void {
     clearTimeout(this.#timer);
     this.#findings.clear();

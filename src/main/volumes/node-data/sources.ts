@@ -6,7 +6,7 @@ import {
   keepsReplicasApart,
   replicasShare,
 } from '../../../shared/model/data-sharing.ts';
-import { claimantOfSlot, type Claimant, dataUses, isWithin } from '../../../shared/model/data.ts';
+import { claimantOfSlot, type Claimant, dataUses } from '../../../shared/model/data.ts';
 import { hasMountLabel, mountLabel } from '../../../shared/model/mount-labels.ts';
 import { bindModeOf } from '../../../shared/model/node-data.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';
@@ -14,7 +14,8 @@ import type { BindRecord, SourceUse } from '../../../shared/wire/gen/mounts.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import type { View } from '../../store/view.ts';
-import { guardedDirectories, mountsRecordOf } from './stored.ts';
+import { recordsAtOrAbove } from './bind-index.ts';
+import { isGuarded, mountsRecordOf } from './stored.ts';
 
 const PARENTS_MAX = 4;
 
@@ -47,7 +48,6 @@ export function ownSources(view: View, { id, spec }: Owner, task: Claimant): rea
   );
   if (directories.length === 0) return [];
   const recorded = mountsRecordOf(view, id)?.sources ?? [];
-  const guarded = guardedDirectories(view).filter(({ isPortable }) => !isPortable);
   const tasks = concurrencyOf(spec);
   return Array.from(
     Map.groupBy(directories, ({ key }) => key),
@@ -65,7 +65,9 @@ export function ownSources(view: View, { id, spec }: Owner, task: Claimant): rea
         return bindModeOf(spec) === 'unpinned' || (tasks > 1 && !replicasShare(spec, use));
       }),
       uses: recorded.filter((use) => use.path === path),
-      guards: guarded.filter((record) => isWithin(path, record.path)),
+      guards: recordsAtOrAbove(view, path).filter(
+        (record) => !record.isPortable && isGuarded(view, record),
+      ),
     }),
   );
 }

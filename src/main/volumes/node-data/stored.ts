@@ -64,12 +64,14 @@ export function noteNewBinds(
   if (isNew) updateMountsRecord(tx, id, { staysByDefault: true }, newId);
 }
 
-/** The directories that have held data, and so are not created again (GONE1). `unpinned` says that there is none to keep. */
+/** Whether the directory has held data, and so is not created again (GONE1). `unpinned` says that there is none to keep. */
+export function isGuarded(view: View, { service, isUsed }: BindRecord): boolean {
+  const spec = view.services.byName(service)?.spec;
+  return isUsed && (spec === undefined || bindModeOf(spec) !== 'unpinned');
+}
+
 export const guardedDirectories = (view: View): readonly BindRecord[] =>
-  bindRecords.all(view).flatMap(({ value }) => {
-    const spec = view.services.byName(value.service)?.spec;
-    return value.isUsed && (spec === undefined || bindModeOf(spec) !== 'unpinned') ? value : [];
-  });
+  bindRecords.all(view).flatMap(({ value }) => (isGuarded(view, value) ? value : []));
 
 /** Whether the service's task waits for the node that has its directories. */
 export function staysWithBinds(view: View, { id, spec }: Service): boolean {
