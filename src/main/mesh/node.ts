@@ -350,6 +350,8 @@ export class NodeMesh {
           ports: this.#ports,
           silentPaths: this.#thread.peers.silentPaths,
           blocked: this.#firewall.blocked,
+          unfiltered: this.#firewall.unfiltered,
+          publishesNothing: this.#options.settings.publish.every((host) => isLoopback(host)),
         }),
         send: routes.Report,
         pauseMs: REPORT_PAUSES_MS.ports,

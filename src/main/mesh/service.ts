@@ -171,12 +171,13 @@ export class MeshService {
 
   #report(
     { nodeId }: Caller,
-    { ports, silentPaths, blocked }: ReportPortsRequest,
+    { ports, silentPaths, blocked, unfiltered, publishesNothing }: ReportPortsRequest,
   ): Record<string, never> {
     this.#routes.requireLeader();
     this.#paths.set(nodeId, silentPaths, performance.now());
-    if (ports.length === 0 && blocked.length === 0) this.#reported.delete(nodeId);
-    else this.#reported.set(nodeId, { nodeId, ports, blocked });
+    const isEmpty = [ports, blocked, unfiltered].every(({ length }) => length === 0);
+    if (isEmpty && !publishesNothing) this.#reported.delete(nodeId);
+    else this.#reported.set(nodeId, { nodeId, ports, blocked, unfiltered, publishesNothing });
     return {};
   }
 

@@ -1,10 +1,11 @@
-/** Published ports and routes that the firewall of every host blocks (PRB92). */
+/** Published ports and routes that a host's firewall blocks, probably by mistake (PRB92). */
 import { nodeName } from '../../shared/client/diagnosis.ts';
 import { portAddresses, portsOfService } from '../../shared/client/published-ports.ts';
-import { isEngineNode, MESH_PLUGIN } from '../../shared/model/engines.ts';
+import { advertisedAddress, isEngineNode, MESH_PLUGIN } from '../../shared/model/engines.ts';
 import { routesOf } from '../../shared/model/http-routes.ts';
 import { entryNodeTest, trustedProxiesOf } from '../../shared/model/https-settings.ts';
-import { isPublicListener } from '../../shared/model/public-addresses.ts';
+import { reportKey } from '../../shared/model/port-options.ts';
+import { isPublicListener, publicAddresses } from '../../shared/model/public-addresses.ts';
 import type { Route } from '../../shared/model/route-syntax.ts';
 import type { EntryNode } from '../../shared/wire/gen/edge.ts';
 import type { Node, Service } from '../../shared/wire/gen/objects.ts';
@@ -20,13 +21,24 @@ import type { View } from '../store/view.ts';
 import { firewallCommand, portsText } from './firewall-commands.ts';
 import type { Finding } from './source.ts';
 
-type Host = { readonly node: Node; readonly blocked: ReadonlyMap<string, BlockedPort> };
+type Host = {
+  readonly node: Node;
+  /** The exceptions leave out the cluster's own nodes, which are no clients. */
+  readonly blocked: ReadonlyMap<string, BlockedPort>;
+  readonly unfiltered: ReadonlySet<string>;
+  readonly publishesNothing: boolean;
+};
 
-/** The ports to open on one of the hosts that block them. */
+/** The ports to open on the first of the hosts that block them. */
 type Block = { readonly hosts: readonly Host[]; readonly ports: readonly BlockedPort[] };
 
 const keyOf = (port: number, protocol: number = PortConfigProtocol.TCP): string =>
-  `${port}/${protocol}`;
+  reportKey({ port, protocol });
+
+const INTERNAL_NAME = /^[^.]+$|\.(?:internal|local|localhost|lan|home\.arpa)$/;
+
+const isInternal = ({ host, tls, allow = [] }: Route): boolean =>
+  tls === 'local' || allow.length > 0 || INTERNAL_NAME.test(host);
 
 /** A node that is down may be the one that clients use, and may still serve them. */
 const mayServe = (node: Node): boolean =>
@@ -35,79 +47,121 @@ const mayServe = (node: Node): boolean =>
   (isEngineNode(node) ||
     node.description?.engine?.plugins.some(({ type }) => type === MESH_PLUGIN) === true);
 
-/** @param scheme undefined if clients may use either */
-function routeBlock(
-  entryHosts: readonly Host[],
-  reported: readonly EntryNode[],
-  scheme: string | undefined,
-): Block | undefined {
-  const listeners = new Map(reported.map((each) => [each.nodeId, each.listeners]));
-  const hosts: Host[] = [];
-  let ports: BlockedPort[] | undefined;
-  for (const host of entryHosts) {
-    const all = listeners.get(host.node.id);
-    if (all === undefined) return undefined;
-    if (all.length === 0) continue;
-    const own = all.filter((listener) => listener.scheme === scheme);
-    if ((own.length > 0 ? own : all).some(({ port }) => !host.blocked.has(keyOf(port))))
-      return undefined;
-    hosts.push(host);
-    ports ??= all.flatMap(({ port }) => host.blocked.get(keyOf(port)) ?? []);
-  }
-  return ports && { hosts, ports };
+function hostsOf(view: View, reported: readonly NodePorts[]): Host[] {
+  const byNode = new Map(reported.map((report) => [report.nodeId, report]));
+  const nodes = [...view.nodes.all()];
+  const own = new Set(
+    nodes.flatMap((node) => [
+      node.status.addr,
+      advertisedAddress(node),
+      ...publicAddresses(node).ipv4,
+    ]),
+  );
+  const entryOf = (port: BlockedPort): [string, BlockedPort] => [
+    reportKey(port),
+    { ...port, exceptions: port.exceptions.filter((client) => !own.has(client)) },
+  ];
+  return nodes.filter(mayServe).map((node) => {
+    const report = byNode.get(node.id);
+    return {
+      node,
+      blocked: new Map(report?.blocked.map(entryOf)),
+      unfiltered: new Set(report?.unfiltered),
+      publishesNothing: report?.publishesNothing ?? false,
+    };
+  });
+}
+
+/** @param isForEveryone whether it is too little that some clients may use all ports */
+function blocks({ blocked }: Host, key: string, isForEveryone: boolean): boolean {
+  const port = blocked.get(key);
+  return port !== undefined && (isForEveryone || port.exceptions.length === 0);
 }
 
 function adviceOf({ hosts, ports }: Block, use: string, alternative: string): string {
   const name = hosts[0] && nodeName(hosts[0].node);
   const others = hosts.length > 1 ? ` and ${hosts.length - 1} more` : '';
+  const hasExceptions = hosts.some(({ blocked }) =>
+    ports.some((port) => (blocked.get(reportKey(port))?.exceptions.length ?? 0) > 0),
+  );
+  const except = hasExceptions ? ', except for clients that may use all ports' : '';
+  // A denial could shut those clients out.
+  const keepPrivate = hasExceptions
+    ? 'add a rule that allows the port by its number for those clients'
+    : `run "${firewallCommand('deny', ports)}"`;
   return (
-    `the firewall on ${name}${others} blocks port ${portsText(ports)}${use}. ` +
+    `the firewall on ${name}${others} blocks port ${portsText(ports)}${use}${except}. ` +
     `To open it to everyone, run "${firewallCommand('allow', ports)}" there. ` +
-    `If it is meant to be private, ${alternative}run "${firewallCommand('deny', ports)}"`
+    `If it is meant to be private, ${alternative}${keepPrivate}`
   );
 }
 
+/** A host with a rule for the port, or with unknown rules, may be the intended way in. A host without a firewall shows no intent. */
 export class Firewalls {
-  readonly #hosts: readonly Host[] = [];
-  readonly #http: Block | undefined;
-  readonly #https: Block | undefined;
+  readonly #publishers: readonly Host[] = [];
+  readonly #entryHosts: readonly Host[] = [];
+  readonly #listeners = new Map<string, EntryNode['listeners']>();
+  /** A load balancer in front may use either scheme, and may be the only client. */
+  readonly #hasProxy: boolean = false;
 
   constructor(view: View, reported: readonly NodePorts[], entryNodes: readonly EntryNode[]) {
     if (reported.every(({ blocked }) => blocked.length === 0)) return;
-    const byNode = new Map(reported.map(({ nodeId, blocked }) => [nodeId, blocked]));
-    this.#hosts = [...view.nodes.all()].filter(mayServe).map((node) => ({
-      node,
-      blocked: new Map(byNode.get(node.id)?.map((one) => [keyOf(one.port, one.protocol), one])),
-    }));
+    const hosts = hostsOf(view, reported);
     const [cluster] = view.clusters.all();
     const isEntry = cluster === undefined ? () => true : entryNodeTest(cluster.spec);
-    const entryHosts = this.#hosts.filter(({ node }) => !isEngineNode(node) && isEntry(node));
-    // A load balancer in front may use either scheme.
-    const hasProxy = cluster !== undefined && trustedProxiesOf(cluster.spec).length > 0;
-    this.#http = routeBlock(entryHosts, entryNodes, hasProxy ? undefined : 'http');
-    this.#https = routeBlock(entryHosts, entryNodes, hasProxy ? undefined : 'https');
+    this.#publishers = hosts.filter(({ publishesNothing }) => !publishesNothing);
+    this.#entryHosts = hosts.filter(({ node }) => !isEngineNode(node) && isEntry(node));
+    this.#hasProxy = cluster !== undefined && trustedProxiesOf(cluster.spec).length > 0;
+    for (const { nodeId, listeners } of entryNodes) this.#listeners.set(nodeId, listeners);
   }
 
-  ofRoute({ tls }: Route): Block | undefined {
-    return tls === 'off' ? this.#http : this.#https;
+  #stanceOn(route: Route, host: Host): 'blocks' | 'may-admit' | 'none' {
+    const all = this.#listeners.get(host.node.id);
+    if (all === undefined) return 'may-admit';
+    const wanted = route.tls === 'off' ? 'http' : 'https';
+    const own = all.filter(({ scheme }) => this.#hasProxy || scheme === wanted);
+    const keys = (own.length > 0 ? own : all).map(({ port }) => keyOf(port));
+    if (keys.every((key) => host.unfiltered.has(key))) return 'none';
+    const isForEveryone = !this.#hasProxy && !isInternal(route);
+    return keys.every((key) => blocks(host, key, isForEveryone)) ? 'blocks' : 'may-admit';
   }
 
-  ofPort(service: Service, port: PortConfig): BlockedPort | undefined {
+  ofRoute(route: Route): Block | undefined {
+    const byStance = Map.groupBy(this.#entryHosts, (host) => this.#stanceOn(route, host));
+    const isInDns = ({ node }: Host): boolean =>
+      route.dns === 'managed' &&
+      node.spec.availability !== NodeSpecAvailability.DRAIN &&
+      publicAddresses(node).ipv4.length > 0;
+    const blockers = byStance.get('blocks') ?? [];
+    const hosts = byStance.has('may-admit') ? blockers.filter(isInDns) : blockers;
+    const [first] = hosts;
+    if (first === undefined) return undefined;
+    const listeners = this.#listeners.get(first.node.id) ?? [];
+    return { hosts, ports: listeners.flatMap(({ port }) => first.blocked.get(keyOf(port)) ?? []) };
+  }
+
+  ofPort(service: Service, port: PortConfig): Block | undefined {
     const key = keyOf(port.publishedPort, port.protocol);
-    const first = this.#hosts[0]?.blocked.get(key);
+    const hosts = this.#publishers.filter(({ unfiltered }) => !unfiltered.has(key));
+    const first = hosts[0]?.blocked.get(key);
     if (first === undefined || port.publishMode !== PortConfigPublishMode.INGRESS) return undefined;
-    const isPublic = portAddresses(service, port).some(isPublicListener);
-    return isPublic && this.#hosts.every(({ blocked }) => blocked.has(key)) ? first : undefined;
+    if (!portAddresses(service, port).some(isPublicListener)) return undefined;
+    return hosts.every((host) => blocks(host, key, false)) ? { hosts, ports: [first] } : undefined;
   }
 
   findingOf(service: Service): Finding | undefined {
     const [routes] = routesOf(service.spec.annotations.labels).flatMap(
       (route) => this.ofRoute(route) ?? [],
     );
-    const ports = portsOfService(service).flatMap((port) => this.ofPort(service, port) ?? []);
+    const found = portsOfService(service).flatMap((port) => this.ofPort(service, port) ?? []);
+    // One sentence names only the ports that the same hosts block.
+    const hosts = found[0]?.hosts ?? [];
+    const ports = found
+      .filter((block) => hosts.every((host, at) => block.hosts[at] === host))
+      .flatMap((block) => block.ports);
     const advice = routes === undefined ? [] : [adviceOf(routes, ', which its routes need', '')];
     if (ports.length > 0)
-      advice.push(adviceOf({ hosts: this.#hosts, ports }, '', 'publish it on 127.0.0.1, or '));
+      advice.push(adviceOf({ hosts, ports }, '', 'publish it on 127.0.0.1, or '));
     if (advice.length === 0) return undefined;
     const command = firewallCommand('allow', routes?.ports ?? ports);
     return { code: 'port-blocked', reason: advice.join('; '), command };

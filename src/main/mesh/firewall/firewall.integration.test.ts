@@ -1,6 +1,7 @@
 /** Real firewalls, each in network and mount namespaces that only its test has. */
 import { existsSync } from 'node:fs';
 import { test } from 'node:test';
+import { RUNS_LONG } from '../../../../test/support/long.ts';
 import { SUITES, suiteDirectory } from '../../../../test/support/program-versions.ts';
 import { missingCommands } from '../../../../test/support/run.ts';
 import { UFW_DIRECTORY } from '../../../../test/support/ssh-hosts.ts';
@@ -57,6 +58,7 @@ const installUfw = (backend: string): string => `mount -t tmpfs none /run
   done`;
 
 for (const backend of ['nft', 'legacy']) {
+  if (backend === 'legacy' && !RUNS_LONG) continue;
   test(
     `[FWL1] ufw on iptables-${backend} blocks the ports that it has no rule for`,
     { skip: whyNot(UFW_DIRECTORY) },
@@ -67,8 +69,8 @@ for (const backend of ['nft', 'legacy']) {
       sh('ufw --force enable');
       await expect(tcp(22, 81, 82, 445, 8080), [445, 8080]);
       await followAdvice('ufw');
-      sh('ufw allow in on wg0');
-      await expect(tcp(8080), []);
+      sh('ufw allow in on wg0; ufw allow from 203.0.113.7');
+      assert.deepEqual((await blocked(tcp(8080)))[0].exceptions.toSorted(), ['203.0.113.7', 'wg0']);
     `),
   );
 }
@@ -92,6 +94,7 @@ const NATIVE = `table inet host {
 `;
 
 for (const suite of Object.values(SUITES)) {
+  if (suite === SUITES.old && !RUNS_LONG) continue;
   test(
     `[FWL1] native rules are read with the nft of ${suite}`,
     { skip: whyNot(suiteDirectory(suite)) },

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { iptablesFilters, nftFilters } from './listings.ts';
-import { blockedBy } from './rules.ts';
+import { blockedBy, unfilteredBy } from './rules.ts';
 
 const PORTS = [{ port: 8080, protocol: 0 }];
 
@@ -20,6 +20,31 @@ test('[FWL1] a rule of iptables that may let a client in raises no alarm', () =>
   }
 });
 
+test('[FWL1] a rule for all ports of some clients is only an exception', () => {
+  for (const [rule, expected] of [
+    ['-i tailscale0 -j ACCEPT', ['tailscale0']],
+    ['-j office', ['192.0.2.1']],
+    ['-p tcp --dport 8080 -j office', undefined],
+    ['! -s 192.0.2.1/32 -j ACCEPT', undefined],
+  ] as const) {
+    const listing = `:INPUT DROP\n:office -\n-A INPUT ${rule}\n-A office -s 192.0.2.1/32 -j ACCEPT\n`;
+    const [blocked] = blockedBy(iptablesFilters(listing, 'ip', 'iptables'), PORTS);
+    assert.deepEqual(blocked?.exceptions, expected, rule);
+  }
+});
+
+test('[FWL1] a port is unfiltered if neither a rule nor a policy decides on it', () => {
+  for (const [listing, count] of [
+    ['', 1],
+    [':INPUT ACCEPT\n-A INPUT -i tailscale0 -j ACCEPT', 1],
+    [':INPUT ACCEPT\n-A INPUT -p tcp --dport 8080 -j ACCEPT', 0],
+    [':INPUT DROP', 0],
+  ] as const) {
+    const filters = iptablesFilters(listing, 'ip', 'iptables');
+    assert.equal(unfilteredBy(filters, PORTS).length, count, listing);
+  }
+});
+
 const chain = (name: string, ...rules: string[]): string =>
   `\tchain ${name} {\n\t\t${rules.join('\n\t\t')}\n\t}\n`;
 
@@ -32,7 +57,9 @@ test('[FWL1] neither does a rule of nftables', () => {
     ['meta l4proto . th dport { tcp . 8080 } accept', 0],
     ['tcp sport . tcp dport vmap { 1 . 8080 : accept }', 0],
     ['ip saddr 192.0.2.1 return', 0],
-    ['iifname "wg0" goto trusted', 0],
+    ['iifname "eth0" goto trusted', 0],
+    ['iifname "wg0" goto trusted', 1],
+    ['ip saddr 192.0.2.1 tcp dport > 1024 accept', 0],
     ['iifname "wg0" goto empty', 0],
     ['iifname "wg0" jump empty', 1],
     ['iifname "docker0" goto trusted', 1],

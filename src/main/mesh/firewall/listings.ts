@@ -4,7 +4,7 @@ import { PortConfigProtocol } from '../../../shared/wire/gen/types.ts';
 import type { Filter, Rule } from './rules.ts';
 
 /** `never`: no new connection from another host meets the condition. Undefined: some may. */
-type Meaning = Pick<Rule, 'protocols' | 'ports'> | 'never' | undefined;
+type Meaning = Pick<Rule, 'protocols' | 'ports' | 'clients'> | 'never' | undefined;
 /** The pattern's group is a value, or a list of them. */
 type Condition = readonly [RegExp, (values: readonly string[]) => Meaning];
 
@@ -31,6 +31,15 @@ const devices = (names: readonly string[]): Meaning =>
 const addresses = (subnets: readonly string[]): Meaning =>
   subnets.every((subnet) => /^(?:127\.|224\.|::1(?:\/128)?$)/.test(subnet)) ? 'never' : undefined;
 
+/** Any other interface may be the public one. */
+const vpns = (names: readonly string[]): Meaning =>
+  names.every((name) => /^(?:wg|tun|tailscale|zt)/.test(name)) ? { clients: names } : undefined;
+
+const sources = (subnets: readonly string[]): Meaning =>
+  subnets.some((subnet) => subnet.endsWith('/0'))
+    ? undefined
+    : { clients: subnets.map((subnet) => subnet.replace(/(?<=\.\d+)\/32$|\/128$/, '')) };
+
 const option = (name: string): RegExp => new RegExp(`(?<!!) (?:${name}) (\\S+)`);
 
 const IPTABLES: readonly Condition[] = [
@@ -39,6 +48,8 @@ const IPTABLES: readonly Condition[] = [
   [option('--ctstate|--state'), states],
   [option('-i'), devices],
   [option('-s|-d'), addresses],
+  [option('-i'), vpns],
+  [option('-s'), sources],
 ];
 
 /** Matches no comparison, concatenation or named set. */
@@ -53,6 +64,8 @@ const NFT: readonly Condition[] = [
   [/ ct status (dnat)(?!\S)/, () => 'never'],
   [expression('iif|iifname'), devices],
   [expression('ip6? [sd]addr'), addresses],
+  [expression('iif|iifname'), vpns],
+  [expression('ip6? saddr'), sources],
 ];
 
 /** Skein's rules let only containers in. */
@@ -73,7 +86,9 @@ function ruleOf(
     rule = { ...rule, ...meaning };
     rest = rest.replace(pattern, '');
   }
-  const isConditional = rest.trim() !== '';
+  const isConditional = rest.trim() !== '' || rule.clients !== undefined;
+  // The unknown condition may name a port.
+  if (rest.includes('dport')) rule = { ...rule, clients: undefined };
   // A ban of some clients decides nothing, and there can be thousands.
   if (isConditional && rule.action === 'drop' && rule.ports === undefined) return [];
   return [{ ...rule, isConditional }];

@@ -7,7 +7,7 @@ import type { BlockedPort } from '../../../shared/wire/gen/routes.ts';
 import { WakeFlag } from '../../kit/wake-flag.ts';
 import type { FeedScope } from '../../link/feed.ts';
 import { readLegacyIptables, readNftables } from './read.ts';
-import { blockedBy, type Filter, type Port } from './rules.ts';
+import { blockedBy, type Filter, type Port, unfilteredBy } from './rules.ts';
 
 /** A firewall blocks every port for a moment while it loads its rules. */
 const CONFIRM_MS = 2000;
@@ -16,8 +16,10 @@ const PAUSE_MS = 1000;
 
 export class FirewallWatch {
   blocked: readonly BlockedPort[] = [];
+  unfiltered: readonly string[] = [];
   #ports: readonly Port[] = [];
-  #filters: readonly Filter[] = [];
+  /** Undefined while the rules have not been read. */
+  #filters: readonly Filter[] | undefined;
   #nftables: { readonly generation?: number | undefined; readonly filters: readonly Filter[] } = {
     filters: [],
   };
@@ -33,7 +35,7 @@ export class FirewallWatch {
   setPorts(ports: readonly Port[]): void {
     if (isDeepStrictEqual(ports, this.#ports)) return;
     this.#ports = ports;
-    this.blocked = blockedBy(this.#filters, ports);
+    this.#judge();
     this.#due?.set();
   }
 
@@ -53,7 +55,7 @@ export class FirewallWatch {
         }
         signal.throwIfAborted();
         this.#filters = filters;
-        this.blocked = blockedBy(filters, this.#ports);
+        this.#judge();
         onChange();
       }
     } finally {
@@ -62,13 +64,18 @@ export class FirewallWatch {
     }
   }
 
-  #blocksMore(filters: readonly Filter[]): boolean {
+  #judge(): void {
+    this.blocked = blockedBy(this.#filters ?? [], this.#ports);
+    this.unfiltered = this.#filters === undefined ? [] : unfilteredBy(this.#filters, this.#ports);
+  }
+
+  #blocksMore(filters: readonly Filter[] = []): boolean {
     return blockedBy(filters, this.#ports).length > this.blocked.length;
   }
 
   /** Rules that cannot be read block nothing. */
-  async #read(kernel: KernelTables, { log }: FeedScope): Promise<readonly Filter[]> {
-    if (this.#ports.length === 0 || process.getuid?.() !== 0) return [];
+  async #read(kernel: KernelTables, { log }: FeedScope): Promise<readonly Filter[] | undefined> {
+    if (this.#ports.length === 0 || process.getuid?.() !== 0) return undefined;
     const orNone = (error: unknown): readonly Filter[] => {
       const reason = whyOf(error);
       if (!this.#logged.has(reason))

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { MESH_PLUGIN, TUNNEL_PLUGIN } from '../../../shared/model/engines.ts';
 import { RUNTIME_PLUGIN } from '../../../shared/model/plugins.ts';
+import { PUBLIC_ADDRESS_LABEL } from '../../../shared/model/public-addresses.ts';
 import { SCHEDULE_LABEL } from '../../../shared/model/schedule.ts';
 import { stoppedSpec } from '../../../shared/model/stopped.ts';
 import { CAUSE_WORDS } from '../../../shared/model/task-cause.ts';
@@ -313,3 +314,81 @@ test('[PRB92] a blocked port comes with both commands, unless its address is pri
   assert.equal(cause?.command, 'ufw allow 5432/tcp');
   assert.match(cause.reason, /private, publish it on 127.0.0.1, or run "ufw deny 5432\/tcp"$/);
 });
+
+const blocking = (...exceptions: string[]) => ({
+  blocked: [80, 5432].map((port) => ({ port, firewall: 'ufw', exceptions })),
+});
+
+for (const [title, route, first, second, expected] of [
+  [
+    'a VPN and a public route',
+    'shop.test:80',
+    blocking('wg0'),
+    blocking('wg0'),
+    'n1 and 1 more: 80',
+  ],
+  ['a VPN and an internal route', 'wiki.internal:80', blocking('wg0'), blocking(), ''],
+  [
+    'a rule for a node',
+    'wiki.internal:80',
+    blocking('192.0.2.2'),
+    blocking(),
+    'n1 and 1 more: 80, n1 and 1 more: 5432',
+  ],
+  [
+    'a host without one',
+    'shop.test:80',
+    { unfiltered: ['80/0', '5432/0'] },
+    blocking(),
+    'n2: 80, n2: 5432',
+  ],
+  [
+    'a host that publishes nothing',
+    'shop.test:80',
+    { publishesNothing: true },
+    blocking(),
+    'n2: 5432',
+  ],
+  ['a host with rules for the ports', 'shop.test:80', {}, blocking(), ''],
+  ['managed DNS', 'shop.test:80,dns=managed', {}, blocking(), 'n2: 80'],
+] as const) {
+  test(`[PRB92] firewalls with ${title}`, async () => {
+    const fleet = new Judged(2);
+    for (const number of [1, 2]) {
+      const id = `n${number}`;
+      const { description, spec } = Node.create({
+        description: {
+          hostname: id,
+          engine: {
+            plugins: [
+              { type: RUNTIME_PLUGIN, name: 'container' },
+              { type: MESH_PLUGIN, name: '7947' },
+            ],
+          },
+        },
+        spec: { annotations: { labels: { [PUBLIC_ADDRESS_LABEL]: `192.0.2.${number}` } } },
+      });
+      await fleet.write((tx) => {
+        const node = tx.nodes.get(id) ?? assert.fail();
+        tx.nodes.update({
+          ...node,
+          description,
+          spec: { ...node.spec, annotations: spec.annotations },
+        });
+      });
+    }
+    const labels = { 'com.skein.route.0': `${route},tls=off` };
+    await fleet.deploy('v1', { ...replicas(1), ...published(5432), annotations: { labels } });
+    const ports = [{ port: 5432 }];
+    const listeners = [{ scheme: 'http', port: 80 }];
+    fleet.reports.ports = [
+      { nodeId: 'n1', ports, ...first },
+      { nodeId: 'n2', ports, ...second },
+    ];
+    fleet.reports.entryNodes = ['n1', 'n2'].map((nodeId) => ({ nodeId, listeners }));
+    const all = (await fleet.conditions()).flatMap(({ causes }) => causes);
+    const reason = all.find(({ code }) => code === 'port-blocked')?.reason ?? '';
+    const named = reason.matchAll(/firewall on (.*?) blocks port (\d+)/g);
+    assert.equal(Array.from(named, ([, hosts, port]) => `${hosts}: ${port}`).join(', '), expected);
+  });
+}

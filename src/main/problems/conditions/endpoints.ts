@@ -55,7 +55,7 @@ const combined = (first: Check, second: Check): Check =>
   first;
 
 /** Not `fails`, which fails a rollout, also that of an older client. No release can change a firewall. */
-const BLOCKED = unchecked('the firewall blocks clients on other hosts');
+const BLOCKED = unchecked("a host's firewall blocks the port");
 
 function meshCheck(service: Service, port: PortConfig, { mesh, firewalls }: Evidence): Check {
   const problem = mesh.problemOf(service, port);

@@ -3183,12 +3183,15 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['ports', 'ports', 1, 'skein.v1.PortState', 'repeated'],
     ['silent_paths', 'silentPaths', 2, 'skein.v1.SilentPath', 'repeated'],
     ['blocked', 'blocked', 3, 'skein.v1.BlockedPort', 'repeated'],
+    ['unfiltered', 'unfiltered', 4, 'string', 'repeated'],
+    ['publishes_nothing', 'publishesNothing', 5, 'bool', 'optional'],
   ],
   'skein.v1.BlockedPort': [
     ['port', 'port', 1, 'uint32', 'optional'],
     ['protocol', 'protocol', 2, 'uint32', 'optional'],
     ['firewall', 'firewall', 3, 'string', 'optional'],
     ['chain', 'chain', 4, 'string', 'optional'],
+    ['exceptions', 'exceptions', 5, 'string', 'repeated'],
   ],
   'skein.v1.SilentPath': [
     ['peer_id', 'peerId', 1, 'string', 'optional'],
@@ -3213,6 +3216,8 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['node_id', 'nodeId', 1, 'string', 'optional'],
     ['ports', 'ports', 2, 'skein.v1.PortState', 'repeated'],
     ['blocked', 'blocked', 3, 'skein.v1.BlockedPort', 'repeated'],
+    ['unfiltered', 'unfiltered', 4, 'string', 'repeated'],
+    ['publishes_nothing', 'publishesNothing', 5, 'bool', 'optional'],
   ],
   'skein.v1.ProbeResult': [
     ['open', 'open', 1, 'uint32', 'repeated'],

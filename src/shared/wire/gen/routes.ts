@@ -734,9 +734,11 @@ export type ReportPortsRequest = {
   readonly ports: readonly PortState[];
   readonly silentPaths: readonly SilentPath[];
   readonly blocked: readonly BlockedPort[];
+  readonly unfiltered: readonly string[];
+  readonly publishesNothing: boolean;
 };
 
-const KNOWN_ReportPortsRequest: ReadonlySet<number> = new Set([1, 2, 3]);
+const KNOWN_ReportPortsRequest: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
 export const ReportPortsRequest: Codec<ReportPortsRequest> = {
   name: 'skein.v1.ReportPortsRequest',
   create(init: Init<ReportPortsRequest> = {}): ReportPortsRequest {
@@ -744,12 +746,22 @@ export const ReportPortsRequest: Codec<ReportPortsRequest> = {
       ports: (init.ports ?? []).map((v) => PortState.create(v)),
       silentPaths: (init.silentPaths ?? []).map((v) => SilentPath.create(v)),
       blocked: (init.blocked ?? []).map((v) => BlockedPort.create(v)),
+      unfiltered: [...(init.unfiltered ?? [])],
+      publishesNothing: init.publishesNothing ?? false,
     };
   },
   encode: (message) => encodeWith(ReportPortsRequest.write, message),
   decode: (bytes) => decodeWith('skein.v1.ReportPortsRequest', ReportPortsRequest.read, bytes),
   write(w: Writer, m: ReportPortsRequest): void {
     let mark = 0;
+    if (m.publishesNothing !== false) {
+      w.bool(m.publishesNothing);
+      w.varint(40);
+    }
+    for (let i = m.unfiltered.length - 1; i >= 0; i -= 1) {
+      w.string(m.unfiltered[i]!);
+      w.varint(34);
+    }
     for (let i = m.blocked.length - 1; i >= 0; i -= 1) {
       mark = w.length;
       BlockedPort.write(w, m.blocked[i]!);
@@ -774,6 +786,8 @@ export const ReportPortsRequest: Codec<ReportPortsRequest> = {
     const _ports: PortState[] = [];
     const _silentPaths: SilentPath[] = [];
     const _blocked: BlockedPort[] = [];
+    const _unfiltered: string[] = [];
+    let _publishesNothing: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -789,6 +803,12 @@ export const ReportPortsRequest: Codec<ReportPortsRequest> = {
           _blocked.push(BlockedPort.read(r, (inner = r.nested(end))));
           r.leave(inner);
           break;
+        case 34:
+          _unfiltered.push(r.string());
+          break;
+        case 40:
+          _publishesNothing = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_ReportPortsRequest);
       }
@@ -797,6 +817,8 @@ export const ReportPortsRequest: Codec<ReportPortsRequest> = {
       ports: _ports,
       silentPaths: _silentPaths,
       blocked: _blocked,
+      unfiltered: _unfiltered,
+      publishesNothing: _publishesNothing,
     };
   },
 };
@@ -806,9 +828,10 @@ export type BlockedPort = {
   readonly protocol: number;
   readonly firewall: string;
   readonly chain: string;
+  readonly exceptions: readonly string[];
 };
 
-const KNOWN_BlockedPort: ReadonlySet<number> = new Set([1, 2, 3, 4]);
+const KNOWN_BlockedPort: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
 export const BlockedPort: Codec<BlockedPort> = {
   name: 'skein.v1.BlockedPort',
   create(init: Init<BlockedPort> = {}): BlockedPort {
@@ -817,11 +840,16 @@ export const BlockedPort: Codec<BlockedPort> = {
       protocol: init.protocol ?? 0,
       firewall: init.firewall ?? '',
       chain: init.chain ?? '',
+      exceptions: [...(init.exceptions ?? [])],
     };
   },
   encode: (message) => encodeWith(BlockedPort.write, message),
   decode: (bytes) => decodeWith('skein.v1.BlockedPort', BlockedPort.read, bytes),
   write(w: Writer, m: BlockedPort): void {
+    for (let i = m.exceptions.length - 1; i >= 0; i -= 1) {
+      w.string(m.exceptions[i]!);
+      w.varint(42);
+    }
     if (m.chain !== '') {
       w.string(m.chain);
       w.varint(34);
@@ -844,6 +872,7 @@ export const BlockedPort: Codec<BlockedPort> = {
     let _protocol: number = 0;
     let _firewall: string = '';
     let _chain: string = '';
+    const _exceptions: string[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -859,6 +888,9 @@ export const BlockedPort: Codec<BlockedPort> = {
         case 34:
           _chain = r.string();
           break;
+        case 42:
+          _exceptions.push(r.string());
+          break;
         default:
           r.skip(tag, KNOWN_BlockedPort);
       }
@@ -868,6 +900,7 @@ export const BlockedPort: Codec<BlockedPort> = {
       protocol: _protocol,
       firewall: _firewall,
       chain: _chain,
+      exceptions: _exceptions,
     };
   },
 };
@@ -1152,9 +1185,11 @@ export type NodePorts = {
   readonly nodeId: string;
   readonly ports: readonly PortState[];
   readonly blocked: readonly BlockedPort[];
+  readonly unfiltered: readonly string[];
+  readonly publishesNothing: boolean;
 };
 
-const KNOWN_NodePorts: ReadonlySet<number> = new Set([1, 2, 3]);
+const KNOWN_NodePorts: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
 export const NodePorts: Codec<NodePorts> = {
   name: 'skein.v1.NodePorts',
   create(init: Init<NodePorts> = {}): NodePorts {
@@ -1162,12 +1197,22 @@ export const NodePorts: Codec<NodePorts> = {
       nodeId: init.nodeId ?? '',
       ports: (init.ports ?? []).map((v) => PortState.create(v)),
       blocked: (init.blocked ?? []).map((v) => BlockedPort.create(v)),
+      unfiltered: [...(init.unfiltered ?? [])],
+      publishesNothing: init.publishesNothing ?? false,
     };
   },
   encode: (message) => encodeWith(NodePorts.write, message),
   decode: (bytes) => decodeWith('skein.v1.NodePorts', NodePorts.read, bytes),
   write(w: Writer, m: NodePorts): void {
     let mark = 0;
+    if (m.publishesNothing !== false) {
+      w.bool(m.publishesNothing);
+      w.varint(40);
+    }
+    for (let i = m.unfiltered.length - 1; i >= 0; i -= 1) {
+      w.string(m.unfiltered[i]!);
+      w.varint(34);
+    }
     for (let i = m.blocked.length - 1; i >= 0; i -= 1) {
       mark = w.length;
       BlockedPort.write(w, m.blocked[i]!);
@@ -1190,6 +1235,8 @@ export const NodePorts: Codec<NodePorts> = {
     let _nodeId: string = '';
     const _ports: PortState[] = [];
     const _blocked: BlockedPort[] = [];
+    const _unfiltered: string[] = [];
+    let _publishesNothing: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1204,6 +1251,12 @@ export const NodePorts: Codec<NodePorts> = {
           _blocked.push(BlockedPort.read(r, (inner = r.nested(end))));
           r.leave(inner);
           break;
+        case 34:
+          _unfiltered.push(r.string());
+          break;
+        case 40:
+          _publishesNothing = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_NodePorts);
       }
@@ -1212,6 +1265,8 @@ export const NodePorts: Codec<NodePorts> = {
       nodeId: _nodeId,
       ports: _ports,
       blocked: _blocked,
+      unfiltered: _unfiltered,
+      publishesNothing: _publishesNothing,
     };
   },
 };
