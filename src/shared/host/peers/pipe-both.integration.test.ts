@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { type AddressInfo, connect, createServer } from 'node:net';
+import { connect, createServer } from 'node:net';
 import { test } from 'node:test';
 import { cut } from './pipe-both.ts';
 
@@ -8,7 +8,9 @@ test('[MSH5] a socket that is cut while it sends its end is closed', async (t) =
   const server = createServer((peer) => peer.on('error', () => undefined).resume());
   t.after(() => server.close());
   await once(server.listen(0, '127.0.0.1'), 'listening');
-  const socket = connect((server.address() as AddressInfo).port, '127.0.0.1');
+  const address = server.address();
+  assert.ok(address !== null && typeof address === 'object');
+  const socket = connect(address.port, '127.0.0.1');
   await once(socket, 'connect');
   cut(socket.end());
   const [hadError] = await once(socket, 'close');
