@@ -73,6 +73,8 @@ export const DOCUMENTED: Readonly<Record<string, Rule>> = {
   'A command string with `;`, `&`, `\\|`, `<` or `>`': ({ field, compose, skein }) =>
     field === 'Command' &&
     new RegExp(`^${RegExp.escape(compose.slice(0, -2))}(?:","\\d?)?[;&|<>]`).test(skein),
+  '`A= # note` in an env file': ({ field, compose, skein }) =>
+    field.startsWith('Env.') && compose.startsWith('"#') && skein === '""',
   '`AttachStdin`, `AttachStdout`, `AttachStderr`': ({ field, skein }) =>
     field.startsWith('AttachStd') && skein === '',
   '`Dns`': ({ field, compose, skein }) => field === 'Dns' && skein.endsWith(compose.slice(1)),
