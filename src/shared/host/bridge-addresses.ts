@@ -38,7 +38,7 @@ export function bridgeAddresses(): readonly BridgeAddress[] | undefined {
     if (!socket.send(netlinkRequest(RTM_GETADDR, NLM_F_DUMP, HEADER))) return undefined;
     const all: BridgeAddress[] = [];
     for (let messages = socket.receive(); messages.length > 0; messages = socket.receive()) {
-      for (const { type, body } of messages) if (type === RTM_NEWADDR) all.push(decode(body));
+      all.push(...messages.flatMap(({ type, body }) => (type === RTM_NEWADDR ? decode(body) : [])));
     }
     return all.filter(({ device, prefix }) => isDockerBridge(device) && prefix < 32);
   } finally {
