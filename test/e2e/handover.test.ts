@@ -68,6 +68,7 @@ const WEBSOCKETS = `
 /** Requests `web` by name, from a container on the other host. */
 const BY_NAME = `docker exec $(docker ps -qf name=app_echo) /busybox sh -c '
   until /busybox rm /stop 2>/dev/null; do /busybox wget -qO- http://web/ 2>&1; /busybox usleep 200000; done' | sort -u`;
+const STOP_BY_NAME = 'docker exec $(docker ps -qf name=app_echo) /busybox touch /stop';
 
 async function startOldCluster(undo: Undo, old: string): Promise<UpgradeLab> {
   const lab = await UpgradeLab.boot(undo, 'one', 'two');
@@ -109,7 +110,7 @@ async function undisturbed(lab: UpgradeLab, work: () => Promise<void>): Promise<
   await using clients = new AsyncDisposableStack();
   clients.defer(async () => {
     client.stdin.end();
-    await lab.host('two').sh('docker exec $(docker ps -qf name=app_echo) /busybox touch /stop');
+    await lab.host('two').sh(STOP_BY_NAME);
   });
   const { answered, slowestMs, failures } = await lab.underLoad(work);
   await clients.disposeAsync();
@@ -139,9 +140,14 @@ test('upgrades of two hosts that serve', OPTIONS, async (t) => {
     );
 
   await step('an upgrade from 0.3 clears its standby DNS server and its rules', async () => {
+    const byName = lab.host('two').sh(BY_NAME);
+    await using client = new AsyncDisposableStack();
+    client.defer(async () => void (await lab.host('two').sh(STOP_BY_NAME)));
     const load = await lab.underLoad(async () => void (await lab.skein(`${UPGRADE} this`)));
     assert.deepEqual(load.failures, []);
     await allPrint("pgrep -f 'dns-standb[y]' || nft list tables | grep skein_restart || true", '');
+    await client.disposeAsync();
+    assert.equal(await byName, 'hello\n');
   });
 
   await step('[UPG9] a build whose traffic process does not start is taken back', async () => {

@@ -4,10 +4,11 @@ import { type Nftables, tableName } from '../../shared/host/nftables.ts';
 import { whyOf } from '../../shared/kit/why.ts';
 import { type LogMessage, logMessage } from '../../shared/lanes/common.ts';
 import type { Sender } from '../../shared/lanes/lane.ts';
+import { OLD_RULES_MS } from './old-standby.ts';
 import { TunnelGuard } from './tunnel-guard.ts';
 
 /** When Skein 0.3 stops, it leaves tables that make clients wait for the next process. They work for this long. */
-const OBSOLETE = { purposes: ['restart', 'restart_http'], afterMs: 30_000 } as const;
+const OBSOLETE = { purposes: ['restart', 'restart_http'], afterMs: OLD_RULES_MS } as const;
 const NO_GUARD =
   "cannot write nftables rules; this host's containers can reach the tunnel ports of all nodes";
 

@@ -8,6 +8,8 @@ import { readFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DNS_PORT, UDP_SOCKETS } from '../../shared/host/stub-resolver.ts';
 
+/** For this long after 0.3 has stopped, its rules drop the packets for a port without a socket, before they are redirected. */
+export const OLD_RULES_MS = 30_000;
 const HOLD_MS = 1000;
 /** Longer than the hold, so that two workers of one engine do not keep taking each other for that server. */
 const PAUSE_MS = 2000;
@@ -30,6 +32,7 @@ async function showSocket(gateway: string): Promise<void> {
 /** Call it once the gateway's queries are redirected, because the second socket answers none. */
 export async function dismissOldStandby(gateway: string, isWanted: () => boolean): Promise<void> {
   try {
+    await sleep(OLD_RULES_MS, undefined, { ref: false });
     for (let round = 0; round < ROUNDS; round += 1) {
       if (!(await hasDnsSocket(gateway)) || !isWanted()) return;
       await showSocket(gateway);
