@@ -173,11 +173,12 @@ test(
     import { createSocket } from 'node:dgram';
     import { readFileSync } from 'node:fs';
     import { until } from ${from('../../../test/support/until.ts')};
+    import { OLD_RULES_MS } from ${from('./old-standby.ts')};
     const sockets = () => readFileSync('/proc/net/udp', 'latin1').split(': 0100000A:0035 ').length - 1;
     const standby = createSocket({ type: 'udp4', reusePort: true });
     await once(standby.bind(53, '10.0.0.1'), 'listening');
     ${SERVE}
-    await until('a second socket', TIMEOUT_MS, () => sockets() === 2);
+    await until('a second socket', OLD_RULES_MS + TIMEOUT_MS, () => sockets() === 2);
     standby.close();
     await until('port 53 is free', TIMEOUT_MS, () => sockets() === 0)`);
     assert.deepEqual(lines, ['10.0.0.11']);
