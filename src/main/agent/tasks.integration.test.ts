@@ -3,6 +3,7 @@ import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { until } from '../../../test/support/until.ts';
 import { SubscriptionMessage } from '../../shared/wire/gen/logbroker.ts';
 import { Secret, Task } from '../../shared/wire/gen/objects.ts';
 import { TaskState, type TaskStatus } from '../../shared/wire/gen/types.ts';
@@ -170,16 +171,20 @@ test('[ENG5] processes run on when their thread dies', { timeout: 120_000 }, asy
   const running = (id: string) => stateOf(id) === TaskState.RUNNING;
   await owner.until(() => running('lives') && running('ends'));
   const pids = [containerOf('lives')?.pid, containerOf('ends')?.pid];
+  const message = SubscriptionMessage.create({ id: 's', selector: { serviceIds: ['service1'] } });
+  const logLines = () =>
+    Array.fromAsync(
+      threads.logs(message),
+      ({ context, data }) => `${context.taskId} ${Buffer.from(data).toString().trim()}`,
+    );
+  // A line that is being copied at the kill is copied again, and would look like a second start.
+  await until('both lines are stored', 60_000, async () => (await logLines()).length >= 2);
   await threads.kill(0);
   writeFileSync(join(stateDir, 'go'), '');
   await owner.until(() => stateOf('ends') === TaskState.FAILED);
   assert.equal(owner.tasks.get('ends')?.status.err, 'task: non-zero exit (5)');
   assert.deepEqual([containerOf('lives')?.pid, containerOf('ends')?.pid], pids);
-  const lines: string[] = [];
-  const message = SubscriptionMessage.create({ id: 's', selector: { serviceIds: ['service1'] } });
-  for await (const { context, data } of threads.logs(message)) {
-    lines.push(`${context.taskId} ${Buffer.from(data).toString().trim()}`);
-  }
+  const lines = await logLines();
   assert.deepEqual(lines.toSorted(), ['ends started', 'lives started'], 'each was started once');
   await owner.assign([{ ...shellTask('lives', lives), desiredState: TaskState.SHUTDOWN }]);
   await owner.until(() => stateOf('lives') === TaskState.SHUTDOWN);

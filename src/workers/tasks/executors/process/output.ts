@@ -2,7 +2,8 @@
  * Copies a process's output into the journal. The process writes to files, so it survives a crash of the worker.
  * The worker reads them, stores its offsets beside them, and truncates them when they are large.
  *
- * Truncation can lose output written in the microseconds after the last size check.
+ * Truncation can lose output written in the microseconds after the last size check. A crash between copying lines
+ * and storing the offset repeats them.
  */
 import {
   closeSync,
