@@ -25,6 +25,8 @@ export type TcpSocket = {
   readonly remotePort: number;
   /** While its SYN is unanswered, the time until the kernel sends it again. */
   readonly synRetryMs: number | undefined;
+  /** Its local port has a listener, so the remote side is the client. */
+  readonly isAccepted?: boolean;
 };
 
 const TYPES = {
@@ -201,11 +203,14 @@ export async function resetSockets(
     if (file && (await file.stat()).dev !== (await stat('/proc/self/ns/net')).dev) return;
     throw new Error(file ? "cannot enter a container's network namespace" : NO_NETLINK);
   }
+  const listening = new Set<number>();
   const isSelected = (body: Buffer): boolean => {
     const socket = socketOf(body);
-    return socket !== undefined && select(socket);
+    if (socket === undefined) return false;
+    return select({ ...socket, isAccepted: listening.has(socket.localPort) });
   };
   try {
+    for (const { port } of (await listenerSockets(file?.fd)) ?? []) listening.add(port);
     const selected: Buffer[] = [];
     // Java connects to IPv4 addresses with IPv6 sockets.
     for (const family of [AF_INET, AF_INET6]) {

@@ -6,7 +6,11 @@ const LONG_OUTAGE_MS = 20_000;
 /** An attempt that the kernel repeats sooner is left alone. */
 const LATE_RETRY_MS = 3000;
 
-type Connection = { readonly remoteAddress: string; readonly synRetryMs: number | undefined };
+type Connection = {
+  readonly remoteAddress: string;
+  readonly synRetryMs: number | undefined;
+  readonly isAccepted?: boolean;
+};
 
 export type Members = {
   /** By address. */
@@ -30,6 +34,7 @@ export class GoneTasks {
   /** By address: the tasks that are not gone. */
   #present = new Map<string, PlannedTask>();
   #stored: Members['tasks'] | undefined;
+  #listed: Members['tasks'] = new Map();
   #hasStarted = false;
   /** By address: the IDs of tasks that became unhealthy behind a silent tunnel, which is then no longer probed. */
   readonly #unreachable = new Map<string, string>();
@@ -45,6 +50,7 @@ export class GoneTasks {
   }
 
   update({ tasks, virtualIps, changed }: Members, nowMs: number): void {
+    this.#listed = tasks;
     if (!this.#hasStarted) {
       // Tasks may have gone while this process was not running.
       for (const one of virtualIps.keys()) this.#pending().virtualIps.add(one);
@@ -100,10 +106,12 @@ export class GoneTasks {
    * @param translated looks up the task that a connection to a virtual IP leads to
    */
   isStale(
-    { remoteAddress, synRetryMs }: Connection,
+    { remoteAddress, synRetryMs, isAccepted = false }: Connection,
     departures: Departures,
     translated: () => string | undefined,
   ): boolean {
+    // A replaced task may still be at work, if only its daemon has failed.
+    if (isAccepted && this.#listed.has(remoteAddress)) return false;
     if (!departures.virtualIps.has(remoteAddress)) return this.hasLeft(remoteAddress, departures);
     const task = translated() ?? remoteAddress;
     if (task !== remoteAddress) return !this.#present.has(task) || this.hasLeft(task, departures);
