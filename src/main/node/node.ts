@@ -108,7 +108,12 @@ export class Node {
     const { dockerApi: settings, console: listen } = options.manager;
     this.dockerApi =
       settings &&
-      new DockerApi({ settings, thread, taskEngine: () => this.#worker?.engineSocket, log });
+      new DockerApi({
+        settings,
+        thread,
+        taskEngine: () => this.#worker?.execution.engineSocket,
+        log,
+      });
     this.console =
       listen &&
       new ConsoleListener({
@@ -170,16 +175,16 @@ export class Node {
 
   /** The controller threads: for counters, and for tests that kill them. */
   get controllers(): TaskThreads | undefined {
-    return this.#worker?.controllers;
+    return this.#worker?.execution.controllers;
   }
 
   get telemetry(): Telemetry | undefined {
-    return this.#worker?.telemetry;
+    return this.#worker?.monitoring.telemetry;
   }
 
   /** For tests that kill the thread. */
   get mesh(): MeshThread | undefined {
-    return this.#worker?.mesh?.thread;
+    return this.#worker?.networking.mesh?.thread;
   }
 
   /** Resolves when the agent has registered for the first time. */
@@ -229,7 +234,7 @@ export class Node {
           failedPrecondition(`cannot unfence volume ${name}: the node is still starting`),
         ),
       heldVolumes: async () =>
-        this.#isRemoved ? [] : ((await this.#worker?.volumes?.held()) ?? []),
+        this.#isRemoved ? [] : ((await this.#worker?.execution.volumes?.held()) ?? []),
       onFatal,
     });
   }
@@ -290,7 +295,7 @@ export class Node {
   #target(peer: Peer | undefined): ChannelTarget {
     // The node can still reach the leader if its own manager has lost its address, or waits for a failed disk.
     const isImpaired =
-      this.#addresses.problem !== undefined || this.#worker?.hasDiskFailed === true;
+      this.#addresses.problem !== undefined || this.#worker?.execution.hasDiskFailed === true;
     const isCutOff = isImpaired && peer !== undefined && peer.nodeId !== this.nodeId;
     if (this.manager !== undefined && !isCutOff) {
       return { to: 'socket', path: this.#options.manager.controlSocket };
@@ -325,7 +330,8 @@ export class Node {
   async #retire(startWorker: () => Promise<void>): Promise<void> {
     const { stateDir, log } = this.#options;
     this.#isRemoved = true;
-    if (this.#worker?.mesh !== undefined) this.#worker.mesh.stopReason = 'leave';
+    if (this.#worker?.networking.mesh !== undefined)
+      this.#worker.networking.mesh.stopReason = 'leave';
     await Promise.all([this.#role.retire(), this.#worker?.stop()]);
     await recordRemoval(stateDir, this.nodeId, log);
     await startWorker();
@@ -361,7 +367,7 @@ export class Node {
   }
 
   async #stopGracefully(reason: MeshStop): Promise<void> {
-    const mesh = this.#worker?.mesh;
+    const mesh = this.#worker?.networking.mesh;
     if (mesh !== undefined) mesh.stopReason = reason;
     await this.stop();
   }
