@@ -1,6 +1,7 @@
 /** The tracker, and the sources other than services, in virtual time. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { LOST_DOCKER_RULES_PLUGIN } from '../../shared/model/engines.ts';
 import { millisOf } from '../../shared/model/time.ts';
 import { Cluster, Node, Service, Task } from '../../shared/wire/gen/objects.ts';
 import type { ProblemList } from '../../shared/wire/gen/problems.ts';
@@ -134,6 +135,21 @@ test('[LEASE14] without a leader, a fenced volume is a problem that names the wa
   assert.equal(problem?.command, 'skein volume unfence data');
   lab.fencedVolumes = [];
   assert.doesNotMatch(await lab.after(1000), /fenced/);
+});
+
+test("[DOC90] a node without Docker's firewall rules is advised to enable forwarding, then restart Docker", async () => {
+  const description = { hostname: 'h1', engine: { plugins: [LOST_DOCKER_RULES_PLUGIN] } };
+  const lab = await new Lab().withNode({ description });
+  assert.match(await lab.after(1000), /^docker-firewall\/node\/a: .*restart Docker on h1$/m);
+  assert.equal(
+    lab.list?.problems.find(({ code }) => code === 'docker-firewall')?.command,
+    "ssh root@HOST 'sysctl -w net.ipv4.ip_forward=1 && systemctl restart docker'",
+  );
+  const repaired = Node.create({ description: { hostname: 'h1' } }).description;
+  await lab.write((tx) =>
+    tx.nodes.update({ ...(tx.nodes.get('a') ?? assert.fail()), description: repaired }),
+  );
+  assert.doesNotMatch(await lab.after(5000), /docker-firewall/);
 });
 
 test('[PRB9] [PRB11] a disk is low until it has clearly recovered, also while its node is silent', async () => {
