@@ -34,7 +34,7 @@ const chains = (policy: string): string[][] => {
 };
 
 test(
-  '[DOC7] containers are let in to ask for names, once, and only where a firewall is closed',
+  '[DOC7] containers are let in to ask for names, once, also before a firewall closes',
   { skip: whyNoFirewall() },
   () => {
     const [open, again, shut] = chains('DROP');
@@ -52,7 +52,7 @@ test(
     assert.deepEqual(shut, ['-P INPUT DROP']);
     assert.deepEqual(
       chains('ACCEPT'),
-      Array.from({ length: 3 }, () => ['-P INPUT ACCEPT']),
+      [open, again, shut].map((lines) => lines.with(0, '-P INPUT ACCEPT')),
     );
   },
 );
@@ -73,7 +73,8 @@ test(
     const script = `
       const { execFileSync } = await import('node:child_process');
       const { letIn, shutOut } = await import('${new URL('firewall.ts', import.meta.url).href}');
-      const list = () => execFileSync('nft', ['-s', 'list', 'ruleset'], { encoding: 'utf8' });
+      const native = ['inet own', 'ip skein_ports_n1'];
+      const list = () => native.map((table) => execFileSync('nft', ['-s', 'list table', table])).join('');
       execFileSync('nft', [${JSON.stringify(RULESET)}]);
       const seen = [list()];
       for (const step of [letIn, letIn, shutOut]) {
