@@ -382,15 +382,15 @@ const TABLE: Readonly<Record<string, Row>> = {
     deploy: 'warns: port-blocked',
     release: 'true',
   },
-  'only one host lets clients in': {
+  '[PRB92] only one host lets clients in': {
     blocked: { a: [80, 8080], b: [80, 8080] },
     traffic: 'a b',
     names: 'a b',
-    state: 'serving',
-    endpoints: 'answers answers',
-    problem: '',
-    doctor: '',
-    deploy: 'succeeds',
+    state: 'degraded',
+    endpoints: 'answers unchecked',
+    problem: 'port-blocked',
+    doctor: 'degraded',
+    deploy: 'warns: port-blocked',
     release: 'true',
   },
   'a task is paused': {

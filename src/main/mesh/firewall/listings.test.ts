@@ -1,9 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { iptablesFilters, nftFilters } from './listings.ts';
-import { blockedBy, unfilteredBy } from './rules.ts';
+import { blockedBy, type Filter } from './rules.ts';
 
 const PORTS = [{ port: 8080, protocol: 0 }];
+
+const withUplink = (filters: readonly Filter[], uplink: string): Filter[] =>
+  filters.map((filter) => ({ ...filter, uplinks: [uplink] }));
 
 test('[FWL1] a rule of iptables that may let a client in raises no alarm', () => {
   for (const [rule, count] of [
@@ -33,15 +36,17 @@ test('[FWL1] a rule for all ports of some clients is only an exception', () => {
   }
 });
 
-test('[FWL1] a port is unfiltered if neither a rule nor a policy decides on it', () => {
-  for (const [listing, count] of [
-    ['', 1],
-    [':INPUT ACCEPT\n-A INPUT -i tailscale0 -j ACCEPT', 1],
-    [':INPUT ACCEPT\n-A INPUT -p tcp --dport 8080 -j ACCEPT', 0],
-    [':INPUT DROP', 0],
+test('[FWL1] a rule for an interface lets everyone in only if that has a default route', () => {
+  for (const [device, uplink, count] of [
+    ['eth0', 'eth0', 0],
+    ['eth+', 'eth0', 0],
+    ['wg0', 'wg0', 0],
+    ['eth1', 'eth0', 1],
+    ['nebula1', 'eth0', 1],
   ] as const) {
-    const filters = iptablesFilters(listing, 'ip', 'iptables');
-    assert.equal(unfilteredBy(filters, PORTS).length, count, listing);
+    const listing = `:INPUT DROP\n-A INPUT -i ${device} -j ACCEPT`;
+    const filters = withUplink(iptablesFilters(listing, 'ip', 'iptables'), uplink);
+    assert.equal(blockedBy(filters, PORTS).length, count, device);
   }
 });
 
@@ -69,6 +74,6 @@ test('[FWL1] neither does a rule of nftables', () => {
     const hook = 'type filter hook input priority filter + 10; policy accept;';
     const input = chain('input', hook, rule, 'reject with icmpx admin-prohibited');
     const filters = nftFilters(input + chain('trusted', 'accept') + chain('empty'), 'inet host');
-    assert.equal(blockedBy(filters, PORTS).length, count, rule);
+    assert.equal(blockedBy(withUplink(filters, 'eth0'), PORTS).length, count, rule);
   }
 });

@@ -3,13 +3,14 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { MESH_PLUGIN, TUNNEL_PLUGIN } from '../../../shared/model/engines.ts';
 import { RUNTIME_PLUGIN } from '../../../shared/model/plugins.ts';
+import { HTTPS_LABELS } from '../../../shared/model/https-settings.ts';
 import { PUBLIC_ADDRESS_LABEL } from '../../../shared/model/public-addresses.ts';
 import { SCHEDULE_LABEL } from '../../../shared/model/schedule.ts';
 import { stoppedSpec } from '../../../shared/model/stopped.ts';
 import { CAUSE_WORDS } from '../../../shared/model/task-cause.ts';
 import { durationOf } from '../../../shared/model/time.ts';
 import { DOCKER_LABEL } from '../../../shared/stack/labels.ts';
-import { NetworkAttachment, Node } from '../../../shared/wire/gen/objects.ts';
+import { Cluster, NetworkAttachment, Node } from '../../../shared/wire/gen/objects.ts';
 import type { ServiceCondition } from '../../../shared/wire/gen/problems.ts';
 import type { ProbeResult } from '../../../shared/wire/gen/routes.ts';
 import { NodeSpecAvailability, type ServiceSpec } from '../../../shared/wire/gen/specs.ts';
@@ -319,38 +320,48 @@ const blocking = (...exceptions: string[]) => ({
   blocked: [80, 5432].map((port) => ({ port, firewall: 'ufw', exceptions })),
 });
 
-for (const [title, route, first, second, expected] of [
+for (const [title, route, first, second, expected, entryNodes = ''] of [
+  ['a VPN and a public route', 'shop.test:80', blocking('wg0'), blocking('wg0'), 'n1, n2: 80'],
   [
-    'a VPN and a public route',
-    'shop.test:80',
+    'a VPN and a route with an allow list',
+    'wiki.test:80,allow=10.0.0.0/8',
     blocking('wg0'),
     blocking('wg0'),
-    'n1 and 1 more: 80',
+    '',
   ],
-  ['a VPN and an internal route', 'wiki.internal:80', blocking('wg0'), blocking(), ''],
+  [
+    'a VPN on one host, and a name that looks internal',
+    'wiki.internal:80',
+    blocking('wg0'),
+    blocking(),
+    'n1, n2: 80, n2: 5432',
+  ],
   [
     'a rule for a node',
     'wiki.internal:80',
     blocking('192.0.2.2'),
     blocking(),
-    'n1 and 1 more: 80, n1 and 1 more: 5432',
-  ],
-  [
-    'a host without one',
-    'shop.test:80',
-    { unfiltered: ['80/0', '5432/0'] },
-    blocking(),
-    'n2: 80, n2: 5432',
+    'n1, n2: 80, n1, n2: 5432',
   ],
   [
     'a host that publishes nothing',
     'shop.test:80',
     { publishesNothing: true },
     blocking(),
-    'n2: 5432',
+    'n2: 80, n2: 5432',
   ],
-  ['a host with rules for the ports', 'shop.test:80', {}, blocking(), ''],
-  ['managed DNS', 'shop.test:80,dns=managed', {}, blocking(), 'n2: 80'],
+  ['a host with rules for the ports', 'shop.test:80', {}, blocking(), 'n2: 80, n2: 5432'],
+  ['managed DNS', 'shop.test:80,dns=managed', {}, blocking(), 'n2: 80, n2: 5432'],
+  ['a host that is no entry node', 'shop.test:80', {}, blocking(), '', 'node.id==n1'],
+  ['only the entry node closed', 'shop.test:80', {}, blocking(), 'n2: 80, n2: 5432', 'node.id==n2'],
+  [
+    'an entry node that publishes nothing',
+    'shop.test:80',
+    { publishesNothing: true },
+    blocking(),
+    'n2: 5432',
+    'node.id==n1',
+  ],
 ] as const) {
   test(`[PRB92] firewalls with ${title}`, async () => {
     const fleet = new Judged(2);
@@ -377,6 +388,11 @@ for (const [title, route, first, second, expected] of [
         });
       });
     }
+    await fleet.write((tx) => {
+      const annotations = { name: 'default', labels: { [HTTPS_LABELS.entryNodes]: entryNodes } };
+      const [cluster = assert.fail()] = tx.clusters.all();
+      tx.clusters.update(Cluster.create({ ...cluster, spec: { ...cluster.spec, annotations } }));
+    });
     const labels = { 'com.skein.route.0': `${route},tls=off` };
     await fleet.deploy('v1', { ...replicas(1), ...published(5432), annotations: { labels } });
     const ports = [{ port: 5432 }];
