@@ -217,7 +217,13 @@ export class Nftables {
       this.#isProbing = true;
       void this.#repeatProbes().finally(() => (this.#isProbing = false));
     }
-    const isRunDue = (this.#checksSinceRun += 1) >= CHECKS_PER_PROBE;
+    this.#checksSinceRun += 1;
+    this.repair();
+  }
+
+  /** Writes missing tables again now, ahead of the periodic check. */
+  repair(): void {
+    const isRunDue = this.#checksSinceRun >= CHECKS_PER_PROBE;
     const isFine = (table: Table): boolean =>
       table.state === 'unwritten' ||
       (table.state === 'written' &&

@@ -1,4 +1,5 @@
 /** Leads the queries for port 53 of each gateway to the DNS server's own port, so that a service can have port 53 (NAM13). */
+import { watchNftables } from '../../shared/host/firewall-changes.ts';
 import type { Nftables, NftTable } from '../../shared/host/nftables.ts';
 import { DNS_PORT } from '../../shared/host/stub-resolver.ts';
 import type { Bridge } from '../../shared/model/named-tasks.ts';
@@ -39,6 +40,8 @@ export class DnsRedirects {
   readonly #onProblem: (problem: string) => void;
   /** By network. */
   readonly #tables = new Map<string, { readonly device: string; readonly table: NftTable }>();
+  /** Without its table a query is refused, so a firewall reload cannot wait for the periodic check. */
+  #watch: Disposable | undefined;
   #isSupported = false;
   #isClosed = false;
 
@@ -51,6 +54,7 @@ export class DnsRedirects {
   async add({ networkId, gateway, device }: Omit<Bridge, 'tunnel'>): Promise<boolean> {
     const content = redirectTable(gateway);
     if (!(await this.#canWrite(content)) || this.#isClosed) return false;
+    this.#watch ??= watchNftables(/^skein_.*_dns$/, () => this.#nftables.repair());
     const old = this.#tables.get(networkId);
     if (old?.device === device) return old.table.write();
     void old?.table.remove();
@@ -74,11 +78,15 @@ export class DnsRedirects {
       this.#tables.delete(networkId);
       void table.remove();
     }
+    if (this.#tables.size > 0) return;
+    this.#watch?.[Symbol.dispose]();
+    this.#watch = undefined;
   }
 
   /** Leaves the kernel as it is. */
   close(): void {
     this.#isClosed = true;
+    this.#watch?.[Symbol.dispose]();
     this.#tables.clear();
   }
 

@@ -1,6 +1,6 @@
 /**
- * Opens port 53 of a bridge's gateway to that bridge's containers where the host's firewall would drop
- * their DNS queries, as libvirt does for its bridges. The rules are removed with the bridge.
+ * Opens port 53 of a bridge's gateway to that bridge's containers, as libvirt does for its bridges. iptables gets the rules
+ * even while it drops nothing, so that they are in place when ufw is enabled. The rules are removed with the bridge.
  */
 import { run } from '../../../../shared/host/run.ts';
 import { whyOf } from '../../../../shared/kit/why.ts';
@@ -19,6 +19,11 @@ function ruleOf(door: Door, protocol: string): readonly string[] {
   return ['INPUT', ...matchOf(door, protocol), '--dport', '53', ...comment, '-j', 'ACCEPT'];
 }
 
+function copiesIn(chain: string, door: Door, protocol: string): number {
+  const match = matchOf(door, protocol).join(' ');
+  return chain.split('\n').filter((line) => line.includes(COMMENT) && line.includes(match)).length;
+}
+
 async function iptables(...words: readonly string[]): Promise<string | undefined> {
   try {
     return await run('iptables', ['-w', '5', ...words], { timeoutMs: 60_000 });
@@ -30,30 +35,41 @@ async function iptables(...words: readonly string[]): Promise<string | undefined
 /** The output of `iptables -V`, which is read again only when the input chain has changed. */
 let known: { readonly chain: string; readonly version: string | undefined } | undefined;
 
+async function openIptables(chain: string, doors: readonly Door[]): Promise<string> {
+  const mayDrop = /^-P INPUT DROP|-j (DROP|REJECT)/m.test(chain);
+  const wanted = doors.flatMap((door) => PROTOCOLS.map((protocol) => ({ door, protocol })));
+  for (const { door, protocol } of wanted) {
+    if (copiesIn(chain, door, protocol) > 0) continue;
+    const rule = ruleOf(door, protocol);
+    // Another thread may have added the rule since the listing.
+    const result = (await iptables('-C', ...rule)) ?? (await iptables('-I', ...rule));
+    if (result !== undefined || !mayDrop) continue;
+    return `iptables refused a rule; allow TCP and UDP port 53 from ${door.subnet} to ${door.gateway}`;
+  }
+  return '';
+}
+
 /** Resolves with why the firewall may still drop the queries, or with an empty string. */
 export async function letIn(...doors: readonly Door[]): Promise<string> {
   const chain = await iptables('-S', 'INPUT');
-  if (chain !== undefined && /^-P INPUT DROP|-j (DROP|REJECT)/m.test(chain)) {
-    const ours = chain.split('\n').filter((line) => line.includes(COMMENT));
-    const wanted = doors.flatMap((door) => PROTOCOLS.map((protocol) => ({ door, protocol })));
-    for (const { door, protocol } of wanted) {
-      if (ours.some((line) => line.includes(matchOf(door, protocol).join(' ')))) continue;
-      if ((await iptables('-I', ...ruleOf(door, protocol))) !== undefined) continue;
-      return `iptables refused a rule; allow TCP and UDP port 53 from ${door.subnet} to ${door.gateway}`;
-    }
-  }
   if (chain !== known?.chain || known?.version === undefined)
     known = chain === undefined ? undefined : { chain, version: await iptables('-V') };
-  try {
-    await openNftables(doors, known?.version?.includes('nf_tables') === true);
-    return '';
-  } catch (error) {
-    return `${whyOf(error)}; add to the input chain: ${doors.map(nftRuleText).join('; ')}`;
-  }
+  // These come first: after a reload of nftables, they are the chains that drop queries.
+  const nftProblem = await openNftables(doors, known?.version?.includes('nf_tables') === true).then(
+    () => '',
+    (error: unknown) =>
+      `${whyOf(error)}; add to the input chain: ${doors.map(nftRuleText).join('; ')}`,
+  );
+  return (chain === undefined ? '' : await openIptables(chain, doors)) || nftProblem;
 }
 
 /** Resolves with why a rule may be left, or with an empty string. */
 export async function shutOut(door: Door): Promise<string> {
-  for (const protocol of PROTOCOLS) await iptables('-D', ...ruleOf(door, protocol));
+  const chain = (await iptables('-S', 'INPUT')) ?? '';
+  for (const protocol of PROTOCOLS) {
+    // Threads that check at the same moment each add the rule.
+    const copies = Math.max(1, copiesIn(chain, door, protocol));
+    for (let copy = 0; copy < copies; copy += 1) await iptables('-D', ...ruleOf(door, protocol));
+  }
   return closeNftables(door).then(() => '', whyOf);
 }
