@@ -37,6 +37,7 @@ import { programStatus } from '../kit/programs/status.ts';
 import { follow, report } from '../link/feed.ts';
 import type { Log } from '../log.ts';
 import type { NodeEdge } from '../https/node.ts';
+import { REAL_TURNS } from '../kit/turns.ts';
 import type { Traffic } from '../traffic/traffic.ts';
 import { FEED_REQUESTS, REPORT_PAUSES_MS } from './feed-requests.ts';
 import { FirewallWatch } from './firewall/watch.ts';
@@ -99,7 +100,7 @@ export class NodeMesh {
   readonly #options: NodeMeshOptions;
   readonly #thread: MeshThread;
   readonly #networks: NetworkStream;
-  readonly #firewall = new FirewallWatch();
+  readonly #firewall = new FirewallWatch(REAL_TURNS);
   readonly #unwatch: () => void;
   /** Tasks that are draining, until their controllers have received the stop. */
   readonly #ending = new Map<string, Promise<void>>();
@@ -350,7 +351,6 @@ export class NodeMesh {
           ports: this.#ports,
           silentPaths: this.#thread.peers.silentPaths,
           blocked: this.#firewall.blocked,
-          unfiltered: this.#firewall.unfiltered,
           publishesNothing: this.#options.settings.publish.every((host) => isLoopback(host)),
         }),
         send: routes.Report,

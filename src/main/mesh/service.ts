@@ -171,13 +171,13 @@ export class MeshService {
 
   #report(
     { nodeId }: Caller,
-    { ports, silentPaths, blocked, unfiltered, publishesNothing }: ReportPortsRequest,
+    { ports, silentPaths, blocked, publishesNothing }: ReportPortsRequest,
   ): Record<string, never> {
     this.#routes.requireLeader();
     this.#paths.set(nodeId, silentPaths, performance.now());
-    const isEmpty = [ports, blocked, unfiltered].every(({ length }) => length === 0);
+    const isEmpty = [ports, blocked].every(({ length }) => length === 0);
     if (isEmpty && !publishesNothing) this.#reported.delete(nodeId);
-    else this.#reported.set(nodeId, { nodeId, ports, blocked, unfiltered, publishesNothing });
+    else this.#reported.set(nodeId, { nodeId, ports, blocked, publishesNothing });
     return {};
   }
 

@@ -1,16 +1,14 @@
 /** Published ports and routes that a host's firewall blocks, probably by mistake (PRB92). */
 import { nodeName } from '../../shared/client/diagnosis.ts';
 import { portAddresses, portsOfService } from '../../shared/client/published-ports.ts';
-import { advertisedAddress, isEngineNode, MESH_PLUGIN } from '../../shared/model/engines.ts';
+import { advertisedAddress } from '../../shared/model/engines.ts';
 import { routesOf } from '../../shared/model/http-routes.ts';
 import { entryNodeTest, trustedProxiesOf } from '../../shared/model/https-settings.ts';
-import { reportKey } from '../../shared/model/port-options.ts';
 import { isPublicListener, publicAddresses } from '../../shared/model/public-addresses.ts';
 import type { Route } from '../../shared/model/route-syntax.ts';
 import type { EntryNode } from '../../shared/wire/gen/edge.ts';
 import type { Node, Service } from '../../shared/wire/gen/objects.ts';
 import type { BlockedPort, NodePorts } from '../../shared/wire/gen/routes.ts';
-import { NodeSpecAvailability } from '../../shared/wire/gen/specs.ts';
 import {
   NodeStatusState,
   type PortConfig,
@@ -25,7 +23,6 @@ type Host = {
   readonly node: Node;
   /** The exceptions leave out the cluster's own nodes, which are no clients. */
   readonly blocked: ReadonlyMap<string, BlockedPort>;
-  readonly unfiltered: ReadonlySet<string>;
   readonly publishesNothing: boolean;
 };
 
@@ -33,19 +30,11 @@ type Host = {
 type Block = { readonly hosts: readonly Host[]; readonly ports: readonly BlockedPort[] };
 
 const keyOf = (port: number, protocol: number = PortConfigProtocol.TCP): string =>
-  reportKey({ port, protocol });
+  `${port}/${protocol}`;
 
-const INTERNAL_NAME = /^[^.]+$|\.(?:internal|local|localhost|lan|home\.arpa)$/;
+const NAMED_HOSTS_MAX = 5;
 
-const isInternal = ({ host, tls, allow = [] }: Route): boolean =>
-  tls === 'local' || allow.length > 0 || INTERNAL_NAME.test(host);
-
-/** A node that is down may be the one that clients use, and may still serve them. */
-const mayServe = (node: Node): boolean =>
-  (node.status.state !== NodeStatusState.DOWN ||
-    node.spec.availability !== NodeSpecAvailability.DRAIN) &&
-  (isEngineNode(node) ||
-    node.description?.engine?.plugins.some(({ type }) => type === MESH_PLUGIN) === true);
+const isInternal = ({ tls, allow = [] }: Route): boolean => tls === 'local' || allow.length > 0;
 
 function hostsOf(view: View, reported: readonly NodePorts[]): Host[] {
   const byNode = new Map(reported.map((report) => [report.nodeId, report]));
@@ -58,18 +47,19 @@ function hostsOf(view: View, reported: readonly NodePorts[]): Host[] {
     ]),
   );
   const entryOf = (port: BlockedPort): [string, BlockedPort] => [
-    reportKey(port),
+    keyOf(port.port, port.protocol),
     { ...port, exceptions: port.exceptions.filter((client) => !own.has(client)) },
   ];
-  return nodes.filter(mayServe).map((node) => {
-    const report = byNode.get(node.id);
-    return {
-      node,
-      blocked: new Map(report?.blocked.map(entryOf)),
-      unfiltered: new Set(report?.unfiltered),
-      publishesNothing: report?.publishesNothing ?? false,
-    };
-  });
+  return nodes
+    .filter(({ status }) => status.state !== NodeStatusState.DOWN)
+    .map((node) => {
+      const report = byNode.get(node.id);
+      return {
+        node,
+        blocked: new Map(report?.blocked.map(entryOf)),
+        publishesNothing: report?.publishesNothing ?? false,
+      };
+    });
 }
 
 /** @param isForEveryone whether it is too little that some clients may use all ports */
@@ -79,10 +69,12 @@ function blocks({ blocked }: Host, key: string, isForEveryone: boolean): boolean
 }
 
 function adviceOf({ hosts, ports }: Block, use: string, alternative: string): string {
-  const name = hosts[0] && nodeName(hosts[0].node);
-  const others = hosts.length > 1 ? ` and ${hosts.length - 1} more` : '';
+  const names = hosts.slice(0, NAMED_HOSTS_MAX).map(({ node }) => nodeName(node));
+  const others = hosts.length > names.length ? ` and ${hosts.length - names.length} more` : '';
   const hasExceptions = hosts.some(({ blocked }) =>
-    ports.some((port) => (blocked.get(reportKey(port))?.exceptions.length ?? 0) > 0),
+    ports.some(
+      (port) => (blocked.get(keyOf(port.port, port.protocol))?.exceptions.length ?? 0) > 0,
+    ),
   );
   const except = hasExceptions ? ', except for clients that may use all ports' : '';
   // A denial could shut those clients out.
@@ -90,13 +82,13 @@ function adviceOf({ hosts, ports }: Block, use: string, alternative: string): st
     ? 'add a rule that allows the port by its number for those clients'
     : `run "${firewallCommand('deny', ports)}"`;
   return (
-    `the firewall on ${name}${others} blocks port ${portsText(ports)}${use}${except}. ` +
+    `the firewall on ${names.join(', ')}${others} blocks port ${portsText(ports)}${use}${except}. ` +
     `To open it to everyone, run "${firewallCommand('allow', ports)}" there. ` +
     `If it is meant to be private, ${alternative}${keepPrivate}`
   );
 }
 
-/** A host with a rule for the port, or with unknown rules, may be the intended way in. A host without a firewall shows no intent. */
+/** Each entry node counts by itself: a DNS record may name it, and clients need it when another fails. */
 export class Firewalls {
   readonly #publishers: readonly Host[] = [];
   readonly #entryHosts: readonly Host[] = [];
@@ -109,31 +101,25 @@ export class Firewalls {
     const hosts = hostsOf(view, reported);
     const [cluster] = view.clusters.all();
     const isEntry = cluster === undefined ? () => true : entryNodeTest(cluster.spec);
-    this.#publishers = hosts.filter(({ publishesNothing }) => !publishesNothing);
-    this.#entryHosts = hosts.filter(({ node }) => !isEngineNode(node) && isEntry(node));
+    const publishers = hosts.filter(({ publishesNothing }) => !publishesNothing);
+    const entries = publishers.filter(({ node }) => isEntry(node));
+    this.#publishers = entries.length > 0 ? entries : publishers;
+    this.#entryHosts = hosts.filter(({ node }) => isEntry(node));
     this.#hasProxy = cluster !== undefined && trustedProxiesOf(cluster.spec).length > 0;
     for (const { nodeId, listeners } of entryNodes) this.#listeners.set(nodeId, listeners);
   }
 
-  #stanceOn(route: Route, host: Host): 'blocks' | 'may-admit' | 'none' {
-    const all = this.#listeners.get(host.node.id);
-    if (all === undefined) return 'may-admit';
+  #blocksRoute(host: Host, route: Route): boolean {
+    const all = this.#listeners.get(host.node.id) ?? [];
     const wanted = route.tls === 'off' ? 'http' : 'https';
     const own = all.filter(({ scheme }) => this.#hasProxy || scheme === wanted);
     const keys = (own.length > 0 ? own : all).map(({ port }) => keyOf(port));
-    if (keys.every((key) => host.unfiltered.has(key))) return 'none';
     const isForEveryone = !this.#hasProxy && !isInternal(route);
-    return keys.every((key) => blocks(host, key, isForEveryone)) ? 'blocks' : 'may-admit';
+    return keys.length > 0 && keys.every((key) => blocks(host, key, isForEveryone));
   }
 
   ofRoute(route: Route): Block | undefined {
-    const byStance = Map.groupBy(this.#entryHosts, (host) => this.#stanceOn(route, host));
-    const isInDns = ({ node }: Host): boolean =>
-      route.dns === 'managed' &&
-      node.spec.availability !== NodeSpecAvailability.DRAIN &&
-      publicAddresses(node).ipv4.length > 0;
-    const blockers = byStance.get('blocks') ?? [];
-    const hosts = byStance.has('may-admit') ? blockers.filter(isInDns) : blockers;
+    const hosts = this.#entryHosts.filter((host) => this.#blocksRoute(host, route));
     const [first] = hosts;
     if (first === undefined) return undefined;
     const listeners = this.#listeners.get(first.node.id) ?? [];
@@ -142,11 +128,11 @@ export class Firewalls {
 
   ofPort(service: Service, port: PortConfig): Block | undefined {
     const key = keyOf(port.publishedPort, port.protocol);
-    const hosts = this.#publishers.filter(({ unfiltered }) => !unfiltered.has(key));
+    const hosts = this.#publishers.filter((host) => blocks(host, key, false));
     const first = hosts[0]?.blocked.get(key);
     if (first === undefined || port.publishMode !== PortConfigPublishMode.INGRESS) return undefined;
     if (!portAddresses(service, port).some(isPublicListener)) return undefined;
-    return hosts.every((host) => blocks(host, key, false)) ? { hosts, ports: [first] } : undefined;
+    return { hosts, ports: [first] };
   }
 
   findingOf(service: Service): Finding | undefined {

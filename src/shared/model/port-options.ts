@@ -125,7 +125,3 @@ export function routePorts({ spec, endpoint }: Service): readonly RoutePort[] {
       ...portOptionsOf(spec.annotations.labels, port),
     }));
 }
-
-/** How a node names a port in its report of unfiltered ports. */
-export const reportKey = ({ port, protocol }: { port: number; protocol: number }): string =>
-  `${port}/${protocol}`;

@@ -20,6 +20,7 @@ const PRELUDE = `
   import assert from 'node:assert/strict';
   import { execSync } from 'node:child_process';
   import { until } from '../../../../test/support/until.ts';
+  import { REAL_TURNS } from '../../kit/turns.ts';
   import { firewallCommand } from '../../problems/firewall-commands.ts';
   import { readLegacyIptables, readNftables } from './read.ts';
   import { blockedBy } from './rules.ts';
@@ -113,7 +114,7 @@ test(
   { skip: whyNot() },
   () =>
     onHost(`
-    const firewall = new FirewallWatch(50);
+    const firewall = new FirewallWatch({ every: (_, run) => REAL_TURNS.every(50, run) });
     const stop = new AbortController();
     let reported;
     sh('iptables-nft -A INPUT -p tcp --dport 22 -j ACCEPT');
@@ -126,7 +127,57 @@ test(
     assert.equal(firewall.blocked.length, 2);
     await followAdvice('iptables');
     await until('the report', 60_000, () => reported === 0);
+    sh('ip link add wan up type bridge; ip address add 192.0.2.1/24 dev wan; iptables-nft -I INPUT -i wan -j ACCEPT');
+    firewall.setPorts(tcp(9002));
+    await until('the exception', 60_000, () => firewall.blocked[0]?.exceptions[0] === 'wan');
+    sh('ip route add default dev wan');
+    await until('the report', 60_000, () => reported === 0);
     stop.abort();
     await assert.rejects(watching);
+  `),
+);
+
+/** A DNS server with its rules, and a container that queries it. The periodic checks never run. */
+const RESOLVER = `
+  import { createSocket } from 'node:dgram';
+  import { Nftables } from '../../../shared/host/nftables.ts';
+  import { run } from '../../../shared/host/run.ts';
+  import { DnsRedirects, RESOLVER_PORT } from '../../../workers/mesh/dns-redirects.ts';
+  import { DnsFirewall } from '../../../workers/tasks/executors/docker/dns-firewall.ts';
+  import { mock } from 'node:test';
+  sh('ip netns add task; ip link add br-1 up type veth peer eth0 netns task; ip address add 10.0.1.1/24 dev br-1');
+  sh('ip -n task link set eth0 up; ip -n task address add 10.0.1.2/24 dev eth0');
+  const gateway = '10.0.1.1';
+  const server = createSocket('udp4', (query, { port, address }) => server.send(query, port, address));
+  server.bind(RESOLVER_PORT, gateway).unref();
+  mock.timers.enable({ apis: ['setInterval'] });
+  const redirects = new DnsRedirects(new Nftables(), assert.fail);
+  const firewall = new DnsFirewall({ log: console, hasInterface: () => true });
+  mock.timers.reset();
+  assert.ok(await redirects.add({ networkId: 'a', gateway, device: 'a' }));
+  assert.ok(await firewall.open({ subnet: '10.0.1.0/24', gateway }, 'br-1'));
+  const query = 'exec 3<>/dev/udp/10.0.1.1/53; echo x >&3; read -n1 -t$0 <&3';
+  const answers = (seconds) =>
+    run('ip', ['netns', 'exec', 'task', 'bash', '-c', query, seconds], { timeoutMs: 60_000 }).then(() => true, () => false);
+`;
+
+test(
+  '[NFT7] DNS rules return after a flush without a periodic check, and ufw needs no repair',
+  { skip: whyNot(UFW_DIRECTORY) },
+  () =>
+    onHost(`
+    sh(${JSON.stringify(installUfw('nft'))});
+    ${RESOLVER}
+    for (const rules of ['table inet host { chain input { type filter hook input priority 0; policy drop; }; }', '']) {
+      sh('cat | nft -f -', 'flush ruleset; ' + rules + '\\n');
+      await until('an answer', 30_000, () => answers('0.2'));
+    }
+    await until('the rules', 30_000, () => /tcp.*skein/.test(sh('iptables -S INPUT')));
+    firewall.close();
+    redirects.close();
+    for (const command of ['ufw --force enable', 'ufw reload']) {
+      sh(command);
+      assert.ok(await answers('20'), command);
+    }
   `),
 );

@@ -31,9 +31,7 @@ const devices = (names: readonly string[]): Meaning =>
 const addresses = (subnets: readonly string[]): Meaning =>
   subnets.every((subnet) => /^(?:127\.|224\.|::1(?:\/128)?$)/.test(subnet)) ? 'never' : undefined;
 
-/** Any other interface may be the public one. */
-const vpns = (names: readonly string[]): Meaning =>
-  names.every((name) => /^(?:wg|tun|tailscale|zt)/.test(name)) ? { clients: names } : undefined;
+const interfaces = (names: readonly string[]): Meaning => ({ clients: names });
 
 const sources = (subnets: readonly string[]): Meaning =>
   subnets.some((subnet) => subnet.endsWith('/0'))
@@ -48,7 +46,7 @@ const IPTABLES: readonly Condition[] = [
   [option('--ctstate|--state'), states],
   [option('-i'), devices],
   [option('-s|-d'), addresses],
-  [option('-i'), vpns],
+  [option('-i'), interfaces],
   [option('-s'), sources],
 ];
 
@@ -64,7 +62,7 @@ const NFT: readonly Condition[] = [
   [/ ct status (dnat)(?!\S)/, () => 'never'],
   [expression('iif|iifname'), devices],
   [expression('ip6? [sd]addr'), addresses],
-  [expression('iif|iifname'), vpns],
+  [expression('iif|iifname'), interfaces],
   [expression('ip6? saddr'), sources],
 ];
 

@@ -1,5 +1,6 @@
 /** Reads the host's input rules from nftables and from both backends of iptables. It changes nothing. */
-import { existsSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
+import { hasLegacyTable } from '../../../shared/host/firewall-changes.ts';
 import { run, RunError } from '../../../shared/host/run.ts';
 import { iptablesFilters, nftFilters } from './listings.ts';
 import type { Filter } from './rules.ts';
@@ -49,13 +50,12 @@ export async function readNftables(): Promise<Filter[]> {
   return filters;
 }
 
-/** Listing a table that does not exist would create it. */
-function hasLegacyTable(family: string): boolean {
-  const names = `/proc/net/${family}_tables_names`;
-  return existsSync(names) && readFileSync(names, 'utf8').includes('filter');
-}
+/** The interfaces that have an IPv4 default route: the destination and the mask are zero. */
+export const readUplinks = (): string[] =>
+  readFileSync('/proc/net/route', 'utf8').match(/^\S+(?=\t0{8}(?:\t\S+){5}\t0{8}\t)/gm) ?? [];
 
 export async function readLegacyIptables(): Promise<Filter[]> {
+  // Listing a table that does not exist would create it.
   const families = FAMILIES.filter(hasLegacyTable);
   return (await Promise.all(families.map((family) => readIptables(family, 'legacy')))).flat();
 }

@@ -1,5 +1,4 @@
 /** What a host's input rules do with a new connection from any other host (FWL1). Pure. */
-import { reportKey } from '../../../shared/model/port-options.ts';
 import type { BlockedPort } from '../../../shared/wire/gen/routes.ts';
 
 export type Port = { readonly port: number; readonly protocol: number };
@@ -8,7 +7,7 @@ export type Rule = {
   /** Undefined stands for all. */
   readonly protocols?: readonly number[];
   readonly ports?: readonly (readonly [first: number, last: number])[];
-  /** The source addresses or VPN interfaces that it is limited to. */
+  /** The source addresses or interfaces that it is limited to. */
   readonly clients?: readonly string[] | undefined;
   /** It has a further condition, such as a source, which some clients may meet. */
   readonly isConditional: boolean;
@@ -26,6 +25,8 @@ export type Filter = {
   readonly input: string;
   readonly dropsByDefault: boolean;
   readonly chains: ReadonlyMap<string, readonly Rule[]>;
+  /** The host's interfaces that have a default route, through which any client can arrive. */
+  readonly uplinks?: readonly string[];
 };
 
 /**
@@ -57,6 +58,12 @@ const namesPort = ({ filter, port }: Walk): boolean =>
     ),
   );
 
+/** A name that ends with `+` or `*` is a prefix. */
+const isUplink = ({ uplinks = [] }: Filter, name: string): boolean =>
+  uplinks.some((uplink) =>
+    /[+*]$/.test(name) ? uplink.startsWith(name.slice(0, -1)) : uplink === name,
+  );
+
 function outcomeOfRule(
   walk: Walk,
   { action, target = '', ports, clients }: Rule,
@@ -68,6 +75,7 @@ function outcomeOfRule(
   if (outcome === 'returned' && action === 'jump') return 'next';
   if (ports !== undefined) return outcome === 'dropped' ? 'denied' : outcome;
   if (outcome !== 'allowed' || clients === undefined || exceptions === undefined) return outcome;
+  if (clients.some((name) => isUplink(filter, name))) return outcome;
   if (isCall && namesPort(walk)) return outcome;
   for (const client of clients) exceptions.add(client);
   return 'next';
@@ -116,10 +124,3 @@ export const blockedBy = (filters: readonly Filter[], ports: readonly Port[]): B
     const exceptions = [...clients].slice(0, EXCEPTIONS_MAX);
     return { ...port, firewall: by.firewall, chain, exceptions };
   });
-
-const isUndecided = (filter: Filter, port: Port): boolean =>
-  !filter.dropsByDefault && outcomeOf({ filter, port, exceptions: new Set() }) === 'returned';
-
-/** The keys of the ports that are open only because no rule decides on them. */
-export const unfilteredBy = (filters: readonly Filter[], ports: readonly Port[]): string[] =>
-  ports.filter((port) => filters.every((filter) => isUndecided(filter, port))).map(reportKey);

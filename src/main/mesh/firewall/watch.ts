@@ -4,11 +4,13 @@ import { isDeepStrictEqual } from 'node:util';
 import { KernelTables } from '../../../shared/host/netlink.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
 import type { BlockedPort } from '../../../shared/wire/gen/routes.ts';
+import type { Turns } from '../../kit/turns.ts';
 import { WakeFlag } from '../../kit/wake-flag.ts';
 import type { FeedScope } from '../../link/feed.ts';
-import { readLegacyIptables, readNftables } from './read.ts';
-import { blockedBy, type Filter, type Port, unfilteredBy } from './rules.ts';
+import { readLegacyIptables, readNftables, readUplinks } from './read.ts';
+import { blockedBy, type Filter, type Port } from './rules.ts';
 
+const PERIOD_MS = 10_000;
 /** A firewall blocks every port for a moment while it loads its rules. */
 const CONFIRM_MS = 2000;
 /** The least time between two checks, while many ports open. */
@@ -16,7 +18,6 @@ const PAUSE_MS = 1000;
 
 export class FirewallWatch {
   blocked: readonly BlockedPort[] = [];
-  unfiltered: readonly string[] = [];
   #ports: readonly Port[] = [];
   /** Undefined while the rules have not been read. */
   #filters: readonly Filter[] | undefined;
@@ -25,10 +26,10 @@ export class FirewallWatch {
   };
   #due: WakeFlag | undefined;
   readonly #logged = new Set<string>();
-  readonly #periodMs: number;
+  readonly #turns: Pick<Turns, 'every'>;
 
-  constructor(periodMs = 10_000) {
-    this.#periodMs = periodMs;
+  constructor(turns: Pick<Turns, 'every'>) {
+    this.#turns = turns;
   }
 
   /** New ports are judged at once by the known rules, so that their first report is complete. */
@@ -44,7 +45,7 @@ export class FirewallWatch {
     const { signal } = scope;
     const due = (this.#due = new WakeFlag());
     const kernel = new KernelTables();
-    const timer = setInterval(() => due.set(), this.#periodMs).unref();
+    const cancel = this.#turns.every(PERIOD_MS, () => due.set());
     try {
       for (; ; await Promise.all([due.next(signal), sleep(PAUSE_MS, undefined, { signal })])) {
         let filters = await this.#read(kernel, scope);
@@ -59,14 +60,13 @@ export class FirewallWatch {
         onChange();
       }
     } finally {
-      clearInterval(timer);
+      cancel();
       kernel.close();
     }
   }
 
   #judge(): void {
     this.blocked = blockedBy(this.#filters ?? [], this.#ports);
-    this.unfiltered = this.#filters === undefined ? [] : unfilteredBy(this.#filters, this.#ports);
   }
 
   #blocksMore(filters: readonly Filter[] = []): boolean {
@@ -89,6 +89,11 @@ export class FirewallWatch {
         this.#nftables = { generation, filters: await readNftables() };
       return this.#nftables.filters;
     };
-    return [...(await readChanged().catch(orNone)), ...(await readLegacyIptables().catch(orNone))];
+    const filters = [
+      ...(await readChanged().catch(orNone)),
+      ...(await readLegacyIptables().catch(orNone)),
+    ];
+    const uplinks = filters.length === 0 ? [] : readUplinks();
+    return filters.map((filter) => ({ ...filter, uplinks }));
   }
 }

@@ -3183,7 +3183,6 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['ports', 'ports', 1, 'skein.v1.PortState', 'repeated'],
     ['silent_paths', 'silentPaths', 2, 'skein.v1.SilentPath', 'repeated'],
     ['blocked', 'blocked', 3, 'skein.v1.BlockedPort', 'repeated'],
-    ['unfiltered', 'unfiltered', 4, 'string', 'repeated'],
     ['publishes_nothing', 'publishesNothing', 5, 'bool', 'optional'],
   ],
   'skein.v1.BlockedPort': [
@@ -3216,7 +3215,6 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['node_id', 'nodeId', 1, 'string', 'optional'],
     ['ports', 'ports', 2, 'skein.v1.PortState', 'repeated'],
     ['blocked', 'blocked', 3, 'skein.v1.BlockedPort', 'repeated'],
-    ['unfiltered', 'unfiltered', 4, 'string', 'repeated'],
     ['publishes_nothing', 'publishesNothing', 5, 'bool', 'optional'],
   ],
   'skein.v1.ProbeResult': [

@@ -734,11 +734,10 @@ export type ReportPortsRequest = {
   readonly ports: readonly PortState[];
   readonly silentPaths: readonly SilentPath[];
   readonly blocked: readonly BlockedPort[];
-  readonly unfiltered: readonly string[];
   readonly publishesNothing: boolean;
 };
 
-const KNOWN_ReportPortsRequest: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
+const KNOWN_ReportPortsRequest: ReadonlySet<number> = new Set([1, 2, 3, 5]);
 export const ReportPortsRequest: Codec<ReportPortsRequest> = {
   name: 'skein.v1.ReportPortsRequest',
   create(init: Init<ReportPortsRequest> = {}): ReportPortsRequest {
@@ -746,7 +745,6 @@ export const ReportPortsRequest: Codec<ReportPortsRequest> = {
       ports: (init.ports ?? []).map((v) => PortState.create(v)),
       silentPaths: (init.silentPaths ?? []).map((v) => SilentPath.create(v)),
       blocked: (init.blocked ?? []).map((v) => BlockedPort.create(v)),
-      unfiltered: [...(init.unfiltered ?? [])],
       publishesNothing: init.publishesNothing ?? false,
     };
   },
@@ -757,10 +755,6 @@ export const ReportPortsRequest: Codec<ReportPortsRequest> = {
     if (m.publishesNothing !== false) {
       w.bool(m.publishesNothing);
       w.varint(40);
-    }
-    for (let i = m.unfiltered.length - 1; i >= 0; i -= 1) {
-      w.string(m.unfiltered[i]!);
-      w.varint(34);
     }
     for (let i = m.blocked.length - 1; i >= 0; i -= 1) {
       mark = w.length;
@@ -786,7 +780,6 @@ export const ReportPortsRequest: Codec<ReportPortsRequest> = {
     const _ports: PortState[] = [];
     const _silentPaths: SilentPath[] = [];
     const _blocked: BlockedPort[] = [];
-    const _unfiltered: string[] = [];
     let _publishesNothing: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
@@ -803,9 +796,6 @@ export const ReportPortsRequest: Codec<ReportPortsRequest> = {
           _blocked.push(BlockedPort.read(r, (inner = r.nested(end))));
           r.leave(inner);
           break;
-        case 34:
-          _unfiltered.push(r.string());
-          break;
         case 40:
           _publishesNothing = r.bool();
           break;
@@ -817,7 +807,6 @@ export const ReportPortsRequest: Codec<ReportPortsRequest> = {
       ports: _ports,
       silentPaths: _silentPaths,
       blocked: _blocked,
-      unfiltered: _unfiltered,
       publishesNothing: _publishesNothing,
     };
   },
@@ -1185,11 +1174,10 @@ export type NodePorts = {
   readonly nodeId: string;
   readonly ports: readonly PortState[];
   readonly blocked: readonly BlockedPort[];
-  readonly unfiltered: readonly string[];
   readonly publishesNothing: boolean;
 };
 
-const KNOWN_NodePorts: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
+const KNOWN_NodePorts: ReadonlySet<number> = new Set([1, 2, 3, 5]);
 export const NodePorts: Codec<NodePorts> = {
   name: 'skein.v1.NodePorts',
   create(init: Init<NodePorts> = {}): NodePorts {
@@ -1197,7 +1185,6 @@ export const NodePorts: Codec<NodePorts> = {
       nodeId: init.nodeId ?? '',
       ports: (init.ports ?? []).map((v) => PortState.create(v)),
       blocked: (init.blocked ?? []).map((v) => BlockedPort.create(v)),
-      unfiltered: [...(init.unfiltered ?? [])],
       publishesNothing: init.publishesNothing ?? false,
     };
   },
@@ -1208,10 +1195,6 @@ export const NodePorts: Codec<NodePorts> = {
     if (m.publishesNothing !== false) {
       w.bool(m.publishesNothing);
       w.varint(40);
-    }
-    for (let i = m.unfiltered.length - 1; i >= 0; i -= 1) {
-      w.string(m.unfiltered[i]!);
-      w.varint(34);
     }
     for (let i = m.blocked.length - 1; i >= 0; i -= 1) {
       mark = w.length;
@@ -1235,7 +1218,6 @@ export const NodePorts: Codec<NodePorts> = {
     let _nodeId: string = '';
     const _ports: PortState[] = [];
     const _blocked: BlockedPort[] = [];
-    const _unfiltered: string[] = [];
     let _publishesNothing: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
@@ -1251,9 +1233,6 @@ export const NodePorts: Codec<NodePorts> = {
           _blocked.push(BlockedPort.read(r, (inner = r.nested(end))));
           r.leave(inner);
           break;
-        case 34:
-          _unfiltered.push(r.string());
-          break;
         case 40:
           _publishesNothing = r.bool();
           break;
@@ -1265,7 +1244,6 @@ export const NodePorts: Codec<NodePorts> = {
       nodeId: _nodeId,
       ports: _ports,
       blocked: _blocked,
-      unfiltered: _unfiltered,
       publishesNothing: _publishesNothing,
     };
   },
