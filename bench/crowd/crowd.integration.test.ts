@@ -133,7 +133,7 @@ test('a Skein-like worker opens the streams and the link of a real one, and make
   const real = realWorker(ofReal.address, stack.use(await emptyEngine()));
   await real.start();
   stack.defer(() => real.stop());
-  const mesh = real.mesh ?? assert.fail('the worker has no mesh');
+  const mesh = real.networking.mesh ?? assert.fail('the worker has no mesh');
   // Its first container on a network opens more feeds. This host gets no bridge.
   t.mock.method(mesh.thread, 'bridge', () => Promise.resolve(''));
   await mesh.bridge({ networkId: 'network', gateway: '', subnet: '', tunnel: '', device: '' });
