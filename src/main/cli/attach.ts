@@ -83,12 +83,16 @@ export function modeOf(
   terminal: Terminal,
 ): Mode {
   const json = flags.format === 'json';
-  if (flags.detach === true) return { stdin: undefined, tty: false, json };
+  const input = redirectedInput();
+  if (flags.detach === true) {
+    if (input !== 'none')
+      terminal.err('Note: standard input is not passed to the command with --detach\n');
+    return { stdin: undefined, tty: false, json };
+  }
   if (flags.tty && flags.interactive && !process.stdin.isTTY) {
     throw new CommandError('cannot use -it: standard input is not a terminal; omit -t');
   }
   const isAuto = process.stdin.isTTY && process.stdout.isTTY && !flags['no-tty'] && !json;
-  const input = redirectedInput();
   // A terminal in the task would change the bytes.
   const isPassed =
     flags.interactive || isAuto || ((input === 'file' || input === 'pipe') && !flags.tty);

@@ -28,6 +28,20 @@ describe('skein run', () => {
     }
   });
 
+  test('[ACC1] --detach says that it does not pass redirected input', async () => {
+    await using input = await open(import.meta.filename);
+    const skein = join(import.meta.dirname, '../../../bin/skein');
+    const args = ['run', '--socket', join(directory, 'absent.sock'), '--detach', 'web'];
+    for (const stdin of [input.fd, 'ignore'] as const) {
+      const { stderr } = spawnSync(skein, args, {
+        stdio: [stdin, 'pipe', 'pipe'],
+        encoding: 'utf8',
+      });
+      assert.match(stderr, /absent\.sock/);
+      assert.equal(stderr.includes('not passed to the command with --detach'), stdin !== 'ignore');
+    }
+  });
+
   test('--build finds its own or a shared build without the runtime secrets and env files', async () => {
     // No node has this platform, which ends the command just before Docker is called.
     const build = { dockerfile_inline: 'FROM scratch', platforms: ['linux/s390x'] };
