@@ -98,7 +98,7 @@ test('a project finds its names as under Compose', { skip: whyNoLaptop() }, asyn
         'app-own-1\nexample.test',
       );
       assert.equal(await inside('own', 'redis-cli -h app-db-1 get ready'), 'yes');
-      for (const name of ['x.y', 'xmpp.meet.jitsi'])
+      for (const name of ['x.y', 'xmpp.meet.jitsi', 'x.y.app_meet.jitsi'])
         assert.equal(await inside('x.y', `redis-cli -h ${name} ping`), 'PONG');
       assert.equal(await inside(LONG, 'redis-cli -h app-x.y-1 ping'), 'PONG');
     },

@@ -22,6 +22,8 @@ export function withHash(text: string, original: string, lengthMax: number): str
   return start === '' ? hashOf(original) : `${start}-${hashOf(original)}`;
 }
 
+export const endsWithHash = (name: string): boolean => /^[\da-f]+$/.test(name.slice(-HASH_LENGTH));
+
 /** The name itself, unless only Compose accepts it. */
 export const storedName = (name: string): string =>
   isLabelName(name) || !COMPOSE_NAME.test(name)

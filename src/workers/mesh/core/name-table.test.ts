@@ -4,7 +4,8 @@ import type { NamedTask } from '../../../shared/model/named-tasks.ts';
 import { NeighbourPlace } from '../../../shared/wire/gen/routes.ts';
 import { NameTable, REMEMBER_MS } from './name-table.ts';
 
-const SUBNETS: Readonly<Record<string, number>> = { back: 1, front: 2, 'a.closed': 3 };
+const HASHED = 's_meet-jitsi-5c772711';
+const SUBNETS: Readonly<Record<string, number>> = { back: 1, front: 2, 'a.closed': 3, [HASHED]: 4 };
 
 /** Task `number` of a service. It has the address 10.0.SUBNET.number on each of its networks. */
 const task = (
@@ -49,6 +50,16 @@ test('[NAM1] a service name resolves to the healthy tasks of all nodes', () => {
   table.drain('t1');
   table.update(task(1, 'web'));
   assert.deepEqual(find('web'), ['10.0.1.3'], 'a draining task does not come back');
+});
+
+test('[NAM1] a network that is stored with a hash is also a suffix under its name in Compose', () => {
+  const { table, find } = setUp(['back', HASHED]);
+  table.update(task(1, 'web', { networks: [HASHED], alias: 'xmpp.meet.jitsi' }));
+  for (const host of ['web', 'tasks.web', 'xmpp.meet.jitsi'])
+    for (const suffix of ['', '.s_meet.jitsi', '.S_Meet.Jitsi', `.${HASHED}`])
+      assert.deepEqual(find(host + suffix), ['10.0.4.1'], host + suffix);
+  for (const name of ['web.meet.jitsi', 'web.s_meet-jitsi', 's_meet.jitsi'])
+    assert.equal(find(name), undefined, name);
 });
 
 test('[NAM1] tasks.ALIAS includes tasks that an older leader sent', () => {

@@ -6,6 +6,7 @@ import {
 } from '../../../shared/model/named-tasks.ts';
 import { TASKS_PREFIX } from '../../../shared/model/named-places.ts';
 import type { HostTask } from '../../../shared/model/host-tasks.ts';
+import { endsWithHash, storedName } from '../../../shared/model/stack-names.ts';
 import type { VirtualIp } from '../../../shared/wire/gen/routes.ts';
 
 /** How long a service name stays known after its last task: the replacement may be on its way. */
@@ -167,9 +168,8 @@ export class NameTable {
     const lookup = { nowMs, asker: this.#endpointOf(client)?.task.taskId };
     const plain = networks.flatMap(({ networkId }) => this.#match(networkId, lower, lookup) ?? []);
     const qualified = ({ networkId, networkName }: ClientNetwork): Match | [] => {
-      const suffix = `.${networkName.toLowerCase()}`;
-      if (!lower.endsWith(suffix)) return [];
-      return this.#match(networkId, lower.slice(0, -suffix.length), lookup) ?? [];
+      const host = withoutNetwork(name, networkName);
+      return host === undefined ? [] : (this.#match(networkId, host.toLowerCase(), lookup) ?? []);
     };
     const matches = plain.length > 0 ? plain : networks.flatMap(qualified);
     const [first] = matches;
@@ -321,6 +321,19 @@ export class NameTable {
       }
     }
   }
+}
+
+/** The `NAME` of `NAME.NETWORK`. The network may have its name from a Compose file, which is stored with a hash. */
+function withoutNetwork(name: string, networkName: string): string | undefined {
+  const suffix = `.${networkName.toLowerCase()}`;
+  if (name.toLowerCase().endsWith(suffix)) return name.slice(0, -suffix.length);
+  if (!endsWithHash(networkName)) return undefined;
+  for (const { index } of name.matchAll(/\./g)) {
+    const rest = name.slice(index + 1);
+    if ([rest, rest.toLowerCase()].some((each) => storedName(each) === networkName))
+      return name.slice(0, index);
+  }
+  return undefined;
 }
 
 /** The asking task, if the name must resolve to its address (NAM15). With Swarm's defaults, replicas keep their virtual IP. */
