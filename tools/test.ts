@@ -6,7 +6,7 @@
  */
 import { spawn } from 'node:child_process';
 import { hash, randomInt } from 'node:crypto';
-import { existsSync, mkdtempDisposableSync } from 'node:fs';
+import { existsSync, mkdtempDisposableSync, realpathSync } from 'node:fs';
 import { availableParallelism, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { startMeasuring } from './test-runner/machine-time.ts';
@@ -274,6 +274,8 @@ async function main(words: readonly string[]): Promise<boolean> {
   const isCi = args.includes('--ci');
   const isQuick = args.length === 0;
   process.env['SKEIN_TEST_LONG'] = isCi || isQuick ? '0' : '1';
+  // The default of macOS is behind a symbolic link, and too long for the tests' sockets.
+  if (process.platform === 'darwin') process.env['TMPDIR'] = realpathSync('/tmp');
   const files = testFiles();
   // npm runs scripts in the repository's root, and INIT_CWD is where the user typed the command.
   const plan = planOf(args, files, process.env['INIT_CWD'] ?? process.cwd());

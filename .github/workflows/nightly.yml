@@ -38,5 +38,4 @@ jobs:
         with:
           persist-credentials: false
       - run: npm run release && SKEIN_PREFIX="$RUNNER_TEMP/skein" sh out/release/install.sh
-      # The default directory is behind a symbolic link, and too long for the tests' sockets.
-      - run: TMPDIR=/private/tmp npm test -- --keep-going client
+      - run: npm test -- --keep-going client

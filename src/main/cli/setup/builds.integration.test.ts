@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
+import { hash } from 'node:crypto';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
@@ -16,14 +17,29 @@ import { ARCHITECTURES, archiveName, checksumsIn, debName } from './release-file
 const ARM = { arch: 'arm64' };
 const OTHER = { arch: process.arch === 'x64' ? 'arm64' : 'x64' };
 
+const FILES = ARCHITECTURES.flatMap((arch) => [archiveName(arch), debName(arch)]);
+
+function writeChecksums(root: string): void {
+  const lines = FILES.map((name) => `${hash('sha256', readFileSync(join(root, name)))}  ${name}\n`);
+  writeFileSync(join(root, 'SHA256SUMS'), lines.join(''));
+}
+
+/** The start of a Linux program for this processor. */
+function elfHeader(): Buffer {
+  if (process.platform === 'linux') return readFileSync('/bin/sh').subarray(0, 64);
+  const header = Buffer.alloc(64);
+  header.write('\x7FELF');
+  header.writeUInt16LE(process.arch === 'x64' ? 62 : 183, 18);
+  return header;
+}
+
 /** A release whose files contain their names, on a server that redirects to them. */
 async function openRelease(t: TestContext) {
   const root = mkdtempSync(join(tmpdir(), 'skein-builds-'));
   t.after(() => rmSync(root, { recursive: true }));
   const sh = (script: string): void => void execFileSync('sh', ['-ec', script], { cwd: root });
-  for (const name of ARCHITECTURES.flatMap((arch) => [archiveName(arch), debName(arch)]))
-    writeFileSync(join(root, name), name);
-  sh('sha256sum skein* >SHA256SUMS');
+  for (const name of FILES) writeFileSync(join(root, name), name);
+  writeChecksums(root);
   const served: string[] = [];
   const server = createServer(({ url = '' }, response) => {
     const name = basename(url);
@@ -74,9 +90,9 @@ test("[SET40] the host's build is downloaded once, and again if the copy is dama
 });
 
 test('[SET40] the running binary is used only for its own architecture', async (t) => {
-  const { builds, root, sh } = await openRelease(t);
-  sh('head -c 64 /bin/sh >binary');
+  const { builds, root } = await openRelease(t);
   const binary = join(root, 'binary');
+  writeFileSync(binary, elfHeader());
   assert.equal((await builds({ binary }).for({ arch: process.arch })).path, binary);
   assert.equal(basename((await builds({ binary }).for(OTHER)).path), archiveName(OTHER.arch));
   await assert.rejects(builds({}, binary).for(OTHER), /it is for \w+, and the host is/);
@@ -99,7 +115,7 @@ test('[SET40] a changed file is refused, by the npm package also with changed ch
   sh(`echo >>${archiveName('arm64')}`);
   await assert.rejects(builds().for(ARM), /checksum differs/);
   await assert.rejects(builds({}, root).for(ARM), /checksum differs/);
-  sh('sha256sum skein* >SHA256SUMS');
+  writeChecksums(root);
   await assert.rejects(builds({ bundled }).for(ARM), /checksum differs .*dist\/builds/);
   assert.equal(existsSync(cache), false);
   assert.equal((await builds({ bundled }).for({ arch: 'x64' })).kind, 'archive');
