@@ -142,6 +142,8 @@ export type ComposeOnly = {
   readonly omitsOrder: boolean;
   /** Its `entrypoint` is `[]` or `""`. */
   readonly clearsEntrypoint?: boolean;
+  /** The names in its `environment` that have no value, sorted. */
+  readonly unsetVariables?: readonly string[];
 };
 
 /**

@@ -22,11 +22,12 @@ function isShortened(old = '', now = ''): boolean {
   return matched === now.length && now.length < old.length;
 }
 
+/** The variables that have a value. */
 export const environmentOf = (spec: ServiceSpec): ReadonlyMap<string, string> =>
   new Map(
-    containerOf(spec).env.map((entry) => {
+    containerOf(spec).env.flatMap((entry) => {
       const [key = ''] = entry.split('=', 1);
-      return [key, entry.slice(key.length + 1)];
+      return key === entry ? [] : [[key, entry.slice(key.length + 1)]];
     }),
   );
 

@@ -77,7 +77,9 @@ function commandOf(version: Version): unknown {
 
 const programOf = (version: Version): unknown => [
   commandOf(version),
-  containerOf(version.spec).env.toSorted(),
+  containerOf(version.spec)
+    .env.filter((entry) => entry.includes('='))
+    .toSorted(),
   constraintsOf(version),
 ];
 

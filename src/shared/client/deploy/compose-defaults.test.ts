@@ -130,6 +130,41 @@ test("[MNG90] an empty entrypoint removes the image's, but alone it restarts not
     assert.deepEqual(await commandOf('web'), ['']);
   }));
 
+test("[MNG91] a variable without a value unsets the image's, but a service's first one restarts nothing", () =>
+  inCluster(async (cluster) => {
+    const deploy = (image: string, environment: object) =>
+      deployFile(cluster, { services: { web: { image, environment } } });
+    const stored = async () => containerOf(await storedSpec(cluster, 'web')).env;
+    await deploy('a', ['EMPTY=']);
+    const { steps, warnings } = await deploy('a', ['EMPTY=', 'B']);
+    assert.deepEqual(steps, []);
+    assert.match(String(warnings), /^service s_web keeps any value that its image has for B;/);
+    assert.match(JSON.stringify(await deploy('b', ['EMPTY=', 'B'])), /env: unset B/);
+    assert.deepEqual(await stored(), ['EMPTY=', 'B']);
+    await deploy('b', ['EMPTY=', 'B', 'A']);
+    assert.deepEqual(await stored(), ['EMPTY=', 'A', 'B']);
+    const again = await deploy('b', { A: null, B: null, EMPTY: '' });
+    assert.deepEqual([again.steps, again.warnings], [[], undefined]);
+  }));
+
+test('[MNG50] the plan says that the path of a device or a login session is not created', () =>
+  inCluster(async (cluster) => {
+    const created = {
+      type: 'bind',
+      source: '/dev/dri',
+      target: '/a',
+      bind: { create_host_path: true },
+    };
+    const services = {
+      device: { image: 'a', volumes: ['/dev/dri:/a'] },
+      session: { image: 'a', volumes: ['/run/user/1000/pulse:/a'] },
+      other: { image: 'a', volumes: [created, '/run/mysqld:/b', '/dev/:/c'] },
+    };
+    const { differences = [] } = await deployFile(cluster, { services });
+    const found = differences.find(({ code }) => code === 'source-not-created');
+    assert.deepEqual(found?.services, ['s_device', 's_session']);
+  }));
+
 const updated = (config: object, image = 'a') => ({ image, deploy: { update_config: config } });
 
 test('[SVC90] a service without a route is rolled back by default, unless it names an action', () =>

@@ -18,6 +18,7 @@ import { withEmptyEntrypoint } from './empty-entrypoint.ts';
 import { withProxyDefaults, withProxyNetwork } from './socket-readers.ts';
 import { withFixedAddresses } from './fixed-addresses.ts';
 import { withLiteralBraces } from './own-templates.ts';
+import { withUnsetVariables } from './unset-variables.ts';
 
 /** Keeps what the file sets. It must not depend on the cluster's state, or an unchanged deploy would restart tasks. */
 type Default = (spec: ServiceSpec, draft: Draft) => ServiceSpec;
@@ -38,6 +39,7 @@ const DEFAULTS: readonly Default[] = [
   withStableHostname,
   withDomainName,
   withEmptyEntrypoint,
+  withUnsetVariables,
   withLinkedNeeds,
   withFixedAddresses,
   withProxyNetwork,

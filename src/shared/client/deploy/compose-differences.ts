@@ -12,7 +12,7 @@ import { PortConfigPublishMode } from '../../wire/gen/types.ts';
 import { expectsBridgeSubnet, monitoredByAddress } from './expected-addresses.ts';
 import { RESTART_DIFFERENCES } from './default-restart.ts';
 import { losesClientAddress, losesIpv6Address } from './client-address.ts';
-import { mayIgnore, splitsFile } from './compose-mounts.ts';
+import { mayIgnore, needsDeviceOrSession, splitsFile } from './compose-mounts.ts';
 import { type Draft, nameOf } from './draft.ts';
 import type { Transition } from './order.ts';
 import type { ComposeDifference } from './steps.ts';
@@ -90,6 +90,10 @@ export const DIFFERENCES = {
     applies: (spec, { current }) =>
       watchedPathOf(spec) !== undefined &&
       current.nodes.filter(constraintTest(spec.task.placement?.constraints ?? [])).length > 1,
+  },
+  'source-not-created': {
+    text: 'a task does not start where a mounted path below /dev or /run/user is missing; to get an empty directory instead, set bind.create_host_path: true',
+    applies: needsDeviceOrSession,
   },
   'shared-address': {
     text: "replicas share one address under the service's name; a client that must find each replica, as Prometheus does, needs the name tasks.SERVICE",

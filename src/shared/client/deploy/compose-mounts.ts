@@ -63,6 +63,18 @@ const hasAt = (spec: ServiceSpec, target: string, isOfType: (mount: Mount) => bo
 /** A reboot empties it, so it holds no data and must be created again. */
 const RUNTIME_DIRECTORY = /^\/(?:var\/)?run\/(?!media\/|user\/)/;
 
+/** An empty directory cannot replace these, and would let the task run on a node that lacks them. */
+export const isDeviceOrSession = (path: string): boolean =>
+  /^\/(?:dev|(?:var\/)?run\/user)\/./.test(path);
+
+export const needsDeviceOrSession = (spec: ServiceSpec): boolean =>
+  containerOf(spec).mounts.some(
+    (mount) =>
+      isBind(mount) &&
+      isDeviceOrSession(mount.source) &&
+      mount.bindOptions?.createmountpoint !== true,
+  );
+
 export function withComposeMounts(spec: ServiceSpec, draft: Draft): ServiceSpec {
   const options = optionsOf(spec, draft);
   const container = containerOf(spec);

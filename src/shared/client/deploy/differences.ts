@@ -111,18 +111,19 @@ function* secretsBetween(before: readonly Json[], after: readonly Json[]): Gener
 function* variablesBetween(before: Json, after: Json): Generator<string, void> {
   const [old, now] = [variablesOf(before), variablesOf(after)];
   for (const [name, value] of now) {
-    if (!old.has(name)) yield `env: add ${name}`;
-    else if (old.get(name) !== value) yield `env: change ${name}`;
+    if (old.has(name) && old.get(name) === value) continue;
+    if (value === undefined) yield `env: ${old.has(name) ? 'remove' : 'unset'} ${name}`;
+    else yield `env: ${old.get(name) === undefined ? 'add' : 'change'} ${name}`;
   }
   for (const name of old.keys()) if (!now.has(name)) yield `env: remove ${name}`;
 }
 
-const variablesOf = (env: Json): ReadonlyMap<string, string> =>
+const variablesOf = (env: Json): ReadonlyMap<string, string | undefined> =>
   new Map(
     (isList(env) ? env : []).flatMap((item) => {
       if (typeof item !== 'string') return [];
       const [name = '', ...value] = item.split('=');
-      return [[name, value.join('=')]];
+      return [[name, value.length === 0 ? undefined : value.join('=')]];
     }),
   );
 

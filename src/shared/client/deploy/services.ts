@@ -39,6 +39,7 @@ import { Jobs } from './jobs.ts';
 import { retiredNames, withRestartedClients } from './renames.ts';
 import { runsOf } from './phases.ts';
 import { variablesOf, withRecord, withStoredRecord } from '../variables-label.ts';
+import { variableWarnings, withStoredVariables } from './unset-variables.ts';
 import { loadersFirst } from './volumes.ts';
 
 const { PAUSED, ROLLBACK_PAUSED } = UpdateStatusUpdateState;
@@ -135,9 +136,11 @@ function transitionsOf(
       transitions.set(after.id, { role: 'created', before: undefined, after });
     } else if (draft.claim(subject, holder)) {
       const asStored = withStoredDefaults(withStoredDataLabels(spec, holder.spec), holder.spec);
-      const kept = updateOf(holder, withStoredEntrypoint(asStored, holder.spec, draft));
+      const asRunning = withStoredEntrypoint(asStored, holder.spec, draft);
+      const kept = updateOf(holder, withStoredVariables(asRunning, holder.spec, draft));
       const isKept = kept.role === 'unchanged' && !data.isRegrouped(spec);
       draft.warnings.push(...entrypointWarnings(isKept ? holder.spec : spec, draft));
+      if (isKept) draft.warnings.push(...variableWarnings(spec, holder.spec, draft));
       transitions.set(holder.id, jobs.withRun(isKept ? kept : updateOf(holder, labelled(spec))));
     }
   }

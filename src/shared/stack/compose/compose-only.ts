@@ -23,6 +23,11 @@ const isEmptyCommand = (tree: Tree | undefined): boolean =>
     ? tree.items.length === 0
     : tree?.kind === 'text' && tree.text.trim() === '';
 
+const unsetVariablesOf = (service: Tree): readonly string[] =>
+  [...entriesOf(treeAt(service, ['environment']))]
+    .flatMap(([name, { value }]) => (value.kind === 'nothing' && /^[^=]+$/.test(name) ? name : []))
+    .toSorted();
+
 /** @param services by their names in the cluster */
 export function composeOnlyIn(
   services: ReadonlyMap<string, Tree>,
@@ -45,8 +50,10 @@ export function composeOnlyIn(
     const omitsFailureAction = update !== undefined && !textOf(update, 'failure_action');
     const omitsOrder = update !== undefined && !textOf(update, 'order');
     const clearsEntrypoint = isEmptyCommand(treeAt(service, ['entrypoint']));
+    const unsetVariables = unsetVariablesOf(service);
     if (
       clearsEntrypoint ||
+      unsetVariables.length > 0 ||
       omitsFailureAction ||
       omitsOrder ||
       links.length + addresses.length + exposed.length + ipv4Ports.length > 0 ||
@@ -62,6 +69,7 @@ export function composeOnlyIn(
         omitsFailureAction,
         omitsOrder,
         ...(clearsEntrypoint && { clearsEntrypoint }),
+        ...(unsetVariables.length > 0 && { unsetVariables }),
       });
   }
   return Object.fromEntries(found);

@@ -82,14 +82,15 @@ function environment(parts: Omit<Launch, 'output'>): Record<string, string> {
     `SKEIN_SECRETS_DIR=${join(filesDirectory, 'secrets')}`,
     `SKEIN_CONFIGS_DIR=${join(filesDirectory, 'configs')}`,
     ...portVariables(ports),
-    ...spec.env.filter((entry) => !meansOurs.has(entry)),
+    // A name alone unsets an image's variable, and a process has no image.
+    ...spec.env.filter((entry) => entry.includes('=') && !meansOurs.has(entry)),
     ...resourceEnv(task),
     `SKEIN_TASK_NAME=${taskName(task)}`,
     taskMark(task.id),
   ];
   const pairs = entries.map((entry): [string, string] => {
     const end = entry.indexOf('=');
-    return end < 0 ? [entry, ''] : [entry.slice(0, end), entry.slice(end + 1)];
+    return [entry.slice(0, end), entry.slice(end + 1)];
   });
   return Object.fromEntries(pairs);
 }
