@@ -2,6 +2,7 @@
 import type Docker from 'dockerode';
 import { cleanPath } from '../../../src/shared/model/docker-socket.ts';
 import { ANONYMOUS } from '../../../src/shared/model/node-data.ts';
+import { storedName } from '../../../src/shared/model/stack-names.ts';
 import type { Inspection, Served } from './recording.ts';
 
 type Container = Docker.ContainerInspectInfo;
@@ -114,7 +115,7 @@ function networksOf(container: Container, { networks, served, stack }: Context):
       // Skein chooses an address for every container.
       FixedAddress: ofSkein === undefined ? endpoint.IPAMConfig?.IPv4Address : undefined,
     };
-    return [ofSkein?.name ?? bridge, fields] as const;
+    return [ofSkein?.name ?? storedName(bridge), fields] as const;
   });
   return Object.fromEntries(entries);
 }

@@ -1,6 +1,7 @@
-/** Stand-ins for what a project needs from outside: images, builds, devices, and files that its user would write. */
+/** Stand-ins for what a project needs from outside: images, builds, devices, login sessions, and files that its user would write. */
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
+import { isDeviceOrSession } from '../../../src/shared/client/deploy/compose-mounts.ts';
 import { tar } from '../../../src/shared/host/docker/tar.ts';
 import { looksLikeFile } from '../../../src/shared/model/host-paths.ts';
 import { imageOf, type Model, type Service } from './model.ts';
@@ -79,4 +80,5 @@ export async function addStandIns(sandbox: Sandbox, model: Model): Promise<void>
     ...sourcesOf('volumes').filter(looksLikeFile),
     ...resources.flatMap(({ file }) => file ?? []),
   ]);
+  await create('mkdir', sourcesOf('volumes').filter(isDeviceOrSession));
 }
