@@ -43,7 +43,7 @@ test('the stack commands need no arguments', async (t) => {
     /^Stack: blog \(compose.yaml, compose.override.yaml\)/,
   );
   await run('stack:rollback', ['--detach', '1']);
-  assert.equal(running('blog_db'), 'db:0');
+  assert.equal(running('blog_db'), 'db:0 A B');
   assert.equal((await run('stack:history', ['-q'])).stdout, '3\n2\n1\n');
   process.chdir(import.meta.dirname);
   for (const name of ['stack:deploy', 'stack:history', 'stack:rollback', 'stack:logs'] as const) {
@@ -185,9 +185,9 @@ test('env files replace .env, override each other, and can name the stack', asyn
   t.after(() => delete process.env['COMPOSE_ENV_FILES']);
   process.env['COMPOSE_ENV_FILES'] = 'base.env,live.env';
   await run('stack:deploy', DEPLOY);
-  assert.equal(running('live_db'), 'db:1 B=base-live');
+  assert.equal(running('live_db'), 'db:1 B=base-live A');
   await run('stack:deploy', [...DEPLOY, '--env-file', 'base.env']);
-  assert.equal(running('blog_db'), 'db:1 B=base');
+  assert.equal(running('blog_db'), 'db:1 B=base A');
   for (const name of ['stack:deploy', 'stack:rollback'] as const) {
     await assert.rejects(run(name, ['--env-file', 'typo.env']), {
       message: /^cannot read the env file typo.env: no such file[^\n]*$/,
@@ -269,7 +269,7 @@ test('[RLS8] a manager without releases takes deploys and removals, and refuses 
   const { run, running } = await enter(t, { hasReleases: false });
   await assert.rejects(run('stack:deploy', ['--atomic']), /upgrade all managers/);
   await run('stack:deploy', DEPLOY);
-  assert.equal(running('blog_db'), 'db:0');
+  assert.equal(running('blog_db'), 'db:0 A B');
   assert.equal((await run('stack:rm', ['blog'])).stdout, 'blog\n');
 });
 
