@@ -13,7 +13,12 @@ import {
   type OpenTask,
 } from '../../shared/lanes/mesh.ts';
 import type { Bridge, Gate, NamedTask } from '../../shared/model/named-tasks.ts';
-import { gatesOf, namedAttachments, reportedIdentity } from '../../shared/model/named-places.ts';
+import {
+  gatesOf,
+  namedAttachments,
+  reportedIdentity,
+  resolvesToTasks,
+} from '../../shared/model/named-places.ts';
 import { hasComposeDefaults } from '../../shared/model/compose-defaults.ts';
 import { RESOLVER_PLUGIN } from '../../shared/model/node-faults.ts';
 import { isPublicListener } from '../../shared/model/public-addresses.ts';
@@ -176,6 +181,7 @@ export class NodeMesh {
           places,
           isHealthy: isBackend(task),
           ...(hasComposeDefaults(task.serviceAnnotations) && { hasComposeDefaults: true }),
+          ...(resolvesToTasks(task.spec) && { resolvesToTasks: true }),
         };
       },
     );

@@ -30,7 +30,7 @@ export function neighbourOf(
   const places = [
     { networkId, addresses, names, serviceId, networkName, isInternal, taskNames, usesHostDns },
   ];
-  return { id, healthy, places, lastResort, abandoned, starting };
+  return { id, healthy, places, lastResort, abandoned, starting, resolvesToTasks: false };
 }
 
 export const attachmentTasks = (

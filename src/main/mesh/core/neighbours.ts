@@ -3,7 +3,11 @@
  * tasks. A node with an engine of its own costs nothing. Pure.
  */
 import { HOST_PLUGIN } from '../../../shared/model/plugins.ts';
-import { namedAttachments, reportedIdentity } from '../../../shared/model/named-places.ts';
+import {
+  namedAttachments,
+  reportedIdentity,
+  resolvesToTasks,
+} from '../../../shared/model/named-places.ts';
 import { getsTraffic } from '../../../shared/model/task-condition.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { type NeighbourTask, Neighbours } from '../../../shared/wire/gen/routes.ts';
@@ -80,6 +84,7 @@ function reported(row: TaskRow, view: View): NeighbourTask {
     lastResort: false,
     abandoned: false,
     starting: servesWhileStarting(row),
+    resolvesToTasks: resolvesToTasks(task.spec),
     places: namedAttachments(task, reportedIdentity(task, view.nodes.get(row.nodeId))),
   };
 }

@@ -15,11 +15,13 @@ import {
 import type { IPAMConfig } from '../../wire/gen/types.ts';
 import { type Draft, nameOf } from './draft.ts';
 
-const writtenFor = ({ annotations }: ServiceSpec, { desired }: Draft): readonly string[] =>
-  desired.composeOnly?.[annotations.name]?.addresses ?? [];
+export const writtenAddresses = (
+  { annotations }: ServiceSpec,
+  { desired }: Draft,
+): readonly string[] => desired.composeOnly?.[annotations.name]?.addresses ?? [];
 
 export function withFixedAddresses(spec: ServiceSpec, draft: Draft): ServiceSpec {
-  const addresses = writtenFor(spec, draft);
+  const addresses = writtenAddresses(spec, draft);
   if (addresses.length === 0) return spec;
   const labels = { [FIXED_ADDRESSES_LABEL]: addresses.join(), ...spec.annotations.labels };
   return { ...spec, annotations: { ...spec.annotations, labels } };
@@ -80,7 +82,7 @@ export function lostAddressWarnings(
       : 'its network was created without that address; to create one with it, give the network a new name and subnet';
   };
   const lost = own.flatMap((service) =>
-    writtenFor(service.spec, draft).flatMap((address) => {
+    writtenAddresses(service.spec, draft).flatMap((address) => {
       const cause = causeOf(service.spec, address);
       return cause === undefined ? [] : { cause, name: nameOf(service) };
     }),

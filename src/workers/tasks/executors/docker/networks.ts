@@ -6,7 +6,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type Docker from 'dockerode';
 import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
-import { type ContainerIdentity, namedAttachments } from '../../../../shared/model/named-places.ts';
+import {
+  type ContainerIdentity,
+  namedAttachments,
+  resolvesToTasks,
+} from '../../../../shared/model/named-places.ts';
 import { ipv6OnlyProblem } from '../../../../shared/model/checks/network-checks.ts';
 import type { NetworkAttachment, Task } from '../../../../shared/wire/gen/objects.ts';
 import type { Names } from '../../names.ts';
@@ -208,6 +212,7 @@ export class EngineNetworks {
       isHealthy: phase === 'healthy',
       ...(isStarting && { isStarting }),
       ...(isCompose && { hasComposeDefaults: true }),
+      ...(resolvesToTasks(task.spec) && { resolvesToTasks: true }),
     });
   }
 
