@@ -2,7 +2,7 @@
  * Plots the time of one networked service against its number of tasks, beside Docker's manager if that can run.
  * After the file come the flags of `tasks`.
  *
- *     npm run bench -- plot docs/time-by-tasks.svg
+ *     npm run bench -- plot docs/reference/time-by-tasks.svg
  *     npm run bench -- plot out.svg -- --tasks 1000,10000 --rounds 3
  *     npm run bench -- plot out.svg results.jsonl     draws what earlier runs wrote with --json
  */

@@ -1,4 +1,4 @@
-/** The help texts follow the conventions, state the real defaults, and match docs/cli.md. */
+/** The help texts follow the conventions, state the real defaults, and match docs/reference/cli.md. */
 import assert from 'node:assert/strict';
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -146,11 +146,11 @@ describe('help', () => {
   });
 });
 
-describe('docs/cli.md', () => {
+describe('docs/reference/cli.md', () => {
   test('is current', async () => {
     assert.ok(
       readFileSync(REFERENCE_PATH, 'utf8') === (await cliReference()),
-      'docs/cli.md is out of date: run "npm run docs:cli" and commit the result',
+      'docs/reference/cli.md is out of date: run "npm run docs:cli" and commit the result',
     );
   });
 

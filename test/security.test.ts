@@ -1,6 +1,6 @@
 /**
  * Who may call what: every call of a real manager, asked by everybody, at both of its entrances.
- * docs/permissions.md has the resulting tables; `UPDATE=1` regenerates them.
+ * docs/reference/permissions.md has the resulting tables; `UPDATE=1` regenerates them.
  */
 import assert from 'node:assert/strict';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -28,7 +28,7 @@ import { HttpApi, startWithConsole } from './support/http-api.ts';
 import { CALL, Nodes, TIMEOUT_MS } from './support/nodes.ts';
 import { until } from './support/until.ts';
 
-const PAGE = 'docs/permissions.md';
+const PAGE = 'docs/reference/permissions.md';
 const BEGIN = '<!-- table: made by test/security.test.ts -->\n';
 const BEGIN_TOKENS = '<!-- tokens: made by test/security.test.ts -->\n';
 const BEGIN_PATHS = '<!-- paths: made by test/security.test.ts -->\n';

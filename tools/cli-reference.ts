@@ -1,4 +1,4 @@
-/** `npm run docs:cli`: writes docs/cli.md from the commands' help texts. */
+/** `npm run docs:cli`: writes docs/reference/cli.md from the commands' help texts. */
 import { writeFile } from 'node:fs/promises';
 import { cliReference, REFERENCE_PATH } from './cli-reference/page.ts';
 

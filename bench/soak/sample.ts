@@ -13,7 +13,7 @@ export type Reading = Rule & {
   readonly value: number;
 };
 
-/** The parts of the state directory that grow, with their bounds in MiB from docs/ports-and-files.md. */
+/** The parts of the state directory that grow, with their bounds in MiB from docs/reference/ports-and-files.md. */
 const BOUNDS: Readonly<Record<string, number>> = {
   'raft/log.mdb': 64,
   'raft/events': 128,

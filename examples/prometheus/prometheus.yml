@@ -1,4 +1,4 @@
-# Scrapes a whole Skein cluster through one manager. See docs/metrics.md.
+# Scrapes a whole Skein cluster through one manager. See docs/operate/metrics.md.
 #
 #   skein token create prometheus --role viewer -q > skein-token
 #   prometheus --config.file=prometheus.yml

@@ -1,5 +1,5 @@
 /**
- * What programs import as `skein`: typed clients of a manager, and the client library (docs/library.md).
+ * What programs import as `skein`: typed clients of a manager, and the client library (docs/reference/library.md).
  *
  * ```ts
  * import { connect } from 'skein';

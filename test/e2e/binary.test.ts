@@ -189,7 +189,10 @@ describe('the single file', { timeout: 1_200_000, skip: whyNot ?? false }, () =>
         assert.ok(inArchive.includes(`-linux-${process.arch}/${path}\n`), `archive: ${path}`);
         assert.ok(inDebian.includes(`/usr/share/doc/skein/${path}\n`), `Debian: ${path}`);
       }
-      assert.ok(inDebian.includes('/docs/compose.md\n'), 'error messages refer to this page');
+      assert.ok(
+        inDebian.includes('/docs/reference/compose.md\n'),
+        'error messages refer to this page',
+      );
     },
   );
 

@@ -119,7 +119,10 @@ describe('the npm package', { timeout: 1_500_000 }, () => {
       files.filter((file) => !compiled.test(file)).toSorted(),
       expected.map((path) => `package/${path}`).toSorted(),
     );
-    assert.ok(files.includes('package/docs/compose.md'), 'error messages refer to this page');
+    assert.ok(
+      files.includes('package/docs/reference/compose.md'),
+      'error messages refer to this page',
+    );
     const sources = files.flatMap((file) => compiled.exec(file)?.[1] ?? []);
     assert.ok(sources.includes('bin/skein') && sources.includes('src/workers/tasks/entry'));
     assert.ok(sources.includes('src/workers/http/console/upload-entry'));

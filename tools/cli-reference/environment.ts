@@ -15,28 +15,28 @@ export const EXIT_CODES: Readonly<Record<0 | ExitCode, string>> = {
 export const VARIABLES: Readonly<Record<string, string>> = {
   SKEIN_SOCKET: 'Default for `--socket`',
   SKEIN_CONTEXT:
-    'Default for `--context`. See [Remote operation](remote.md#which-cluster-a-command-uses)',
+    'Default for `--context`. See [Remote operation](../operate/contexts.md#which-cluster-a-command-uses)',
   SKEIN_JOIN_TOKEN: 'Default for `--join-token`',
   SKEIN_ADVERTISE_ADDR: 'Default for `--advertise-addr` of `skein manager` and `skein worker`',
   SKEIN_OPTIONS:
-    "Flags that a node's systemd unit passes to it, from its file in `/etc/default`. See [systemd](install.md#systemd)",
+    "Flags that a node's systemd unit passes to it, from its file in `/etc/default`. See [systemd](../install.md#systemd)",
   SKEIN_LISTEN_HTTP: 'Default for `--listen-http`, also for the manager of `skein up`',
   SKEIN_LISTEN_HTTPS: 'Default for `--listen-https`, also for the manager of `skein up`',
   SKEIN_DOWNLOAD_URL:
-    'Address of a directory with a release, from which hosts get [their build](nodes.md#which-build-a-host-gets)',
+    'Address of a directory with a release, from which hosts get [their build](../operate/nodes.md#which-build-a-host-gets)',
   SKEIN_DEBUG: 'If set, errors are followed by a stack trace',
   SKEIN_HOLD_ON_RESTART:
-    'Set to `0` on a node to run no traffic process, so that its ports, routes and DNS stop with the daemon. See [The traffic process](traffic.md)',
+    'Set to `0` on a node to run no traffic process, so that its ports, routes and DNS stop with the daemon. See [The traffic process](../networking/traffic-process.md)',
   SKEIN_DEFAULT_ACME:
-    "Set to `0` on managers so that they order no certificates from Let's Encrypt. See [HTTPS](https.md)",
+    "Set to `0` on managers so that they order no certificates from Let's Encrypt. See [HTTPS](../networking/https.md)",
   SKEIN_DNS_PROGRAMS:
-    "A manager's directory of programs for DNS providers (default: `/etc/skein/dns`). See [DNS](https.md#a-command)",
+    "A manager's directory of programs for DNS providers (default: `/etc/skein/dns`). See [DNS](../networking/https.md#a-command)",
   SKEIN_CONTAINER_SOCKETS:
-    'Directory for the Docker API sockets that a manager gives to containers (default: `/var/lib/skein-sockets`). See [Docker tools](docker-tools.md#when-the-manager-restarts)',
+    'Directory for the Docker API sockets that a manager gives to containers (default: `/var/lib/skein-sockets`). See [Docker tools](../operate/docker-tools.md#when-the-manager-restarts)',
   SKEIN_COMPANION_CONTAINER:
-    'Set to `1` by `skein node equip` in the container of a [companion](migrate.md#the-companion), which then removes itself on `skein node unequip`',
+    'Set to `1` by `skein node equip` in the container of a [companion](../operate/swarm.md#the-companion), which then removes itself on `skein node unequip`',
   SKEIN_IGNORE_ROUTES:
-    "Comma-separated routes of a node's host that cluster networks may overlap. See [Networks](networks.md)",
+    "Comma-separated routes of a node's host that cluster networks may overlap. See [Networks](../networking/networks.md)",
   COMPOSE_PROFILES: 'Comma-separated Compose profiles to enable when `--profile` is not given',
   COMPOSE_PROJECT_NAME: 'Name of the cluster and stack that `skein up` creates from a Compose file',
   DOCKER_HOST: 'Docker Engine to use when `--engine-addr` is not given. Only Unix sockets are used',
@@ -46,7 +46,7 @@ export const VARIABLES: Readonly<Record<string, string>> = {
     'Directory with `ca.pem`, `cert.pem` and `key.pem` for a TLS connection of `skein takeover`',
   DOCKER_TLS_VERIFY: 'If not empty, `skein takeover` connects to a `tcp://` engine with TLS',
   DOCKER_SERVICE_PREFER_OFFLINE_IMAGE:
-    'Set to `1` to pull images only when they are missing, and not to resolve tags by default. See [Images](images.md)',
+    'Set to `1` to pull images only when they are missing, and not to resolve tags by default. See [Images](../deploy/images.md)',
   XDG_CACHE_HOME: 'Parent of `skein/builds`, which has downloaded builds. Default: `~/.cache`',
   XDG_CONFIG_HOME: 'Parent of `skein/contexts.yaml`. Default: `~/.config`',
   XDG_STATE_HOME:

@@ -4,7 +4,7 @@ import { DAILY_COMMANDS, GROUPS } from '../../src/main/cli/root-help.ts';
 import { type CommandHelp, type Flag, visibleCommands } from './commands.ts';
 import { EXIT_CODES, VARIABLES } from './environment.ts';
 
-export const REFERENCE_PATH = join(import.meta.dirname, '..', '..', 'docs', 'cli.md');
+export const REFERENCE_PATH = join(import.meta.dirname, '..', '..', 'docs', 'reference', 'cli.md');
 
 const DEFAULT_PATH = '[depends on the user](#default-paths)';
 

@@ -1,5 +1,5 @@
 /**
- * `npm run screenshot` makes the README's picture of the console, docs/console.png. It runs examples/shop with
+ * `npm run screenshot` makes the README's picture of the console, docs/operate/console.png. It runs examples/shop with
  * customers on three Docker hosts in network namespaces, beside a second stack with a service that does not fit.
  * It needs root, Docker and Chromium, like the end-to-end tests.
  */
@@ -46,5 +46,5 @@ for (const name of ['shop_web', 'shop_proxy', 'reports_queue']) {
     .getByText(/^<?\d\.\d\d$/)
     .waitFor();
 }
-await page.screenshot({ path: join(import.meta.dirname, '../../docs/console.png') });
+await page.screenshot({ path: join(import.meta.dirname, '../../docs/operate/console.png') });
 assert.deepEqual(web.errors, []);

@@ -84,7 +84,7 @@ function problemOf(node: Node, paths: readonly BrokenPath[], view: View, nowMs: 
     sinceMs: nowMs - Math.max(...paths.map(({ ageMs }) => ageMs)),
     reason:
       `${parts.toSorted().join('; ')}. Such requests go to other replicas, and fail if there ` +
-      `is none; check this host, and the firewalls and the network between the hosts. A sender behind NAT may need --mesh-allow (docs/networks.md)${probes}`,
+      `is none; check this host, and the firewalls and the network between the hosts. A sender behind NAT may need --mesh-allow (docs/networking/networks.md)${probes}`,
     command: skeinCommand('doctor'),
     ...(hasRejoined(node, view) && {
       reason: 'its host has joined again as another node; remove this old node once it is down',

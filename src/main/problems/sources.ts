@@ -1,4 +1,4 @@
-/** The sources of problems. A new one also needs its code in `shared/model/problems.ts` and docs/problems.md. */
+/** The sources of problems. A new one also needs its code in `shared/model/problems.ts` and docs/operate/problems.md. */
 import { failingAlerts } from './alerts.ts';
 import { leftAnonymousVolumes } from './anonymous-volumes.ts';
 import { missedFileChanges } from './kept-files.ts';

@@ -59,7 +59,7 @@ function plainTunnels(view: View, addresses: Addresses): readonly Found[] {
   const reason =
     `the tunnels of ${namesOf(exposed)} use public addresses without encryption` +
     (isOpen ? ', and accept packets from any host that the firewall lets through' : '') +
-    `; ${flags.length > 0 ? 'update the cluster, then ' : ''}recreate each network (docs/networks.md), or accept this with "skein cluster update --encrypt-networks never"`;
+    `; ${flags.length > 0 ? 'update the cluster, then ' : ''}recreate each network (docs/networking/networks.md), or accept this with "skein cluster update --encrypt-networks never"`;
   const command =
     flags.length > 0 ? skeinCommand('cluster', 'update', ...flags) : skeinCommand('network', 'ls');
   return [

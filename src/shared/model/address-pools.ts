@@ -1,4 +1,4 @@
-/** The pools from which networks get their subnets (docs/networks.md). */
+/** The pools from which networks get their subnets (docs/networking/networks.md). */
 
 /** The pool of a cluster that stores none: a swarm, or a cluster from an older Skein. */
 export const SWARM_POOL = '10.0.0.0/8';

@@ -1,4 +1,4 @@
-/** Names and settings of the companion, which runs beside a Docker Engine (docs/migrate.md#the-companion). */
+/** Names and settings of the companion, which runs beside a Docker Engine (docs/operate/swarm.md#the-companion). */
 
 export const COMPANION = {
   /** Of the container, and of the volume with its state. */

@@ -1,4 +1,4 @@
-/** Which socket a container gets when its service mounts Docker's (docs/docker-tools.md). */
+/** Which socket a container gets when its service mounts Docker's (docs/operate/docker-tools.md). */
 import type { Task } from '../wire/gen/objects.ts';
 import type { ServiceSpec, TaskSpec } from '../wire/gen/specs.ts';
 import {

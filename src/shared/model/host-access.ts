@@ -1,5 +1,5 @@
 /**
- * What a container gets of its host: devices, privileged mode, namespaces and CPUs (docs/compose.md#host-access).
+ * What a container gets of its host: devices, privileged mode, namespaces and CPUs (docs/reference/compose.md#host-access).
  *
  * SwarmKit's spec has no fields for these, so they are container labels. Those are part of the task spec: a change
  * replaces the tasks, and a rollback restores it.

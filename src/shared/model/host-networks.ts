@@ -1,4 +1,4 @@
-/** A host's own addresses and routes, which a network of the cluster must not overlap (docs/networks.md). */
+/** A host's own addresses and routes, which a network of the cluster must not overlap (docs/networking/networks.md). */
 import { formatAddress, formatSubnet, parseCidr, parseSubnet, type Subnet } from './addresses.ts';
 import type { Node } from '../wire/gen/objects.ts';
 import type { Plugin } from './plugins.ts';

@@ -1,4 +1,4 @@
-/** The codes of `skein problems`. docs/problems.md explains each. */
+/** The codes of `skein problems`. docs/operate/problems.md explains each. */
 export const PROBLEM_CODES = [
   'unplaced',
   'no-address',

@@ -1,4 +1,4 @@
-/** When a tag is looked up in its registry (docs/images.md). */
+/** When a tag is looked up in its registry (docs/deploy/images.md). */
 
 /** `always`: for every task. `missing`: only if the engine does not have the image. */
 export type PullPolicy = 'always' | 'missing';

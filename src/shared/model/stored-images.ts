@@ -1,4 +1,4 @@
-/** Names and limits of the images that managers store (docs/images.md). */
+/** Names and limits of the images that managers store (docs/deploy/images.md). */
 import type { ClusterSpec, TaskSpec } from '../wire/gen/specs.ts';
 import { parseImageReference } from './image-reference.ts';
 import { hasRuntime } from './node-fit.ts';

@@ -395,7 +395,7 @@ services:
 
 test('the reference names every key that there is', () => {
   const words = new Set(
-    [...readFileSync('docs/cluster-file.md', 'utf8').matchAll(/`([a-z_]+)`/g)].map(
+    [...readFileSync('docs/reference/cluster-file.md', 'utf8').matchAll(/`([a-z_]+)`/g)].map(
       (m) => m[1] ?? '',
     ),
   );

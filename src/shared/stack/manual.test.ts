@@ -40,7 +40,7 @@ test("the manual's Compose and cluster files are read without errors or warnings
   assert.deepEqual(kinds, new Set(['cluster', 'compose']));
 });
 
-/** A key's status and notes in docs/compose.md. */
+/** A key's status and notes in docs/reference/compose.md. */
 function cellsOf(support: KeySupport): readonly string[] {
   if (support.kind === 'needless') return ['Ignored', `No warning. ${support.why}`];
   if (support.kind === 'lost') {
@@ -50,7 +50,7 @@ function cellsOf(support: KeySupport): readonly string[] {
 }
 
 test('the Compose support table matches the keys that the reader knows', () => {
-  const manual = readFileSync(join(ROOT, 'docs/compose.md'), 'utf8');
+  const manual = readFileSync(join(ROOT, 'docs/reference/compose.md'), 'utf8');
   const [, table = ''] = manual.split('## Keys of a service\n');
   // Neighbouring keys with the same cells share a row.
   const rows = [...table.matchAll(/^\| (`[^|]+`) (\|.*)$/gm)].flatMap(([, keys = '', cells]) =>

@@ -9,7 +9,7 @@ export type TemplateLimits = {
   readonly work: number;
 };
 
-/** docs/limits.md lists these. */
+/** docs/reference/limits.md lists these. */
 export const TEMPLATE_LIMITS = {
   /** One secret, config or `--format` record. */
   single: { steps: 50_000, work: 16_000_000 },

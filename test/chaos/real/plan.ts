@@ -36,7 +36,7 @@ const faults = new Map<string, Fault>(Object.entries(FAULTS));
 /** CI runs this seed's first random step. Choose another seed when a change of the tables changes that step. */
 export const SHORT_SEED = 51_385;
 
-/** One fault for each row of the table in docs/high-availability.md. The faults that move no task come first. */
+/** One fault for each row of the table in docs/operate/high-availability.md. The faults that move no task come first. */
 export const MEASURE: readonly string[] = [
   'populate@follower',
   'restart-node@follower',
@@ -51,7 +51,7 @@ export const MEASURE: readonly string[] = [
   'power-cut-others@follower:0:15',
 ];
 
-/** What docs/volume-failover.md#automatic-failover promises. */
+/** What docs/data/volume-failover.md#automatic-failover promises. */
 export const FAILOVER: readonly string[] = [
   'publish-name@leader',
   ...Object.keys({ ...FAILOVERS, ...DISK_FAILOVERS }).map((name) => `${name}@db`),

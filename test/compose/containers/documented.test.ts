@@ -5,7 +5,10 @@ import { test } from 'node:test';
 import { SERVICE_KEYS } from '../../../src/shared/stack/compose/keys.ts';
 import { DOCUMENTED, IGNORED_KEYS, subjectOf } from './documented.ts';
 
-const MANUAL = readFileSync(join(import.meta.dirname, '../../../docs/compose.md'), 'utf8');
+const MANUAL = readFileSync(
+  join(import.meta.dirname, '../../../docs/reference/compose.md'),
+  'utf8',
+);
 
 function subjectsUnder(heading: string): readonly string[] {
   const [section = ''] = MANUAL.split(`# ${heading}\n`)[1]?.split('\n#') ?? [];

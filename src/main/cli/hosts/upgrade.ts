@@ -44,7 +44,7 @@ const AFTERMATH: Readonly<Record<string, string>> = {
   restored: 'The previous binary is back',
   kept:
     'The previous binary was not put back, because it cannot read what the new one has stored. ' +
-    'Correct the cause, or restore the backup (docs/upgrade.md)',
+    'Correct the cause, or restore the backup (docs/operate/upgrade.md)',
 };
 
 export class Upgrade {
@@ -106,7 +106,7 @@ export class Upgrade {
       );
     if (next.build.generation < installed.build.generation)
       throw refusal(
-        "it cannot read the node's state; to downgrade, restore a backup (docs/upgrade.md)",
+        "it cannot read the node's state; to downgrade, restore a backup (docs/operate/upgrade.md)",
       );
     if (isOlder(next.build, installed.build) && !this.#options.allowsDowngrade)
       throw refusal('it is older; use a newer package, or --allow-downgrade');

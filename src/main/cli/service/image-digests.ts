@@ -1,6 +1,6 @@
 /**
  * `--resolve-image`: pins tags to the digests that they have in their registries, so that all nodes run the
- * same image and a moved tag is a change (docs/images.md).
+ * same image and a moved tag is a change (docs/deploy/images.md).
  */
 import { Flags } from '@oclif/core';
 import { hostPullPolicy, pullPolicyOf } from '../../../shared/model/pull-policy.ts';

@@ -23,7 +23,7 @@ function firewallFix(
   protocol: string,
   { to, endpoint: { port }, source = 'any', isUfwTried }: Path,
 ): string {
-  if (to?.firewall === undefined) return 'open the port (docs/ports-and-files.md)';
+  if (to?.firewall === undefined) return 'open the port (docs/reference/ports-and-files.md)';
   if (isUfwTried === true)
     return `allowing it in ufw on ${to.name} did not help, so look for a deny rule or another firewall`;
   const command =

@@ -579,7 +579,10 @@ test('the list shows a paused update, and tells a completed one-off task from a 
 });
 
 test('the manual has one row for each diagnosis code', async () => {
-  const page = await readFile(new URL('../../../../docs/problems.md', import.meta.url), 'utf8');
+  const page = await readFile(
+    new URL('../../../../docs/operate/problems.md', import.meta.url),
+    'utf8',
+  );
   const section = page.split(/^## /m).find((text) => text.startsWith('Diagnosis codes')) ?? '';
   const codes = [...section.matchAll(/^\| `([a-z-]+)` \|/gm)].map(([, code = '']) => code);
   assert.deepEqual(codes.toSorted(), DIAGNOSIS_CODES.toSorted());

@@ -32,7 +32,7 @@ export class StackDeployCommand extends ClientCommand {
     'Builds the services that have "build", unless a registry has their "image", and sends their images to the cluster. Then ' +
     'prints the planned changes, applies them, and waits until all services have converged. In a terminal it asks before a dangerous change. ' +
     'Objects that already match the files are not changed. The deploy is stored as a release. The supported Compose keys are ' +
-    'listed in docs/compose.md.';
+    'listed in docs/reference/compose.md.';
 
   static override examples = [
     '<%= config.bin %> <%= command.id %>',

@@ -13,7 +13,9 @@ test('[MNG70] a misspelled field is passed on with a note that does not show the
   const { notes } = service('environment: { A: "hunter2{{.Task.Slott}}", B: "{{ year }}" }');
   assert.deepEqual(
     notes.map(({ text }) => text),
-    ['a template with .Task.Slott is not valid, and is passed on as written; see docs/secrets.md'],
+    [
+      'a template with .Task.Slott is not valid, and is passed on as written; see docs/deploy/secrets.md',
+    ],
   );
 });
 

@@ -13,7 +13,9 @@ export function withBracesAsWritten(
   const { env, hostname, mounts } = withoutBrokenTemplates(written, spec.annotations, (text) => {
     // The rest of the value may be a password.
     const [field = ''] = /\.(?:Service|Node|Task)\b[\w.]*/.exec(text) ?? [];
-    note(`a template with ${field} is not valid, and is passed on as written; see docs/secrets.md`);
+    note(
+      `a template with ${field} is not valid, and is passed on as written; see docs/deploy/secrets.md`,
+    );
   });
   return withContainer(spec, {
     env,

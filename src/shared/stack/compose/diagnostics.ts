@@ -22,7 +22,9 @@ export class Diagnostics {
   unknown(place: SourcePosition, key: string, known: readonly string[], instead?: string): void {
     const meant = this.#nearest(key, known);
     const guess =
-      meant === undefined ? 'see docs/compose.md for the valid keys' : `did you mean "${meant}"?`;
+      meant === undefined
+        ? 'see docs/reference/compose.md for the valid keys'
+        : `did you mean "${meant}"?`;
     this.wrong(place, `unknown key "${key}"; ${instead ?? guess}`);
   }
 

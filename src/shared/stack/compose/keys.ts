@@ -1,6 +1,6 @@
 /**
  * Every key of a Compose file's service, and how Skein supports it. A test checks the table in
- * `docs/compose.md` against this one.
+ * `docs/reference/compose.md` against this one.
  */
 import { DIRECT_KEYS } from './direct-keys.ts';
 
@@ -69,8 +69,8 @@ const ON_WORKERS = "Only on Skein's workers. See [host access](compose.md#host-a
 const JOIN = '[`service:NAME`](compose.md#services-that-need-one-host)';
 const SHELL_WORDS = { note: 'A string is split into words as by a POSIX shell' };
 const SWAP = { note: 'Older Docker Engines in swarm mode ignore it' };
-const RESOURCES = see('resources', 'placement.md#reserve-and-limit-cpu-and-memory');
-const UPDATES = see('rolling updates', 'updates.md#defaults');
+const RESOURCES = see('resources', '../deploy/placement.md#reserve-and-limit-cpu-and-memory');
+const UPDATES = see('rolling updates', '../deploy/rolling-updates.md#defaults');
 
 const USE_RESOURCES = 'use the CPU and memory limits and reservations of deploy.resources';
 const USE_DAEMON = "set it in each Docker Engine's configuration";
@@ -109,16 +109,16 @@ export const SERVICE_KEYS: Readonly<Record<string, KeySupport>> = {
   ...Object.fromEntries(Object.entries(LOST).map(([key, instead]) => [key, lost(instead)])),
   build: rule(
     differs(
-      'A service that also has `image` is built if no registry has it. See [build images](build.md)',
+      'A service that also has `image` is built if no registry has it. See [build images](../deploy/build.md)',
     ),
   ),
   image: same('image', {
-    note: 'Required without `build`. Tags are [pinned to digests](images.md)',
+    note: 'Required without `build`. Tags are [pinned to digests](../deploy/images.md)',
   }),
   command: same('command', SHELL_WORDS),
   entrypoint: same('entrypoint', SHELL_WORDS),
   hostname: same('hostname', {
-    note: 'May contain [templates](secrets.md#templates). See [the default](networks.md#names)',
+    note: 'May contain [templates](../deploy/secrets.md#templates). See [the default](../networking/networks.md#names)',
   }),
   domainname: rule({ note: "Needs Compose's defaults and a Skein node" }),
   platform: rule(
@@ -129,15 +129,17 @@ export const SERVICE_KEYS: Readonly<Record<string, KeySupport>> = {
   healthcheck: same(
     'healthcheck',
     differs(
-      'An unhealthy container is stopped and replaced. See [health checks](health-checks.md)',
+      'An unhealthy container is stopped and replaced. See [health checks](../deploy/health-checks.md)',
     ),
   ),
   mem_swappiness: same('mem_swappiness', SWAP),
   memswap_limit: same('memswap_limit', SWAP),
   depends_on: rule(
-    differs('`restart: true` is ignored with a warning. See [dependencies](jobs.md#dependencies)'),
+    differs(
+      '`restart: true` is ignored with a warning. See [dependencies](../deploy/jobs.md#dependencies)',
+    ),
   ),
-  env_file: rule(see('variables', 'stacks.md#variables')),
+  env_file: rule(see('variables', '../deploy/stacks.md#variables')),
   label_file: rule(),
   container_name: rule(
     differs('Becomes a network alias. Containers are named `SERVICE.SLOT.TASK_ID`'),
@@ -149,18 +151,18 @@ export const SERVICE_KEYS: Readonly<Record<string, KeySupport>> = {
   ipc: rule(differs(`\`host\`, \`private\`, \`shareable\`, \`none\` or ${JOIN}. ${ON_WORKERS}`)),
   pull_policy: rule(
     differs(
-      '`always` or `missing`. `never`, `build` and `if_not_present` mean `missing`, and `build` also builds the image; other values are ignored with a warning. See [local images](images.md#local-images)',
+      '`always` or `missing`. `never`, `build` and `if_not_present` mean `missing`, and `build` also builds the image; other values are ignored with a warning. See [local images](../deploy/images.md#local-images)',
     ),
   ),
   labels: rule({ note: 'Labels of the containers' }),
   ports: rule(
     differs(
-      'Published on [every node](published-ports.md), unless `mode` is `host`. Only Skein nodes honor a host address',
+      'Published on [every node](../networking/published-ports.md), unless `mode` is `host`. Only Skein nodes honor a host address',
     ),
   ),
   networks: rule(
     differs(
-      '`aliases`, `driver_opts` and [`ipv4_address`](networks.md#virtual-ips). Other options are ignored with a warning',
+      '`aliases`, `driver_opts` and [`ipv4_address`](../networking/networks.md#virtual-ips). Other options are ignored with a warning',
     ),
   ),
   network_mode: rule(differs(`\`host\`, \`bridge\`, \`none\` or ${JOIN}`)),
@@ -169,7 +171,7 @@ export const SERVICE_KEYS: Readonly<Record<string, KeySupport>> = {
   ),
   volumes: rule(
     differs(
-      '[Named volumes](volumes.md) and [bind mounts](volumes.md#bind-mounts) are local to a node. An [anonymous volume](volumes.md#anonymous-volumes) is kept once a container has written to it. A remote deploy [replaces relative paths](remote.md#relative-bind-mounts). `z` and `Z` relabel a bind mount on nodes with SELinux',
+      '[Named volumes](../data/volumes.md) and [bind mounts](../data/volumes.md#bind-mounts) are local to a node. An [anonymous volume](../data/volumes.md#anonymous-volumes) is kept once a container has written to it. A remote deploy [replaces relative paths](../operate/contexts.md#relative-bind-mounts). `z` and `Z` relabel a bind mount on nodes with SELinux',
     ),
   ),
   tmpfs: rule(
@@ -183,14 +185,14 @@ export const SERVICE_KEYS: Readonly<Record<string, KeySupport>> = {
       '`no-new-privileges`, `seccomp`, `apparmor:unconfined` and SELinux `label` options. Others are ignored with a warning',
     ),
   ),
-  secrets: rule(see('secrets and configs', 'secrets.md')),
-  configs: rule(see('secrets and configs', 'secrets.md')),
+  secrets: rule(see('secrets and configs', '../deploy/secrets.md')),
+  configs: rule(see('secrets and configs', '../deploy/secrets.md')),
   extra_hosts: rule(),
-  extends: rule(see('several files', 'stacks.md#use-several-files')),
-  profiles: rule(see('several files', 'stacks.md#use-several-files')),
+  extends: rule(see('several files', '../deploy/stacks.md#use-several-files')),
+  profiles: rule(see('several files', '../deploy/stacks.md#use-several-files')),
   restart: rule(
     differs(
-      'The default is `on-failure`, and `unless-stopped` means `always`. See [restart policy](health-checks.md#restart-policy). A restart makes a new container, which keeps only its volumes',
+      'The default is `on-failure`, and `unless-stopped` means `always`. See [restart policy](../deploy/health-checks.md#restart-policy). A restart makes a new container, which keeps only its volumes',
     ),
   ),
   scale: same('replicas', { note: 'Same as `deploy.replicas`' }),
@@ -201,18 +203,18 @@ export const SERVICE_KEYS: Readonly<Record<string, KeySupport>> = {
   }),
   pids_limit: same('resources.limits.pids', { note: 'Same as `deploy.resources.limits.pids`' }),
   'deploy.mode': same('mode', {
-    note: '`replicated`, `global`, or the [job](jobs.md#jobs) modes `replicated-job` and `global-job`',
+    note: '`replicated`, `global`, or the [job](../deploy/jobs.md#jobs) modes `replicated-job` and `global-job`',
   }),
   'deploy.replicas': same('replicas'),
   'deploy.labels': rule({ note: 'Labels of the service' }),
   'deploy.endpoint_mode': same('endpoint_mode', {
-    note: '`vip` or `dnsrr`. See [virtual IPs](networks.md#virtual-ips)',
+    note: '`vip` or `dnsrr`. See [virtual IPs](../networking/networks.md#virtual-ips)',
   }),
   'deploy.placement.constraints': same(
     'constraints',
-    see('constraints', 'placement.md#constraints'),
+    see('constraints', '../deploy/placement.md#constraints'),
   ),
-  'deploy.placement.preferences': rule(see('preferences', 'placement.md#preferences')),
+  'deploy.placement.preferences': rule(see('preferences', '../deploy/placement.md#preferences')),
   'deploy.placement.max_replicas_per_node': same('max_replicas_per_node'),
   'deploy.resources.limits.cpus': same('resources.limits.cpus', RESOURCES),
   'deploy.resources.limits.memory': same('resources.limits.memory', RESOURCES),
@@ -220,11 +222,11 @@ export const SERVICE_KEYS: Readonly<Record<string, KeySupport>> = {
   'deploy.resources.reservations.cpus': same('resources.reservations.cpus', RESOURCES),
   'deploy.resources.reservations.memory': same('resources.reservations.memory', RESOURCES),
   'deploy.resources.reservations.generic_resources': rule(
-    see('generic resources', 'placement.md#generic-resources'),
+    see('generic resources', '../deploy/placement.md#generic-resources'),
   ),
   'deploy.restart_policy': same(
     'restart',
-    see('restart policy', 'health-checks.md#restart-policy'),
+    see('restart policy', '../deploy/health-checks.md#restart-policy'),
   ),
   'deploy.update_config': same('update', UPDATES),
   'deploy.rollback_config': same('rollback', UPDATES),

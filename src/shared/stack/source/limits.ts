@@ -1,4 +1,4 @@
-/** Limits that keep a file from exhausting the client that reads it. `docs/limits.md` lists them. */
+/** Limits that keep a file from exhausting the client that reads it. `docs/reference/limits.md` lists them. */
 import { ConfigError } from '../problems.ts';
 import type { SourcePosition, Tree } from './tree.ts';
 import { sizeText } from '../../kit/size-text.ts';

@@ -226,7 +226,7 @@ function unknownKey({ name, place, problems }: Spot, known: readonly string[]): 
   const meant = nearest(name, known);
   const all =
     known.length > LISTED_MAX
-      ? 'see docs/cluster-file.md for the valid keys'
+      ? 'see docs/reference/cluster-file.md for the valid keys'
       : `valid keys: ${known.join(', ')}`;
   const hint = meant === undefined ? all : `did you mean "${meant}"?`;
   problems.push({ ...place, text: `unknown key "${name}"; ${hint}` });
