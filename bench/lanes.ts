@@ -5,7 +5,7 @@
  */
 import assert from 'node:assert/strict';
 import { Worker } from 'node:worker_threads';
-import { ThreadPool } from '../src/main/threads/thread-pool.ts';
+import { ThreadPool } from '../src/main/base/threads/thread-pool.ts';
 import type { Bench, Session } from './kit/bench.ts';
 import { micro } from './kit/micro.ts';
 import type { FromBench, ToBench } from './lanes-thread.ts';

@@ -10,8 +10,8 @@
 import assert from 'node:assert/strict';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { testCluster } from '../src/main/ca/testing/identities.ts';
-import { Role } from '../src/main/rpc/authorise.ts';
+import { testCluster } from '../src/main/cluster/ca/testing/identities.ts';
+import { Role } from '../src/main/cluster/rpc/authorise.ts';
 import type { Bench, Session } from './kit/bench.ts';
 import { Clients } from './raft/clients.ts';
 import { onDisk, RawFile } from './raft/disk.ts';

@@ -4,9 +4,9 @@
  *
  *     npm run bench -- metrics
  */
-import { addServices } from '../src/main/metrics/cluster-series.ts';
-import { Samples } from '../src/main/metrics/families.ts';
-import { open } from '../src/main/store/testing/store-kit.ts';
+import { addServices } from '../src/main/status/metrics/cluster-series.ts';
+import { Samples } from '../src/main/status/metrics/families.ts';
+import { open } from '../src/main/cluster/store/testing/store-kit.ts';
 import { GetMetricsResponse } from '../src/shared/wire/gen/metrics.ts';
 import { Service, Task } from '../src/shared/wire/gen/objects.ts';
 import { TaskState } from '../src/shared/wire/gen/types.ts';

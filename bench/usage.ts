@@ -10,7 +10,7 @@ import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { silentLog } from '../src/main/log.ts';
-import { Telemetry } from '../src/main/telemetry/thread.ts';
+import { Telemetry } from '../src/main/workloads/telemetry/thread.ts';
 import { LOG_STORE } from '../src/shared/model/log-store.ts';
 import { USAGE } from '../src/shared/model/usage.ts';
 import { GetNodeUsageResponse } from '../src/shared/wire/gen/usage.ts';

@@ -43,7 +43,12 @@ test('the script of a main thread has no worker thread and no other command', ()
 });
 
 test("the traffic process's script has no other part of a node", () => {
-  assert.deepEqual(matches('traffic', /^src\/main\/(\w+)\//), ['daemon', 'threads', 'traffic']);
+  assert.deepEqual(matches('traffic', /^src\/main\/(\w+(?:\/\w+)?)\//), [
+    'base/threads',
+    'daemon',
+    'daemon/reserve',
+    'network/traffic',
+  ]);
   assert.deepEqual(matches('traffic', /^src\/workers\/|node_modules\/(?:@oclif|lmdb|pino)\//), []);
 });
 

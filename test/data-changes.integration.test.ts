@@ -20,7 +20,7 @@ import {
   withOlderLeader,
 } from './support/data-lab.ts';
 import { type DockerApi, serveDockerApi } from './support/docker-api.ts';
-import { updateMountsRecord } from '../src/main/volumes/node-data/stored.ts';
+import { updateMountsRecord } from '../src/main/workloads/volumes/node-data/stored.ts';
 import { realEnv } from '../src/main/env.ts';
 
 /** A mount at /data, as a Compose file and `--mount` write it. */

@@ -5,9 +5,9 @@ import { checkChange, connect, findService, planDeploy } from '../src/main/api.t
 import { openControlSocket } from '../src/main/cli/testing/control-socket.ts';
 import { run, socket, specOf, useCluster } from '../src/main/commands/testing/typed.ts';
 import { realEnv } from '../src/main/env.ts';
-import { TokenGate } from '../src/main/tokens/gate.ts';
-import { newBearer, secretFor } from '../src/main/tokens/stored.ts';
-import { updateMountsRecord } from '../src/main/volumes/node-data/stored.ts';
+import { TokenGate } from '../src/main/runtime/tokens/gate.ts';
+import { newBearer, secretFor } from '../src/main/runtime/tokens/stored.ts';
+import { updateMountsRecord } from '../src/main/workloads/volumes/node-data/stored.ts';
 import { knownRisks, rolloutNotes } from '../src/shared/client/data-notes.ts';
 import { createService, updateService } from '../src/shared/client/service-writes.ts';
 import { Code } from '../src/shared/rpc/errors.ts';

@@ -137,7 +137,7 @@ test('messages use the usual terms', () => {
   const paths = globSync('src/**/*.ts').filter(
     (path) => !/\.test\.ts$|-contract\.ts$|\/testing\/|\/wire\/gen\//.test(path),
   );
-  assert.ok(paths.includes('src/main/node/node.ts'));
+  assert.ok(paths.includes('src/main/runtime/node/node.ts'));
   assert.deepEqual(check(paths), []);
 });
 
@@ -149,6 +149,6 @@ test('the manual uses the usual terms', () => {
 
 test('the SPEC files use the usual terms', () => {
   const paths = globSync('src/**/SPEC.md');
-  assert.ok(paths.includes('src/main/leader/SPEC.md'));
+  assert.ok(paths.includes('src/main/orchestration/leader/SPEC.md'));
   assert.deepEqual(check(paths), []);
 });

@@ -7,8 +7,8 @@ import {
   connectToManager,
   type ManagerTarget,
   SERVER_NAMES,
-} from '../../src/main/rpc/connection.ts';
-import { frame } from '../../src/main/rpc/frames.ts';
+} from '../../src/main/cluster/rpc/connection.ts';
+import { frame } from '../../src/main/cluster/rpc/frames.ts';
 import { type CallEvents, callHeaders, type CallHeaders, Http2Client } from './http2.ts';
 
 export type Headers = { readonly path: string; readonly fields: CallHeaders };

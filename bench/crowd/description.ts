@@ -1,6 +1,6 @@
 /** How a simulated worker describes itself: as a Docker Engine, or as a Skein worker that runs containers as root. */
-import type { NodeIdentity } from '../../src/main/ca/security-context.ts';
-import { wireGuardKeyPlugins } from '../../src/main/mesh/wireguard-keys.ts';
+import type { NodeIdentity } from '../../src/main/cluster/ca/security-context.ts';
+import { wireGuardKeyPlugins } from '../../src/main/network/mesh/wireguard-keys.ts';
 import { BUILD_VERSION } from '../../src/main/version.ts';
 import { CLIENT_ADDRESS_PLUGIN } from '../../src/shared/model/client-address.ts';
 import {

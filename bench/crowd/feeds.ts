@@ -2,14 +2,14 @@
  * What a Skein worker with containers does beyond a Docker Engine: it follows the leader's feeds, reports its ports,
  * probes and volumes, and keeps a link. `crowd.integration.test.ts` compares that with a real worker.
  */
-import type { NodeIdentity } from '../../src/main/ca/security-context.ts';
+import type { NodeIdentity } from '../../src/main/cluster/ca/security-context.ts';
 import { realEnv } from '../../src/main/env.ts';
-import { type FeedScope, report } from '../../src/main/link/feed.ts';
-import { ManagerLinks } from '../../src/main/link/manager-links.ts';
+import { type FeedScope, report } from '../../src/main/cluster/link/feed.ts';
+import { ManagerLinks } from '../../src/main/cluster/link/manager-links.ts';
 import { silentLog as log } from '../../src/main/log.ts';
-import { FEED_REQUESTS, REPORT_PAUSES_MS } from '../../src/main/mesh/feed-requests.ts';
-import { SyncBatcher } from '../../src/main/mesh/sync-batcher.ts';
-import { implement } from '../../src/main/rpc/service.ts';
+import { FEED_REQUESTS, REPORT_PAUSES_MS } from '../../src/main/network/mesh/feed-requests.ts';
+import { SyncBatcher } from '../../src/main/network/mesh/sync-batcher.ts';
+import { implement } from '../../src/main/cluster/rpc/service.ts';
 import { edgeRequest } from '../../src/shared/model/edge-backends.ts';
 import { deepEqual } from '../../src/shared/kit/deep-equal.ts';
 import { SERVICES } from '../../src/shared/wire/gen/services.ts';

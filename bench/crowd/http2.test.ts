@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { createServer, type ServerHttp2Stream } from 'node:http2';
 import net from 'node:net';
 import { test } from 'node:test';
-import { frame } from '../../src/main/rpc/frames.ts';
+import { frame } from '../../src/main/cluster/rpc/frames.ts';
 import { callHeaders, Http2Client } from './http2.ts';
 
 /** A client on a socket to Node's own HTTP/2 server, which answers as `serve` says. */

@@ -7,7 +7,7 @@
  * Node's own costs a worker four times its TLS handshake, on the processors that the manager is measured
  * on: an engine has a processor of its own.
  */
-import { FrameReader } from '../../src/main/rpc/frames.ts';
+import { FrameReader } from '../../src/main/cluster/rpc/frames.ts';
 
 const PREFACE = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
 const HEAD_BYTES = 9;

@@ -1,11 +1,11 @@
 /** The process of a crowd of simulated workers; it obeys what its parent sends (`messages.ts`). */
 import tls from 'node:tls';
-import { fetchRoot, joinApproach, requestCertificate } from '../../src/main/ca/join.ts';
-import { REAL_TURNS } from '../../src/main/kit/turns.ts';
-import { Pace } from '../../src/main/dispatcher/pace.ts';
+import { fetchRoot, joinApproach, requestCertificate } from '../../src/main/cluster/ca/join.ts';
+import { REAL_TURNS } from '../../src/main/base/kit/turns.ts';
+import { Pace } from '../../src/main/orchestration/dispatcher/pace.ts';
 import { silentLog } from '../../src/main/log.ts';
 import { NodeSpecAvailability } from '../../src/shared/wire/gen/specs.ts';
-import type { Credentials } from '../../src/main/rpc/listener.ts';
+import type { Credentials } from '../../src/main/cluster/rpc/listener.ts';
 import type { FromCrowd, Membership, ToCrowd } from './messages.ts';
 import { Tally } from './tally.ts';
 import { CrowdWorker } from './worker.ts';

@@ -1,5 +1,5 @@
 /** What a crowd's process and whoever started it say to each other. */
-import type { Credentials } from '../../src/main/rpc/listener.ts';
+import type { Credentials } from '../../src/main/cluster/rpc/listener.ts';
 
 /**
  * - `batched`: as a Skein worker, the states in which a task waits for its container, with all that are due in one call.

@@ -2,8 +2,8 @@
  * One session of a simulated worker: the conversations that a stock engine has with its manager, over
  * a connection of its own. The first that ends, ends the session.
  */
-import { SESSION } from '../../src/main/agent/session.ts';
-import type { ManagerTarget } from '../../src/main/rpc/connection.ts';
+import { SESSION } from '../../src/main/orchestration/agent/session.ts';
+import type { ManagerTarget } from '../../src/main/cluster/rpc/connection.ts';
 import {
   AssignmentsRequest,
   HeartbeatRequest,

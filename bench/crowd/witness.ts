@@ -1,7 +1,7 @@
 /** Keeps one worker's network feed, and decodes it with a real node's code when the timed work is over. */
-import { WakeFlag } from '../../src/main/kit/wake-flag.ts';
+import { WakeFlag } from '../../src/main/base/kit/wake-flag.ts';
 import { silentLog } from '../../src/main/log.ts';
-import { NetworkStream } from '../../src/main/mesh/network-stream.ts';
+import { NetworkStream } from '../../src/main/network/mesh/network-stream.ts';
 import { MachineTable } from '../../src/shared/model/machine-table.ts';
 import { NetworkChanges } from '../../src/shared/wire/gen/routes.ts';
 

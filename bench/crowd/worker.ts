@@ -4,12 +4,12 @@
  * beside it.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Backoff } from '../../src/main/agent/core/backoff.ts';
-import { type NodeIdentity, readIdentity } from '../../src/main/ca/security-context.ts';
+import { Backoff } from '../../src/main/orchestration/agent/core/backoff.ts';
+import { type NodeIdentity, readIdentity } from '../../src/main/cluster/ca/security-context.ts';
 import { realEnv } from '../../src/main/env.ts';
-import type { Pace } from '../../src/main/dispatcher/pace.ts';
-import type { ManagerLinks } from '../../src/main/link/manager-links.ts';
-import type { Credentials } from '../../src/main/rpc/listener.ts';
+import type { Pace } from '../../src/main/orchestration/dispatcher/pace.ts';
+import type { ManagerLinks } from '../../src/main/cluster/link/manager-links.ts';
+import type { Credentials } from '../../src/main/cluster/rpc/listener.ts';
 import { SessionRequest } from '../../src/shared/wire/gen/dispatcher.ts';
 import { Task } from '../../src/shared/wire/gen/objects.ts';
 import { type NodeDescription, TaskState } from '../../src/shared/wire/gen/types.ts';

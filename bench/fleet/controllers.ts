@@ -5,9 +5,9 @@
 import { timestampOf } from '../../src/shared/model/time.ts';
 import { Task } from '../../src/shared/wire/gen/objects.ts';
 import { NodeDescription, TaskState, TaskStatus } from '../../src/shared/wire/gen/types.ts';
-import type { AgentControllers } from '../../src/main/agent/agent.ts';
-import { TaskLogs } from '../../src/main/agent/task-logs.ts';
-import type { StatusUpdate, StoredTask } from '../../src/main/agent/tasks.ts';
+import type { AgentControllers } from '../../src/main/orchestration/agent/agent.ts';
+import { TaskLogs } from '../../src/main/orchestration/agent/task-logs.ts';
+import type { StatusUpdate, StoredTask } from '../../src/main/orchestration/agent/tasks.ts';
 
 /** The five reports of a stock engine on the way up. */
 const STEPS = [

@@ -1,14 +1,14 @@
 /** One simulated worker: a real identity, a real session over mutual TLS, tasks in memory. */
-import { joinCluster } from '../../src/main/ca/bootstrap.ts';
-import type { KeyStore, StoredIdentity } from '../../src/main/ca/key-files.ts';
-import type { SecurityContext } from '../../src/main/ca/security-context.ts';
-import { Agent } from '../../src/main/agent/agent.ts';
-import { Remotes } from '../../src/main/agent/core/remotes.ts';
-import { Dependencies } from '../../src/main/agent/dependencies.ts';
-import { MemoryTasks } from '../../src/main/agent/testing/memory-tasks.ts';
+import { joinCluster } from '../../src/main/cluster/ca/bootstrap.ts';
+import type { KeyStore, StoredIdentity } from '../../src/main/cluster/ca/key-files.ts';
+import type { SecurityContext } from '../../src/main/cluster/ca/security-context.ts';
+import { Agent } from '../../src/main/orchestration/agent/agent.ts';
+import { Remotes } from '../../src/main/orchestration/agent/core/remotes.ts';
+import { Dependencies } from '../../src/main/orchestration/agent/dependencies.ts';
+import { MemoryTasks } from '../../src/main/orchestration/agent/testing/memory-tasks.ts';
 import { realEnv } from '../../src/main/env.ts';
 import { silentLog } from '../../src/main/log.ts';
-import { Channel } from '../../src/main/rpc/client.ts';
+import { Channel } from '../../src/main/cluster/rpc/client.ts';
 import { Peer } from '../../src/shared/wire/gen/types.ts';
 import { SimulatedControllers } from './controllers.ts';
 

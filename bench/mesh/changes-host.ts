@@ -6,7 +6,7 @@ import { ChildProcess, execFileSync } from 'node:child_process';
 import { subscribe } from 'node:diagnostics_channel';
 import { Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { MeshTables } from '../../src/main/mesh/mesh-tables.ts';
+import { MeshTables } from '../../src/main/network/mesh/mesh-tables.ts';
 import { Caller } from '../../src/shared/lanes/calls.ts';
 import type { MeshCalls } from '../../src/shared/lanes/mesh.ts';
 import { attachmentTask } from '../../src/shared/model/virtual-ip-table.ts';

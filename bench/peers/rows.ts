@@ -1,7 +1,7 @@
 /** How each row of `peers` is measured. Every row begins and ends with an engine that has no containers. */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { RESTART } from '../../src/main/leader/services/core/restart.ts';
+import { RESTART } from '../../src/main/orchestration/leader/services/core/restart.ts';
 import { type Figure, type Rounds, timeFigures, type Usage, usageFigures } from './figures.ts';
 import { activityOf, idleFigures, type IdleRound } from './idle.ts';
 import { rotated, type Row } from './plan.ts';

@@ -1,6 +1,6 @@
 /** A scenario as messages: written down once, with the decisions of the plain heap, then played. */
 import assert from 'node:assert/strict';
-import { Numbers } from '../../src/main/leader/mirror/numbers.ts';
+import { Numbers } from '../../src/main/orchestration/leader/mirror/numbers.ts';
 import { settle, type Change, type PlacementAlgorithm } from './algorithm.ts';
 import { PlainHeap } from './plain-heap.ts';
 import type { Grouping, Scenario } from './scenarios.ts';

@@ -3,7 +3,7 @@
  * So the store keeps its size however long it takes, and it is known what has to stand in it.
  */
 import { realEnv } from '../../src/main/env.ts';
-import type { ReplicatedStore } from '../../src/main/store/store.ts';
+import type { ReplicatedStore } from '../../src/main/cluster/store/store.ts';
 import { Config } from '../../src/shared/wire/gen/objects.ts';
 import type { RawFile } from './disk.ts';
 import { digestOf, numberedBytes, type Contents } from './member.ts';

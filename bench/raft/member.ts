@@ -3,15 +3,15 @@ import { createHash } from 'node:crypto';
 import { mkdir } from 'node:fs/promises';
 import { realEnv } from '../../src/main/env.ts';
 import { silentLog } from '../../src/main/log.ts';
-import { bootstrapLog } from '../../src/main/raft/bootstrap-log.ts';
-import { RaftGroup } from '../../src/main/raft/group.ts';
-import type { DurableLog } from '../../src/main/raft/log/durable-log.ts';
-import { LmdbLog } from '../../src/main/raft/log/lmdb-log.ts';
-import { newRaftId } from '../../src/main/raft/raft-id.ts';
-import { Health } from '../../src/main/rpc/health.ts';
-import { listenTcp, type Credentials } from '../../src/main/rpc/listener.ts';
-import type { Implementation } from '../../src/main/rpc/service.ts';
-import { ReplicatedStore } from '../../src/main/store/store.ts';
+import { bootstrapLog } from '../../src/main/cluster/raft/bootstrap-log.ts';
+import { RaftGroup } from '../../src/main/cluster/raft/group.ts';
+import type { DurableLog } from '../../src/main/cluster/raft/log/durable-log.ts';
+import { LmdbLog } from '../../src/main/cluster/raft/log/lmdb-log.ts';
+import { newRaftId } from '../../src/main/cluster/raft/raft-id.ts';
+import { Health } from '../../src/main/cluster/rpc/health.ts';
+import { listenTcp, type Credentials } from '../../src/main/cluster/rpc/listener.ts';
+import type { Implementation } from '../../src/main/cluster/rpc/service.ts';
+import { ReplicatedStore } from '../../src/main/cluster/store/store.ts';
 import { RaftMember } from '../../src/shared/wire/gen/raft.ts';
 
 export type MemberOptions = {

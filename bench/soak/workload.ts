@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { createInterface } from 'node:readline';
 import * as skein from '../../src/main/api.ts';
-import { newKey } from '../../src/main/x509/certificates.ts';
-import { constrainedRoot, siteCertificate } from '../../src/main/x509/sites.ts';
+import { newKey } from '../../src/main/base/x509/certificates.ts';
+import { constrainedRoot, siteCertificate } from '../../src/main/base/x509/sites.ts';
 import { callPath, type LiveFrame, type ViewQuery } from '../../src/shared/console/protocol.ts';
 import { TaskState } from '../../src/shared/wire/gen/types.ts';
 import type { Hosts } from '../../test/support/hosts.ts';

@@ -1,7 +1,7 @@
 /** A store whose log answers at once, and writes to it in pieces: a turn of the event loop each. */
-import type { Log } from '../../src/main/store/proposals.ts';
-import { ReplicatedStore } from '../../src/main/store/store.ts';
-import type { Transaction } from '../../src/main/store/transaction.ts';
+import type { Log } from '../../src/main/cluster/store/proposals.ts';
+import { ReplicatedStore } from '../../src/main/cluster/store/store.ts';
+import type { Transaction } from '../../src/main/cluster/store/transaction.ts';
 import { Random } from '../../src/shared/kit/random.ts';
 import type { Figures } from './figures.ts';
 

@@ -1,6 +1,6 @@
 /** Look-ups in a full store, and a snapshot of it that another is made of. */
 import assert from 'node:assert/strict';
-import { ReplicatedStore } from '../../src/main/store/store.ts';
+import { ReplicatedStore } from '../../src/main/cluster/store/store.ts';
 import { env, NullLog, type Opened } from './opened.ts';
 import { firstServiceId, nodeIds, SERVICES } from './tasks.ts';
 

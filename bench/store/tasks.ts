@@ -1,5 +1,5 @@
 /** The tasks that fill the store: of a hundred services, on a thousand nodes. */
-import type { NewTask, TaskPatch } from '../../src/main/store/transaction.ts';
+import type { NewTask, TaskPatch } from '../../src/main/cluster/store/transaction.ts';
 import { Task } from '../../src/shared/wire/gen/objects.ts';
 import { RestartPolicyRestartCondition, TaskState } from '../../src/shared/wire/gen/types.ts';
 import type { Init } from '../../src/shared/wire/runtime.ts';

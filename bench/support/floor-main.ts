@@ -11,8 +11,8 @@ import {
   SessionMessage,
 } from '../../src/shared/wire/gen/dispatcher.ts';
 import { TaskState } from '../../src/shared/wire/gen/types.ts';
-import type { Credentials } from '../../src/main/rpc/listener.ts';
-import { frame } from '../../src/main/rpc/frames.ts';
+import type { Credentials } from '../../src/main/cluster/rpc/listener.ts';
+import { frame } from '../../src/main/cluster/rpc/frames.ts';
 
 export type FloorOrder =
   | { readonly t: 'listen'; readonly host: string; readonly credentials: Credentials }

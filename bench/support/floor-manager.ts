@@ -1,9 +1,9 @@
 /** The empty manager (`floor-main.ts`) in a process of its own: what Node itself takes for the calls. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
-import { foundCluster } from '../../src/main/ca/bootstrap.ts';
-import type { SecurityContext } from '../../src/main/ca/security-context.ts';
-import type { Credentials } from '../../src/main/rpc/listener.ts';
+import { foundCluster } from '../../src/main/cluster/ca/bootstrap.ts';
+import type { SecurityContext } from '../../src/main/cluster/ca/security-context.ts';
+import type { Credentials } from '../../src/main/cluster/rpc/listener.ts';
 import { realEnv } from '../../src/main/env.ts';
 import type { Undo } from '../../test/support/undo.ts';
 import type { Membership } from '../crowd/messages.ts';

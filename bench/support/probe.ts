@@ -8,10 +8,10 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { isMainThread } from 'node:worker_threads';
-import type { LmdbLog } from '../../src/main/raft/log/lmdb-log.ts';
-import type { ReplicatedStore } from '../../src/main/store/store.ts';
-import type { Change, Commit } from '../../src/main/store/transaction.ts';
-import type { TaskRow } from '../../src/main/store/view.ts';
+import type { LmdbLog } from '../../src/main/cluster/raft/log/lmdb-log.ts';
+import type { ReplicatedStore } from '../../src/main/cluster/store/store.ts';
+import type { Change, Commit } from '../../src/main/cluster/store/transaction.ts';
+import type { TaskRow } from '../../src/main/cluster/store/view.ts';
 import { NodeStatusState, TaskState } from '../../src/shared/wire/gen/types.ts';
 import type { ProbeReading, Spread, TaskCounts, ToProbe } from './probe-messages.ts';
 import { type Turn, Turns } from './turns.ts';
@@ -179,10 +179,10 @@ function urlInManager(path: string): string {
 
 async function install(): Promise<void> {
   const stores: { ReplicatedStore: typeof ReplicatedStore } = await import(
-    urlInManager('src/main/store/store.ts')
+    urlInManager('src/main/cluster/store/store.ts')
   );
   const logs: { LmdbLog: typeof LmdbLog } = await import(
-    urlInManager('src/main/raft/log/lmdb-log.ts')
+    urlInManager('src/main/cluster/raft/log/lmdb-log.ts')
   );
   const probe = new Probe();
   if (IS_DETAILED) probe.watchTurns();

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { existsSync, readFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { isTrafficProcess, readProcessFile } from '../../src/main/traffic/locate.ts';
+import { isTrafficProcess, readProcessFile } from '../../src/main/network/traffic/locate.ts';
 import { clockMs } from '../crowd/messages.ts';
 import { sum } from '../kit/stats.ts';
 

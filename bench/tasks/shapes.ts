@@ -1,7 +1,7 @@
 /** The work that a cluster does. A shape leaves the cluster empty again. */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { RESTART } from '../../src/main/leader/services/core/restart.ts';
+import { RESTART } from '../../src/main/orchestration/leader/services/core/restart.ts';
 import { NodeSpecAvailability } from '../../src/shared/wire/gen/specs.ts';
 import type { Holdings } from '../crowd/messages.ts';
 import { sum } from '../kit/stats.ts';

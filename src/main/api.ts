@@ -10,10 +10,10 @@
  */
 import type { WithAccess } from '../shared/client/access.ts';
 import type { Cluster } from '../shared/client/cluster.ts';
-import { isSshAddress, sshAddresses } from './ssh/address.ts';
-import { SshDialer } from './ssh/dialer.ts';
-import { Channel } from './rpc/client.ts';
-import { clusterOver } from './rpc/cluster.ts';
+import { isSshAddress, sshAddresses } from './cluster/ssh/address.ts';
+import { SshDialer } from './cluster/ssh/dialer.ts';
+import { Channel } from './cluster/rpc/client.ts';
+import { clusterOver } from './cluster/rpc/cluster.ts';
 
 export {
   execInTask,
@@ -137,8 +137,17 @@ export type { Problem, ProblemList } from '../shared/wire/gen/problems.ts';
 export { Code, RpcError } from '../shared/rpc/errors.ts';
 export { readStack, type StackFiles } from '../shared/stack/in-memory.ts';
 export { ConfigError } from '../shared/stack/problems.ts';
-export { copyFromTask, type CopyOptions, copyToTask, readArchive } from './exec/client/copy.ts';
-export { forwardPort, type ForwardOptions, type PortForward } from './exec/client/port-forward.ts';
+export {
+  copyFromTask,
+  type CopyOptions,
+  copyToTask,
+  readArchive,
+} from './workloads/exec/client/copy.ts';
+export {
+  forwardPort,
+  type ForwardOptions,
+  type PortForward,
+} from './workloads/exec/client/port-forward.ts';
 
 export type Client = Cluster & WithAccess & Disposable;
 

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import * as v from 'valibot';
 import { connect, findRunningTask, forwardPort, loginRegistry } from '../../src/main/api.ts';
-import { collect, pulledImages } from '../../src/main/images/pulled/collector.ts';
+import { collect, pulledImages } from '../../src/main/workloads/images/pulled/collector.ts';
 import { silentLog } from '../../src/main/log.ts';
 import { whyNoEngine } from '../support/dockerd.ts';
 import { filesContaining } from '../support/files-containing.ts';

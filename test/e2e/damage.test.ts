@@ -9,7 +9,7 @@ import { cpSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } fr
 import { join, relative } from 'node:path';
 import { test } from 'node:test';
 import { TEST_SEED } from '../support/seed.ts';
-import { Channel } from '../../src/main/rpc/client.ts';
+import { Channel } from '../../src/main/cluster/rpc/client.ts';
 import { Random } from '../../src/shared/kit/random.ts';
 import { Cluster, freePort, TIMEOUT_MS } from '../support/cluster.ts';
 import { Daemon } from '../support/daemon.ts';

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import Docker from 'dockerode';
 import { dockerSocketBeside } from '../../src/main/cli/places.ts';
-import { Channel } from '../../src/main/rpc/client.ts';
+import { Channel } from '../../src/main/cluster/rpc/client.ts';
 import { TaskState } from '../../src/shared/wire/gen/types.ts';
 import { dockerClient } from '../support/docker-api.ts';
 import { assertSameAnswers } from '../support/docker-parity.ts';

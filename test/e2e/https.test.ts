@@ -10,7 +10,7 @@ import { after, before, describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { hashSync } from 'bcryptjs';
-import { Channel } from '../../src/main/rpc/client.ts';
+import { Channel } from '../../src/main/cluster/rpc/client.ts';
 import { localRootCertificate } from '../../src/shared/client/certificates.ts';
 import type { ServiceSpec } from '../../src/shared/wire/gen/specs.ts';
 import {

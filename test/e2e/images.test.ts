@@ -5,7 +5,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { zstdCompressSync } from 'node:zlib';
-import { Channel } from '../../src/main/rpc/client.ts';
+import { Channel } from '../../src/main/cluster/rpc/client.ts';
 import { architectureName } from '../../src/shared/model/node-fit.ts';
 import { engineTagOf, parseStoredImage } from '../../src/shared/model/stored-images.ts';
 import { Code } from '../../src/shared/rpc/errors.ts';

@@ -20,7 +20,7 @@ import { skeinCommand } from '../support/skein-command.ts';
 import { removeTraces } from '../support/traces.ts';
 import { Undo } from '../support/undo.ts';
 import { until } from '../support/until.ts';
-import { Channel } from '../../src/main/rpc/client.ts';
+import { Channel } from '../../src/main/cluster/rpc/client.ts';
 
 const skip =
   (process.getuid?.() !== 0 || missingCommands('ip', 'nsenter').length > 0) &&

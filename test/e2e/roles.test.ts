@@ -5,7 +5,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
-import { KeyFiles } from '../../src/main/ca/key-files.ts';
+import { KeyFiles } from '../../src/main/cluster/ca/key-files.ts';
 import { Code, RpcError } from '../../src/shared/rpc/errors.ts';
 import type { Node } from '../../src/shared/wire/gen/objects.ts';
 import {

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { existsSync, readFileSync } from 'node:fs';
 import { after, before, describe, test } from 'node:test';
 import { inspect, isDeepStrictEqual } from 'node:util';
-import { testCluster } from '../../src/main/ca/testing/identities.ts';
+import { testCluster } from '../../src/main/cluster/ca/testing/identities.ts';
 import { CADDY } from '../support/caddy-program.ts';
 import { PLACES, TestEdge } from '../support/edge.ts';
 import { TEST_SEED } from '../support/seed.ts';

@@ -4,7 +4,7 @@ import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
-import { testCluster } from '../../src/main/ca/testing/identities.ts';
+import { testCluster } from '../../src/main/cluster/ca/testing/identities.ts';
 import { TestEdge } from '../support/edge.ts';
 import { VERSIONS } from '../support/https-client.ts';
 import { oldVersion, VERSION_0_1 } from '../support/old-version.ts';

@@ -4,8 +4,8 @@
  */
 import assert from 'node:assert/strict';
 import { Config, Task } from '../../src/shared/wire/gen/objects.ts';
-import type { Transaction } from '../../src/main/store/transaction.ts';
-import type { View } from '../../src/main/store/view.ts';
+import type { Transaction } from '../../src/main/cluster/store/transaction.ts';
+import type { View } from '../../src/main/cluster/store/view.ts';
 
 /** Version and text of a cell. */
 export type Content = { readonly version: number; readonly value: string };

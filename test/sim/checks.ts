@@ -6,10 +6,10 @@
 import assert from 'node:assert/strict';
 import { MessageType } from '../../src/shared/wire/gen/raftpb.ts';
 import type { Entry, HardState, Message } from '../../src/shared/wire/gen/raftpb.ts';
-import type { LogStorage } from '../../src/main/raft/core/storage.ts';
-import { Invariants } from '../../src/main/raft/core/testing/invariants.ts';
-import type { ReplicatedStore } from '../../src/main/store/store.ts';
-import type { View } from '../../src/main/store/view.ts';
+import type { LogStorage } from '../../src/main/cluster/raft/core/storage.ts';
+import { Invariants } from '../../src/main/cluster/raft/core/testing/invariants.ts';
+import type { ReplicatedStore } from '../../src/main/cluster/store/store.ts';
+import type { View } from '../../src/main/cluster/store/view.ts';
 import { type Belief, Configurations } from './configurations.ts';
 import type { OnSave, SimulatedDisk } from './disk.ts';
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Entry } from '../../src/shared/wire/gen/raftpb.ts';
-import type { DurableLog } from '../../src/main/raft/log/durable-log.ts';
-import { durableLogContract } from '../../src/main/raft/log/testing/durable-log-contract.ts';
+import type { DurableLog } from '../../src/main/cluster/raft/log/durable-log.ts';
+import { durableLogContract } from '../../src/main/cluster/raft/log/testing/durable-log-contract.ts';
 import { SimulatedDisk } from './disk.ts';
 import { World } from './world.ts';
 

@@ -8,15 +8,15 @@ import assert from 'node:assert/strict';
 import type { RaftMember } from '../../src/shared/wire/gen/raft.ts';
 import { HardState, SnapshotMetadata } from '../../src/shared/wire/gen/raftpb.ts';
 import type { Entry, Snapshot } from '../../src/shared/wire/gen/raftpb.ts';
-import { limitBytes } from '../../src/main/raft/core/entry-size.ts';
-import type { Persist } from '../../src/main/raft/core/ready.ts';
-import type { InitialState } from '../../src/main/raft/core/storage.ts';
+import { limitBytes } from '../../src/main/cluster/raft/core/entry-size.ts';
+import type { Persist } from '../../src/main/cluster/raft/core/ready.ts';
+import type { InitialState } from '../../src/main/cluster/raft/core/storage.ts';
 import type {
   DurableLog,
   ReceivedSnapshot,
   SnapshotMeta,
   StoredSnapshot,
-} from '../../src/main/raft/log/durable-log.ts';
+} from '../../src/main/cluster/raft/log/durable-log.ts';
 import type { World } from './world.ts';
 
 /** One thing that a log writes, all or nothing. */

@@ -3,7 +3,7 @@
  * here; they say what SwarmKit's calls can say, and no more.
  */
 import { type Message, MessageType } from '../../src/shared/wire/gen/raftpb.ts';
-import { toConfState } from '../../src/main/raft/core/configuration.ts';
+import { toConfState } from '../../src/main/cluster/raft/core/configuration.ts';
 import type { SimulatedLog } from './disk.ts';
 
 /**

@@ -4,7 +4,7 @@
  */
 import type { RaftMember } from '../../src/shared/wire/gen/raft.ts';
 import { Message, MessageType } from '../../src/shared/wire/gen/raftpb.ts';
-import type { RaftDriver } from '../../src/main/raft/driver.ts';
+import type { RaftDriver } from '../../src/main/cluster/raft/driver.ts';
 import type { Group, SimulatedManager } from './manager.ts';
 
 const TIMEOUT_MS = 2_000;

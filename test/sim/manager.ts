@@ -14,19 +14,19 @@ import {
   Message,
   type MessageType,
 } from '../../src/shared/wire/gen/raftpb.ts';
-import type { Cancel, Turns } from '../../src/main/kit/turns.ts';
-import { LeaderClock } from '../../src/main/leader/clock.ts';
+import type { Cancel, Turns } from '../../src/main/base/kit/turns.ts';
+import { LeaderClock } from '../../src/main/orchestration/leader/clock.ts';
 import { silentLog } from '../../src/main/log.ts';
-import { RaftDriver, type DriverOptions } from '../../src/main/raft/driver.ts';
-import { bootstrapLog } from '../../src/main/raft/bootstrap-log.ts';
-import { knownMembers, type Met, stillMet } from '../../src/main/raft/known-members.ts';
-import type { Membership } from '../../src/main/raft/membership.ts';
-import { REMOVED_TEXT } from '../../src/main/raft/transport/peer.ts';
-import { take, type Receiver } from '../../src/main/raft/transport/service.ts';
+import { RaftDriver, type DriverOptions } from '../../src/main/cluster/raft/driver.ts';
+import { bootstrapLog } from '../../src/main/cluster/raft/bootstrap-log.ts';
+import { knownMembers, type Met, stillMet } from '../../src/main/cluster/raft/known-members.ts';
+import type { Membership } from '../../src/main/cluster/raft/membership.ts';
+import { REMOVED_TEXT } from '../../src/main/cluster/raft/transport/peer.ts';
+import { take, type Receiver } from '../../src/main/cluster/raft/transport/service.ts';
 import { RpcError } from '../../src/shared/rpc/errors.ts';
-import { withSnapshot } from '../../src/main/raft/snapshot-source.ts';
-import { UnknownPeers } from '../../src/main/raft/unknown-peers.ts';
-import { ReplicatedStore } from '../../src/main/store/store.ts';
+import { withSnapshot } from '../../src/main/cluster/raft/snapshot-source.ts';
+import { UnknownPeers } from '../../src/main/cluster/raft/unknown-peers.ts';
+import { ReplicatedStore } from '../../src/main/cluster/store/store.ts';
 import type { Action, Content } from './cells.ts';
 import type { Checks } from './checks.ts';
 import { DiskFullError, SimulatedDisk } from './disk.ts';

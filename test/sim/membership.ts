@@ -5,9 +5,9 @@
 import assert from 'node:assert/strict';
 import { JoinResponse } from '../../src/shared/wire/gen/raft.ts';
 import type { RaftMember } from '../../src/shared/wire/gen/raft.ts';
-import { Membership } from '../../src/main/raft/membership.ts';
+import { Membership } from '../../src/main/cluster/raft/membership.ts';
 import { Code, RpcError } from '../../src/shared/rpc/errors.ts';
-import { StoreError } from '../../src/main/store/transaction.ts';
+import { StoreError } from '../../src/main/cluster/store/transaction.ts';
 import type { Group, Life, SimulatedManager } from './manager.ts';
 
 const CALL_TIMEOUT_MS = 1_500;

@@ -19,7 +19,7 @@ export const BUGS: Readonly<Record<string, Bug>> = {
   'vote-before-persist': {
     what: 'a vote is sent before it is stored',
     seed: 17,
-    file: 'src/main/raft/persist-then-send.ts',
+    file: 'src/main/cluster/raft/persist-then-send.ts',
     changes: [
       {
         right: 'this.#send(ready.sendNow);',
@@ -32,7 +32,7 @@ export const BUGS: Readonly<Record<string, Bug>> = {
   'commit-of-an-older-term': {
     what: 'an entry of an older term is committed by counting replicas',
     seed: 94,
-    file: 'src/main/raft/core/replication.ts',
+    file: 'src/main/cluster/raft/core/replication.ts',
     changes: [
       {
         right: '{ term: raft.term, index: raft.tracker.committed() }',
@@ -44,7 +44,7 @@ export const BUGS: Readonly<Record<string, Bug>> = {
   'forgotten-hard-state': {
     what: 'the hard state is lost',
     seed: 4,
-    file: 'src/main/raft/persist-then-send.ts',
+    file: 'src/main/cluster/raft/persist-then-send.ts',
     changes: [
       {
         right: 'await this.#log.save({ ...persist, hardState }, snapshot);',
@@ -55,7 +55,7 @@ export const BUGS: Readonly<Record<string, Bug>> = {
   'shared-version': {
     what: 'two changes in one event-loop iteration get the same version',
     seed: 127,
-    file: 'src/main/store/writes.ts',
+    file: 'src/main/cluster/store/writes.ts',
     changes: [
       {
         right: 'return Math.max(context.version, stored + 1);',
@@ -66,7 +66,7 @@ export const BUGS: Readonly<Record<string, Bug>> = {
   'read-without-a-quorum': {
     what: 'a read is served without confirmation by a majority',
     seed: 5,
-    file: 'src/main/raft/core/read-index.ts',
+    file: 'src/main/cluster/raft/core/read-index.ts',
     changes: [
       {
         right: "'lease-based' || isSoleVoter(raft)",
@@ -77,13 +77,13 @@ export const BUGS: Readonly<Record<string, Bug>> = {
   'snapshot-without-its-members': {
     what: 'a snapshot is accepted without its membership',
     seed: 4,
-    file: 'src/main/raft/core/accept.ts',
+    file: 'src/main/cluster/raft/core/accept.ts',
     changes: [{ right: 'restoreConfState(raft, confState);', wrong: 'void restoreConfState;' }],
   },
   'removed-member-still-counted': {
     what: 'a removed member still counts toward the quorum',
     seed: 152,
-    file: 'src/main/raft/core/tracker.ts',
+    file: 'src/main/cluster/raft/core/tracker.ts',
     changes: [
       {
         right: 'voters.map((id) => [id, this.#progress.get(id)',
@@ -100,13 +100,13 @@ export const BUGS: Readonly<Record<string, Bug>> = {
   'newcomer-refuses-an-older-snapshot': {
     what: 'a new member rejects a snapshot from before it joined',
     seed: 228,
-    file: 'src/main/raft/core/accept.ts',
+    file: 'src/main/cluster/raft/core/accept.ts',
     changes: [{ right: 'if (raft.tracker.has(raft.id) && ', wrong: 'if (' }],
   },
   'snapshot-taken-with-the-members-of-now': {
     what: 'a Docker Engine’s snapshot is accepted with the current membership instead of its own',
     seed: 39,
-    file: 'src/main/raft/ready-loop.ts',
+    file: 'src/main/cluster/raft/ready-loop.ts',
     changes: [
       {
         right: 'metadata: { ...metadata, confState: toConfState(voters) }',
@@ -118,7 +118,7 @@ export const BUGS: Readonly<Record<string, Bug>> = {
   'unknown-engine-not-answered': {
     what: 'a Docker Engine that joined while a member was away gets no response from it',
     seed: 10_302,
-    file: 'src/main/raft/transport/service.ts',
+    file: 'src/main/cluster/raft/transport/service.ts',
     changes: [
       {
         right: 'if (known === undefined) receiver.seek(',
@@ -129,13 +129,13 @@ export const BUGS: Readonly<Record<string, Bug>> = {
   'removed-member-outruns-its-leader': {
     what: 'a removed member receives an entry that its leader then loses',
     seed: 162,
-    file: 'src/main/raft/core/raw-node.ts',
+    file: 'src/main/cluster/raft/core/raw-node.ts',
     changes: [{ right: 'asks || mayOutrun', wrong: 'asks' }],
   },
   'newcomer-not-told-again': {
     what: 'only a leader can repeat the response to a joining manager',
     seed: 49,
-    file: 'src/main/raft/membership.ts',
+    file: 'src/main/cluster/raft/membership.ts',
     changes: [
       { right: 'if (joined?.addr === addr) return', wrong: 'if (addr === undefined) return' },
     ],

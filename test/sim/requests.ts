@@ -2,8 +2,8 @@
  * What a manager does for a client: writes through the log, reads behind an entry of its own or at the
  * read index.
  */
-import { ReadsEnded } from '../../src/main/raft/reads.ts';
-import { StoreError } from '../../src/main/store/transaction.ts';
+import { ReadsEnded } from '../../src/main/cluster/raft/reads.ts';
+import { StoreError } from '../../src/main/cluster/store/transaction.ts';
 import { readCell, writeCell } from './cells.ts';
 import type { Action } from './cells.ts';
 import type { Checks } from './checks.ts';

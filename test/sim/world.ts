@@ -3,8 +3,8 @@
  * promises settle, so the next one finds nothing half done; the same seed gives the same run.
  */
 import assert from 'node:assert/strict';
-import type { Cancel } from '../../src/main/kit/turns.ts';
-import { VirtualTime } from '../../src/main/leader/testing/virtual-time.ts';
+import type { Cancel } from '../../src/main/base/kit/turns.ts';
+import { VirtualTime } from '../../src/main/orchestration/leader/testing/virtual-time.ts';
 import { idFrom } from '../../src/shared/kit/base36.ts';
 import type { Env } from '../../src/shared/kit/env.ts';
 import { Random } from '../../src/shared/kit/random.ts';

@@ -7,16 +7,16 @@ import type { CertificateStatus } from '../../src/shared/wire/gen/certificates.t
 import { EntryNode } from '../../src/shared/wire/gen/edge.ts';
 import { Cluster, Service } from '../../src/shared/wire/gen/objects.ts';
 import { realEnv } from '../../src/main/env.ts';
-import { REAL_TURNS, type Turns } from '../../src/main/kit/turns.ts';
-import { LeaderClock } from '../../src/main/leader/clock.ts';
-import { LeaderLoop } from '../../src/main/leader/loop.ts';
+import { REAL_TURNS, type Turns } from '../../src/main/base/kit/turns.ts';
+import { LeaderClock } from '../../src/main/orchestration/leader/clock.ts';
+import { LeaderLoop } from '../../src/main/orchestration/leader/loop.ts';
 import { silentLog } from '../../src/main/log.ts';
-import { TermStore } from '../../src/main/store/term-store.ts';
-import { openMemoryStore } from '../../src/main/store/testing/memory-log.ts';
-import { certificatesJob } from '../../src/main/https/component.ts';
-import type { CertificatesContext } from '../../src/main/https/context.ts';
-import { certificateStatuses } from '../../src/main/https/status.ts';
-import type { Job, JobTerm } from '../../src/main/store/controller.ts';
+import { TermStore } from '../../src/main/cluster/store/term-store.ts';
+import { openMemoryStore } from '../../src/main/cluster/store/testing/memory-log.ts';
+import { certificatesJob } from '../../src/main/network/https/component.ts';
+import type { CertificatesContext } from '../../src/main/network/https/context.ts';
+import { certificateStatuses } from '../../src/main/network/https/status.ts';
+import type { Job, JobTerm } from '../../src/main/cluster/store/controller.ts';
 
 export const DAY = 86_400_000;
 

@@ -2,7 +2,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, openSync, readFileSync, readSync, statSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { signalTrafficProcess, trafficPids } from '../../src/main/traffic/locate.ts';
+import { signalTrafficProcess, trafficPids } from '../../src/main/network/traffic/locate.ts';
 import { skeinCommand } from './skein-command.ts';
 import type { Undo } from './undo.ts';
 

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { Resolver } from 'node:dns/promises';
 import { readFileSync } from 'node:fs';
-import { Dns } from '../../src/main/dns/component.ts';
-import { createProvider } from '../../src/main/dns/service.ts';
-import { hostStatus } from '../../src/main/dns/stored.ts';
+import { Dns } from '../../src/main/network/dns/component.ts';
+import { createProvider } from '../../src/main/network/dns/service.ts';
+import { hostStatus } from '../../src/main/network/dns/stored.ts';
 import { codeOf } from '../../src/shared/kit/why.ts';
 import { PUBLIC_ADDRESS_LABEL } from '../../src/shared/model/public-addresses.ts';
 import {

@@ -4,8 +4,8 @@ import { createServer, type RequestListener, type Server as HttpServer } from 'n
 import type { Server, Socket } from 'node:net';
 import { compareSync } from 'bcryptjs';
 import type { PasswordCalls } from '../../src/shared/lanes/passwords.ts';
-import type { TestCluster } from '../../src/main/ca/testing/identities.ts';
-import { Role } from '../../src/main/rpc/authorise.ts';
+import type { TestCluster } from '../../src/main/cluster/ca/testing/identities.ts';
+import { Role } from '../../src/main/cluster/rpc/authorise.ts';
 import { Caller, Responder, threadStopped } from '../../src/shared/lanes/calls.ts';
 import type { LogMessage } from '../../src/shared/lanes/common.ts';
 import type { FromEdge, EdgeCalls, ToEdge, ToGateway } from '../../src/shared/lanes/edge.ts';
@@ -17,7 +17,7 @@ import { type EdgeLimits, edgeLimits } from '../../src/workers/edge/limits.ts';
 import { HttpsClient, type Site, type VERSIONS } from './https-client.ts';
 import { TestMesh, TIMEOUT_MS } from './mesh.ts';
 import { until } from './until.ts';
-import { fallbackCertificate } from '../../src/main/x509/sites.ts';
+import { fallbackCertificate } from '../../src/main/base/x509/sites.ts';
 import type { HostLimits } from '../../src/shared/host/peers/port-limits.ts';
 
 /** Where the tasks run. */

@@ -1,11 +1,11 @@
 /** A cluster that slept for long: what its nodes have on their disks is from then. */
 import { join } from 'node:path';
-import { certificateRequest } from '../../src/main/x509/certificates.ts';
-import { parseCertificates, subjectField } from '../../src/main/x509/chains.ts';
-import { KeyFiles } from '../../src/main/ca/key-files.ts';
-import { RootCa } from '../../src/main/ca/root.ts';
-import type { Node } from '../../src/main/node/node.ts';
-import { Role } from '../../src/main/rpc/authorise.ts';
+import { certificateRequest } from '../../src/main/base/x509/certificates.ts';
+import { parseCertificates, subjectField } from '../../src/main/base/x509/chains.ts';
+import { KeyFiles } from '../../src/main/cluster/ca/key-files.ts';
+import { RootCa } from '../../src/main/cluster/ca/root.ts';
+import type { Node } from '../../src/main/runtime/node/node.ts';
+import { Role } from '../../src/main/cluster/rpc/authorise.ts';
 
 const HOUR_MS = 3_600_000;
 const MINUTE_MS = 60_000;

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { realEnv } from '../../src/main/env.ts';
 import { silentLog } from '../../src/main/log.ts';
-import { Node } from '../../src/main/node/node.ts';
+import { Node } from '../../src/main/runtime/node/node.ts';
 import { NodeSpecAvailability } from '../../src/shared/wire/gen/specs.ts';
 import { NodeRole } from '../../src/shared/wire/gen/types.ts';
 import { Daemon } from './daemon.ts';

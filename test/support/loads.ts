@@ -7,7 +7,7 @@ import { connect, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { budgetBytes } from '../../src/shared/host/memory-budget.ts';
 import { COST } from '../../src/workers/edge/connection-account.ts';
-import { frame } from '../../src/main/rpc/frames.ts';
+import { frame } from '../../src/main/cluster/rpc/frames.ts';
 import { CONNECTION_BYTES } from '../../src/shared/host/metered-connections.ts';
 
 export const NODE_BYTES = 512 << 20;

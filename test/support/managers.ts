@@ -8,7 +8,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { Channel } from '../../src/main/rpc/client.ts';
+import { Channel } from '../../src/main/cluster/rpc/client.ts';
 import type { ServiceClient } from '../../src/shared/rpc/service.ts';
 import type { Cluster, Node } from '../../src/shared/wire/gen/objects.ts';
 import { NodeStatusState } from '../../src/shared/wire/gen/types.ts';

@@ -1,8 +1,8 @@
 /** A mesh without its thread, and the tasks and clients of its tests. */
 import { once } from 'node:events';
 import { connect, createServer, type Server } from 'node:net';
-import type { TestCluster } from '../../src/main/ca/testing/identities.ts';
-import { Role } from '../../src/main/rpc/authorise.ts';
+import type { TestCluster } from '../../src/main/cluster/ca/testing/identities.ts';
+import { Role } from '../../src/main/cluster/rpc/authorise.ts';
 import { Caller, threadStopped } from '../../src/shared/lanes/calls.ts';
 import type { LogMessage } from '../../src/shared/lanes/common.ts';
 import type { HandoverData } from '../../src/shared/lanes/handover.ts';

@@ -6,12 +6,12 @@ import { until } from './until.ts';
 import type { Node as NodeObject } from '../../src/shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../src/shared/wire/gen/specs.ts';
 import { NodeRole, NodeStatusState } from '../../src/shared/wire/gen/types.ts';
-import { KeyFiles } from '../../src/main/ca/key-files.ts';
+import { KeyFiles } from '../../src/main/cluster/ca/key-files.ts';
 import { realEnv } from '../../src/main/env.ts';
 import { silentLog } from '../../src/main/log.ts';
-import { Channel } from '../../src/main/rpc/client.ts';
+import { Channel } from '../../src/main/cluster/rpc/client.ts';
 import type { ServiceClient } from '../../src/shared/rpc/service.ts';
-import { Node, type NodeOptions } from '../../src/main/node/node.ts';
+import { Node, type NodeOptions } from '../../src/main/runtime/node/node.ts';
 
 export const TIMEOUT_MS = 30_000;
 export const CALL = { timeoutMs: 5000 } as const;

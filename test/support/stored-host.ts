@@ -1,8 +1,8 @@
 /** The fixtures with a whole host: a manager with Docker, its volumes and a backup target, with one of everything. */
 import { existsSync, globSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { BackupFile } from '../../src/main/backup/backup-file.ts';
-import { volumeRecords } from '../../src/main/volumes/stored.ts';
+import { BackupFile } from '../../src/main/cluster/backup/backup-file.ts';
+import { volumeRecords } from '../../src/main/workloads/volumes/stored.ts';
 import { StoreSnapshot } from '../../src/shared/wire/gen/snapshot.ts';
 import type { VolumeRecord } from '../../src/shared/wire/gen/volume_records.ts';
 import { socketsDirectory } from './container-sockets.ts';

@@ -1,8 +1,8 @@
 /** Images made of bytes, and the calls that push them to a manager's store. */
 import assert from 'node:assert/strict';
 import { zstdCompressSync } from 'node:zlib';
-import { digestOf } from '../../src/main/images/manifests.ts';
-import type { Channel } from '../../src/main/rpc/client.ts';
+import { digestOf } from '../../src/main/workloads/images/manifests.ts';
+import type { Channel } from '../../src/main/cluster/rpc/client.ts';
 import type { Blob } from '../../src/shared/lanes/images.ts';
 import { IMAGE_STORE } from '../../src/shared/model/stored-images.ts';
 import type { StoredImage } from '../../src/shared/wire/gen/images.ts';

@@ -1,6 +1,6 @@
 /** A cluster through its manager's control socket, with the questions that tests ask. */
-import { clusterOver } from '../../src/main/rpc/cluster.ts';
-import { Channel } from '../../src/main/rpc/client.ts';
+import { clusterOver } from '../../src/main/cluster/rpc/cluster.ts';
+import { Channel } from '../../src/main/cluster/rpc/client.ts';
 import type { ServiceClient } from '../../src/shared/rpc/service.ts';
 import type { Init } from '../../src/shared/wire/runtime.ts';
 import type { Cluster, Node, Service, Task } from '../../src/shared/wire/gen/objects.ts';

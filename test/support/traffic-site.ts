@@ -13,13 +13,16 @@ import { identityMessage } from '../../src/shared/lanes/common.ts';
 import { NO_PORT_OPTIONS } from '../../src/shared/model/port-options.ts';
 import { EdgeUpdate } from '../../src/shared/wire/gen/edge.ts';
 import { RouteChanges } from '../../src/shared/wire/gen/routes.ts';
-import { readIdentity } from '../../src/main/ca/security-context.ts';
-import { testCluster } from '../../src/main/ca/testing/identities.ts';
+import { readIdentity } from '../../src/main/cluster/ca/security-context.ts';
+import { testCluster } from '../../src/main/cluster/ca/testing/identities.ts';
 import { silentLog } from '../../src/main/log.ts';
-import { Role } from '../../src/main/rpc/authorise.ts';
-import { signalTrafficProcess, trafficPids } from '../../src/main/traffic/locate.ts';
-import { type SupervisorOptions, TrafficSupervisor } from '../../src/main/traffic/supervisor.ts';
-import type { Change } from '../../src/main/traffic/state.ts';
+import { Role } from '../../src/main/cluster/rpc/authorise.ts';
+import { signalTrafficProcess, trafficPids } from '../../src/main/network/traffic/locate.ts';
+import {
+  type SupervisorOptions,
+  TrafficSupervisor,
+} from '../../src/main/network/traffic/supervisor.ts';
+import type { Change } from '../../src/main/network/traffic/state.ts';
 
 const host = '127.0.0.1';
 

@@ -3,9 +3,9 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { until } from './until.ts';
-import { readIdentity } from '../../src/main/ca/security-context.ts';
-import { testCluster } from '../../src/main/ca/testing/identities.ts';
-import { Role } from '../../src/main/rpc/authorise.ts';
+import { readIdentity } from '../../src/main/cluster/ca/security-context.ts';
+import { testCluster } from '../../src/main/cluster/ca/testing/identities.ts';
+import { Role } from '../../src/main/cluster/rpc/authorise.ts';
 import {
   JobVolume,
   ReportVolumeJobsRequest,

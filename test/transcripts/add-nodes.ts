@@ -1,8 +1,8 @@
 /**
  * The options of `add-nodes`: what the nodes start from, and how they are set.
  */
-import type { ReadOnlyOption } from '../../src/main/raft/core/config.ts';
-import { toConfState } from '../../src/main/raft/core/configuration.ts';
+import type { ReadOnlyOption } from '../../src/main/cluster/raft/core/config.ts';
+import { toConfState } from '../../src/main/cluster/raft/core/configuration.ts';
 import type { Snapshot } from '../../src/shared/wire/gen/raftpb.ts';
 import type { NodeOptions } from './cluster.ts';
 import { ScriptError } from './script.ts';

@@ -3,10 +3,10 @@
  * happens in it but by command.
  */
 import assert from 'node:assert/strict';
-import { MemoryStorage } from '../../src/main/raft/core/testing/memory-storage.ts';
-import { RawNode } from '../../src/main/raft/core/raw-node.ts';
-import type { RaftConfig } from '../../src/main/raft/core/config.ts';
-import type { Persist } from '../../src/main/raft/core/ready.ts';
+import { MemoryStorage } from '../../src/main/cluster/raft/core/testing/memory-storage.ts';
+import { RawNode } from '../../src/main/cluster/raft/core/raw-node.ts';
+import type { RaftConfig } from '../../src/main/cluster/raft/core/config.ts';
+import type { Persist } from '../../src/main/cluster/raft/core/ready.ts';
 import { ConfChange, EntryType, Snapshot } from '../../src/shared/wire/gen/raftpb.ts';
 import type { ConfState, Entry, Message, MessageType } from '../../src/shared/wire/gen/raftpb.ts';
 import { describeMessage, describeReady } from './describe.ts';

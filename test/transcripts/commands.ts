@@ -7,7 +7,7 @@ import {
   Message,
   MessageType,
 } from '../../src/shared/wire/gen/raftpb.ts';
-import type { Refusal } from '../../src/main/raft/core/refusal.ts';
+import type { Refusal } from '../../src/main/cluster/raft/core/refusal.ts';
 import { addNodesOptions } from './add-nodes.ts';
 import type { Cluster, Recipient } from './cluster.ts';
 import { describeEntry, describeMessage, describeProgress, describeRole } from './describe.ts';

@@ -15,10 +15,10 @@ import type {
   Message,
   Snapshot,
 } from '../../src/shared/wire/gen/raftpb.ts';
-import type { ProgressStatus } from '../../src/main/raft/core/progress.ts';
-import type { Ready } from '../../src/main/raft/core/ready.ts';
-import type { ReadState } from '../../src/main/raft/core/read-only.ts';
-import type { Role } from '../../src/main/raft/core/trace.ts';
+import type { ProgressStatus } from '../../src/main/cluster/raft/core/progress.ts';
+import type { Ready } from '../../src/main/cluster/raft/core/ready.ts';
+import type { ReadState } from '../../src/main/cluster/raft/core/read-only.ts';
+import type { Role } from '../../src/main/cluster/raft/core/trace.ts';
 
 const ROLE_NAMES: { readonly [role in Role]: string } = {
   follower: 'StateFollower',

@@ -2,9 +2,9 @@
 
 const CLIENT: readonly string[] = [
   'src/main/cli/',
+  'src/main/cluster/ssh/',
   'src/main/commands/',
-  'src/main/exec/client/',
-  'src/main/ssh/',
+  'src/main/workloads/exec/client/',
   'src/shared/client/',
   'src/shared/stack/',
 ];
@@ -18,13 +18,13 @@ const NEEDS_LINUX: readonly string[] = [
   'src/main/cli/setup/requirements.integration.test.ts',
   'src/main/cli/takeover/',
   'src/main/cli/up/',
+  'src/main/cluster/ssh/authorized-key.integration.test.ts',
+  'src/main/cluster/ssh/script.integration.test.ts',
   'src/main/commands/registry/registry.integration.test.ts',
   'src/main/commands/stack/dangers.integration.test.ts',
   'src/main/commands/stack/output.integration.test.ts',
   'src/main/commands/stack/phases.integration.test.ts',
   'src/main/commands/stack/releases.integration.test.ts',
-  'src/main/ssh/authorized-key.integration.test.ts',
-  'src/main/ssh/script.integration.test.ts',
 ];
 
 const isIn = (paths: readonly string[], file: string): boolean =>

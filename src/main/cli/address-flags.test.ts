@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { MESH_PLUGIN } from '../../shared/model/engines.ts';
 import { publicAddresses } from '../../shared/model/public-addresses.ts';
 import { Node } from '../../shared/wire/gen/objects.ts';
-import { publicAddressPlugins } from '../mesh/host-addresses.ts';
+import { publicAddressPlugins } from '../network/mesh/host-addresses.ts';
 import { advertiseAddrOf, publicAddrChange } from './address-flags.ts';
 
 const INTERFACES = {

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ServiceSpec } from '../../shared/wire/gen/specs.ts';
 import { MountType } from '../../shared/wire/gen/types.ts';
-import { Channel } from '../rpc/client.ts';
-import { clusterOver } from '../rpc/cluster.ts';
+import { Channel } from '../cluster/rpc/client.ts';
+import { clusterOver } from '../cluster/rpc/cluster.ts';
 import { deployWarnings, unlessGone } from '../../shared/client/deploy/warnings.ts';
 import { warningsOf } from './present/plan.ts';
 

@@ -2,7 +2,7 @@
 import type { Clock } from '../../shared/client/cluster.ts';
 import { backoffMs } from '../../shared/kit/backoff.ts';
 import { singleLine } from '../../shared/kit/message-lines.ts';
-import { realClock } from '../rpc/cluster.ts';
+import { realClock } from '../cluster/rpc/cluster.ts';
 import { wrap } from './present/table.ts';
 import { paint, type Terminal } from './terminal.ts';
 

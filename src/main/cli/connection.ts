@@ -3,11 +3,11 @@ import assert from 'node:assert/strict';
 import { accessSync } from 'node:fs';
 import type { WithAccess } from '../../shared/client/access.ts';
 import type { Cluster, WithUploads } from '../../shared/client/cluster.ts';
-import { Channel } from '../rpc/client.ts';
-import { clusterOver } from '../rpc/cluster.ts';
+import { Channel } from '../cluster/rpc/client.ts';
+import { clusterOver } from '../cluster/rpc/cluster.ts';
 import { DialError } from '../../shared/rpc/errors.ts';
 import { CommandError } from './command-error.ts';
-import type { Reached, Remote } from '../ssh/dialer.ts';
+import type { Reached, Remote } from '../cluster/ssh/dialer.ts';
 import { isRemoteSocket, remoteOf } from './remote/selection.ts';
 import { checkedControl } from '../../shared/client/features.ts';
 
@@ -28,7 +28,7 @@ export async function withRemote<T>(
   remote: Remote,
   use: (cluster: Clients, reached: () => Reached) => Promise<T>,
 ): Promise<T> {
-  const { SshDialer } = await import('../ssh/dialer.ts');
+  const { SshDialer } = await import('../cluster/ssh/dialer.ts');
   using dialer = new SshDialer(remote);
   using channel = new Channel(dialer.target);
   try {

@@ -2,7 +2,7 @@
 import { BlockList, isIP } from 'node:net';
 import { resolve } from 'node:path';
 import { Flags } from '@oclif/core';
-import type { ConsoleSettings } from '../node/http/console-listener.ts';
+import type { ConsoleSettings } from '../runtime/node/http/console-listener.ts';
 import { CommandError, ExitCode } from './command-error.ts';
 import { hostPort } from './node-flags.ts';
 

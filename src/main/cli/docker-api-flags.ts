@@ -1,7 +1,7 @@
 /** `--listen-docker-api`, and the engine behind that socket. */
 import { resolve } from 'node:path';
 import { Flags } from '@oclif/core';
-import type { DockerApiSettings } from '../node/http/docker-api.ts';
+import type { DockerApiSettings } from '../runtime/node/http/docker-api.ts';
 import { CommandError, ExitCode } from './command-error.ts';
 import { engineSockets, pathOf, withoutSkeinHost } from './engine.ts';
 import { dockerSocketBeside } from './places.ts';

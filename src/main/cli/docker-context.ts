@@ -1,7 +1,7 @@
 /** The Docker CLI's context for a socket of Skein's. The Docker CLI writes its own files. */
 import { run, RunError } from '../../shared/host/run.ts';
 import { whyOf } from '../../shared/kit/why.ts';
-import { pingEngine } from '../kit/ping-engine.ts';
+import { pingEngine } from '../base/kit/ping-engine.ts';
 import { CommandError } from './command-error.ts';
 import { SKEIN_CONTEXT_DESCRIPTION } from './docker-config.ts';
 

@@ -3,8 +3,8 @@ import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { pingEngine } from '../kit/ping-engine.ts';
-import type { DetectedEngine } from '../node/executor/choice.ts';
+import { pingEngine } from '../base/kit/ping-engine.ts';
+import type { DetectedEngine } from '../runtime/node/executor/choice.ts';
 import { CommandError } from './command-error.ts';
 import { dockerFile, field, SKEIN_CONTEXT_DESCRIPTION } from './docker-config.ts';
 

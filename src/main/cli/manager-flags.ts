@@ -4,7 +4,7 @@
  */
 import { Flags } from '@oclif/core';
 import { ADDRESS_POOL_FLAG, addressPoolsOf } from './address-pool-flag.ts';
-import type { ManagerSettings } from '../node/manager-part.ts';
+import type { ManagerSettings } from '../runtime/node/manager-part.ts';
 import { advertiseAddrOf } from './address-flags.ts';
 import { CommandError, ExitCode } from './command-error.ts';
 import { type ConsoleFlags, consoleFlags, consoleSettingsOf } from './console-flags.ts';

@@ -2,11 +2,11 @@
 import { isIP } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { Flags } from '@oclif/core';
-import type { ExecutorRequest } from '../node/executor/choice.ts';
-import { processStateDir } from '../node/executor/record.ts';
-import type { HostPort } from '../node/manager-part.ts';
-import type { MeshSettings } from '../mesh/node.ts';
-import type { NodeOffer } from '../node/offer.ts';
+import type { ExecutorRequest } from '../runtime/node/executor/choice.ts';
+import { processStateDir } from '../runtime/node/executor/record.ts';
+import type { HostPort } from '../runtime/node/manager-part.ts';
+import type { MeshSettings } from '../network/mesh/node.ts';
+import type { NodeOffer } from '../runtime/node/offer.ts';
 import { advertiseAddrOf } from './address-flags.ts';
 import { CommandError, ExitCode } from './command-error.ts';
 import { REFUSABLE, type Refusable } from '../../shared/model/host-refusals.ts';
@@ -160,7 +160,7 @@ export async function hostnameOf(flags: {
   const { hostname = '' } = flags;
   const problem = hostnameProblem(hostname);
   if (problem === undefined) return hostname;
-  const { hasIdentity } = await import('../node/identity-files.ts');
+  const { hasIdentity } = await import('../runtime/node/identity-files.ts');
   if (await hasIdentity(flags['state-dir'])) return hostname;
   throw new CommandError(problem, ExitCode.USAGE);
 }

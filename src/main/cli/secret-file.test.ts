@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { test } from 'node:test';
 import { BackupHeader } from '../../shared/wire/gen/operations.ts';
-import { BackupFile, writeBackup } from '../backup/backup-file.ts';
+import { BackupFile, writeBackup } from '../cluster/backup/backup-file.ts';
 import { credentialsOf, targetPassphraseOf } from './backup/secrets.ts';
 import { newPassphraseOf, passphrasesOf } from './passphrase.ts';
 import { pemFile } from './secret-file.ts';

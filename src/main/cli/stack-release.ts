@@ -18,7 +18,7 @@ import { deployWarnings } from '../../shared/client/deploy/warnings.ts';
 import { beforeRollback, TARGET_WAIT_MS } from '../../shared/client/deploy/way-back.ts';
 import { whyOf } from '../../shared/kit/why.ts';
 import { RELEASES } from '../../shared/model/releases.ts';
-import { userName } from '../ssh/user-name.ts';
+import { userName } from '../cluster/ssh/user-name.ts';
 import { hasNewRoutes, printPlan, printPlanWarnings } from './brief-plan.ts';
 import { briefErrorLines } from './brief-rollout.ts';
 import { briefOf, withStatus } from './brief-terminal.ts';

@@ -18,7 +18,7 @@ import { digestOf } from '../cli/images/testing/archives.ts';
 import { FakeDocker, REGISTRY_DIGEST } from '../cli/images/testing/fake-docker.ts';
 import { desiredStack } from '../cli/stack-files.ts';
 import { FakeTerminal, openControlSocket } from '../cli/testing/control-socket.ts';
-import { implement } from '../rpc/service.ts';
+import { implement } from '../cluster/rpc/service.ts';
 import { COMMANDS } from './index.ts';
 
 process.env['DOCKER_SERVICE_PREFER_OFFLINE_IMAGE'] = '1';

@@ -58,7 +58,7 @@ export class CompanionCommand extends Command {
 
 async function installFrom(image: string, engineSocket: string): Promise<void> {
   const { engineClient } = await import('../cli/engine-client.ts');
-  const { install } = await import('../engines/companion/container.ts');
+  const { install } = await import('../orchestration/engines/companion/container.ts');
   try {
     const result = await install(engineClient({ socketPath: engineSocket }), {
       image,

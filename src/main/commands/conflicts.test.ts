@@ -7,7 +7,7 @@ import { NodeSpecAvailability, type ServiceSpec } from '../../shared/wire/gen/sp
 import { UpdateStatus, UpdateStatusUpdateState } from '../../shared/wire/gen/types.ts';
 import { withCluster } from '../cli/connection.ts';
 import { labelNode } from '../cli/up/node-labels.ts';
-import type { Transaction } from '../store/transaction.ts';
+import type { Transaction } from '../cluster/store/transaction.ts';
 import { fails, json, run, socket, specOf, useCluster } from './testing/typed.ts';
 
 type Write = (tx: Transaction) => unknown;

@@ -11,7 +11,7 @@ import { openBrowser } from '../cli/browser.ts';
 import { ClientCommand } from '../cli/client-command.ts';
 import { withCluster, withRemote } from '../cli/connection.ts';
 import { isRemoteSocket, remoteOf } from '../cli/remote/selection.ts';
-import { openTunnel } from '../ssh/tunnel.ts';
+import { openTunnel } from '../cluster/ssh/tunnel.ts';
 
 type OpenFlags = { readonly format: string; readonly print: boolean };
 

@@ -15,7 +15,7 @@ import {
   readArchive,
   readFileInTask,
   writeArchive,
-} from '../exec/client/copy.ts';
+} from '../workloads/exec/client/copy.ts';
 
 /** `TARGET:PATH`. A local path with a colon starts with `/` or `.`. */
 function remote(word: string): { readonly target: string; readonly path: string } | undefined {

@@ -11,10 +11,10 @@ import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import { socketFlag } from '../cli/client-command.ts';
 import { CommandError } from '../cli/command-error.ts';
 import { passThrough } from '../cli/terminal.ts';
-import { Channel } from '../rpc/client.ts';
-import { LOGIN_MARKER, STDIO_MARKER } from '../ssh/dialer.ts';
-import { lastLines } from '../ssh/failures.ts';
-import { userName } from '../ssh/user-name.ts';
+import { Channel } from '../cluster/rpc/client.ts';
+import { LOGIN_MARKER, STDIO_MARKER } from '../cluster/ssh/dialer.ts';
+import { lastLines } from '../cluster/ssh/failures.ts';
+import { userName } from '../cluster/ssh/user-name.ts';
 
 export class DialStdioCommand extends Command {
   static override summary = "Connect standard input and output to this host's control socket";

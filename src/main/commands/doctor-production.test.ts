@@ -29,9 +29,9 @@ import { withCluster } from '../cli/connection.ts';
 import { readFacts } from '../cli/doctor/production/facts.ts';
 import { findingsOf, losesData, reportText } from '../cli/doctor/production/report.ts';
 import { FakeTerminal, openControlSocket } from '../cli/testing/control-socket.ts';
-import { implement } from '../rpc/service.ts';
-import { backupStates, changeBackupState } from '../volumes/backup-state.ts';
-import { updatePolicy, volumeRecords } from '../volumes/stored.ts';
+import { implement } from '../cluster/rpc/service.ts';
+import { backupStates, changeBackupState } from '../workloads/volumes/backup-state.ts';
+import { updatePolicy, volumeRecords } from '../workloads/volumes/stored.ts';
 import { COMMANDS } from './index.ts';
 
 process.env['DOCKER_SERVICE_PREFER_OFFLINE_IMAGE'] = '1';

@@ -28,7 +28,7 @@ import { type Column, tableOf } from '../cli/present/table.ts';
 import { contextFlag, givenIn, requireLocal, select } from '../cli/remote/selection.ts';
 import { processTerminal, type Terminal } from '../cli/terminal.ts';
 import { realEnv } from '../env.ts';
-import { programStatus } from '../kit/programs/status.ts';
+import { programStatus } from '../base/kit/programs/status.ts';
 
 const COLUMNS: readonly Column<Finding>[] = [
   { title: 'check', cell: ({ check }) => check },

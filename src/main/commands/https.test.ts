@@ -9,11 +9,11 @@ import {
   type ControlSocket,
   FakeTerminal,
 } from '../cli/testing/control-socket.ts';
-import { certificatesService } from '../https/component.ts';
-import { issueLocal } from '../https/local-ca.ts';
+import { certificatesService } from '../network/https/component.ts';
+import { issueLocal } from '../network/https/local-ca.ts';
 import { Bench, leadCertificates } from '../../../test/support/certificates.ts';
-import { implement } from '../rpc/service.ts';
-import { TermStore } from '../store/term-store.ts';
+import { implement } from '../cluster/rpc/service.ts';
+import { TermStore } from '../cluster/store/term-store.ts';
 import { directory, fails, lines, run, socket, specOf, useCluster } from './testing/typed.ts';
 
 const routesOf = (name: string): string[] =>

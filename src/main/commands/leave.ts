@@ -5,7 +5,7 @@ import { ClientCommand } from '../cli/client-command.ts';
 import { CommandError, ExitCode } from '../cli/command-error.ts';
 import { withCluster } from '../cli/connection.ts';
 import { realEnv } from '../env.ts';
-import { Channel } from '../rpc/client.ts';
+import { Channel } from '../cluster/rpc/client.ts';
 
 /** Ending tasks may take its time. */
 const TIMEOUT_MS = 90_000;

@@ -3,7 +3,7 @@ import { Config, Errors, run } from '@oclif/core';
 import { escapeNewlines } from '../../shared/kit/message-lines.ts';
 import { asCommandError } from '../cli/command-error.ts';
 import { processTerminal } from '../cli/terminal.ts';
-import { showSshMessagesWith } from '../ssh/messages.ts';
+import { showSshMessagesWith } from '../cluster/ssh/messages.ts';
 import { whyOf } from '../../shared/kit/why.ts';
 import { configuration, isHelpAsked } from './configuration.ts';
 import { commandWords } from './typed-words.ts';

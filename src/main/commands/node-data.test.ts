@@ -7,14 +7,14 @@ import { Task } from '../../shared/wire/gen/objects.ts';
 import { NodeDescription, NodeStatusState, TaskState } from '../../shared/wire/gen/types.ts';
 import { FakeTerminal } from '../cli/testing/control-socket.ts';
 import { realEnv } from '../env.ts';
-import { leftAnonymousVolumes } from '../problems/anonymous-volumes.ts';
+import { leftAnonymousVolumes } from '../status/problems/anonymous-volumes.ts';
 import {
   bindRecords,
   serviceMountsRecords,
   updateMountsRecord,
-} from '../volumes/node-data/stored.ts';
+} from '../workloads/volumes/node-data/stored.ts';
 import { fails, run, socket, useCluster } from './testing/typed.ts';
-import { believeMounts } from '../volumes/node-data/reports.ts';
+import { believeMounts } from '../workloads/volumes/node-data/reports.ts';
 import { RUNTIME_PLUGIN } from '../../shared/model/plugins.ts';
 
 async function deploy(service: string, volumes = '{}'): Promise<string> {

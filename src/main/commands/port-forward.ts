@@ -6,7 +6,7 @@ import { ClientCommand } from '../cli/client-command.ts';
 import { CommandError, ExitCode } from '../cli/command-error.ts';
 import { withCluster } from '../cli/connection.ts';
 import { attempt, TARGET_HELP, textOrJson } from '../cli/task-target.ts';
-import { checkForward, forwardPort } from '../exec/client/port-forward.ts';
+import { checkForward, forwardPort } from '../workloads/exec/client/port-forward.ts';
 
 function portsOf(word: string): { readonly localPort: number; readonly port: number } {
   const [, local, remote] = /^(?:(\d*):)?(\d+)$/.exec(word) ?? [];

@@ -95,7 +95,7 @@ test('[REM5] client commands load nothing that is specific to Linux', async (t) 
   );
   assert.match(output, /\/ssh\/dialer\.ts/);
   const specific =
-    /\.node$|^node:ffi|^\/(?:proc|sys)\/|\/node_modules\/(?:lmdb|msgpackr-extract|piscina|dockerode|pino)\/|\/src\/(?:workers|main\/(?:node|manager|daemon))\//;
+    /\.node$|^node:ffi|^\/(?:proc|sys)\/|\/node_modules\/(?:lmdb|msgpackr-extract|piscina|dockerode|pino)\/|\/src\/(?:workers|main\/(?:runtime\/(?:node|manager)|daemon))\//;
   assert.deepEqual([...new Set(output.split('\n').filter((line) => specific.test(line)))], []);
 });
 

@@ -10,7 +10,7 @@ import { Node } from '../../shared/wire/gen/objects.ts';
 import { CreateRunRequest } from '../../shared/wire/gen/runs.ts';
 import { withCluster } from '../cli/connection.ts';
 import { openControlSocket } from '../cli/testing/control-socket.ts';
-import { planRun } from '../leader/runs/spec.ts';
+import { planRun } from '../orchestration/leader/runs/spec.ts';
 
 const stackOf = (content: string, exec = true) => {
   const web = {

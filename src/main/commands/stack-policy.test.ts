@@ -8,8 +8,13 @@ import {
 } from '../../shared/wire/gen/volume_records.ts';
 import { SetVolumeSettingsRequest } from '../../shared/wire/gen/volumes.ts';
 import { FakeTerminal } from '../cli/testing/control-socket.ts';
-import { changesBackups, endsInheritedBackups } from '../volumes/stack-policies.ts';
-import { settingsOf, volumeNamed, volumePolicies, volumeRecords } from '../volumes/stored.ts';
+import { changesBackups, endsInheritedBackups } from '../workloads/volumes/stack-policies.ts';
+import {
+  settingsOf,
+  volumeNamed,
+  volumePolicies,
+  volumeRecords,
+} from '../workloads/volumes/stored.ts';
 import { run, socket, useCluster } from './testing/typed.ts';
 
 const BLOCK = { backup: { to: 'vault', schedule: '0 3 * * *' }, copies: { count: 2, every: '1m' } };

@@ -8,7 +8,7 @@ import { Service } from '../../shared/wire/gen/objects.ts';
 import { VolumeRecordState } from '../../shared/wire/gen/volume_records.ts';
 import { FailOverVolumeResponse, ListNamedVolumesResponse } from '../../shared/wire/gen/volumes.ts';
 import { FakeTerminal, openControlSocket } from '../cli/testing/control-socket.ts';
-import { implement } from '../rpc/service.ts';
+import { implement } from '../cluster/rpc/service.ts';
 import { run, useCluster } from './testing/typed.ts';
 
 useCluster();

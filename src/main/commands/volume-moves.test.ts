@@ -20,8 +20,8 @@ import type { Init } from '../../shared/wire/runtime.ts';
 import { FakeTerminal } from '../cli/testing/control-socket.ts';
 import { withCluster } from '../cli/connection.ts';
 import { VolumeWatch } from '../cli/volume/follow.ts';
-import { digestOf } from '../volumes/moves/start-checks.ts';
-import { settingsOf, volumeDiscards, volumeRecords } from '../volumes/stored.ts';
+import { digestOf } from '../workloads/volumes/moves/start-checks.ts';
+import { settingsOf, volumeDiscards, volumeRecords } from '../workloads/volumes/stored.ts';
 import { fails, lines, run, socket, useCluster } from './testing/typed.ts';
 
 const UP = { nodeId: 'node1', hostname: 'm1' };

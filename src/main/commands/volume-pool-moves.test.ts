@@ -13,8 +13,8 @@ import { NamedVolume } from '../../shared/wire/gen/volumes.ts';
 import { withCluster } from '../cli/connection.ts';
 import { FakeTerminal } from '../cli/testing/control-socket.ts';
 import { VolumeWatch } from '../cli/volume/follow.ts';
-import { Channel } from '../rpc/client.ts';
-import { volumeRecords } from '../volumes/stored.ts';
+import { Channel } from '../cluster/rpc/client.ts';
+import { volumeRecords } from '../workloads/volumes/stored.ts';
 import { fails, lines, ready, run, socket, useCluster } from './testing/typed.ts';
 
 describe('a move into a pool', () => {

@@ -24,8 +24,8 @@ import {
 import { partialBackupWarnings } from '../cli/backup/plan-volumes.ts';
 import { withCluster } from '../cli/connection.ts';
 import { strandedData } from '../cli/hosts/retire-plan.ts';
-import { implement } from '../rpc/service.ts';
-import { volumeRecords } from '../volumes/stored.ts';
+import { implement } from '../cluster/rpc/service.ts';
+import { volumeRecords } from '../workloads/volumes/stored.ts';
 import { fails, lines, ready, run, socket, useCluster } from './testing/typed.ts';
 
 const UP = { nodeId: 'node1', hostname: 'm1' };

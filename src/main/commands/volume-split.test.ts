@@ -8,8 +8,8 @@ import {
   VolumeRecord,
   VolumeRecordState,
 } from '../../shared/wire/gen/volume_records.ts';
-import { Channel } from '../rpc/client.ts';
-import { volumeRecords } from '../volumes/stored.ts';
+import { Channel } from '../cluster/rpc/client.ts';
+import { volumeRecords } from '../workloads/volumes/stored.ts';
 import { fails, lines, ready, run, socket, useCluster } from './testing/typed.ts';
 
 describe('a split volume', () => {

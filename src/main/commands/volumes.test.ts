@@ -11,7 +11,7 @@ import {
 } from '../../shared/wire/gen/volume_records.ts';
 import type { Init } from '../../shared/wire/runtime.ts';
 import { FakeTerminal, openControlSocket } from '../cli/testing/control-socket.ts';
-import { volumeRecords } from '../volumes/stored.ts';
+import { volumeRecords } from '../workloads/volumes/stored.ts';
 import { fails, lines, ready, run, socket, specOf, useCluster } from './testing/typed.ts';
 
 const UP = { nodeId: 'node1', hostname: 'm1' };

@@ -39,7 +39,7 @@ export class WorkerCommand extends Command {
     requireLinux('worker');
     const { runDaemon } = await import('../daemon/daemon.ts');
     const { daemonLog } = await import('../daemon/daemon-log.ts');
-    const { hasIdentity } = await import('../node/identity-files.ts');
+    const { hasIdentity } = await import('../runtime/node/identity-files.ts');
     const address = flags['join-addr'];
     const token = await joinTokenOf(flags);
     const stateDir = flags['state-dir'];

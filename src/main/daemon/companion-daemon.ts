@@ -1,10 +1,10 @@
 /** Runs a companion in the foreground until it gets a signal or is removed. */
 import { flushCompileCache } from 'node:module';
 import { engineClient } from '../cli/engine-client.ts';
-import { Companion, type CompanionOptions } from '../engines/companion/companion.ts';
-import { IN_CONTAINER, removeContainer } from '../engines/companion/container.ts';
-import { deleteState } from '../engines/companion/state.ts';
-import { lockStateDir, makeStateDir } from '../node/state-lock.ts';
+import { Companion, type CompanionOptions } from '../orchestration/engines/companion/companion.ts';
+import { IN_CONTAINER, removeContainer } from '../orchestration/engines/companion/container.ts';
+import { deleteState } from '../orchestration/engines/companion/state.ts';
+import { lockStateDir, makeStateDir } from '../runtime/node/state-lock.ts';
 import { returnFreeMemory } from './free-memory.ts';
 import { lowerOomScore } from './oom-protection.ts';
 import { Systemd } from './systemd.ts';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { withCluster } from '../../main/cli/connection.ts';
 import { openControlSocket } from '../../main/cli/testing/control-socket.ts';
-import type { Transaction } from '../../main/store/transaction.ts';
+import type { Transaction } from '../../main/cluster/store/transaction.ts';
 import { Code, RpcError } from '../rpc/errors.ts';
 import { Node, Service, Task } from '../wire/gen/objects.ts';
 import { NodeStatusState, TaskState } from '../wire/gen/types.ts';

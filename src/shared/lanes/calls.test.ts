@@ -1,4 +1,4 @@
-// Flow control of streams is tested in src/main/node/http/thread-calls.test.ts.
+// Flow control of streams is tested in src/main/runtime/node/http/thread-calls.test.ts.
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';

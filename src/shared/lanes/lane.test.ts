@@ -1,5 +1,5 @@
 /**
- * Both ends in one thread; two threads meet in src/main/threads/thread-pool.integration.test.ts.
+ * Both ends in one thread; two threads meet in src/main/base/threads/thread-pool.integration.test.ts.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -7,7 +7,7 @@
  *   type both ends: `Lane<ToPlacement, FromPlacement>` on the main thread and
  *   `Lane<FromPlacement, ToPlacement>` in the thread.
  * - For a request with a response, use calls.ts. For log lines and the node's identity, use common.ts.
- * - The main thread gets its lane from `src/main/threads/thread-pool.ts`, the thread from serve.ts.
+ * - The main thread gets its lane from `src/main/base/threads/thread-pool.ts`, the thread from serve.ts.
  *   Neither constructs one.
  * - `send` encodes the message immediately and never blocks the main thread. One turn's messages
  *   are flushed in as few frames as possible. They arrive once and in order.

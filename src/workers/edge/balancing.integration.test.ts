@@ -7,7 +7,7 @@ import { test, type TestContext } from 'node:test';
 import { TestEdge } from '../../../test/support/edge.ts';
 import { TIMEOUT_MS } from '../../../test/support/mesh.ts';
 import { until } from '../../../test/support/until.ts';
-import { testCluster } from '../../main/ca/testing/identities.ts';
+import { testCluster } from '../../main/cluster/ca/testing/identities.ts';
 import { LOAD_REPORT } from '../../shared/host/peers/http/load.ts';
 import { PEER } from '../../shared/host/peers/peer-limits.ts';
 

@@ -13,7 +13,7 @@ import { PLACES, TestEdge } from '../../../test/support/edge.ts';
 import { VERSIONS } from '../../../test/support/https-client.ts';
 import { TIMEOUT_MS } from '../../../test/support/mesh.ts';
 import { until } from '../../../test/support/until.ts';
-import { type TestCluster, testCluster } from '../../main/ca/testing/identities.ts';
+import { type TestCluster, testCluster } from '../../main/cluster/ca/testing/identities.ts';
 
 let cluster: TestCluster;
 before(async () => {

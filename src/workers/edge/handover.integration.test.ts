@@ -16,7 +16,7 @@ import {
 import { VERSIONS } from '../../../test/support/https-client.ts';
 import { TIMEOUT_MS } from '../../../test/support/mesh.ts';
 import { until } from '../../../test/support/until.ts';
-import { testCluster } from '../../main/ca/testing/identities.ts';
+import { testCluster } from '../../main/cluster/ca/testing/identities.ts';
 
 const cluster = await testCluster();
 const UPGRADE = 'Connection: Upgrade\r\nUpgrade: websocket\r\n\r\n';

@@ -8,7 +8,7 @@ import { text } from 'node:stream/consumers';
 import { after, before, test } from 'node:test';
 import { type ConnectionOptions, connect as connectTls } from 'node:tls';
 import { TestEdge } from '../../../test/support/edge.ts';
-import { testCluster } from '../../main/ca/testing/identities.ts';
+import { testCluster } from '../../main/cluster/ca/testing/identities.ts';
 
 const host = '127.0.0.1';
 const BALANCER = '127.0.0.2';

@@ -10,7 +10,7 @@ import { PLACES, TestEdge, type TestEdgeOptions } from '../../../test/support/ed
 import { VERSIONS } from '../../../test/support/https-client.ts';
 import { TIMEOUT_MS } from '../../../test/support/mesh.ts';
 import { until } from '../../../test/support/until.ts';
-import { testCluster } from '../../main/ca/testing/identities.ts';
+import { testCluster } from '../../main/cluster/ca/testing/identities.ts';
 
 const cluster = await testCluster();
 const limits = { memoryBytes: 4 << 20 };

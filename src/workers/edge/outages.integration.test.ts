@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { TestEdge } from '../../../test/support/edge.ts';
 import { TIMEOUT_MS } from '../../../test/support/mesh.ts';
 import { until } from '../../../test/support/until.ts';
-import { testCluster } from '../../main/ca/testing/identities.ts';
+import { testCluster } from '../../main/cluster/ca/testing/identities.ts';
 import { LOSSES_REASON, TIMEOUTS_REASON } from '../../shared/model/http-routes.ts';
 
 test('[EDG16] three timeouts in a row are an outage, until a task responds', async () => {

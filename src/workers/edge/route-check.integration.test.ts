@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { PLACES, TestEdge } from '../../../test/support/edge.ts';
 import { TIMEOUT_MS } from '../../../test/support/mesh.ts';
 import { until } from '../../../test/support/until.ts';
-import { testCluster } from '../../main/ca/testing/identities.ts';
+import { testCluster } from '../../main/cluster/ca/testing/identities.ts';
 
 for (const place of PLACES) {
   test(`[EDG61] the check tells a task's status from the proxy's own, on ${place}`, async () => {

@@ -7,7 +7,7 @@ import { TestEdge } from '../../../test/support/edge.ts';
 import { VERSIONS } from '../../../test/support/https-client.ts';
 import { TestMesh, TIMEOUT_MS } from '../../../test/support/mesh.ts';
 import { until } from '../../../test/support/until.ts';
-import { testCluster } from '../../main/ca/testing/identities.ts';
+import { testCluster } from '../../main/cluster/ca/testing/identities.ts';
 import { PEER } from '../../shared/host/peers/peer-limits.ts';
 
 const options = { timeout: 3 * TIMEOUT_MS };

@@ -7,7 +7,7 @@ import { mock, test } from 'node:test';
 import { PLACES, TestEdge } from '../../../test/support/edge.ts';
 import { VERSIONS } from '../../../test/support/https-client.ts';
 import { TIMEOUT_MS } from '../../../test/support/mesh.ts';
-import { testCluster } from '../../main/ca/testing/identities.ts';
+import { testCluster } from '../../main/cluster/ca/testing/identities.ts';
 import { ignoreError } from '../../shared/host/peers/http/streams.ts';
 
 const bodyOf = (path: string): Buffer => Buffer.alloc(3 << 20, path);

@@ -1,4 +1,4 @@
-/** Calls to the manager over the lane, as bytes. The main side is src/main/node/http/thread-calls.ts. */
+/** Calls to the manager over the lane, as bytes. The main side is src/main/runtime/node/http/thread-calls.ts. */
 import {
   type CallMessage,
   Caller,

@@ -1,4 +1,4 @@
-/** The images thread. Its rules are in src/main/images/SPEC.md. */
+/** The images thread. Its rules are in src/main/workloads/images/SPEC.md. */
 import { nameThread } from '../../shared/host/thread-name.ts';
 import type { FromImages, ToImages } from '../../shared/lanes/images.ts';
 import { serveAsync, type ThreadStart } from '../../shared/lanes/serve.ts';

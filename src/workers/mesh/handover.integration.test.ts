@@ -25,7 +25,7 @@ import {
   TIMEOUT_MS,
 } from '../../../test/support/mesh.ts';
 import { until } from '../../../test/support/until.ts';
-import { testCluster } from '../../main/ca/testing/identities.ts';
+import { testCluster } from '../../main/cluster/ca/testing/identities.ts';
 import type { HandoverData } from '../../shared/lanes/handover.ts';
 import { NeighbourPlace } from '../../shared/wire/gen/routes.ts';
 

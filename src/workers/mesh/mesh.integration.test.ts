@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { connect, createServer, type Server } from 'node:net';
 import { pipeline } from 'node:stream';
 import { after, before, describe, test } from 'node:test';
-import { type TestCluster, testCluster } from '../../main/ca/testing/identities.ts';
+import { type TestCluster, testCluster } from '../../main/cluster/ca/testing/identities.ts';
 import { freePort } from '../../../test/support/cluster.ts';
 import { until } from '../../../test/support/until.ts';
 import {

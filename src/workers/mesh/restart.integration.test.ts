@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { test, type TestContext } from 'node:test';
-import { testCluster } from '../../main/ca/testing/identities.ts';
+import { testCluster } from '../../main/cluster/ca/testing/identities.ts';
 import { freePort } from '../../../test/support/cluster.ts';
 import { until } from '../../../test/support/until.ts';
 import {

@@ -16,7 +16,7 @@ import {
 } from '../../../test/support/mesh.ts';
 import { run } from '../../../test/support/run.ts';
 import { until } from '../../../test/support/until.ts';
-import { testCluster } from '../../main/ca/testing/identities.ts';
+import { testCluster } from '../../main/cluster/ca/testing/identities.ts';
 import { Backends } from '../../shared/host/peers/core/backends.ts';
 import { Dialler } from '../../shared/host/peers/dial.ts';
 import { PEER } from '../../shared/host/peers/peer-limits.ts';

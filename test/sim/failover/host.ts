@@ -1,11 +1,11 @@
 /** A simulated host: a real `LeaseKeeper`, with a disk, a kernel's fence, and a clock that runs at its own rate. */
 import assert from 'node:assert/strict';
 import { silentLog } from '../../../src/main/log.ts';
-import type { Fence } from '../../../src/main/volumes/leases/core/lease-table.ts';
+import type { Fence } from '../../../src/main/workloads/volumes/leases/core/lease-table.ts';
 import {
   LeaseKeeper,
   type LeaseKeeperOptions,
-} from '../../../src/main/volumes/leases/lease-keeper.ts';
+} from '../../../src/main/workloads/volumes/leases/lease-keeper.ts';
 import { NodeLeases } from '../../../src/shared/wire/gen/volume_leases.ts';
 import type { World } from '../world.ts';
 

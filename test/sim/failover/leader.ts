@@ -2,8 +2,8 @@
 import {
   whileHomeIsLost,
   whileHomeIsUp,
-} from '../../../src/main/volumes/leases/core/next-lease.ts';
-import { LeaseBoard } from '../../../src/main/volumes/leases/lease-board.ts';
+} from '../../../src/main/workloads/volumes/leases/core/next-lease.ts';
+import { LeaseBoard } from '../../../src/main/workloads/volumes/leases/lease-board.ts';
 import { durationOf } from '../../../src/shared/model/time.ts';
 import type { VolumeLease } from '../../../src/shared/wire/gen/volume_records.ts';
 import type { World } from '../world.ts';

@@ -1,7 +1,7 @@
 /** Bugs in the leases of automatic failover, planted to show that the simulation finds them. */
 import type { Bug } from '../planted.ts';
 
-const LEASES = 'src/main/volumes/leases';
+const LEASES = 'src/main/workloads/volumes/leases';
 const TABLE = `${LEASES}/core/lease-table.ts`;
 const LEDGER = `${LEASES}/core/ledger.ts`;
 

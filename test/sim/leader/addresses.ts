@@ -1,8 +1,8 @@
 /** Who has which address of a network, and which port of the ingress: nobody shares one. */
 import assert from 'node:assert/strict';
 import { hasEnded } from './model.ts';
-import type { Change } from '../../../src/main/store/transaction.ts';
-import type { View } from '../../../src/main/store/view.ts';
+import type { Change } from '../../../src/main/cluster/store/transaction.ts';
+import type { View } from '../../../src/main/cluster/store/view.ts';
 import type { NetworkAttachment } from '../../../src/shared/wire/gen/objects.ts';
 import { PortConfigPublishMode } from '../../../src/shared/wire/gen/types.ts';
 

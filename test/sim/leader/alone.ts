@@ -1,6 +1,6 @@
 /** One manager on a log in memory, whose leadership comes and goes: without raft little else happens. */
-import { LeaderClock } from '../../../src/main/leader/clock.ts';
-import { openMemoryStore } from '../../../src/main/store/testing/memory-log.ts';
+import { LeaderClock } from '../../../src/main/orchestration/leader/clock.ts';
+import { openMemoryStore } from '../../../src/main/cluster/store/testing/memory-log.ts';
 import type { World } from '../world.ts';
 import { SimulatedLeader } from './leader.ts';
 import type { Stage } from './stage.ts';

@@ -1,7 +1,7 @@
 /** What must hold for moves, and for a cluster that has been rebalanced. */
 import assert from 'node:assert/strict';
-import type { Commit } from '../../../src/main/store/transaction.ts';
-import type { TaskRow, View } from '../../../src/main/store/view.ts';
+import type { Commit } from '../../../src/main/cluster/store/transaction.ts';
+import type { TaskRow, View } from '../../../src/main/cluster/store/view.ts';
 import { durationMs } from '../../../src/shared/model/time.ts';
 import type { Service } from '../../../src/shared/wire/gen/objects.ts';
 import {

@@ -1,7 +1,7 @@
 /** What must hold at every commit, and once the cluster is at rest. */
 import assert from 'node:assert/strict';
-import type { Change, Commit } from '../../../src/main/store/transaction.ts';
-import type { TaskRow, View } from '../../../src/main/store/view.ts';
+import type { Change, Commit } from '../../../src/main/cluster/store/transaction.ts';
+import type { TaskRow, View } from '../../../src/main/cluster/store/view.ts';
 import type { Node, Service } from '../../../src/shared/wire/gen/objects.ts';
 import { durationMs } from '../../../src/shared/model/time.ts';
 import { NodeSpecAvailability } from '../../../src/shared/wire/gen/specs.ts';

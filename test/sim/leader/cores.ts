@@ -1,6 +1,6 @@
 /** The real cores of the allocator and of placement, in simulated threads. */
-import { inPieces } from '../../../src/main/leader/placement/pieces.ts';
-import type { OpenThreads } from '../../../src/main/threads/thread-options.ts';
+import { inPieces } from '../../../src/main/orchestration/leader/placement/pieces.ts';
+import type { OpenThreads } from '../../../src/main/base/threads/thread-options.ts';
 import type { FromAllocator, ToAllocator } from '../../../src/shared/lanes/allocation.ts';
 import type { Cut } from '../../../src/shared/lanes/listen.ts';
 import type { FromPlacement, ToPlacement } from '../../../src/shared/lanes/placement.ts';

@@ -1,11 +1,11 @@
 /** Early placement in chosen situations: the real controllers and cores, in virtual time. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Allocation } from '../../../src/main/leader/allocation/allocation.ts';
-import { Placement } from '../../../src/main/leader/placement/placement.ts';
-import { DRAFTS } from '../../../src/main/leader/services/early-placement.ts';
-import { Services } from '../../../src/main/leader/services/services.ts';
-import { LeaderLab } from '../../../src/main/leader/testing/lab.ts';
+import { Allocation } from '../../../src/main/orchestration/leader/allocation/allocation.ts';
+import { Placement } from '../../../src/main/orchestration/leader/placement/placement.ts';
+import { DRAFTS } from '../../../src/main/orchestration/leader/services/early-placement.ts';
+import { Services } from '../../../src/main/orchestration/leader/services/services.ts';
+import { LeaderLab } from '../../../src/main/orchestration/leader/testing/lab.ts';
 import {
   Cluster,
   Network,

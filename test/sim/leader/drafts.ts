@@ -1,6 +1,6 @@
 /** Faults and checks for tasks that are created with their node and addresses (SVC82 to SVC86). */
 import assert from 'node:assert/strict';
-import type { TaskRow } from '../../../src/main/store/view.ts';
+import type { TaskRow } from '../../../src/main/cluster/store/view.ts';
 import type { Node } from '../../../src/shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../src/shared/wire/gen/specs.ts';
 import { NodeStatusState } from '../../../src/shared/wire/gen/types.ts';

@@ -4,9 +4,12 @@
  * refused may commit after all; and one that is cut off goes on serving its workers for a while.
  */
 import assert from 'node:assert/strict';
-import { type MemoryLog, openMemoryStore } from '../../../src/main/store/testing/memory-log.ts';
-import type { Store } from '../../../src/main/store/transaction.ts';
-import type { View } from '../../../src/main/store/view.ts';
+import {
+  type MemoryLog,
+  openMemoryStore,
+} from '../../../src/main/cluster/store/testing/memory-log.ts';
+import type { Store } from '../../../src/main/cluster/store/transaction.ts';
+import type { View } from '../../../src/main/cluster/store/view.ts';
 import { Checks } from '../checks.ts';
 import { type Group, type Life, SimulatedManager, type Tenant } from '../manager.ts';
 import { SimulatedNetwork } from '../network.ts';

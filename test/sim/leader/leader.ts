@@ -1,25 +1,28 @@
 /** What one manager runs whenever it leads: all of it is real, but for threads, time and who calls. */
-import { NO_AUTHORITIES } from '../../../src/main/ca/testing/no-authorities.ts';
-import type { ControlContext } from '../../../src/main/control/context.ts';
-import { controlHandlers } from '../../../src/main/control/control.ts';
-import { operatorHandlers } from '../../../src/main/control/operator.ts';
-import { Dispatcher } from '../../../src/main/dispatcher/dispatcher.ts';
-import { Calls } from '../../../src/main/dispatcher/testing/calls.ts';
-import { Allocation, type Usage } from '../../../src/main/leader/allocation/allocation.ts';
-import type { LeaderClock } from '../../../src/main/leader/clock.ts';
-import type { Job, JobTerm, Leading } from '../../../src/main/store/controller.ts';
-import { controllersOf } from '../../../src/main/leader/leader.ts';
-import { LeaderLoop } from '../../../src/main/leader/loop.ts';
-import { Placement } from '../../../src/main/leader/placement/placement.ts';
-import { DRAFTS } from '../../../src/main/leader/services/early-placement.ts';
-import { NO_VOLUME_WORK } from '../../../src/main/leader/volume-moves/volume-moves.ts';
+import { NO_AUTHORITIES } from '../../../src/main/cluster/ca/testing/no-authorities.ts';
+import type { ControlContext } from '../../../src/main/orchestration/control/context.ts';
+import { controlHandlers } from '../../../src/main/orchestration/control/control.ts';
+import { operatorHandlers } from '../../../src/main/orchestration/control/operator.ts';
+import { Dispatcher } from '../../../src/main/orchestration/dispatcher/dispatcher.ts';
+import { Calls } from '../../../src/main/orchestration/dispatcher/testing/calls.ts';
+import {
+  Allocation,
+  type Usage,
+} from '../../../src/main/orchestration/leader/allocation/allocation.ts';
+import type { LeaderClock } from '../../../src/main/orchestration/leader/clock.ts';
+import type { Job, JobTerm, Leading } from '../../../src/main/cluster/store/controller.ts';
+import { controllersOf } from '../../../src/main/orchestration/leader/leader.ts';
+import { LeaderLoop } from '../../../src/main/orchestration/leader/loop.ts';
+import { Placement } from '../../../src/main/orchestration/leader/placement/placement.ts';
+import { DRAFTS } from '../../../src/main/orchestration/leader/services/early-placement.ts';
+import { NO_VOLUME_WORK } from '../../../src/main/orchestration/leader/volume-moves/volume-moves.ts';
 import type { Log } from '../../../src/main/log.ts';
-import { secretDrivers } from '../../../src/main/plugins/secret-drivers.ts';
-import { implement, type Implementation } from '../../../src/main/rpc/service.ts';
-import { refusal } from '../../../src/main/store/refusals.ts';
-import { TermStore } from '../../../src/main/store/term-store.ts';
-import type { Store } from '../../../src/main/store/transaction.ts';
-import { JobBoard } from '../../../src/main/volumes/moves/job-board.ts';
+import { secretDrivers } from '../../../src/main/base/plugins/secret-drivers.ts';
+import { implement, type Implementation } from '../../../src/main/cluster/rpc/service.ts';
+import { refusal } from '../../../src/main/cluster/store/refusals.ts';
+import { TermStore } from '../../../src/main/cluster/store/term-store.ts';
+import type { Store } from '../../../src/main/cluster/store/transaction.ts';
+import { JobBoard } from '../../../src/main/workloads/volumes/moves/job-board.ts';
 import type { Env } from '../../../src/shared/kit/env.ts';
 import type { Task } from '../../../src/shared/wire/gen/objects.ts';
 import { TaskState } from '../../../src/shared/wire/gen/types.ts';
@@ -29,10 +32,10 @@ import { type Breakable, openAllocator, openPlacement, type Thread } from './cor
 import { logOf } from './log.ts';
 import { WitnessedNodes } from './witnessed-nodes.ts';
 import { storeOf, watchedController } from './writers.ts';
-import type { StorageOf } from '../../../src/main/volumes/inventory.ts';
+import type { StorageOf } from '../../../src/main/workloads/volumes/inventory.ts';
 import { VolumeStorage } from '../../../src/shared/wire/gen/volume_records.ts';
-import { LeaseBoard } from '../../../src/main/volumes/leases/lease-board.ts';
-import { leasedVolumes } from '../../../src/main/volumes/leases/leased-volumes.ts';
+import { LeaseBoard } from '../../../src/main/workloads/volumes/leases/lease-board.ts';
+import { leasedVolumes } from '../../../src/main/workloads/volumes/leases/leased-volumes.ts';
 
 /** So small that a service of a few tasks needs several waves, and two services reach the maximum. */
 const FEW_DRAFTS = { ...DRAFTS, atOnce: 2, perWave: 4, max: 7 };

@@ -1,6 +1,6 @@
 /** The log of a simulated leader. */
 import { type Log, silentLog } from '../../../src/main/log.ts';
-import { StoreError } from '../../../src/main/store/transaction.ts';
+import { StoreError } from '../../../src/main/cluster/store/transaction.ts';
 import { RpcError } from '../../../src/shared/rpc/errors.ts';
 import type { World } from '../world.ts';
 

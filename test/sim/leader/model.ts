@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { isDeepStrictEqual } from 'node:util';
-import type { TaskRow, View } from '../../../src/main/store/view.ts';
+import type { TaskRow, View } from '../../../src/main/cluster/store/view.ts';
 import { NODE_MESSAGE } from '../../../src/shared/model/node-status.ts';
 import { millisOf } from '../../../src/shared/model/time.ts';
 import { UNFIT_MESSAGE } from '../../../src/shared/model/unfit.ts';

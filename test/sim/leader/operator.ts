@@ -5,9 +5,9 @@ import { UpdateServiceRequestRollback } from '../../../src/shared/wire/gen/contr
 import { NodeSpecAvailability, type ServiceSpec } from '../../../src/shared/wire/gen/specs.ts';
 import type { Init } from '../../../src/shared/wire/runtime.ts';
 import { RpcError } from '../../../src/shared/rpc/errors.ts';
-import { hasEnded, isWanted } from '../../../src/main/leader/services/core/tasks.ts';
-import type { View } from '../../../src/main/store/view.ts';
-import { StoreError } from '../../../src/main/store/transaction.ts';
+import { hasEnded, isWanted } from '../../../src/main/orchestration/leader/services/core/tasks.ts';
+import type { View } from '../../../src/main/cluster/store/view.ts';
+import { StoreError } from '../../../src/main/cluster/store/transaction.ts';
 import type { World } from '../world.ts';
 import type { SimulatedLeader } from './leader.ts';
 import { type Choices, nameIn } from './choices.ts';

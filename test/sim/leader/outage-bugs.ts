@@ -1,7 +1,7 @@
 /** Bugs in the handling of restarts and outages, planted to show that the checks of `outages.ts` find them. */
 import type { Bug } from '../planted.ts';
 
-const NODES = 'src/main/leader/nodes';
+const NODES = 'src/main/orchestration/leader/nodes';
 const HOLDS = `${NODES}/core/holds.ts`;
 
 export const OUTAGE_BUGS: Readonly<Record<string, Bug>> = {
@@ -66,7 +66,7 @@ export const OUTAGE_BUGS: Readonly<Record<string, Bug>> = {
   'evicted-without-a-replacement': {
     what: 'a task is stopped although its replacement has no node',
     seed: 2,
-    file: 'src/main/leader/services/core/unreachable.ts',
+    file: 'src/main/orchestration/leader/services/core/unreachable.ts',
     changes: [{ right: 'return isUnresponsive(node) &&', wrong: 'return false &&' }],
   },
 };

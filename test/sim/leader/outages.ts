@@ -3,7 +3,7 @@
  * scenario knows what really happened, so it judges by the documented times and uses none of the leader's predicates.
  */
 import assert from 'node:assert/strict';
-import type { Commit } from '../../../src/main/store/transaction.ts';
+import type { Commit } from '../../../src/main/cluster/store/transaction.ts';
 import { Cluster, Node } from '../../../src/shared/wire/gen/objects.ts';
 import { NodeSpecMembership, type ServiceSpec } from '../../../src/shared/wire/gen/specs.ts';
 import { NodeStatusState, TaskState } from '../../../src/shared/wire/gen/types.ts';

@@ -4,8 +4,8 @@
  * and with one slot at a time there is nothing to count.
  */
 import assert from 'node:assert/strict';
-import type { TaskChange } from '../../../src/main/store/transaction.ts';
-import type { TaskRow, View } from '../../../src/main/store/view.ts';
+import type { TaskChange } from '../../../src/main/cluster/store/transaction.ts';
+import type { TaskRow, View } from '../../../src/main/cluster/store/view.ts';
 import { durationMs } from '../../../src/shared/model/time.ts';
 import type { Service } from '../../../src/shared/wire/gen/objects.ts';
 import { TaskState, UpdateStatusUpdateState } from '../../../src/shared/wire/gen/types.ts';

@@ -1,9 +1,9 @@
 /** Secrets and configs are on a worker for as long as its tasks need them, and no longer. */
 import assert from 'node:assert/strict';
-import type { Dependencies } from '../../../src/main/agent/dependencies.ts';
-import type { MemoryTasks } from '../../../src/main/agent/testing/memory-tasks.ts';
-import { hasEnded, isWanted } from '../../../src/main/leader/services/core/tasks.ts';
-import type { TaskShared, View } from '../../../src/main/store/view.ts';
+import type { Dependencies } from '../../../src/main/orchestration/agent/dependencies.ts';
+import type { MemoryTasks } from '../../../src/main/orchestration/agent/testing/memory-tasks.ts';
+import { hasEnded, isWanted } from '../../../src/main/orchestration/leader/services/core/tasks.ts';
+import type { TaskShared, View } from '../../../src/main/cluster/store/view.ts';
 import { TaskState } from '../../../src/shared/wire/gen/types.ts';
 
 type Worker = { readonly tasks: MemoryTasks; readonly held: Dependencies };

@@ -1,7 +1,7 @@
 /** Bugs that are planted in the leader to show that the checks find them. */
 import type { Bug } from '../planted.ts';
 
-const SERVICES = 'src/main/leader/services';
+const SERVICES = 'src/main/orchestration/leader/services';
 const PLAN = `${SERVICES}/core/plan-slot.ts`;
 const RESTART = `${SERVICES}/core/restart.ts`;
 const LEDGER = `${SERVICES}/core/ledger.ts`;
@@ -153,7 +153,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   'device-gone-task-stays': {
     what: 'a task keeps running although its node no longer offers its device',
     seed: 498,
-    file: 'src/main/leader/constraints/core/violators.ts',
+    file: 'src/main/orchestration/leader/constraints/core/violators.ts',
     changes: [
       {
         right: 'return held.every((name) => this.#named.has(name));',
@@ -164,7 +164,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   'who-leaves-is-missed-late': {
     what: 'a worker that leaves stays up until its heartbeats time out',
     seed: 1,
-    file: 'src/main/leader/nodes/nodes.ts',
+    file: 'src/main/orchestration/leader/nodes/nodes.ts',
     changes: [
       {
         right: 'await store.update((tx) => setStatus(tx, nodeId, DOWN, NODE_MESSAGE.departed));',
@@ -194,7 +194,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   'followers-forget-when-they-heard': {
     what: 'a manager that got a task from the raft log does not know when its status was last reported',
     seed: 120,
-    file: 'src/main/store/rows/task-parts.ts',
+    file: 'src/main/cluster/store/rows/task-parts.ts',
     changes: [{ right: 'status.appliedAt = nested(', wrong: 'nested(' }],
   },
   'restart-without-pause': {
@@ -309,7 +309,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   'draft-keeps-its-node': {
     what: 'an unused draft keeps its place on a node',
     seed: 2,
-    file: 'src/main/leader/placement/drafts.ts',
+    file: 'src/main/orchestration/leader/placement/drafts.ts',
     changes: [
       {
         right: 'if (mirror.dropDraft(id)) networks.dropDraft(id);',
@@ -320,13 +320,13 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   'draft-keeps-its-addresses': {
     what: 'an unused draft keeps its addresses',
     seed: 4,
-    file: 'src/main/leader/allocation/mirror.ts',
+    file: 'src/main/orchestration/leader/allocation/mirror.ts',
     changes: [{ right: 'if (number !== NOBODY) this.#taskGone(number);', wrong: '' }],
   },
   'failed-write-keeps-drafts': {
     what: 'the drafts of a write that fails are not released',
     seed: 2,
-    file: 'src/main/leader/services/early-placement.ts',
+    file: 'src/main/orchestration/leader/services/early-placement.ts',
     changes: [
       {
         right: '      for (const reservation of wave.reservations) reservation.end(unused);\n    }',
@@ -337,7 +337,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   'draft-on-a-changed-node': {
     what: 'a task is created on a node that has changed since it was chosen',
     seed: 2,
-    file: 'src/main/leader/placement/drafts.ts',
+    file: 'src/main/orchestration/leader/placement/drafts.ts',
     changes: [
       { right: '!changedNodes.has(nodeId) && this.#isAsKnown(head, nodeId)', wrong: 'true' },
     ],

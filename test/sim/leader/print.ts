@@ -1,6 +1,6 @@
 /** What is stored, for whoever replays a seed that fails. */
-import { newestFirst } from '../../../src/main/leader/services/core/tasks.ts';
-import type { TaskRow, View } from '../../../src/main/store/view.ts';
+import { newestFirst } from '../../../src/main/orchestration/leader/services/core/tasks.ts';
+import type { TaskRow, View } from '../../../src/main/cluster/store/view.ts';
 import {
   NodeStatusState,
   TaskState,

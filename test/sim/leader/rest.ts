@@ -1,5 +1,5 @@
 /** Whether the cluster is as its specs say, told from what is stored and the specs alone. */
-import type { TaskRow, View } from '../../../src/main/store/view.ts';
+import type { TaskRow, View } from '../../../src/main/cluster/store/view.ts';
 import type { Service } from '../../../src/shared/wire/gen/objects.ts';
 import { deviceName, hostPorts } from './room.ts';
 import { isMortal } from './specs.ts';

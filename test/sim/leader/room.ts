@@ -1,6 +1,6 @@
 /** What a task is placed by: its node has room for it, and no more of its service than may be there. */
 import assert from 'node:assert/strict';
-import type { TaskRow, View } from '../../../src/main/store/view.ts';
+import type { TaskRow, View } from '../../../src/main/cluster/store/view.ts';
 import type { Node } from '../../../src/shared/wire/gen/objects.ts';
 import {
   type GenericResource,

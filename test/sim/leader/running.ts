@@ -3,9 +3,9 @@
  * stopped, but beside it with start-first or in a move, or for one that nobody can ask.
  */
 import assert from 'node:assert/strict';
-import type { StatusUpdate } from '../../../src/main/agent/tasks.ts';
-import type { Commit, Store } from '../../../src/main/store/transaction.ts';
-import type { TaskRow, View } from '../../../src/main/store/view.ts';
+import type { StatusUpdate } from '../../../src/main/orchestration/agent/tasks.ts';
+import type { Commit, Store } from '../../../src/main/cluster/store/transaction.ts';
+import type { TaskRow, View } from '../../../src/main/cluster/store/view.ts';
 import { millisOf } from '../../../src/shared/model/time.ts';
 import type { Service } from '../../../src/shared/wire/gen/objects.ts';
 import { TaskState, UpdateConfigUpdateOrder } from '../../../src/shared/wire/gen/types.ts';

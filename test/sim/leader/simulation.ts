@@ -3,8 +3,8 @@
  * without; then all must be as the specs say, and nothing more may happen.
  */
 import assert from 'node:assert/strict';
-import type { Change, Commit } from '../../../src/main/store/transaction.ts';
-import type { View } from '../../../src/main/store/view.ts';
+import type { Change, Commit } from '../../../src/main/cluster/store/transaction.ts';
+import type { View } from '../../../src/main/cluster/store/view.ts';
 import { Cluster, Node } from '../../../src/shared/wire/gen/objects.ts';
 import { NodeSpecMembership } from '../../../src/shared/wire/gen/specs.ts';
 import { TaskState, UpdateConfigUpdateOrder } from '../../../src/shared/wire/gen/types.ts';

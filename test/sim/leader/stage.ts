@@ -1,5 +1,5 @@
 /** Where the leader runs: on one manager alone, or in a group of them. */
-import type { Store } from '../../../src/main/store/transaction.ts';
+import type { Store } from '../../../src/main/cluster/store/transaction.ts';
 import type { SimulatedLeader } from './leader.ts';
 
 export type Stage = {

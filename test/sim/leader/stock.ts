@@ -2,7 +2,7 @@
 import { Config, Network, Secret } from '../../../src/shared/wire/gen/objects.ts';
 import type { NetworkSpec } from '../../../src/shared/wire/gen/specs.ts';
 import type { Init } from '../../../src/shared/wire/runtime.ts';
-import type { Transaction } from '../../../src/main/store/transaction.ts';
+import type { Transaction } from '../../../src/main/cluster/store/transaction.ts';
 
 /** `narrow` has fewer addresses than a few services ask for. */
 const NETWORKS: Readonly<Record<string, Init<NetworkSpec>>> = {

@@ -9,8 +9,8 @@ import type {
   ThreadStats,
   ThreadIdentity,
   Threads,
-} from '../../../src/main/threads/thread-options.ts';
-import type { VirtualTime } from '../../../src/main/leader/testing/virtual-time.ts';
+} from '../../../src/main/base/threads/thread-options.ts';
+import type { VirtualTime } from '../../../src/main/orchestration/leader/testing/virtual-time.ts';
 import type { Random } from '../../../src/shared/kit/random.ts';
 
 /** What runs in a thread. */

@@ -1,7 +1,7 @@
 /** The nodes controller of one term, with a check that the term gives no task to a node that has not registered in it. */
-import { Nodes } from '../../../src/main/leader/nodes/nodes.ts';
-import type { Leading } from '../../../src/main/store/controller.ts';
-import type { Change } from '../../../src/main/store/transaction.ts';
+import { Nodes } from '../../../src/main/orchestration/leader/nodes/nodes.ts';
+import type { Leading } from '../../../src/main/cluster/store/controller.ts';
+import type { Change } from '../../../src/main/cluster/store/transaction.ts';
 import { TaskState } from '../../../src/shared/wire/gen/types.ts';
 import type { World } from '../world.ts';
 

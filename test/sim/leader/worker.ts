@@ -3,14 +3,14 @@
  * gathers reports; simulated are its sessions with the leader, whose calls may be late, lost and doubled.
  */
 import assert from 'node:assert/strict';
-import { Assignments } from '../../../src/main/agent/assignments.ts';
-import { Dependencies } from '../../../src/main/agent/dependencies.ts';
-import { Reporter } from '../../../src/main/agent/reporter.ts';
-import { MemoryTasks } from '../../../src/main/agent/testing/memory-tasks.ts';
-import type { Inbox } from '../../../src/main/dispatcher/testing/calls.ts';
+import { Assignments } from '../../../src/main/orchestration/agent/assignments.ts';
+import { Dependencies } from '../../../src/main/orchestration/agent/dependencies.ts';
+import { Reporter } from '../../../src/main/orchestration/agent/reporter.ts';
+import { MemoryTasks } from '../../../src/main/orchestration/agent/testing/memory-tasks.ts';
+import type { Inbox } from '../../../src/main/orchestration/dispatcher/testing/calls.ts';
 import { silentLog } from '../../../src/main/log.ts';
-import type { Store } from '../../../src/main/store/transaction.ts';
-import { TaskThreads } from '../../../src/main/agent/tasks.ts';
+import type { Store } from '../../../src/main/cluster/store/transaction.ts';
+import { TaskThreads } from '../../../src/main/orchestration/agent/tasks.ts';
 import type { FromTasks, ToTasks } from '../../../src/shared/lanes/tasks.ts';
 import type { AssignmentsMessage } from '../../../src/shared/wire/gen/dispatcher.ts';
 import { type NodeDescription, NodeStatusState } from '../../../src/shared/wire/gen/types.ts';

@@ -3,13 +3,13 @@
  * matter in which order they come.
  */
 import assert from 'node:assert/strict';
-import type { Controller, Reconciliation } from '../../../src/main/store/controller.ts';
+import type { Controller, Reconciliation } from '../../../src/main/cluster/store/controller.ts';
 import type {
   Store,
   TaskPatch,
   Transaction,
   WritableTable,
-} from '../../../src/main/store/transaction.ts';
+} from '../../../src/main/cluster/store/transaction.ts';
 import type { Task } from '../../../src/shared/wire/gen/objects.ts';
 import { TaskState } from '../../../src/shared/wire/gen/types.ts';
 import type { Init } from '../../../src/shared/wire/runtime.ts';

@@ -1,7 +1,7 @@
 /** What the rollback of a failed release undoes, and what it leaves alone. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { newBearer, secretFor } from '../../../src/main/tokens/stored.ts';
+import { newBearer, secretFor } from '../../../src/main/runtime/tokens/stored.ts';
 import { SESSION_NAME_PREFIX } from '../../../src/shared/model/tokens.ts';
 import { withContainer } from '../../../src/shared/spec/edit.ts';
 import { api, Shop, web } from './shop.ts';

@@ -4,17 +4,17 @@
  * one with `paths` fails only visitors' requests.
  */
 import assert from 'node:assert/strict';
-import { callerOf } from '../../../src/main/dispatcher/testing/calls.ts';
-import { releaseClient } from '../../../src/main/manager/release-client.ts';
-import { failedReleases, wayBackAdviser } from '../../../src/main/problems/releases.ts';
-import { releaseJudge } from '../../../src/main/releases/judge.ts';
-import { lock, unlock } from '../../../src/main/releases/locks.ts';
-import { begin, get, list, update } from '../../../src/main/releases/service.ts';
-import { encode } from '../../../src/main/rpc/calls.ts';
-import type { LocalCall } from '../../../src/main/rpc/local-calls.ts';
-import { implement, type Implementation } from '../../../src/main/rpc/service.ts';
-import { statusOf } from '../../../src/main/rpc/status.ts';
-import { StoreError } from '../../../src/main/store/transaction.ts';
+import { callerOf } from '../../../src/main/orchestration/dispatcher/testing/calls.ts';
+import { releaseClient } from '../../../src/main/runtime/manager/release-client.ts';
+import { failedReleases, wayBackAdviser } from '../../../src/main/status/problems/releases.ts';
+import { releaseJudge } from '../../../src/main/workloads/releases/judge.ts';
+import { lock, unlock } from '../../../src/main/workloads/releases/locks.ts';
+import { begin, get, list, update } from '../../../src/main/workloads/releases/service.ts';
+import { encode } from '../../../src/main/cluster/rpc/calls.ts';
+import type { LocalCall } from '../../../src/main/cluster/rpc/local-calls.ts';
+import { implement, type Implementation } from '../../../src/main/cluster/rpc/service.ts';
+import { statusOf } from '../../../src/main/cluster/rpc/status.ts';
+import { StoreError } from '../../../src/main/cluster/store/transaction.ts';
 import type { Clock, Cluster } from '../../../src/shared/client/cluster.ts';
 import { type DriverOptions, ReleaseDriver } from '../../../src/shared/client/deploy/driver.ts';
 import { planDeploy } from '../../../src/shared/client/deploy/plan.ts';
@@ -33,7 +33,7 @@ import { ManagerFeatures } from '../../../src/shared/wire/gen/operations.ts';
 import { alone } from '../leader/alone.ts';
 import { VolumeCluster } from '../volumes/cluster.ts';
 import { EPOCH_MS, World } from '../world.ts';
-import { wayBack } from '../../../src/main/volumes/way-back.ts';
+import { wayBack } from '../../../src/main/workloads/volumes/way-back.ts';
 
 const STACK = 'shop';
 const ROUTE = { 'x-skein': { routes: [{ host: 'shop.test', port: 80, tls: 'off' }] } };

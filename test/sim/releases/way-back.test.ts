@@ -1,8 +1,8 @@
 /** The advice after a release that has migrated the data and was rolled back. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { changeBackupState } from '../../../src/main/volumes/backup-state.ts';
-import { volumeRecords } from '../../../src/main/volumes/stored.ts';
+import { changeBackupState } from '../../../src/main/workloads/volumes/backup-state.ts';
+import { volumeRecords } from '../../../src/main/workloads/volumes/stored.ts';
 import { planRollback } from '../../../src/shared/client/deploy/rollback.ts';
 import { timestampOf } from '../../../src/shared/model/time.ts';
 import { api, imageOf, Shop, web } from './shop.ts';

@@ -1,10 +1,10 @@
 /** What a user does to an application whose services share data of any kind, in the random simulation. */
 import assert from 'node:assert/strict';
-import { Calls } from '../../../src/main/dispatcher/testing/calls.ts';
+import { Calls } from '../../../src/main/orchestration/dispatcher/testing/calls.ts';
 import { silentLog } from '../../../src/main/log.ts';
-import { consequencesService } from '../../../src/main/volumes/consequences.ts';
-import { NO_REPORTS } from '../../../src/main/volumes/moves/job-board.ts';
-import { NodeVolumes } from '../../../src/main/volumes/node-volumes.ts';
+import { consequencesService } from '../../../src/main/workloads/volumes/consequences.ts';
+import { NO_REPORTS } from '../../../src/main/workloads/volumes/moves/job-board.ts';
+import { NodeVolumes } from '../../../src/main/workloads/volumes/node-volumes.ts';
 import {
   type Mount,
   MountType,

@@ -1,22 +1,22 @@
 /** Automatic failover with the real leader, and a real `LeaseKeeper` on each simulated node. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { eventsOf } from '../../../src/main/events/history/changes.ts';
+import { eventsOf } from '../../../src/main/status/events/history/changes.ts';
 import { silentLog } from '../../../src/main/log.ts';
-import { VolumeProblems } from '../../../src/main/problems/volumes.ts';
-import { Gaps } from '../../../src/main/volumes/backups/gaps.ts';
-import type { View } from '../../../src/main/store/view.ts';
-import { listVolumes } from '../../../src/main/volumes/listing.ts';
-import { LeaseKeeper } from '../../../src/main/volumes/leases/lease-keeper.ts';
-import { refuseAutomaticFailover } from '../../../src/main/volumes/leases/refusals.ts';
+import { VolumeProblems } from '../../../src/main/status/problems/volumes.ts';
+import { Gaps } from '../../../src/main/workloads/volumes/backups/gaps.ts';
+import type { View } from '../../../src/main/cluster/store/view.ts';
+import { listVolumes } from '../../../src/main/workloads/volumes/listing.ts';
+import { LeaseKeeper } from '../../../src/main/workloads/volumes/leases/lease-keeper.ts';
+import { refuseAutomaticFailover } from '../../../src/main/workloads/volumes/leases/refusals.ts';
 import {
   beginRestore,
   cancelOperation,
   drainWithVolumes,
-} from '../../../src/main/volumes/moves/begin.ts';
-import { hurryCopies } from '../../../src/main/volumes/moves/last-copies.ts';
-import { settingsOf, updatePolicy } from '../../../src/main/volumes/stored.ts';
-import { confirmPlace, markUnconfirmed } from '../../../src/main/volumes/unconfirmed.ts';
+} from '../../../src/main/workloads/volumes/moves/begin.ts';
+import { hurryCopies } from '../../../src/main/workloads/volumes/moves/last-copies.ts';
+import { settingsOf, updatePolicy } from '../../../src/main/workloads/volumes/stored.ts';
+import { confirmPlace, markUnconfirmed } from '../../../src/main/workloads/volumes/unconfirmed.ts';
 import { NODE_MESSAGE } from '../../../src/shared/model/node-status.ts';
 import { millisOf } from '../../../src/shared/model/time.ts';
 import { isFailoverReady, secondText } from '../../../src/shared/model/volume-failover.ts';

@@ -1,7 +1,7 @@
 /** A real leader with simulated Docker Engines, in virtual time: for scenarios and for random runs. */
 import assert from 'node:assert/strict';
-import type { Transaction } from '../../../src/main/store/transaction.ts';
-import { volumeRecords } from '../../../src/main/volumes/stored.ts';
+import type { Transaction } from '../../../src/main/cluster/store/transaction.ts';
+import { volumeRecords } from '../../../src/main/workloads/volumes/stored.ts';
 import { Cluster, Node, type Service, type Task } from '../../../src/shared/wire/gen/objects.ts';
 import {
   type NodeSpec,

@@ -3,7 +3,7 @@
  * itself, so every guarantee has to come from the leader.
  */
 import { RpcError } from '../../../src/shared/rpc/errors.ts';
-import { StoreError } from '../../../src/main/store/transaction.ts';
+import { StoreError } from '../../../src/main/cluster/store/transaction.ts';
 import { withEngineOutage } from '../../../src/shared/model/engine-outage.ts';
 import { durationMs, timestampOf } from '../../../src/shared/model/time.ts';
 import {

@@ -1,7 +1,7 @@
 /** Source, target and leader die in every step. Each start of a task is checked for lost data and a second writer. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { beginRestore } from '../../../src/main/volumes/moves/begin.ts';
+import { beginRestore } from '../../../src/main/workloads/volumes/moves/begin.ts';
 import { newestCopyOf } from '../../../src/shared/model/volume-moves.ts';
 import { NodeSpecAvailability } from '../../../src/shared/wire/gen/specs.ts';
 import {

@@ -1,7 +1,7 @@
 /** Groups that need one host, under a real leader. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { apartGroups } from '../../../src/main/problems/groups-apart.ts';
+import { apartGroups } from '../../../src/main/status/problems/groups-apart.ts';
 import { NodeSpecAvailability } from '../../../src/shared/wire/gen/specs.ts';
 import type { Options } from './cluster.ts';
 import { MovingCluster } from './moving-cluster.ts';

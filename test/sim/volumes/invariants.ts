@@ -1,7 +1,7 @@
 /** What must hold whenever a container starts, judged by the engines' disks and not by the leader's rules. */
 import assert from 'node:assert/strict';
-import type { Commit } from '../../../src/main/store/transaction.ts';
-import { volumeRecords } from '../../../src/main/volumes/stored.ts';
+import type { Commit } from '../../../src/main/cluster/store/transaction.ts';
+import { volumeRecords } from '../../../src/main/workloads/volumes/stored.ts';
 import { TaskState } from '../../../src/shared/wire/gen/types.ts';
 import { VolumeOperationKind } from '../../../src/shared/wire/gen/volume_records.ts';
 import type { VolumeCluster } from './cluster.ts';

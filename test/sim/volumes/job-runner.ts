@@ -3,7 +3,7 @@
  * being written holds TORN. It does what its jobs say, and fails the run if that would destroy data.
  */
 import assert from 'node:assert/strict';
-import { StoreError } from '../../../src/main/store/transaction.ts';
+import { StoreError } from '../../../src/main/cluster/store/transaction.ts';
 import { pullPolicyOf } from '../../../src/shared/model/pull-policy.ts';
 import { timestampOf } from '../../../src/shared/model/time.ts';
 import { RpcError } from '../../../src/shared/rpc/errors.ts';

@@ -1,9 +1,9 @@
 /** Drains, moves, standby copies and failovers without crashes, and with jobs that fail. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { drainWithVolumes } from '../../../src/main/volumes/moves/begin.ts';
-import { reset, setMode } from '../../../src/main/volumes/operations.ts';
-import { updatePolicy, volumeRecords } from '../../../src/main/volumes/stored.ts';
+import { drainWithVolumes } from '../../../src/main/workloads/volumes/moves/begin.ts';
+import { reset, setMode } from '../../../src/main/workloads/volumes/operations.ts';
+import { updatePolicy, volumeRecords } from '../../../src/main/workloads/volumes/stored.ts';
 import { diskPlugin } from '../../../src/shared/model/disk-space.ts';
 import { timestampOf } from '../../../src/shared/model/time.ts';
 import { stallOf } from '../../../src/shared/model/update-stall.ts';

@@ -1,9 +1,9 @@
 /** A cluster whose nodes run volume jobs and whose tasks write, with the checks that every move must pass. */
 import assert from 'node:assert/strict';
-import type { Transaction } from '../../../src/main/store/transaction.ts';
-import { beginMove } from '../../../src/main/volumes/moves/begin.ts';
-import { beginFailover } from '../../../src/main/volumes/moves/failover.ts';
-import { updatePolicy } from '../../../src/main/volumes/stored.ts';
+import type { Transaction } from '../../../src/main/cluster/store/transaction.ts';
+import { beginMove } from '../../../src/main/workloads/volumes/moves/begin.ts';
+import { beginFailover } from '../../../src/main/workloads/volumes/moves/failover.ts';
+import { updatePolicy } from '../../../src/main/workloads/volumes/stored.ts';
 import type { Env } from '../../../src/shared/kit/env.ts';
 import { durationOf, millisOf } from '../../../src/shared/model/time.ts';
 import { VolumeSettings, VolumeStorage } from '../../../src/shared/wire/gen/volume_records.ts';

@@ -1,11 +1,14 @@
 /** Bind mounts and anonymous volumes under a real leader. The tests report for the nodes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { beginMove } from '../../../src/main/volumes/moves/begin.ts';
-import { adoptDirectory } from '../../../src/main/volumes/node-data/adopt.ts';
-import { listServiceData } from '../../../src/main/volumes/node-data/listing.ts';
-import { bindRecords, serviceMountsRecords } from '../../../src/main/volumes/node-data/stored.ts';
-import { believeMounts } from '../../../src/main/volumes/node-data/reports.ts';
+import { beginMove } from '../../../src/main/workloads/volumes/moves/begin.ts';
+import { adoptDirectory } from '../../../src/main/workloads/volumes/node-data/adopt.ts';
+import { listServiceData } from '../../../src/main/workloads/volumes/node-data/listing.ts';
+import {
+  bindRecords,
+  serviceMountsRecords,
+} from '../../../src/main/workloads/volumes/node-data/stored.ts';
+import { believeMounts } from '../../../src/main/workloads/volumes/node-data/reports.ts';
 import { realEnv } from '../../../src/main/env.ts';
 import { DEFAULTS_LABEL } from '../../../src/shared/model/compose-defaults.ts';
 import { withNeeds } from '../../../src/shared/model/depends-on.ts';
@@ -28,16 +31,16 @@ import type { Init } from '../../../src/shared/wire/runtime.ts';
 import { alone } from '../leader/alone.ts';
 import { EPOCH_MS, World } from '../world.ts';
 import { VolumeCluster } from './cluster.ts';
-import { whyTiedDown } from '../../../src/main/volumes/moves/bind-ties.ts';
-import { leftFiles } from '../../../src/main/volumes/moves/left-files.ts';
-import { volumeRecords } from '../../../src/main/volumes/stored.ts';
+import { whyTiedDown } from '../../../src/main/workloads/volumes/moves/bind-ties.ts';
+import { leftFiles } from '../../../src/main/workloads/volumes/moves/left-files.ts';
+import { volumeRecords } from '../../../src/main/workloads/volumes/stored.ts';
 import { mountLabelKey } from '../../../src/shared/model/mount-labels.ts';
 import { PlannedChange } from '../../../src/shared/wire/gen/consequences.ts';
 import { Secret } from '../../../src/shared/wire/gen/objects.ts';
 import { mountsOf } from '../../../src/shared/model/docker-socket.ts';
-import { anonymousRecords } from '../../../src/main/volumes/node-data/kept-volumes.ts';
-import { adopt as adoptVolume } from '../../../src/main/volumes/operations.ts';
-import { failoverGroupOf, groupOf } from '../../../src/main/volumes/moves/groups.ts';
+import { anonymousRecords } from '../../../src/main/workloads/volumes/node-data/kept-volumes.ts';
+import { adopt as adoptVolume } from '../../../src/main/workloads/volumes/operations.ts';
+import { failoverGroupOf, groupOf } from '../../../src/main/workloads/volumes/moves/groups.ts';
 
 const { ACTIVE, DRAIN, PAUSE } = NodeSpecAvailability;
 

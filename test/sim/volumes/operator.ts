@@ -1,10 +1,14 @@
 /** What a user does to volumes in the random simulation. Each action tells the checks which data the user expects. */
-import type { Transaction } from '../../../src/main/store/transaction.ts';
-import { beginMove, beginRestore, cancelOperation } from '../../../src/main/volumes/moves/begin.ts';
-import { beginFailover } from '../../../src/main/volumes/moves/failover.ts';
-import { revert } from '../../../src/main/volumes/moves/revert.ts';
-import { adopt, reset } from '../../../src/main/volumes/operations.ts';
-import { updatePolicy } from '../../../src/main/volumes/stored.ts';
+import type { Transaction } from '../../../src/main/cluster/store/transaction.ts';
+import {
+  beginMove,
+  beginRestore,
+  cancelOperation,
+} from '../../../src/main/workloads/volumes/moves/begin.ts';
+import { beginFailover } from '../../../src/main/workloads/volumes/moves/failover.ts';
+import { revert } from '../../../src/main/workloads/volumes/moves/revert.ts';
+import { adopt, reset } from '../../../src/main/workloads/volumes/operations.ts';
+import { updatePolicy } from '../../../src/main/workloads/volumes/stored.ts';
 import type { Env } from '../../../src/shared/kit/env.ts';
 import { durationOf, millisOf } from '../../../src/shared/model/time.ts';
 import {

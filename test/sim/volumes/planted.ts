@@ -1,8 +1,8 @@
 /** Bugs in the handling of volumes, planted to show that the simulation finds them. */
 import type { Bug } from '../planted.ts';
 
-const VOLUMES = 'src/main/leader/volumes';
-const MOVES = 'src/main/leader/volume-moves';
+const VOLUMES = 'src/main/orchestration/leader/volumes';
+const MOVES = 'src/main/orchestration/leader/volume-moves';
 const SHARING = 'src/shared/model/data-sharing.ts';
 
 export const VOLUME_BUGS: Readonly<Record<string, Bug>> = {
@@ -15,7 +15,7 @@ export const VOLUME_BUGS: Readonly<Record<string, Bug>> = {
   'volume-guard-missing': {
     what: 'a deleted volume is created again, empty',
     seed: 28,
-    file: 'src/main/volumes/guard.ts',
+    file: 'src/main/workloads/volumes/guard.ts',
     changes: [{ right: 'record.state === VolumeRecordState.NEW', wrong: 'true' }],
   },
   'volume-writer-not-awaited': {
@@ -27,7 +27,7 @@ export const VOLUME_BUGS: Readonly<Record<string, Bug>> = {
   'volume-writer-forgotten': {
     what: 'the task of a removed service is deleted while its node is cut off',
     seed: 162,
-    file: 'src/main/leader/history/history.ts',
+    file: 'src/main/orchestration/leader/history/history.ts',
     changes: [{ right: '!writesSharableData(row.shared().spec)', wrong: 'true' }],
   },
   'volume-operation-not-void': {
@@ -45,7 +45,7 @@ export const VOLUME_BUGS: Readonly<Record<string, Bug>> = {
   'volume-failover-overstates': {
     what: 'a failover states a later time than its copy has',
     seed: 11,
-    file: 'src/main/volumes/moves/failover.ts',
+    file: 'src/main/workloads/volumes/moves/failover.ts',
     changes: [{ right: '.map(({ atMs }) => atMs)', wrong: '.map(({ atMs }) => atMs + 20_000)' }],
   },
   'data-directory-not-awaited': {
@@ -87,7 +87,7 @@ export const VOLUME_BUGS: Readonly<Record<string, Bug>> = {
   'data-split-unlisted': {
     what: 'a split volume is no problem',
     seed: 26,
-    file: 'src/main/problems/split-data.ts',
+    file: 'src/main/status/problems/split-data.ts',
     changes: [{ right: '!split?.problem', wrong: 'true' }],
   },
 };

@@ -1,9 +1,9 @@
 /** Volumes enter and leave pools. Each start of a task is checked for lost data and a second writer. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { beginRestore } from '../../../src/main/volumes/moves/begin.ts';
-import { revert } from '../../../src/main/volumes/moves/revert.ts';
-import { setMode } from '../../../src/main/volumes/operations.ts';
+import { beginRestore } from '../../../src/main/workloads/volumes/moves/begin.ts';
+import { revert } from '../../../src/main/workloads/volumes/moves/revert.ts';
+import { setMode } from '../../../src/main/workloads/volumes/operations.ts';
 import { missingVolumeText, unusablePoolText } from '../../../src/shared/model/volume-guard.ts';
 import { fallbacksOf, newestCopyOf } from '../../../src/shared/model/volume-moves.ts';
 import {

@@ -1,7 +1,7 @@
 /** What the leader makes of the versions of programs that nodes report. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { beginRestore } from '../../../src/main/volumes/moves/begin.ts';
+import { beginRestore } from '../../../src/main/workloads/volumes/moves/begin.ts';
 import { type ProgramName, versionProblem } from '../../../src/shared/model/programs.ts';
 import { VolumeSnapshot } from '../../../src/shared/wire/gen/volume_records.ts';
 import { MovingCluster } from './moving-cluster.ts';

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLog } from '../../../src/main/log.ts';
-import { beginRestore } from '../../../src/main/volumes/moves/begin.ts';
-import { revert } from '../../../src/main/volumes/moves/revert.ts';
-import { NodeVolumes } from '../../../src/main/volumes/node-volumes.ts';
-import { adopt, reset, setMode } from '../../../src/main/volumes/operations.ts';
-import { confirmPlace, markUnconfirmed } from '../../../src/main/volumes/unconfirmed.ts';
+import { beginRestore } from '../../../src/main/workloads/volumes/moves/begin.ts';
+import { revert } from '../../../src/main/workloads/volumes/moves/revert.ts';
+import { NodeVolumes } from '../../../src/main/workloads/volumes/node-volumes.ts';
+import { adopt, reset, setMode } from '../../../src/main/workloads/volumes/operations.ts';
+import { confirmPlace, markUnconfirmed } from '../../../src/main/workloads/volumes/unconfirmed.ts';
 import { unconfirmedDoubt } from '../../../src/shared/model/volume-place.ts';
 import { NodeSpecAvailability } from '../../../src/shared/wire/gen/specs.ts';
 import { TaskState } from '../../../src/shared/wire/gen/types.ts';

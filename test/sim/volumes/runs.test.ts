@@ -1,7 +1,7 @@
 /** One-off commands beside a service with a volume. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { planRun } from '../../../src/main/leader/runs/spec.ts';
+import { planRun } from '../../../src/main/orchestration/leader/runs/spec.ts';
 import { CreateRunRequest } from '../../../src/shared/wire/gen/runs.ts';
 import { NodeSpecAvailability } from '../../../src/shared/wire/gen/specs.ts';
 import { MovingCluster } from './moving-cluster.ts';

@@ -1,6 +1,6 @@
 /** What must hold whenever a container of the application starts. It uses neither the data model nor the leader's rules. */
 import assert from 'node:assert/strict';
-import type { Commit } from '../../../src/main/store/transaction.ts';
+import type { Commit } from '../../../src/main/cluster/store/transaction.ts';
 import { millisOf } from '../../../src/shared/model/time.ts';
 import type { Consequence } from '../../../src/shared/wire/gen/consequences.ts';
 import type { Service, Task } from '../../../src/shared/wire/gen/objects.ts';

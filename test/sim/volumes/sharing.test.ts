@@ -1,7 +1,7 @@
 /** Tasks and services that share data, under a real leader. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { updatePolicy } from '../../../src/main/volumes/stored.ts';
+import { updatePolicy } from '../../../src/main/workloads/volumes/stored.ts';
 import { NodeSpecAvailability, ServiceSpec } from '../../../src/shared/wire/gen/specs.ts';
 import { type Mount, MountType } from '../../../src/shared/wire/gen/types.ts';
 import { VolumeMode } from '../../../src/shared/wire/gen/volume_records.ts';

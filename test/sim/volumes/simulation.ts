@@ -1,7 +1,7 @@
 /** One random run of services with data: first with faults and every operation, then until all run on their data. */
 import assert from 'node:assert/strict';
 import { RpcError } from '../../../src/shared/rpc/errors.ts';
-import { StoreError } from '../../../src/main/store/transaction.ts';
+import { StoreError } from '../../../src/main/cluster/store/transaction.ts';
 import { NodeSpecAvailability } from '../../../src/shared/wire/gen/specs.ts';
 import { TaskState } from '../../../src/shared/wire/gen/types.ts';
 import { alone } from '../leader/alone.ts';

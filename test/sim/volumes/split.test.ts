@@ -1,8 +1,8 @@
 /** Data that replicas have split over several hosts, under a real leader. The tests follow the advice as it is printed. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { adopt, setMode } from '../../../src/main/volumes/operations.ts';
-import { volumeRecords } from '../../../src/main/volumes/stored.ts';
+import { adopt, setMode } from '../../../src/main/workloads/volumes/operations.ts';
+import { volumeRecords } from '../../../src/main/workloads/volumes/stored.ts';
 import { RUNTIME_PLUGIN } from '../../../src/shared/model/plugins.ts';
 import { parseMode } from '../../../src/shared/model/volumes.ts';
 import { shellWords } from '../../../src/shared/spec/syntax/words.ts';

@@ -1,24 +1,24 @@
 /** A stack's volumes are restored as one. Every start of a task is checked for a mixture of old and restored data. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Transaction } from '../../../src/main/store/transaction.ts';
+import type { Transaction } from '../../../src/main/cluster/store/transaction.ts';
 import {
   beginIfSupported,
   beginRestore,
   cancelOperation,
   createRestoredRecord,
   volumeOf,
-} from '../../../src/main/volumes/moves/begin.ts';
+} from '../../../src/main/workloads/volumes/moves/begin.ts';
 import {
   awaitsAfterRestore,
   changeBackupState,
   inheritBackup,
-} from '../../../src/main/volumes/backup-state.ts';
-import { updatePolicy, volumeRecords } from '../../../src/main/volumes/stored.ts';
+} from '../../../src/main/workloads/volumes/backup-state.ts';
+import { updatePolicy, volumeRecords } from '../../../src/main/workloads/volumes/stored.ts';
 import { timestampOf } from '../../../src/shared/model/time.ts';
-import { revert } from '../../../src/main/volumes/moves/revert.ts';
-import { haltProgressOf } from '../../../src/main/volumes/moves/stack-halt.ts';
-import { removeSetAside } from '../../../src/main/volumes/operations.ts';
+import { revert } from '../../../src/main/workloads/volumes/moves/revert.ts';
+import { haltProgressOf } from '../../../src/main/workloads/volumes/moves/stack-halt.ts';
+import { removeSetAside } from '../../../src/main/workloads/volumes/operations.ts';
 import {
   newestCopyOf,
   operationText,
@@ -32,13 +32,13 @@ import {
 import type { VolumeBackupState } from '../../../src/shared/wire/gen/backups.ts';
 import { RUNS_LONG } from '../../support/long.ts';
 import { MovingCluster } from './moving-cluster.ts';
-import { planFailover } from '../../../src/main/volumes/moves/failover.ts';
+import { planFailover } from '../../../src/main/workloads/volumes/moves/failover.ts';
 import { FailOverVolumeRequest } from '../../../src/shared/wire/gen/volumes.ts';
-import { listVolumes } from '../../../src/main/volumes/listing.ts';
+import { listVolumes } from '../../../src/main/workloads/volumes/listing.ts';
 import { restoreAdvice } from '../../../src/shared/model/restore-advice.ts';
-import { markUnconfirmed } from '../../../src/main/volumes/unconfirmed.ts';
+import { markUnconfirmed } from '../../../src/main/workloads/volumes/unconfirmed.ts';
 import { taskCause } from '../../../src/shared/model/task-cause.ts';
-import { expectHook } from '../../../src/main/volumes/expected-hook.ts';
+import { expectHook } from '../../../src/main/workloads/volumes/expected-hook.ts';
 
 const { COPYING, STOPPING, SWAPPING } = VolumeOperationStep;
 const VOLUMES = ['data', 'uploads'];

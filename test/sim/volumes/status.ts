@@ -1,9 +1,9 @@
 /** What a manager reports about split data, if the nodes report the volumes on the simulated disks. */
-import type { Found } from '../../../src/main/problems/source.ts';
-import { splitData } from '../../../src/main/problems/split-data.ts';
-import { listVolumes } from '../../../src/main/volumes/listing.ts';
-import { serviceMounts } from '../../../src/main/volumes/mounts.ts';
-import { splitOf } from '../../../src/main/volumes/split.ts';
+import type { Found } from '../../../src/main/status/problems/source.ts';
+import { splitData } from '../../../src/main/status/problems/split-data.ts';
+import { listVolumes } from '../../../src/main/workloads/volumes/listing.ts';
+import { serviceMounts } from '../../../src/main/workloads/volumes/mounts.ts';
+import { splitOf } from '../../../src/main/workloads/volumes/split.ts';
 import {
   ListNamedVolumesResponse,
   type NamedVolume,

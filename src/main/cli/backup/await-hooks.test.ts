@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { VolumeBackupState } from '../../../shared/wire/gen/backups.ts';
 import { Service } from '../../../shared/wire/gen/objects.ts';
 import { ListNamedVolumesResponse } from '../../../shared/wire/gen/volumes.ts';
-import { implement } from '../../rpc/service.ts';
+import { implement } from '../../cluster/rpc/service.ts';
 import { withCluster } from '../connection.ts';
 import { FakeTerminal, openControlSocket } from '../testing/control-socket.ts';
 import { VolumeWatch } from '../volume/follow.ts';

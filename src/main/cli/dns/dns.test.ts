@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fc } from '../../../../test/support/fast-check.ts';
-import { parseRecords } from '../../dns/providers/command.ts';
+import { parseRecords } from '../../network/dns/providers/command.ts';
 import { secretText } from '../secret-file.ts';
 import { parseKeyFile } from './key-file.ts';
 

@@ -1,7 +1,7 @@
 /** Adds a host to a cluster and to its context, for `node add` and `cluster init`. */
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { NodeRole } from '../../../shared/wire/gen/types.ts';
-import type { SshAddress } from '../../ssh/address.ts';
+import type { SshAddress } from '../../cluster/ssh/address.ts';
 import { withCluster, withRemote } from '../connection.ts';
 import { newManagerWarnings, recordAddress } from './key-access.ts';
 import { recordHosts } from '../remote/context-hosts.ts';

@@ -7,9 +7,9 @@ import { SSH_ADDRESS_FILE } from '../../../shared/model/tokens.ts';
 import { RpcError } from '../../../shared/rpc/errors.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import type { ListSshManagersResponse, SshManager } from '../../../shared/wire/gen/tokens.ts';
-import { addressText, type SshAddress } from '../../ssh/address.ts';
-import { resolved } from '../../ssh/learned.ts';
-import { runScript } from '../../ssh/script.ts';
+import { addressText, type SshAddress } from '../../cluster/ssh/address.ts';
+import { resolved } from '../../cluster/ssh/learned.ts';
+import { runScript } from '../../cluster/ssh/script.ts';
 import { addressesOf } from '../remote/refresh.ts';
 import { STATE_DIR } from '../setup/facts.ts';
 

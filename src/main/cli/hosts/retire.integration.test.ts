@@ -16,8 +16,8 @@ import {
 } from '../../../shared/wire/gen/volume_records.ts';
 import { NamedVolume, NodeVolumeAbilities } from '../../../shared/wire/gen/volumes.ts';
 import { fails, ready, run, socket, useCluster } from '../../commands/testing/typed.ts';
-import { localSsh } from '../../ssh/testing/local-ssh.ts';
-import { volumeRecords } from '../../volumes/stored.ts';
+import { localSsh } from '../../cluster/ssh/testing/local-ssh.ts';
+import { volumeRecords } from '../../workloads/volumes/stored.ts';
 import { recordHosts } from '../remote/context-hosts.ts';
 import { updateContexts } from '../remote/contexts.ts';
 import { whyImmovable, whyNoRoom, whyUnplaceable } from './drain-obstacles.ts';

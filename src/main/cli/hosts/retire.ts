@@ -6,7 +6,7 @@ import { askForRole, untilRole } from '../../../shared/client/roles.ts';
 import { Code, unless } from '../../../shared/rpc/errors.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeRole, NodeStatusState, TaskState } from '../../../shared/wire/gen/types.ts';
-import type { SshAddress } from '../../ssh/address.ts';
+import type { SshAddress } from '../../cluster/ssh/address.ts';
 import { asCommandError, CommandError } from '../command-error.ts';
 import { progressOn } from '../progress.ts';
 import type { Terminal } from '../terminal.ts';

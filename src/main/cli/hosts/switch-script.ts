@@ -1,6 +1,6 @@
 /** The script that switches a host's binary. It is a systemd unit of its own, and needs no client to finish (UPG3). */
 import { shellQuote } from '../../../shared/kit/shell-quote.ts';
-import type { SshAddress } from '../../ssh/address.ts';
+import type { SshAddress } from '../../cluster/ssh/address.ts';
 import { STATE_DIR } from '../setup/facts.ts';
 
 /** Has the binaries `next` and `previous` during an upgrade. /var may be mounted with noexec. */

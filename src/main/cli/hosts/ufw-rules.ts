@@ -6,8 +6,8 @@ import { advertisedAddress, isEngineNode } from '../../../shared/model/engines.t
 import { nodeSources, sourceOf } from '../../../shared/model/mesh-sources.ts';
 import { publicAddresses } from '../../../shared/model/public-addresses.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
-import type { SshAddress } from '../../ssh/address.ts';
-import { runScript } from '../../ssh/script.ts';
+import type { SshAddress } from '../../cluster/ssh/address.ts';
+import { runScript } from '../../cluster/ssh/script.ts';
 import type { Locator } from './locate.ts';
 
 const OWN_RULE =

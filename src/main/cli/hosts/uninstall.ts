@@ -2,8 +2,8 @@
 import { shellQuote } from '../../../shared/kit/shell-quote.ts';
 import { poolPathOf } from '../../../shared/model/pool.ts';
 import { SSH_ADDRESS_FILE } from '../../../shared/model/tokens.ts';
-import type { SshAddress } from '../../ssh/address.ts';
-import { runScript } from '../../ssh/script.ts';
+import type { SshAddress } from '../../cluster/ssh/address.ts';
+import { runScript } from '../../cluster/ssh/script.ts';
 import { STATE_DIR, valuesOf } from '../setup/facts.ts';
 import { BINARY_PATH } from '../setup/install.ts';
 import { NEEDRESTART_PATH, ROLES, unitName } from '../setup/units.ts';

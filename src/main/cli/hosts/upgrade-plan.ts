@@ -8,7 +8,7 @@ import { nodesInOrder } from '../../../shared/client/node-text.ts';
 import { isEngineNode } from '../../../shared/model/engines.ts';
 import { nodeVersion } from '../../../shared/model/node-version.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
-import { userName } from '../../ssh/user-name.ts';
+import { userName } from '../../cluster/ssh/user-name.ts';
 import { asCommandError, CommandError } from '../command-error.ts';
 import { tableOf } from '../present/table.ts';
 import type { Builds } from '../setup/builds.ts';

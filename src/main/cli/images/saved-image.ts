@@ -3,7 +3,7 @@
  * (the classic image store) or compressed blobs (containerd's). All three have a `manifest.json`, which comes last.
  */
 // oxlint-disable-next-line typescript/triple-slash-reference -- the package has no types
-/// <reference path="../../exec/client/tar-stream.d.ts" />
+/// <reference path="../../workloads/exec/client/tar-stream.d.ts" />
 import { type FileHandle, mkdtemp, open, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, posix } from 'node:path';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Node } from '../../../shared/wire/gen/objects.ts';
 import { IssuanceStatusState, NodeStatusState } from '../../../shared/wire/gen/types.ts';
-import { newKey, selfSigned } from '../../x509/certificates.ts';
+import { newKey, selfSigned } from '../../base/x509/certificates.ts';
 import { certificateNotice } from './certificate-notice.ts';
 
 const DAY_MS = 86_400_000;

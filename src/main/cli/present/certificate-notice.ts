@@ -1,7 +1,7 @@
 /** What `node ls` says about a node's certificate. */
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
-import { expiredAdvice, issueErrorText, lifeOf, warnFromMs } from '../../ca/expiry.ts';
+import { expiredAdvice, issueErrorText, lifeOf, warnFromMs } from '../../cluster/ca/expiry.ts';
 import { ageText } from './age.ts';
 
 /** As a clause; empty when all is well. */

@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { nodeName } from '../../../shared/client/diagnosis.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
-import { sshAddress } from '../../ssh/address.ts';
+import { sshAddress } from '../../cluster/ssh/address.ts';
 import type { Context } from './contexts-format.ts';
 import { findContext, readContexts, updateContexts } from './contexts.ts';
 import { contextOfSocket } from './selection.ts';

@@ -2,7 +2,7 @@
 import * as v from 'valibot';
 import { parse, stringify } from 'yaml';
 import { whyOf } from '../../../shared/kit/why.ts';
-import type { Learned } from '../../ssh/learned.ts';
+import type { Learned } from '../../cluster/ssh/learned.ts';
 import { CommandError } from '../command-error.ts';
 
 export type Context = {

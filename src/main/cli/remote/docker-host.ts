@@ -1,7 +1,7 @@
 /** The address at which the Docker CLI reaches a remote manager's Docker API. */
 import { shellQuote } from '../../../shared/kit/shell-quote.ts';
-import { sshAddress } from '../../ssh/address.ts';
-import { runScript } from '../../ssh/script.ts';
+import { sshAddress } from '../../cluster/ssh/address.ts';
+import { runScript } from '../../cluster/ssh/script.ts';
 import { CommandError } from '../command-error.ts';
 import { withRemote } from '../connection.ts';
 import { remoteOf } from './selection.ts';

@@ -19,7 +19,7 @@ import { containerOf } from '../../../shared/spec/edit.ts';
 import { DOCKER_LABEL } from '../../../shared/stack/labels.ts';
 import { MountType } from '../../../shared/wire/gen/types.ts';
 import { VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
-import { settingsOf, volumeRecords } from '../../volumes/stored.ts';
+import { settingsOf, volumeRecords } from '../../workloads/volumes/stored.ts';
 import { withCluster } from '../connection.ts';
 import { reportDangers } from '../confirm.ts';
 import { planOf } from '../present/plan.ts';

@@ -1,9 +1,9 @@
 /** Asks for the cluster's managers beside a command's own calls, and acts on the answer (REM9, REM11). */
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { RpcError } from '../../../shared/rpc/errors.ts';
-import { sshAddress, sshAddresses } from '../../ssh/address.ts';
-import type { Reached } from '../../ssh/dialer.ts';
-import { inheritedSettings, resolved } from '../../ssh/learned.ts';
+import { sshAddress, sshAddresses } from '../../cluster/ssh/address.ts';
+import type { Reached } from '../../cluster/ssh/dialer.ts';
+import { inheritedSettings, resolved } from '../../cluster/ssh/learned.ts';
 import { CommandError } from '../command-error.ts';
 import { processTerminal } from '../terminal.ts';
 import { findContext, readContexts, updateContexts } from './contexts.ts';

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { ListSshManagersResponse } from '../../../shared/wire/gen/tokens.ts';
-import { sshAddress, sshAddresses } from '../../ssh/address.ts';
+import { sshAddress, sshAddresses } from '../../cluster/ssh/address.ts';
 import { readContexts, updateContexts } from './contexts.ts';
 import { fixedAddressWarning, type News, refreshed } from './refresh.ts';
 

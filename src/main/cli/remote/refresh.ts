@@ -2,8 +2,8 @@
 import { isDeepStrictEqual } from 'node:util';
 import { ClientError } from '../../../shared/client/errors.ts';
 import type { ListSshManagersResponse, SshManager } from '../../../shared/wire/gen/tokens.ts';
-import { addressText, type SshAddress, sshAddress } from '../../ssh/address.ts';
-import type { Reached } from '../../ssh/dialer.ts';
+import { addressText, type SshAddress, sshAddress } from '../../cluster/ssh/address.ts';
+import type { Reached } from '../../cluster/ssh/dialer.ts';
 import type { Context } from './contexts-format.ts';
 
 /** What the user's SSH configuration says. Each call runs ssh, so only a change of the managers causes one. */

@@ -1,7 +1,7 @@
 /** Which cluster a command addresses. */
 import { Flags } from '@oclif/core';
-import { isSshAddress, loginCommand, sshAddress, sshAddresses } from '../../ssh/address.ts';
-import type { Remote } from '../../ssh/dialer.ts';
+import { isSshAddress, loginCommand, sshAddress, sshAddresses } from '../../cluster/ssh/address.ts';
+import type { Remote } from '../../cluster/ssh/dialer.ts';
 import { CommandError, ExitCode } from '../command-error.ts';
 import { requireLinux } from '../linux-only.ts';
 import { Places } from '../places.ts';
@@ -62,7 +62,7 @@ export async function remoteOf(socket: string): Promise<Remote> {
   if (name === undefined) return { addresses: sshAddresses(socket) };
   const { addresses, cluster, learned } = findContext(await readContexts(), name);
   if (learned !== undefined) {
-    const { useLearned } = await import('../../ssh/learned.ts');
+    const { useLearned } = await import('../../cluster/ssh/learned.ts');
     for (const [address, what] of Object.entries(learned)) useLearned(address, what);
   }
   return { addresses: addresses.map(sshAddress), clusterId: cluster };

@@ -5,7 +5,7 @@ import { hostPort } from '../../../shared/kit/host-port.ts';
 import { advertisedAddress } from '../../../shared/model/engines.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeRole } from '../../../shared/wire/gen/types.ts';
-import { rootCommand } from '../../ssh/address.ts';
+import { rootCommand } from '../../cluster/ssh/address.ts';
 import { CommandError } from '../command-error.ts';
 import { addressToward } from './address-choice.ts';
 import { type Facts, inspectHost, STATE_DIR } from './facts.ts';

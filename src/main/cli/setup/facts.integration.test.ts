@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { silentLog } from '../../log.ts';
-import { lockStateDir } from '../../node/state-lock.ts';
+import { lockStateDir } from '../../runtime/node/state-lock.ts';
 import { factsIn, findDaemonScript } from './facts.ts';
 
 test('set-up finds a daemon by its lock, and ignores the lock of a dead one', async () => {

@@ -2,9 +2,9 @@
 import { X509Certificate } from 'node:crypto';
 import { shellQuote } from '../../../shared/kit/shell-quote.ts';
 import { versionIn, versionProblem } from '../../../shared/model/programs.ts';
-import type { SshAddress } from '../../ssh/address.ts';
-import { runScript } from '../../ssh/script.ts';
-import { subjectField } from '../../x509/chains.ts';
+import type { SshAddress } from '../../cluster/ssh/address.ts';
+import { runScript } from '../../cluster/ssh/script.ts';
+import { subjectField } from '../../base/x509/chains.ts';
 import { CommandError } from '../command-error.ts';
 import {
   ARCHIVERS,

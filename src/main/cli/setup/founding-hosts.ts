@@ -1,5 +1,5 @@
 /** The hosts of `cluster init`: their roles, and the check of all before any is changed (SET60). */
-import { rootCommand } from '../../ssh/address.ts';
+import { rootCommand } from '../../cluster/ssh/address.ts';
 import { CommandError } from '../command-error.ts';
 import { type Facts, inspectHost } from './facts.ts';
 import type { HostSetup } from './host-setup.ts';

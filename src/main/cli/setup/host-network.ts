@@ -6,8 +6,8 @@ import { run } from '../../../shared/host/run.ts';
 import { shellQuote } from '../../../shared/kit/shell-quote.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
 import { isDockerBridge } from '../../../shared/model/tunnels.ts';
-import { destinationOf, type SshAddress } from '../../ssh/address.ts';
-import { runScript } from '../../ssh/script.ts';
+import { destinationOf, type SshAddress } from '../../cluster/ssh/address.ts';
+import { runScript } from '../../cluster/ssh/script.ts';
 import { identityIn, PRINT_CERTIFICATE, valuesOf } from './facts.ts';
 import type { Endpoint, Shell } from './ports.ts';
 

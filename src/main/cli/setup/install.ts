@@ -1,7 +1,7 @@
 /** Uploads Skein to a host, and installs it. */
 import { createReadStream } from 'node:fs';
-import type { SshAddress } from '../../ssh/address.ts';
-import { runScript, type ScriptOptions } from '../../ssh/script.ts';
+import type { SshAddress } from '../../cluster/ssh/address.ts';
+import { runScript, type ScriptOptions } from '../../cluster/ssh/script.ts';
 import { APT_UPDATE, SHELL_FUNCTIONS } from './system-packages.ts';
 
 export const BINARY_PATH = '/usr/local/bin/skein';

@@ -5,7 +5,7 @@ import { MESH_PLUGIN } from '../../../shared/model/engines.ts';
 import { Node } from '../../../shared/wire/gen/objects.ts';
 import { StatusResponse } from '../../../shared/wire/gen/operations.ts';
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
-import { localSsh } from '../../ssh/testing/local-ssh.ts';
+import { localSsh } from '../../cluster/ssh/testing/local-ssh.ts';
 import { factsIn } from './facts.ts';
 import { networkIn } from './host-network.ts';
 import { HostSetup, setupFlags } from './host-setup.ts';

@@ -5,7 +5,7 @@ import type { Control } from '../../../shared/client/cluster.ts';
 import { isPublicIpv4 } from '../../../shared/model/network-encryption.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import type { StatusResponse } from '../../../shared/wire/gen/operations.ts';
-import { runScript } from '../../ssh/script.ts';
+import { runScript } from '../../cluster/ssh/script.ts';
 import { CommandError } from '../command-error.ts';
 import { whyQuorumNeeds } from '../restart-quorum.ts';
 import {

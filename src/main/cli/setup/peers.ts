@@ -14,7 +14,7 @@ import {
 } from '../../../shared/model/networks.ts';
 import { TUNNEL_PORT, WIREGUARD_PORT } from '../../../shared/model/tunnels.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
-import { type SshAddress, sshAddress } from '../../ssh/address.ts';
+import { type SshAddress, sshAddress } from '../../cluster/ssh/address.ts';
 import { endpointsOf } from './address-choice.ts';
 import { type Host, inspectNetwork } from './host-network.ts';
 import { type HostSetup, isReady } from './host-setup.ts';

@@ -5,7 +5,7 @@ import { test, type TestContext } from 'node:test';
 import { Parser } from '@oclif/core';
 import { Node } from '../../../shared/wire/gen/objects.ts';
 import { socket, useCluster } from '../../commands/testing/typed.ts';
-import { localSsh } from '../../ssh/testing/local-ssh.ts';
+import { localSsh } from '../../cluster/ssh/testing/local-ssh.ts';
 import { withCluster } from '../connection.ts';
 import { factsIn } from './facts.ts';
 import { networkIn } from './host-network.ts';

@@ -2,8 +2,8 @@
 import type { Control } from '../../../shared/client/cluster.ts';
 import { nodeName } from '../../../shared/client/diagnosis.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
-import { sshAddress } from '../../ssh/address.ts';
-import { runScript } from '../../ssh/script.ts';
+import { sshAddress } from '../../cluster/ssh/address.ts';
+import { runScript } from '../../cluster/ssh/script.ts';
 import { asCommandError } from '../command-error.ts';
 import { flagIn, withFlag } from './address-options.ts';
 import { type Facts, inspectHost } from './facts.ts';

@@ -1,7 +1,7 @@
 /** Gives a host the libraries and programs that it lacks (SET20). */
 import { ClientError } from '../../../shared/client/errors.ts';
-import type { SshAddress } from '../../ssh/address.ts';
-import { runScript } from '../../ssh/script.ts';
+import type { SshAddress } from '../../cluster/ssh/address.ts';
+import { runScript } from '../../cluster/ssh/script.ts';
 import type { Facts } from './facts.ts';
 import type { Package } from './install.ts';
 import {

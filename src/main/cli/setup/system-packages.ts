@@ -1,5 +1,5 @@
 /** Scripts that install packages from the distribution's own repositories. They add no repository and download no script. */
-import { PROGRESS } from '../../ssh/script.ts';
+import { PROGRESS } from '../../cluster/ssh/script.ts';
 
 export const PACKAGE_MANAGERS = ['apt-get', 'dnf', 'zypper'] as const;
 export type PackageManager = (typeof PACKAGE_MANAGERS)[number];

@@ -5,7 +5,7 @@ import { AlertStatus } from '../../../shared/wire/gen/alerts.ts';
 import { Service } from '../../../shared/wire/gen/objects.ts';
 import { MountType } from '../../../shared/wire/gen/types.ts';
 import { VolumeMode, VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
-import { volumeRecords } from '../../volumes/stored.ts';
+import { volumeRecords } from '../../workloads/volumes/stored.ts';
 import { withCluster } from '../connection.ts';
 import { openControlSocket } from '../testing/control-socket.ts';
 import { looseVolumeNotes, lostFeatureNotes } from './notes.ts';

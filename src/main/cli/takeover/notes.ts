@@ -7,8 +7,8 @@ import { isLocalVolume, isSticky, MODE_LABEL } from '../../../shared/model/volum
 import type { AlertStatus } from '../../../shared/wire/gen/alerts.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { VolumeMode } from '../../../shared/wire/gen/volume_records.ts';
-import type { RecordKind } from '../../store/record-kind.ts';
-import { volumePolicies, volumeRecords } from '../../volumes/stored.ts';
+import type { RecordKind } from '../../cluster/store/record-kind.ts';
+import { volumePolicies, volumeRecords } from '../../workloads/volumes/stored.ts';
 import type { Control } from '../../../shared/client/cluster.ts';
 import { nameOf } from './journey.ts';
 import { someOf } from './tasks.ts';

@@ -6,7 +6,7 @@ import { Cluster, Node, Service, Task } from '../../../shared/wire/gen/objects.t
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { MountType, NodeRole, TaskState } from '../../../shared/wire/gen/types.ts';
 import type { Init } from '../../../shared/wire/runtime.ts';
-import type { Store } from '../../store/transaction.ts';
+import type { Store } from '../../cluster/store/transaction.ts';
 import { withCluster } from '../connection.ts';
 import { openControlSocket } from '../testing/control-socket.ts';
 import { Journey } from './journey.ts';

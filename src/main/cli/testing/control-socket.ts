@@ -1,39 +1,39 @@
 /** The control service over a store in memory, listening on a socket: what commands are tested against. */
-import { NO_AUTHORITIES } from '../../ca/testing/no-authorities.ts';
+import { NO_AUTHORITIES } from '../../cluster/ca/testing/no-authorities.ts';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { erase, type Terminal } from '../terminal.ts';
-import { testCluster } from '../../ca/testing/identities.ts';
-import { newJoinToken } from '../../ca/tokens.ts';
-import type { ControlContext } from '../../control/context.ts';
-import { controlHandlers } from '../../control/control.ts';
-import { operatorHandlers } from '../../control/operator.ts';
+import { testCluster } from '../../cluster/ca/testing/identities.ts';
+import { newJoinToken } from '../../cluster/ca/tokens.ts';
+import type { ControlContext } from '../../orchestration/control/context.ts';
+import { controlHandlers } from '../../orchestration/control/control.ts';
+import { operatorHandlers } from '../../orchestration/control/operator.ts';
 import { realEnv } from '../../env.ts';
-import { EventsService } from '../../events/service.ts';
+import { EventsService } from '../../status/events/service.ts';
 import { silentLog } from '../../log.ts';
-import { Role } from '../../rpc/authorise.ts';
-import { listenSocket } from '../../rpc/listener.ts';
-import { type Handlers, implement, type Implementation } from '../../rpc/service.ts';
-import { openMemoryStore } from '../../store/testing/memory-log.ts';
-import type { Store } from '../../store/transaction.ts';
+import { Role } from '../../cluster/rpc/authorise.ts';
+import { listenSocket } from '../../cluster/rpc/listener.ts';
+import { type Handlers, implement, type Implementation } from '../../cluster/rpc/service.ts';
+import { openMemoryStore } from '../../cluster/store/testing/memory-log.ts';
+import type { Store } from '../../cluster/store/transaction.ts';
 import { FEATURE_NAMES } from '../../../shared/model/features.ts';
 import { ManagerFeatures } from '../../../shared/wire/gen/operations.ts';
-import { type JobReports, NO_REPORTS } from '../../volumes/moves/job-board.ts';
-import type { VolumeInventory } from '../../volumes/inventory.ts';
-import { mountsService } from '../../volumes/node-data/service.ts';
-import { NodeVolumes } from '../../volumes/node-volumes.ts';
-import { noLink } from '../../link/no-link.ts';
-import { volumesService } from '../../volumes/service.ts';
+import { type JobReports, NO_REPORTS } from '../../workloads/volumes/moves/job-board.ts';
+import type { VolumeInventory } from '../../workloads/volumes/inventory.ts';
+import { mountsService } from '../../workloads/volumes/node-data/service.ts';
+import { NodeVolumes } from '../../workloads/volumes/node-volumes.ts';
+import { noLink } from '../../cluster/link/no-link.ts';
+import { volumesService } from '../../workloads/volumes/service.ts';
 import { Network, type Cluster, type Node } from '../../../shared/wire/gen/objects.ts';
 import {
   ManagerStatus,
   NodeRole,
   RaftMemberStatusReachability,
 } from '../../../shared/wire/gen/types.ts';
-import { releasesService } from '../../releases/component.ts';
-import { hasImage } from '../../images/stored.ts';
-import { consequencesService } from '../../volumes/consequences.ts';
+import { releasesService } from '../../workloads/releases/component.ts';
+import { hasImage } from '../../workloads/images/stored.ts';
+import { consequencesService } from '../../workloads/volumes/consequences.ts';
 import { type MemoryReports, memoryProblems } from './problems.ts';
 
 export type ControlSocket = AsyncDisposable & {

@@ -4,12 +4,12 @@ import { EntryNode } from '../../../shared/wire/gen/edge.ts';
 import { NodePorts, ProbedTasks, type ProbeResult } from '../../../shared/wire/gen/routes.ts';
 import { SERVICES } from '../../../shared/wire/gen/services.ts';
 import type { Codec, Init } from '../../../shared/wire/runtime.ts';
-import { REAL_TURNS } from '../../kit/turns.ts';
+import { REAL_TURNS } from '../../base/kit/turns.ts';
 import { silentLog } from '../../log.ts';
-import { ProbeReports } from '../../mesh/core/probe-reports.ts';
-import type { ProblemsContext } from '../../problems/context.ts';
-import { ProblemsService } from '../../problems/service.ts';
-import type { View } from '../../store/view.ts';
+import { ProbeReports } from '../../network/mesh/core/probe-reports.ts';
+import type { ProblemsContext } from '../../status/problems/context.ts';
+import { ProblemsService } from '../../status/problems/service.ts';
+import type { View } from '../../cluster/store/view.ts';
 
 /** What nodes have reported to the leader. Problems that come from these reports follow a change within 2 seconds. */
 export type MemoryReports = {

@@ -5,7 +5,7 @@ import { timestampOf } from '../../../shared/model/time.ts';
 import { ListBackupsResponse, VolumeBackup } from '../../../shared/wire/gen/backups.ts';
 import { ListNamedVolumesResponse, NamedVolumeStatus } from '../../../shared/wire/gen/volumes.ts';
 import { FakeTerminal, openControlSocket } from '../../cli/testing/control-socket.ts';
-import { implement } from '../../rpc/service.ts';
+import { implement } from '../../cluster/rpc/service.ts';
 import { run, useCluster } from '../testing/typed.ts';
 
 useCluster();

@@ -5,7 +5,7 @@ import { addCertificate } from '../../../shared/client/certificates.ts';
 import { argument } from '../../cli/arguments.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
-import { parsePem } from '../../x509/core/pem.ts';
+import { parsePem } from '../../base/x509/core/pem.ts';
 import { pemFile } from '../../cli/secret-file.ts';
 
 /** Whether the file has one certificate, and that is not self-signed. */

@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { Args, Flags } from '@oclif/core';
 import { millisOf } from '../../../shared/model/time.ts';
 import type { BackupHeader } from '../../../shared/wire/gen/operations.ts';
-import { contentOf, writeBackup } from '../../backup/backup-file.ts';
+import { contentOf, writeBackup } from '../../cluster/backup/backup-file.ts';
 import { ClientCommand, inspectFlags } from '../../cli/client-command.ts';
 import { CommandError } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';

@@ -5,7 +5,7 @@ import { Flags } from '@oclif/core';
 import type { Cluster } from '../../../shared/wire/gen/objects.ts';
 import type { CAConfig } from '../../../shared/wire/gen/types.ts';
 import { NodeRole, NodeStatusState } from '../../../shared/wire/gen/types.ts';
-import { isOf, issuerOf } from '../../ca/rotation.ts';
+import { isOf, issuerOf } from '../../cluster/ca/rotation.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
 import { CommandError, ExitCode, reading } from '../../cli/command-error.ts';
 import type { Control } from '../../../shared/client/cluster.ts';

@@ -4,7 +4,7 @@ import { writeFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
-import { BackupFile } from '../../backup/backup-file.ts';
+import { BackupFile } from '../../cluster/backup/backup-file.ts';
 import { CommandError, ExitCode } from '../../cli/command-error.ts';
 import { FakeTerminal } from '../../cli/testing/control-socket.ts';
 import { COMMANDS } from '../index.ts';

@@ -1,7 +1,7 @@
 /** `skein cluster init`. */
 import { Flags } from '@oclif/core';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
-import { rootCommand } from '../../ssh/address.ts';
+import { rootCommand } from '../../cluster/ssh/address.ts';
 import { ADDRESS_POOL_FLAG } from '../../cli/address-pool-flag.ts';
 import { argument } from '../../cli/arguments.ts';
 import { OutputCommand } from '../../cli/client-command.ts';

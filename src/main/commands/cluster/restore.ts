@@ -12,9 +12,9 @@ import {
   withoutTrailingSlash,
 } from '../../../shared/model/backups.ts';
 import { millisOf } from '../../../shared/model/time.ts';
-import { BackupFile } from '../../backup/backup-file.ts';
-import { BackupError } from '../../backup/records.ts';
-import type { Restored } from '../../restore/restore.ts';
+import { BackupFile } from '../../cluster/backup/backup-file.ts';
+import { BackupError } from '../../cluster/backup/records.ts';
+import type { Restored } from '../../runtime/restore/restore.ts';
 import { inspectFlags } from '../../cli/client-command.ts';
 import { credentialsFlag, credentialsOf, targetPassphraseOf } from '../../cli/backup/secrets.ts';
 import { CommandError, ExitCode } from '../../cli/command-error.ts';
@@ -23,7 +23,7 @@ import { passphraseFlag, passphrasesOf } from '../../cli/passphrase.ts';
 import { givenIn, localContextFlag, requireLocal } from '../../cli/remote/selection.ts';
 import { processTerminal, type Terminal } from '../../cli/terminal.ts';
 import { realEnv } from '../../env.ts';
-import { findBlobFiles, importBlobFiles } from '../../images/backup.ts';
+import { findBlobFiles, importBlobFiles } from '../../workloads/images/backup.ts';
 import { pemFile } from '../../cli/secret-file.ts';
 
 export class ClusterRestoreCommand extends Command {
@@ -94,7 +94,7 @@ export class ClusterRestoreCommand extends Command {
     const stateDir = flags['state-dir'];
     // Imported lazily, because it loads the raft log and LMDB.
     if (flags.images !== undefined) await requireBlobs(flags.images);
-    const { assertEmpty, restore } = await import('../../restore/restore.ts');
+    const { assertEmpty, restore } = await import('../../runtime/restore/restore.ts');
     await using cleanup = new AsyncDisposableStack();
     if (flags.from !== undefined) await assertEmpty(stateDir);
     const source =
@@ -173,7 +173,7 @@ async function fetched(flags: TargetFlags, stateDir: string, cleanup: AsyncDispo
     passphraseProblem(password) ??
     credentialsProblem(location, credentials);
   if (problem !== undefined) throw new CommandError(`cannot restore the cluster: ${problem}`);
-  const { fetchClusterBackup } = await import('../../restore/from-target.ts');
+  const { fetchClusterBackup } = await import('../../runtime/restore/from-target.ts');
   await mkdir(dirname(stateDir), { recursive: true });
   const { path: directory } = cleanup.use(await mkdtempDisposable(`${stateDir}.fetching-`));
   await fetchClusterBackup({ location, password, credentials, id }, directory).catch(

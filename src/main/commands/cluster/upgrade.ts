@@ -7,7 +7,7 @@ import type { Cluster } from '../../../shared/client/cluster.ts';
 import { nodeName } from '../../../shared/client/diagnosis.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
-import { contentOf, writeBackup } from '../../backup/backup-file.ts';
+import { contentOf, writeBackup } from '../../cluster/backup/backup-file.ts';
 import { ClientCommand } from '../../cli/client-command.ts';
 import { CommandError, ExitCode } from '../../cli/command-error.ts';
 import { confirm, yesFlag } from '../../cli/confirm.ts';

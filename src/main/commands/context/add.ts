@@ -7,7 +7,7 @@ import { withRemote } from '../../cli/connection.ts';
 import { checkContextName, readContexts, updateContexts } from '../../cli/remote/contexts.ts';
 import { followManagers } from '../../cli/remote/follow-managers.ts';
 import { remoteOf, socketOfContext } from '../../cli/remote/selection.ts';
-import { type SshAddress, sshAddress } from '../../ssh/address.ts';
+import { type SshAddress, sshAddress } from '../../cluster/ssh/address.ts';
 
 const LIST_TIMEOUT_MS = 5000;
 

@@ -28,7 +28,7 @@ import { inspectHost } from '../../cli/setup/facts.ts';
 import { checkDrain } from '../../cli/volume/drain.ts';
 import { poolOf } from '../../cli/volume/pool.ts';
 import { timeoutMsOf } from '../../cli/wait.ts';
-import type { SshAddress } from '../../ssh/address.ts';
+import type { SshAddress } from '../../cluster/ssh/address.ts';
 
 type RetireFlags = Interfaces.InferredFlags<typeof NodeRetireCommand.flags>;
 

@@ -17,7 +17,7 @@ import {
 import { connect } from '../../api.ts';
 import type { ClientCommand } from '../../cli/client-command.ts';
 import { FakeTerminal } from '../../cli/testing/control-socket.ts';
-import { collect, pulledImages } from '../../images/pulled/collector.ts';
+import { collect, pulledImages } from '../../workloads/images/pulled/collector.ts';
 import { silentLog as log } from '../../log.ts';
 import { ServiceCreateCommand } from '../service/create.ts';
 import { ServicePsCommand } from '../service/ps.ts';

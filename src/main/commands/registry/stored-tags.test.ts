@@ -6,12 +6,12 @@ import { containerOf } from '../../../shared/spec/edit.ts';
 import { ImageRecord } from '../../../shared/wire/gen/images.ts';
 import { FakeTerminal, openControlSocket } from '../../cli/testing/control-socket.ts';
 import { realEnv as env } from '../../env.ts';
-import { IMAGES } from '../../images/stored.ts';
-import { NodeLinks } from '../../link/node-links.ts';
+import { IMAGES } from '../../workloads/images/stored.ts';
+import { NodeLinks } from '../../cluster/link/node-links.ts';
 import { silentLog as log } from '../../log.ts';
-import { AdvancePulls } from '../../images/registries/advance-pulls.ts';
-import { registriesService } from '../../images/registries/component.ts';
-import { openMemoryStore } from '../../store/testing/memory-log.ts';
+import { AdvancePulls } from '../../workloads/images/registries/advance-pulls.ts';
+import { registriesService } from '../../workloads/images/registries/component.ts';
+import { openMemoryStore } from '../../cluster/store/testing/memory-log.ts';
 import { ServiceCreateCommand } from '../service/create.ts';
 
 test('the tag of a stored image is always pinned, and no registry is asked', async () => {

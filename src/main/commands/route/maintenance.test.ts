@@ -4,7 +4,7 @@ import { ListEntryNodesResponse } from '../../../shared/wire/gen/edge.ts';
 import { Cluster, Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import { openControlSocket } from '../../cli/testing/control-socket.ts';
-import { implement } from '../../rpc/service.ts';
+import { implement } from '../../cluster/rpc/service.ts';
 import { run, useCluster } from '../testing/typed.ts';
 
 useCluster();

@@ -36,8 +36,8 @@ import { serviceColumns } from '../../cli/present/services.ts';
 import { progressOn } from '../../cli/progress.ts';
 import { FakeTerminal, openControlSocket } from '../../cli/testing/control-socket.ts';
 import { waitForServices } from '../../cli/wait.ts';
-import { Channel } from '../../rpc/client.ts';
-import { clusterOver } from '../../rpc/cluster.ts';
+import { Channel } from '../../cluster/rpc/client.ts';
+import { clusterOver } from '../../cluster/rpc/cluster.ts';
 
 const { PENDING, READY, RUNNING, COMPLETE, FAILED, SHUTDOWN } = TaskState;
 const ONCE = { restart: { condition: RestartPolicyRestartCondition.NONE } };

@@ -4,8 +4,8 @@ import { resuming } from '../../../shared/client/deploy/resume.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { noLeader } from '../../../shared/rpc/unavailable.ts';
 import { openControlSocket } from '../../cli/testing/control-socket.ts';
-import { refusal } from '../../store/refusals.ts';
-import type { Transaction } from '../../store/transaction.ts';
+import { refusal } from '../../cluster/store/refusals.ts';
+import type { Transaction } from '../../cluster/store/transaction.ts';
 import { openProject } from '../testing/stack-project.ts';
 
 const file = (version: number): string => `

@@ -19,8 +19,8 @@ import {
   keyText,
   type PublicKey,
   publicKeyOf,
-} from '../../ssh/authorized-key.ts';
-import { isLearned } from '../../ssh/learned.ts';
+} from '../../cluster/ssh/authorized-key.ts';
+import { isLearned } from '../../cluster/ssh/learned.ts';
 import { durationMsOf } from '../../../shared/spec/syntax/quantities.ts';
 import type { SshManager } from '../../../shared/wire/gen/tokens.ts';
 

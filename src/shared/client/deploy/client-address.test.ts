@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { withCluster } from '../../../main/cli/connection.ts';
 import { openControlSocket } from '../../../main/cli/testing/control-socket.ts';
-import { clientAddressPlugins } from '../../../main/mesh/client-address.ts';
+import { clientAddressPlugins } from '../../../main/network/mesh/client-address.ts';
 import { CLIENT_ADDRESS_LABEL } from '../../model/client-address.ts';
 import { DEFAULTS_LABEL } from '../../model/compose-defaults.ts';
 import type { Plugin } from '../../model/plugins.ts';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { withCluster } from '../../../main/cli/connection.ts';
 import { openControlSocket } from '../../../main/cli/testing/control-socket.ts';
-import type { Store } from '../../../main/store/transaction.ts';
+import type { Store } from '../../../main/cluster/store/transaction.ts';
 import { ABANDONED_LABEL, withServiceLabel } from '../../model/job-runs.ts';
 import { Code, RpcError } from '../../rpc/errors.ts';
 import { readCompose, withFiles } from '../../stack/testing/compose.ts';

@@ -4,7 +4,7 @@ import { TEST_SEED } from '../../../../test/support/seed.ts';
 import { fc } from '../../../../test/support/fast-check.ts';
 import { withCluster } from '../../../main/cli/connection.ts';
 import { openControlSocket } from '../../../main/cli/testing/control-socket.ts';
-import type { Store } from '../../../main/store/transaction.ts';
+import type { Store } from '../../../main/cluster/store/transaction.ts';
 import { deepEqual } from '../../kit/deep-equal.ts';
 import { withNeeds } from '../../model/depends-on.ts';
 import { containerOf, withContainer } from '../../spec/edit.ts';

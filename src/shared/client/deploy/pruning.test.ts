@@ -6,7 +6,7 @@ import { TaskState } from '../../wire/gen/types.ts';
 import type { Cluster, Control } from '../cluster.ts';
 import { withCluster } from '../../../main/cli/connection.ts';
 import { openControlSocket } from '../../../main/cli/testing/control-socket.ts';
-import type { Store } from '../../../main/store/transaction.ts';
+import type { Store } from '../../../main/cluster/store/transaction.ts';
 import { removeStack } from './remove.ts';
 import { planOf } from '../../../main/cli/present/plan.ts';
 import { planDeploy } from './plan.ts';

@@ -1,4 +1,4 @@
-/** Records the images that tasks have pulled, in the format of `src/main/images/pulled/ledger.ts`. */
+/** Records the images that tasks have pulled, in the format of `src/main/workloads/images/pulled/ledger.ts`. */
 import { appendFile, mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import type Docker from 'dockerode';

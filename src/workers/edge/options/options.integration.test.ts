@@ -13,10 +13,10 @@ import { PLACES, TestEdge } from '../../../../test/support/edge.ts';
 import { VERSIONS } from '../../../../test/support/https-client.ts';
 import { TIMEOUT_MS } from '../../../../test/support/mesh.ts';
 import { until } from '../../../../test/support/until.ts';
-import { type TestCluster, testCluster } from '../../../main/ca/testing/identities.ts';
+import { type TestCluster, testCluster } from '../../../main/cluster/ca/testing/identities.ts';
 import { realEnv } from '../../../main/env.ts';
-import { routeTable } from '../../../main/https/core/route-table.ts';
-import { openMemoryStore } from '../../../main/store/testing/memory-log.ts';
+import { routeTable } from '../../../main/network/https/core/route-table.ts';
+import { openMemoryStore } from '../../../main/cluster/store/testing/memory-log.ts';
 import { Secret, Service } from '../../../shared/wire/gen/objects.ts';
 import { COMPRESSORS_MAX } from './compression.ts';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { countedSince } from '../../../main/https/request-totals.ts';
-import { SeriesTotals } from '../../../main/telemetry/usage/core/totals.ts';
+import { countedSince } from '../../../main/network/https/request-totals.ts';
+import { SeriesTotals } from '../../../main/workloads/telemetry/usage/core/totals.ts';
 import { RequestRates } from './request-rates.ts';
 
 const counts = (good: number, errors: number, latencySumMs: number) => [

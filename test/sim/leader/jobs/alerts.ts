@@ -1,11 +1,11 @@
 /** The alerts' controller with problems that come and go, and webhooks that are slow or fail. */
 import assert from 'node:assert/strict';
 import { isDeepStrictEqual } from 'node:util';
-import type { Send } from '../../../../src/main/alerts/context.ts';
-import { alertsController } from '../../../../src/main/alerts/controller.ts';
-import { LeaderSender } from '../../../../src/main/alerts/senders.ts';
-import { putAlert, stateOf } from '../../../../src/main/alerts/stored.ts';
-import type { Job, JobTerm, Write } from '../../../../src/main/store/controller.ts';
+import type { Send } from '../../../../src/main/status/alerts/context.ts';
+import { alertsController } from '../../../../src/main/status/alerts/controller.ts';
+import { LeaderSender } from '../../../../src/main/status/alerts/senders.ts';
+import { putAlert, stateOf } from '../../../../src/main/status/alerts/stored.ts';
+import type { Job, JobTerm, Write } from '../../../../src/main/cluster/store/controller.ts';
 import { durationOf } from '../../../../src/shared/model/time.ts';
 import { type AlertMessage, StoredAlert } from '../../../../src/shared/wire/gen/alerts.ts';
 import { ProblemList } from '../../../../src/shared/wire/gen/problems.ts';

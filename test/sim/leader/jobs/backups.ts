@@ -1,15 +1,18 @@
 /** Scheduled and requested backups of volumes, on nodes with a simulated restic. */
 import assert from 'node:assert/strict';
-import { backupsController } from '../../../../src/main/volumes/backups/controller.ts';
-import { createBackups } from '../../../../src/main/volumes/backups/create.ts';
-import { Scheduler } from '../../../../src/main/volumes/backups/scheduler.ts';
-import { KeyedQueue, type Term } from '../../../../src/main/volumes/backups/term.ts';
-import { putTarget } from '../../../../src/main/volumes/backups/stored.ts';
+import { backupsController } from '../../../../src/main/workloads/volumes/backups/controller.ts';
+import { createBackups } from '../../../../src/main/workloads/volumes/backups/create.ts';
+import { Scheduler } from '../../../../src/main/workloads/volumes/backups/scheduler.ts';
+import { KeyedQueue, type Term } from '../../../../src/main/workloads/volumes/backups/term.ts';
+import { putTarget } from '../../../../src/main/workloads/volumes/backups/stored.ts';
 import { silentLog } from '../../../../src/main/log.ts';
-import { VolumeProblems } from '../../../../src/main/problems/volumes.ts';
-import type { Job, JobTerm, Write } from '../../../../src/main/store/controller.ts';
-import { backupStateOf, changeBackupState } from '../../../../src/main/volumes/backup-state.ts';
-import { volumePolicies, volumeRecords } from '../../../../src/main/volumes/stored.ts';
+import { VolumeProblems } from '../../../../src/main/status/problems/volumes.ts';
+import type { Job, JobTerm, Write } from '../../../../src/main/cluster/store/controller.ts';
+import {
+  backupStateOf,
+  changeBackupState,
+} from '../../../../src/main/workloads/volumes/backup-state.ts';
+import { volumePolicies, volumeRecords } from '../../../../src/main/workloads/volumes/stored.ts';
 import { millisOf, timestampOf } from '../../../../src/shared/model/time.ts';
 import { Code, RpcError } from '../../../../src/shared/rpc/errors.ts';
 import { Encoded, type ServiceClient } from '../../../../src/shared/rpc/service.ts';

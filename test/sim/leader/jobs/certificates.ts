@@ -1,9 +1,12 @@
 /** The certificates' controller with an authority that fails, hangs and limits the rate of orders. */
 import assert from 'node:assert/strict';
-import { AcmeError } from '../../../../src/main/https/acme/error.ts';
-import { CertificateController, type Issuers } from '../../../../src/main/https/controller.ts';
-import { managedCertificates } from '../../../../src/main/https/stored.ts';
-import type { Job, JobTerm, Write } from '../../../../src/main/store/controller.ts';
+import { AcmeError } from '../../../../src/main/network/https/acme/error.ts';
+import {
+  CertificateController,
+  type Issuers,
+} from '../../../../src/main/network/https/controller.ts';
+import { managedCertificates } from '../../../../src/main/network/https/stored.ts';
+import type { Job, JobTerm, Write } from '../../../../src/main/cluster/store/controller.ts';
 import { withLabel } from '../../../../src/shared/model/cluster-labels.ts';
 import { HTTPS_LABELS } from '../../../../src/shared/model/https-settings.ts';
 import { IssuedCertificate } from '../../../../src/shared/wire/gen/certificates.ts';

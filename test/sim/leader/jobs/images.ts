@@ -1,12 +1,12 @@
 /** The removal of unused images, from the image store and from nodes, while a user pushes and deploys. */
 import assert from 'node:assert/strict';
-import { ImagesController } from '../../../../src/main/images/controller.ts';
-import { imageRecords, IMAGES } from '../../../../src/main/images/stored.ts';
-import { referenceOf } from '../../../../src/main/images/retention.ts';
-import { collectImages } from '../../../../src/main/images/registries/collection.ts';
-import { unusedImagesController } from '../../../../src/main/images/registries/controller.ts';
-import type { Job, JobTerm, Write } from '../../../../src/main/store/controller.ts';
-import type { View } from '../../../../src/main/store/view.ts';
+import { ImagesController } from '../../../../src/main/workloads/images/controller.ts';
+import { imageRecords, IMAGES } from '../../../../src/main/workloads/images/stored.ts';
+import { referenceOf } from '../../../../src/main/workloads/images/retention.ts';
+import { collectImages } from '../../../../src/main/workloads/images/registries/collection.ts';
+import { unusedImagesController } from '../../../../src/main/workloads/images/registries/controller.ts';
+import type { Job, JobTerm, Write } from '../../../../src/main/cluster/store/controller.ts';
+import type { View } from '../../../../src/main/cluster/store/view.ts';
 import { IMAGE_STORE } from '../../../../src/shared/model/stored-images.ts';
 import { timestampOf } from '../../../../src/shared/model/time.ts';
 import { Code, RpcError } from '../../../../src/shared/rpc/errors.ts';

@@ -1,8 +1,12 @@
 /** The renewal of registry logins, with a simulated registry and credential helper. */
 import assert from 'node:assert/strict';
 import { silentLog } from '../../../../src/main/log.ts';
-import { loginsController } from '../../../../src/main/images/registries/controller.ts';
-import { allLogins, loginFor, putLogin } from '../../../../src/main/images/registries/stored.ts';
+import { loginsController } from '../../../../src/main/workloads/images/registries/controller.ts';
+import {
+  allLogins,
+  loginFor,
+  putLogin,
+} from '../../../../src/main/workloads/images/registries/stored.ts';
 import { timestampOf } from '../../../../src/shared/model/time.ts';
 import { StoredRegistryLogin } from '../../../../src/shared/wire/gen/registries.ts';
 import type { NewJobScenario } from './scenario.ts';

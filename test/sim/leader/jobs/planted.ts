@@ -6,37 +6,37 @@ export const JOB_BUGS: Readonly<Record<string, Bug>> = {
   'certificate-renewed-too-late': {
     what: 'a certificate is renewed after it has expired',
     seed: 2,
-    file: 'src/main/https/core/schedule.ts',
+    file: 'src/main/network/https/core/schedule.ts',
     changes: [{ right: '* 2) / 3', wrong: '* 4) / 3' }],
   },
   'renewal-not-scheduled': {
     what: 'a renewal waits for the next change of a route or of the leader',
     seed: 1,
-    file: 'src/main/https/controller.ts',
+    file: 'src/main/network/https/controller.ts',
     changes: [{ right: 'if (dueAtMs === Infinity) return', wrong: 'if (dueAtMs > 0) return' }],
   },
   'retry-after-ignored': {
     what: 'an order is repeated before the authority’s Retry-After',
     seed: 1,
-    file: 'src/main/https/controller.ts',
+    file: 'src/main/network/https/controller.ts',
     changes: [{ right: '{ reason, retryAfterMs }', wrong: '{ reason, retryAfterMs: 0 }' }],
   },
   'order-backoff-stays-short': {
     what: 'a failed order is repeated every minute',
     seed: 1,
-    file: 'src/main/https/core/schedule.ts',
+    file: 'src/main/network/https/core/schedule.ts',
     changes: [{ right: 'BACKOFF_MS[count - 1]', wrong: 'BACKOFF_MS[0]' }],
   },
   'orders-without-a-limit': {
     what: 'all due certificates are ordered at once',
     seed: 1,
-    file: 'src/main/https/controller.ts',
+    file: 'src/main/network/https/controller.ts',
     changes: [{ right: ' && busy < STEPS_AT_ONCE[source]', wrong: '' }],
   },
   'alert-delivered-before-sent': {
     what: 'an alert counts as delivered before the webhook has responded',
     seed: 1,
-    file: 'src/main/alerts/channel.ts',
+    file: 'src/main/status/alerts/channel.ts',
     changes: [
       {
         right: 'const reason = await send(',
@@ -47,7 +47,7 @@ export const JOB_BUGS: Readonly<Record<string, Bug>> = {
   'alert-delivery-not-awaited': {
     what: 'a leader sends an alert again while its delivery is being stored',
     seed: 1,
-    file: 'src/main/alerts/channel.ts',
+    file: 'src/main/status/alerts/channel.ts',
     changes: [
       {
         right: 'await write((state) => delivered(state, message, env.nowMs()));',

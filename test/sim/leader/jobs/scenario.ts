@@ -1,6 +1,6 @@
 /** What a feature provides to run its jobs in the simulation, and what it gets from it. */
-import type { Job, JobTerm, Write } from '../../../../src/main/store/controller.ts';
-import type { Store } from '../../../../src/main/store/transaction.ts';
+import type { Job, JobTerm, Write } from '../../../../src/main/cluster/store/controller.ts';
+import type { Store } from '../../../../src/main/cluster/store/transaction.ts';
 import type { World } from '../../world.ts';
 
 export type JobSetting = {

@@ -3,15 +3,15 @@
  * that a run can cover weeks. Leaders change, commits are slow, and a write that failed may still commit.
  */
 import assert from 'node:assert/strict';
-import { LeaderClock } from '../../../../src/main/leader/clock.ts';
-import { LeaderLoop } from '../../../../src/main/leader/loop.ts';
-import type { Write } from '../../../../src/main/store/controller.ts';
-import { TermStore } from '../../../../src/main/store/term-store.ts';
+import { LeaderClock } from '../../../../src/main/orchestration/leader/clock.ts';
+import { LeaderLoop } from '../../../../src/main/orchestration/leader/loop.ts';
+import type { Write } from '../../../../src/main/cluster/store/controller.ts';
+import { TermStore } from '../../../../src/main/cluster/store/term-store.ts';
 import {
   type MemoryStore,
   openMemoryStore,
-} from '../../../../src/main/store/testing/memory-log.ts';
-import { StoreError } from '../../../../src/main/store/transaction.ts';
+} from '../../../../src/main/cluster/store/testing/memory-log.ts';
+import { StoreError } from '../../../../src/main/cluster/store/transaction.ts';
 import { Cluster } from '../../../../src/shared/wire/gen/objects.ts';
 import type { Listen } from '../../trace.ts';
 import { EPOCH_MS, errorOf, World } from '../../world.ts';

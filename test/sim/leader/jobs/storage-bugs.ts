@@ -1,13 +1,13 @@
 /** Bugs that are planted in the jobs for backups, images and registry logins. */
 import type { Bug } from '../../planted.ts';
 
-const SCHEDULER = 'src/main/volumes/backups/scheduler.ts';
+const SCHEDULER = 'src/main/workloads/volumes/backups/scheduler.ts';
 
 export const STORAGE_BUGS: Readonly<Record<string, Bug>> = {
   'backups-overlap': {
     what: 'a requested backup does not wait for a scheduled one of the same volume',
     seed: 1,
-    file: 'src/main/volumes/backups/create.ts',
+    file: 'src/main/workloads/volumes/backups/create.ts',
     changes: [{ right: 'term.queue.run(ids,', wrong: 'term.queue.run([],' }],
   },
   'backup-slot-leaks': {
@@ -19,7 +19,7 @@ export const STORAGE_BUGS: Readonly<Record<string, Bug>> = {
   'backup-failure-not-stored': {
     what: 'a failed backup is not reported as a problem',
     seed: 1,
-    file: 'src/main/volumes/backups/volume-backup.ts',
+    file: 'src/main/workloads/volumes/backups/volume-backup.ts',
     changes: [
       {
         right: 'record(({ failure }) => ({ failure: failedAgain(failure, text, nowMs) }));',
@@ -30,25 +30,25 @@ export const STORAGE_BUGS: Readonly<Record<string, Bug>> = {
   'backup-outlives-its-term': {
     what: 'a backup keeps running after its leader has lost leadership',
     seed: 1,
-    file: 'src/main/volumes/backups/barrier.ts',
+    file: 'src/main/workloads/volumes/backups/barrier.ts',
     changes: [{ right: 'Backup(request, { signal: this.#signal })', wrong: 'Backup(request, {})' }],
   },
   'stored-image-in-use-removed': {
     what: 'the stored image that a service would roll back to is removed',
     seed: 1,
-    file: 'src/main/images/stored.ts',
+    file: 'src/main/workloads/images/stored.ts',
     changes: [{ right: 'note(previousSpec?.task, spec.annotations.name);', wrong: '' }],
   },
   'pulled-image-in-use-removed': {
     what: 'a node removes the image that a service would roll back to',
     seed: 1,
-    file: 'src/main/images/registries/collection.ts',
+    file: 'src/main/workloads/images/registries/collection.ts',
     changes: [{ right: '[spec.task, previousSpec?.task]', wrong: '[spec.task]' }],
   },
   'renewal-overwrites-login': {
     what: 'a renewal overwrites a login that a user made while the helper ran',
     seed: 1,
-    file: 'src/main/images/registries/controller.ts',
+    file: 'src/main/workloads/images/registries/controller.ts',
     changes: [{ right: 'if (deepEqual(loginFor(tx, login.host), entry)) ', wrong: '' }],
   },
 };

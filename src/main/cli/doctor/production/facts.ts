@@ -13,7 +13,7 @@ import {
   RaftMemberStatusReachability,
   TaskState,
 } from '../../../../shared/wire/gen/types.ts';
-import { machineOf } from '../../../volumes/machines.ts';
+import { machineOf } from '../../../workloads/volumes/machines.ts';
 import { readRepeating } from './swarm-defaults.ts';
 
 export async function readFacts(cluster: Cluster) {

@@ -1,0 +1,487 @@
+/**
+ * The durable raft log: an LMDB database with a journal in front of it.
+ *
+ * An LMDB commit syncs twice and rewrites the path to each changed page. So a save appends one
+ * synced journal record, which is all that raft waits for, and the records are periodically flushed
+ * to the database in one transaction. Startup reads the database, then the journal.
+ *
+ * All terms and the newest entries, including all unflushed ones, are kept in memory, so the core
+ * rarely reads the disk. Long operations, such as compaction or storing a snapshot, are split into
+ * short transactions.
+ */
+import assert from 'node:assert/strict';
+import { existsSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { RaftMember } from '../../../../shared/wire/gen/raft.ts';
+import { ClusterSnapshot } from '../../../../shared/wire/gen/snapshot.ts';
+import {
+  Entry,
+  HardState,
+  Snapshot,
+  SnapshotMetadata,
+} from '../../../../shared/wire/gen/raftpb.ts';
+import { DamagedFileError } from '../../../base/kit/damaged-file.ts';
+import { diskError } from '../../../base/kit/disk-error.ts';
+import { checkLmdbFile, LmdbFileError } from '../../../base/kit/lmdb-file.ts';
+import { limitBytes } from '../core/entry-size.ts';
+import type { Persist } from '../core/ready.ts';
+import type { InitialState } from '../core/storage.ts';
+import { Cipher, DecryptError } from './cipher.ts';
+import type { DurableLog, ReceivedSnapshot, SnapshotMeta, StoredSnapshot } from './durable-log.ts';
+import { CACHE_BYTES_MIN, EntryCache } from './entry-cache.ts';
+import { Journal, JOURNAL_BYTES, JOURNAL_START, JournalError } from './journal.ts';
+import {
+  decodeJournalMark,
+  decodePosition,
+  decodeMeta,
+  decodeSaved,
+  encodeJournalMark,
+  encodePosition,
+  encodeMeta,
+  encodeSaved,
+  type Description,
+  type Saved,
+} from './records.ts';
+import { EncryptedDatabase, type EncryptedTable } from './encrypted-database.ts';
+import { REMEDY } from './remedy.ts';
+import { SnapshotPieces } from './snapshot-pieces.ts';
+import { TermRuns } from './term-runs.ts';
+import { UnflushedRecords } from './unflushed.ts';
+
+const KEY = {
+  hardState: 'hard-state',
+  snapshot: 'snapshot',
+  compacted: 'compacted',
+  member: 'member',
+  peers: 'peers',
+  journal: 'journal',
+} as const;
+
+const KEYS: ReadonlySet<string> = new Set(Object.values(KEY));
+
+/** Approximate journal bytes that trigger a flush to the database. */
+const FLUSH_BYTES = 1024 * 1024;
+
+// The cache must hold two journals: the one being flushed, and what arrives meanwhile.
+assert(
+  2 * JOURNAL_BYTES <= CACHE_BYTES_MIN,
+  'an entry that is not in the database must be in memory',
+);
+
+export class LmdbLog implements DurableLog {
+  readonly #directory: string;
+  readonly #database: EncryptedDatabase;
+  readonly #journal: Journal;
+  /** Cached, because every call to a manager reads it. */
+  #member: RaftMember | undefined;
+  #peers: readonly RaftMember[] | undefined;
+  readonly #state: EncryptedTable<string>;
+  readonly #entries: EncryptedTable<number>;
+  readonly #pieces: SnapshotPieces;
+  readonly #cipher: Cipher;
+  #hardState: HardState = HardState.create();
+  #snapshot: Description | undefined;
+  /** The last compacted entry. */
+  #compacted = { index: 0, term: 0 };
+  #terms = new TermRuns(1);
+  readonly #cache = new EntryCache();
+  readonly #unflushed = new UnflushedRecords();
+  /** The index of the last entry in the database. */
+  #stored = 0;
+  /** Serializes flushes. */
+  #flushing: Promise<void> = Promise.resolve();
+  /** Set once a save has failed, after which memory is ahead of the disk. */
+  #failure: Error | undefined;
+
+  /**
+   * Opens or creates the log in `directory`, which must exist.
+   *
+   * @param dataKey the encryption key; `old`, if given, only decrypts (see `rekey`)
+   * @throws DamagedFileError, also for wrong keys; LogInUseError if another process has it open
+   */
+  constructor(directory: string, dataKey: Uint8Array, old?: Uint8Array) {
+    this.#directory = directory;
+    this.#cipher = new Cipher(old ?? dataKey);
+    if (old !== undefined) this.#cipher.use(dataKey);
+    this.#inWords(() => existsSync(this.#path) && checkLmdbFile(this.#path));
+    this.#database = new EncryptedDatabase(this.#path, this.#cipher);
+    this.#state = this.#database.table('state', (key) => key);
+    this.#entries = this.#database.table('entries', (index) => `entry/${index}`);
+    this.#pieces = new SnapshotPieces(this.#database);
+    this.#journal = new Journal(join(directory, 'journal'));
+    try {
+      this.#inWords(() => this.#load());
+    } catch (error) {
+      this.#journal.close();
+      void this.#database[Symbol.asyncDispose]();
+      throw error;
+    }
+  }
+
+  /** Runs `read`, converting corruption errors to DamagedFileError. */
+  #inWords<T>(read: () => T): T {
+    try {
+      return read();
+    } catch (error) {
+      const isJournal = error instanceof JournalError;
+      const isDamage = error instanceof DecryptError || error instanceof LmdbFileError;
+      if (!isJournal && !isDamage) throw error;
+      const path = isJournal ? join(this.#directory, 'journal') : this.#path;
+      throw new DamagedFileError(path, error.message, REMEDY, { cause: error });
+    }
+  }
+
+  #load(): void {
+    for (const key of this.#state.keys()) {
+      if (!KEYS.has(key)) throw new LmdbFileError(`unexpected record "${key}"`);
+    }
+    const hardState = this.#state.get(KEY.hardState);
+    if (hardState !== undefined) this.#hardState = HardState.decode(hardState);
+    const snapshot = this.#state.get(KEY.snapshot);
+    if (snapshot !== undefined) this.#snapshot = decodeMeta(snapshot);
+    const compacted = this.#state.get(KEY.compacted);
+    if (compacted !== undefined) this.#compacted = decodePosition(compacted);
+    this.#terms = new TermRuns(this.firstIndex());
+    for (const { key, value } of this.#entries.range(this.firstIndex())) {
+      if (key !== this.lastIndex() + 1)
+        throw new LmdbFileError(`the entry before entry ${key} is missing`);
+      this.#remember(decodeEntry(key, value));
+    }
+    this.#stored = this.lastIndex();
+    // This must precede any write.
+    this.#database.assertOurs(this.#directory);
+    this.#replay();
+  }
+
+  /** Replays the journal's records since the last flush. */
+  #replay(): void {
+    const stored = this.#state.get(KEY.journal);
+    const mark = stored === undefined ? JOURNAL_START : decodeJournalMark(stored);
+    if (stored === undefined) {
+      if (this.#journal.wasUsed())
+        throw new LmdbFileError('the database does not record its position in the journal');
+      this.#journal.create();
+      // From now on, a missing journal or a wrong data key is detected.
+      this.#database.writeNow(() => this.#state.put(KEY.journal, encodeJournalMark(mark)));
+    }
+    for (const record of this.#journal.open(mark, (content) => this.#isEncrypted(content))) {
+      const saved = decodeSaved(record);
+      const entries = saved.entries.map(({ index, encrypted }) =>
+        decodeEntry(index, this.#entries.decrypt(index, encrypted)),
+      );
+      const { hardState } = saved;
+      if (hardState !== undefined) {
+        this.#hardState = HardState.decode(this.#state.decrypt(KEY.hardState, hardState));
+      }
+      this.#show(entries, saved);
+    }
+  }
+
+  #isEncrypted(record: Buffer): boolean {
+    try {
+      const { hardState, entries } = decodeSaved(record);
+      if (hardState !== undefined) this.#state.decrypt(KEY.hardState, hardState);
+      for (const { index, encrypted } of entries) this.#entries.decrypt(index, encrypted);
+      return true;
+    } catch {
+      return false; // the record was torn, so the repair produced garbage
+    }
+  }
+
+  /** The number of journal records in which a corrupt byte was repaired at startup. */
+  get repaired(): number {
+    return this.#journal.repaired;
+  }
+
+  get #path(): string {
+    return join(this.#directory, 'log.mdb');
+  }
+
+  #remember(entry: Entry): void {
+    this.#terms.push(entry.term);
+    this.#cache.push(entry);
+  }
+
+  initialState(): InitialState {
+    const confState = this.#snapshot?.meta.confState ?? SnapshotMetadata.create().confState;
+    return { hardState: this.#hardState, confState };
+  }
+
+  firstIndex(): number {
+    return this.#compacted.index + 1;
+  }
+
+  lastIndex(): number {
+    return this.#terms.last;
+  }
+
+  term(index: number): number | null {
+    return index === this.#compacted.index ? this.#compacted.term : this.#terms.at(index);
+  }
+
+  entries(from: number, end: number, bytesMax: number): readonly Entry[] | null {
+    if (from < this.firstIndex()) return null;
+    assert(end <= this.lastIndex() + 1, `entries up to ${end} of ${this.lastIndex()}`);
+    const cached = this.#cache.slice(from, end);
+    if (cached !== undefined) return limitBytes(cached, bytesMax);
+    const read: Entry[] = [];
+    let bytes = 0;
+    // Cached entries may not be in the database yet.
+    const until = Math.min(end, this.#cache.first);
+    for (const { key, value, encryptedBytes } of this.#entries.range(from, until)) {
+      bytes += encryptedBytes;
+      if (bytes > bytesMax && read.length > 0) break;
+      read.push(decodeEntry(key, value));
+    }
+    return limitBytes(read, bytesMax);
+  }
+
+  snapshot(): Snapshot | null {
+    if (this.#snapshot === undefined) return Snapshot.create();
+    const { index, term, confState } = this.#snapshot.meta;
+    return { data: undefined, metadata: { index, term, confState } };
+  }
+
+  member(): RaftMember | undefined {
+    if (this.#member !== undefined) return this.#member;
+    const stored = this.#state.get(KEY.member);
+    return (this.#member = stored && RaftMember.decode(stored));
+  }
+
+  peers(): readonly RaftMember[] {
+    if (this.#peers !== undefined) return this.#peers;
+    const stored = this.#state.get(KEY.peers);
+    return (this.#peers = stored === undefined ? [] : ClusterSnapshot.decode(stored).members);
+  }
+
+  async saveMember(member: RaftMember, peers: readonly RaftMember[] = []): Promise<void> {
+    const group = ClusterSnapshot.encode({ members: peers, removed: [] });
+    await this.#database.write(() => {
+      this.#state.put(KEY.member, RaftMember.encode(member));
+      this.#state.put(KEY.peers, group);
+    });
+    this.#member = member;
+    this.#peers = peers;
+  }
+
+  async save(persist: Persist, received?: ReceivedSnapshot): Promise<void> {
+    if (this.#failure !== undefined) throw this.#failure;
+    assert.equal(
+      persist.snapshot?.metadata.index,
+      received?.meta.index,
+      'a newer snapshot arrived',
+    );
+    try {
+      if (received !== undefined) await this.#saveReceived(persist, received);
+      else await this.#saveNext(persist);
+    } catch (error) {
+      throw this.#fail(error);
+    }
+  }
+
+  #fail(cause: unknown): Error {
+    return (this.#failure ??= diskError(this.#path, cause));
+  }
+
+  async #saveNext(persist: Persist): Promise<void> {
+    const saved = this.#take(persist);
+    const record = encodeSaved(saved);
+    const bytes = record.reduce((sum, part) => sum + part.length, 0);
+    const written = this.#journal.fits(bytes) ? this.#journal.append(record) : this.#flush(true);
+    setImmediate(() => this.#cipher.prepare()); // during the disk write, after sending
+    await written;
+    // If the flush fails, the next save fails.
+    if (this.#unflushed.bytes >= FLUSH_BYTES) this.#flush().catch(() => undefined);
+  }
+
+  /** Stores a leader's snapshot with the rest of `persist`; both take effect atomically. */
+  async #saveReceived(persist: Persist, received: ReceivedSnapshot): Promise<void> {
+    await this.#flush();
+    const described = await this.#writePieces(received.meta, received.chunks);
+    const { index, term } = described.meta;
+    // Later entries would be mistaken for the snapshot's successors.
+    this.#truncate(index + 1);
+    this.#snapshot = described;
+    this.#compactTo({ index, term });
+    this.#setState(KEY.snapshot, encodeMeta(described));
+    this.#take(persist);
+    await this.#flush();
+    await this.#removeGone();
+  }
+
+  /** Encrypts a save and makes it visible in memory immediately. */
+  #take({ entries, hardState }: Persist): Saved {
+    const [first] = entries;
+    assert((first?.index ?? 0) <= this.lastIndex() + 1, `gap before ${first?.index}`);
+    if (hardState !== null) this.#hardState = hardState;
+    const saved = {
+      hardState:
+        hardState === null
+          ? undefined
+          : this.#state.encrypt(KEY.hardState, HardState.encode(hardState)),
+      entries: entries.map((entry) => ({
+        index: entry.index,
+        encrypted: this.#entries.encrypt(entry.index, Entry.encode(entry)),
+      })),
+    };
+    this.#show(entries, saved);
+    return saved;
+  }
+
+  #show(entries: readonly Entry[], { hardState, entries: encryptedEntries }: Saved): void {
+    const [first] = entries;
+    if (first !== undefined) this.#truncate(first.index);
+    for (const entry of entries) this.#remember(entry);
+    for (const { index, encrypted } of encryptedEntries) this.#unflushed.addEntry(index, encrypted);
+    if (hardState !== undefined) this.#unflushed.setState(KEY.hardState, hardState);
+  }
+
+  /** Drops the entries from `index` on, which a new leader has overwritten. */
+  #truncate(index: number): void {
+    for (let i = this.lastIndex(); i >= index; i -= 1) this.#unflushed.removeEntry(i);
+    this.#cache.truncate(index);
+    this.#terms.truncate(index);
+  }
+
+  /** Queues a state record for the next flush. */
+  #setState(key: string, plain: Uint8Array): void {
+    this.#unflushed.setState(key, this.#state.encrypt(key, plain));
+  }
+
+  /**
+   * Writes all unflushed records to the database in one transaction. Resolves when that is durable.
+   *
+   * @param rewinds also rewinds the journal, which must have no write in flight
+   */
+  #flush(rewinds = false): Promise<void> {
+    const flushed = this.#flushing.then(() => this.#flushNow(rewinds));
+    this.#flushing = flushed.catch(() => undefined); // the caller gets the error
+    return flushed;
+  }
+
+  async #flushNow(rewinds: boolean): Promise<void> {
+    // The records of a failed flush would be missing.
+    if (this.#failure !== undefined) throw this.#failure;
+    const mark = rewinds ? this.#journal.rewind() : this.#journal.mark;
+    this.#setState(KEY.journal, encodeJournalMark(mark));
+    const { entries, state } = this.#unflushed.take();
+    const last = this.lastIndex();
+    const stored = this.#stored;
+    this.#stored = last;
+    const puts = (): void => {
+      for (let i = stored; i > last; i -= 1) this.#entries.remove(i);
+      for (const [index, encrypted] of entries) this.#entries.putEncrypted(index, encrypted);
+      for (const [key, encrypted] of state) this.#state.putEncrypted(key, encrypted);
+    };
+    await this.#database.write(puts).catch((error: unknown) => {
+      throw this.#fail(error);
+    });
+    // A new leader may have replaced entries meanwhile, and the database has their old versions.
+    this.#cache.trim(Math.min(last + 1, this.#unflushed.firstIndex));
+  }
+
+  #compactTo(mark: { readonly index: number; readonly term: number }): void {
+    this.#compacted = mark;
+    this.#terms.compact(mark.index);
+    this.#cache.compact(mark.index);
+    this.#setState(KEY.compacted, encodePosition(mark));
+  }
+
+  async saveSnapshot(meta: SnapshotMeta, chunks: AsyncIterable<Uint8Array>): Promise<void> {
+    const described = await this.#writePieces(meta, chunks);
+    // This write makes it the newest snapshot; a crash before it keeps the old one.
+    await this.#database.write(() => this.#state.put(KEY.snapshot, encodeMeta(described)));
+    this.#snapshot = described;
+    await this.#removeGone();
+  }
+
+  /** Stores a snapshot's content in short transactions, without making it current. */
+  async #writePieces(
+    meta: SnapshotMeta,
+    chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
+  ): Promise<Description> {
+    assert(
+      meta.index > (this.#snapshot?.meta.index ?? 0),
+      'a snapshot must be newer than the previous snapshot',
+    );
+    // A write that failed may have left pieces of the same index.
+    await this.#removeGone();
+    return this.#pieces.write(meta, chunks);
+  }
+
+  removeLeftovers(): Promise<void> {
+    return this.#removeGone();
+  }
+
+  /** Removes compacted entries and the pieces of other snapshots. */
+  async #removeGone(): Promise<void> {
+    const first = this.firstIndex();
+    await this.#entries.removeAll(
+      () => true,
+      (index) => index >= first,
+    );
+    await this.#pieces.removeOthers(this.#snapshot?.meta.index);
+  }
+
+  readSnapshot(): StoredSnapshot | undefined {
+    if (this.#snapshot === undefined) return undefined;
+    const stored = this.#pieces.read(this.#snapshot);
+    return { ...stored, chunks: this.#eachInWords(stored.chunks) };
+  }
+
+  *#eachInWords(chunks: Iterable<Uint8Array>): Generator<Uint8Array, void> {
+    const iterator = chunks[Symbol.iterator]();
+    for (;;) {
+      const { value, done } = this.#inWords(() => iterator.next());
+      if (done === true) return;
+      yield value;
+    }
+  }
+
+  async compact(index: number): Promise<void> {
+    const term = this.term(index);
+    if (term === null || index <= this.#compacted.index) return;
+    assert(
+      index <= (this.#snapshot?.meta.index ?? 0),
+      'cannot compact entries that no snapshot covers',
+    );
+    // Store the position first, so that earlier entries left by a crash are ignored. The flush also
+    // covers the journal's copies, so they are never replayed.
+    this.#compactTo({ index, term });
+    await this.#flush();
+    await this.#removeGone();
+  }
+
+  /**
+   * Switches to `key` and re-encrypts all records. Yields after each short, durable transaction,
+   * and may be abandoned at any yield. Once it finishes, older keys are no longer needed.
+   */
+  async *rekey(key: Uint8Array): AsyncGenerator<void, void> {
+    this.#cipher.use(key);
+    await this.#flush(); // after this the journal's records, under any key, are not needed
+    yield* this.#state.reseal();
+    yield* this.#entries.reseal();
+    yield* this.#pieces.reseal();
+    this.#cipher.forgetOthers();
+  }
+
+  snapshotBytes(): number {
+    return this.#snapshot?.bytes ?? 0;
+  }
+
+  sizeBytes(): number {
+    return statSync(this.#path).size + JOURNAL_BYTES;
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#flushing;
+    this.#journal.close();
+    await this.#database[Symbol.asyncDispose]();
+  }
+}
+
+function decodeEntry(index: number, bytes: Uint8Array): Entry {
+  const entry = Entry.decode(bytes);
+  assert.equal(entry.index, index, 'a stored entry has the wrong index');
+  return entry;
+}

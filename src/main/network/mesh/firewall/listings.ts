@@ -1,0 +1,155 @@
+/** Parses the output of `iptables-save` and `nft list table`. What is not understood may let a client in (FWL1). Pure. */
+import { isDockerBridge } from '../../../../shared/model/tunnels.ts';
+import { PortConfigProtocol } from '../../../../shared/wire/gen/types.ts';
+import type { Filter, Rule } from './rules.ts';
+
+/** `never`: no new connection from another host meets the condition. Undefined: some may. */
+type Meaning = Pick<Rule, 'protocols' | 'ports' | 'clients'> | 'never' | undefined;
+/** The pattern's group is a value, or a list of them. */
+type Condition = readonly [RegExp, (values: readonly string[]) => Meaning];
+
+function protocols(names: readonly string[]): Meaning {
+  const tcp = names.includes('tcp') || names.includes('6') ? [PortConfigProtocol.TCP] : [];
+  const udp = names.includes('udp') || names.includes('17') ? [PortConfigProtocol.UDP] : [];
+  return { protocols: [...tcp, ...udp] };
+}
+
+function ports(ranges: readonly string[]): Meaning {
+  if (!ranges.every((range) => /^\d+(?:[-:]\d+)?$/.test(range))) return undefined;
+  const ends = ranges.map((range) => range.split(/[-:]/).map(Number));
+  return { ports: ends.map(([first = 0, last = first]) => [first, last]) };
+}
+
+const states = (names: readonly string[]): Meaning =>
+  names.some((name) => name.toLowerCase() === 'new') ? {} : 'never';
+
+const devices = (names: readonly string[]): Meaning =>
+  names.every((name) => /^(?:lo|br-[*+])$/.test(name) || isDockerBridge(name))
+    ? 'never'
+    : undefined;
+
+const addresses = (subnets: readonly string[]): Meaning =>
+  subnets.every((subnet) => /^(?:127\.|224\.|::1(?:\/128)?$)/.test(subnet)) ? 'never' : undefined;
+
+const interfaces = (names: readonly string[]): Meaning => ({ clients: names });
+
+const sources = (subnets: readonly string[]): Meaning =>
+  subnets.some((subnet) => subnet.endsWith('/0'))
+    ? undefined
+    : { clients: subnets.map((subnet) => subnet.replace(/(?<=\.\d+)\/32$|\/128$/, '')) };
+
+const option = (name: string): RegExp => new RegExp(`(?<!!) (?:${name}) (\\S+)`);
+
+const IPTABLES: readonly Condition[] = [
+  [option('-p'), protocols],
+  [option('--dports?'), ports],
+  [option('--ctstate|--state'), states],
+  [option('-i'), devices],
+  [option('-s|-d'), addresses],
+  [option('-i'), interfaces],
+  [option('-s'), sources],
+];
+
+/** Matches no comparison, concatenation or named set. */
+const expression = (name: string): RegExp =>
+  new RegExp(`(?<! \\.) (?:${name}) (\\{[^}]*\\}|[\\w":]\\S*)(?!\\S| [./] )`);
+
+const NFT: readonly Condition[] = [
+  [expression('meta l4proto|ip protocol|ip6 nexthdr'), protocols],
+  [/ (tcp|udp|sctp|icmp|icmpv6|igmp)(?= [ds]port | type | code | flags )/, protocols],
+  [expression('(?:th )?dport'), ports],
+  [expression('ct state'), states],
+  [/ ct status (dnat)(?!\S)/, () => 'never'],
+  [expression('iif|iifname'), devices],
+  [expression('ip6? [sd]addr'), addresses],
+  [expression('iif|iifname'), interfaces],
+  [expression('ip6? saddr'), sources],
+];
+
+/** Skein's rules let only containers in. */
+const OWN_RULE = /comment "skein: /;
+
+function ruleOf(
+  text: string,
+  conditions: readonly Condition[],
+  verdict: Pick<Rule, 'action' | 'target'>,
+): Rule[] {
+  let rest = text;
+  let rule: Omit<Rule, 'isConditional'> = verdict;
+  for (const [pattern, meaningOf] of conditions) {
+    const values = pattern.exec(rest)?.[1]?.match(/[^\s{},"]+/g);
+    const meaning = values ? meaningOf(values) : undefined;
+    if (meaning === 'never') return [];
+    if (meaning === undefined) continue;
+    rule = { ...rule, ...meaning };
+    rest = rest.replace(pattern, '');
+  }
+  const isConditional = rest.trim() !== '' || rule.clients !== undefined;
+  // The unknown condition may name a port.
+  if (rest.includes('dport')) rule = { ...rule, clients: undefined };
+  // A ban of some clients decides nothing, and there can be thousands.
+  if (isConditional && rule.action === 'drop' && rule.ports === undefined) return [];
+  return [{ ...rule, isConditional }];
+}
+
+function actionOf(word: string): Rule['action'] {
+  if (word === 'drop' || word === 'reject') return 'drop';
+  return word === 'return' || word === 'jump' || word === 'goto' ? word : 'accept';
+}
+
+function iptablesRule(line: string): Rule[] {
+  if (OWN_RULE.test(line)) return [];
+  const bare = line
+    .replaceAll(/"(?:[^"\\]|\\.)*"/g, 'text')
+    .replaceAll(/ --comment \S+| -m (?:comment|tcp|udp|multiport|conntrack|state)(?= )/g, '');
+  const [, text = '', flag, target] = /^(.*?) -([jg]) (\S+)/.exec(bare) ?? [];
+  // ufw uses this chain to keep some ports, such as Samba's, out of its log.
+  if (target === undefined || /^(?:LOG|NFLOG|ufw6?-skip-to-policy-input)$/.test(target)) return [];
+  if (/^(?:ACCEPT|DROP|REJECT|RETURN)$/.test(target))
+    return ruleOf(text, IPTABLES, { action: actionOf(target.toLowerCase()) });
+  return ruleOf(text, IPTABLES, { action: flag === 'g' ? 'goto' : 'jump', target });
+}
+
+/** @param listing of the table `filter` */
+export function iptablesFilters(listing: string, family: string, program: string): Filter[] {
+  const chains = new Map<string, Rule[]>();
+  for (const [, name = ''] of listing.matchAll(/^:(\S+)/gm)) chains.set(name, []);
+  if (!chains.has('INPUT')) return [];
+  for (const [, name = '', line = ''] of listing.matchAll(/^-A (\S+)(.*)/gm))
+    chains.get(name)?.push(...iptablesRule(line));
+  // A disabled ufw leaves other chains behind.
+  const ufw = chains.has('ufw-user-input') ? 'ufw' : undefined;
+  const firewall = ufw ?? (chains.has('INPUT_ZONES') ? 'firewalld' : program);
+  const dropsByDefault = /^:INPUT DROP/m.test(listing);
+  return [{ firewall, table: `${family} filter`, input: 'INPUT', dropsByDefault, chains }];
+}
+
+const NFT_REMARKS =
+  / (?:comment|prefix) "[^"]*"| counter(?: packets \d+ bytes \d+)?(?!\S)|(?<!jump|goto) log(?!\S)/g;
+const NFT_VERDICT = /^(.*?) (accept|drop|reject|return|jump|goto|queue|vmap|xt target)(?: (\S+)|$)/;
+
+function nftRules(line: string): Rule[] {
+  if (OWN_RULE.test(line)) return [];
+  const bare = line.replaceAll(NFT_REMARKS, '');
+  const [, key, entries] = /^(.*) vmap \{ (.*) \}$/.exec(bare) ?? [];
+  if (entries !== undefined)
+    return entries.split(', ').flatMap((entry) => nftRules(`${key} ${entry.replace(' : ', ' ')}`));
+  const [, text = '', word, target = ''] = NFT_VERDICT.exec(bare) ?? [];
+  return word === undefined ? [] : ruleOf(text, NFT, { action: actionOf(word), target });
+}
+
+export function nftFilters(listing: string, table: string): Filter[] {
+  if (/^\tflags .*dormant/m.test(listing)) return [];
+  const firewall = table.endsWith(' firewalld') ? 'firewalld' : 'nft';
+  const chains = new Map<string, Rule[]>();
+  const filters: Filter[] = [];
+  for (const [, name = '', body = ''] of listing.matchAll(/^\tchain (\S+) \{$(.*?)^\t\}/gms)) {
+    // Deeper lines belong to an anonymous chain, which counts as unknown.
+    const lines = Array.from(body.matchAll(/^\t\t(\S.*)/gm), ([, line = '']) => ` ${line.trim()}`);
+    chains.set(name, lines.flatMap(nftRules));
+    const policy = /^\t\ttype filter hook input .* policy (\w+);/m.exec(body)?.[1];
+    if (policy !== undefined)
+      filters.push({ firewall, table, input: name, dropsByDefault: policy === 'drop', chains });
+  }
+  return filters;
+}

@@ -1,0 +1,127 @@
+/** The leader's end of `WatchNetworks`, `SyncNetworks` and `ConfirmNetworks`. */
+import { isUnresponsive } from '../../../shared/model/node-status.ts';
+import { Encoded } from '../../../shared/rpc/service.ts';
+import type {
+  NetworkChanges,
+  SyncNetworksRequest,
+  SyncNetworksResponse,
+  WatchNetworksRequest,
+} from '../../../shared/wire/gen/routes.ts';
+import { REAL_TURNS, type Turns } from '../../base/kit/turns.ts';
+import { Feed, notLeader } from '../../cluster/link/feed.ts';
+import type { Sink } from '../../cluster/rpc/service.ts';
+import type { Change, Store } from '../../cluster/store/transaction.ts';
+import type { View } from '../../cluster/store/view.ts';
+import { NetworkIndex, type TaskTest } from './core/network-index.ts';
+import { NetworkReader } from './core/network-reader.ts';
+import { hasFailedOver, withFailedOverTasks } from './failed-over.ts';
+import { NetworkSync, type SyncedStream } from './network-sync.ts';
+
+export class NetworkFeed {
+  readonly #store: Store;
+  readonly #turns: Pick<Turns, 'soon' | 'turn'>;
+  readonly #feed: Feed<NetworkChanges>;
+  readonly #sync = new NetworkSync();
+  /** Set while this manager leads. */
+  #index: NetworkIndex | undefined;
+  /** Set while a new leader reads the store. Calls wait for it, because a node would drop the tasks not yet read (JRN7). */
+  #loading: Promise<void> | undefined;
+
+  constructor(
+    store: Store,
+    gatherMs: (streams: number) => number,
+    turns: Pick<Turns, 'soon' | 'turn'> = REAL_TURNS,
+  ) {
+    this.#store = store;
+    this.#turns = turns;
+    this.#feed = new Feed(gatherMs);
+  }
+
+  /** The caller passes each later commit to `commit`. */
+  start(isLastResort?: TaskTest): void {
+    const index = (this.#index = this.#store.view(
+      (view) => new NetworkIndex(view, hasFailedOver, isLastResort),
+    ));
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const load = (): void => {
+      if (
+        this.#index === index &&
+        !this.#store.view((view) => index.load(view, this.#turns.turn()))
+      ) {
+        this.#turns.soon(load);
+        return;
+      }
+      if (this.#loading === promise) this.#loading = undefined;
+      resolve();
+    };
+    this.#loading = promise;
+    this.#feed.start();
+    load();
+  }
+
+  stop(): void {
+    this.#feed.stop();
+    this.#index = undefined;
+    this.#loading = undefined;
+  }
+
+  commit(changes: readonly Change[], view: View): void {
+    this.#index?.commit(withFailedOverTasks(changes, view), view);
+  }
+
+  watch(nodeId: string, request: WatchNetworksRequest, sink: Sink<NetworkChanges>): Promise<void> {
+    return this.#whenLoaded(async (index) => {
+      const wake = (): void => this.#feed.wake(stream);
+      const stream: SyncedStream = { nodeId, hasNetwork: (id) => reader.servesNetwork(id), wake };
+      const reader = new NetworkReader(index, nodeId, request, wake);
+      const next = (): Encoded[] => {
+        const message = reader.next(this.#sync.takeToken(stream));
+        return message === undefined ? [] : [new Encoded(message)];
+      };
+      try {
+        this.#store.view((view) => index.reinstate(nodeId, view));
+        this.#sync.add(stream);
+        await this.#feed.serve(sink, { key: stream, next });
+      } finally {
+        reader.close();
+        this.#sync.remove(stream);
+      }
+    });
+  }
+
+  /** An encoded `NetworkChanges` with all of a node's tables. */
+  snapshotFor(nodeId: string): Uint8Array {
+    if (this.#index === undefined || this.#loading !== undefined) throw notLeader();
+    const request = { virtualIps: true, journal: false };
+    const reader = new NetworkReader(this.#index, nodeId, request, () => undefined);
+    const message = reader.next()!;
+    reader.close();
+    return message;
+  }
+
+  sync(nodeId: string, request: SyncNetworksRequest): Promise<SyncNetworksResponse> {
+    const { networkIds, taskId, moreTaskIds } = request;
+    const isResponsive = (id: string): boolean => {
+      const node = this.#store.view((view) => view.nodes.get(id));
+      return node !== undefined && !isUnresponsive(node);
+    };
+    return this.#whenLoaded(async (index) => {
+      this.#store.view((view) => {
+        for (const id of [taskId, ...moreTaskIds]) index.withdraw(nodeId, id, view);
+      });
+      return { lateNodes: await this.#sync.wait(networkIds, isResponsive) };
+    });
+  }
+
+  confirm(nodeId: string, token: number): void {
+    this.#sync.confirm(nodeId, token);
+  }
+
+  /** Calls that have waited run in the order of their arrival. */
+  async #whenLoaded<T>(run: (index: NetworkIndex) => Promise<T>): Promise<T> {
+    const index = this.#index;
+    if (this.#loading !== undefined) await this.#loading;
+    if (index === undefined || index !== this.#index) throw notLeader();
+    return run(index);
+  }
+}

@@ -1,0 +1,184 @@
+/** Two nodes' network streams against the leader's `Routes` service, without a transport between them. */
+import assert from 'node:assert/strict';
+import { PassThrough } from 'node:stream';
+import { test } from 'node:test';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { until } from '../../../../test/support/until.ts';
+import { VIRTUAL_IP_PLUGIN } from '../../../shared/model/engines.ts';
+import { HOST_PLUGIN } from '../../../shared/model/plugins.ts';
+import { Code, hasCode } from '../../../shared/rpc/errors.ts';
+import { Encoded } from '../../../shared/rpc/service.ts';
+import { Node, Task } from '../../../shared/wire/gen/objects.ts';
+import { NetworkChanges } from '../../../shared/wire/gen/routes.ts';
+import { NodeStatusState, TaskState } from '../../../shared/wire/gen/types.ts';
+import { realEnv } from '../../env.ts';
+import { silentLog } from '../../log.ts';
+import { JournalError } from './core/journal-decoder.ts';
+import { NetworkIndex } from './core/network-index.ts';
+import { FEED_REQUESTS } from './feed-requests.ts';
+import { NetworkFeed } from './network-feed.ts';
+import { MeshService } from './service.ts';
+import { openMemoryStore } from '../../cluster/store/testing/memory-log.ts';
+import { type NetworkRoutes, NetworkStream } from './network-stream.ts';
+
+function clientOf({ implementation }: MeshService, nodeId: string): NetworkRoutes {
+  const call = async (name: string, request: unknown, sink?: unknown) => {
+    const found = implementation.methods.find(({ method }) => method.path.endsWith(`/${name}`));
+    return Reflect.apply(found?.handler ?? assert.fail(name), undefined, [
+      request,
+      { nodeId },
+      sink,
+    ]);
+  };
+  return {
+    SyncNetworks: (request) => call('SyncNetworks', request),
+    ConfirmNetworks: (request) => call('ConfirmNetworks', request),
+    WatchNetworks: (request, { signal } = {}) => {
+      const stream = new PassThrough({ objectMode: true });
+      const write = async ({ bytes }: Encoded) => void stream.write(NetworkChanges.decode(bytes));
+      call('WatchNetworks', request, { signal, write }).catch(() => stream.end());
+      return stream;
+    },
+  };
+}
+
+/** Two nodes of one host; the first has the tasks. */
+async function openStore(taskIds = ['t']) {
+  const { store } = openMemoryStore(realEnv);
+  await store.update((tx) => {
+    for (const id of ['a', 'b']) {
+      const plugins = [
+        { type: HOST_PLUGIN, name: 'shared' },
+        { type: VIRTUAL_IP_PLUGIN, name: 'nftables' },
+      ];
+      const status = { state: NodeStatusState.READY };
+      tx.nodes.create(Node.create({ id, status, description: { engine: { plugins } } }));
+    }
+    const running = { status: { state: TaskState.RUNNING }, desiredState: TaskState.RUNNING };
+    for (const [index, id] of taskIds.entries()) {
+      const networks = [{ network: { id: 'net' }, addresses: [`10.0.0.${5 + index}/24`] }];
+      tx.tasks.create(Task.create({ id, nodeId: 'a', ...running, networks }));
+    }
+  });
+  return store;
+}
+
+test('a task is stopped only after every node on its network has applied its removal', async (t) => {
+  const store = await openStore();
+  const routes = new MeshService(store);
+  routes.start();
+  t.after(() => routes.stop());
+
+  const join = (nodeId: string, applied: () => Promise<boolean>) => {
+    const health: boolean[] = [];
+    const networks = ({ virtualIps }: NetworkChanges): void => {
+      health.push(...(virtualIps?.local[0]?.tasks.map(({ healthy }) => healthy) ?? []));
+    };
+    const stream = new NetworkStream({ networks, applied, networksOf: () => ['net'] }, silentLog);
+    void stream.follow({ routes: clientOf(routes, nodeId), signal: t.signal });
+    return { stream, health };
+  };
+  const [asked, kernel] = [Promise.withResolvers<void>(), Promise.withResolvers<boolean>()];
+  const a = join('a', async () => true);
+  const b = join('b', () => {
+    asked.resolve();
+    return kernel.promise;
+  });
+  await nextTurn();
+
+  await store.update((tx) => tx.tasks.patch('t', { desiredState: TaskState.SHUTDOWN }));
+  let mayStop = false;
+  const syncing = a.stream.sync('t').then(() => (mayStop = true));
+  await asked.promise;
+  await nextTurn();
+  assert.deepEqual([b.health, mayStop], [[true, false], false]);
+  kernel.resolve(true);
+  await syncing;
+});
+
+for (const [leader, journal, calls] of [
+  ['a current leader', true, 1],
+  ['an older leader', false, 20],
+] as const) {
+  test(`[JRN8] 20 tasks that stop together are all withdrawn, in ${calls} calls to ${leader}`, async (t) => {
+    const taskIds = Array.from({ length: 20 }, (_, index) => `t${index}`);
+    const withdraw = t.mock.method(NetworkIndex.prototype, 'withdraw');
+    const service = new MeshService(await openStore(taskIds));
+    service.start();
+    t.after(() => service.stop());
+    const client = clientOf(service, 'a');
+    const routes = {
+      ...client,
+      WatchNetworks: (_, options) =>
+        client.WatchNetworks({ ...FEED_REQUESTS.WatchNetworks, journal }, options),
+    } satisfies NetworkRoutes;
+    const syncNetworks = t.mock.method(routes, 'SyncNetworks');
+    const [asked, kernel] = [Promise.withResolvers<void>(), Promise.withResolvers<boolean>()];
+    const applied = (): Promise<boolean> => (asked.resolve(), kernel.promise);
+    const thread = { networks: () => undefined, applied, networksOf: () => ['net'] };
+    const stream = new NetworkStream(thread, silentLog);
+    void stream.follow({ routes, signal: t.signal });
+    await nextTurn();
+
+    let stopped = 0;
+    const syncing = taskIds.map((id) => stream.sync(id).then(() => (stopped += 1)));
+    await asked.promise;
+    await nextTurn();
+    assert.deepEqual(
+      withdraw.mock.calls.map((call) => call.arguments[1]),
+      taskIds,
+    );
+    assert.equal(stopped, 0);
+    kernel.resolve(true);
+    await Promise.all(syncing);
+    assert.equal(syncNetworks.mock.callCount(), calls);
+  });
+}
+
+test('[JRN6] an invalid message ends the stream, and is not passed on', async (t) => {
+  const first = NetworkChanges.create({ complete: true, journal: { sequence: 1 } });
+  const stream = new PassThrough({ objectMode: true });
+  for (const message of [first, first]) stream.write(message);
+  const networks = t.mock.fn();
+  const thread = { networks, applied: async () => true, networksOf: () => [] };
+  const routes = {
+    ...clientOf(new MeshService(await openStore()), 'a'),
+    WatchNetworks: () => stream,
+  };
+  const following = new NetworkStream(thread, silentLog).follow({ routes, signal: t.signal });
+  await assert.rejects(following, JournalError);
+  assert.deepEqual([networks.mock.callCount(), stream.destroyed], [1, true]);
+});
+
+test('[JRN7] a new leader reads the store in pieces, and answers only when it has read all of it', async (t) => {
+  const pieces: (() => void)[] = [];
+  const soon = (run: () => void) => (pieces.push(run), () => undefined);
+  const feed = new NetworkFeed(await openStore(), () => 0, { soon, turn: () => () => false });
+  const received: NetworkChanges[] = [];
+  const write = async (message: NetworkChanges | Encoded): Promise<void> =>
+    void received.push(message instanceof Encoded ? NetworkChanges.decode(message.bytes) : message);
+  const watch = (): Promise<void> =>
+    assert.rejects(
+      feed.watch('b', FEED_REQUESTS.WatchNetworks, { signal: t.signal, write }),
+      (error) => hasCode(error, Code.UNAVAILABLE),
+    );
+
+  feed.start();
+  const deposed = watch();
+  feed.stop();
+  pieces.shift()?.();
+  await deposed;
+
+  feed.start();
+  const watching = watch();
+  const syncing = feed.sync('a', { networkIds: ['net'], taskId: 't', moreTaskIds: [] });
+  await nextTurn();
+  assert.deepEqual([received.length, pieces.length], [0, 1]);
+  pieces.shift()?.();
+  await until('the request for a confirmation', 10_000, () => received.length === 2);
+  assert.equal(received[0]?.virtualIps?.local[0]?.tasks[0]?.id, 't');
+  feed.confirm('b', received[1]?.virtualIps?.confirm ?? 0);
+  assert.deepEqual(await syncing, { lateNodes: [] });
+  feed.stop();
+  await watching;
+});

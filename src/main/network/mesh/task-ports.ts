@@ -1,0 +1,33 @@
+/** Tells the leader what a task serves (SVC91, SVC93). */
+import { clientsOf, reachablePorts, readListeners } from '../../../shared/host/listening.ts';
+import { answersRequests } from '../../../shared/host/answers-requests.ts';
+import { SUCCESSION_PORTS_MAX } from '../../../shared/model/succession.ts';
+import { type InspectPortsRequest, InspectPortsResponse } from '../../../shared/wire/gen/routes.ts';
+import type { NodeLinks } from '../../cluster/link/node-links.ts';
+import { implement, type Implementation } from '../../cluster/rpc/service.ts';
+import type { PortProbe } from './port-probe.ts';
+
+const CALL_TIMEOUT_MS = 10_000;
+
+export const taskPortsService = (probe: Pick<PortProbe, 'ownNetworkOf'>): Implementation =>
+  implement('TaskPorts', {
+    InspectPorts: async ({ taskId, triesHttp }) => {
+      const network = await probe.ownNetworkOf(taskId);
+      if (network === undefined) return InspectPortsResponse.create();
+      const ports = reachablePorts((await readListeners(network.namespace)).found ?? []);
+      if (ports.length === 0 || ports.length > SUCCESSION_PORTS_MAX)
+        return InspectPortsResponse.create();
+      const clients = await clientsOf(network.namespace, ports);
+      const isHttpServer =
+        triesHttp && clients !== 'none' && (await answersRequests(network.host, ports));
+      return { ports, isHttpServer, isInUse: clients === 'current' };
+    },
+  });
+
+/** The leader's end. It returns undefined for a node that is disconnected or lacks the call. */
+export const portInspector =
+  (links: Pick<NodeLinks, 'get' | 'client'>) =>
+  (nodeId: string, request: InspectPortsRequest): Promise<InspectPortsResponse> | undefined =>
+    links.get(nodeId)?.services.includes('TaskPorts') === true
+      ? links.client(nodeId, 'TaskPorts').InspectPorts(request, { timeoutMs: CALL_TIMEOUT_MS })
+      : undefined;

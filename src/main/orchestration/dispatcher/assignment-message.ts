@@ -1,0 +1,125 @@
+/**
+ * Encodes an `AssignmentsMessage` around existing bytes. A task's stored encoding is copied
+ * unchanged instead of being rebuilt from an object.
+ */
+import { Config, Secret, Task } from '../../../shared/wire/gen/objects.ts';
+import {
+  AssignmentChangeAssignmentAction,
+  AssignmentsMessageType,
+} from '../../../shared/wire/gen/dispatcher.ts';
+import { Writer } from '../../../shared/wire/runtime.ts';
+import { withGateLabel } from '../leader/volumes/start-gate.ts';
+import type { Delta, Dependency } from './core/assignments.ts';
+import { type Given, NOTHING_GIVEN } from './driven-secrets.ts';
+import { withNodeSocket } from './socket-mounts.ts';
+import { withVolumesFrom } from '../leader/volumes/anonymous.ts';
+import { withRegistryLogin } from '../../workloads/images/registries/stored.ts';
+import type { View } from '../../cluster/store/view.ts';
+import { guardedTask } from '../../workloads/volumes/guard.ts';
+
+/** Field numbers, as tags of length-delimited fields. */
+const TAG = {
+  changes: (4 << 3) | 2,
+  resultsIn: (3 << 3) | 2,
+  appliesTo: (2 << 3) | 2,
+  type: 1 << 3,
+  assignment: (1 << 3) | 2,
+  action: 2 << 3,
+  task: (1 << 3) | 2,
+  secret: (2 << 3) | 2,
+  config: (3 << 3) | 2,
+  /** The same in every object. */
+  id: (1 << 3) | 2,
+} as const;
+
+const { UPDATE, REMOVE } = AssignmentChangeAssignmentAction;
+
+const writer = new Writer();
+
+/** One change: action, then the assignment with its one item. Written back to front. */
+function writeChange(itemTag: number, item: Uint8Array, action: number): void {
+  writeChangeOf(itemTag, () => writer.raw(item), action);
+}
+
+function writeChangeOf(itemTag: number, writeItem: () => void, action: number): void {
+  const change = writer.length;
+  if (action !== 0) {
+    writer.varint(action);
+    writer.varint(TAG.action);
+  }
+  const assignment = writer.length;
+  const item = writer.length;
+  writeItem();
+  writer.close(item);
+  writer.varint(itemTag);
+  writer.close(assignment);
+  writer.varint(TAG.assignment);
+  writer.close(change);
+  writer.varint(TAG.changes);
+}
+
+/** A removal carries `{ id }` alone. */
+function writeRemoval(itemTag: number, id: string): void {
+  const writeId = (): void => {
+    writer.string(id);
+    writer.varint(TAG.id);
+  };
+  writeChangeOf(itemTag, writeId, REMOVE);
+}
+
+/**
+ * Undefined if the object was removed meanwhile, so that the task fails on the node with that
+ * reason, or if a driver provides the secret.
+ */
+function dependencyBytes(view: View, dependency: Dependency): Uint8Array | undefined {
+  if (dependency.kind === 'secret') {
+    const secret = view.secrets.get(dependency.id);
+    const isHere = secret !== undefined && !secret.internal && secret.spec.driver === undefined;
+    return isHere ? Secret.encode(secret) : undefined;
+  }
+  const config = view.configs.get(dependency.id);
+  return config === undefined ? undefined : Config.encode(config);
+}
+
+/**
+ * Encodes the message for `delta`. Secrets and configs precede the tasks that need them.
+ *
+ * @param sequence the number of the stream's previous message; 0 for the first.
+ */
+export function assignmentsMessage(
+  view: View,
+  delta: Delta,
+  sequence: number,
+  given: Given = NOTHING_GIVEN,
+): Uint8Array {
+  for (const id of given.dropped) writeRemoval(TAG.secret, id);
+  for (const { kind, id } of delta.releasedDependencies.toReversed()) {
+    writeRemoval(kind === 'secret' ? TAG.secret : TAG.config, id);
+  }
+  for (const id of delta.removedTasks.toReversed()) writeRemoval(TAG.task, id);
+  for (const id of delta.tasks.toReversed()) {
+    const row = view.tasks.get(id);
+    if (row === undefined) continue;
+    const mounted = withNodeSocket(view, row, withGateLabel(view, row, guardedTask(view, row)));
+    const changed = withRegistryLogin(view, row, withVolumesFrom(view, row, mounted));
+    if (changed === undefined) writeChangeOf(TAG.task, () => row.write(writer), UPDATE);
+    else writeChangeOf(TAG.task, () => Task.write(writer, changed), UPDATE);
+  }
+  for (const secret of given.secrets) writeChange(TAG.secret, Secret.encode(secret), UPDATE);
+  for (const dependency of delta.dependencies.toReversed()) {
+    const bytes = dependencyBytes(view, dependency);
+    if (bytes === undefined) continue;
+    writeChange(dependency.kind === 'secret' ? TAG.secret : TAG.config, bytes, UPDATE);
+  }
+  writer.string(String(sequence + 1));
+  writer.varint(TAG.resultsIn);
+  if (sequence > 0) {
+    writer.string(String(sequence));
+    writer.varint(TAG.appliesTo);
+  }
+  if (!delta.complete) {
+    writer.varint(AssignmentsMessageType.INCREMENTAL);
+    writer.varint(TAG.type);
+  }
+  return writer.finish();
+}

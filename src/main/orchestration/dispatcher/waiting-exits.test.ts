@@ -1,0 +1,93 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { COMPOSE_DEFAULTS, DEFAULTS_LABEL } from '../../../shared/model/compose-defaults.ts';
+import { withNeeds } from '../../../shared/model/depends-on.ts';
+import { RUNTIME_PLUGIN } from '../../../shared/model/plugins.ts';
+import { START_TIMEOUT_LABEL } from '../../../shared/model/readiness.ts';
+import { successionLabels } from '../../../shared/model/succession.ts';
+import { EXITED_WAITING_LABEL } from '../../../shared/model/task-cause.ts';
+import { timestampOf } from '../../../shared/model/time.ts';
+import { DOCKER_LABEL } from '../../../shared/stack/labels.ts';
+import { Service, Task } from '../../../shared/wire/gen/objects.ts';
+import { TaskState } from '../../../shared/wire/gen/types.ts';
+import { Bench } from './testing/bench.ts';
+
+const { STARTING, RUNNING, FAILED } = TaskState;
+const LABELS = { [DEFAULTS_LABEL]: COMPOSE_DEFAULTS, [DOCKER_LABEL]: 'app' };
+
+type Scene = {
+  /** Of the broker's tasks. */
+  readonly states?: readonly TaskState[];
+  readonly afterMs?: number;
+  readonly updated?: 'broker' | 'worker';
+  readonly hasListened?: boolean;
+  readonly labels?: Readonly<Record<string, Readonly<Record<string, string>>>>;
+  readonly err?: string;
+};
+
+async function isExcused(scene: Scene): Promise<boolean> {
+  const { states = [RUNNING], afterMs = 20_000, err = 'task: non-zero exit (1)' } = scene;
+  await using bench = await Bench.open();
+  const engine = { plugins: [{ type: RUNTIME_PLUGIN, name: 'docker' }] };
+  const session = bench.calls.open('n1', 'Session', { description: { hostname: 'n1', engine } });
+  const { sessionId } = await session.next();
+  await bench.write((tx) => {
+    for (const name of ['broker', 'worker']) {
+      const spec = { annotations: { name, labels: { ...LABELS, ...scene.labels?.[name] } } };
+      const updateStatus =
+        scene.updated === name ? { startedAt: timestampOf(bench.clockMs + 1) } : undefined;
+      tx.services.create(Service.create({ id: name, spec, specVersion: {}, updateStatus }));
+    }
+    const labels = scene.hasListened
+      ? successionLabels({ ports: [5672], isHttp: false, isRequired: false })
+      : {};
+    const task = {
+      serviceId: 'broker',
+      specVersion: {},
+      desiredState: RUNNING,
+      annotations: { labels },
+    };
+    for (const state of states) {
+      const status = { state, appliedAt: timestampOf(bench.clockMs) };
+      tx.tasks.create(Task.create({ ...task, id: `b${state}`, status }));
+    }
+  });
+  await bench.createTask('t', { serviceId: 'worker' });
+  bench.clockMs += afterMs;
+  const updates = [{ taskId: 't', status: { state: FAILED, err } }];
+  await bench.calls.ask('n1', 'UpdateTaskStatus', { sessionId, updates });
+  await bench.stop(true);
+  const stored = bench.store.view((view) => view.tasks.get('t')?.toTask());
+  assert.equal(stored?.status.state, FAILED);
+  assert.equal(stored.status.err, err);
+  return EXITED_WAITING_LABEL in stored.annotations.labels;
+}
+
+const needs = (name: string) => withNeeds({}, [{ name, condition: 'started' }]);
+
+test('[MNG84] an exit is excused while another service of the stack starts', async () => {
+  const scenes: Scene[] = [
+    {},
+    { states: [STARTING], afterMs: 200_000 },
+    { afterMs: 100_000, labels: { broker: { [START_TIMEOUT_LABEL]: '2m' } } },
+    { updated: 'broker', hasListened: true, states: [STARTING] },
+    { updated: 'broker', labels: { worker: needs('broker') } },
+  ];
+  for (const scene of scenes) assert.ok(await isExcused(scene), JSON.stringify(scene));
+});
+
+test('[MNG84] any other exit is a crash', async () => {
+  const scenes: Scene[] = [
+    { afterMs: 61_000 },
+    { states: [STARTING], afterMs: 301_000 },
+    { states: [FAILED, STARTING] },
+    { updated: 'broker', hasListened: true },
+    { updated: 'broker', states: [STARTING] },
+    { updated: 'worker' },
+    { labels: { broker: needs('worker') } },
+    { labels: { broker: { [DOCKER_LABEL]: 'other' } } },
+    { labels: { worker: { [DEFAULTS_LABEL]: 'swarm' } } },
+    { err: 'task: non-zero exit (137): out of memory' },
+  ];
+  for (const scene of scenes) assert.ok(!(await isExcused(scene)), JSON.stringify(scene));
+});

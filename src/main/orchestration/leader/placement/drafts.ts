@@ -1,0 +1,85 @@
+/** Reserves nodes for drafts. The thread places them like waiting tasks, and cannot tell the difference. */
+import type { Node } from '../../../../shared/wire/gen/objects.ts';
+import type { Store } from '../../../cluster/store/transaction.ts';
+import type { View } from '../../../cluster/store/view.ts';
+import { concernsPlacement } from '../constraints/constraints.ts';
+import { type Draft, DraftWaits, type NodeReservation, type TaskModel } from '../mirror/drafts.ts';
+import type { WaitingTasks } from '../volumes/waiting-tasks.ts';
+import type { PlacementMirror } from './mirror.ts';
+import { needsOf, type TaskNetworks } from './task-networks.ts';
+import type { PlacementVerdicts } from './verdicts.ts';
+
+type Parts = {
+  readonly store: Store;
+  readonly mirror: PlacementMirror;
+  readonly networks: TaskNetworks;
+  readonly withVolumes: WaitingTasks;
+  readonly verdicts: PlacementVerdicts;
+  readonly enqueue: () => void;
+};
+
+export class PlacementDrafts {
+  readonly waits = new DraftWaits();
+  readonly #parts: Parts;
+  /** For each open reservation, the IDs of the nodes that have changed since it began. */
+  readonly #changedNodes = new Set<Set<string>>();
+
+  constructor(parts: Parts) {
+    this.#parts = parts;
+  }
+
+  noteNode(old: Node, node: Node): void {
+    if (this.#changedNodes.size === 0 || !concernsPlacement(old, node)) return;
+    for (const ids of this.#changedNodes) ids.add(node.id);
+  }
+
+  reserve(model: TaskModel): NodeReservation | undefined {
+    const { mirror, networks, withVolumes, enqueue } = this.#parts;
+    const generic = model.shared().spec.resources?.reservations?.generic ?? [];
+    const isPlain = (): boolean => !withVolumes.mayBePinned(model);
+    if (generic.length > 0 || mirror.hasFailedStarts(model.serviceId) || !isPlain())
+      return undefined;
+    const needs = needsOf(model);
+    const changedNodes = new Set<string>();
+    this.#changedNodes.add(changedNodes);
+    let lastId = '';
+    return {
+      isLost: this.waits.watchThread(),
+      add: (drafts) => {
+        mirror.addDrafts(model, networks.rulesFor(needs), drafts);
+        lastId = drafts.at(-1)?.id ?? lastId;
+        enqueue();
+      },
+      answered: () => this.waits.wait(() => !mirror.isUnsentDraft(lastId)),
+      claim: (head, drafts) => {
+        // The image may have turned out to have volumes.
+        if (!isPlain()) return [];
+        let last = { nodeId: '', isValid: false };
+        return drafts.filter(({ id, nodeId }) => {
+          if (nodeId !== last.nodeId)
+            last = { nodeId, isValid: !changedNodes.has(nodeId) && this.#isAsKnown(head, nodeId) };
+          return last.isValid && networks.claimDraft(id, needs, nodeId);
+        });
+      },
+      end: (unused) => {
+        this.#changedNodes.delete(changedNodes);
+        this.#release(unused);
+      },
+    };
+  }
+
+  /** Whether the node is available on the head, and has no uncommitted change that the thread would have to know. */
+  #isAsKnown(head: View, nodeId: string): boolean {
+    const { store, mirror, verdicts } = this.#parts;
+    const number = mirror.nodes.numberOf(nodeId);
+    if (number === undefined || !verdicts.isAvailable(head, number, nodeId)) return false;
+    const [known, node] = [store.view((view) => view.nodes.get(nodeId)), head.nodes.get(nodeId)];
+    return known !== undefined && node !== undefined && !concernsPlacement(known, node);
+  }
+
+  #release(drafts: readonly Draft[]): void {
+    const { mirror, networks, enqueue } = this.#parts;
+    for (const { id } of drafts) if (mirror.dropDraft(id)) networks.dropDraft(id);
+    if (drafts.length > 0) enqueue();
+  }
+}

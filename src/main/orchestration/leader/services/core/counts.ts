@@ -1,0 +1,58 @@
+/** How many tasks a service should have, and how many of a job's have completed. */
+import { RunSlots } from '../../../../../shared/model/run-outcome.ts';
+import { wasInterrupted } from '../../../../../shared/model/task-cause.ts';
+import type { Service } from '../../../../../shared/wire/gen/objects.ts';
+import { TaskState } from '../../../../../shared/wire/gen/types.ts';
+import type { TaskRow, View } from '../../../../cluster/store/view.ts';
+import type { SlotKey } from './ledger.ts';
+import { restartOf } from './restart.ts';
+import { type Rules, rulesOf } from './rules.ts';
+import { gateOf } from './survey.ts';
+import { endedByItself, isWanted, newestFirst } from './tasks.ts';
+
+export function desiredAndCompleted(
+  view: View,
+  service: Service | undefined,
+  tasks: readonly TaskRow[],
+): { readonly desiredTasks: number; readonly completedTasks: number } {
+  const mode = service?.spec.mode;
+  if (service === undefined || mode === undefined) return { desiredTasks: 0, completedTasks: 0 };
+  if (mode.case === 'replicated') {
+    return { desiredTasks: asNumber(mode.value.replicas), completedTasks: 0 };
+  }
+  const rules = rulesOf(service);
+  const present = tasks.filter(
+    (task) =>
+      task.desiredState < TaskState.REMOVE && (!rules.isJob || rules.isFresh(task, undefined)),
+  );
+  const slots = new RunSlots(service.spec);
+  if (rules.isJob) for (const task of present) slots.add(task, true);
+  const { completed } = slots;
+  const completedTasks = completed.size;
+  if (mode.case === 'replicatedJob') {
+    return { desiredTasks: asNumber(mode.value.maxConcurrent), completedTasks };
+  }
+  return {
+    desiredTasks: wantedNodes(view, present, rules).difference(completed).size,
+    completedTasks,
+  };
+}
+
+/** The nodes where a task is meant to run, or would be if it had not ended permanently. */
+function wantedNodes(view: View, tasks: readonly TaskRow[], rules: Rules): ReadonlySet<SlotKey> {
+  const isOpen = ({ nodeId }: TaskRow): boolean => gateOf(view.nodes.get(nodeId), rules) === 'open';
+  const counting = tasks.filter(
+    (task) => isWanted(task) || ((endedByItself(task) || wasInterrupted(task)) && isOpen(task)),
+  );
+  const nodes = new Set(counting.map(({ nodeId }) => nodeId));
+  if (!rules.isJob) return nodes;
+  // A job's final failure outlasts a drain or the loss of the node.
+  for (const [nodeId, rows] of Map.groupBy(tasks, (task) => task.nodeId))
+    if (!restartOf(newestFirst(rows), rules).again) nodes.add(nodeId);
+  return nodes;
+}
+
+/** Clamps a count to a safe integer; no cluster has that many tasks. */
+function asNumber(amount: bigint): number {
+  return Number(amount < Number.MAX_SAFE_INTEGER ? amount : Number.MAX_SAFE_INTEGER);
+}

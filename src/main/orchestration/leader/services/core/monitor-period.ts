@@ -1,0 +1,42 @@
+/**
+ * When a running task has passed the monitor period. Time without a failure counts only while the
+ * leader receives the node's reports.
+ */
+import { millisOf } from '../../../../../shared/model/time.ts';
+import type { Node } from '../../../../../shared/wire/gen/objects.ts';
+import { NodeStatusState } from '../../../../../shared/wire/gen/types.ts';
+import type { TaskRow } from '../../../../cluster/store/view.ts';
+import { isDead, lastReportMs } from './tasks.ts';
+
+/** Time for a node to report its tasks after it registers. */
+const REPORT_MS = 2000;
+
+export type Watch = {
+  readonly monitorMs: number;
+  /** When this leader's term began. */
+  readonly ledSinceMs: number;
+  readonly nowMs: number;
+};
+
+/** Whether a monitored task was reported as running only to an earlier leader. */
+export const isUnconfirmed = (
+  row: TaskRow,
+  { monitorMs, ledSinceMs }: Omit<Watch, 'nowMs'>,
+): boolean => monitorMs > 0 && lastReportMs(row) < ledSinceMs;
+
+/** When a node will have reported to this leader or, if it is absent, when to check again. */
+export function reportedAtMs(
+  node: Node | undefined,
+  { ledSinceMs, nowMs }: Omit<Watch, 'monitorMs'>,
+): number {
+  if (node === undefined || isDead(node)) return 0;
+  const isBack = node.status.state === NodeStatusState.READY;
+  return (isBack ? Math.max(ledSinceMs, millisOf(node.meta.updatedAt)) : nowMs) + REPORT_MS;
+}
+
+/** @param row a running task */
+export const monitorEndsAtMs = (row: TaskRow, node: Node | undefined, watch: Watch): number =>
+  Math.max(
+    lastReportMs(row) + watch.monitorMs,
+    isUnconfirmed(row, watch) ? reportedAtMs(node, watch) : 0,
+  );

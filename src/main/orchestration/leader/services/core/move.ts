@@ -1,0 +1,115 @@
+/**
+ * A move replaces a running task with one of the same spec on another node. Its whole state is the new task, which
+ * names the old one in a label, so a new leader continues it. The old task stops only when the new one has passed
+ * the monitor period. In every other case the new one is withdrawn, and the slot is as it was before.
+ * A rebalance chooses the node, and a drain leaves that to the scheduler (SVC95).
+ */
+import { MOVED_FROM_LABEL } from '../../../../../shared/model/rebalance.ts';
+import type { Succession } from '../../../../../shared/model/succession.ts';
+import type { Node } from '../../../../../shared/wire/gen/objects.ts';
+import { NodeStatusState, TaskState } from '../../../../../shared/wire/gen/types.ts';
+import type { TaskRow } from '../../../../cluster/store/view.ts';
+import { monitorEndsAtMs } from './monitor-period.ts';
+import type { Rules } from './rules.ts';
+import { findsNoNode, hasEnded, isDead, isLost, isWanted } from './tasks.ts';
+
+/** From the creation of the new task until its node has accepted it, and until it runs. */
+const DEADLINE_MS = { placed: 60_000, running: 600_000 } as const;
+
+/** How long a drain waits for a node to become suitable, and for a dependency. */
+const DRAIN_WAIT_MS = { node: 10_000, dependency: 60_000 } as const;
+
+/** A running task on a drained node that may stay until its replacement serves. */
+export type Leaving = {
+  readonly row: TaskRow;
+  /** How an update would replace it. This may ask its node, and is undefined until that has answered. */
+  readonly order: () => Order | undefined;
+};
+
+export type Order = { readonly startsFirst: boolean; readonly succession?: Succession | undefined };
+
+export type Move = {
+  readonly next: TaskRow;
+  /** Undefined if it was deleted or stopped before `next` was placed. */
+  readonly old: TaskRow | undefined;
+};
+
+/** In a replicated service, only the new task of a move has a node before it is placed. */
+export const isPreassigned = (row: TaskRow): boolean =>
+  row.slot > 0 && row.state < TaskState.ASSIGNED && row.nodeId !== '';
+
+export const movedFromOf = (row: TaskRow): string | undefined => row.label(MOVED_FROM_LABEL);
+
+/** The move in progress in a slot of a replicated service. Labels are decoded only if there may be one. */
+export function moveIn(rows: readonly TaskRow[]): Move | undefined {
+  const wanted = rows.filter(isWanted);
+  if (wanted.length < 2 && !wanted.some(isPreassigned)) return undefined;
+  for (const next of wanted) {
+    const oldId = movedFromOf(next);
+    const old = wanted.find(({ id }) => id === oldId);
+    if (oldId !== undefined && (old !== undefined || isPreassigned(next))) return { next, old };
+  }
+  return undefined;
+}
+
+export type MoveContext = {
+  readonly rules: Rules;
+  readonly nodeOf: (row: TaskRow) => Node | undefined;
+  /** What the service waits for before a new task may start; empty for nothing. */
+  readonly obstacle: string;
+  readonly leaving?: Leaving | undefined;
+  readonly ledSinceMs: number;
+  readonly nowMs: number;
+};
+
+export type MoveStep =
+  | { readonly kind: 'wait' | 'start' | 'finish' }
+  | { readonly kind: 'withdraw'; readonly cause: string };
+
+export function nextStepOf({ next, old }: Move, context: MoveContext): MoveStep {
+  const { rules, nodeOf, obstacle, ledSinceMs, nowMs } = context;
+  const isDrain = old !== undefined && context.leaving?.row.id === old.id;
+  const cause = failureOf(next, context) ?? (isDrain ? delayOf(next, context) : undefined);
+  if (cause !== undefined) return { kind: 'withdraw', cause };
+  const runs = next.state === TaskState.RUNNING;
+  if (old === undefined || hasEnded(old) || (isLost(nodeOf(old)) && !isDrain)) {
+    return runs ? { kind: 'finish' } : { kind: 'withdraw', cause: 'the old task was lost first' };
+  }
+  if (!rules.isFresh(old, nodeOf(old))) return { kind: 'withdraw', cause: UPDATED };
+  if (next.desiredState < TaskState.RUNNING) return { kind: obstacle === '' ? 'start' : 'wait' };
+  const node = nodeOf(next);
+  if (!runs || node?.status.state !== NodeStatusState.READY) return { kind: 'wait' };
+  const monitorEndMs = monitorEndsAtMs(next, node, { ...rules, ledSinceMs, nowMs });
+  return { kind: monitorEndMs <= nowMs ? 'finish' : 'wait' };
+}
+
+const UPDATED = 'the service was updated';
+
+function failureOf(next: TaskRow, context: MoveContext): string | undefined {
+  const { rules, nodeOf, obstacle, nowMs } = context;
+  const node = nodeOf(next);
+  if (hasEnded(next)) return `the new task ended${detail(next.err)}`;
+  if (hasLostNode(next, node)) return 'the node of the new task is down or drained';
+  if (!rules.isFresh(next, node)) return UPDATED;
+  const ageMs = nowMs - next.createdAtMs;
+  if (next.state < TaskState.ASSIGNED && ageMs >= DEADLINE_MS.placed) {
+    return `the new task was not placed within a minute${detail(next.err)}`;
+  }
+  if (next.state < TaskState.RUNNING && ageMs >= DEADLINE_MS.running) {
+    return `the new task did not run within 10 minutes${detail(next.err || obstacle)}`;
+  }
+  return undefined;
+}
+
+export const hasLostNode = (next: TaskRow, node: Node | undefined): boolean =>
+  next.nodeId !== '' && (isDead(node) || isLost(node));
+
+/** Why a drain waits no longer. Nodes take no tasks until they have reconnected to a new leader. */
+function delayOf(next: TaskRow, { obstacle, ledSinceMs, nowMs }: MoveContext): string | undefined {
+  const waitedMs = nowMs - Math.max(next.createdAtMs, ledSinceMs);
+  if (findsNoNode(next) && waitedMs >= DRAIN_WAIT_MS.node) return next.err;
+  const isHeld = obstacle !== '' && next.desiredState < TaskState.RUNNING;
+  return isHeld && waitedMs >= DRAIN_WAIT_MS.dependency ? obstacle : undefined;
+}
+
+const detail = (text: string): string => (text === '' ? '' : `: ${text}`);

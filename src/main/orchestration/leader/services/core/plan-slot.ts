@@ -1,0 +1,498 @@
+/**
+ * Plans one slot: a replica of a replicated service, or a node of a global one. The plan is derived
+ * from the slot's tasks, with no remembered state. Restarts, updates, rollbacks, drains and jobs
+ * therefore share this code, and a new leader makes the same plan.
+ */
+import { MOVE_FAILED } from '../../../../../shared/model/rebalance.ts';
+import type { Succession } from '../../../../../shared/model/succession.ts';
+import { durationOf, durationText, millisOf } from '../../../../../shared/model/time.ts';
+import type { Node } from '../../../../../shared/wire/gen/objects.ts';
+import { RestartPolicyRestartCondition, TaskState } from '../../../../../shared/wire/gen/types.ts';
+import type { TaskRow } from '../../../../cluster/store/view.ts';
+import { handoverOf, isWorthKeeping, type Pull, STOP } from './handover.ts';
+import { monitorEndsAtMs } from './monitor-period.ts';
+import { hasLostNode, type Leaving, type Move, movedFromOf, moveIn, nextStepOf } from './move.ts';
+import { type Next, RESTART, restartOf } from './restart.ts';
+import type { Rules } from './rules.ts';
+import {
+  hasEnded,
+  hasFinished,
+  isDrained,
+  isDead,
+  isLost,
+  isWanted,
+  lastReportMs,
+  newestFirst,
+} from './tasks.ts';
+import { isKeptUntilReplaced, isNeedlessReplacement } from './unreachable.ts';
+import { type SlotVolumes } from './volume-wait.ts';
+import { missingVolumeOf, taskCause } from '../../../../../shared/model/task-cause.ts';
+import { hasFullDisk } from '../../../../../shared/model/disk-space.ts';
+import { UNFIT_MESSAGE } from '../../../../../shared/model/unfit.ts';
+
+/** How long a task that could start waits for its predecessor to stop. */
+const TIMEOUT_MS = 60_000;
+const MOVE_POLL_MS = 500;
+const DISK_POLL_MS = 5000;
+
+/**
+ * Whether a slot may have tasks. `open`: it should have one. `held`: running tasks continue, but
+ * none start. `closed`: its tasks are shut down. `gone`: its tasks are removed.
+ */
+export type Gate = 'open' | 'held' | 'closed' | 'gone';
+
+export type Slot = {
+  /** All its tasks, in any order. */
+  readonly rows: readonly TaskRow[];
+  readonly gate: Gate;
+  readonly nodeOf: (row: TaskRow) => Node | undefined;
+  /** The dependency that new tasks wait for: empty if none, undefined if the service has none. */
+  readonly obstacle?: string | undefined;
+  /** Whether only jobs block new tasks, and they have completed for this old one. Undefined unless a job is awaited. */
+  readonly isInForce?: ((row: TaskRow) => boolean) | undefined;
+  /** Whether the last task of every probe slot failed to prepare. */
+  readonly probesFail?: boolean | undefined;
+  /** A task has completed, and another service waits for that. */
+  readonly isOneShot?: boolean | undefined;
+  readonly volumes?: SlotVolumes | undefined;
+  /** Has a node pull the image of a task that has no node yet. */
+  readonly pull?: ((row: TaskRow, nodeId: string) => Pull) | undefined;
+  readonly leaving?: Leaving | undefined;
+  /** When this leader's term began. */
+  readonly ledSinceMs: number;
+};
+
+export type Step =
+  | { readonly kind: 'desire'; readonly taskId: string; readonly state: TaskState }
+  /** Sets the task's status message. */
+  | { readonly kind: 'message'; readonly taskId: string; readonly message: string }
+  /** Sets the task's error to the reason why it is not replaced. */
+  | { readonly kind: 'explain'; readonly taskId: string; readonly err: string }
+  /** Sets the task's error to what it waits for; empty ends the wait. */
+  | { readonly kind: 'hold'; readonly taskId: string; readonly obstacle: string }
+  /** Ends a task that has no node. */
+  | { readonly kind: 'reject'; readonly taskId: string; readonly err: string }
+  | { readonly kind: 'create'; readonly desired: TaskState }
+  /** Creates the waiting task of a move, without a node. */
+  | { readonly kind: 'move'; readonly taskId: string; readonly succession: Succession | undefined }
+  /** Creates a waiting task with the spec of this old one. */
+  | { readonly kind: 'repeat'; readonly taskId: string };
+
+export type SlotPlan = {
+  readonly steps: readonly Step[];
+  /** When to reconcile again if nothing changes earlier. */
+  readonly againMs: number | undefined;
+  /** The slot needs a task of the current version, and waits for a permit. */
+  readonly isDue: boolean;
+  /** The old task keeps running until the new one runs. */
+  readonly isPair: boolean;
+  /** Nothing runs, and no restart follows. */
+  readonly isOver: boolean;
+};
+
+const STILL: SlotPlan = {
+  steps: [],
+  againMs: undefined,
+  isDue: false,
+  isPair: false,
+  isOver: false,
+};
+
+const desire = (rows: readonly TaskRow[], state: TaskState): Step[] =>
+  rows
+    .filter((row) => row.desiredState < state)
+    .map((row) => ({ kind: 'desire', taskId: row.id, state }));
+
+const end = (rows: readonly TaskRow[]): Step[] => desire(rows, TaskState.SHUTDOWN);
+
+/** A slot's tasks, classified. */
+type Sorted = Required<Omit<Slot, 'leaving'>> & {
+  readonly rules: Rules;
+  readonly nowMs: number;
+  /** Newest first, without tasks that are being removed. */
+  readonly rows: readonly TaskRow[];
+  /** Wanted tasks that have ended or whose node is lost. */
+  readonly over: readonly TaskRow[];
+  readonly fresh: TaskRow | undefined;
+  readonly old: TaskRow | undefined;
+  /** Live wanted tasks other than `fresh` and `old`. */
+  readonly surplus: readonly TaskRow[];
+};
+
+/** @param mayBegin whether a due slot has its permit */
+export function planSlot(slot: Slot, rules: Rules, nowMs: number, mayBegin: boolean): SlotPlan {
+  const present = slot.rows.filter((row) => row.desiredState < TaskState.REMOVE);
+  if (slot.gate === 'gone') return { ...STILL, steps: desire(present, TaskState.REMOVE) };
+  const move = rules.isGlobal || rules.isJob ? undefined : moveIn(present);
+  if (move !== undefined)
+    return planMove({ ...slot, rows: present }, move, { rules, nowMs, mayBegin });
+  const drain = planDrain(slot, present, rules, nowMs);
+  if (drain !== undefined) return drain;
+  const isStale = (row: TaskRow): boolean => rules.isJob && !rules.isFresh(row, undefined);
+  const stale = desire(present.filter(isStale), TaskState.REMOVE);
+  const rows = newestFirst(stale.length === 0 ? present : present.filter((row) => !isStale(row)));
+  const plan = planRows(sort(slot, rows, rules, nowMs), mayBegin);
+  return stale.length === 0 ? plan : { ...plan, steps: [...stale, ...plan.steps] };
+}
+
+/** Begins to move a task off its drained node (SVC95). Undefined if the task stops first. */
+function planDrain(
+  { leaving, nodeOf }: Slot,
+  rows: readonly TaskRow[],
+  rules: Rules,
+  nowMs: number,
+): SlotPlan | undefined {
+  if (leaving === undefined) return undefined;
+  const { row } = leaving;
+  const isSuccessor = (other: TaskRow): boolean =>
+    other.id !== row.id && (isWanted(other) || movedFromOf(other) === row.id);
+  if (rows.some(isSuccessor) || !rules.isFresh(row, nodeOf(row))) return undefined;
+  if (!restartOf([row], rules).again) return undefined;
+  const order = leaving.order();
+  const againMs = nowMs + MOVE_POLL_MS;
+  if (order === undefined) return { ...STILL, againMs };
+  const step: Step = { kind: 'move', taskId: row.id, succession: order.succession };
+  return order.startsFirst ? { ...STILL, steps: [step], againMs } : undefined;
+}
+
+/** A slot with a move in progress. No commit announces a deadline or the end of the monitor period, so it is polled. */
+function planMove(
+  slot: Slot,
+  move: Move,
+  { rules, nowMs, mayBegin }: Pick<Sorted, 'rules' | 'nowMs'> & { readonly mayBegin: boolean },
+): SlotPlan {
+  const { next, old } = move;
+  const step = nextStepOf(move, { ...slot, obstacle: slot.obstacle ?? '', rules, nowMs });
+  if (step.kind === 'finish') return { ...STILL, steps: end(old === undefined ? [] : [old]) };
+  if (step.kind === 'start' && rules.writesData) {
+    const sorted = sort(slot, newestFirst(slot.rows), { ...rules, startsFirst: true }, nowMs);
+    return { ...STILL, steps: start(sorted, next, old).steps, againMs: nowMs + MOVE_POLL_MS };
+  }
+  if (step.kind !== 'withdraw') {
+    const steps = step.kind === 'start' ? desire([next], TaskState.RUNNING) : [];
+    return { ...STILL, steps, againMs: nowMs + MOVE_POLL_MS };
+  }
+  // Removed, not ended: the newest task of a slot decides about restarts.
+  const steps = desire([next], TaskState.REMOVE);
+  const rows = slot.rows.filter((row) => row !== next);
+  if (rows.length === 0) steps.push({ kind: 'create', desired: TaskState.READY });
+  if (old?.state === TaskState.RUNNING) {
+    steps.push({ kind: 'message', taskId: old.id, message: MOVE_FAILED + step.cause });
+  }
+  // A drain tries again only if the new task has lost its node.
+  const leaving = hasLostNode(next, slot.nodeOf(next)) ? slot.leaving : undefined;
+  const rest = planSlot({ ...slot, rows, leaving }, rules, nowMs, mayBegin);
+  return { ...rest, steps: [...steps, ...rest.steps] };
+}
+
+function sort(slot: Slot, rows: readonly TaskRow[], rules: Rules, nowMs: number): Sorted {
+  const wanted = rows.filter(isWanted);
+  const mayStay = (row: TaskRow): boolean =>
+    isLost(slot.nodeOf(row))
+      ? slot.volumes?.outlastsDrain(row) === true
+      : slot.volumes?.mustStop(row) !== true;
+  const isAlive = (row: TaskRow): boolean => !hasEnded(row) && (row.nodeId === '' || mayStay(row));
+  const alive = wanted.filter(isAlive);
+  const isFresh = (row: TaskRow): boolean => rules.isFresh(row, slot.nodeOf(row));
+  const fresh = longestRunning(alive.filter(isFresh));
+  const old = longestRunning(alive.filter((row) => !isFresh(row)));
+  // An update runs this several times per task, so the fields are listed instead of spread.
+  return {
+    rows,
+    gate: slot.gate,
+    nodeOf: slot.nodeOf,
+    obstacle: slot.obstacle,
+    isInForce: slot.isInForce,
+    probesFail: slot.probesFail,
+    isOneShot: slot.isOneShot,
+    volumes: slot.volumes,
+    pull: slot.pull,
+    ledSinceMs: slot.ledSinceMs,
+    rules,
+    nowMs,
+    over: wanted.filter((row) => !alive.includes(row) && !isDone(row, rules)),
+    fresh,
+    old,
+    surplus: alive.filter((row) => row !== fresh && row !== old),
+  };
+}
+
+/** Whether a job's task has completed, which is its desired state. */
+const isDone = (row: TaskRow, { isJob }: Rules): boolean =>
+  isJob && row.state === TaskState.COMPLETE;
+
+/** The oldest running task, or the newest task if none runs. */
+const longestRunning = (rows: readonly TaskRow[]): TaskRow | undefined =>
+  rows.findLast((row) => row.state === TaskState.RUNNING) ?? rows[0];
+
+/** The order of the checks defines their precedence. */
+function planRows(sorted: Sorted, mayBegin: boolean): SlotPlan {
+  const { rows, gate, over, surplus, fresh, old, rules, nowMs } = sorted;
+  const [newest] = rows;
+  if (gate === 'closed') return { ...STILL, steps: close(sorted) };
+  if (rules.isHalted) return planHalted(sorted);
+  const unreachable = planUnreachable(sorted);
+  if (unreachable !== undefined) return unreachable;
+  if (fresh !== undefined) return planOldRestart(sorted, fresh) ?? planFresh(sorted, fresh);
+  const ended = end([...over, ...surplus]);
+  if (gate === 'held') return { ...STILL, steps: ended };
+  // An empty numbered slot does not exist; the survey or the rollout creates slots.
+  if (newest === undefined && !rules.isGlobal) return STILL;
+  const isNewestFresh = newest !== undefined && rules.isFresh(newest, sorted.nodeOf(newest));
+  // An earlier update's attempt does not count in this one.
+  const isTried = old !== undefined && isNewestFresh && newest.createdAtMs >= rules.updatedSinceMs;
+  const isDue = newest !== undefined && !isTried && (old !== undefined || !isNewestFresh);
+  if (isDue && mayBegin) return replace(sorted);
+  if (isTried && sorted.isOneShot === true && hasFinished(newest))
+    return { ...STILL, steps: [...ended, ...end([old])], isOver: true };
+  // The old task stays until the permit arrives, or while a failed update is paused.
+  if (old !== undefined && (!isTried || rules.isPaused)) {
+    const { steps, againMs } = start(sorted, old);
+    return { ...STILL, steps: [...ended, ...steps], againMs, isDue };
+  }
+  const next = restartOf(
+    rows.filter((row) => row !== old),
+    rules,
+    sorted.probesFail,
+  );
+  if (!next.again && isDue) return { ...STILL, steps: ended, isDue };
+  if (!next.again) return { ...STILL, steps: [...ended, ...reportEnd(newest, next)], isOver: true };
+  const isRepaired = newest !== undefined && sorted.volumes?.isRepaired(newest) === true;
+  if (next.createAtMs <= nowMs || isRepaired) return replace(sorted);
+  // A rejected task keeps its slot during the backoff, but a drain does not wait for that.
+  const drained = end(over.filter((row) => !hasEnded(row) && isDrained(sorted.nodeOf(row))));
+  const steps = [...drained, ...reportPause(over, next)];
+  return { ...STILL, steps, againMs: next.createAtMs, isDue };
+}
+
+/** Stops the tasks of a closed slot. */
+function close({ rows, rules }: Sorted): Step[] {
+  const wanted = rows.filter(isWanted);
+  const [newest] = rows;
+  const condition = newest?.shared().spec.restart?.condition;
+  if (!rules.isJob || condition !== RestartPolicyRestartCondition.NONE) return end(wanted);
+  const next = restartOf(rows, rules);
+  // Removed, not ended: a stopped task no longer shows that it never started.
+  if (next.again) return desire(wanted, TaskState.REMOVE);
+  return [...end(wanted), ...reportEnd(newest, next)];
+}
+
+/** No task starts. An attempt that has started runs to its end, unless the job is stopped (SVC73). */
+function planHalted({ rows, over, rules }: Sorted): SlotPlan {
+  const live = rows.filter((row) => isWanted(row) && !hasEnded(row) && !over.includes(row));
+  const started = live.filter((row) => row.state >= TaskState.STARTING);
+  const waiting = live.filter((row) => !started.includes(row));
+  const ended = end([...over, ...(rules.isStopped ? started : [])]);
+  // Removed, not ended: the last attempt stays the newest task, and shows why the job has failed.
+  const steps = [...ended, ...desire(waiting, TaskState.REMOVE)];
+  return { ...STILL, steps, isOver: started.length === 0 };
+}
+
+/** The plan for a task on a node that timed out, while its replacement has no node; otherwise undefined. */
+function planUnreachable(sorted: Sorted): SlotPlan | undefined {
+  const { rows, over, surplus, fresh, old, rules, nodeOf } = sorted;
+  const kept = over.find((row) => isKeptUntilReplaced(row, nodeOf(row), rules));
+  if (kept === undefined || old !== undefined || sorted.volumes?.mustStop(kept) === true)
+    return undefined;
+  if (over.length > 1 || surplus.length > 0) return undefined;
+  if (fresh !== undefined) {
+    return fresh.state < TaskState.ASSIGNED && fresh.desiredState < rules.goal ? STILL : undefined;
+  }
+  // Newer tasks that were stopped while this one ran, as by a rollback, do not decide its restart.
+  if (!restartOf(rows.slice(rows.indexOf(kept)), rules).again) return undefined;
+  return { ...STILL, steps: [{ kind: 'create', desired: TaskState.READY }] };
+}
+
+/** Restarts the old version while the new task waits for a job (SVC74). Undefined if that is not needed or allowed. */
+function planOldRestart(sorted: Sorted, fresh: TaskRow): SlotPlan | undefined {
+  const { isInForce, gate, over, surplus, old, rules, nodeOf, nowMs } = sorted;
+  if (isInForce === undefined || rules.isJob || gate !== 'open') return undefined;
+  if (fresh.desiredState >= rules.goal || (old?.state ?? 0) >= TaskState.STARTING) return undefined;
+  const rows = sorted.rows.filter((row) => !rules.isFresh(row, nodeOf(row)) && isInForce(row));
+  const [last] = rows;
+  // A task that no longer fits would be evicted again.
+  if (last === undefined || last.message === UNFIT_MESSAGE) return undefined;
+  const held = reportObstacle(sorted, fresh);
+  if (old === last) {
+    const { steps, againMs } = start({ ...sorted, rows, obstacle: '' }, old);
+    return { ...STILL, steps: [...end([...over, ...surplus]), ...held, ...steps], againMs };
+  }
+  const next = restartOf(rows, rules);
+  if (!next.again) return undefined;
+  const steps = [...end([...over, ...surplus, ...(old === undefined ? [] : [old])]), ...held];
+  if (next.createAtMs > nowMs) return { ...STILL, steps, againMs: next.createAtMs };
+  return { ...STILL, steps: [...steps, { kind: 'repeat', taskId: last.id }] };
+}
+
+/** Plans a slot that has an up-to-date task: stops the others, and starts it when due. */
+function planFresh(sorted: Sorted, fresh: TaskRow): SlotPlan {
+  const { over, surplus, old, rules, ledSinceMs, nowMs } = sorted;
+  const runs = fresh.state === TaskState.RUNNING;
+  const watch = { monitorMs: rules.monitorMs, ledSinceMs, nowMs };
+  const monitorEndMs = runs ? monitorEndsAtMs(fresh, sorted.nodeOf(fresh), watch) : Infinity;
+  const isShutOut = sorted.gate === 'held' && fresh.state < TaskState.ASSIGNED;
+  const lacksData = fresh.state < TaskState.ASSIGNED && isDataOutOfReach(sorted);
+  const lacksSpace = fresh.state < TaskState.ASSIGNED && isOldOnFullDisk(sorted);
+  const isHeld =
+    isShutOut || lacksData || lacksSpace || (fresh.desiredState < rules.goal && isBlocking(sorted));
+  const handover =
+    old === undefined || rules.startsFirst || isHeld ? STOP : handoverOf(old, fresh, sorted);
+  const stays =
+    old !== undefined &&
+    old.state >= TaskState.STARTING &&
+    ((rules.startsFirst && monitorEndMs > nowMs) || isHeld || handover !== STOP);
+  // Removed, not ended: the newest task of a slot decides about restarts, and that must be the one that runs.
+  const needless = surplus.filter((row) => isNeedlessReplacement(row, fresh));
+  const others = surplus.filter((row) => !needless.includes(row));
+  const ended = end([...over, ...others, ...(old === undefined || stays ? [] : [old])]);
+  ended.push(...desire(needless, TaskState.REMOVE));
+  if (handover.kind === 'reject') ended.push({ ...handover, taskId: fresh.id });
+  if (handover !== STOP) {
+    const againMs = handover.kind === 'wait' ? finite(handover.untilMs) : undefined;
+    return { ...STILL, steps: ended, againMs, isPair: true };
+  }
+  const { steps, againMs } = start(sorted, fresh, stays ? old : undefined);
+  const nextMs = Math.min(againMs ?? Infinity, stays ? monitorEndMs : Infinity);
+  return {
+    ...STILL,
+    steps: [...ended, ...steps],
+    againMs: finite(lacksSpace ? Math.min(nextMs, nowMs + DISK_POLL_MS) : nextMs),
+    isPair: stays && !runs,
+  };
+}
+
+const finite = (ms: number): number | undefined => (ms === Infinity ? undefined : ms);
+
+/** Starts a waiting task once it is due. @param beside a task that it does not wait for */
+function start(
+  sorted: Sorted,
+  row: TaskRow,
+  beside?: TaskRow,
+): Pick<SlotPlan, 'steps' | 'againMs'> {
+  const { rows, rules, nowMs } = sorted;
+  if (row.desiredState >= rules.goal) return STILL;
+  if (isBlocking(sorted)) return { steps: reportObstacle(sorted, row), againMs: undefined };
+  if (beside !== undefined && !rules.startsFirst) return STILL;
+  const wait = sorted.volumes?.waitOf(row, beside);
+  if (wait?.isMisplaced === true) {
+    // In one step for a job, because a stopped task no longer shows that it never started.
+    const isReplaced = rules.isJob && restartOf([row], rules).again;
+    const next: Step[] = isReplaced ? [{ kind: 'create', desired: TaskState.READY }] : [];
+    return { steps: [...end([row]), ...next], againMs: undefined };
+  }
+  if (wait !== undefined && wait.untilMs > nowMs) {
+    const steps = wait.text === '' ? [] : reportObstacle({ obstacle: wait.text }, row);
+    return { steps, againMs: finite(wait.untilMs) };
+  }
+  const cause = taskCause(row);
+  const hasWaited =
+    cause === 'volume-wait' || cause === 'directory-wait' || cause === 'volume-operation';
+  const reported = reportObstacle(hasWaited ? { obstacle: '' } : sorted, row);
+  // An old task that was restarted during the wait is newer than this one.
+  const restarted = sorted.isInForce === undefined ? [] : rows.slice(0, rows.indexOf(row));
+  const before = [...rows.slice(rows.indexOf(row) + 1), ...restarted].filter(
+    (other) => other !== beside,
+  );
+  const isFresh = rules.isFresh(row, sorted.nodeOf(row));
+  const sinceMs = Math.max(mayStartSince(sorted, row), lastStopOrderMs(sorted, row, before));
+  const startAtMs = startTime(sorted, before, { isFresh, sinceMs });
+  if (startAtMs > nowMs) {
+    return { steps: reported, againMs: finite(startAtMs) };
+  }
+  return { steps: [...reported, ...desire([row], rules.goal)], againMs: undefined };
+}
+
+/** Replaces the slot's tasks with a new one. A running task stays for now. */
+function replace(sorted: Sorted): SlotPlan {
+  const { rows, over, surplus, old, rules, nowMs } = sorted;
+  const awaitsImage = !rules.startsFirst && old !== undefined && isWorthKeeping(old, sorted);
+  const isHeld =
+    awaitsImage || isBlocking(sorted) || isDataOutOfReach(sorted) || isOldOnFullDisk(sorted);
+  // The running task continues until the new one may start.
+  const stays =
+    old !== undefined && old.state >= TaskState.STARTING && (rules.startsFirst || isHeld);
+  const before = rows.filter((row) => !stays || row !== old);
+  const startAtMs = startTime(sorted, before, { isFresh: true, sinceMs: nowMs });
+  const desired = startAtMs <= nowMs && !isHeld && !rules.writesData ? rules.goal : TaskState.READY;
+  const ended = end([...over, ...surplus, ...(old === undefined || stays ? [] : [old])]);
+  return { ...STILL, steps: [...ended, { kind: 'create', desired }], isPair: stays };
+}
+
+/**
+ * When a task may start: after the restart delay if its predecessor has the same version, and after
+ * the predecessor stops or `TIMEOUT_MS` passes.
+ *
+ * @param sinceMs since when the predecessor has been the only obstacle
+ */
+function startTime(
+  { rules, nodeOf }: Pick<Sorted, 'rules' | 'nodeOf'>,
+  before: readonly TaskRow[],
+  { isFresh, sinceMs }: { readonly isFresh: boolean; readonly sinceMs: number },
+): number {
+  const [last] = before;
+  if (last === undefined) return 0;
+  const isAlike = rules.isFresh(last, nodeOf(last)) === isFresh;
+  // A task that could prepare after that one has its volume, and no reason to back off.
+  const startAtMs =
+    isAlike && missingVolumeOf(last.err) === undefined ? restartOf(before, rules).startAtMs : 0;
+  const mayRun = (row: TaskRow): boolean =>
+    row.state >= TaskState.ASSIGNED && !hasEnded(row) && !isDead(nodeOf(row));
+  return before.some(mayRun) ? Math.max(sinceMs, startAtMs) + TIMEOUT_MS : startAtMs;
+}
+
+const isBlocking = ({ obstacle = '' }: Pick<Slot, 'obstacle'>): boolean => obstacle !== '';
+
+const isDataOutOfReach = ({ volumes }: Pick<Slot, 'volumes'>): boolean =>
+  volumes?.blocksPlacement() ?? false;
+
+/** Stopping such a task makes no room for its replacement. */
+const isOldOnFullDisk = ({ old, nodeOf }: Sorted): boolean =>
+  old !== undefined && hasFullDisk(nodeOf(old)?.description?.engine?.plugins);
+
+/** Sets or clears the obstacle in a READY task's error. */
+const reportObstacle = (
+  { obstacle }: Pick<Slot, 'obstacle'>,
+  { id, state, err }: TaskRow,
+): Step[] =>
+  obstacle === undefined || state !== TaskState.READY || err === obstacle
+    ? []
+    : [{ kind: 'hold', taskId: id, obstacle }];
+
+/**
+ * Since when a task has waited only for its predecessor. With dependencies, that is the time of its
+ * last READY status, because the predecessor kept running until then.
+ */
+function mayStartSince({ obstacle, nowMs }: Sorted, fresh: TaskRow): number {
+  if (obstacle === undefined) return fresh.createdAtMs;
+  if (fresh.state < TaskState.READY) return Infinity;
+  return fresh.err === obstacle ? Math.max(fresh.createdAtMs, lastReportMs(fresh)) : nowMs;
+}
+
+/** When the last task of another version was told to stop, which may be long after `next` was created. */
+function lastStopOrderMs({ nowMs }: Sorted, next: TaskRow, before: readonly TaskRow[]): number {
+  const times = before
+    .filter((row) => row.state === TaskState.RUNNING && row.specVersion !== next.specVersion)
+    .map((row) => (isWanted(row) ? nowMs : millisOf(row.toTask().meta.updatedAt)));
+  return Math.max(0, ...times);
+}
+
+/** Shows the retry delay in the message of a task that failed to prepare. */
+function reportPause(over: readonly TaskRow[], { createAtMs, awaitsProbeSlot }: Next): Step[] {
+  const sooner =
+    awaitsProbeSlot === true
+      ? `, sooner if one of the first ${RESTART.probeSlots} replicas starts`
+      : '';
+  return over.flatMap((row) => {
+    const pause = durationText(durationOf(createAtMs - lastReportMs(row)));
+    const message = `retrying after ${pause}${sooner}`;
+    return hasEnded(row) && row.message !== message
+      ? [{ kind: 'message', taskId: row.id, message }]
+      : [];
+  });
+}
+
+/** Shows why a task without an error of its own is not replaced. */
+const reportEnd = (newest: TaskRow | undefined, { whyNot }: Next): Step[] =>
+  whyNot !== undefined && newest?.err === ''
+    ? [{ kind: 'explain', taskId: newest.id, err: whyNot }]
+    : [];

@@ -1,0 +1,108 @@
+/** The progress of a service's tasks, for its dependents. Accumulated over many turns. */
+import { hasComposeDefaults } from '../../../../../shared/model/compose-defaults.ts';
+import { supervisesFully } from '../../../../../shared/model/container-supervision.ts';
+import { hasHealthCheck } from '../../../../../shared/model/readiness.ts';
+import { runOutcome, RunSlots } from '../../../../../shared/model/run-outcome.ts';
+import { taskCause } from '../../../../../shared/model/task-cause.ts';
+import { isServing } from '../../../../../shared/model/task-condition.ts';
+import type { Node, Service } from '../../../../../shared/wire/gen/objects.ts';
+import { TaskState } from '../../../../../shared/wire/gen/types.ts';
+import type { TaskRow } from '../../../../cluster/store/view.ts';
+import { restartOf } from './restart.ts';
+import type { SlotKey } from './ledger.ts';
+import type { Rules } from './rules.ts';
+import { gateOf } from './survey.ts';
+import { endedByItself, hasEnded, isDead, isWanted, newestFirst } from './tasks.ts';
+
+/** The outcome of tasks that run to completion. */
+export type Outcome =
+  | { readonly kind: 'open' }
+  | { readonly kind: 'completed' }
+  /** No further attempt follows. */
+  | { readonly kind: 'failed'; readonly err: string };
+
+/** A task with a health check is STARTING from just before its container starts until it is healthy. */
+function hasStarted({ spec }: Service, row: TaskRow, node: Node | undefined): boolean {
+  if (row.state !== TaskState.STARTING) return row.state > TaskState.STARTING;
+  // The image's own check shows only when it keeps failing.
+  if (!hasHealthCheck(spec)) return taskCause(row) === 'health-wait';
+  // Only some nodes report the process of such a task.
+  const isExact =
+    hasComposeDefaults(row.shared().serviceAnnotations) &&
+    node !== undefined &&
+    supervisesFully(node);
+  return !isExact || (row.status().runtimeStatus?.value.pid ?? 0) > 0;
+}
+
+export class Progress {
+  /** Whether a task serves. */
+  runs = false;
+  /** Whether a task was started, healthy or not. */
+  hasStarted = false;
+  /** Whether a wanted task has not ended yet. */
+  isBusy = false;
+  readonly #rules: Rules;
+  readonly #service: Service;
+  readonly #slots: RunSlots;
+
+  constructor(service: Service, rules: Rules) {
+    this.#rules = rules;
+    this.#service = service;
+    this.#slots = new RunSlots(service.spec);
+  }
+
+  meet(row: TaskRow, node: Node | undefined): void {
+    if (row.desiredState >= TaskState.REMOVE) return;
+    const isFresh = this.#rules.isFresh(row, node);
+    if (this.#rules.isJob && !isFresh) return;
+    if (this.#isDropped(row, node)) return;
+    this.#slots.add(row, isFresh);
+    if (!isWanted(row) || hasEnded(row)) return;
+    this.isBusy = true;
+    // Without the node: a task that is kept on an unreachable node still gets traffic.
+    if (isServing(row, undefined)) this.runs = true;
+    this.hasStarted ||= hasStarted(this.#service, row, node);
+  }
+
+  /** A global job does not wait for a node that is drained, down or removed. A failure with limited retries still counts. */
+  #isDropped(row: TaskRow, node: Node | undefined): boolean {
+    const rules = this.#rules;
+    if (!rules.isJob || !rules.isGlobal || isWanted(row)) return false;
+    if (endedByItself(row) && (row.shared().spec.restart?.maxAttempts ?? 0) > 0) return false;
+    return ['closed', 'gone'].includes(gateOf(node, rules)) && restartOf([row], rules).again;
+  }
+
+  /** Slots that have not completed; their newest task decides whether they restart. */
+  get unsure(): readonly SlotKey[] {
+    return [...this.#slots.unfinished];
+  }
+
+  /**
+   * The overall outcome, once all tasks have been visited.
+   *
+   * @param failures the errors of the `unsure` slots that have failed permanently
+   */
+  outcome(failures: readonly string[]): Outcome {
+    const unfinished = this.#slots.unfinished.size;
+    if (this.isBusy || failures.length < unfinished) return { kind: 'open' };
+    const counts = { completed: this.#slots.completed.size, unfinished, failed: failures.length };
+    const kind = runOutcome(this.#service.spec, counts);
+    return kind === 'failed' ? { kind, err: failures[0] ?? '' } : { kind };
+  }
+}
+
+/** The error of a permanently failed slot; undefined if a task is active or will follow. */
+export function failureOf(
+  rows: readonly TaskRow[],
+  rules: Rules,
+  nodeOf: (row: TaskRow) => Node | undefined,
+): string | undefined {
+  const present = newestFirst(rows.filter((row) => row.desiredState < TaskState.REMOVE)).filter(
+    (row) => !rules.isJob || rules.isFresh(row, nodeOf(row)),
+  );
+  const [newest] = present;
+  if (newest === undefined || !rules.isFresh(newest, nodeOf(newest))) return undefined;
+  // A dead node reports no end, and a schedule must not wait for one.
+  if (!hasEnded(newest) && (isWanted(newest) || !isDead(nodeOf(newest)))) return undefined;
+  return restartOf(present, rules).again ? undefined : newest.err || newest.message;
+}

@@ -1,0 +1,128 @@
+/** Decides whether and when an ended task is restarted. No other code does. */
+import { durationMs } from '../../../../../shared/model/time.ts';
+import { RestartPolicyRestartCondition, TaskState } from '../../../../../shared/wire/gen/types.ts';
+import type { TaskRow } from '../../../../cluster/store/view.ts';
+import type { Rules } from './rules.ts';
+import { couldNotPrepare, endedByItself, lastReportMs, mayHaveStarted, neverRan } from './tasks.ts';
+import { wasInterrupted } from '../../../../../shared/model/task-cause.ts';
+import { isRun } from '../../../../../shared/model/runs.ts';
+
+export const RESTART = {
+  /** Default delay between the end of a task and the start of the next. */
+  delayMs: 5000,
+  /** A shorter delay is raised to this, so that a crash loop cannot flood the node and the raft log. */
+  delayMinMs: 500,
+  /** A task that lasted this long since its creation is not in such a loop, so the minimum does not apply. */
+  steadyMs: 5000,
+  /** The delay doubles each time a task cannot be prepared, up to this or the configured delay if that is longer. */
+  retryMaxMs: 60_000,
+  /** While none of this many first slots can prepare, the others wait `retryMaxMs` at once. */
+  probeSlots: 10,
+  /** Probe slots apply only to services with more replicas than this. */
+  probesAbove: 100,
+} as const;
+
+export type Next = {
+  /** Whether another task follows. */
+  readonly again: boolean;
+  /** The earliest time to create it, which is when it begins to prepare. */
+  readonly createAtMs: number;
+  /** The earliest time to start it. */
+  readonly startAtMs: number;
+  /** Whether it is created sooner once a probe slot's task has prepared. */
+  readonly awaitsProbeSlot?: boolean;
+  /** Why no task follows, if the last task's status does not show that. */
+  readonly whyNot?: string;
+};
+
+const NEVER: Next = { again: false, createAtMs: 0, startAtMs: 0 };
+const NOT_TWICE: Next = {
+  ...NEVER,
+  whyNot:
+    'removed from its node and not replaced, because its restart ' +
+    'condition is none; it may have done its work, and "service update --force" runs all tasks again',
+};
+const AT_ONCE: Next = { again: true, createAtMs: 0, startAtMs: 0 };
+
+const { NONE, ON_FAILURE, ANY } = RestartPolicyRestartCondition;
+
+/**
+ * Decides the restart of a slot from its newest task.
+ *
+ * @param rows the slot's tasks, newest first, without those being removed
+ * @param probesFail whether the last task of every probe slot failed to prepare
+ */
+export function restartOf(
+  rows: readonly TaskRow[],
+  {
+    isGlobal,
+    isJob,
+    isHalted,
+  }: Pick<Rules, 'isGlobal' | 'isJob'> & Partial<Pick<Rules, 'isHalted'>>,
+  probesFail = false,
+): Next {
+  const [newest] = rows;
+  if (newest === undefined) return AT_ONCE;
+  if (isHalted === true) return NEVER;
+  if (isJob && isRun(newest.shared().serviceAnnotations)) return NEVER;
+  const policy = newest.shared().spec.restart;
+  const condition = policy === undefined ? ANY : policy.condition;
+  if (wasInterrupted(newest)) return condition === NONE ? NEVER : AT_ONCE;
+  // It may have run, and must run only once. Exceptions: a global service runs again on a node that
+  // returns, and a job's task that cannot have started is replaced.
+  const mayRunAgain = isJob ? !mayHaveStarted(newest) : isGlobal;
+  if (!endedByItself(newest)) return condition === NONE && !mayRunAgain ? NOT_TWICE : AT_ONCE;
+  if (condition === NONE) return NEVER;
+  if (newest.state === TaskState.COMPLETE && (isJob || condition === ON_FAILURE)) return NEVER;
+  const maxAttempts = policy?.maxAttempts ?? 0;
+  const windowMs = durationMs(policy?.window);
+  // The times apply even without `again`: a task may have been created before a returning node
+  // reported another attempt.
+  const again = maxAttempts === 0 || attempts(rows, windowMs) <= maxAttempts;
+  const endMs = lastReportMs(newest);
+  const wasSteady = !neverRan(newest) && endMs - newest.createdAtMs >= RESTART.steadyMs;
+  const delayMs = Math.max(
+    durationMs(policy?.delay, RESTART.delayMs),
+    wasSteady ? 0 : RESTART.delayMinMs,
+  );
+  if (newest.state === TaskState.REJECTED) {
+    const ownMs = pauseMs(rows, delayMs);
+    // With limited attempts the probe slots would give up, and the others would wait in vain.
+    const follows = probesFail && newest.slot > RESTART.probeSlots && maxAttempts === 0;
+    const awaitsProbeSlot = follows && ownMs < RESTART.retryMaxMs;
+    const atMs = endMs + (awaitsProbeSlot ? RESTART.retryMaxMs : ownMs);
+    return { again, createAtMs: atMs, startAtMs: atMs, awaitsProbeSlot };
+  }
+  // It ran, so the delay applies to the next task's start; that task may prepare meanwhile.
+  return { again, createAtMs: endMs, startAtMs: endMs + delayMs };
+}
+
+/** The newest consecutive tasks with the same spec version. */
+function sameVersion([newest, ...older]: readonly TaskRow[]): TaskRow[] {
+  if (newest === undefined) return [];
+  const other = older.findIndex((row) => row.specVersion !== newest.specVersion);
+  return [newest, ...(other === -1 ? older : older.slice(0, other))];
+}
+
+/** Counts tasks that ended on their own, within the window (if any) before the newest one's end. */
+function attempts(rows: readonly TaskRow[], windowMs: number): number {
+  const ended = sameVersion(rows).filter(endedByItself);
+  const [newest] = ended;
+  if (newest === undefined || windowMs <= 0) return ended.length;
+  const fromMs = lastReportMs(newest) - windowMs;
+  return ended.filter((row) => lastReportMs(row) >= fromMs).length;
+}
+
+/**
+ * The backoff before replacing a task that failed to prepare. Without it, the replacement would
+ * prepare immediately and fail just as fast.
+ */
+function pauseMs(rows: readonly TaskRow[], delayMs: number): number {
+  const [newest, before] = sameVersion(rows);
+  // Derive the backoff from the previous one, so the history need not keep every attempt.
+  const isAgain = newest !== undefined && before !== undefined && couldNotPrepare(before);
+  const lastMs = isAgain ? newest.createdAtMs - lastReportMs(before) : 0;
+  const growingMs =
+    lastMs < delayMs ? delayMs : 2 * delayMs * 2 ** Math.floor(Math.log2(lastMs / delayMs));
+  return Math.max(delayMs, Math.min(growingMs, RESTART.retryMaxMs));
+}

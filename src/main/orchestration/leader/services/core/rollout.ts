@@ -1,0 +1,130 @@
+/** Plans an update or rollback across a service's slots: which may begin, and when it ends. */
+import { rollbackCauseOf, withCause } from '../../../../../shared/model/rollback-cause.ts';
+import { durationMs } from '../../../../../shared/model/time.ts';
+import type { Service } from '../../../../../shared/wire/gen/objects.ts';
+import {
+  UpdateConfigFailureAction,
+  UpdateStatusUpdateState,
+} from '../../../../../shared/wire/gen/types.ts';
+import type { Ledger, SlotKey } from './ledger.ts';
+import { configOf, monitorMsOf } from './rules.ts';
+
+const { UNKNOWN, UPDATING, PAUSED, COMPLETED } = UpdateStatusUpdateState;
+const { ROLLBACK_STARTED, ROLLBACK_PAUSED, ROLLBACK_COMPLETED } = UpdateStatusUpdateState;
+
+export type RolloutStatus = { readonly state: UpdateStatusUpdateState; readonly message: string };
+
+export type RolloutPlan = {
+  /** Slots that get their permit now. */
+  readonly begin: readonly SlotKey[];
+  /** The new update status, if it changes. */
+  readonly status: RolloutStatus | undefined;
+  /** When to reconcile again if nothing changes earlier. */
+  readonly againMs: number | undefined;
+};
+
+/**
+ * How long free permits wait for the rest of the last wave (SVC87). Permits that are reissued one by one break a wave into
+ * single tasks, each with its own commits and messages to every node, so a slow manager would get more work.
+ */
+const WAVE_WAIT = { perPermitMs: 4, maxMs: 1000 };
+
+const NOTHING: RolloutPlan = { begin: [], status: undefined, againMs: undefined };
+
+export type Known = {
+  /** The service's running tasks; counted only while some slots are stuck. */
+  readonly running: number;
+  /** When the ledger's `unobserved` nodes will have reported their tasks. */
+  readonly reportedAtMs: number;
+  /** Describes what the previous spec refers to that no longer exists; empty if nothing is missing. */
+  readonly missing: string;
+  /** The previous version runs once, so the update pauses instead of returning to it. */
+  readonly wouldRunAgain: boolean;
+};
+
+export function planRollout(
+  service: Service,
+  ledger: Ledger,
+  nowMs: number,
+  known: Known,
+): RolloutPlan {
+  const { running, reportedAtMs } = known;
+  const state = service.updateStatus?.state ?? UNKNOWN;
+  if (state === PAUSED || state === ROLLBACK_PAUSED) return NOTHING;
+  if (state === UNKNOWN) {
+    const begins = { state: UPDATING, message: 'update in progress' };
+    return ledger.due.size === 0 ? NOTHING : { ...NOTHING, status: begins };
+  }
+  const isUnderWay = state === UPDATING || state === ROLLBACK_STARTED;
+  const failure = isUnderWay ? failureStatus(service, ledger, known) : undefined;
+  if (failure !== undefined) return { ...NOTHING, status: failure };
+  const busy = ledger.busy.size - ledger.harmless(running);
+  if (ledger.due.size > 0) return nextSlots(service, ledger, { nowMs, busy });
+  if (!isUnderWay || busy > 0) return NOTHING;
+  // Unplaced slots do not block others, but an update that started no task has not succeeded
+  // (SVC23).
+  if (running === 0 && ledger.hasStartedNone) return NOTHING;
+  const monitorEndsAtMs = Math.max(ledger.settledMs + monitorMsOf(service), reportedAtMs);
+  if (monitorEndsAtMs > nowMs) return { ...NOTHING, againMs: monitorEndsAtMs };
+  return { ...NOTHING, status: completion(service, ledger) };
+}
+
+/** A slot holds its permit until its new task runs or ends, plus the update delay. */
+function nextSlots(
+  service: Service,
+  ledger: Ledger,
+  { nowMs, busy }: { readonly nowMs: number; readonly busy: number },
+): RolloutPlan {
+  const config = configOf(service);
+  const parallelism = config?.parallelism ?? 1;
+  if (parallelism === 0) return { ...NOTHING, begin: [...ledger.due] };
+  const resting = ledger.restingUntil(nowMs, durationMs(config?.delay));
+  const room = Math.max(0, parallelism - busy - resting.length);
+  const againMs = resting.length === 0 ? undefined : Math.min(...resting);
+  if (room === 0) return { ...NOTHING, againMs };
+  const sinceMs = ledger.waitForWave(nowMs);
+  const waitMs = Math.min(parallelism * WAVE_WAIT.perPermitMs, WAVE_WAIT.maxMs);
+  if (sinceMs !== undefined && nowMs < sinceMs + waitMs)
+    return { ...NOTHING, againMs: sinceMs + waitMs };
+  // Idle slots go first, or their waiting old tasks would take the room that others free.
+  const begin: SlotKey[] = [...Iterator.from(ledger.dueFirst).take(room)];
+  const others = Iterator.from(ledger.due).filter((slot) => !ledger.dueFirst.has(slot));
+  begin.push(...others.take(room - begin.length));
+  return { ...NOTHING, begin, againMs };
+}
+
+/** The update's status if too many tasks have failed; undefined if it continues. */
+function failureStatus(
+  service: Service,
+  ledger: Ledger,
+  { missing, wouldRunAgain }: Known,
+): RolloutStatus | undefined {
+  const config = configOf(service);
+  const action = config?.failureAction ?? UpdateConfigFailureAction.PAUSE;
+  if (ledger.failed.size === 0 || action === UpdateConfigFailureAction.CONTINUE) return undefined;
+  if (ledger.failed.size / ledger.size <= (config?.maxFailureRatio ?? 0)) return undefined;
+  const taskId = [...ledger.failed.values()].at(-1);
+  const cause = `due to failure or early termination of task ${taskId}`;
+  if (service.updateStatus?.state === ROLLBACK_STARTED) {
+    return { state: ROLLBACK_PAUSED, message: `rollback paused ${cause}` };
+  }
+  if (
+    action !== UpdateConfigFailureAction.ROLLBACK ||
+    service.previousSpec === undefined ||
+    wouldRunAgain
+  ) {
+    return { state: PAUSED, message: `update paused ${cause}` };
+  }
+  return missing === ''
+    ? { state: ROLLBACK_STARTED, message: `update rolled back ${cause}` }
+    : { state: PAUSED, message: `update paused ${cause}; cannot roll back: ${missing}` };
+}
+
+function completion(service: Service, { failed, size }: Ledger): RolloutStatus {
+  const isRollback = service.updateStatus?.state === ROLLBACK_STARTED;
+  const [state, words] = isRollback
+    ? [ROLLBACK_COMPLETED, 'rollback completed']
+    : [COMPLETED, 'update completed'];
+  const message = failed.size === 0 ? words : `${words}; ${failed.size} of ${size} tasks failed`;
+  return { state, message: withCause(message, rollbackCauseOf(service.updateStatus)) };
+}

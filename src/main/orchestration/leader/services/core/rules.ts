@@ -1,0 +1,97 @@
+/** The rules for a service's slots, derived from its current spec. */
+import { hasComposeDefaults } from '../../../../../shared/model/compose-defaults.ts';
+import { constraintTest } from '../../../../../shared/model/constraints.ts';
+import { writesSharableData } from '../../../../../shared/model/data.ts';
+import { dirtyTest } from '../../../../../shared/model/dirty.ts';
+import { isStopped } from '../../../../../shared/model/stopped.ts';
+import { durationMs, millisOf } from '../../../../../shared/model/time.ts';
+import type { Node, Service } from '../../../../../shared/wire/gen/objects.ts';
+import {
+  TaskState,
+  type UpdateConfig,
+  UpdateConfigUpdateOrder,
+  UpdateStatusUpdateState,
+} from '../../../../../shared/wire/gen/types.ts';
+import type { TaskRow } from '../../../../cluster/store/view.ts';
+import { MONITOR_MS, updateConfigOf } from '../../../../../shared/model/routed-updates.ts';
+import { isAbandoned } from '../../../../../shared/model/job-runs.ts';
+
+const { UPDATING, PAUSED, ROLLBACK_STARTED, ROLLBACK_PAUSED } = UpdateStatusUpdateState;
+
+export type Rules = {
+  /** Each node is a slot; otherwise slots are numbered. */
+  readonly isGlobal: boolean;
+  /** Tasks run to completion, once per slot. */
+  readonly isJob: boolean;
+  /** Stopped by the user: no node is a slot. */
+  readonly isStopped: boolean;
+  /** A stopped job, or an abandoned run: no task starts. */
+  readonly isHalted: boolean;
+  /** The tasks' final desired state. */
+  readonly goal: TaskState;
+  /** Whether the task matches the service's spec; `node` is the task's node. */
+  readonly isFresh: (row: TaskRow, node: Node | undefined) => boolean;
+  /** Whether the node meets the constraints. */
+  readonly matches: (node: Node) => boolean;
+  /** Whether a new task runs before the old one in its slot stops. */
+  readonly startsFirst: boolean;
+  /** Whether new tasks write to data that other tasks can mount, and so prepare before they are allowed to start. */
+  readonly writesData: boolean;
+  /** The monitor period of new tasks. */
+  readonly monitorMs: number;
+  /** When the last update began; Infinity between a spec change and the start of its update. */
+  readonly updatedSinceMs: number;
+  /** Whether the update was paused by failures. */
+  readonly isPaused: boolean;
+};
+
+/** Whether each node is a slot of the service. */
+export const isGlobal = ({ spec: { mode } }: Service): boolean =>
+  mode?.case === 'global' || mode?.case === 'globalJob';
+
+export function rulesOf(service: Service): Rules {
+  const { spec, updateStatus } = service;
+  const config = configOf(service);
+  const isJob = spec.mode?.case === 'replicatedJob' || spec.mode?.case === 'globalJob';
+  return {
+    isGlobal: isGlobal(service),
+    isJob,
+    isStopped: isStopped(spec),
+    isHalted: isAbandoned(spec) || (isJob && isStopped(spec)),
+    goal: isJob ? TaskState.COMPLETE : TaskState.RUNNING,
+    isFresh: isJob ? ofThisRun(service) : asSpecified(service),
+    matches: constraintTest(spec.task.placement?.constraints ?? []),
+    startsFirst: config?.order === UpdateConfigUpdateOrder.START_FIRST,
+    writesData: writesSharableData(spec.task),
+    monitorMs: monitorMsOf(service),
+    updatedSinceMs: updateStatus === undefined ? Infinity : millisOf(updateStatus.startedAt),
+    isPaused: updateStatus?.state === PAUSED || updateStatus?.state === ROLLBACK_PAUSED,
+  };
+}
+
+/** The config of the current or next update or rollback. */
+export function configOf({ spec, updateStatus }: Service): UpdateConfig | undefined {
+  const isRollback =
+    updateStatus?.state === ROLLBACK_STARTED || updateStatus?.state === ROLLBACK_PAUSED;
+  return updateConfigOf(spec, isRollback ? 'rollback' : 'update');
+}
+
+/** The monitor period of new tasks. A stored rollback config may have a negative one. */
+export const monitorMsOf = (service: Service): number =>
+  Math.max(0, durationMs(configOf(service)?.monitor, MONITOR_MS));
+
+/** Whether new tasks are monitored until the update ends (SVC96). A rollback has no better version to protect. */
+export const countsLateCrashes = ({ spec, updateStatus }: Service): boolean =>
+  updateStatus?.state === UPDATING &&
+  hasComposeDefaults(spec.annotations) &&
+  spec.update?.monitor === undefined;
+
+function asSpecified(service: Service): Rules['isFresh'] {
+  const isDirty = dirtyTest(service);
+  return (row, node) => !isDirty(row, node);
+}
+
+function ofThisRun({ jobStatus }: Service): Rules['isFresh'] {
+  const iteration = jobStatus?.jobIteration.index ?? 0;
+  return (row) => row.jobIteration === iteration;
+}

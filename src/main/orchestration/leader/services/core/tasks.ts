@@ -1,0 +1,83 @@
+/** Predicates and accessors for stored tasks. */
+import { isGivenUp } from '../../../../../shared/model/node-status.ts';
+import { UNFIT_MESSAGE } from '../../../../../shared/model/unfit.ts';
+import type { Node } from '../../../../../shared/wire/gen/objects.ts';
+import { NodeSpecAvailability } from '../../../../../shared/wire/gen/specs.ts';
+import {
+  NodeStatusState,
+  RestartPolicyRestartCondition,
+  TaskState,
+} from '../../../../../shared/wire/gen/types.ts';
+import type { TaskRow } from '../../../../cluster/store/view.ts';
+import { wasInterrupted } from '../../../../../shared/model/task-cause.ts';
+
+/** Whether a task is meant to run, now or after a wait. */
+export const isWanted = (row: TaskRow): boolean => row.desiredState <= TaskState.COMPLETE;
+
+export const hasEnded = (row: TaskRow): boolean => row.state > TaskState.RUNNING;
+
+/** Whether a task ended on its own, rather than by shutdown, node loss, a reboot or eviction. */
+export function endedByItself(row: TaskRow): boolean {
+  const { state, message } = row;
+  if (state === TaskState.REJECTED) return message !== UNFIT_MESSAGE;
+  return state === TaskState.COMPLETE || (state === TaskState.FAILED && !wasInterrupted(row));
+}
+
+/** Whether a task completed, and its policy does not restart successful tasks. */
+export function hasFinished(row: TaskRow): boolean {
+  if (row.state !== TaskState.COMPLETE) return false;
+  const { ANY } = RestartPolicyRestartCondition;
+  return (row.shared().spec.restart?.condition ?? ANY) !== ANY;
+}
+
+/** Whether a task was ever assigned. A global service's task has a node ID before that. */
+export const wasPlaced = (row: TaskRow): boolean =>
+  hasEnded(row) ? row.appliedAtMs !== 0 : row.state >= TaskState.ASSIGNED;
+
+/** Whether a task's node was told to start it. A node that is cut off starts it without reporting that. */
+export const mayHaveStarted = (row: TaskRow): boolean =>
+  row.state >= TaskState.ASSIGNED && row.desiredState > TaskState.READY;
+
+/** Whether placement found no suitable node for a task. */
+export const findsNoNode = (row: TaskRow | undefined): boolean =>
+  row?.state === TaskState.PENDING && row.err !== '';
+
+/**
+ * Whether a task ended before it was running and healthy. On every executor, a failed task keeps
+ * the message of its last step.
+ */
+export const neverRan = ({ state, message }: TaskRow): boolean =>
+  state === TaskState.REJECTED || (state === TaskState.FAILED && message === 'starting');
+
+/** Whether a task failed to prepare, for example because its image is missing. */
+export const couldNotPrepare = (row: TaskRow): boolean =>
+  row.state === TaskState.REJECTED && endedByItself(row);
+
+/** The time of a task's last status: by the leader's clock, if a leader recorded it. */
+export const lastReportMs = (row: TaskRow): number =>
+  row.appliedAtMs === 0 ? row.statusAtMs : row.appliedAtMs;
+
+/** Whether a node is removed or down, so that the state of its tasks is unknown. */
+export const isDead = (node: Node | undefined): boolean =>
+  node === undefined || node.status.state === NodeStatusState.DOWN;
+
+export const isDrained = (node: Node | undefined): boolean =>
+  node?.spec.availability === NodeSpecAvailability.DRAIN;
+
+/**
+ * Whether a node's tasks must run elsewhere: it is removed, drained, or down and not held. An
+ * UNKNOWN node is not lost.
+ */
+export const isLost = (node: Node | undefined): boolean =>
+  node === undefined || isGivenUp(node) || isDrained(node);
+
+const byAge = (a: TaskRow, b: TaskRow): number =>
+  b.createdAtMs - a.createdAtMs || a.desiredState - b.desiredState || b.version - a.version;
+
+/** Sorts newest first. Within one millisecond, the task that is still wanted comes first. */
+export function newestFirst(rows: readonly TaskRow[]): TaskRow[] {
+  if (rows.length > 2) return rows.toSorted(byAge);
+  // Most slots have one task or two, which need no general sort.
+  const [a, b] = rows;
+  return a !== undefined && b !== undefined && byAge(b, a) < 0 ? [b, a] : [...rows];
+}

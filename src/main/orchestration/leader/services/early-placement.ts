@@ -1,0 +1,270 @@
+/**
+ * Fills empty slots with tasks that already have their node and addresses (SVC82 to SVC86). That
+ * saves two of a task's four writes, and lets each node get its tasks in one message.
+ *
+ * Slots are filled in waves. The drafts of a wave go to both threads at once, and are written node
+ * by node when both have answered. A slot whose draft is not usable is returned to the caller.
+ */
+import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
+import {
+  ASSIGNED_MESSAGE,
+  plainEndpointOf,
+  wantsNothing,
+} from '../../../../shared/model/allocation.ts';
+import { timestampOf } from '../../../../shared/model/time.ts';
+import { type Service, Task } from '../../../../shared/wire/gen/objects.ts';
+import { TaskState } from '../../../../shared/wire/gen/types.ts';
+import type { Init } from '../../../../shared/wire/runtime.ts';
+import type { Enqueue, Leading } from '../../../cluster/store/controller.ts';
+import type { NewTask, Transaction } from '../../../cluster/store/transaction.ts';
+import type { View } from '../../../cluster/store/view.ts';
+import type {
+  AddressReservation,
+  Draft,
+  NodeReservation,
+  Reservation,
+  Reservers,
+  TaskModel,
+} from '../mirror/drafts.ts';
+import { addressesIn } from '../allocation/facts.ts';
+import type { Part } from '../rows.ts';
+import { taskName, tasksPerWrite } from './batch.ts';
+import { taskTemplate } from './core/task-template.ts';
+import { DRAFTS_KEY } from './keys.ts';
+
+export const DRAFTS = {
+  /** Drafts made before yielding. */
+  atOnce: 1000,
+  perWave: 20_000,
+  /** Of all services together. */
+  max: 100_000,
+  /** How long a wave waits for the threads. */
+  timeoutMs: 2000,
+  /** After a timeout, no drafts are made for this long. */
+  pauseMs: 10_000,
+};
+
+export type EarlyOptions = Reservers & { readonly limits?: typeof DRAFTS };
+
+export type Fill = {
+  readonly service: Service;
+  /** The desired state of a task that is created now. */
+  readonly desired: () => TaskState;
+  /** Whether the service still has this spec. */
+  readonly isCurrent: () => boolean;
+  readonly enqueue: Enqueue;
+  readonly labels?: Record<string, string> | undefined;
+};
+
+type Wave = Fill & {
+  readonly nodes: NodeReservation;
+  /** Undefined if the service needs nothing from the allocator. */
+  readonly addresses: AddressReservation | undefined;
+  readonly reservations: readonly Reservation[];
+  readonly drafts: Draft[];
+  /** The drafts of each write. */
+  readonly written: (readonly Draft[])[];
+};
+
+type Deadline = { readonly atMs: number; readonly expire: () => void };
+
+export class EarlyPlacement {
+  readonly #leading: Leading;
+  readonly #reservers: Reservers;
+  readonly #limits: typeof DRAFTS;
+  readonly #deadlines = new Set<Deadline>();
+  /** The number of slots in all open waves. */
+  #open = 0;
+  #pausedUntilMs = 0;
+
+  constructor(leading: Leading, { limits = DRAFTS, ...reservers }: EarlyOptions) {
+    this.#leading = leading;
+    this.#reservers = reservers;
+    this.#limits = limits;
+  }
+
+  /** @returns the slots that are still empty */
+  *place(fill: Fill, all: Iterable<number>): Part<Iterable<number>> {
+    const { perWave, max, timeoutMs } = this.#limits;
+    const rest = Iterator.from(all);
+    for (;;) {
+      let slots = takeFrom(rest, Math.min(perWave, max - this.#open));
+      if (slots.length === 0) return rest;
+      const deadlineMs = this.#leading.env.nowMs() + timeoutMs;
+      while (slots.length > 0) {
+        const wave = this.#begin(fill);
+        if (wave === undefined) return chain(slots, rest);
+        const asked = slots.length;
+        slots = yield* this.#run(wave, slots, deadlineMs);
+        if (!fill.isCurrent()) return [];
+        const mayRetry = (isLost(wave) || slots.length < asked / 2) && this.#nowMs < deadlineMs;
+        if (slots.length > 0 && !mayRetry) return chain(slots, rest);
+      }
+    }
+  }
+
+  /** Ends the waits that have timed out. Returns the time of the next timeout. */
+  expire(): number | undefined {
+    let nextMs = Infinity;
+    for (const { atMs, expire } of this.#deadlines) {
+      if (atMs <= this.#nowMs) expire();
+      else nextMs = Math.min(nextMs, atMs);
+    }
+    return nextMs === Infinity ? undefined : nextMs;
+  }
+
+  get #nowMs(): number {
+    return this.#leading.env.nowMs();
+  }
+
+  #begin(fill: Fill): Wave | undefined {
+    if (this.#nowMs < this.#pausedUntilMs) return undefined;
+    const { placement, allocation } = this.#reservers;
+    const nodes = placement.reserve(this.#leading.store.head((head) => this.#modelOf(head, fill)));
+    if (nodes === undefined) return undefined;
+    const addresses = wantsNothing(fill.service) ? undefined : allocation.reserve(fill.service);
+    const reservations = addresses === undefined ? [nodes] : [nodes, addresses];
+    return { ...fill, nodes, addresses, reservations, drafts: [], written: [] };
+  }
+
+  #modelOf(head: View, fill: Fill): TaskModel {
+    const { service } = fill;
+    const task = Task.create({
+      ...this.#templateOf(head, fill),
+      networks: this.#reservers.allocation.networksOf(head, service),
+      // Placement needs only the host ports, which allocation does not change.
+      endpoint: plainEndpointOf(service.spec),
+    });
+    return {
+      serviceId: service.id,
+      specVersion: service.specVersion?.index ?? -1,
+      allocated: true,
+      shared: () => task,
+      endpoint: () => task.endpoint,
+      toTask: () => task,
+    };
+  }
+
+  #templateOf(head: View, { service, desired, labels = {} }: Fill): Init<Task> {
+    const [cluster] = head.clusters.all();
+    const timestamp = timestampOf(this.#nowMs);
+    const status = { state: TaskState.ASSIGNED, message: ASSIGNED_MESSAGE, timestamp };
+    return {
+      ...taskTemplate(service, cluster, desired(), timestamp),
+      status,
+      annotations: { labels },
+    };
+  }
+
+  /** @returns the slots that got no task */
+  *#run(wave: Wave, slots: readonly number[], deadlineMs: number): Part<number[]> {
+    const { env } = this.#leading;
+    const { atOnce } = this.#limits;
+    let unused: readonly Draft[];
+    this.#open += slots.length;
+    try {
+      for (let at = 0; at < slots.length; at += atOnce) {
+        if (at > 0) yield undefined;
+        if (isLost(wave) || !wave.isCurrent()) break;
+        const drafts = slots
+          .slice(at, at + atOnce)
+          .map((slot): Draft => ({ id: env.newId(), slot, nodeId: '', grant: undefined }));
+        wave.drafts.push(...drafts);
+        for (const reservation of wave.reservations) reservation.add(drafts);
+      }
+      if (wave.isCurrent()) yield* this.#await(wave, deadlineMs);
+      yield* this.#write(wave);
+    } finally {
+      // Also after a failed write, and at the end of the term.
+      this.#open -= slots.length;
+      unused = this.#unusedOf(wave);
+      for (const reservation of wave.reservations) reservation.end(unused);
+    }
+    return [...unused.map(({ slot }) => slot), ...slots.slice(wave.drafts.length)];
+  }
+
+  *#await({ service, reservations, enqueue }: Wave, atMs: number): Part {
+    const { promise, resolve } = Promise.withResolvers<unknown>();
+    const expire = (): void => {
+      const fields = { service: service.id };
+      if (this.#nowMs >= this.#pausedUntilMs)
+        this.#leading.log.info(fields, 'placement or allocation is slow; creating unplaced tasks');
+      this.#pausedUntilMs = this.#nowMs + this.#limits.pauseMs;
+      resolve(undefined);
+    };
+    const deadline = { atMs, expire };
+    const asked = reservations.filter((reservation) => !reservation.isLost());
+    void Promise.all(asked.map((reservation) => reservation.answered())).then(resolve);
+    this.#deadlines.add(deadline);
+    enqueue(DRAFTS_KEY, atMs);
+    try {
+      yield promise.then(() => this.#deadlines.delete(deadline));
+    } finally {
+      this.#deadlines.delete(deadline);
+    }
+  }
+
+  /** Creates the tasks of the drafts that have a node and addresses, node by node. */
+  *#write(wave: Wave): Part {
+    const { addresses } = wave;
+    const networkIds = wave.drafts.find(({ grant }) => grant !== undefined)?.grant?.networkIds;
+    // The networks differ only if the ingress network was replaced between two answers.
+    const isAllocated = ({ grant }: Draft): boolean =>
+      addresses === undefined || (grant !== undefined && deepEqual(grant.networkIds, networkIds));
+    const usable = wave.drafts.filter((draft) => draft.nodeId !== '' && isAllocated(draft));
+    const ordered = [...Map.groupBy(usable, ({ nodeId }) => nodeId).values()].flat();
+    const templateOf = (head: View): Task =>
+      Task.create({
+        ...this.#templateOf(head, wave),
+        ...addresses?.fieldsOf(head, networkIds ?? []),
+      });
+    let perWrite: number | undefined;
+    for (let at = 0; at < ordered.length && wave.isCurrent(); at += perWrite ?? 1) {
+      yield (tx) => {
+        const template = templateOf(tx);
+        perWrite ??= ordered.length === 1 ? 1 : tasksPerWrite(Task.encode(template).length);
+        create(tx, wave, template, ordered.slice(at, at + perWrite));
+      };
+    }
+  }
+
+  /** The drafts that are not tasks. A write may have been rejected, so the head decides. */
+  #unusedOf({ drafts, written }: Wave): readonly Draft[] {
+    const created = this.#leading.store.head((head) =>
+      written.filter((piece) => piece.some(({ id }) => head.tasks.get(id) !== undefined)),
+    );
+    if (created.reduce((sum, { length }) => sum + length, 0) === drafts.length) return [];
+    const used = new Set(created.flat());
+    return drafts.filter((draft) => !used.has(draft));
+  }
+}
+
+const isLost = ({ reservations }: Wave): boolean => reservations.some((one) => one.isLost());
+
+function create(tx: Transaction, wave: Wave, template: Task, piece: readonly Draft[]): void {
+  const drafts = wave.nodes.claim(tx, piece);
+  if (drafts.length === 0) return;
+  const networkIds = drafts[0]?.grant?.networkIds ?? [];
+  // A node-local network has no addresses, and no place in the grant.
+  const places = template.networks.map(({ network }) => networkIds.indexOf(network?.id ?? ''));
+  const rows = drafts.map(({ id, slot, nodeId, grant }): NewTask => {
+    const addresses = places.map((place) => addressesIn(grant?.addresses[place] ?? ''));
+    return { id, slot, nodeId, name: taskName(wave.service, slot, id), addresses };
+  });
+  tx.tasks.createMany(template, rows);
+  wave.written.push(drafts);
+}
+
+const chain = (...parts: Iterable<number>[]): Iterable<number> =>
+  parts.values().flatMap((part) => part);
+
+/** Unlike `Iterator.take`, this leaves the iterator open. */
+function takeFrom(iterator: Iterator<number>, count: number): number[] {
+  const taken: number[] = [];
+  while (taken.length < count) {
+    const { done, value } = iterator.next();
+    if (done === true) break;
+    taken.push(value);
+  }
+  return taken;
+}

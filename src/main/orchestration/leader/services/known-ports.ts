@@ -1,0 +1,93 @@
+/** Learns in the background which ports a service listens on, so that creating a task never waits for a node (SVC93). */
+import { whyOf } from '../../../../shared/kit/why.ts';
+import { startTimeoutMsOf } from '../../../../shared/model/readiness.ts';
+import { successionLabels } from '../../../../shared/model/succession.ts';
+import { isServing } from '../../../../shared/model/task-condition.ts';
+import type { Service } from '../../../../shared/wire/gen/objects.ts';
+import type { InspectPortsResponse } from '../../../../shared/wire/gen/routes.ts';
+import { type Enqueue, type Leading, resultOf } from '../../../cluster/store/controller.ts';
+import type { TaskRow } from '../../../cluster/store/view.ts';
+import { eachTask, type Part } from '../rows.ts';
+import { rulesOf } from './core/rules.ts';
+import { portsKey } from './keys.ts';
+import { type InspectPorts, isObserved, portsOnly } from './predecessors.ts';
+
+const PAUSE_MIN_MS = 1000;
+/** The pause between two questions, as a share of the time since the task started. */
+const PAUSE_SHARE = 0.25;
+
+type Known = { ports: readonly number[]; specVersion?: number; readonly sinceMs: number };
+
+export class KnownPorts {
+  readonly #leading: Leading;
+  readonly #inspect: InspectPorts | undefined;
+  /** By service ID. */
+  readonly #known = new Map<string, Known>();
+
+  constructor(leading: Leading, inspect: InspectPorts | undefined) {
+    this.#leading = leading;
+    this.#inspect = inspect;
+  }
+
+  /** The labels that make a new task wait for the ports. */
+  labelsOf(service: Service): Record<string, string> | undefined {
+    const ports = this.#known.get(service.id)?.ports ?? [];
+    return ports.length === 0 ? undefined : successionLabels(portsOnly(ports, service));
+  }
+
+  /** @param service undefined if it was removed */
+  onService(id: string, service: Service | undefined, enqueue: Enqueue): void {
+    if (service === undefined || !isObserved(service)) this.#known.delete(id);
+    else this.#known.getOrInsert(id, { ports: [], sinceMs: this.#leading.env.nowMs() });
+    this.askSoon(id, enqueue);
+  }
+
+  askSoon(id: string, enqueue: Enqueue): void {
+    if (this.#known.has(id)) enqueue(portsKey(id), this.#leading.env.nowMs() + PAUSE_MIN_MS);
+  }
+
+  /** Asks about one running task. Returns when to ask again, because a young task may open more ports. */
+  *reconcile(id: string): Part<number | undefined> {
+    const { store, env, log } = this.#leading;
+    const [service, known] = [store.head((view) => view.services.get(id)), this.#known.get(id)];
+    if (service === undefined || known === undefined) return undefined;
+    const { row, call } = yield* this.#ask(service);
+    if (row === undefined) return undefined;
+    // A new leader tries again while the nodes reconnect.
+    let sinceMs = Math.max(row.appliedAtMs, known.sinceMs);
+    try {
+      const ports = call && (yield* resultOf(call)).ports;
+      if (ports !== undefined) sinceMs = row.appliedAtMs;
+      // A task that has just crashed shows no ports either, so only a new version can drop them all.
+      if (ports !== undefined && (ports.length > 0 || row.specVersion !== known.specVersion))
+        Object.assign(known, { ports, specVersion: row.specVersion });
+    } catch (error) {
+      log.debug({ taskId: row.id, error: whyOf(error) }, "cannot read a task's ports");
+    }
+    const ageMs = env.nowMs() - sinceMs;
+    if (ageMs > startTimeoutMsOf(service.spec.annotations.labels)) return undefined;
+    return env.nowMs() + Math.max(PAUSE_MIN_MS, Math.round(ageMs * PAUSE_SHARE));
+  }
+
+  *#ask(service: Service): Part<Question> {
+    const { isFresh } = rulesOf(service);
+    let question: Question = {};
+    yield* eachTask(this.#leading, service, (row, view) => {
+      if (!isServing(row, undefined) || !isFresh(row, view.nodes.get(row.nodeId))) return false;
+      const { id, appliedAtMs, specVersion } = row;
+      question = {
+        row: { id, appliedAtMs, specVersion },
+        call: this.#inspect?.(row.nodeId, { taskId: row.id, triesHttp: false }),
+      };
+      return question.call !== undefined;
+    });
+    return question;
+  }
+}
+
+/** Without a task if none runs, and without a call if no task's node can be asked. */
+type Question = {
+  /** A copy, because a row is invalid by the time of the answer. */
+  readonly row?: Pick<TaskRow, 'id' | 'appliedAtMs' | 'specVersion'>;
+  readonly call?: Promise<InspectPortsResponse> | undefined;
+};

@@ -1,0 +1,33 @@
+/** Finds the task of a slot that a drain may replace before it stops it (SVC95). */
+import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
+import { isServing } from '../../../../shared/model/task-condition.ts';
+import type { Service } from '../../../../shared/wire/gen/objects.ts';
+import type { TaskRow, View } from '../../../cluster/store/view.ts';
+import { hostGroupOf } from '../../../workloads/volumes/host-groups.ts';
+import type { Leaving } from './core/move.ts';
+import type { Rules } from './core/rules.ts';
+import { isDrained, newestFirst } from './core/tasks.ts';
+import type { SlotVolumes } from './core/volume-wait.ts';
+import { mustStopFirst } from './default-order.ts';
+import type { Predecessors } from './predecessors.ts';
+
+type Slot = {
+  readonly service: Service;
+  readonly rules: Rules;
+  readonly rows: readonly TaskRow[];
+  readonly volumes: SlotVolumes | undefined;
+};
+
+export function leavingIn(view: View, slot: Slot, predecessors: Predecessors): Leaving | undefined {
+  const { service, rules, rows, volumes } = slot;
+  if (rules.isGlobal || rules.isJob || !hasComposeDefaults(service.spec.annotations))
+    return undefined;
+  const row = newestFirst(rows).findLast((each) => isServing(each, view.nodes.get(each.nodeId)));
+  const node = row && view.nodes.get(row.nodeId);
+  if (row === undefined || node === undefined || !isDrained(node)) return undefined;
+  // Such a task leaves together with its volumes or its group.
+  if (volumes?.outlastsDrain(row) === true || volumes?.mustStop(row) === true) return undefined;
+  if (hostGroupOf(view, service).length > 1 || mustStopFirst(view, service, [row]))
+    return undefined;
+  return { row, order: () => predecessors.orderOf(view, slot, row, node) };
+}

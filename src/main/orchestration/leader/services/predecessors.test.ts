@@ -1,0 +1,291 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { successionOf } from '../../../../shared/model/succession.ts';
+import { VIRTUAL_IP_PLUGIN } from '../../../../shared/model/engines.ts';
+import type { InspectPortsResponse } from '../../../../shared/wire/gen/routes.ts';
+import {
+  type ContainerSpec,
+  NodeSpecAvailability,
+  type ServiceSpec,
+} from '../../../../shared/wire/gen/specs.ts';
+import {
+  MountType,
+  NodeDescription,
+  RestartPolicyRestartCondition,
+  NodeStatusState,
+  TaskState,
+  UpdateStatusUpdateState,
+} from '../../../../shared/wire/gen/types.ts';
+import type { Init } from '../../../../shared/wire/runtime.ts';
+import { beginMove } from '../rebalance/begin.ts';
+import type { InspectPorts } from './predecessors.ts';
+import { Fleet } from './testing/fleet.ts';
+import { replicated } from './testing/words.ts';
+
+const { COMPLETED, PAUSED, ROLLBACK_COMPLETED } = UpdateStatusUpdateState;
+
+type Variant = Init<ServiceSpec> & {
+  container?: Init<ContainerSpec>;
+  labels?: Record<string, string>;
+};
+
+const answering =
+  (answer: InspectPortsResponse): InspectPorts =>
+  async (_nodeId, { triesHttp }) => ({ ...answer, isHttpServer: answer.isHttpServer && triesHttp });
+const API = answering({ ports: [80], isHttpServer: true, isInUse: true });
+const CACHE = answering({ ports: [6379], isHttpServer: false, isInUse: true });
+const WORKER = answering({ ports: [], isHttpServer: false, isInUse: false });
+
+async function deploy(fleet: Fleet, image: string, { container, labels, ...more }: Variant = {}) {
+  void fleet.apply(image, {
+    mode: replicated(1n),
+    ...more,
+    annotations: { labels: { 'com.skein.defaults': 'compose', ...labels } },
+    task: { ...more.task, runtime: { case: 'container', value: { image, ...container } } },
+  });
+  await fleet.pass(20_000);
+}
+
+async function running(inspectPorts: InspectPorts, variant?: Variant): Promise<Fleet> {
+  const fleet = new Fleet(1n, 1);
+  const description = NodeDescription.create({
+    engine: { plugins: [{ type: VIRTUAL_IP_PLUGIN }] },
+  });
+  void fleet.store.update((tx) => tx.nodes.update({ ...tx.nodes.get('n1')!, description }));
+  await fleet.pass(1000);
+  fleet.inspectPorts = inspectPorts;
+  fleet.begin();
+  await deploy(fleet, 'good', variant);
+  assert.ok(fleet.running() > 0, fleet.print());
+  return fleet;
+}
+
+const awaitedPorts = (fleet: Fleet): number[] =>
+  fleet.wanted.flatMap((id) =>
+    fleet.store.head((view) => successionOf(view.tasks.get(id)!)?.ports ?? []),
+  );
+
+test('[SVC91] only an HTTP server whose data and settings allow it runs twice', async () => {
+  const mounts = [{ type: MountType.BIND, source: '/srv', target: '/data' }];
+  const cases: Record<string, readonly [InspectPorts, Variant, tasks: number, ports: number[]]> = {
+    'an API': [API, {}, 2, [80]],
+    'a cache': [CACHE, {}, 1, [6379]],
+    'a worker': [WORKER, {}, 1, []],
+    'an older node': [() => undefined, {}, 1, []],
+    'a failed call': [() => Promise.reject(new Error('timeout')), {}, 1, []],
+    'writable data': [API, { container: { mounts } }, 1, [80]],
+    'an update config': [API, { update: { parallelism: 1 } }, 1, [80]],
+    'no order': [API, { update: {}, labels: { 'com.skein.update-defaults': 'order' } }, 2, [80]],
+    'no start timeout': [API, { labels: { 'com.skein.start-timeout': '0s' } }, 1, []],
+    "Swarm's defaults": [API, { labels: { 'com.skein.defaults': 'swarm' } }, 1, []],
+  };
+  for (const [title, [inspect, variant, tasks, ports]] of Object.entries(cases)) {
+    const fleet = await running(inspect, variant);
+    await deploy(fleet, 'late 900000', variant);
+    assert.deepEqual([fleet.wanted.length, awaitedPorts(fleet)], [tasks, ports], title);
+    assert.equal(fleet.running('good'), tasks - 1, title);
+  }
+});
+
+test('[SVC90] [SVC91] the old tasks of an API outlive every release that fails', async () => {
+  for (const mode of [replicated(1n), replicated(2n)]) {
+    const fleet = await running(API, { mode });
+    const { wanted } = fleet;
+    for (const image of ['crash 0', 'crash 3000', 'done 3000', 'reject']) {
+      await deploy(fleet, image, { mode });
+      assert.deepEqual(fleet.wanted.toSorted(), wanted.toSorted(), image);
+      assert.equal(fleet.service?.updateStatus?.state, ROLLBACK_COMPLETED);
+    }
+  }
+});
+
+test('[SVC91] a new leader keeps the order without asking again', async () => {
+  const fleet = await running(API);
+  await deploy(fleet, 'late 50000');
+  fleet.inspectPorts = undefined;
+  fleet.begin();
+  await fleet.pass(20_000);
+  assert.equal(fleet.running('good'), 1);
+  await fleet.pass(60_000);
+  assert.deepEqual([fleet.running('good'), fleet.service?.updateStatus?.state], [0, COMPLETED]);
+});
+
+test('[SVC91] the task of a rollback waits for the ports too', async () => {
+  const fleet = await running(CACHE);
+  await deploy(fleet, 'crash 0');
+  assert.deepEqual([fleet.running('good'), awaitedPorts(fleet)], [1, [6379]]);
+});
+
+test('[SVC91] an API that has no room beside its old task stops that first', async () => {
+  const fleet = await running(API);
+  const [old] = fleet.wanted;
+  fleet.roomPerNode = 1;
+  await deploy(fleet, 'next');
+  assert.equal(fleet.running('good'), 1);
+  const next = fleet.wanted.find((id) => id !== old) ?? assert.fail();
+  const err = 'no suitable node (insufficient resources on 1 node)';
+  void fleet.store.update((tx) => tx.tasks.patch(next, { err }));
+  await fleet.pass(20_000);
+  assert.deepEqual([fleet.wanted, fleet.running('next')], [[next], 1]);
+});
+
+test('[SVC91] an API keeps its old task if the new one would not fit in its place either', async () => {
+  const fleet = await running(API);
+  const [old] = fleet.wanted;
+  fleet.roomPerNode = 1;
+  await deploy(fleet, 'next', { task: { resources: { reservations: { memoryBytes: 2 ** 40 } } } });
+  const next = fleet.wanted.find((id) => id !== old) ?? assert.fail();
+  const err = 'no suitable node (insufficient resources on 1 node)';
+  void fleet.store.update((tx) => tx.tasks.patch(next, { err }));
+  await fleet.pass(20_000);
+  assert.equal(fleet.running('good'), 1);
+});
+
+test('[SVC90] a service that has finished is not run again by the default rollback', async () => {
+  const fleet = new Fleet();
+  const task = { restart: { condition: RestartPolicyRestartCondition.ON_FAILURE } };
+  await deploy(fleet, 'done 100', { task });
+  await deploy(fleet, 'crash 0', { task });
+  assert.equal(fleet.service?.updateStatus?.state, PAUSED);
+});
+
+async function crash(fleet: Fleet): Promise<void> {
+  fleet.endTask(fleet.wanted[0]!, TaskState.FAILED);
+  await fleet.pass(20_000);
+}
+
+test('[SVC93] added, restarted and moved tasks wait for the ports, even if no node answers any more', async () => {
+  const causes: Record<string, (fleet: Fleet) => unknown> = {
+    crash,
+    scale: (fleet) => deploy(fleet, 'good', { mode: replicated(2n) }),
+    drain: (fleet) => fleet.setNode('n1', NodeStatusState.READY, NodeSpecAvailability.DRAIN),
+    rebalance: ({ store, env, service, wanted }) => {
+      const move = { service: service!, slot: 1, taskId: wanted[0]!, nodeId: 'n2' };
+      void store.update((tx) => beginMove(tx, env, move));
+    },
+  };
+  for (const [title, cause] of Object.entries(causes)) {
+    let inspect = API;
+    const fleet = await running((...call) => inspect(...call));
+    assert.deepEqual(awaitedPorts(fleet), []);
+    inspect = () => new Promise(() => {});
+    fleet.addNode('n2');
+    await fleet.pass(20_000);
+    await cause(fleet);
+    await fleet.pass(20_000);
+    assert.deepEqual([awaitedPorts(fleet), fleet.running()], [[80], fleet.wanted.length], title);
+  }
+});
+
+test('[SVC93] the ports follow a slow start, a new leader and a release, and the questions end', async () => {
+  let inspect = WORKER;
+  let calls = 0;
+  const fleet = await running((...call) => {
+    calls += 1;
+    return inspect(...call);
+  });
+  inspect = API;
+  await fleet.pass(400_000);
+  calls = 0;
+  await fleet.pass(400_000);
+  assert.equal(calls, 0);
+  await crash(fleet);
+  assert.deepEqual(awaitedPorts(fleet), [80]);
+
+  await fleet.pass(400_000);
+  fleet.begin();
+  for (inspect of [() => undefined, CACHE]) await fleet.pass(10_000);
+  await crash(fleet);
+  assert.deepEqual(awaitedPorts(fleet), [6379]);
+
+  inspect = WORKER;
+  await deploy(fleet, 'next');
+  await crash(fleet);
+  assert.deepEqual(awaitedPorts(fleet), []);
+});
+
+test('[SVC93] a release waits for the ports of a service that keeps crashing', async () => {
+  for (let offsetMs = 0; offsetMs < 20_000; offsetMs += 2500) {
+    let inspect = API;
+    const fleet = await running((...call) => inspect(...call));
+    await deploy(fleet, 'crash 12000');
+    await deploy(fleet, 'crash 0');
+    // A task that is about to end shows no ports.
+    inspect = WORKER;
+    await fleet.pass(offsetMs);
+    await deploy(fleet, 'late 900000');
+    assert.deepEqual(awaitedPorts(fleet), [80], `after ${offsetMs} ms`);
+  }
+});
+
+test('[SVC93] an answer counts although its task has ended meanwhile', async () => {
+  const { promise, resolve } = Promise.withResolvers<InspectPortsResponse>();
+  const answers = [promise];
+  const fleet = await running(() => answers.pop());
+  await crash(fleet);
+  resolve({ ports: [80], isHttpServer: false, isInUse: false });
+  await fleet.pass(1000);
+  await crash(fleet);
+  assert.deepEqual(awaitedPorts(fleet), [80]);
+});
+
+const { ACTIVE, DRAIN } = NodeSpecAvailability;
+
+/** Five seconds into the drain of a task that needs 30 to start. */
+async function draining(inspect: InspectPorts, variant?: Variant, hasSpare = true) {
+  const fleet = await running(inspect, variant);
+  await deploy(fleet, 'late 30000', variant);
+  await fleet.pass(60_000);
+  const old = fleet.wanted[0]!;
+  if (hasSpare) fleet.addNode('n2');
+  fleet.setNode('n1', NodeStatusState.READY, DRAIN);
+  await fleet.pass(5000);
+  return { fleet, old, next: fleet.wanted.find((id) => id !== old)! };
+}
+
+test('[SVC95] a drain starts the new task first only where an update would', async () => {
+  const mounts = [{ type: MountType.BIND, source: '/srv', target: '/data' }];
+  const restart = { condition: RestartPolicyRestartCondition.NONE };
+  const cases: Record<string, readonly [InspectPorts, Variant, tasks: number]> = {
+    'an API': [API, {}, 2],
+    'a cache': [CACHE, {}, 1],
+    'a scheduler': [WORKER, {}, 1],
+    'writable data': [API, { container: { mounts } }, 1],
+    'stop-first': [API, { update: { parallelism: 1 } }, 1],
+    'no restart': [API, { task: { restart } }, 0],
+    "Swarm's defaults": [API, { labels: { 'com.skein.defaults': 'swarm' } }, 1],
+  };
+  for (const [title, [inspect, variant, tasks]] of Object.entries(cases)) {
+    const { fleet, old } = await draining(inspect, variant);
+    assert.deepEqual([fleet.wanted.length, fleet.wanted.includes(old)], [tasks, tasks > 1], title);
+  }
+});
+
+test('[SVC95] a drained API serves throughout, whatever happens to the leader or the drain', async () => {
+  const events: Record<string, (fleet: Fleet) => void> = {
+    election: (fleet) => fleet.begin(),
+    undone: (fleet) => fleet.setNode('n1', NodeStatusState.READY, ACTIVE),
+    'second drain': (fleet) => {
+      fleet.addNode('n3');
+      fleet.setNode('n2', NodeStatusState.READY, DRAIN);
+    },
+  };
+  for (const [title, happen] of Object.entries(events)) {
+    const { fleet, old } = await draining(API);
+    happen(fleet);
+    for (let second = 0; second < 60; second += 1) {
+      await fleet.pass(1000);
+      assert.ok(fleet.running() > 0, title);
+    }
+    assert.deepEqual([awaitedPorts(fleet), fleet.wanted.includes(old)], [[80], false], title);
+  }
+});
+
+test('[SVC95] a drain empties the node although the new task fails or has no node', async () => {
+  for (const hasSpare of [true, false]) {
+    const { fleet, old, next } = await draining(API, {}, hasSpare);
+    if (hasSpare) fleet.endTask(next, TaskState.FAILED);
+    await fleet.pass(60_000);
+    assert.deepEqual([fleet.wanted.length, fleet.wanted.includes(old)], [1, false]);
+  }
+});

@@ -1,0 +1,156 @@
+/** Asks nodes what the tasks that an update or a drain replaces serve, and derives what their successors wait for (SVC91). */
+import { whyOf } from '../../../../shared/kit/why.ts';
+import { servesVirtualIps } from '../../../../shared/model/engines.ts';
+import { startTimeoutMsOf } from '../../../../shared/model/readiness.ts';
+import { isUnroutedCompose } from '../../../../shared/model/routed-updates.ts';
+import {
+  type Succession,
+  SUCCESSION_PORTS_MAX,
+  successionOf,
+} from '../../../../shared/model/succession.ts';
+import { isServing } from '../../../../shared/model/task-condition.ts';
+import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
+import {
+  type InspectPortsRequest,
+  InspectPortsResponse,
+} from '../../../../shared/wire/gen/routes.ts';
+import type { Leading } from '../../../cluster/store/controller.ts';
+import type { TaskRow, View } from '../../../cluster/store/view.ts';
+import { rowsOf } from '../rows.ts';
+import type { SlotKey } from './core/ledger.ts';
+import type { Order } from './core/move.ts';
+import type { Rules } from './core/rules.ts';
+import { isDead, isWanted, newestFirst } from './core/tasks.ts';
+import { mayOverlapAsServer } from './default-order.ts';
+import type { Record } from './records.ts';
+
+/** Returns undefined for a node that is disconnected or lacks the call. */
+export type InspectPorts = (
+  nodeId: string,
+  request: InspectPortsRequest,
+) => Promise<InspectPortsResponse> | undefined;
+
+type Update = {
+  readonly service: Service;
+  readonly rules: Rules;
+  readonly record: Record | undefined;
+};
+
+/** By task ID; undefined while the node has not answered. */
+type Answers = Map<string, InspectPortsResponse | undefined>;
+
+/** How long a drain waits for a node's answer, or for the node to connect to a new leader. */
+const ANSWER_MS = 10_000;
+
+export const isObserved = ({ spec }: Service): boolean =>
+  isUnroutedCompose(spec) && startTimeoutMsOf(spec.annotations.labels) > 0;
+
+const predecessorIn = (rows: readonly TaskRow[]): TaskRow | undefined =>
+  newestFirst(rows).findLast((row) => isServing(row, undefined));
+
+function successionAfter(
+  answer: InspectPortsResponse,
+  { service, rules }: Omit<Update, 'record'>,
+): Succession | undefined {
+  const { isHttpServer: isHttp, isInUse } = answer;
+  const ports = answer.ports.slice(0, SUCCESSION_PORTS_MAX);
+  if (ports.length === 0) return undefined;
+  if (isHttp || rules.startsFirst) return { ports, isHttp, isRequired: isInUse };
+  return portsOnly(ports, service);
+}
+
+/** For a task that may be the only one of its service. */
+export function portsOnly(all: readonly number[], service: Service): Succession {
+  const ports = all.slice(0, SUCCESSION_PORTS_MAX);
+  // A published port leads to no starting task, so it must not stay closed for the sake of another.
+  const targets = new Set(service.spec.endpoint?.ports.map(({ targetPort }) => targetPort));
+  const published = ports.filter((port) => targets.has(port));
+  return { ports: published.length > 0 ? published : ports, isHttp: false, isRequired: false };
+}
+
+export class Predecessors {
+  readonly #leading: Leading;
+  readonly #inspect: InspectPorts | undefined;
+  /** Each update asks again. */
+  readonly #answers = new WeakMap<Record, Answers>();
+  /** Each drain gives its node a new spec. */
+  readonly #drains = new WeakMap<Node['spec'], { answers: Answers; untilMs: number }>();
+
+  constructor(leading: Leading, inspect: InspectPorts | undefined) {
+    this.#leading = leading;
+    this.#inspect = inspect;
+  }
+
+  /** Asks about each slot's running task once, and returns whether all have answered. @param wake called after each answer */
+  areKnown(service: Service, record: Record, slots: readonly SlotKey[], wake: () => void): boolean {
+    if (!isObserved(service)) return true;
+    const answers = this.#answers.getOrInsertComputed(record, () => new Map());
+    const isKnown = (view: View, slot: SlotKey): boolean => {
+      const rows = rowsOf(view, service.id, slot);
+      const old = predecessorIn(rows);
+      const node = view.nodes.get(old?.nodeId ?? '');
+      if (old === undefined || node === undefined || isDead(node)) return true;
+      if (answers.has(old.id)) return answers.get(old.id) !== undefined;
+      // Other nodes may not reach their containers' addresses.
+      const triesHttp = servesVirtualIps(node) && mayOverlapAsServer(view, service, rows);
+      const call = this.#inspect?.(node.id, { taskId: old.id, triesHttp });
+      if (call !== undefined) void this.#receive(answers, old.id, call).then(wake);
+      return call === undefined;
+    };
+    return this.#leading.store
+      .head((view) => slots.map((slot) => isKnown(view, slot)))
+      .every(Boolean);
+  }
+
+  /** How an update would replace this task of a drained node; undefined until the node has answered. */
+  orderOf(view: View, update: Omit<Update, 'record'>, row: TaskRow, node: Node): Order | undefined {
+    const { service, rules } = update;
+    const { startsFirst } = rules;
+    const triesHttp = servesVirtualIps(node) && mayOverlapAsServer(view, service, [row]);
+    if (!isObserved(service) || !(triesHttp || startsFirst)) return { startsFirst };
+    const nowMs = this.#leading.env.nowMs();
+    const { answers, untilMs } = this.#drains.getOrInsertComputed(node.spec, () => ({
+      answers: new Map(),
+      untilMs: nowMs + ANSWER_MS,
+    }));
+    if (!answers.has(row.id)) {
+      const call = this.#inspect?.(node.id, { taskId: row.id, triesHttp });
+      if (call !== undefined) void this.#receive(answers, row.id, call);
+    }
+    const answer = answers.get(row.id);
+    if (answer === undefined) return nowMs < untilMs ? undefined : { startsFirst };
+    const succession = successionAfter(answer, update);
+    return { startsFirst: startsFirst || answer.isHttpServer, succession };
+  }
+
+  async #receive(
+    answers: Answers,
+    taskId: string,
+    call: Promise<InspectPortsResponse>,
+  ): Promise<void> {
+    answers.set(taskId, undefined);
+    try {
+      answers.set(taskId, await call);
+    } catch (error) {
+      const text = "cannot read a task's ports; its replacement may get traffic before it listens";
+      this.#leading.log.warn({ taskId, error: whyOf(error) }, text);
+      answers.set(taskId, InspectPortsResponse.create());
+    }
+  }
+
+  /** For the slot's new task, or for the one that it would get now. */
+  successionIn(view: View, update: Update, rows: readonly TaskRow[]): Succession | undefined {
+    const { service, rules, record } = update;
+    const newest = isObserved(service) ? newestFirst(rows) : [];
+    if (newest[0] === undefined) return undefined;
+    const fresh = newest.find(
+      (row) => isWanted(row) && rules.isFresh(row, view.nodes.get(row.nodeId)),
+    );
+    if (fresh !== undefined) return successionOf(fresh);
+    const answer = record && this.#answers.get(record)?.get(predecessorIn(rows)?.id ?? '');
+    if (answer !== undefined) return successionAfter(answer, update);
+    // After a failed stop-first update, only the failed task still shows the ports.
+    const last = successionOf(newest[0]);
+    return last && { ...last, isHttp: false, isRequired: false };
+  }
+}

@@ -1,0 +1,151 @@
+/** Drives an update through a service's slots, and a job through its completions. */
+import { REPLICAS_MAX } from '../../../../shared/model/limits.ts';
+import { isUnroutedCompose, rollsBackByDefault } from '../../../../shared/model/routed-updates.ts';
+import { missingReferences } from '../../../../shared/model/spec-references.ts';
+import { timestampOf } from '../../../../shared/model/time.ts';
+import { stallOf } from '../../../../shared/model/update-stall.ts';
+import type { Service } from '../../../../shared/wire/gen/objects.ts';
+import type { ReplicatedJob } from '../../../../shared/wire/gen/specs.ts';
+import { TaskState, UpdateStatusUpdateState } from '../../../../shared/wire/gen/types.ts';
+import type { Enqueue, Write } from '../../../cluster/store/controller.ts';
+import type { TaskRow } from '../../../cluster/store/view.ts';
+import { reportedAtMs } from './core/monitor-period.ts';
+import { planRollout, type RolloutStatus } from './core/rollout.ts';
+import { hasFinished, isLost, isWanted, newestFirst } from './core/tasks.ts';
+import { rolloutKey } from './keys.ts';
+import { isAwaited } from './waits.ts';
+import type { Record } from './records.ts';
+import { eachTask, type Part, rowsOf } from '../rows.ts';
+import { isUpdating, type Slots } from './slots.ts';
+import { checkStall, reportStall } from './stall.ts';
+
+const { UPDATING, COMPLETED, ROLLBACK_STARTED, ROLLBACK_COMPLETED } = UpdateStatusUpdateState;
+
+/** Returns when to reconcile again. */
+export function* leadRollout(
+  slots: Slots,
+  serviceId: string,
+  enqueue: Enqueue,
+): Part<number | undefined> {
+  const { leading, records } = slots;
+  for (;;) {
+    const running = yield* countRunning(slots, serviceId);
+    const service = leading.store.head((view) => view.services.get(serviceId));
+    const record = service === undefined ? undefined : records.get(service);
+    if (service === undefined || record === undefined) return undefined;
+    // The survey enqueues this again when it completes.
+    if (!records.isSurveyed(service)) return undefined;
+    const { mode } = service.spec;
+    if (mode?.case === 'replicatedJob') {
+      yield* fillJob(slots, service, record, mode.value);
+      return undefined;
+    }
+    const nowMs = leading.env.nowMs();
+    const missing = leading.store.head((view) => missingReferences(service.previousSpec, view));
+    const known = {
+      running,
+      reportedAtMs: allReportedAtMs(slots, record, nowMs),
+      missing,
+      wouldRunAgain: wouldRunAgain(slots, service, record),
+    };
+    const { begin, status, againMs } = planRollout(service, record.ledger, nowMs, known);
+    const waitsForTasks =
+      isUpdating(service) &&
+      begin.length === 0 &&
+      againMs === undefined &&
+      record.ledger.busy.size > 0;
+    if (status !== undefined) yield writeStatus(service, status, nowMs);
+    else if (waitsForTasks) return yield* checkStall(slots, service, record.ledger);
+    else if (stallOf(service.updateStatus) !== undefined)
+      yield* reportStall(slots, service, undefined);
+    else if (begin.length > 0) {
+      const wake = (): void => enqueue(rolloutKey(serviceId));
+      if (!slots.predecessors.areKnown(service, record, begin, wake)) return undefined;
+      record.ledger.beginWave(begin);
+      yield* slots.reconcileAll(service, begin, enqueue, { mayBegin: true });
+    } else {
+      if (record.ledger.isQuiet && !isUpdating(service)) records.close(serviceId);
+      return againMs;
+    }
+  }
+}
+
+/** Whether a rollback that nobody has asked for would repeat finished work, such as the previous migration (SVC90). */
+function wouldRunAgain(slots: Slots, service: Service, { ledger }: Record): boolean {
+  const { id, spec } = service;
+  if (ledger.failed.size === 0 || !isUnroutedCompose(spec) || !rollsBackByDefault(spec))
+    return false;
+  const { isFresh } = slots.rulesOf(service);
+  return slots.leading.store.head((view) => {
+    const isOld = (row: TaskRow): boolean => !isFresh(row, view.nodes.get(row.nodeId));
+    const replaced = [...ledger.failed.keys()].flatMap(
+      (slot) => newestFirst(rowsOf(view, id, slot)).find(isOld) ?? [],
+    );
+    return replaced.some(hasFinished) || isAwaited(view, service);
+  });
+}
+
+/** When all unobserved nodes will have reported. Removes those that have from the ledger. */
+function allReportedAtMs(
+  { leading, ledSinceMs }: Slots,
+  { ledger }: Record,
+  nowMs: number,
+): number {
+  let latestMs = 0;
+  for (const nodeId of ledger.unobserved) {
+    const atMs = leading.store.head((view) =>
+      reportedAtMs(view.nodes.get(nodeId), { ledSinceMs, nowMs }),
+    );
+    if (atMs <= nowMs) ledger.unobserved.delete(nodeId);
+    latestMs = Math.max(latestMs, atMs);
+  }
+  return latestMs;
+}
+
+/** Counts a service's running tasks, but only while some slots are stuck; otherwise 0. */
+function* countRunning({ leading, records }: Slots, serviceId: string): Part<number> {
+  const service = leading.store.head((view) => view.services.get(serviceId));
+  const stuck = service === undefined ? 0 : (records.get(service)?.ledger.stuck.size ?? 0);
+  let running = 0;
+  if (service === undefined || stuck === 0) return running;
+  yield* eachTask(leading, service, (row, view) => {
+    const runs = isWanted(row) && row.state === TaskState.RUNNING;
+    if (runs && !isLost(view.nodes.get(row.nodeId))) running += 1;
+  });
+  return running;
+}
+
+/** Starts a job's slots up to its concurrency limit, lowest numbers first. */
+function* fillJob(
+  slots: Slots,
+  service: Service,
+  { ledger, held }: Record,
+  { maxConcurrent, totalCompletions }: ReplicatedJob,
+): Part {
+  if (held === undefined) return;
+  const total = Number(totalCompletions);
+  // As with replicas, validation accepts no larger number.
+  if (total > REPLICAS_MAX) return;
+  const atOnce = maxConcurrent === 0n ? total : Number(maxConcurrent);
+  const room = Math.min(total - held.size, atOnce - ledger.busy.size);
+  const next = [...held.free(room, 0)];
+  for (const slot of next) {
+    held.add(slot);
+    ledger.busy.add(slot);
+  }
+  yield* slots.fill(service, next);
+}
+
+/** Writes the update status. Starting a rollback also restores the previous spec. */
+function writeStatus(service: Service, status: RolloutStatus, nowMs: number): Write {
+  const now = timestampOf(nowMs);
+  const isDone = status.state === COMPLETED || status.state === ROLLBACK_COMPLETED;
+  const startedAt = status.state === UPDATING ? now : service.updateStatus?.startedAt;
+  const updateStatus = { ...status, startedAt, completedAt: isDone ? now : undefined };
+  const { previousSpec: spec, previousSpecVersion: specVersion } = service;
+  if (status.state !== ROLLBACK_STARTED || spec === undefined) {
+    return (tx) => tx.services.update({ ...service, updateStatus });
+  }
+  const previous = { previousSpec: undefined, previousSpecVersion: undefined };
+  return (tx) => tx.services.update({ ...service, ...previous, spec, specVersion, updateStatus });
+}

@@ -1,0 +1,322 @@
+/**
+ * The services controller. It keeps the number and version of tasks in line with the specs of
+ * services and jobs. It creates and stops their tasks; only a rebalancing move begins elsewhere.
+ */
+import { mountsOf } from '../../../../shared/model/docker-socket.ts';
+import { isUnresponsive } from '../../../../shared/model/node-status.ts';
+import { awaitsFirstRun } from '../../../../shared/model/schedule.ts';
+import { isHalted } from '../../../../shared/model/volume-moves.ts';
+import { type Service, Task } from '../../../../shared/wire/gen/objects.ts';
+import { TaskState } from '../../../../shared/wire/gen/types.ts';
+import type { Change } from '../../../cluster/store/transaction.ts';
+import type { TaskRow, View } from '../../../cluster/store/view.ts';
+import { slotsOf } from '../../../workloads/volumes/moves/groups.ts';
+import { haltedStackOf, haltedTasksOf } from '../../../workloads/volumes/moves/stack-halt.ts';
+import { volumeRecords } from '../../../workloads/volumes/stored.ts';
+import type {
+  Controller,
+  Leading,
+  Reconciliation,
+  Enqueue,
+} from '../../../cluster/store/controller.ts';
+import { tasksPerWrite } from './batch.ts';
+import type { SlotKey } from './core/ledger.ts';
+import { isGlobal } from './core/rules.ts';
+import { slotOf } from './core/survey.ts';
+import { endedByItself, hasEnded, isDead, isLost, isWanted } from './core/tasks.ts';
+import { type EarlyOptions, EarlyPlacement } from './early-placement.ts';
+import {
+  canBatchSlots,
+  backKey,
+  DRAFTS_KEY,
+  nodeKey,
+  rolloutKey,
+  serviceKey,
+  slotKey,
+  slotOfKey,
+  subjectOf,
+  waitKey,
+} from './keys.ts';
+import { isOf } from './records.ts';
+import { leadRollout } from './rollout.ts';
+import type { Part } from '../rows.ts';
+import { isUpdating, type NodeCalls, Slots } from './slots.ts';
+import { surveyService } from './survey.ts';
+import { Waits } from './waits.ts';
+import { writesSharableData } from '../../../../shared/model/data.ts';
+import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
+import { isHeldByRestore } from '../../../workloads/volumes/restore-hold.ts';
+import { backupStateOf } from '../../../workloads/volumes/backup-state.ts';
+
+/** Tasks marked for removal per write. */
+const REMOVED_AT_ONCE = 100;
+
+export class Services implements Controller {
+  readonly name = 'services';
+  readonly hasUnlimitedWaits = true;
+  readonly #leading: Leading;
+  readonly #slots: Slots;
+  readonly #waits: Waits;
+  /** IDs of global services; may include removed ones. */
+  readonly #global = new Set<string>();
+  /** IDs of the volumes that may keep a stack stopped. */
+  readonly #halting = new Set<string>();
+
+  /** @param early without it, every task is created before it is placed */
+  constructor(leading: Leading, calls?: NodeCalls, early?: EarlyOptions) {
+    this.#leading = leading;
+    this.#waits = new Waits(leading);
+    this.#slots = new Slots(
+      leading,
+      this.#waits,
+      calls,
+      early && new EarlyPlacement(leading, early),
+    );
+  }
+
+  onChanges(changes: readonly Change[], enqueue: Enqueue): void {
+    // A service's tasks arrive together, so one lookup covers them all.
+    let knownId = '';
+    for (const change of changes) {
+      this.#slots.startGate.onChange(change, enqueue);
+      this.#slots.pulls.onChange(change);
+      if (change.kind === 'service') this.#onService(change, enqueue);
+      if (change.kind === 'resource') this.#onResource(change, enqueue);
+      if (change.kind === 'node' && concernsSlots(change)) {
+        const isBack = change.action === 'update' && isUnresponsive(change.old);
+        enqueue((isBack ? backKey : nodeKey)(change.object.id));
+      }
+      if (change.kind !== 'task' || change.object.serviceId === '') continue;
+      if (change.action === 'update') this.#onProgress(change.object, change.old, enqueue);
+      else if (change.action === 'remove') this.#onRemoval(change.object, enqueue);
+      else if (change.object.desiredState === TaskState.READY)
+        this.#enqueueSlot(change.object, enqueue);
+      else if (change.object.serviceId !== knownId) {
+        knownId = change.object.serviceId;
+        if (this.#serviceOf(change.object) === undefined) enqueue(serviceKey(knownId));
+      }
+    }
+  }
+
+  #onService(change: Extract<Change, { readonly kind: 'service' }>, enqueue: Enqueue): void {
+    const { object: service, action } = change;
+    if (isGlobal(service)) this.#global.add(service.id);
+    if (action === 'remove') this.#global.delete(service.id);
+    this.#waits.onService(change, enqueue);
+    if (action !== 'update' || !isOf(change.old, service)) enqueue(serviceKey(service.id));
+  }
+
+  /** The tasks of a volume stop for the last pass of a move, and for a restore or a failover. */
+  #onResource(change: Change, enqueue: Enqueue): void {
+    const volume = volumeRecords.of(change);
+    if (volume === undefined) return;
+    this.#haltStack(volume.id, enqueue);
+    if (!isHalted(volume.value)) return;
+    for (const { service, slot } of this.#leading.store.head((view) => slotsOf(view, volume)))
+      enqueue(slotKey(service.id, slot));
+  }
+
+  /** A new leader may replay a record after its later changes, so this reads the store. */
+  #haltStack(volumeId: string, enqueue: Enqueue): void {
+    this.#leading.store.head((view) => {
+      const volume = volumeRecords.get(view, volumeId);
+      const stack = volume === undefined ? '' : haltedStackOf(volume.value);
+      if (stack !== '' || (volume && backupStateOf(view, volumeId)?.hookOperationId))
+        this.#halting.add(volumeId);
+      else this.#halting.delete(volumeId);
+      for (const row of haltedTasksOf(view, stack))
+        if (!hasEnded(row)) this.#enqueueSlot(row, enqueue);
+    });
+  }
+
+  #isStackHalted(row: TaskRow): boolean {
+    const service = this.#halting.size === 0 ? undefined : this.#serviceOf(row);
+    if (service === undefined) return false;
+    return this.#leading.store.head((view) => isHeldByRestore(view, service));
+  }
+
+  #onProgress(row: TaskRow, old: TaskRow, enqueue: Enqueue): void {
+    if (this.#isStackHalted(row)) this.#enqueueSlot(row, enqueue);
+    this.#waits.onTask(row, old, enqueue);
+    this.#slots.probeSlots.onTask(row, old, enqueue);
+    if (this.#waits.needsReason(row) || awaitsStartGate(row, old)) this.#enqueueSlot(row, enqueue);
+    // The task that it replaces may have been kept until now.
+    const isPlaced = old.state < TaskState.ASSIGNED && row.state >= TaskState.ASSIGNED;
+    if (isPlaced && row.desiredState === TaskState.READY) this.#enqueueSlot(row, enqueue);
+    const hasRun = old.state === TaskState.RUNNING;
+    if (hasEnded(row) && !hasEnded(old)) this.#enqueueSlot(row, enqueue, ranMsOf(row, old));
+    const isStart = row.state === TaskState.RUNNING && !hasRun;
+    if (isStart) this.#slots.ports.askSoon(row.serviceId, enqueue);
+    // A task preparing, starting or failing to be placed matters only to an update.
+    const hasReason = old.state === TaskState.PENDING && row.err !== old.err;
+    if (
+      (isStart || hasReason || hasJustPrepared(row, old)) &&
+      this.#slots.records.has(row.serviceId)
+    )
+      this.#enqueueSlot(row, enqueue);
+  }
+
+  #onRemoval(row: TaskRow, enqueue: Enqueue): void {
+    this.#waits.onTask(row, undefined, enqueue);
+    // The slot may now be empty, so the survey must create another.
+    if (isWanted(row)) enqueue(serviceKey(row.serviceId));
+    // Another task may be waiting for it to stop.
+    else if (!hasEnded(row)) this.#enqueueSlot(row, enqueue);
+  }
+
+  #serviceOf({ serviceId }: TaskRow): Service | undefined {
+    return this.#leading.store.head((view) => view.services.get(serviceId));
+  }
+
+  /** @param ranMs how long the task ran, if it has just ended */
+  #enqueueSlot(row: TaskRow, enqueue: Enqueue, ranMs?: number): void {
+    if (row.desiredState >= TaskState.REMOVE) return;
+    const service = this.#serviceOf(row);
+    if (service === undefined) {
+      enqueue(serviceKey(row.serviceId));
+      return;
+    }
+    const slot = slotOf(row, { isGlobal: isGlobal(service) });
+    enqueue(slotKey(service.id, slot));
+    if (ranMs === undefined || !endedByItself(row)) return;
+    // A new leader may receive this before it has reconciled the service.
+    const { records } = this.#slots;
+    const record = isUpdating(service) ? records.open(service) : records.get(service);
+    record?.ledger.noteEnd(slot, row.id, ranMs);
+  }
+
+  readonly canBatch = canBatchSlots;
+
+  *reconcile(key: string, enqueue: Enqueue, more: readonly string[]): Reconciliation {
+    if (key === DRAFTS_KEY) return this.#slots.early?.expire();
+    const subject = subjectOf(key);
+    if (subject.kind === 'node') {
+      yield* this.#reconcileNode(subject.nodeId, subject.isBack, enqueue);
+      return undefined;
+    }
+    const { serviceId } = subject;
+    if (subject.kind === 'wait') {
+      yield* this.#waits.reconcile(serviceId, enqueue);
+      return undefined;
+    }
+    if (subject.kind === 'ports') return yield* this.#slots.ports.reconcile(serviceId);
+    if (subject.kind === 'rollout') return yield* leadRollout(this.#slots, serviceId, enqueue);
+    if (subject.kind === 'service') {
+      yield* this.#reconcileService(serviceId, enqueue);
+      return undefined;
+    }
+    yield* this.#reconcileSlots(serviceId, [key, ...more], enqueue);
+    return undefined;
+  }
+
+  *#reconcileSlots(serviceId: string, keys: readonly string[], enqueue: Enqueue): Part {
+    const service = this.#leading.store.head((view) => view.services.get(serviceId));
+    if (service === undefined) return;
+    const slots = keys.map((key) => slotOfKey(key, { isGlobal: isGlobal(service) }));
+    yield* this.#slots.reconcileAll(service, slots, enqueue);
+  }
+
+  *#reconcileService(serviceId: string, enqueue: Enqueue): Part {
+    const service = this.#leading.store.head((view) => view.services.get(serviceId));
+    this.#slots.ports.onService(serviceId, service, enqueue);
+    if (service === undefined) {
+      this.#slots.records.forget(serviceId);
+      this.#slots.probeSlots.forget(serviceId);
+      yield* this.#abandon(serviceId);
+      return;
+    }
+    if (service.spec.mode === undefined || awaitsFirstRun(service)) return;
+    // Checking the dependencies enqueues this key again.
+    if (this.#waits.isUnknown(service)) {
+      enqueue(waitKey(serviceId));
+      return;
+    }
+    yield* surveyService(this.#slots, service, enqueue);
+    enqueue(rolloutKey(serviceId));
+  }
+
+  /** Marks all tasks of a removed service for removal. */
+  *#abandon(serviceId: string): Part {
+    for (let from: string | undefined; ;) {
+      const found = this.#leading.store.head((view) => {
+        const piece = view.tasks.pieceOfService(serviceId, from, REMOVED_AT_ONCE);
+        const left = piece.rows.filter((row) => row.desiredState < TaskState.REMOVE);
+        const specs = new Set(left.map((row) => row.shared()));
+        const sizes = [...specs].map((shared) => Task.encode(Task.create(shared)).length);
+        const ids = left.map((row) => row.id);
+        return { ids, next: piece.next, atOnce: tasksPerWrite(Math.max(0, ...sizes)) };
+      });
+      const { ids, next, atOnce } = found;
+      for (let at = 0; at < ids.length; at += atOnce) {
+        yield (tx) => {
+          for (const id of ids.slice(at, at + atOnce)) {
+            tx.tasks.patch(id, { desiredState: TaskState.REMOVE });
+          }
+        };
+      }
+      if (next === undefined) return;
+      from = next;
+    }
+  }
+
+  /** Reconciles a node's global slots, and the slots of its tasks if it is lost or back. */
+  *#reconcileNode(nodeId: string, isBack: boolean, enqueue: Enqueue): Part {
+    const { store } = this.#leading;
+    const slots = store.head((view) => this.#slotsOfNode(view, nodeId, isBack));
+    for (const [serviceId, ofService] of slots) {
+      const service = store.head((view) => view.services.get(serviceId));
+      if (service === undefined || awaitsFirstRun(service)) continue;
+      yield* this.#slots.reconcileAll(service, ofService, enqueue);
+    }
+  }
+
+  #slotsOfNode(
+    view: View,
+    nodeId: string,
+    isBack: boolean,
+  ): ReadonlyMap<string, ReadonlySet<SlotKey>> {
+    const slots = new Map<string, Set<SlotKey>>();
+    for (const serviceId of this.#global) slots.set(serviceId, new Set([nodeId]));
+    const node = view.nodes.get(nodeId);
+    if (!isBack && !isDead(node) && !isLost(node)) return slots;
+    for (const row of view.tasks.byNode(nodeId)) {
+      if (row.serviceId === '' || this.#global.has(row.serviceId)) continue;
+      // Include tasks that are stopping, because another task may be waiting for them.
+      if (!isWanted(row) && hasEnded(row)) continue;
+      const ofService = slots.get(row.serviceId);
+      if (ofService === undefined) slots.set(row.serviceId, new Set([row.slot]));
+      else ofService.add(row.slot);
+    }
+    return slots;
+  }
+}
+
+/** Whether a task has just prepared, and waits to be allowed to start. */
+const hasJustPrepared = (row: TaskRow, old: TaskRow): boolean =>
+  row.desiredState === TaskState.READY &&
+  row.state === TaskState.READY &&
+  old.state < TaskState.READY;
+
+const awaitsStartGate = (row: TaskRow, old: TaskRow): boolean =>
+  hasJustPrepared(row, old) &&
+  (mountsOf(row.shared().spec).length > 0 ||
+    writesSharableData(row.shared().spec) ||
+    // Its image may declare a volume.
+    hasComposeDefaults(row.shared().serviceAnnotations));
+
+/** Uses the node's clock, since reports may be late. 0 if the task was never seen running. */
+const ranMsOf = (ended: TaskRow, before: TaskRow): number =>
+  before.state === TaskState.RUNNING ? ended.statusAtMs - before.statusAtMs : 0;
+
+/** Whether a node change can move tasks or make room for those of global services. */
+function concernsSlots(change: Extract<Change, { readonly kind: 'node' }>): boolean {
+  if (change.action !== 'update') return true;
+  const { old, object: node } = change;
+  return (
+    old.status.state !== node.status.state ||
+    old.status.message !== node.status.message ||
+    old.spec !== node.spec ||
+    old.role !== node.role ||
+    old.description !== node.description
+  );
+}

@@ -1,0 +1,324 @@
+/** Reconciles the slots of a service: plans each one and writes the steps. */
+import { WeakCache } from '../../../../shared/kit/weak-cache.ts';
+import { routedPorts } from '../../../../shared/model/routed-ports.ts';
+import { millisOf } from '../../../../shared/model/time.ts';
+import type { Service } from '../../../../shared/wire/gen/objects.ts';
+import { TaskState, UpdateStatusUpdateState } from '../../../../shared/wire/gen/types.ts';
+import type { TaskRow } from '../../../cluster/store/view.ts';
+import type { Leading, Enqueue } from '../../../cluster/store/controller.ts';
+import { StartGate } from '../volumes/start-gate.ts';
+import { isHeldByRestore } from '../../../workloads/volumes/restore-hold.ts';
+import { Batch } from './batch.ts';
+import type { EarlyPlacement } from './early-placement.ts';
+import { KnownPorts } from './known-ports.ts';
+import { leavingIn } from './leaving.ts';
+import { ProbeSlots } from './probe-slots.ts';
+import type { SlotKey } from './core/ledger.ts';
+import { type Gate, planSlot, type SlotPlan } from './core/plan-slot.ts';
+import { isUnconfirmed } from './core/monitor-period.ts';
+import { countsLateCrashes, type Rules, rulesOf } from './core/rules.ts';
+import { gateOf } from './core/survey.ts';
+import {
+  endedByItself,
+  findsNoNode,
+  hasEnded,
+  hasFinished,
+  isWanted,
+  newestFirst,
+  wasPlaced,
+} from './core/tasks.ts';
+import { rolloutKey, slotKey } from './keys.ts';
+import { isOf, Records } from './records.ts';
+import { type Part, rowsOf } from '../rows.ts';
+import { isAwaited, type Waits } from './waits.ts';
+import { type Puller, SlotPulls } from './slot-pulls.ts';
+import { type InspectPorts, Predecessors } from './predecessors.ts';
+import type { Succession } from '../../../../shared/model/succession.ts';
+import { rulesOfSlot } from './default-order.ts';
+import { hasDefaultRestart } from '../../../../shared/model/default-restart.ts';
+import { isServer } from '../../../../shared/model/servers.ts';
+
+/** Two attempts within this time are no server's. */
+const RETRY_MS = 60_000;
+
+/** Slots planned before yielding. */
+const SLOTS_AT_ONCE = 200;
+
+export type Asked = {
+  /** Whether due slots have their permits. */
+  readonly mayBegin?: boolean;
+  /** Overrides the gate that the slots' nodes imply. */
+  readonly gate?: Gate;
+};
+
+/** The leader's calls to nodes during an update. */
+export type NodeCalls = {
+  readonly puller?: Puller | undefined;
+  readonly inspectPorts?: InspectPorts | undefined;
+};
+
+const { UPDATING, ROLLBACK_STARTED } = UpdateStatusUpdateState;
+
+export const isUpdating = ({ updateStatus }: Service): boolean =>
+  updateStatus?.state === UPDATING || updateStatus?.state === ROLLBACK_STARTED;
+
+export class Slots {
+  readonly leading: Leading;
+  readonly records = new Records();
+  readonly probeSlots = new ProbeSlots();
+  readonly startGate: StartGate;
+  readonly pulls: SlotPulls;
+  readonly predecessors: Predecessors;
+  readonly ports: KnownPorts;
+  readonly early: EarlyPlacement | undefined;
+  readonly #rules = new WeakCache<Service, Rules>();
+  readonly #waits: Waits;
+  #ledSinceMs: number | undefined;
+
+  constructor(leading: Leading, waits: Waits, calls: NodeCalls = {}, early?: EarlyPlacement) {
+    this.early = early;
+    this.pulls = new SlotPulls(calls.puller);
+    this.predecessors = new Predecessors(leading, calls.inspectPorts);
+    this.ports = new KnownPorts(leading, calls.inspectPorts);
+    this.leading = leading;
+    this.#waits = waits;
+    this.startGate = new StartGate(leading.store);
+  }
+
+  /** The time of the first reconcile, when the leader's clock is past all stored timestamps. */
+  get ledSinceMs(): number {
+    return (this.#ledSinceMs ??= this.leading.env.nowMs());
+  }
+
+  rulesOf(service: Service): Rules {
+    const known = this.#rules.get(service);
+    if (known !== undefined) return known;
+    const rules = rulesOf(service);
+    this.#rules.set(service, rules);
+    return rules;
+  }
+
+  /**
+   * The current service; undefined if it was removed or its desired state changed, which triggers
+   * another reconcile.
+   */
+  current(service: Service): Service | undefined {
+    const now = this.leading.store.head((view) => view.services.get(service.id));
+    return now !== undefined && isOf(service, now) ? now : undefined;
+  }
+
+  /** Reconciles the slots, and schedules each one's next reconcile. */
+  *reconcileAll(
+    first: Service,
+    slots: Iterable<SlotKey>,
+    enqueue: Enqueue,
+    asked: Asked = {},
+  ): Part {
+    let service: Service | undefined = first;
+    let batch = new Batch(this.leading, service, this.ports.labelsOf(service));
+    let probesFail = this.#probesFail(service);
+    let checked = 0;
+    for (const slot of slots) {
+      const { plan, succession } = this.#plan(service, slot, asked, { probesFail, enqueue });
+      if (plan.againMs !== undefined) enqueue(slotKey(service.id, slot), plan.againMs);
+      // A later restart waits for the known ports instead, because the release may have dropped these.
+      batch.add(
+        slot,
+        plan.steps,
+        asked.mayBegin === true || isUpdating(service) ? succession : undefined,
+      );
+      checked += 1;
+      if (!batch.isFull && checked % SLOTS_AT_ONCE !== 0) continue;
+      this.#enqueueRollout(service, enqueue);
+      yield batch.isEmpty ? undefined : batch.take();
+      service = this.current(service);
+      if (service === undefined) return;
+      batch = new Batch(this.leading, service, this.ports.labelsOf(service));
+      probesFail = this.#probesFail(service);
+    }
+    this.#enqueueRollout(service, enqueue);
+    if (!batch.isEmpty) yield batch.take();
+  }
+
+  #probesFail(service: Service): boolean {
+    return this.leading.store.head((view) =>
+      this.probeSlots.fail(view, service, this.rulesOf(service)),
+    );
+  }
+
+  /** A slot's new state may let others begin, or end the update. */
+  #enqueueRollout({ id }: Service, enqueue: Enqueue): void {
+    if (this.records.has(id)) enqueue(rolloutKey(id));
+  }
+
+  /** The desired state of a slot's first task. */
+  #firstDesired(service: Service): TaskState {
+    const isHeld = (this.#waits.obstacle(service) ?? '') !== '';
+    const { goal, writesData } = this.rulesOf(service);
+    const isRestoring = this.leading.store.head((view) => isHeldByRestore(view, service));
+    return isHeld || writesData || isRestoring ? TaskState.READY : goal;
+  }
+
+  /** Like `fill`, but places the tasks first where that is possible. Only the survey may wait for that. */
+  *fillPlaced(service: Service, slots: Iterable<number>, enqueue: Enqueue): Part {
+    if (this.rulesOf(service).isHalted) return;
+    const desired = (): TaskState => this.#firstDesired(service);
+    const isCurrent = (): boolean => this.current(service) !== undefined;
+    const fill = { service, desired, isCurrent, enqueue, labels: this.ports.labelsOf(service) };
+    yield* this.fill(
+      service,
+      this.early === undefined ? slots : yield* this.early.place(fill, slots),
+    );
+  }
+
+  /** Creates a task in each of these empty slots. */
+  *fill(service: Service, slots: Iterable<SlotKey>): Part {
+    if (this.rulesOf(service).isHalted) return;
+    const desired = this.#firstDesired(service);
+    const batch = new Batch(this.leading, service, this.ports.labelsOf(service));
+    for (const slot of slots) {
+      batch.add(slot, [{ kind: 'create', desired }]);
+      if (!batch.isFull) continue;
+      yield batch.take();
+      if (this.current(service) === undefined) return;
+    }
+    if (!batch.isEmpty) yield batch.take();
+  }
+
+  #plan(
+    service: Service,
+    slot: SlotKey,
+    asked: Asked,
+    { probesFail, enqueue }: { readonly probesFail: boolean; readonly enqueue: Enqueue },
+  ): { readonly plan: SlotPlan; readonly succession: Succession | undefined } {
+    const { store, env } = this.leading;
+    const rules = this.rulesOf(service);
+    const obstacle = this.#waits.obstacle(service);
+    const isInForce = this.#waits.inForceTest(service);
+    return store.head((view) => {
+      const nodeOf = (row: TaskRow) => view.nodes.get(row.nodeId);
+      const rows = rowsOf(view, service.id, slot);
+      const gate =
+        asked.gate ?? (typeof slot === 'number' ? 'open' : gateOf(view.nodes.get(slot), rules));
+      const mayBegin = asked.mayBegin === true;
+      const volumes = this.startGate.ofSlot(view, service, slot, () => slotKey(service.id, slot));
+      const isOneShot = !rules.isJob && rows.some(hasFinished) && isAwaited(view, service);
+      const record = this.records.get(service);
+      const succession = this.predecessors.successionIn(view, { service, rules, record }, rows);
+      const isHttp = succession?.isHttp === true;
+      const plan = planSlot(
+        {
+          rows,
+          gate,
+          nodeOf,
+          obstacle,
+          isInForce,
+          volumes,
+          leaving: leavingIn(view, { service, rules, rows, volumes }, this.predecessors),
+          pull: ({ id }, nodeId) =>
+            this.pulls.of(id, nodeId, service, () => enqueue(slotKey(service.id, slot))),
+          probesFail,
+          isOneShot,
+          ledSinceMs: this.ledSinceMs,
+        },
+        rulesOfSlot(view, service, rules, { rows, isHttp }),
+        env.nowMs(),
+        mayBegin,
+      );
+      const isFresh = (row: TaskRow): boolean => rules.isFresh(row, nodeOf(row));
+      if (rules.isJob) this.#noteJob(service, slot, plan);
+      else this.#note(service, slot, { rows, gate, isFresh, mayBegin, isOneShot, isHttp, plan });
+      return { plan, succession };
+    });
+  }
+
+  /** Updates a job's ledger: once a slot has finished, another may begin. */
+  #noteJob(service: Service, slot: SlotKey, { isOver }: SlotPlan): void {
+    if (isOver) this.records.get(service)?.ledger.busy.delete(slot);
+  }
+
+  /** Updates the slot's entry in the service's ledger. */
+  #note(service: Service, slot: SlotKey, found: Found): void {
+    const { plan, gate, isFresh } = found;
+    const isConcerned = plan.isDue || plan.isPair || isUpdating(service);
+    const record = isConcerned ? this.records.open(service) : this.records.get(service);
+    if (record === undefined) return;
+    const { ledger } = record;
+    const { ledSinceMs } = this;
+    if (gate !== 'open') {
+      ledger.forget(slot);
+      const sinceMs = this.rulesOf(service).updatedSinceMs;
+      ledger.inheritRest(slot, found.rows, { sinceMs, ledSinceMs, isFresh });
+      return;
+    }
+    if (plan.isPair) ledger.pairs.add(slot);
+    else ledger.pairs.delete(slot);
+    // A due slot whose restart comes before its permit gets the new version too.
+    const mayBegin = found.mayBegin || (ledger.due.has(slot) && isUpdating(service));
+    if (mayBegin && plan.steps.some(({ kind }) => kind === 'create')) {
+      ledger.begin(slot);
+      return;
+    }
+    if (plan.isDue) ledger.due.add(slot);
+    else ledger.due.delete(slot);
+    const rows = newestFirst(found.rows.filter((row) => row.desiredState < TaskState.REMOVE));
+    const old = rows.find((row) => !isFresh(row));
+    const runs = rows.some(isUnderWay);
+    if (plan.isDue && runs) ledger.idle.delete(slot);
+    else if (plan.isDue || (old !== undefined && (!wasPlaced(old) || endedByItself(old)))) {
+      ledger.idle.add(slot);
+    }
+    if (plan.isDue && ledger.idle.has(slot)) ledger.dueFirst.add(slot);
+    else ledger.dueFirst.delete(slot);
+    if (service.updateStatus === undefined) return;
+    const { monitorMs, startsFirst } = this.rulesOf(service);
+    const prefersOld =
+      found.isHttp || (startsFirst && routedPorts(service.spec.annotations.labels).length > 0);
+    const { isOver } = plan;
+    const sinceMs = millisOf(service.updateStatus.startedAt);
+    const isDefault = rows.some(hasFinished) && hasDefaultRestart(service.spec);
+    const tried = ledger.tryOf(slot, rows, {
+      sinceMs,
+      ledSinceMs,
+      monitorMs,
+      isFresh,
+      isOver,
+      prefersOld,
+      isOneShot: found.isOneShot || (isDefault && wasRetrying(rows, isFresh, sinceMs)),
+      mustServe: isDefault && isServer(service.spec),
+      countsLateCrashes: countsLateCrashes(service),
+    });
+    if (tried !== undefined) ledger.note(slot, tried, monitorMs);
+    const [newest] = rows;
+    const isRunning = tried !== undefined && newest?.state === TaskState.RUNNING;
+    if (isRunning && isUnconfirmed(newest, { monitorMs, ledSinceMs }))
+      ledger.unobserved.add(newest.nodeId);
+    if (ledger.busy.has(slot) && !plan.isPair && findsNoNode(newest)) ledger.stuck.add(slot);
+    else ledger.stuck.delete(slot);
+  }
+}
+
+/** Whether a task is running or about to, and not waiting for a restart or a dependency. */
+const isUnderWay = (row: TaskRow): boolean =>
+  wasPlaced(row) && isWanted(row) && row.desiredState !== TaskState.READY && !hasEnded(row);
+
+/** Whether the old task of an update was only the latest retry of one that kept failing (MNG14). */
+function wasRetrying(
+  rows: readonly TaskRow[],
+  isFresh: Found['isFresh'],
+  sinceMs: number,
+): boolean {
+  const before = rows.filter((row) => !isFresh(row))[1];
+  return before !== undefined && endedByItself(before) && sinceMs - before.createdAtMs < RETRY_MS;
+}
+
+/** The result of planning a slot. */
+type Found = {
+  readonly rows: readonly TaskRow[];
+  readonly gate: Gate;
+  readonly isFresh: (row: TaskRow) => boolean;
+  readonly mayBegin: boolean;
+  readonly isOneShot: boolean;
+  readonly isHttp: boolean;
+  readonly plan: SlotPlan;
+};

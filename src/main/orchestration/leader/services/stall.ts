@@ -1,0 +1,66 @@
+/** Reports in a service's update status that the update is stalled, and withdraws the report (SVC40). */
+import { millisOf } from '../../../../shared/model/time.ts';
+import { stallOf, withStall } from '../../../../shared/model/update-stall.ts';
+import type { Service } from '../../../../shared/wire/gen/objects.ts';
+import { UpdateStatusUpdateState } from '../../../../shared/wire/gen/types.ts';
+import type { Ledger } from './core/ledger.ts';
+import {
+  type Blockage,
+  blockageOf,
+  combined,
+  PROGRESS_DEADLINE_MS,
+  stallReason,
+} from './core/stall.ts';
+import { type Part, rowsOf } from '../rows.ts';
+import type { Slots } from './slots.ts';
+
+/** Slots read before yielding. */
+const SLOTS_AT_ONCE = 200;
+
+/** For an update that waits only for its busy slots. Returns when to check again. */
+export function* checkStall(slots: Slots, service: Service, ledger: Ledger): Part<number> {
+  const { env } = slots.leading;
+  // A new leader waits too: until the nodes have reconnected, the scheduler's reasons are misleading.
+  const changedMs = Math.max(slots.ledSinceMs, millisOf(service.meta.updatedAt), ledger.settledMs);
+  const earliestMs = changedMs + PROGRESS_DEADLINE_MS;
+  if (stallOf(service.updateStatus) === undefined && env.nowMs() < earliestMs) return earliestMs;
+  const blockage = yield* blockageOfAll(slots, service, ledger);
+  if (blockage === undefined) yield* reportStall(slots, service, undefined);
+  else {
+    const deadlineMs = Math.max(earliestMs, blockage.sinceMs + PROGRESS_DEADLINE_MS);
+    if (env.nowMs() < deadlineMs) return deadlineMs;
+    const isRollback = service.updateStatus?.state === UpdateStatusUpdateState.ROLLBACK_STARTED;
+    yield* reportStall(slots, service, stallReason(blockage, isRollback));
+  }
+  return env.nowMs() + PROGRESS_DEADLINE_MS;
+}
+
+/** Undefined unless every busy slot is blocked. */
+function* blockageOfAll(
+  { leading, pulls }: Slots,
+  { id }: Service,
+  { busy }: Ledger,
+): Part<Blockage | undefined> {
+  let all: Blockage | undefined;
+  let count = 0;
+  for (const slot of busy) {
+    const blockage = leading.store.head((view) => {
+      const rows = rowsOf(view, id, slot);
+      if (rows.some((row) => pulls.isPulling(row.id))) return undefined;
+      return blockageOf(rows, (row) => view.nodes.get(row.nodeId));
+    });
+    if (blockage === undefined) return undefined;
+    all = all === undefined ? blockage : combined(all, blockage);
+    count += 1;
+    if (count % SLOTS_AT_ONCE === 0) yield undefined;
+  }
+  return all;
+}
+
+/** Writes the reason, or removes it if undefined. Does nothing if the spec has changed since it was read. */
+export function* reportStall(slots: Slots, read: Service, reason: string | undefined): Part {
+  const service = slots.current(read);
+  if (service?.updateStatus === undefined || stallOf(service.updateStatus) === reason) return;
+  const updateStatus = withStall(service.updateStatus, reason);
+  yield (tx) => tx.services.update({ ...service, updateStatus });
+}

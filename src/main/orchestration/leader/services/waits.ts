@@ -1,0 +1,193 @@
+/**
+ * Tracks services' dependencies. New tasks prepare, and start once all dependencies are met. The
+ * state is a cache, recomputed when a dependency changes.
+ */
+import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
+import { circleOf, circleText, type Need, needsOf } from '../../../../shared/model/depends-on.ts';
+import { staysOnWatchedHost } from '../../../../shared/model/host-watchers.ts';
+import { isUndone } from '../../../../shared/model/job-runs.ts';
+import { isAvailable } from '../../../../shared/model/node-status.ts';
+import { runsToEnd } from '../../../../shared/model/run-outcome.ts';
+import { isServing } from '../../../../shared/model/task-condition.ts';
+import type { Service } from '../../../../shared/wire/gen/objects.ts';
+import { TaskState } from '../../../../shared/wire/gen/types.ts';
+import type { Change } from '../../../cluster/store/transaction.ts';
+import type { TaskRow, View } from '../../../cluster/store/view.ts';
+import type { Leading, Enqueue } from '../../../cluster/store/controller.ts';
+import { obstacleOf, type DependencyState, waitText } from './core/obstacle.ts';
+import type { Progress } from './core/progress.ts';
+import { rulesOf } from './core/rules.ts';
+import { serviceKey, waitKey } from './keys.ts';
+import { readProgress } from './progress.ts';
+import { isOf } from './records.ts';
+import type { Part } from '../rows.ts';
+import { volumeHolderIn } from '../volumes/anonymous.ts';
+import type { ServiceSpec, TaskSpec } from '../../../../shared/wire/gen/specs.ts';
+import { hasCompletedFor } from '../../../../shared/client/deploy/completed-for.ts';
+
+type Labels = Service['spec']['annotations']['labels'];
+
+type Waiting = {
+  readonly needs: readonly Need[];
+  /** The task spec, if the service awaits a job: an earlier run may have completed for it. */
+  readonly task: TaskSpec | undefined;
+  /** IDs of the services that it depends on. */
+  readonly ids: Set<string>;
+  /** The jobs that block new tasks. Empty if another dependency does too. */
+  jobs: readonly ServiceSpec[];
+  /** The obstacle: empty if none, undefined until it is known. */
+  text: string | undefined;
+};
+
+const STOPPED = { kind: 'failed', err: 'it was stopped before it completed' } as const;
+
+const labelsOf = ({ spec }: Service): Labels => spec.annotations.labels;
+
+/** Whether another service waits for this one to complete. That distinguishes a one-shot service from a server that exits. */
+export function isAwaited(view: View, { spec }: Service): boolean {
+  const name = spec.annotations.name.toLowerCase();
+  const isNeed = (need: Need): boolean =>
+    need.condition === 'completed' && need.name.toLowerCase() === name;
+  return view.services.find('awaits', name).some((other) => needsOf(labelsOf(other)).some(isNeed));
+}
+
+/** Such a service must not keep its dependents from starting on another host (BIND16). */
+function watchesUnavailableHost(view: View, service: Service): boolean {
+  if (!staysOnWatchedHost(service.spec)) return false;
+  const last = volumeHolderIn(view, service, view.tasks.byService(service.id));
+  const node = last && view.nodes.get(last.nodeId);
+  return node !== undefined && !isAvailable(node);
+}
+
+export class Waits {
+  readonly #leading: Leading;
+  readonly #waiting = new Map<string, Waiting>();
+
+  constructor(leading: Leading) {
+    this.#leading = leading;
+  }
+
+  /** Enqueues the dependents of a service that was created, removed or changed. */
+  onService(change: Extract<Change, { readonly kind: 'service' }>, enqueue: Enqueue): void {
+    const { object: service, action } = change;
+    if (action === 'remove') this.#waiting.delete(service.id);
+    else if (needsOf(labelsOf(service)).length > 0) this.#of(service);
+    else this.#waiting.delete(service.id);
+    if (this.#waiting.size === 0 || (action === 'update' && isOf(change.old, service))) return;
+    const name = service.spec.annotations.name.toLowerCase();
+    for (const [id, { needs }] of this.#waiting) {
+      if (needs.some((need) => need.name.toLowerCase() === name)) enqueue(waitKey(id));
+    }
+  }
+
+  /** Enqueues the dependents of the task's service if their condition may have changed. */
+  onTask(row: TaskRow, old: TaskRow | undefined, enqueue: Enqueue): void {
+    if (this.#waiting.size === 0) return;
+    const isStep =
+      old === undefined ||
+      (row.state !== old.state && row.state >= TaskState.STARTING) ||
+      row.state === TaskState.STARTING ||
+      isServing(row, undefined) !== isServing(old, undefined);
+    if (!isStep && row.desiredState === old.desiredState) return;
+    for (const [id, { ids }] of this.#waiting) if (ids.has(row.serviceId)) enqueue(waitKey(id));
+  }
+
+  /** Whether a waiting READY task lacks the current obstacle, or its node has overwritten it. */
+  needsReason({ serviceId, state, desiredState, err }: TaskRow): boolean {
+    if (this.#waiting.size === 0 || state !== TaskState.READY) return false;
+    if (desiredState !== TaskState.READY) return false;
+    return err !== (this.#waiting.get(serviceId)?.text ?? err);
+  }
+
+  /** Whether the service has dependencies that have not been checked yet. */
+  isUnknown(service: Service): boolean {
+    return needsOf(labelsOf(service)).length > 0 && this.#of(service).text === undefined;
+  }
+
+  /** What blocks new tasks: empty if nothing, undefined if the service has no dependencies. */
+  obstacle(service: Service): string | undefined {
+    const waiting = this.#waiting.get(service.id);
+    if (waiting === undefined) return undefined;
+    const isCurrent = waiting.task === undefined || deepEqual(waiting.task, service.spec.task);
+    return (isCurrent ? waiting.text : undefined) ?? 'waiting while dependencies are checked';
+  }
+
+  /** Whether an old task's spec may start although new tasks wait; undefined unless the service awaits a job. */
+  inForceTest(service: Service): ((row: TaskRow) => boolean) | undefined {
+    const waiting = this.#waiting.get(service.id);
+    if (waiting?.task === undefined) return undefined;
+    const { jobs } = waiting;
+    return (row) => jobs.length > 0 && jobs.every((job) => hasCompletedFor(job, row.shared().spec));
+  }
+
+  /** Checks a service's dependencies, and enqueues the service if the obstacle has changed. */
+  *reconcile(serviceId: string, enqueue: Enqueue): Part {
+    const service = this.#leading.store.head((view) => view.services.get(serviceId));
+    if (service === undefined) return;
+    const waiting = this.#of(service);
+    const obstacles: string[] = [];
+    const jobs: ServiceSpec[] = [];
+    waiting.ids.clear();
+    for (const need of waiting.needs) {
+      const obstacle = obstacleOf(need, yield* this.#dependency(service, need, waiting));
+      if (obstacle === undefined) continue;
+      obstacles.push(obstacle);
+      const other = this.#leading.store.head((view) => view.services.byName(need.name));
+      if (need.condition === 'completed' && other !== undefined) jobs.push(other.spec);
+    }
+    waiting.jobs = jobs.length === obstacles.length ? jobs : [];
+    const text = waitText(obstacles);
+    if (waiting.text === text) return;
+    waiting.text = text;
+    enqueue(serviceKey(serviceId));
+    if (text === '') return;
+    // A dependency may have kept an old task because nothing awaited its completion before (SVC7).
+    for (const { name, condition } of waiting.needs) {
+      const other = this.#leading.store.head((view) => view.services.byName(name));
+      if (condition === 'completed' && other && rulesOf(other).startsFirst)
+        enqueue(serviceKey(other.id));
+    }
+  }
+
+  #of(service: Service): Waiting {
+    const known = this.#waiting.get(service.id);
+    const needs = needsOf(labelsOf(service));
+    const awaitsJob = needs.some(({ condition }) => condition === 'completed');
+    const task = awaitsJob ? service.spec.task : undefined;
+    if (known !== undefined && deepEqual(known.needs, needs) && deepEqual(known.task, task))
+      return known;
+    const waiting = { needs, task, jobs: [], ids: new Set<string>(), text: undefined };
+    this.#waiting.set(service.id, waiting);
+    return waiting;
+  }
+
+  *#dependency(
+    service: Service,
+    { name, condition }: Need,
+    { ids }: Waiting,
+  ): Part<DependencyState> {
+    const { store } = this.#leading;
+    const other = store.head((view) => view.services.byName(name));
+    if (other === undefined) return { is: 'missing' };
+    ids.add(other.id);
+    const isNeedless = isUndone(other.spec) || hasCompletedFor(other.spec, service.spec.task);
+    if (condition === 'completed' && isNeedless) return { is: 'completed earlier' };
+    const circle = store.head((view) =>
+      circleOf(service.spec.annotations, (each) => view.services.byName(each)?.spec.annotations),
+    );
+    if (circle !== undefined) return { is: 'waiting for us', circle: circleText(circle) };
+    const isEnough = ({ runs, hasStarted, isBusy }: Progress): boolean =>
+      ({ started: hasStarted, healthy: runs, completed: isBusy })[condition ?? 'healthy'];
+    const { progress, outcome } = yield* readProgress(this.#leading, other, isEnough);
+    const { runs, hasStarted } = progress;
+    const rules = rulesOf(other);
+    const ends = runsToEnd(other.spec);
+    // A stopped service has no replicas, all of which have completed.
+    const isOver = rules.isHalted ? outcome.kind === 'open' && !progress.isBusy : rules.isStopped;
+    if (condition === 'completed' && isOver)
+      return { is: 'there', runs, hasStarted, ends, outcome: STOPPED };
+    if (condition !== 'completed' && store.head((view) => watchesUnavailableHost(view, other)))
+      return { is: 'there', runs: true, hasStarted: true, ends, outcome };
+    return { is: 'there', runs, hasStarted, ends, outcome };
+  }
+}

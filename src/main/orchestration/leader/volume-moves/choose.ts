@@ -1,0 +1,304 @@
+/** Starts an operation: chooses its source and target, and when it may begin (VMOV5, VMOV6). */
+import { reportedVersion, restoresHoles } from '../../../../shared/model/programs.ts';
+import { millisOf, timestampOf } from '../../../../shared/model/time.ts';
+import { isWithinNode, MOVE_ATTEMPTS } from '../../../../shared/model/volume-moves.ts';
+import type { Node } from '../../../../shared/wire/gen/objects.ts';
+import {
+  StartCheckState,
+  type VolumeOperation,
+  VolumeOperationCause,
+  VolumeOperationKind,
+  VolumeOperationStep,
+  VolumeOutcome,
+} from '../../../../shared/wire/gen/volume_records.ts';
+import type { Transaction } from '../../../cluster/store/transaction.ts';
+import type { View } from '../../../cluster/store/view.ts';
+import { isSameMachine } from '../../../workloads/volumes/machines.ts';
+import {
+  startOperation,
+  whyImmovable,
+  whyNotMoveNow,
+} from '../../../workloads/volumes/moves/begin.ts';
+import {
+  groupOf,
+  membersOf,
+  type Part,
+  type Volume,
+} from '../../../workloads/volumes/moves/groups.ts';
+import { checkOn, currentChecks } from '../../../workloads/volumes/moves/start-checks.ts';
+import { directoryOf, isInPlace } from '../../../workloads/volumes/moves/transitions.ts';
+import {
+  apartFrom,
+  homeNodesOf,
+  isHomeExcluded,
+  isLost,
+  isUp,
+  mayMove,
+} from '../../../workloads/volumes/moves/wishes.ts';
+import { whyTiedElsewhere } from '../../../workloads/volumes/moves/bind-ties.ts';
+import { volumeRecords } from '../../../workloads/volumes/stored.ts';
+import type { Write } from '../../../cluster/store/controller.ts';
+import { type Action, after, type Context, NOTHING } from './context.ts';
+import { storageAtHome, storageOn } from './storage.ts';
+import {
+  bytesOf,
+  type End,
+  endOn,
+  findTarget,
+  isRefusal,
+  otherNodes,
+  type Refusal,
+  type Search,
+  senderOf,
+} from './targets.ts';
+
+const { MOVE, FAILOVER, RESTORE } = VolumeOperationKind;
+const { COPYING, FINAL } = VolumeOperationStep;
+
+export const POLL_MS = 1000;
+/** Interval between searches for a target while no node changes. */
+const SEARCH_MS = 30_000;
+/** Retry delay after a failed automatic move. */
+const RETRY_MS = 5000;
+
+export type Route = { readonly source: End | undefined; readonly target: End };
+
+type Request = Pick<VolumeOperation, 'kind' | 'source' | 'target'> &
+  Partial<Pick<VolumeOperation, 'isRevert' | 'undoes' | 'from' | 'storage'>> & {
+    /** Replaces the nodes that the operation would choose from. */
+    readonly candidates?: readonly Node[];
+    readonly excludes?: Search['excludes'];
+  };
+
+/** One move leaves a node at a time. */
+export const isSending = (view: View, { value: { home } }: Volume): boolean =>
+  volumeRecords.all(view).some(({ value: { operation } }) => {
+    if (operation?.kind !== MOVE || operation.step < COPYING || operation.step > FINAL)
+      return false;
+    return isSameMachine(view, home?.nodeId ?? '', operation.from?.nodeId ?? '');
+  });
+
+/** Where the other volumes of the same tasks are, or are about to be. */
+function siblingNodeIds(view: View, first: Volume, volumes: readonly Volume[]): readonly string[] {
+  return groupOf(view, first)
+    .filter(({ id }) => volumes.every((each) => each.id !== id))
+    .flatMap(({ value }) => {
+      const place = value.operation?.target ?? (isLost(view, value) ? undefined : value.home);
+      return place?.nodeId ?? [];
+    });
+}
+
+function sourceOf(
+  context: Context,
+  first: Volume,
+  { kind, source, from, target }: Request,
+): End | Refusal | undefined {
+  const own = isWithinNode({ kind, from, target }) && context.view.nodes.get(from?.nodeId ?? '');
+  if (own) return endOn(context, own, 'rsync');
+  if (kind === MOVE) return senderOf(context, first);
+  if (kind !== FAILOVER) return undefined;
+  const node = context.view.nodes.get(source?.nodeId ?? '');
+  if (node === undefined) return { problem: 'the node with its copy was removed', isBrief: false };
+  const isPending = first.value.setAside.some(
+    ({ pending, place }) => pending && place?.nodeId === node.id,
+  );
+  return isPending
+    ? { problem: `node ${source?.hostname ?? ''} has yet to set its data aside`, isBrief: true }
+    : endOn(context, node, undefined);
+}
+
+function candidatesOf(view: View, first: Volume, request: Request): readonly Node[] {
+  const { kind, target, isRevert = false } = request;
+  if (target !== undefined)
+    return [view.nodes.get(target.nodeId)].filter((node) => node !== undefined);
+  if (kind === MOVE) return otherNodes(view, first);
+  const homes = homeNodesOf(view, first.value).filter(isUp);
+  return (kind === FAILOVER && !isRevert) || homes.length === 0 ? [...view.nodes.all()] : homes;
+}
+
+const spareOn = ({ value }: Volume, nodeId: string) =>
+  value.standbys.find(
+    ({ place, spareDirectory }) => place?.nodeId === nodeId && spareDirectory !== '',
+  );
+
+/** How much the volume will take on the target's disk. */
+function expectedBytes(
+  context: Context,
+  volume: Volume,
+  kind: VolumeOperationKind,
+  targetId: string,
+): number {
+  if (kind === MOVE) return bytesOf(context, volume);
+  const { snapshot, bytes = 0 } = volume.value.operation ?? {};
+  if (snapshot === undefined) return bytes;
+  const restic = reportedVersion(context.reports.abilitiesOf(targetId), 'restic');
+  return snapshot.bytes - (restoresHoles(restic) ? snapshot.holeBytes : 0);
+}
+
+export function routeOf(
+  context: Context,
+  volumes: readonly Volume[],
+  request: Request,
+): Route | Refusal {
+  const { view } = context;
+  const { kind } = request;
+  const [first] = volumes;
+  if (first === undefined) return { problem: 'it was removed', isBrief: false };
+  const source = sourceOf(context, first, request);
+  if (source !== undefined && isRefusal(source)) return source;
+  const sourceId = source?.place.nodeId;
+  const siblings = siblingNodeIds(view, first, volumes);
+  const failed = first.value.outcome?.failedNodeIds ?? [];
+  const hasData = ({ id }: Node): boolean =>
+    kind === MOVE ? spareOn(first, id) !== undefined : id === sourceId;
+  const checks = currentChecks(view, first);
+  const mayStart = (node: Node): boolean => {
+    const state = checkOn(checks, node.id)?.state;
+    return state === StartCheckState.PASSED || (state === undefined && hasData(node));
+  };
+  const target = findTarget(context, {
+    volumes,
+    sourceId,
+    candidates: request.candidates ?? candidatesOf(view, first, request),
+    isReturn: request.undoes !== undefined,
+    excludes: (node) =>
+      kind === MOVE && request.undoes === undefined && node.id !== sourceId
+        ? whyTiedElsewhere(view, volumes, node.id)
+        : request.excludes?.(node),
+    needs: ({ id }) => {
+      if (id === sourceId && kind !== MOVE) return { program: undefined, bytes: 0 };
+      const sizes = volumes.map(
+        (each) =>
+          expectedBytes(context, each, kind, id) -
+          (kind === MOVE ? (spareOn(each, id)?.bytes ?? 0) : 0),
+      );
+      return {
+        program: source === undefined ? 'restic' : 'rsync',
+        bytes: sizes.reduce((a, b) => a + b),
+        storage: request.storage || storageOn(context, volumes, id),
+      };
+    },
+    penalty: (node) =>
+      8 * Number(!siblings.some((id) => isSameMachine(view, id, node.id))) +
+      4 * Number(failed.includes(node.id)) +
+      2 * Number(kind !== RESTORE && !mayStart(node)) +
+      Number(!hasData(node)),
+  });
+  return isRefusal(target) ? target : { source, target };
+}
+
+/** Stores the route. A move to a standby takes over its spare directory, and so sends only the difference. */
+export function beginCopying(tx: Transaction, context: Context, members: Part, route: Route): void {
+  const { source, target } = route;
+  const storage = storageOn({ ...context, view: tx }, members, target.place.nodeId);
+  for (const member of members) {
+    const { operation: chosen, standbys } = member.value;
+    const spare = chosen.kind === MOVE ? spareOn(member, target.place.nodeId) : undefined;
+    const routed = {
+      ...chosen,
+      step: COPYING,
+      stepAt: timestampOf(context.env.nowMs()),
+      source: source?.place,
+      sourceAddress: source?.address ?? '',
+      target: target.place,
+      targetAddress: target.address,
+      storage: chosen.storage || storage,
+      fromStorage: chosen.fromStorage || storageAtHome(context, member),
+      bytes: expectedBytes({ ...context, view: tx }, member, chosen.kind, target.place.nodeId),
+    };
+    const directory = isInPlace(routed)
+      ? routed.sourceDirectory
+      : (spare?.spareDirectory ?? directoryOf(chosen.id));
+    volumeRecords.update(tx, member.id, {
+      ...member.value,
+      operation: { ...routed, directory },
+      standbys: standbys.map((each) => (each === spare ? { ...each, spareDirectory: '' } : each)),
+    });
+  }
+  const names = members.map(({ value }) => value.name);
+  context.log.info(
+    { volumes: names, to: target.place.hostname },
+    'began to bring volumes to a node',
+  );
+}
+
+/** Free space changes all the time, which is no reason for a write. */
+const isSameReason = (a: string, b: string): boolean =>
+  a.replaceAll(/[\d.]+[KMGT]?i?B/g, '') === b.replaceAll(/[\d.]+[KMGT]?i?B/g, '');
+
+export const hasReason = (known: string | undefined, reason: string): boolean =>
+  known !== undefined && isSameReason(known, reason);
+
+const volumesOn = (view: View, group: readonly Volume[], nodeId = ''): readonly Volume[] =>
+  group.filter(({ value }) => isSameMachine(view, nodeId, value.home?.nodeId ?? ''));
+
+/** Of the nodes with a group's other data, those that this volume goes to: less data moves to more, if it can (DATA5). */
+function gatheringTargets(context: Context, volume: Volume, group: readonly Volume[]): Node[] {
+  const { view } = context;
+  const homeId = volume.value.home?.nodeId ?? '';
+  const bytesOn = (nodeId: string): number =>
+    volumesOn(view, group, nodeId).reduce((sum, each) => sum + bytesOf(context, each), 0);
+  return apartFrom(view, volume).filter(({ id }) => {
+    const others = volumesOn(view, group, id);
+    if (others.length === 0 || !others.every(({ value }) => mayMove(value))) return true;
+    const difference = bytesOn(id) - bytesOn(homeId);
+    return difference === 0 ? (others[0]?.value.home?.nodeId ?? '') < homeId : difference > 0;
+  });
+}
+
+/** Begins the move that a drain, a constraint or other data calls for, or stores why there can be none. */
+export function moveUnasked(context: Context, volume: Volume, cause: VolumeOperationCause): Action {
+  const { view, env } = context;
+  const { outcome, home } = volume.value;
+  const failures = outcome?.failedNodeIds.length ?? 0;
+  if (failures >= MOVE_ATTEMPTS) return NOTHING;
+  const retryAtMs =
+    failures === 0 || outcome?.gaveUp === true ? 0 : millisOf(outcome?.at) + RETRY_MS;
+  if (retryAtMs > env.nowMs()) return { againMs: retryAtMs };
+  const group = groupOf(view, volume);
+  const volumes = volumesOn(view, group, home?.nodeId);
+  const gathers = cause !== VolumeOperationCause.DRAIN && !isHomeExcluded(view, volume);
+  const candidates = gathers ? gatheringTargets(context, volume, group) : undefined;
+  const isBusy = (gathers ? group : volumes).some(({ value }) => value.operation !== undefined);
+  if (isBusy || candidates?.length === 0) return after(context, POLL_MS);
+  const giveUp = (error: string): Write | undefined => {
+    if (outcome?.gaveUp === true && hasReason(outcome.error, error)) return undefined;
+    return (tx) => {
+      const failedNodeIds = outcome?.failedNodeIds ?? [];
+      const at = timestampOf(env.nowMs());
+      const next = VolumeOutcome.create({
+        kind: MOVE,
+        cause,
+        at,
+        error,
+        failedNodeIds,
+        gaveUp: true,
+      });
+      volumeRecords.update(tx, volume.id, { ...volume.value, outcome: next });
+      context.log.warn({ volume: volume.value.name, reason: error }, 'cannot move a volume');
+    };
+  };
+  const problem = gathers ? whyNotMoveNow(view, volumes) : whyImmovable(view, volumes);
+  if (problem === undefined && isSending(view, volume)) return after(context, POLL_MS);
+  const request = {
+    kind: MOVE,
+    source: undefined,
+    target: undefined,
+    ...(candidates && { candidates }),
+  };
+  const route =
+    problem === undefined ? routeOf(context, volumes, request) : { problem, isBrief: false };
+  if ('problem' in route) {
+    if (route.isBrief && !context.hasWaited()) return after(context, POLL_MS);
+    const write = giveUp(route.problem);
+    return { ...after(context, SEARCH_MS), ...(write && { write }) };
+  }
+  return {
+    ...after(context, SEARCH_MS),
+    needsSupport: giveUp,
+    write: (tx) => {
+      const operationId = startOperation(tx, env, volumes, () => ({ kind: MOVE, cause }));
+      beginCopying(tx, context, membersOf(tx, operationId), route);
+    },
+  };
+}

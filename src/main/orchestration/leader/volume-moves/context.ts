@@ -1,0 +1,58 @@
+/** Types and helpers shared by the controller for moves and copies. */
+import type { Env } from '../../../../shared/kit/env.ts';
+import type { VolumePlace } from '../../../../shared/wire/gen/volume_records.ts';
+import type { Log } from '../../../log.ts';
+import type { View } from '../../../cluster/store/view.ts';
+import type { StorageOf } from '../../../workloads/volumes/inventory.ts';
+import type { JobReports } from '../../../workloads/volumes/moves/job-board.ts';
+import { isUp } from '../../../workloads/volumes/moves/wishes.ts';
+import type { Write } from '../../../cluster/store/controller.ts';
+import type { Party } from './core/next-step.ts';
+import type { LeaseBoard } from '../../../workloads/volumes/leases/lease-board.ts';
+
+/** The leader's information about volumes besides the store. */
+export type VolumeWork = {
+  readonly reports: JobReports;
+  readonly leases?: Pick<LeaseBoard, 'ledger' | 'onNews'>;
+  /** As the node has last measured it; undefined if it has not. */
+  readonly sizeOf: (nodeId: string, name: string) => number | undefined;
+  readonly storageOf?: StorageOf;
+  /** Rejects unless every manager could continue a move after an election. */
+  readonly requireSupport: () => Promise<void>;
+};
+
+export type Context = VolumeWork & {
+  readonly view: View;
+  readonly env: Env;
+  readonly log: Log;
+  /** Whether the volume has waited long enough for something that usually passes within seconds. */
+  readonly hasWaited: () => boolean;
+};
+
+/** The write that a volume needs now, or when to check it again. */
+export type Action = {
+  readonly write?: Write;
+  readonly againMs?: number;
+  /** Set if the write begins an automatic move: the alternative if a manager is too old. */
+  readonly needsSupport?: (refusal: string) => Write | undefined;
+};
+
+export const NOTHING: Action = {};
+
+export const after = ({ env }: Context, ms: number): Action => ({ againMs: env.nowMs() + ms });
+
+export function partyOf(
+  { view, reports }: Context,
+  place: VolumePlace | undefined,
+  jobId: string,
+): Party {
+  const { nodeId = '', hostname = '' } = place ?? {};
+  const node = view.nodes.get(nodeId);
+  const absent = node === undefined ? 'removed' : 'down';
+  return {
+    hostname,
+    state: isUp(node) ? 'up' : absent,
+    silentMs: reports.abilitiesOf(nodeId) === undefined ? Math.max(1, reports.silentMs(nodeId)) : 0,
+    job: reports.statusOf(nodeId, jobId),
+  };
+}

@@ -1,0 +1,354 @@
+/** Standby copies: their nodes, their schedule, and what counts as a copy (VMOV7, VMOV8). */
+import { constraintTest } from '../../../../shared/model/constraints.ts';
+import { durationMs, timestampOf } from '../../../../shared/model/time.ts';
+import { completeCopiesOf } from '../../../../shared/model/volume-moves.ts';
+import { isSticky } from '../../../../shared/model/volumes.ts';
+import { VolumeJobStatusState } from '../../../../shared/wire/gen/volume_jobs.ts';
+import {
+  type PreviousCopy,
+  type VolumeCopyRun,
+  type VolumeFailure,
+  type VolumePlace,
+  type VolumeRecord,
+  VolumeRecordState,
+  VolumeStandby,
+} from '../../../../shared/wire/gen/volume_records.ts';
+import type { View } from '../../../cluster/store/view.ts';
+import { isSameMachine } from '../../../workloads/volumes/machines.ts';
+import { groupOf, slotsOfAll, type Volume } from '../../../workloads/volumes/moves/groups.ts';
+import {
+  directoryOf,
+  standbyDirectories,
+  type Transition,
+} from '../../../workloads/volumes/moves/transitions.ts';
+import { isLost } from '../../../workloads/volumes/moves/wishes.ts';
+import { writeTransition } from '../../../workloads/volumes/moves/write.ts';
+import { failoverOf, settingsOf, volumeRecords } from '../../../workloads/volumes/stored.ts';
+import { pastChangeMs } from '../../../workloads/volumes/untracked.ts';
+import { isDrained } from '../services/core/tasks.ts';
+import { isUnable, unlessPassed } from './check-standbys.ts';
+import { hasReason, POLL_MS } from './choose.ts';
+import { type Action, after, type Context, NOTHING, partyOf } from './context.ts';
+import { absenceOf, failureOf } from './core/next-step.ts';
+import { dueAtMs, selectStandbys, type StandbyFacts } from './core/standbys.ts';
+import {
+  bytesOf,
+  type End,
+  endOn,
+  findTarget,
+  isRefusal,
+  otherNodes,
+  senderOf,
+} from './targets.ts';
+import { storageOn } from './storage.ts';
+import { currentCopiesOf } from './lease-terms.ts';
+
+/** Polling interval for silent nodes, standbys due for replacement, and free space. */
+const CHECK_MS = 30_000;
+
+const countOf = (view: View, record: VolumeRecord): number =>
+  settingsOf(view, record)?.copies?.count ?? 0;
+
+const writeAll = (
+  { env }: Context,
+  volumes: readonly Volume[],
+  change: (volume: Volume) => Transition,
+): Action => {
+  const transitions = volumes.map((volume) => [volume.id, change(volume)] as const);
+  return {
+    write: (tx) => {
+      for (const [id, transition] of transitions) writeTransition(tx, id, transition, env.newId);
+    },
+  };
+};
+
+const isOn = ({ place }: VolumeStandby, other: VolumePlace | undefined): boolean =>
+  place?.nodeId === other?.nodeId;
+
+/** Changes the standby on a node, and adds it if the record has none there. */
+function withStandby(
+  record: VolumeRecord,
+  place: VolumePlace | undefined,
+  change: (standby: VolumeStandby) => Partial<VolumeStandby>,
+): VolumeRecord {
+  const { standbys } = record;
+  const all = standbys.some((each) => isOn(each, place))
+    ? standbys
+    : [...standbys, VolumeStandby.create({ place })];
+  return {
+    ...record,
+    standbys: all.map((each) => (isOn(each, place) ? { ...each, ...change(each) } : each)),
+  };
+}
+
+function failureAfter(
+  known: VolumeFailure | undefined,
+  error: string,
+  nowMs: number,
+): VolumeFailure {
+  const at = timestampOf(nowMs);
+  return { error, at, since: known?.since ?? at, count: (known?.count ?? 0) + 1 };
+}
+
+function failCopy(
+  context: Context,
+  volumes: readonly Volume[],
+  place: VolumePlace | undefined,
+  error: string,
+): Action {
+  const nowMs = context.env.nowMs();
+  const at = timestampOf(nowMs);
+  return writeAll(context, volumes, ({ value }) => {
+    const next = withStandby(value, place, ({ failingSince }) => ({
+      triedAt: at,
+      failingSince: failingSince ?? at,
+    }));
+    return {
+      record: {
+        ...next,
+        copyRun: undefined,
+        copyFailure: failureAfter(value.copyFailure, error, nowMs),
+      },
+    };
+  });
+}
+
+/** Stores a problem that did not come from a copy attempt, unless it is already stored. */
+function noteProblem(
+  context: Context,
+  volumes: readonly Volume[],
+  error: string,
+): Action | undefined {
+  if (volumes.every(({ value }) => hasReason(value.copyFailure?.error, error))) return undefined;
+  return writeAll(context, volumes, ({ value }) => ({
+    record: { ...value, copyFailure: failureAfter(value.copyFailure, error, context.env.nowMs()) },
+  }));
+}
+
+/** The standby's complete copy, which is about to become its spare. */
+function previousOf(
+  record: VolumeRecord,
+  place: VolumePlace | undefined,
+): PreviousCopy | undefined {
+  const copy = completeCopiesOf(record).find((each) => each.verified && isOn(each, place));
+  return copy && { capturedAt: copy.capturedAt, bytes: copy.bytes, epoch: copy.epoch };
+}
+
+function followRun(context: Context, run: VolumeCopyRun): Action {
+  const { view, reports } = context;
+  const volumes = volumeRecords.all(view).filter(({ value }) => value.copyRun?.id === run.id);
+  const source = partyOf(context, run.source, run.id);
+  const isVoid = volumes.some(
+    ({ value }) => value.epoch !== value.copyRun?.epoch || countOf(view, value) === 0,
+  );
+  const status = reports.statusOf(run.target?.nodeId ?? '', run.id);
+  if (!isVoid && status?.state === VolumeJobStatusState.DONE) {
+    // An older leader may have begun the run between older nodes.
+    const verified = reports.abilitiesOf(run.target?.nodeId ?? '')?.verifiesCopies === true;
+    return writeAll(context, volumes, ({ id, value }) => {
+      const next = withStandby(value, run.target, ({ directory, spareDirectory, triedAt }) => ({
+        previous: previousOf(value, run.target),
+        directory: spareDirectory,
+        spareDirectory: directory,
+        capturedAt: status.capturedAt ?? triedAt,
+        bytes: status.filled.find(({ recordId }) => recordId === id)?.bytes ?? 0,
+        failingSince: undefined,
+        verified,
+        epoch: value.epoch,
+      }));
+      const isSound =
+        next.standbys.filter(({ failingSince }) => failingSince === undefined).length >=
+        countOf(view, value);
+      return {
+        record: {
+          ...next,
+          copyRun: undefined,
+          copyFailure: isSound ? undefined : value.copyFailure,
+        },
+      };
+    });
+  }
+  // That is not the standby's fault.
+  if (isVoid || source.state !== 'up')
+    return writeAll(context, volumes, ({ value }) => ({
+      record: { ...value, copyRun: undefined },
+    }));
+  const target = partyOf(context, run.target, run.id);
+  const error = failureOf(target, source) ?? absenceOf(target) ?? absenceOf(source);
+  return error === undefined
+    ? after(context, CHECK_MS)
+    : failCopy(context, volumes, run.target, error);
+}
+
+function standbyFacts(
+  context: Context,
+  volume: Volume,
+  group: readonly Volume[],
+): readonly StandbyFacts[] {
+  const { view } = context;
+  const tests = slotsOfAll(view, group).map(({ service }) =>
+    constraintTest(service.spec.task.placement?.constraints ?? []),
+  );
+  return volume.value.standbys.map((standby) => {
+    const node = view.nodes.get(standby.place?.nodeId ?? '');
+    if (node === undefined || isSameMachine(view, node.id, volume.value.home?.nodeId ?? ''))
+      return { standby, node: 'gone' };
+    const isFit = !isDrained(node) && tests.every((matches) => matches(node));
+    if (!isFit) return { standby, node: 'leaving' };
+    return { standby, node: isUnable(context, volume, node.id) ? 'unable' : 'fit' };
+  });
+}
+
+function beginRun(context: Context, volumes: readonly Volume[], source: End, target: End): Action {
+  const { env } = context;
+  const id = env.newId();
+  const triedAt = timestampOf(env.nowMs());
+  const ends = {
+    source: source.place,
+    sourceAddress: source.address,
+    target: target.place,
+    targetAddress: target.address,
+    storage: storageOn(context, volumes, target.place.nodeId),
+  };
+  return writeAll(context, volumes, (volume) => {
+    const next = withStandby(volume.value, target.place, ({ spareDirectory }) => ({
+      triedAt,
+      spareDirectory: spareDirectory === '' ? directoryOf(id) : spareDirectory,
+    }));
+    const copyRun = { id, ...ends, epoch: next.epoch, bytes: bytesOf(context, volume) };
+    return { record: { ...next, copyRun } };
+  });
+}
+
+/** A standby holds two directories for each volume, and may have those of the task's other volumes already. */
+function findStandby(context: Context, { first, volumes, isReplacing }: Schedule, source: End) {
+  const { view, reports } = context;
+  const isAutomatic = failoverOf(view, first.value) !== undefined;
+  const isStandby = (nodeId: string, { value } = first): boolean =>
+    value.standbys.some(({ place }) => isSameMachine(view, nodeId, place?.nodeId ?? ''));
+  const bytesOn = (nodeId: string): number =>
+    volumes.reduce(
+      (sum, each) => sum + (isStandby(nodeId, each) ? 0 : 2 * bytesOf(context, each)),
+      0,
+    );
+  return findTarget(context, {
+    volumes,
+    sourceId: source.place.nodeId,
+    candidates: otherNodes(view, first).filter(({ id }) => !isStandby(id)),
+    ...(isReplacing && { excludes: unlessPassed(context, first) }),
+    needs: ({ id }) => ({
+      program: 'rsync',
+      bytes: bytesOn(id),
+      storage: storageOn(context, volumes, id),
+    }),
+    penalty: ({ id }) =>
+      2 * Number(isUnable(context, first, id)) +
+      Number(isAutomatic && reports.abilitiesOf(id)?.keepsLeases !== true),
+  });
+}
+
+type Schedule = {
+  readonly first: Volume;
+  readonly volumes: readonly Volume[];
+  readonly served: readonly VolumeStandby[];
+  readonly isShort: boolean;
+  readonly isReplacing: boolean;
+};
+
+function schedule(context: Context, plan: Schedule): Action {
+  const { first, volumes, served, isShort, isReplacing } = plan;
+  const { view, env } = context;
+  const source = senderOf(context, first);
+  const isPatient = (): boolean => !context.hasWaited();
+  if (isRefusal(source)) {
+    if (source.isBrief && isPatient()) return after(context, POLL_MS);
+    return noteProblem(context, volumes, source.problem) ?? after(context, CHECK_MS);
+  }
+  const added = isShort || isReplacing ? findStandby(context, plan, source) : undefined;
+  if (added !== undefined && !isRefusal(added)) return beginRun(context, volumes, source, added);
+  const everyMs = Math.min(
+    ...volumes.map(({ value }) => durationMs(settingsOf(view, value)?.copies?.every)),
+  );
+  // A volume that has just got copies does not wait for the schedule of the others, nor does an unverified copy.
+  const lacksOne = ({ place, failingSince }: VolumeStandby): boolean =>
+    failingSince === undefined &&
+    volumes.some(
+      ({ value }) =>
+        !(failoverOf(view, value) ? currentCopiesOf : completeCopiesOf)(value).some(
+          (copy) => copy.verified && isOn(copy, place),
+        ),
+    );
+  const changedMs = pastChangeMs(
+    view,
+    volumes.map(({ value }) => value),
+    env.nowMs(),
+  );
+  const dueOf = (standby: VolumeStandby): number =>
+    lacksOne(standby) ? 0 : dueAtMs(standby, everyMs, changedMs);
+  const [next] = served.toSorted((a, b) => dueOf(a) - dueOf(b));
+  const node = view.nodes.get(next?.place?.nodeId ?? '');
+  const dueMs = next === undefined ? Infinity : dueOf(next);
+  if (node !== undefined && dueMs <= env.nowMs()) {
+    const target = endOn(context, node, 'rsync');
+    if (!isRefusal(target)) return beginRun(context, volumes, source, target);
+    return target.isBrief && isPatient()
+      ? after(context, POLL_MS)
+      : failCopy(context, volumes, next?.place, target.problem);
+  }
+  const wait = { againMs: Math.min(dueMs, env.nowMs() + CHECK_MS) };
+  // A failing standby's error is more informative.
+  if (
+    added === undefined ||
+    !isShort ||
+    served.some(({ failingSince }) => failingSince !== undefined)
+  )
+    return wait;
+  if (added.isBrief && isPatient()) return after(context, POLL_MS);
+  return noteProblem(context, volumes, `no node can keep another copy: ${added.problem}`) ?? wait;
+}
+
+/** The volumes of a task that have copies get them together, on the same nodes. The one with the lowest id acts. */
+export function keepCopies(context: Context, volume: Volume): Action {
+  const { view, env } = context;
+  const { value: record } = volume;
+  if (record.copyRun !== undefined) return followRun(context, record.copyRun);
+  const own = countOf(view, record);
+  if (own === 0 && record.standbys.length === 0 && record.copyFailure === undefined) return NOTHING;
+  // Its copies may be newer than the data on its home.
+  if (record.unconfirmed !== undefined) return NOTHING;
+  // Its copies are all that is left of a lost volume.
+  if (own > 0 && (record.state !== VolumeRecordState.BOUND || isLost(view, record))) return NOTHING;
+  const volumes = groupOf(view, volume).filter(
+    ({ value }) =>
+      countOf(view, value) > 0 &&
+      value.state === VolumeRecordState.BOUND &&
+      value.unconfirmed === undefined &&
+      isSameMachine(view, record.home?.nodeId ?? '', value.home?.nodeId ?? ''),
+  );
+  const count = own === 0 ? 0 : Math.max(...volumes.map(({ value }) => countOf(view, value)));
+  const { dropped, ...selection } = selectStandbys(
+    standbyFacts(context, volume, volumes),
+    count,
+    env.nowMs(),
+  );
+  if (dropped.length > 0 || own === 0) {
+    const standbys = record.standbys.filter((each) => !dropped.includes(each));
+    const copyFailure = own === 0 ? undefined : record.copyFailure;
+    const discards = standbyDirectories(dropped);
+    return writeAll(context, [volume], () => ({
+      record: { ...record, standbys, copyFailure },
+      discards,
+    }));
+  }
+  if (!isSticky(record.mode)) {
+    const hint = `skein volume update --mode follow ${record.name}`;
+    return (
+      noteProblem(context, [volume], `a loose volume gets no copies; run "${hint}"`) ?? NOTHING
+    );
+  }
+  const isBusy = volumes.some(
+    ({ value }) => value.operation !== undefined || value.copyRun !== undefined,
+  );
+  if (isBusy || volumes[0]?.id !== volume.id) return after(context, CHECK_MS);
+  return schedule(context, { first: volume, volumes, ...selection });
+}

@@ -1,0 +1,103 @@
+/** What becomes of a copy that a failover has found deleted or changed (VMOV22). */
+import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
+import { millisOf, timestampOf } from '../../../../shared/model/time.ts';
+import { secondText } from '../../../../shared/model/volume-failover.ts';
+import { directoryVolumeName } from '../../../../shared/model/volumes.ts';
+import {
+  type VolumeJobStatus,
+  VolumeJobStatusState,
+} from '../../../../shared/wire/gen/volume_jobs.ts';
+import { SetAsideData, SetAsideDataReason } from '../../../../shared/wire/gen/volume_records.ts';
+import type { Stored } from '../../../cluster/store/record-kind.ts';
+import {
+  type Operated,
+  sourceStandbyOf,
+  withoutSource,
+} from '../../../workloads/volumes/moves/transitions.ts';
+
+type Member = Stored<Operated>;
+
+export type Damage = {
+  /** The error of the operation. */
+  readonly error: string;
+  /** The member's record, in which the next failover finds another copy. */
+  readonly recordOf: (member: Member, nowMs: number) => Operated;
+};
+
+/** Makes the copy before the newest one the standby's copy. */
+function steppedBack(record: Operated, keepsNewest: boolean): Operated {
+  const source = sourceStandbyOf(record);
+  const standbys = record.standbys.map((each) =>
+    each === source
+      ? {
+          ...each,
+          ...each.previous,
+          previous: undefined,
+          directory: each.spareDirectory,
+          spareDirectory: keepsNewest ? each.directory : '',
+        }
+      : each,
+  );
+  return { ...record, standbys };
+}
+
+/** What is left of a changed copy may be all that there is, so it is never deleted automatically. */
+function setAsideOf({ operation, epoch }: Operated): SetAsideData {
+  const { source: place, sourceDirectory: directory, dataAt: at, bytes } = operation;
+  const reason = SetAsideDataReason.LAST_COPY;
+  return SetAsideData.create({ place, directory, at, bytes, epoch, reason });
+}
+
+/** Undefined unless the check has ended, and has found a copy that cannot be used. */
+export function damageOf(
+  members: readonly Member[],
+  check: VolumeJobStatus | undefined,
+): Damage | undefined {
+  if (check?.state !== VolumeJobStatusState.DONE) return undefined;
+  const isSound = ({ id }: Member): boolean => check.filled.some((each) => each.recordId === id);
+  const isChanged = ({ id }: Member): boolean => check.changedIds.includes(id);
+  const damaged = members.filter((each) => !isSound(each));
+  const operation = damaged[0]?.value.operation;
+  if (operation === undefined) return undefined;
+  const olderAt = check.spares[0]?.capturedAt;
+  // The volumes of a task stay of one instant.
+  const hasOlder =
+    olderAt !== undefined &&
+    members.every(({ id, value }) =>
+      [
+        sourceStandbyOf(value)?.previous,
+        check.spares.find(({ recordId }) => recordId === id),
+      ].every((copy) => deepEqual(copy?.capturedAt, olderAt)),
+    );
+  const causes = damaged.map((member) => {
+    const { name, operation: own } = member.value;
+    const copy = `the copy of ${name} on node ${own.source?.hostname ?? ''}`;
+    return isChanged(member)
+      ? `${copy} is damaged: files were removed, added or changed after it was verified, or their content is corrupt. It is set aside as ${directoryVolumeName(name, own.sourceDirectory)}`
+      : `${copy} was deleted`;
+  });
+  const older = hasOlder ? [`That node has a sound copy of ${secondText(millisOf(olderAt))}`] : [];
+  const advice = operation.isRevert
+    ? members.length > 1
+      ? ["Repeating the revert would leave the task's volumes with data from different times"]
+      : []
+    : operation.takeoverId === ''
+      ? ['Run the command again to try an older copy']
+      : [];
+  return {
+    error: [...causes, ...older, ...advice].join('. '),
+    recordOf: (member, nowMs) => {
+      const { value } = member;
+      const record = hasOlder ? steppedBack(value, isSound(member)) : value;
+      if (isSound(member)) return record;
+      const rest = withoutSource(record);
+      const at = timestampOf(nowMs);
+      const failure = { error: causes[damaged.indexOf(member)] ?? '', since: at, at, count: 1 };
+      return {
+        ...rest,
+        setAside: [...rest.setAside, ...(isChanged(member) ? [setAsideOf(value)] : [])],
+        copyFailure: sourceStandbyOf(value) === undefined ? rest.copyFailure : failure,
+      };
+    },
+  };
+}

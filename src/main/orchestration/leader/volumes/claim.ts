@@ -1,0 +1,177 @@
+/** Writes the records of a task's volumes in the transaction that assigns it to a node (VOL1, VOL5). */
+import type { Env } from '../../../../shared/kit/env.ts';
+import { constraintTest } from '../../../../shared/model/constraints.ts';
+import { GROUP_LABEL } from '../../../../shared/model/data-groups.ts';
+import type { Claimant } from '../../../../shared/model/data.ts';
+import { originOf } from '../../../../shared/model/sent-archives.ts';
+import { timestampOf } from '../../../../shared/model/time.ts';
+import { isHalted } from '../../../../shared/model/volume-moves.ts';
+import { isSticky } from '../../../../shared/model/volumes.ts';
+import { isEngineNode } from '../../../../shared/model/engines.ts';
+import { declaringStackOf } from '../../../../shared/stack/labels.ts';
+import type { Node } from '../../../../shared/wire/gen/objects.ts';
+import {
+  VolumeMode,
+  VolumeRecord,
+  VolumeRecordState,
+} from '../../../../shared/wire/gen/volume_records.ts';
+import type { Transaction } from '../../../cluster/store/transaction.ts';
+import type { TaskRow, View } from '../../../cluster/store/view.ts';
+import {
+  type Binding,
+  bindingsOf,
+  claimantOf,
+  writtenNamesOf,
+} from '../../../workloads/volumes/bindings.ts';
+import type { VolumeInventory } from '../../../workloads/volumes/inventory.ts';
+import { isSameMachine } from '../../../workloads/volumes/machines.ts';
+import { placeOf, updatePolicy, volumeRecords } from '../../../workloads/volumes/stored.ts';
+import { newestFirst } from '../services/core/tasks.ts';
+import { hasStarted } from './evidence.ts';
+import { stopExpectingHook } from '../../../workloads/volumes/expected-hook.ts';
+
+const { NEW, BOUND } = VolumeRecordState;
+
+type Location = Pick<VolumeRecord, 'mode' | 'state' | 'home'> &
+  Partial<Pick<VolumeRecord, 'formerHomes'>>;
+
+/** The first record of a task's volume. */
+export const newRecord = (
+  row: TaskRow,
+  binding: Binding,
+  place: Location,
+  nowMs: number,
+): VolumeRecord =>
+  withUser(
+    VolumeRecord.create({
+      ...place,
+      name: binding.name,
+      source: binding.mount.source,
+      receivesFiles: originOf(binding.mount) !== undefined,
+      epoch: 1,
+      since: timestampOf(nowMs),
+    }),
+    claimantOf(row),
+    binding,
+  );
+
+/** The same object if the record lists the task's service and slot already. */
+export function withUser(
+  record: VolumeRecord,
+  task: Claimant,
+  { holder, mount }: Binding,
+): VolumeRecord {
+  const service = task.serviceAnnotations.name;
+  if (record.users.some((user) => user.service === service && user.slot === holder)) return record;
+  const others = record.users.filter((user) => user.service !== service);
+  const stack = record.stack || (declaringStackOf(mount) ?? '');
+  // A volume that a restore has created learns from its stack's first mount that it is no sent directory.
+  const isPlain = stack !== record.stack && originOf(mount) === undefined;
+  const receivesFiles = record.receivesFiles && !isPlain;
+  return { ...record, stack, receivesFiles, users: [...others, { service, slot: holder }] };
+}
+
+/** A volume that was in use before it had a record keeps its behavior unless a mode is set. */
+export const inUseOn = (node: Node, { written }: Binding): Location => ({
+  mode: written ?? VolumeMode.LOOSE,
+  state: BOUND,
+  home: placeOf(node),
+});
+
+export class VolumeClaims {
+  readonly #env: Env;
+  readonly #inventory: VolumeInventory;
+
+  constructor(env: Env, inventory: VolumeInventory) {
+    this.#env = env;
+    this.#inventory = inventory;
+  }
+
+  /**
+   * Records that the task gets its volumes on this node.
+   * @returns false if the task must be placed again, because a record that the placement thread
+   *   did not know puts its data elsewhere
+   */
+  claim(tx: Transaction, row: TaskRow, node: Node): boolean {
+    const claimant = claimantOf(row);
+    const found = bindingsOf(tx, claimant).filter(
+      (binding) => binding.record === undefined && this.#recordExistingData(tx, row, binding, node),
+    );
+    if (found.length > 0) return false;
+    const bindings = bindingsOf(tx, claimant);
+    const isElsewhere = ({ record }: Binding): boolean => {
+      const { mode, home } = record?.value ?? {};
+      return isSticky(mode) && home !== undefined && !isSameMachine(tx, home.nodeId, node.id);
+    };
+    if (bindings.some(isElsewhere) || bindings.some(isStopped)) return false;
+    for (const binding of bindings) this.#take(tx, row, binding, node);
+    return true;
+  }
+
+  /** Creates the record for existing data. @returns whether that changes where the task goes */
+  #recordExistingData(tx: Transaction, row: TaskRow, binding: Binding, chosen: Node): boolean {
+    const isInGroup = GROUP_LABEL in row.shared().serviceAnnotations.labels;
+    if (binding.mount.readonly && !isInGroup) return false;
+    const { name, written } = binding;
+    if (written === undefined && this.#inventory.holders(name).some(({ isLocal }) => !isLocal)) {
+      updatePolicy(tx, name, { mode: VolumeMode.PER_NODE }, this.#env.newId);
+      return false;
+    }
+    const last = lastNodeOf(tx, row, name);
+    const place = last ? inUseOn(last, binding) : this.#reported(tx, row, binding, chosen);
+    if (place === undefined) return false;
+    volumeRecords.create(tx, this.#env.newId(), newRecord(row, binding, place, this.#env.nowMs()));
+    return !isSameMachine(tx, place.home?.nodeId ?? '', chosen.id);
+  }
+
+  /** Where nodes that the task could run on have reported the volume. */
+  #reported(view: View, row: TaskRow, binding: Binding, chosen: Node): Location | undefined {
+    const matches = constraintTest(row.shared().spec.placement?.constraints ?? []);
+    const holders = this.#inventory
+      .holders(binding.name)
+      .flatMap(({ nodeId }) => view.nodes.get(nodeId) ?? [])
+      .filter(matches);
+    const home = holders.find(({ id }) => isSameMachine(view, id, chosen.id)) ?? holders[0];
+    if (home === undefined) return undefined;
+    const others = holders.filter(({ id }) => !isSameMachine(view, id, home.id));
+    const mode = binding.written ?? (others.length === 0 ? VolumeMode.FOLLOW : VolumeMode.LOOSE);
+    return { mode, state: BOUND, home: placeOf(home), formerHomes: others.map(placeOf) };
+  }
+
+  #take(tx: Transaction, row: TaskRow, binding: Binding, node: Node): void {
+    const nowMs = this.#env.nowMs();
+    const { record, mount, name } = binding;
+    if (record === undefined) {
+      const mode = binding.written ?? defaultModeOf(binding, node);
+      // A reader's record stays tentative. It only brings a writer that is placed later to its node.
+      if (mount.readonly && (!isSticky(mode) || this.#inventory.holders(name).length > 0)) return;
+      const place = { mode, state: NEW, home: placeOf(node) };
+      volumeRecords.create(tx, this.#env.newId(), newRecord(row, binding, place, nowMs));
+      return;
+    }
+    stopExpectingHook(tx, record);
+    let next = withUser(record.value, claimantOf(row), binding);
+    if (next.home === undefined) next = { ...next, home: placeOf(node), since: timestampOf(nowMs) };
+    else if (next.home.nodeId !== node.id && isSameMachine(tx, next.home.nodeId, node.id)) {
+      next = { ...next, home: placeOf(node) };
+    }
+    if (next !== record.value) volumeRecords.update(tx, record.id, next);
+  }
+}
+
+const isStopped = ({ record }: Binding): boolean =>
+  record !== undefined && (isHalted(record.value) || record.value.unconfirmed !== undefined);
+
+/** A Docker Engine does not report its volumes, and one that no stack declares may be an NFS share. */
+const defaultModeOf = ({ mount }: Binding, node: Node): VolumeMode =>
+  isEngineNode(node) && declaringStackOf(mount) === undefined
+    ? VolumeMode.LOOSE
+    : VolumeMode.FOLLOW;
+
+/** The node on which an earlier task of the slot last wrote to the volume. */
+function lastNodeOf(view: View, row: TaskRow, name: string): Node | undefined {
+  const last = newestFirst(view.tasks.bySlot(row.serviceId, row.slot)).find(
+    (other) => hasStarted(other) && writtenNamesOf(view, other).includes(name),
+  );
+  return last && view.nodes.get(last.nodeId);
+}

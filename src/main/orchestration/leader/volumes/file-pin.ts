@@ -1,0 +1,81 @@
+/** Keeps a task on the node that has what was written to its sent files (BIND12). */
+import { constraintTest } from '../../../../shared/model/constraints.ts';
+import { type KeptVersion, keptVersionsOf } from '../../../../shared/model/mount-labels.ts';
+import { isAvailable } from '../../../../shared/model/node-status.ts';
+import { CAUSE_WORDS } from '../../../../shared/model/task-cause.ts';
+import { stackOf } from '../../../../shared/stack/labels.ts';
+import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
+import type { TaskRow, View } from '../../../cluster/store/view.ts';
+import {
+  changedCopiesOf,
+  fileTiesOf,
+  staysWith,
+  waysToUntie,
+} from '../../../workloads/volumes/node-data/file-copies.ts';
+import { nodesText } from '../../../workloads/volumes/node-data/find-sources.ts';
+import { couldNotPrepare, hasEnded, isWanted, newestFirst } from '../services/core/tasks.ts';
+import { narrow, nowhere, type Pin } from './pin.ts';
+import type { Claimant } from '../../../../shared/model/data.ts';
+
+/** Of the tasks that mount the file, and so may be about to write to it. */
+const nodesUsing = (view: View, service: Service, { secretId }: KeptVersion): readonly Node[] =>
+  [...view.services.all()]
+    .filter((other) => stackOf(other) === stackOf(service))
+    .filter(({ spec }) => keptVersionsOf(spec.task).some((file) => file.secretId === secretId))
+    .flatMap(({ id }) => view.tasks.byService(id))
+    .filter((row) => isWanted(row) && !hasEnded(row))
+    .flatMap(({ nodeId }) => view.nodes.get(nodeId) ?? []);
+
+/** A change may not have been reported yet when its task has crashed. */
+function lastNodeOf(view: View, row: TaskRow): string | undefined {
+  const last = newestFirst(view.tasks.bySlot(row.serviceId, row.slot)).find(
+    ({ nodeId }) => nodeId !== '',
+  );
+  return last === undefined || couldNotPrepare(last) ? undefined : last.nodeId;
+}
+
+const leadOf = ({ name }: KeptVersion, home: Node): string =>
+  `${CAUSE_WORDS.file}${name}, which is on ${nodesText([home])}`;
+
+/** Narrows a pin to the node on which the service's state files have been changed. */
+export function withFileTies(view: View, task: Claimant, pin: Pin): Pin {
+  const hasFiles = keptVersionsOf(task.spec).length > 0;
+  const spec = hasFiles ? view.services.get(task.serviceId)?.spec : undefined;
+  if (spec === undefined) return pin;
+  let result = pin;
+  for (const ties of Map.groupBy(fileTiesOf(view, spec), ({ file }) => file.secretId).values()) {
+    const { homes, problem, outlastsDrain } = result;
+    // The newest copy is from after a move that the user has allowed.
+    const near = ties.findLast(({ copy }) => homes?.includes(copy.nodeId) !== false);
+    const tie = near ?? ties.at(-1);
+    const home = view.nodes.get(tie?.copy.nodeId ?? '');
+    if (problem !== '' || tie === undefined || home === undefined) break;
+    const lead = leadOf(tie.file, home);
+    const ways = waysToUntie(view, tie);
+    if (!isAvailable(home) && !outlastsDrain) return nowhere(`${lead}. ${ways}`);
+    const apart = `${lead}, while its other data or its group is elsewhere. ${ways}`;
+    result = narrow(result, [home.id], lead, apart);
+  }
+  return result;
+}
+
+/** For files that tie the task to no node yet: it joins the other tasks that mount them, or returns to its last node. */
+export function withKeptFiles(view: View, row: TaskRow, pin: Pin): Pin {
+  const files = row.nodeId === '' ? keptVersionsOf(row.shared().spec) : [];
+  const service = files.length === 0 ? undefined : view.services.get(row.serviceId);
+  if (service === undefined || fileTiesOf(view, service.spec).length > 0) return pin;
+  const { spec } = service;
+  const matches = constraintTest(spec.task.placement?.constraints ?? []);
+  const fits = (node: Node): boolean =>
+    pin.homes?.includes(node.id) !== false && matches(node) && isAvailable(node);
+  for (const file of files.filter((each) => each.isState && staysWith(view, spec, each))) {
+    const home = nodesUsing(view, service, file).find(fits);
+    if (home !== undefined) return narrow(pin, [home.id], leadOf(file, home));
+  }
+  const changed = files.flatMap((file) => changedCopiesOf(view, file)).map(({ nodeId }) => nodeId);
+  const last = lastNodeOf(view, row);
+  const isAlone = spec.mode?.case === 'replicated' && spec.mode.value.replicas === 1n;
+  const returns = isAlone && changed.length > 0 && !changed.includes(last ?? '');
+  const preferred = pin.preferred ?? (returns ? changed.at(-1) : last);
+  return preferred === undefined ? pin : { ...pin, preferred };
+}

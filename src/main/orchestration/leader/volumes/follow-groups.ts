@@ -1,0 +1,70 @@
+/** Replaces the tasks that their group has left behind, as after a move of its volumes (HOST3). */
+import { needsOneHost } from '../../../../shared/model/data-groups.ts';
+import { claimantOfSlot } from '../../../../shared/model/data.ts';
+import { isAvailable } from '../../../../shared/model/node-status.ts';
+import { timestampOf } from '../../../../shared/model/time.ts';
+import { UNFIT_MESSAGE } from '../../../../shared/model/unfit.ts';
+import { TaskState } from '../../../../shared/wire/gen/types.ts';
+import type { Controller, Leading } from '../../../cluster/store/controller.ts';
+import type { View } from '../../../cluster/store/view.ts';
+import { homesOf } from './data-pin.ts';
+import { canFollow, hostPinOf, joinPinOf, placedTasksOf } from './host-pin.ts';
+import { CAUSE_WORDS } from '../../../../shared/model/task-cause.ts';
+
+const VERDICT = {
+  state: TaskState.REJECTED,
+  message: UNFIT_MESSAGE,
+  err: CAUSE_WORDS.leftBehind,
+};
+
+function leftBehind(view: View, serviceId: string): readonly string[] {
+  const service = view.services.get(serviceId);
+  if (service === undefined || !canFollow(view, service)) return [];
+  if (homesOf(view, claimantOfSlot(service, 1)) !== undefined) return [];
+  const { homes = [], problem } = joinPinOf(view, service.spec.task) ??
+    hostPinOf(view, service) ?? { problem: '' };
+  if (problem !== '' || !homes.flatMap((id) => view.nodes.get(id) ?? []).some(isAvailable))
+    return [];
+  return placedTasksOf(view, service).flatMap(({ id, nodeId }) =>
+    homes.includes(nodeId) ? [] : id,
+  );
+}
+
+export function followGroups({ store, env }: Leading): Controller {
+  const members = new Set<string>();
+  return {
+    name: 'groups',
+    get ignoresTasks() {
+      return members.size === 0;
+    },
+    onChanges(changes, enqueue) {
+      let isConcerned = false;
+      for (const change of changes) {
+        if (change.kind === 'service') {
+          const { id, spec } = change.object;
+          if (change.action !== 'remove' && needsOneHost(spec)) members.add(id);
+          else members.delete(id);
+        }
+        isConcerned ||=
+          change.kind === 'task'
+            ? members.has(change.object.serviceId)
+            : ['service', 'node', 'resource'].includes(change.kind);
+      }
+      if (isConcerned) for (const id of members) enqueue(id);
+    },
+    *reconcile(serviceId) {
+      const ids = store.head((view) => leftBehind(view, serviceId));
+      if (ids.length === 0) return undefined;
+      yield (tx) => {
+        const timestamp = timestampOf(env.nowMs());
+        // The commit enqueues the service again.
+        for (const id of ids.slice(0, 100)) {
+          const status = tx.tasks.get(id)?.status();
+          if (status !== undefined)
+            tx.tasks.patch(id, { status: { ...status, ...VERDICT, timestamp } });
+        }
+      };
+      return undefined;
+    },
+  };
+}

@@ -1,0 +1,53 @@
+/** Keeps data that has no node yet with the other data of its group (DATA4). */
+import { constraintTest } from '../../../../shared/model/constraints.ts';
+import { groupNameOf, nodesOfGroup } from '../../../../shared/model/data-groups.ts';
+import {
+  type Claimant,
+  claimantOfSlot,
+  isOnNode,
+  isSameData,
+} from '../../../../shared/model/data.ts';
+import { replicasShare } from '../../../../shared/model/data-sharing.ts';
+import { isAvailable } from '../../../../shared/model/node-status.ts';
+import { CAUSE_WORDS } from '../../../../shared/model/task-cause.ts';
+import type { Node } from '../../../../shared/wire/gen/objects.ts';
+import type { View } from '../../../cluster/store/view.ts';
+import { groupMembersOf } from '../../../workloads/volumes/host-groups.ts';
+import { knownDataUses, locatorOf, policyOf } from '../../../workloads/volumes/locate.ts';
+import { isSameMachine } from '../../../workloads/volumes/machines.ts';
+import { NO_PIN, type Pin } from './pin.ts';
+
+/** For a task that no record keeps on a node. */
+export function groupPinOf(view: View, task: Claimant): Pin {
+  const service = view.services.get(task.serviceId);
+  if (service === undefined || groupNameOf(service.spec) === undefined) return NO_PIN;
+  const data = groupMembersOf(view, service).flatMap((member) => {
+    const owner = claimantOfSlot(member, 1);
+    const locate = locatorOf(view, owner);
+    return knownDataUses(view, owner).map((use) => ({ use, ...locate(use) }));
+  });
+  const uses = knownDataUses(view, task).filter(
+    (use) =>
+      isOnNode(use) &&
+      replicasShare(service.spec, use, policyOf(view, use)) &&
+      !data.some((other) => other.use.kind === 'remote' && isSameData(other.use, use)),
+  );
+  const available = [...view.nodes.all()].filter(isAvailable);
+  const forTask = available.filter(constraintTest(task.spec.placement?.constraints ?? []));
+  const forGroup = nodesOfGroup(service.spec, available);
+  const homesAmong = (nodes: readonly Node[], found: typeof data): Node[][] =>
+    found.map(({ home }) => nodes.filter(({ id }) => isSameMachine(view, home?.nodeId ?? '', id)));
+  const staying = data.filter(({ stays }) => stays);
+  // A reader of a parent directory needs the data below it, even if constraints keep the group apart.
+  const reached = staying.filter((other) => uses.some((use) => isSameData(use, other.use)));
+  const near = [
+    ...homesAmong(forTask, reached),
+    ...homesAmong(forGroup, [...staying, ...data]),
+    forGroup,
+  ].find(({ length }) => length > 0);
+  const [own] = uses;
+  if (own === undefined || near === undefined) return NO_PIN;
+  const words = own.kind === 'volume' ? CAUSE_WORDS.volume : CAUSE_WORDS.directory;
+  const lead = `${words}${own.name}, which must be on the node of the services that share data with this one`;
+  return { ...NO_PIN, homes: near.map(({ id }) => id).toSorted(), lead };
+}

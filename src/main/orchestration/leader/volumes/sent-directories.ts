@@ -1,0 +1,119 @@
+/** Finds the volumes that hold only sent files, and lets their tasks start on another node when theirs is lost (VAPI22). */
+import { posix } from 'node:path';
+import { EMPTY_DIRECTORY, packArchive } from '../../../../shared/host/file-archive.ts';
+import { hasMountAbility } from '../../../../shared/model/mount-labels.ts';
+import { millisOf, timestampOf } from '../../../../shared/model/time.ts';
+import { canBeRefilled } from '../../../../shared/model/volume-place.ts';
+import type { SentChanges } from '../../../../shared/wire/gen/consequences.ts';
+import { NodeStatusState } from '../../../../shared/wire/gen/types.ts';
+import {
+  type VolumeRecord,
+  VolumeRecordState,
+} from '../../../../shared/wire/gen/volume_records.ts';
+import type {
+  Controller,
+  Leading,
+  Reconciliation,
+  Write,
+} from '../../../cluster/store/controller.ts';
+import type { View } from '../../../cluster/store/view.ts';
+import type { VolumeInventory } from '../../../workloads/volumes/inventory.ts';
+import { volumeOf } from '../../../workloads/volumes/moves/begin.ts';
+import { groupOf, slotsOfAll, type Volume } from '../../../workloads/volumes/moves/groups.ts';
+import { homeNodesOf, isUp } from '../../../workloads/volumes/moves/wishes.ts';
+import { reset } from '../../../workloads/volumes/operations.ts';
+import { settingsOf, volumeRecords } from '../../../workloads/volumes/stored.ts';
+import { mayLeaveHome, SILENCE_MS } from './lost-anonymous.ts';
+
+const CHECK_EVERY_MS = 15_000;
+/** The node reads all sent files for a check, so the pause after it is at least this multiple of its duration. */
+const IDLE_FACTOR = 50;
+const LOST_POLL_MS = 1000;
+/** A container may have written after the last check, so a refill is reported for this long. */
+const REPORTED_MS = 24 * 3_600_000;
+
+/**
+ * A directory with only placeholders such as `.gitkeep` exists to be written to.
+ * @param changes what an empty archive would do to the volume
+ */
+function showsOnlySentFiles({ deleted, hasWrites, restored, heldBack }: SentChanges): boolean {
+  const directories = new Set(deleted.map((path) => posix.dirname(path)));
+  const isContent = (path: string): boolean =>
+    !directories.has(path) && !posix.basename(path).startsWith('.');
+  return !hasWrites && restored.length + heldBack.length === 0 && deleted.some(isContent);
+}
+
+const change =
+  (id: string, fields: Partial<VolumeRecord>): Write =>
+  (tx) =>
+    volumeRecords.update(tx, id, { ...volumeOf(tx, id).value, ...fields });
+
+function isRefillDue(view: View, volume: Volume, nowMs: number): boolean {
+  const { value: record } = volume;
+  const slots = slotsOfAll(view, [volume]);
+  return (
+    canBeRefilled(record, settingsOf(view, record)) &&
+    homeNodesOf(view, record).every(({ status }) => status.state === NodeStatusState.DOWN) &&
+    // The hosts of a restored cluster may be about to join it.
+    nowMs >= millisOf(record.unconfirmed?.since) + SILENCE_MS &&
+    groupOf(view, volume).every(({ value }) => value.operation === undefined) &&
+    slots.some((slot) => mayLeaveHome(view, slot, record, nowMs))
+  );
+}
+
+export function sentDirectories(
+  { store, env, log }: Leading,
+  inventory: VolumeInventory,
+): Controller {
+  /** By record ID. A volume that was found written is not checked again in this term. */
+  const dueMs = new Map<string, number>();
+
+  function* check({ id, value: { name, epoch } }: Volume, nodeId: string): Reconciliation {
+    const beganMs = env.nowMs();
+    const answers: (SentChanges | string)[] = [];
+    const archive = { volume: name, outline: packArchive([EMPTY_DIRECTORY]), ignoredPaths: [] };
+    yield inventory.preview?.(nodeId, archive).then((answer) => answers.push(answer));
+    const [changes] = answers;
+    const record = store.head((view) => volumeRecords.get(view, id))?.value;
+    // A node that does not answer may just have been lost, so its last answer stays.
+    if (typeof changes === 'object' && record?.epoch === epoch) {
+      const hasOnlySentFiles = showsOnlySentFiles(changes);
+      const pauseMs = changes.hasWrites ? Infinity : IDLE_FACTOR * (env.nowMs() - beganMs);
+      if (hasOnlySentFiles !== record.hasOnlySentFiles) yield change(id, { hasOnlySentFiles });
+      else dueMs.set(id, env.nowMs() + pauseMs);
+    }
+    return env.nowMs() + CHECK_EVERY_MS;
+  }
+
+  return {
+    name: 'sent directories',
+    ignoresTasks: true,
+    onChanges(changes, enqueue) {
+      for (const each of changes) {
+        const volume = volumeRecords.of(each);
+        if (volume?.value.receivesFiles === true) enqueue(volume.id);
+      }
+    },
+    *reconcile(id) {
+      const volume = store.head((view) => volumeRecords.get(view, id));
+      if (volume === undefined) return void dueMs.delete(id);
+      const { name, state, operation, refilledAt, hasOnlySentFiles } = volume.value;
+      const nowMs = env.nowMs();
+      const home = store.head((view) => homeNodesOf(view, volume.value).find(isUp));
+      if (refilledAt !== undefined && nowMs >= millisOf(refilledAt) + REPORTED_MS) {
+        yield change(id, { refilledAt: undefined });
+      } else if (home === undefined && hasOnlySentFiles) {
+        if (!store.head((view) => isRefillDue(view, volume, nowMs))) return nowMs + LOST_POLL_MS;
+        log.warn({ volume: name }, 'filling a lost volume with its sent files again');
+        yield (tx) => {
+          reset(tx, id, nowMs);
+          change(id, { refilledAt: timestampOf(nowMs) })(tx);
+        };
+      } else if (home !== undefined && hasMountAbility(home, 'previews')) {
+        const isSettled = state === VolumeRecordState.BOUND && operation === undefined;
+        if (isSettled && nowMs >= (dueMs.get(id) ?? 0)) return yield* check(volume, home.id);
+      }
+      return nowMs + CHECK_EVERY_MS;
+    },
+  };
+}

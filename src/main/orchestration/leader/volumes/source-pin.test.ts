@@ -1,0 +1,415 @@
+/** Bind sources and kept files under the real placement. The tests answer for the nodes a, b and c. */
+import assert from 'node:assert/strict';
+import { test, type TestContext } from 'node:test';
+import { specFacts } from '../../../../shared/client/consequences/facts.ts';
+import { DEFAULTS_LABEL } from '../../../../shared/model/compose-defaults.ts';
+import { GROUP_LABEL, ONE_HOST_LABEL } from '../../../../shared/model/data-groups.ts';
+import { mountsOf } from '../../../../shared/model/docker-socket.ts';
+import type { PathState } from '../../../../shared/model/host-paths.ts';
+import { mountLabelKey, MOUNTS_PLUGIN } from '../../../../shared/model/mount-labels.ts';
+import { BIND_LABEL } from '../../../../shared/model/node-data.ts';
+import { RUNTIME_PLUGIN } from '../../../../shared/model/plugins.ts';
+import { PlannedChange } from '../../../../shared/wire/gen/consequences.ts';
+import { ReportMountsRequest } from '../../../../shared/wire/gen/mounts.ts';
+import { ServiceSpec } from '../../../../shared/wire/gen/specs.ts';
+import { MountType, NodeStatusState, TaskState } from '../../../../shared/wire/gen/types.ts';
+import { realEnv } from '../../../env.ts';
+import { missedFileChanges } from '../../../status/problems/kept-files.ts';
+import { guardedTask } from '../../../workloads/volumes/guard.ts';
+import { isAsked } from '../../../workloads/volumes/node-data/find-sources.ts';
+import { PathSurvey } from '../../../workloads/volumes/node-data/path-survey.ts';
+import { believeMounts } from '../../../workloads/volumes/node-data/reports.ts';
+import {
+  newSourcesOf,
+  pathsToExamine,
+  sourceFindings,
+} from '../../../workloads/volumes/node-data/source-findings.ts';
+import {
+  bindRecords,
+  mountsRecordOf,
+  serviceMountsRecords,
+} from '../../../workloads/volumes/node-data/stored.ts';
+import { PlacementCluster } from '../placement/testing/cluster.ts';
+import { BindMounts } from './bind-mounts.ts';
+import { taskPinOf } from './task-pin.ts';
+import { WaitingTasks } from './waiting-tasks.ts';
+import { Calls } from '../../dispatcher/testing/calls.ts';
+import { consequencesService } from '../../../workloads/volumes/consequences.ts';
+import { NO_REPORTS } from '../../../workloads/volumes/moves/job-board.ts';
+
+type Options = {
+  readonly replicas?: number | 'global';
+  readonly labels?: Readonly<Record<string, string>>;
+  readonly constraints?: readonly string[];
+  /** The label of the sent file /f, and its secret. */
+  readonly file?: readonly [string, string];
+};
+
+/** @param binds each a path, perhaps with `:ro`. One with a dot may not be created */
+function specOf(name: string, binds: readonly string[], options: Options = {}): ServiceSpec {
+  const { replicas = 1, labels, constraints = [], file } = options;
+  const mounts = binds.map((text) => {
+    const [source = '', ro] = text.split(':');
+    return { type: MountType.BIND, source, target: source, readonly: ro !== undefined };
+  });
+  const created = mounts
+    .filter(({ source }) => !source.includes('.'))
+    .map(({ target }) => [mountLabelKey('createPath', target), 'true']);
+  const sent = file && {
+    labels: { [mountLabelKey('file', '/f')]: file[0] },
+    secrets: [{ secretId: file[1], target: { case: 'file', value: { name: '/f' } } as const }],
+  };
+  return ServiceSpec.create({
+    annotations: {
+      name,
+      labels: {
+        [DEFAULTS_LABEL]: 'compose',
+        [BIND_LABEL]: 'pinned',
+        ...Object.fromEntries(created),
+        ...labels,
+      },
+    },
+    mode:
+      replicas === 'global'
+        ? { case: 'global', value: {} }
+        : { case: 'replicated', value: { replicas: BigInt(replicas) } },
+    task: {
+      runtime: { case: 'container', value: { mounts, ...sent } },
+      placement: { constraints },
+    },
+  });
+}
+
+/** @param disks by `NODE PATH`; any other path is missing */
+async function open(disks: Record<string, PathState> = {}) {
+  const cluster = new PlacementCluster();
+  const { store } = cluster;
+  const plugins = [
+    { type: RUNTIME_PLUGIN, name: 'docker' },
+    { type: MOUNTS_PLUGIN, name: 'paths' },
+  ];
+  for (const id of ['a', 'b', 'c'])
+    await cluster.node(id, { description: { hostname: id, engine: { plugins } } });
+  const asked = new Set<string>();
+  const paths = new PathSurvey((wanted) => {
+    const nodes = store.view((view) => [...view.nodes.all()].filter(isAsked));
+    for (const path of wanted) asked.add(path);
+    const states = (path: string) =>
+      new Map(nodes.map(({ id }) => [id, disks[`${id} ${path}`] ?? 'missing']));
+    return Promise.resolve(new Map(wanted.map((path) => [path, states(path)])));
+  });
+  await cluster.lead({ holders: () => [], paths }, (leading) => [new BindMounts(leading)]);
+  /** The task's node with the paths that it creates, or why the task waits. */
+  const outcome = async (id: string): Promise<string> => {
+    await cluster.until((view) => {
+      const row = view.tasks.get(id)!;
+      return row.state >= TaskState.ASSIGNED || /^waiting(?!.*no suitable node)/.test(row.err);
+    });
+    return store.view((view) => {
+      const row = view.tasks.get(id)!;
+      const mounts = mountsOf((guardedTask(view, row) ?? row.toTask()).spec);
+      const created = mounts.filter(({ bindOptions }) => bindOptions?.createmountpoint);
+      if (row.state < TaskState.ASSIGNED) return row.err;
+      return [row.nodeId, ...created.map(({ source }) => source)].join(' ');
+    });
+  };
+  const define = (spec: ServiceSpec) => cluster.service(spec, spec.annotations.name);
+  const place = async (name: string, nodeId = '') => {
+    await paths.examine([...asked]);
+    const [id = ''] = await cluster.tasks(name, 1, { nodeId });
+    return { id, outcome: await outcome(id) };
+  };
+  return {
+    cluster,
+    disks,
+    paths,
+    outcome,
+    define,
+    place,
+    deploy: async (spec: ServiceSpec) => place(await define(spec)),
+    start: async (id: string) => {
+      await cluster.patch([id], { state: TaskState.RUNNING });
+      await cluster.until((view) => {
+        const { serviceId, nodeId } = view.tasks.get(id)!;
+        const uses = mountsRecordOf(view, serviceId)?.sources ?? [];
+        return uses.every((use) => use.isStarted || use.nodeId !== nodeId);
+      });
+    },
+    end: (id: string) =>
+      cluster.patch([id], { state: TaskState.FAILED, desiredState: TaskState.SHUTDOWN }),
+    down: (id: string) =>
+      cluster.changeNode(id, (node) => ({
+        ...node,
+        status: { ...node.status, state: NodeStatusState.DOWN },
+      })),
+    plan: async (spec: ServiceSpec, stack = '') => {
+      const sources = store.view((view) => {
+        const facts = { ...specFacts([]), nodes: () => [...view.nodes.all()] };
+        return newSourcesOf(view, facts, PlannedChange.create({ specs: [spec], stack }));
+      });
+      return sourceFindings(sources, await paths.examine(pathsToExamine(sources)))
+        .map(({ severity, dangerous, text }) => `${dangerous ? 'danger' : severity}: ${text}`)
+        .join('\n');
+    },
+    changeFile: (taskId: string) => {
+      const tasks = [{ taskId, changedFiles: [{ target: '/f', path: '/state/f' }] }];
+      const request = ReportMountsRequest.create({ tasks });
+      const nodeId = cluster.nodeOf(taskId);
+      return store.update((tx) => believeMounts(tx, nodeId, request, realEnv));
+    },
+    [Symbol.asyncDispose]: () => (paths.stop(), cluster.unlead()),
+  };
+}
+
+test('[BIND8] a missing directory is created until a task has started with it', async () => {
+  await using lab = await open();
+  const first = await lab.deploy(specOf('db', ['/srv/db']));
+  const node = lab.cluster.nodeOf(first.id);
+  assert.equal(first.outcome, `${node} /srv/db`);
+  await lab.start(first.id);
+  await lab.end(first.id);
+  assert.equal((await lab.place('db')).outcome, node);
+  // Creating a directory inside it would create it too.
+  assert.match(
+    (await lab.deploy(specOf('inner', ['/srv/db/x']))).outcome,
+    /has held data or is inside a directory that has/,
+  );
+  lab.disks[`${node} /srv/db`] = 'content';
+  assert.equal(
+    (await lab.deploy(specOf('db', ['/srv/db', '/srv/new']))).outcome,
+    `${node} /srv/new`,
+  );
+});
+
+test('[BIND8] each node of a global service creates its directory once', async () => {
+  await using lab = await open({ 'a /srv/logs': 'content', 'a /srv/certs': 'content' });
+  await lab.define(specOf('agent', ['/srv/logs', '/srv/certs:ro'], { replicas: 'global' }));
+  const first = await lab.place('agent', 'b');
+  assert.equal(first.outcome, 'b /srv/logs');
+  await lab.start(first.id);
+  assert.equal((await lab.place('agent', 'b')).outcome, 'b');
+  assert.equal((await lab.place('agent', 'c')).outcome, 'c /srv/logs');
+});
+
+test('[BIND9] content wins over an empty directory, also for the rest of a group', async () => {
+  await using lab = await open({
+    'a /srv/db': 'empty',
+    'c /srv/db': 'content',
+    'b /srv/made': 'empty',
+    'b /srv/app.yml': 'portable',
+    'a /srv/app': 'empty',
+    'c /srv/site': 'content',
+  });
+  assert.equal((await lab.deploy(specOf('db', ['/srv/db']))).outcome, 'c');
+  assert.equal((await lab.deploy(specOf('made', ['/srv/made']))).outcome, 'b');
+  assert.equal(
+    (await lab.deploy(specOf('app', ['/srv/app', '/srv/app.yml:ro']))).outcome,
+    'b /srv/app',
+  );
+  const labels = { [GROUP_LABEL]: 'site' };
+  await lab.define(specOf('site', ['/srv/site'], { labels }));
+  assert.equal(
+    (await lab.deploy(specOf('inner', ['/srv/site/new'], { labels }))).outcome,
+    'c /srv/site/new',
+  );
+});
+
+test('[BIND8] a directory is created on the node that has its parent', async () => {
+  await using lab = await open({ 'a /mnt': 'empty', 'c /mnt': 'content', 'c /mnt/disk': 'empty' });
+  assert.equal((await lab.deploy(specOf('db', ['/mnt/disk/a/db']))).outcome, 'c /mnt/disk/a/db');
+});
+
+test('[BIND9] nothing is created while a node that may have the directory is down', async () => {
+  await using lab = await open();
+  await lab.down('c');
+  const { outcome } = await lab.deploy(specOf('db', ['/srv/db']));
+  assert.match(outcome, /^waiting for directory \/srv\/db, which may be on node c \(down\)/);
+  const constraints = ['node.hostname==a'];
+  assert.equal(
+    (await lab.deploy(specOf('other', ['/srv/x'], { constraints }))).outcome,
+    'a /srv/x',
+  );
+});
+
+test('[BIND10] a reader fails over only to a node with content', async () => {
+  await using lab = await open({ 'a /srv/media': 'content', 'b /srv/media': 'empty' });
+  const first = await lab.deploy(specOf('web', ['/srv/media:ro']));
+  assert.equal(first.outcome, 'a');
+  await lab.start(first.id);
+  await lab.end(first.id);
+  await lab.down('a');
+  assert.match((await lab.place('web')).outcome, /may be on node a \(down\)/);
+  await lab.cluster.store.update((tx) => tx.nodes.remove('a'));
+  assert.match((await lab.place('web')).outcome, /is on no node that can take the task/);
+  lab.disks['c /srv/media'] = 'content';
+  assert.equal((await lab.place('web')).outcome, 'c');
+});
+
+test('[BIND8] replicas that read a new directory get the same one', async () => {
+  await using lab = await open();
+  await lab.define(specOf('web', ['/srv/media:ro'], { replicas: 3 }));
+  const outcomes = await Promise.all((await lab.cluster.tasks('web', 3)).map(lab.outcome));
+  assert.equal(new Set(outcomes).size, 1);
+  assert.match(outcomes[0]!, /^[abc] \/srv\/media$/);
+});
+
+test('[BIND8] an unpinned service leaves its directory, and replicas with their own data use empty ones', async () => {
+  await using lab = await open({
+    'a /srv/cache': 'content',
+    'b /srv/own': 'content',
+    'c /srv/own': 'empty',
+  });
+  const first = await lab.deploy(
+    specOf('cache', ['/srv/cache'], { labels: { [BIND_LABEL]: 'unpinned' } }),
+  );
+  assert.equal(first.outcome, 'a');
+  await lab.start(first.id);
+  await Promise.all([lab.end(first.id), lab.down('a')]);
+  await lab.define(specOf('own', ['/srv/own'], { replicas: 2 }));
+  const outcomes = await Promise.all((await lab.cluster.tasks('own', 2)).map(lab.outcome));
+  assert.deepEqual(outcomes.toSorted(), ['b', 'c']);
+  assert.match((await lab.place('cache')).outcome, /^[bc] \/srv\/cache$/);
+});
+
+test('[BIND11] a plan says where a directory is, or that it is created', async () => {
+  await using lab = await open({
+    'b /srv/one': 'content',
+    'a /srv/two': 'content',
+    'b /srv/two': 'content',
+    'c /srv/far': 'content',
+    ...Object.fromEntries(['a', 'b', 'c'].map((id) => [`${id} /var/log`, 'content'])),
+  });
+  const plan = (binds: readonly string[], options?: Options) =>
+    lab.plan(specOf('s', binds, options));
+  assert.equal(await plan(['/srv/new']), 'note: directory /srv/new will be created empty');
+  assert.equal(await plan(['/srv/one']), 'note: service s uses /srv/one on node b');
+  assert.equal(await plan(['/var/log']), '');
+  assert.match(await plan(['/srv/two']), /^danger: directory \/srv\/two has content on nodes a, b/);
+  assert.match(await plan(['/srv/one', '/srv/far']), /^refusal: .*\/srv\/far is on node c, but/);
+  assert.match(
+    await plan(['/srv/one'], { constraints: ['node.hostname==a'] }),
+    /^danger: .* empty directory \/srv\/one on node a, although it has content on node b$/,
+  );
+  for (const path of ['/srv/app.yml', '/etc/timezone'])
+    assert.match(await plan([`${path}:ro`]), /^warning: service s cannot start without/);
+  assert.equal(await lab.plan(specOf('s', ['/srv/one']), 'shop'), '');
+  await lab.down('c');
+  assert.match(
+    await plan(['/srv/new']),
+    /^refusal: .*may be on node c \(down\).*mkdir -p \/srv\/new$/,
+  );
+  assert.match(await plan(['/srv/one']), /^warning: .*on node b, although it may be on node c/);
+});
+
+test('[BIND12] [BIND13] [BIND14] a changed file draws its task back, and is not lost without a word', async () => {
+  await using lab = await open();
+  const { store } = lab.cluster;
+  const first = await lab.deploy(specOf('web', [], { file: ['rw:./a.conf', 'v1'] }));
+  const replaced = async (secretId: string, constraints: readonly string[] = []) => {
+    const specs = [specOf('web', [], { file: ['rw:./a.conf', secretId], constraints })];
+    const calls = new Calls('Consequences', [consequencesService({ store, reports: NO_REPORTS })]);
+    return (await calls.ask('operator', 'ListConsequences', { specs })).consequences;
+  };
+  const problems = async () =>
+    (await missedFileChanges({ store, nowMs: () => Date.now() + 60_000 }).read()).found;
+  await lab.start(first.id);
+  assert.deepEqual(await replaced('v2'), []);
+  await lab.changeFile(first.id);
+  assert.deepEqual([await replaced('v1'), await problems()], [[], []]);
+  assert.match(
+    (await replaced('v2'))[0]!.text,
+    /has changed \.\/a\.conf.*stays at \/state\/f on node /,
+  );
+  assert.equal((await replaced('v1', [`node.hostname!=${first.outcome}`])).length, 1);
+  // Placement would otherwise avoid the node of the running task.
+  const second = await lab.place('web');
+  assert.equal(second.outcome, first.outcome);
+  await Promise.all([lab.end(first.id), lab.end(second.id), lab.down(first.outcome)]);
+  const third = await lab.place('web');
+  assert.match(third.outcome, /^[abc]$/);
+  await lab.start(third.id);
+  assert.match((await problems())[0]!.reason, /lacks the changes to \.\/a\.conf/);
+});
+
+test('[BIND12] the tasks of a state file share a node, and wait for it once they have written', async () => {
+  await using lab = await open();
+  const file = ['rw,state:./acme.json', 'v1'] as const;
+  await lab.define(specOf('proxy', [], { file, replicas: 2 }));
+  const ids = await lab.cluster.tasks('proxy', 2);
+  const [node, other] = await Promise.all(ids.map(lab.outcome));
+  assert.equal(other, node);
+  const reader = await lab.deploy(specOf('dumper', [], { file: ['ro,state:./acme.json', 'v1'] }));
+  assert.equal(reader.outcome, node);
+  await lab.changeFile(ids[0]!);
+  await lab.down(node!);
+  assert.match(
+    (await lab.place('proxy')).outcome,
+    /file \.\/acme\.json, which is on node . \(down\)/,
+  );
+  const labels = { [BIND_LABEL]: 'unpinned' };
+  assert.match((await lab.deploy(specOf('proxy', [], { file, labels }))).outcome, /^[abc]$/);
+});
+
+test('[BIND12] a group that needs one host waits with the state file of a member', async () => {
+  await using lab = await open();
+  const labels = { [GROUP_LABEL]: 'site', [ONE_HOST_LABEL]: 'true' };
+  const first = await lab.deploy(
+    specOf('proxy', [], { file: ['rw,state:./acme.json', 'v1'], labels }),
+  );
+  await lab.changeFile(first.id);
+  await Promise.all([lab.end(first.id), lab.down(first.outcome)]);
+  assert.match((await lab.deploy(specOf('app', [], { labels }))).outcome, /file \.\/acme\.json/);
+});
+
+/** The lookups and records that one task's pin costs, in a group of which half has started. */
+async function readsForPin(t: TestContext, services: number, mounts: number): Promise<number> {
+  await using lab = await open();
+  const labels = { [GROUP_LABEL]: 'app0' };
+  const names = Array.from({ length: services }, (_, index) => `app${index}`);
+  for (const [index, name] of names.entries()) {
+    const binds = Array.from({ length: mounts }, (_, at) => `/srv/${name}/${at}`);
+    await lab.define(specOf(name, binds, { labels }));
+    if (index < services / 2) await lab.start((await lab.place(name)).id);
+  }
+  await lab.cluster.unlead();
+  const [id = ''] = await lab.cluster.tasks(`app${services - 1}`, 1);
+  const spies = [
+    t.mock.method(bindRecords, 'all'),
+    t.mock.method(bindRecords, 'find'),
+    t.mock.method(serviceMountsRecords, 'all'),
+    t.mock.method(serviceMountsRecords, 'find'),
+  ];
+  const inventory = { holders: () => [], paths: lab.paths };
+  lab.cluster.store.view((view) => taskPinOf(view, view.tasks.get(id)!, inventory));
+  let reads = 0;
+  for (const { mock } of spies)
+    for (const { result } of mock.calls) reads += 1 + (result?.length ?? 0);
+  t.mock.reset();
+  return reads;
+}
+
+test("the records read for a pin grow no faster than its group's mounts", async (t) => {
+  const small = await readsForPin(t, 10, 2);
+  const large = await readsForPin(t, 20, 4);
+  assert.ok(small > 0 && large <= 4 * small, `${small} reads for 20 mounts, ${large} for 80`);
+});
+
+test('a decision that the answers of the nodes ruled out is retried without a commit', async (t) => {
+  await using lab = await open({ 'b /srv/db': 'content' });
+  await lab.define(specOf('db', ['/srv/db']));
+  const refused = Promise.withResolvers<void>();
+  // As when a node has not answered a plan, between the decision and its write.
+  const claim = t.mock.method(WaitingTasks.prototype, 'claim', () => {
+    refused.resolve();
+    return false;
+  });
+  lab.paths.known('/srv');
+  lab.paths.known('/srv/db');
+  await new Promise<void>((resolve) => void setTimeout(resolve, 0));
+  const [id = ''] = await lab.cluster.tasks('db', 1);
+  await refused.promise;
+  await lab.cluster.turn();
+  claim.mock.restore();
+  lab.paths.onChange();
+  assert.equal(await lab.outcome(id), 'b');
+});

@@ -1,0 +1,96 @@
+/**
+ * The first objects of a new cluster (NODE1, NODE2). They stand in the log from its first
+ * write on, together with the founder's membership: there is no moment at which a crash could leave
+ * half a cluster.
+ */
+import { durationOf } from '../../../shared/model/time.ts';
+import { initialNetworkSpecs } from '../../../shared/model/networks.ts';
+import type { Env } from '../../../shared/kit/env.ts';
+import { Cluster, Network, Node } from '../../../shared/wire/gen/objects.ts';
+import { type NodeSpecAvailability, NodeSpecMembership } from '../../../shared/wire/gen/specs.ts';
+import { NodeRole } from '../../../shared/wire/gen/types.ts';
+import { BLOCK_PREFIX, NEW_CLUSTER_POOL } from '../../../shared/model/address-pools.ts';
+import { clusterRootCa, ownCertificate } from '../../cluster/ca/bootstrap.ts';
+import type { RootCa } from '../../cluster/ca/root.ts';
+import type { NodeIdentity } from '../../cluster/ca/security-context.ts';
+import { loneEntry } from '../../cluster/store/lone-entry.ts';
+import type { Transaction } from '../../cluster/store/transaction.ts';
+import { newNetworkKeys } from '../../orchestration/leader/keys/keys.ts';
+import { ENCRYPT_NETWORKS_LABEL, MESH_ALLOW_LABEL } from '../../../shared/model/cluster-labels.ts';
+
+/** Spec values of a new cluster. */
+export const CLUSTER_DEFAULTS = {
+  name: 'default',
+  taskHistory: 5,
+  heartbeatMs: 5000,
+  nodeCertExpiryMs: 2160 * 3600 * 1000,
+  snapshotInterval: 10_000,
+  entriesForSlowFollowers: 500,
+  heartbeatTick: 1,
+  electionTick: 10,
+} as const;
+
+export type FirstManager = {
+  readonly identity: NodeIdentity;
+  readonly root: RootCa;
+  readonly availability: NodeSpecAvailability;
+  /** Where networks get their subnets from; empty for the default. */
+  readonly addressPools: readonly string[];
+};
+
+function newCluster({ identity, root, addressPools }: FirstManager, env: Env): Cluster {
+  const d = CLUSTER_DEFAULTS;
+  return Cluster.create({
+    id: identity.organization,
+    spec: {
+      annotations: {
+        name: d.name,
+        labels: { [ENCRYPT_NETWORKS_LABEL]: 'auto', [MESH_ALLOW_LABEL]: 'nodes' },
+      },
+      orchestration: { taskHistoryRetentionLimit: d.taskHistory },
+      raft: {
+        snapshotInterval: d.snapshotInterval,
+        logEntriesForSlowFollowers: d.entriesForSlowFollowers,
+        heartbeatTick: d.heartbeatTick,
+        electionTick: d.electionTick,
+      },
+      dispatcher: { heartbeatPeriod: durationOf(d.heartbeatMs) },
+      caConfig: { nodeCertExpiry: durationOf(d.nodeCertExpiryMs) },
+    },
+    defaultAddressPool: addressPools.length > 0 ? addressPools : [NEW_CLUSTER_POOL],
+    // A Docker manager reads the size together with the pools.
+    subnetSize: BLOCK_PREFIX,
+    rootCa: clusterRootCa(root),
+    ...newNetworkKeys(env.randBelow),
+  });
+}
+
+/** The node object of a manager that nobody let in: it founds a cluster, or restores one. */
+export function newNode({
+  identity,
+  availability,
+}: Pick<FirstManager, 'identity' | 'availability'>): Node {
+  return Node.create({
+    id: identity.nodeId,
+    role: NodeRole.MANAGER,
+    spec: {
+      desiredRole: NodeRole.MANAGER,
+      membership: NodeSpecMembership.ACCEPTED,
+      availability,
+    },
+    certificate: ownCertificate(identity),
+  });
+}
+
+/** Writes the first objects. */
+function createFirstObjects(tx: Transaction, firstManager: FirstManager, env: Env): void {
+  tx.clusters.create(newCluster(firstManager, env));
+  tx.nodes.create(newNode(firstManager));
+  for (const spec of initialNetworkSpecs()) {
+    tx.networks.create(Network.create({ id: env.newId(), spec }));
+  }
+}
+
+/** The log entry that creates the first objects, ready to stand behind the founder's own. */
+export const bootstrapEntry = (firstManager: FirstManager, env: Env): Promise<Uint8Array> =>
+  loneEntry(2, env, (tx) => createFirstObjects(tx, firstManager, env));

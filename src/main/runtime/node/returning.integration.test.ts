@@ -1,0 +1,96 @@
+/** Nodes that were away until their certificates had expired. */
+import assert from 'node:assert/strict';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test, type TestContext } from 'node:test';
+import { expire, rootOf } from '../../../../test/support/expired.ts';
+import { Nodes, TIMEOUT_MS } from '../../../../test/support/nodes.ts';
+import { freePort } from '../../../../test/support/cluster.ts';
+import { until } from '../../../../test/support/until.ts';
+import { NodeRole } from '../../../shared/wire/gen/types.ts';
+import { parseCertificates } from '../../base/x509/chains.ts';
+import { KeyFiles } from '../../cluster/ca/key-files.ts';
+import { ExpiredError } from '../../cluster/ca/security-context.ts';
+
+/** A cluster of such managers, each at the address that it had when it comes back. */
+async function managersOf(t: TestContext, names: readonly string[]) {
+  const directory = await mkdtemp(join(tmpdir(), 'skein-returning-'));
+  const cluster = new Nodes(directory);
+  t.after(async () => {
+    for (const name of cluster.nodes.keys()) await cluster.stop(name);
+    await rm(directory, { recursive: true });
+  });
+  const [first = assert.fail(), ...others] = names;
+  const firstManager = await cluster.start(first, undefined, await freePort());
+  await firstManager.ready;
+  const root = rootOf(firstManager);
+  const joins = await cluster.joinWith('manager', firstManager);
+  for (const name of others) await cluster.start(name, joins, await freePort());
+  for (const name of names) await cluster.becomes(name, NodeRole.MANAGER);
+  const ports = new Map(
+    [...cluster.nodes].map(([name, { manager }]) => [name, Number(manager?.address.split(':')[1])]),
+  );
+  return {
+    cluster,
+    /** All of them, until their certificates have expired; resolves when they have others. */
+    sleep: async (sleepers: readonly string[]): Promise<void> => {
+      for (const name of sleepers) await cluster.stop(name);
+      for (const name of sleepers) await expire(cluster.stateDir(name), root);
+      await Promise.all(sleepers.map((name) => cluster.start(name, undefined, ports.get(name))));
+      for (const name of sleepers) {
+        const keys = new KeyFiles(join(cluster.stateDir(name), 'certificates'));
+        await until(`${name} has another certificate`, TIMEOUT_MS, async () => {
+          const [leaf] = parseCertificates((await keys.load())?.certificatePem ?? '');
+          return leaf !== undefined && leaf.validToDate.getTime() > Date.now();
+        });
+      }
+    },
+  };
+}
+
+test('[NODE21] managers that slept until their certificates had expired renew them: one of three, and all three', async (t) => {
+  const names = ['one', 'two', 'three'];
+  const { cluster, sleep } = await managersOf(t, names);
+  const ids = (): readonly (string | undefined)[] =>
+    names.map((name) => cluster.nodes.get(name)?.nodeId);
+  const before = ids();
+  await sleep(['three']);
+  await sleep(names);
+  for (const name of names) await cluster.becomes(name, NodeRole.MANAGER);
+  assert.deepEqual(ids(), before);
+});
+
+test('[NODE20] a cluster that slept until all its certificates had expired comes up as it was', async (t) => {
+  const directory = await mkdtemp(join(tmpdir(), 'skein-returning-'));
+  const cluster = new Nodes(directory);
+  t.after(async () => {
+    for (const name of cluster.nodes.keys()) await cluster.stop(name);
+    await rm(directory, { recursive: true });
+  });
+  const firstManager = await cluster.start('one');
+  await firstManager.ready;
+  const root = rootOf(firstManager);
+  const joins = await cluster.joinWith('worker', firstManager);
+  const { nodeId } = await cluster.start('two', joins);
+  await cluster.becomes('two', NodeRole.WORKER);
+  for (const name of ['two', 'one']) {
+    await cluster.stop(name);
+    await expire(cluster.stateDir(name), root);
+  }
+  const keys = new KeyFiles(join(cluster.stateDir('two'), 'certificates'));
+  const old = await keys.load();
+
+  const again = await cluster.start('one');
+  assert.equal(again.nodeId, firstManager.nodeId);
+  await assert.rejects(cluster.start('two'), ExpiredError);
+  const token = joins?.token ?? '';
+  const two = await cluster.start('two', { address: again.manager?.address ?? '', token });
+  assert.equal(two.nodeId, nodeId);
+  await cluster.becomes('two', NodeRole.WORKER);
+  const { nodes } = await cluster.ask((control) => control.ListNodes({}));
+  assert.equal(nodes.length, 2, 'nobody joined anew');
+  await until('it has a key of its own again', TIMEOUT_MS, async () => {
+    return (await keys.load())?.keyPem !== old?.keyPem;
+  });
+});

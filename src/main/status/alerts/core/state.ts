@@ -1,0 +1,54 @@
+/** The changes of an alert's stored state. Each returns the same object if nothing changes. */
+import {
+  AlertItem,
+  type AlertMessage,
+  type AlertState,
+} from '../../../../shared/wire/gen/alerts.ts';
+
+/** The limit of one alert's open problems, and of the recoveries that it remembers. */
+export const OPEN_MAX = 500;
+
+/** A problem that returns within this time after its recovery is flapping. */
+export const FLAP_MEMORY_MS = 3_600_000;
+
+const withoutResolved = ({ open }: AlertState, { resolved }: AlertMessage): AlertItem[] => {
+  const keys = new Set(resolved.map(({ key }) => key));
+  return open.filter(({ key }) => !keys.has(key));
+};
+
+export const queued = (state: AlertState, pending: AlertMessage): AlertState => ({
+  ...state,
+  pending,
+});
+
+/** Any delivered message, also a test or a heartbeat, shows that the webhook works. */
+export function delivered(state: AlertState, message: AlertMessage, nowMs: number): AlertState {
+  const working = state.error === '' ? state : { ...state, error: '', failingSinceMs: 0 };
+  if (state.pending?.id !== message.id) return working;
+  const firing = message.firing.map((item) => ({ ...item, tasks: 0, reason: '', command: '' }));
+  const changed = new Set([...firing, ...message.resolved].map(({ key }) => key));
+  const recent = [
+    ...state.recent.filter(
+      ({ key, endedMs }) => !changed.has(key) && nowMs - endedMs < FLAP_MEMORY_MS,
+    ),
+    ...message.resolved.map(({ key, flaps }) => AlertItem.create({ key, flaps, endedMs: nowMs })),
+  ];
+  return {
+    ...working,
+    open: [...withoutResolved(state, message), ...firing],
+    recent: recent.slice(-OPEN_MAX),
+    pending: undefined,
+    deliveredMs: nowMs,
+  };
+}
+
+export function failed(state: AlertState, error: string, nowMs: number): AlertState {
+  if (state.error === error) return state;
+  return { ...state, error, failingSinceMs: state.error === '' ? nowMs : state.failingSinceMs };
+}
+
+/** Gives up on the pending message. Those of its problems that still exist become due again. */
+export function dropped(state: AlertState): AlertState {
+  if (state.pending === undefined) return state;
+  return { ...state, open: withoutResolved(state, state.pending), pending: undefined };
+}

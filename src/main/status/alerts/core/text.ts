@@ -1,0 +1,69 @@
+/** A message as plain text. Sizes are UTF-8 bytes, which is never less than a service's count of characters. */
+import { timestampOf } from '../../../../shared/model/time.ts';
+import { timeText } from '../../../../shared/spec/message-json.ts';
+import type { AlertItem, AlertMessage } from '../../../../shared/wire/gen/alerts.ts';
+
+const encoder = new TextEncoder();
+const bytesOf = (text: string): number => encoder.encode(text).length;
+
+/** The text on one line, without control characters, in at most `maxBytes`. */
+export function clip(text: string, maxBytes: number): string {
+  const line = text.replaceAll(/[\p{Cc}\u2028\u2029\p{Bidi_Control}]+/gu, ' ').toWellFormed();
+  if (bytesOf(line) <= maxBytes) return line;
+  const { read } = encoder.encodeInto(line, new Uint8Array(maxBytes - bytesOf('…')));
+  return `${line.slice(0, read)}…`;
+}
+
+/** ASCII without users' text, except for the alert's name, which has only letters, digits and `-_.`. */
+export function titleOf(name: string, { type, firing, resolved, omitted }: AlertMessage): string {
+  if (type === 'test') return `Skein alert ${name}: test message`;
+  if (type === 'heartbeat') return `Skein alert ${name}: heartbeat`;
+  const count = firing.length + omitted;
+  const parts = [
+    ...(count === 0 ? [] : [`${count} new problem${count === 1 ? '' : 's'}`]),
+    ...(resolved.length === 0 ? [] : [`${resolved.length} resolved`]),
+  ];
+  return `Skein alert ${name}: ${parts.join(', ')}`;
+}
+
+const utcText = (ms: number): string =>
+  `${timeText(timestampOf(ms)).slice(0, 19).replace('T', ' ')} UTC`;
+
+const subjectOf = ({ code, kind, name }: AlertItem): string => `${code}: ${kind} ${name}`;
+
+function firingText(item: AlertItem): string {
+  const flapping = item.flaps > 0 ? ' (flapping)' : '';
+  return [
+    `PROBLEM ${subjectOf(item)}, since ${utcText(item.sinceMs)}${flapping}`,
+    ...(item.reason === '' ? [] : [`  ${item.reason}`]),
+    ...(item.command === '' ? [] : [`  $ ${item.command}`]),
+  ].join('\n');
+}
+
+const resolvedText = (item: AlertItem): string =>
+  `RESOLVED ${subjectOf(item)}, at ${utcText(item.endedMs)}`;
+
+const moreText = (count: number): string => `... and ${count} more; run "skein problems"`;
+
+export type TextOptions = {
+  readonly manager: string;
+  readonly maxBytes: number;
+  readonly escape?: (text: string) => string;
+};
+
+/** As many whole entries as fit, and the number of the others. */
+export function bodyOf(message: AlertMessage, options: TextOptions): string {
+  const { manager, maxBytes, escape = (text) => text } = options;
+  const entries = [...message.firing.map(firingText), ...message.resolved.map(resolvedText)];
+  const footer = escape(`Sent by manager ${clip(manager, 64)}`);
+  const total = entries.length + message.omitted;
+  let room = maxBytes - bytesOf(`${moreText(total)}\n${footer}`);
+  const shown = entries.map(escape).filter((entry) => {
+    const size = bytesOf(entry) + 1;
+    if (size > room) return false;
+    room -= size;
+    return true;
+  });
+  const more = shown.length < total ? [moreText(total - shown.length)] : [];
+  return [...shown, ...more, footer].join('\n');
+}

@@ -1,0 +1,51 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { TEST_SEED } from '../../../../test/support/seed.ts';
+import { Random } from '../../../shared/kit/random.ts';
+import { AlertMessage } from '../../../shared/wire/gen/alerts.ts';
+import { PAYLOADS } from './core/payload.ts';
+import { clip } from './core/text.ts';
+
+const PIECES = ['<!channel>', '@everyone', '```', '`', '&', '\r\nX-Click: a', '😀', '\uD83D', 'ab'];
+
+test('[ALR10] any text stays text, within the limit of each service', (t) => {
+  const seed = TEST_SEED;
+  t.diagnostic(`SKEIN_SEED=${seed}`);
+  const random = new Random(seed);
+  const text = (maxBytes: number): string => {
+    const pieces = Array.from({ length: random.below(120) }, () => PIECES[random.below(9)]);
+    const clipped = clip(pieces.join(''), maxBytes);
+    assert.ok(Buffer.byteLength(clipped) <= maxBytes && clipped.isWellFormed());
+    assert.doesNotMatch(clipped, /[\r\n]/);
+    return clipped;
+  };
+  const items = () =>
+    Array.from({ length: random.below(12) }, () => ({
+      name: text(128),
+      reason: text(500),
+      command: text(300),
+    }));
+  for (let run = 0; run < 100; run += 1) {
+    const message = AlertMessage.create({ type: 'problems', firing: items(), resolved: items() });
+    const origin = { alert: 'team', clusterId: 'c', manager: text(64) };
+
+    const slack = JSON.parse(PAYLOADS.slack(message, origin).body);
+    assert.doesNotMatch(slack.text, /[<>]|&(?!amp;|lt;|gt;)/);
+    assert.ok(slack.text.length <= 4000 && slack.mrkdwn === false);
+
+    const discord = JSON.parse(PAYLOADS.discord(message, origin).body);
+    assert.match(discord.content, /^```\n[^`]+\n```$/);
+    assert.ok(discord.content.length <= 2000);
+    assert.deepEqual(discord.allowed_mentions, { parse: [] });
+
+    const ntfy = PAYLOADS.ntfy(message, origin);
+    assert.ok(Buffer.byteLength(ntfy.body) < 4096);
+    for (const value of Object.values(ntfy.headers)) assert.match(value, /^[\w :;,=/-]+$/);
+
+    for (const body of [slack.text, discord.content, ntfy.body]) {
+      const shown = body.match(/^(?:PROBLEM|RESOLVED) /gm)?.length ?? 0;
+      const more = Number(/^\.\.\. and (\d+) more/m.exec(body)?.[1] ?? 0);
+      assert.equal(shown + more, message.firing.length + message.resolved.length);
+    }
+  }
+});

@@ -1,0 +1,139 @@
+/** The calls of the `Alerts` service. */
+import { randomBytes } from 'node:crypto';
+import { durationMs, durationOf, timestampOf } from '../../../shared/model/time.ts';
+import { Code, RpcError } from '../../../shared/rpc/errors.ts';
+import { invalidArgument } from '../../../shared/rpc/refusals.ts';
+import {
+  type AddAlertRequest,
+  type AddAlertResponse,
+  Alert,
+  AlertMessage,
+  type AlertStatus,
+  type MuteAlertRequest,
+} from '../../../shared/wire/gen/alerts.ts';
+import type { View } from '../../cluster/store/view.ts';
+import { AFTER_DEFAULT_MS } from './core/planner.ts';
+import type { AlertsContext, Send } from './context.ts';
+import { delivered } from './core/state.ts';
+import { settingsProblem } from './settings.ts';
+import {
+  type AlertEntry,
+  alertNamed,
+  alertStates,
+  allAlerts,
+  changeState,
+  putAlert,
+  stateOf,
+} from './stored.ts';
+
+const ALERTS_MAX = 20;
+const MUTE_DAYS_MAX = 30;
+
+function existing(view: View, name: string): AlertEntry {
+  const entry = alertNamed(view, name);
+  if (entry !== undefined) return entry;
+  const text = `alert ${name.slice(0, 64)} not found; list alerts with "skein alert ls"`;
+  throw new RpcError(Code.NOT_FOUND, text);
+}
+
+export async function add(
+  { store, env, requireSupport }: AlertsContext,
+  request: AddAlertRequest,
+): Promise<AddAlertResponse> {
+  const problem = settingsProblem(request);
+  if (problem !== undefined) throw invalidArgument(`cannot add alert: ${problem}`);
+  await requireSupport();
+  const { name, url, heartbeat } = request;
+  const alert = Alert.create({
+    name,
+    type: request.type || 'json',
+    after: request.after ?? durationOf(AFTER_DEFAULT_MS),
+    only: [...new Set(request.only)],
+    heartbeat,
+    createdAt: timestampOf(env.nowMs()),
+  });
+  const signingKey = randomBytes(alert.type === 'json' ? 32 : 0);
+  await store.update((tx) => {
+    if (alertNamed(tx, name) !== undefined) {
+      throw new RpcError(
+        Code.ALREADY_EXISTS,
+        `cannot add alert ${name}: it already exists; choose another name, or run "skein alert rm ${name}"`,
+      );
+    }
+    if (allAlerts(tx).length >= ALERTS_MAX) {
+      throw new RpcError(
+        Code.RESOURCE_EXHAUSTED,
+        `cannot add alert ${name}: the cluster has its limit of ${ALERTS_MAX} alerts; remove unused ones`,
+      );
+    }
+    putAlert(tx, { id: env.newId(), alert, url, signingKey });
+  });
+  const shown = signingKey.length === 0 ? '' : `whsec_${signingKey.toString('base64')}`;
+  return { alert, signingKey: shown };
+}
+
+function statusOf(view: View, { id, alert }: AlertEntry): AlertStatus {
+  const { open, pending, deliveredMs, error, failingSinceMs } = stateOf(view, id);
+  return {
+    alert,
+    open: open.map(({ key }) => key),
+    pending: pending !== undefined,
+    deliveredAt: deliveredMs === 0 ? undefined : timestampOf(deliveredMs),
+    error,
+    failingSince: error === '' ? undefined : timestampOf(failingSinceMs),
+  };
+}
+
+export const list = (view: View): AlertStatus[] =>
+  allAlerts(view)
+    .map((entry) => statusOf(view, entry))
+    .toSorted((a, b) => (a.alert.name < b.alert.name ? -1 : 1));
+
+export async function test(
+  { store, env }: AlertsContext,
+  send: Send,
+  name: string,
+  signal: AbortSignal,
+): Promise<void> {
+  const entry = store.view((view) => existing(view, name));
+  const message = AlertMessage.create({ id: env.newId(), type: 'test', createdMs: env.nowMs() });
+  const reason = await send(entry, message, signal);
+  if (reason !== undefined) {
+    const text = `cannot deliver a test message to alert ${name}: ${reason}`;
+    throw new RpcError(Code.FAILED_PRECONDITION, text);
+  }
+  await store.update((tx) =>
+    changeState(tx, entry.id, (state) => delivered(state, message, env.nowMs())),
+  );
+}
+
+export function setMutedUntil(
+  { store }: AlertsContext,
+  name: string,
+  mutedUntil: Alert['mutedUntil'],
+): Promise<Alert> {
+  return store.update((tx) => {
+    const entry = existing(tx, name);
+    const alert = { ...entry.alert, mutedUntil };
+    putAlert(tx, { ...entry, alert });
+    return alert;
+  });
+}
+
+export function mute(context: AlertsContext, { name, duration }: MuteAlertRequest): Promise<Alert> {
+  const ms = durationMs(duration);
+  if (ms <= 0 || ms > MUTE_DAYS_MAX * 86_400_000) {
+    throw invalidArgument(
+      `cannot mute alert: the duration must be more than 0 and at most ${MUTE_DAYS_MAX} days`,
+    );
+  }
+  return setMutedUntil(context, name, timestampOf(context.env.nowMs() + ms));
+}
+
+export function remove({ store }: AlertsContext, name: string): Promise<void> {
+  return store.update((tx) => {
+    const { id } = existing(tx, name);
+    tx.secrets.remove(id);
+    alertStates.remove(tx, id);
+  });
+}

@@ -1,0 +1,112 @@
+/** Releases that have failed with no client there to report it, or after a migration (RLS16). */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { TARGET_WAIT_MS, wayBackText } from '../../../shared/client/deploy/way-back.ts';
+import { skeinCommand } from '../../../shared/client/diagnosis.ts';
+import { whyOf } from '../../../shared/kit/why.ts';
+import { printable } from '../../../shared/restic/output.ts';
+import type { Release } from '../../../shared/wire/gen/releases.ts';
+import { SERVICES } from '../../../shared/wire/gen/services.ts';
+import { RELEASE } from '../../workloads/releases/stored.ts';
+import type { View } from '../../cluster/store/view.ts';
+import { askForReports } from './ask.ts';
+import type { ProblemsContext } from './context.ts';
+import type { Found, ProblemSource } from './source.ts';
+import { millisOf } from '../../../shared/model/time.ts';
+import { lacksWritesAt } from '../../../shared/model/volume-rewinds.ts';
+import { servicesOf } from '../../workloads/releases/snapshot.ts';
+import { backupStateOf } from '../../workloads/volumes/backup-state.ts';
+import { volumesOf } from '../../workloads/volumes/restored-data.ts';
+
+/** Whether backed-up data still has what the release's jobs did to it. No rollback undoes that. */
+const hasLeftMigratedData = (view: View, { stack, jobs, time }: Release): boolean =>
+  jobs.length > 0 &&
+  volumesOf(view, servicesOf(view, stack)).some(
+    ({ id, value }) =>
+      backupStateOf(view, id) !== undefined && !lacksWritesAt(value, millisOf(time)),
+  );
+
+function problemsIn(view: View): Found[] {
+  const byStack = Map.groupBy(RELEASE.all(view), ({ release }) => release.stack);
+  return [...byStack].flatMap(([stack, all]): Found | [] => {
+    // An automatic rollback does not end the problem.
+    const last = all
+      .toSorted((a, b) => b.release.number - a.release.number)
+      .find(({ release }) => !release.automatic || release.outcome === 'failed');
+    if (last?.release.outcome !== 'failed') return [];
+    if (!last.unattended && !hasLeftMigratedData(view, last.release)) return [];
+    const { number, error, undone } = last.release;
+    return {
+      code: 'release-failed',
+      kind: 'stack',
+      objectId: stack,
+      occurrence: number,
+      name: stack,
+      stack,
+      reason: `release ${number} failed${undone ? ' and was rolled back' : ''}: ${printable(error.replaceAll('\n', '; '))}`,
+      command: skeinCommand('stack', 'history', stack),
+    };
+  });
+}
+
+/** Retention may remove the restore point, and a target may come back. */
+const ADVICE_MS = 15 * 60_000;
+/** Enough for the leader to answer from its store, which has the newest point. */
+const FIRST_ANSWER_MS = 1000;
+const SEARCHING = 'the last restore point before it is still being looked up';
+
+type Advice = { readonly number: number; readonly atMs: number; text: string | undefined };
+
+/** Adds the way back from a release's migrations. Only the first list waits for it, and briefly (BAK54). */
+export function wayBackAdviser(
+  context: Pick<ProblemsContext, 'call' | 'nowMs'>,
+): (problem: Found) => Promise<Found> {
+  const byStack = new Map<string, Advice>();
+  const lookUp = async (stack: string, advice: Advice): Promise<void> => {
+    const waitMs = TARGET_WAIT_MS.unhurried;
+    const asked = { stack, number: advice.number, isFailed: true, waitMs };
+    try {
+      const way = await askForReports(context, SERVICES.Releases.GetWayBack, asked, 2 * waitMs);
+      advice.text = way && wayBackText(stack, way);
+    } catch (error) {
+      advice.text = `cannot find the last restore point: ${whyOf(error)}`;
+    }
+  };
+  return async (problem) => {
+    const { name: stack, occurrence: number = 0, reason } = problem;
+    let advice = byStack.get(stack);
+    if (advice?.number !== number) {
+      advice = { number, atMs: context.nowMs(), text: SEARCHING };
+      byStack.set(stack, advice);
+      await Promise.race([
+        lookUp(stack, advice),
+        sleep(FIRST_ANSWER_MS, undefined, { ref: false }),
+      ]);
+    } else if (context.nowMs() - advice.atMs > ADVICE_MS) {
+      advice = { ...advice, atMs: context.nowMs() };
+      byStack.set(stack, advice);
+      void lookUp(stack, advice);
+    }
+    const { text } = advice;
+    return text === undefined ? problem : { ...problem, reason: `${reason}; ${text}` };
+  };
+}
+
+export function failedReleases(
+  { store }: Pick<ProblemsContext, 'store'>,
+  advised = (problem: Found): Promise<Found> => Promise.resolve(problem),
+): ProblemSource {
+  let found: readonly Found[] | undefined;
+  return {
+    subject: 'the releases',
+    hasStacks: true,
+    notInConditions: true,
+    ignoresTasks: true,
+    onChanges: (changes) => {
+      if (changes.some(({ kind }) => kind === 'secret' || kind === 'resource')) found = undefined;
+    },
+    read: async () => {
+      found ??= store.view(problemsIn);
+      return { found: await Promise.all(found.map(advised)) };
+    },
+  };
+}

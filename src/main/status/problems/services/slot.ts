@@ -1,0 +1,261 @@
+/** Decides whether one slot of a service has a problem. Pure: it reads the slot's tasks, their nodes and the time. */
+import { serverRunMs } from '../../../../shared/model/default-restart.ts';
+import type { ProblemCode } from '../../../../shared/model/problems.ts';
+import { durationMs } from '../../../../shared/model/time.ts';
+import type { Node } from '../../../../shared/wire/gen/objects.ts';
+import { TaskState } from '../../../../shared/wire/gen/types.ts';
+import { RESTART, restartOf } from '../../../orchestration/leader/services/core/restart.ts';
+import type { Rules } from '../../../orchestration/leader/services/core/rules.ts';
+import { blockageOf } from '../../../orchestration/leader/services/core/stall.ts';
+import {
+  couldNotPrepare,
+  hasEnded,
+  hasFinished,
+  isWanted,
+  lastReportMs,
+  newestFirst,
+  wasPlaced,
+} from '../../../orchestration/leader/services/core/tasks.ts';
+import type { TaskRow } from '../../../cluster/store/view.ts';
+import { isDown } from '../nodes.ts';
+import { taskCause, wasInterrupted } from '../../../../shared/model/task-cause.ts';
+import { isServing } from '../../../../shared/model/task-condition.ts';
+
+/** How long a task may wait before that is a problem. */
+const GRACE_MS = {
+  /** For a node or an address, or for a dependency that cannot be met. */
+  blocked: 5000,
+  /** With an error from its node, or for a volume. */
+  error: 30_000,
+  /** For what a normal deploy waits for too: an image, a health check, another service, the previous task. */
+  slow: 600_000,
+} as const;
+
+const LOOP = {
+  /** One run that is shorter than this begins a crash loop; so do two failures in a row, up to `holdMaxMs`. */
+  shortRunMs: 60_000,
+  /** A loop is over when a task has run twice as long as the last one, within these bounds. */
+  holdMinMs: 30_000,
+  holdMaxMs: 600_000,
+} as const;
+
+export type Finding = {
+  readonly code: ProblemCode;
+  readonly sinceMs: number;
+  /** The task that explains it. */
+  readonly taskId: string;
+  /** The down node that the slot's task is, or was, on. */
+  readonly downNodeId?: string | undefined;
+  readonly failure?: Failure;
+};
+
+/** Outlives the failed task, which a low history limit removes. */
+type Failure = {
+  readonly err: string;
+  readonly atMs: number;
+  /** How long the next task has to run until the problem is over. */
+  readonly holdMs: number;
+  readonly isFinal: boolean;
+  /** The task that followed it. */
+  readonly nextId: string | undefined;
+};
+
+export type Verdict = {
+  readonly finding?: Finding | undefined;
+  /** When the verdict changes if no task does. */
+  readonly againMs?: number | undefined;
+};
+
+export type SlotState = {
+  readonly rows: readonly TaskRow[];
+  readonly rules: Rules;
+  readonly nodeOf: (row: TaskRow) => Node | undefined;
+  /** The service has a route or a published port, so its tasks are not meant to finish. */
+  readonly isServer: boolean;
+  /** Its Compose file has no `restart`, so it may be a server all the same. */
+  readonly hasDefaultRestart: boolean;
+  readonly hasHealthCheck: boolean;
+  readonly previous: Finding | undefined;
+  readonly nowMs: number;
+};
+
+/** The tasks of the version that the slot is trying to run, newest first. */
+type Attempts = SlotState & { readonly head: TaskRow; readonly attempts: readonly TaskRow[] };
+
+const isLive = (row: TaskRow): boolean => isWanted(row) && !hasEnded(row);
+
+/** A task for which this is false cannot give a healthy slot a problem. */
+export function isSuspect(row: TaskRow, isOnDownNode: boolean): boolean {
+  if (row.desiredState >= TaskState.REMOVE) return false;
+  if (isOnDownNode || row.err !== '') return true;
+  return row.state !== TaskState.RUNNING && row.state !== TaskState.SHUTDOWN;
+}
+
+export function judgeSlot(state: SlotState): Verdict {
+  const slot = attemptsOf(state);
+  if (slot === undefined || (state.rules.isJob && state.rules.isStopped)) return {};
+  const { head, nowMs } = slot;
+  const lost = onDownNode(slot);
+  const wait = isLive(head) && lost?.taskId !== head.id ? waitOf(slot) : undefined;
+  if (wait !== undefined && wait.dueMs <= nowMs) return { finding: wait.finding };
+  const { finding, againMs = Infinity } = lost === undefined ? failureOf(slot) : { finding: lost };
+  const nextMs = Math.min(againMs, wait?.dueMs ?? Infinity);
+  return { finding, againMs: nextMs === Infinity ? undefined : nextMs };
+}
+
+function attemptsOf(state: SlotState): Attempts | undefined {
+  const { rules, nodeOf } = state;
+  const isFresh = (row: TaskRow): boolean => rules.isFresh(row, nodeOf(row));
+  const rows = newestFirst(
+    state.rows.filter(
+      (row) => row.desiredState < TaskState.REMOVE && (!rules.isJob || isFresh(row)),
+    ),
+  );
+  const [newest] = rows;
+  if (newest === undefined) return undefined;
+  const live = rows.find(isLive);
+  // A task of the current spec that failed beside a running old one is what the slot is trying.
+  const head = live === undefined || (isFresh(newest) && !isFresh(live)) ? newest : live;
+  const older = rows.slice(rows.indexOf(head));
+  const other = older.findIndex((row) => isFresh(row) !== isFresh(head));
+  return { ...state, rows, head, attempts: other === -1 ? older : older.slice(0, other) };
+}
+
+function onDownNode({ rows, nodeOf }: Attempts): Finding | undefined {
+  const row = rows.find((each) => isLive(each) && wasPlaced(each) && isDown(nodeOf(each)));
+  if (row === undefined) return undefined;
+  // The description takes the time from the node.
+  return { code: 'node-down', sinceMs: Infinity, taskId: row.id, downNodeId: row.nodeId };
+}
+
+const restartDelayMs = (row: TaskRow): number =>
+  durationMs(row.shared().spec.restart?.delay, RESTART.delayMs);
+
+/** When a task could start at the earliest. */
+const startableMs = (row: TaskRow, before: TaskRow | undefined): number =>
+  before === undefined || !hasEnded(before)
+    ? row.createdAtMs
+    : Math.max(row.createdAtMs, lastReportMs(before) + restartDelayMs(before));
+
+type Wait = { readonly finding: Finding; readonly dueMs: number };
+
+/** What the slot's task waits for, and when that becomes a problem. */
+function waitOf(slot: Attempts): Wait | undefined {
+  const { head, attempts, rows, nodeOf, previous } = slot;
+  if (serves(head) && head.err === '') return undefined;
+  const [, before] = attempts;
+  const isLeftBehind = before !== undefined && !hasEnded(before) && isDown(nodeOf(before));
+  const wait = (code: ProblemCode, sinceMs: number, graceMs: number): Wait => ({
+    finding: {
+      code,
+      sinceMs,
+      taskId: head.id,
+      downNodeId: isLeftBehind ? before.nodeId : undefined,
+    },
+    // A new error text does not begin the grace period again.
+    dueMs: previous?.code === code && previous.taskId === head.id ? 0 : sinceMs + graceMs,
+  });
+  const blockage = blockageOf(rows.slice(rows.indexOf(head)), nodeOf);
+  if (blockage !== undefined) {
+    const code = blockage.lacks === 'allocation' ? 'no-address' : 'unplaced';
+    return wait(code, blockage.sinceMs, GRACE_MS.blocked);
+  }
+  const graceMs = graceOf(slot);
+  if (graceMs === GRACE_MS.slow) return wait('waiting', startableMs(head, before), graceMs);
+  return wait('waiting', Math.max(head.createdAtMs, lastReportMs(head)), graceMs);
+}
+
+const serves = (row: TaskRow): boolean => isServing(row, undefined);
+
+function graceOf({ head, rows, nodeOf }: Attempts): number {
+  if (head.err === '' || !wasPlaced(head)) return GRACE_MS.slow;
+  const cause = taskCause(head);
+  if (cause === 'dependency-failed') return GRACE_MS.blocked;
+  // A deploy creates a missing service in a moment, so a blocked dependency gets the time of an error.
+  if (cause === 'dependency-pending') return GRACE_MS.slow;
+  if ((cause === 'port-wait' || cause === 'health-wait') && rows.some(serves)) return GRACE_MS.slow;
+  const isStopping = (row: TaskRow): boolean =>
+    !isWanted(row) && wasPlaced(row) && !hasEnded(row) && !isDown(nodeOf(row));
+  const awaitsVolume =
+    cause === 'volume-wait' || cause === 'directory-wait' || cause === 'volume-operation';
+  return awaitsVolume && rows.some(isStopping) ? GRACE_MS.slow : GRACE_MS.error;
+}
+
+function codeOfFailure(row: TaskRow): ProblemCode {
+  const cause = taskCause(row);
+  if (row.state === TaskState.REJECTED) return cause === 'image-unavailable' ? 'image' : 'rejected';
+  if (cause === 'start-timeout' || cause === 'health-timeout') return 'unhealthy';
+  return cause === 'out-of-memory' || cause === 'unhealthy' ? cause : 'crashing';
+}
+
+const ranMs = (row: TaskRow, before: TaskRow | undefined): number =>
+  lastReportMs(row) - startableMs(row, before);
+
+/** Exit code 0 counts if it comes at once, unless a long restart delay shows that the task is periodic. */
+function hasFailed(row: TaskRow, before: TaskRow | undefined, rules: Rules): boolean {
+  const { isJob } = rules;
+  if (wasInterrupted(row)) return isJob && !restartOf([row], rules).again;
+  if (row.state === TaskState.FAILED || couldNotPrepare(row)) return true;
+  if (row.state !== TaskState.COMPLETE || isJob || hasFinished(row)) return false;
+  return restartDelayMs(row) < LOOP.shortRunMs && ranMs(row, before) < LOOP.shortRunMs;
+}
+
+/** The last failure, for as long as the slot has not recovered from it. */
+function failureOf(slot: Attempts): Verdict {
+  const { head, attempts, rules, previous, nowMs } = slot;
+  if (!isLive(head) && !hasFailed(head, attempts[1], rules)) return { finding: stoppedOf(slot) };
+  const isRemembered =
+    isLive(head) && attempts.length === 1 && previous?.failure?.nextId === head.id;
+  const finding = isRemembered ? previous : lastFailure(slot);
+  if (finding?.failure === undefined || !isLive(head)) return { finding };
+  const wasRejected = finding.code === 'image' || finding.code === 'rejected';
+  if (wasRejected) return head.state < TaskState.READY ? { finding } : {};
+  if (head.state < TaskState.RUNNING) return { finding };
+  const againMs = lastReportMs(head) + finding.failure.holdMs;
+  return againMs > nowMs ? { finding, againMs } : {};
+}
+
+function lastFailure({ head, attempts, rules, previous }: Attempts): Finding | undefined {
+  const ended = isLive(head) ? attempts.slice(1) : attempts;
+  const end = ended.findIndex((row, at) => !hasFailed(row, ended[at + 1], rules));
+  const failed = end === -1 ? ended : ended.slice(0, end);
+  const [last] = failed;
+  if (last === undefined) return undefined;
+  const holdOf = (at: number): number => holdMsOf(failed.slice(at), ended[at + 1]);
+  // The problem began with the last failure that came after a recovery.
+  const first = failed.find((row, at) => {
+    const before = failed[at + 1];
+    return before === undefined || (!couldNotPrepare(row) && ranMs(row, before) > holdOf(at + 1));
+  });
+  const isFinal = !isLive(head) && !restartOf(attempts, rules).again;
+  const nextId = isLive(head) ? head.id : undefined;
+  return {
+    code: isFinal && rules.isJob ? 'job-failed' : codeOfFailure(last),
+    sinceMs: Math.min(lastReportMs(first ?? last), previous?.failure ? previous.sinceMs : Infinity),
+    taskId: last.id,
+    failure: { err: last.err, atMs: lastReportMs(last), holdMs: holdOf(0), isFinal, nextId },
+  };
+}
+
+/** @param failed consecutive failures, newest first */
+function holdMsOf([last, ...earlier]: readonly TaskRow[], before: TaskRow | undefined): number {
+  if (last === undefined) return 0;
+  const runMs = ranMs(last, before);
+  const isLoop = runMs < (earlier.length > 0 ? LOOP.holdMaxMs : LOOP.shortRunMs);
+  return isLoop ? Math.min(Math.max(2 * runMs, LOOP.holdMinMs), LOOP.holdMaxMs) : 0;
+}
+
+/** A task that did not fail, and that its restart policy does not replace although the service wants one. */
+function stoppedOf(slot: Attempts): Finding | undefined {
+  const { head, attempts, rules } = slot;
+  const serverMs = serverRunMs(slot.hasHealthCheck);
+  const isServer =
+    slot.isServer || (slot.hasDefaultRestart && ranMs(head, attempts[1]) >= serverMs);
+  const isDone = rules.isJob ? head.state === TaskState.COMPLETE : hasFinished(head) && !isServer;
+  if (isDone || restartOf(attempts, rules).again) return undefined;
+  return {
+    code: rules.isJob ? 'job-failed' : 'stopped',
+    sinceMs: lastReportMs(head),
+    taskId: head.id,
+  };
+}

@@ -1,0 +1,151 @@
+/** Keeps the list of problems current, from its first use until the manager stops. */
+import { byAlphabet } from '../../../shared/kit/alphabet.ts';
+import { deepEqual } from '../../../shared/kit/deep-equal.ts';
+import { millisOf } from '../../../shared/model/time.ts';
+import type {
+  Problem,
+  ProblemList,
+  ServiceConditionList,
+} from '../../../shared/wire/gen/problems.ts';
+import { listConditions } from './conditions/list.ts';
+import type { ProblemsContext } from './context.ts';
+import type { ConditionsRequest, ProblemFeed } from './feed.ts';
+import { QuorumSource } from './quorum.ts';
+import type { ProblemSource, SourceReport } from './source.ts';
+import { TrackedSource } from './tracked-source.ts';
+import { hasOnlyTasks } from '../../cluster/store/interest.ts';
+
+const TICK_MS = 500;
+
+type Subscriber = {
+  readonly listener: (list: ProblemList) => void;
+  readonly stack: string;
+  /** Undefined until every source has been read for it. */
+  sent: ProblemList | undefined;
+};
+
+const oldestFirst = (a: Problem, b: Problem): number =>
+  millisOf(a.since) - millisOf(b.since) || byAlphabet(a.name, b.name) || byAlphabet(a.key, b.key);
+
+/** Of two sources that find the same problem, the earlier one describes it. */
+function distinct(problems: readonly Problem[]): Problem[] {
+  const byKey = new Map<string, Problem>();
+  for (const problem of problems) byKey.getOrInsert(problem.key, problem);
+  return [...byKey.values()];
+}
+
+export class ProblemTracker implements ProblemFeed, Disposable {
+  readonly #context: ProblemsContext;
+  readonly #quorum: QuorumSource;
+  readonly #trackedQuorum: TrackedSource;
+  readonly #sources: readonly TrackedSource[];
+  readonly #subscribers = new Set<Subscriber>();
+  readonly #cleanup = new DisposableStack();
+  /** All problems in order; undefined after a change. */
+  #sorted: readonly Problem[] | undefined;
+  #hasNews = false;
+
+  constructor(context: ProblemsContext, sources: readonly ProblemSource[]) {
+    this.#context = context;
+    const track = (source: ProblemSource): TrackedSource =>
+      new TrackedSource(source, context, () => {
+        this.#sorted = undefined;
+        this.#hasNews = true;
+      });
+    this.#quorum = new QuorumSource(context);
+    this.#trackedQuorum = track(this.#quorum);
+    this.#sources = sources.map(track);
+    this.#cleanup.defer(
+      context.store.watch(({ changes }) => {
+        const isOnlyTasks = hasOnlyTasks(changes);
+        for (const source of sources) {
+          if (!isOnlyTasks || source.ignoresTasks !== true) source.onChanges?.(changes);
+        }
+      }),
+    );
+    this.#cleanup.defer(context.turns.every(TICK_MS, () => this.#tick()));
+  }
+
+  [Symbol.dispose](): void {
+    this.#cleanup.dispose();
+    this.#subscribers.clear();
+  }
+
+  async list(stack = ''): Promise<ProblemList> {
+    await this.#quorum.check();
+    const sources = [this.#trackedQuorum, ...this.#sourcesFor(stack)];
+    await Promise.all(sources.filter(this.#canRead).map((each) => each.current()));
+    return this.#current(stack);
+  }
+
+  async conditions(request: ConditionsRequest): Promise<ServiceConditionList> {
+    await this.#quorum.check();
+    const sources = this.#sources.filter(
+      ({ source }) => source.hasStacks === true && source.notInConditions !== true,
+    );
+    const problems = async (): Promise<SourceReport> => {
+      await Promise.all(sources.filter(this.#canRead).map((each) => each.current()));
+      return {
+        found: sources.flatMap(({ found }) => found),
+        warnings: sources.flatMap(({ warnings }) => warnings),
+      };
+    };
+    return listConditions(this.#context, request, { problems, isStale: this.#quorum.isLost });
+  }
+
+  subscribe(listener: (list: ProblemList) => void, stack = ''): Disposable {
+    const subscriber: Subscriber = { listener, stack, sent: undefined };
+    this.#subscribers.add(subscriber);
+    void this.list(stack).then(() => this.#send(subscriber));
+    return { [Symbol.dispose]: () => void this.#subscribers.delete(subscriber) };
+  }
+
+  #sourcesFor(stack: string): readonly TrackedSource[] {
+    return this.#sources.filter(({ source }) => stack === '' || source.hasStacks === true);
+  }
+
+  readonly #canRead = ({ source }: TrackedSource): boolean =>
+    source.needsLeader !== true || !this.#quorum.isLost;
+
+  #tick(): void {
+    const isWatched = this.#subscribers.size > 0;
+    if (isWatched) this.#quorum.poll();
+    for (const each of [this.#trackedQuorum, ...this.#sources]) {
+      const isWanted = isWatched || each.source.pollMs === undefined;
+      if (isWanted && !each.isReading && this.#canRead(each)) {
+        void each.refresh().then(() => this.#publish());
+      }
+    }
+  }
+
+  #publish(): void {
+    if (!this.#hasNews) return;
+    this.#hasNews = false;
+    for (const subscriber of this.#subscribers) {
+      if (subscriber.sent !== undefined) this.#send(subscriber);
+    }
+  }
+
+  #send(subscriber: Subscriber): void {
+    if (!this.#subscribers.has(subscriber)) return;
+    const list = this.#current(subscriber.stack);
+    if (deepEqual(list, subscriber.sent)) return;
+    subscriber.sent = list;
+    try {
+      subscriber.listener(list);
+    } catch (error) {
+      this.#context.log.error({ error }, 'cannot pass the list of problems to a subscriber');
+    }
+  }
+
+  #current(stack: string): ProblemList {
+    this.#sorted ??= distinct(
+      [this.#trackedQuorum, ...this.#sources].flatMap(({ problems }) => problems),
+    ).toSorted(oldestFirst);
+    return {
+      problems: stack === '' ? this.#sorted : this.#sorted.filter((each) => each.stack === stack),
+      stale: this.#trackedQuorum.problems.length > 0,
+      warnings: this.#sourcesFor(stack).flatMap(({ warnings }) => warnings),
+    };
+  }
+}

@@ -1,0 +1,242 @@
+/**
+ * Extracts an archive that came from a task, and so is untrusted.
+ *
+ * The archive's first entry becomes `target`, whatever its name. Every other entry must be in a directory
+ * that this run has created or checked, and nothing replaces a directory. So no path leads through a
+ * symbolic link, whether it came with the archive or was there before. A link at `target` itself is refused
+ * and not followed, because an earlier copy from the same task may have created it.
+ */
+// oxlint-disable-next-line typescript/triple-slash-reference -- the build includes only what is imported
+/// <reference path="./tar-stream.d.ts" />
+import { randomUUID } from 'node:crypto';
+import type { BigIntStats } from 'node:fs';
+import {
+  chmod,
+  link,
+  lstat,
+  mkdir,
+  open,
+  readlink,
+  rename,
+  rm,
+  symlink,
+  unlink,
+  utimes,
+} from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { PassThrough, type Readable } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
+import tar, { type Header } from 'tar-stream';
+import { ifExists } from '../../../../shared/host/files.ts';
+import { linkRefusal } from '../../../../shared/model/task-access.ts';
+
+/** tar-stream keeps extended headers in memory, whatever size they claim. */
+const HEADER_BYTES_MAX = 4 << 20;
+
+export type Copied = {
+  /** Files, directories and links. */
+  entries: number;
+  /** Of the files' content. */
+  bytes: number;
+  /** Devices, sockets and named pipes, which are not copied. */
+  skipped: number;
+};
+
+/** An absolute, normalized path, or a function that takes the content of a single file. */
+export type Target = string | ((chunk: Buffer) => Promise<void>);
+
+const unsafe = (name: string): Error =>
+  new Error(`the archive's entry ${JSON.stringify(name)} leads outside the destination`);
+
+/** Without setuid, setgid and sticky bits. */
+const modeOf = ({ mode = 0o644 }: Header): number => mode & 0o777;
+
+class Extraction {
+  readonly copied: Copied = { entries: 0, bytes: 0, skipped: 0 };
+  /** Read from the archive since the last entry or file content. */
+  headerBytes = 0;
+  readonly #target: Target;
+  readonly #signal: AbortSignal;
+  #root: { readonly parts: readonly string[]; readonly isAbsolute: boolean } | undefined;
+  /** With its header if this run created it. */
+  readonly #directories = new Map<string, Header | undefined>();
+  /** The inodes of the files and links that this run has created. */
+  readonly #created = new Set<bigint>();
+
+  constructor(target: Target, signal: AbortSignal) {
+    this.#target = target;
+    this.#signal = signal;
+  }
+
+  async add(header: Header, content: Readable): Promise<void> {
+    this.headerBytes = 0;
+    const target = this.#target;
+    const chunks = this.#counted(content);
+    if (typeof target === 'string') await this.#create(target, header, chunks);
+    else if (header.type === 'file' && this.copied.entries === 0) {
+      for await (const chunk of chunks) await target(chunk);
+      this.copied.entries += 1;
+    } else if (header.type === 'symlink') {
+      throw new Error(linkRefusal(header.name, header.linkname ?? ''));
+    } else throw new Error('it is not a regular file; copy it to "-" for a tar archive');
+    content.resume();
+  }
+
+  async #create(target: string, header: Header, chunks: AsyncIterable<Buffer>): Promise<void> {
+    const { name, type } = header;
+    const linkname = header.linkname ?? '';
+    // tar-stream has already replaced the invalid bytes, so the real name is lost.
+    if (`${name}${linkname}`.includes('\uFFFD')) {
+      throw new Error(
+        `${JSON.stringify(name)} has a name or link that is not UTF-8; copy to "-" and extract with tar`,
+      );
+    }
+    const path = this.#pathOf(target, name);
+    if (type === 'directory') await this.#directory(path, header);
+    else if (type === 'file' || type === 'symlink' || type === 'link') {
+      const existing = await this.#replaceable(path);
+      if (path === target && existing?.isSymbolicLink() === true) {
+        const leadsTo = await readlink(path);
+        if (type !== 'symlink' || linkname !== leadsTo) throw new Error(linkRefusal(path, leadsTo));
+      }
+      if (type === 'file') await replaceFile(path, header, chunks);
+      else {
+        const original = type === 'link' ? await this.#linked(target, header) : undefined;
+        if (existing !== undefined) await unlink(path);
+        await (original === undefined ? symlink(linkname, path) : link(original, path));
+      }
+      this.#created.add((await lstat(path, { bigint: true })).ino);
+    } else {
+      this.copied.skipped += 1;
+      return;
+    }
+    this.copied.entries += 1;
+  }
+
+  /** @throws Error unless the path is free, or holds a file or link from before this run */
+  async #replaceable(path: string): Promise<BigIntStats | undefined> {
+    const existing = await statOf(path);
+    if (existing === undefined) return undefined;
+    if (!existing.isFile() && !existing.isSymbolicLink()) {
+      throw new Error(`${path} exists and is not a regular file`);
+    }
+    if (this.#created.has(existing.ino)) {
+      throw new Error(
+        `two names in the copy mean the same file here, ${path}; use a case-sensitive file system`,
+      );
+    }
+    return existing;
+  }
+
+  /** Last, and deepest first: a directory's mode may forbid writing in it. */
+  async finish(): Promise<void> {
+    if (this.copied.entries + this.copied.skipped === 0) throw new Error('the archive is empty');
+    for (const [path, header] of [...this.#directories].toReversed()) {
+      if (header === undefined) continue;
+      if (header.mtime !== undefined) await utimes(path, header.mtime, header.mtime);
+      await chmod(path, modeOf(header));
+    }
+  }
+
+  #pathOf(target: string, name: string): string {
+    const parts = name.split('/').filter((part) => part !== '' && part !== '.');
+    const isAbsolute = name.startsWith('/');
+    // Only a copy of "/" has absolute names.
+    const root = (this.#root ??= { parts, isAbsolute: isAbsolute && parts.length === 0 });
+    const isBelow = root.parts.every((part, at) => parts[at] === part);
+    if (!isBelow || parts.includes('..') || (isAbsolute && !root.isAbsolute)) throw unsafe(name);
+    const below = parts.slice(root.parts.length);
+    if (below.length === 0) return target;
+    const path = join(target, ...below);
+    if (!this.#directories.has(dirname(path))) throw unsafe(name);
+    return path;
+  }
+
+  async #linked(target: string, { name, linkname }: Header): Promise<string> {
+    const path = this.#pathOf(target, linkname ?? '');
+    if (!(await lstat(path)).isFile()) throw unsafe(name);
+    return path;
+  }
+
+  async #directory(path: string, header: Header): Promise<void> {
+    const existing = await statOf(path);
+    if (existing === undefined) await mkdir(path, 0o700);
+    else if (!existing.isDirectory()) throw new Error(`${path} exists and is not a directory`);
+    if (!this.#directories.has(path)) this.#directories.set(path, existing ? undefined : header);
+  }
+
+  async *#counted(content: Readable): AsyncGenerator<Buffer> {
+    // The package's old streams destroy the whole extraction when an iterator ends.
+    const own = content.pipe(new PassThrough({ signal: this.#signal }));
+    const fail = (): void =>
+      void (own.writableEnded || own.destroy(new Error('the archive is incomplete')));
+    content.once('close', fail);
+    for await (const chunk of own) {
+      this.headerBytes = 0;
+      this.copied.bytes += chunk.length;
+      yield chunk;
+    }
+  }
+}
+
+const statOf = (path: string): Promise<BigIntStats | undefined> =>
+  ifExists(lstat(path, { bigint: true }));
+
+async function writeNew(
+  path: string,
+  header: Header,
+  chunks: AsyncIterable<Buffer>,
+): Promise<void> {
+  await using file = await open(path, 'wx', 0o600);
+  for await (const chunk of chunks) await file.writeFile(chunk);
+  await file.chmod(modeOf(header));
+  if (header.mtime !== undefined) await file.utimes(header.mtime, header.mtime);
+}
+
+/** Replaces an existing file only when the new one is complete. */
+async function replaceFile(
+  path: string,
+  header: Header,
+  chunks: AsyncIterable<Buffer>,
+): Promise<void> {
+  const partial = join(dirname(path), `.skein-cp-${randomUUID()}`);
+  try {
+    await writeNew(partial, header, chunks);
+    await rename(partial, path);
+  } catch (error) {
+    await rm(partial, { force: true });
+    throw error;
+  }
+}
+
+export async function unpack(archive: AsyncIterable<Uint8Array>, target: Target): Promise<Copied> {
+  const failed = new AbortController();
+  const extraction = new Extraction(target, failed.signal);
+  const extract = tar.extract();
+  let adding = Promise.resolve();
+  extract.on('entry', (header: Header, content: Readable, next: (error?: unknown) => void) => {
+    adding = extraction.add(header, content).then(
+      // oxlint-disable-next-line promise/no-callback-in-promise -- tar-stream takes callbacks
+      () => next(),
+      (error: Error) => void extract.destroy(error),
+    );
+  });
+  async function* bounded(): AsyncGenerator<Buffer> {
+    for await (const bytes of archive) {
+      if (extraction.headerBytes > HEADER_BYTES_MAX)
+        throw new Error('the archive has an oversized header');
+      extraction.headerBytes += bytes.length;
+      yield Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+    }
+  }
+  try {
+    await pipeline(bounded, extract);
+  } catch (error) {
+    failed.abort();
+    throw error;
+  } finally {
+    await adding;
+  }
+  await extraction.finish();
+  return extraction.copied;
+}

@@ -1,0 +1,25 @@
+/** The `NodeAccess` service, which a node serves on its links. */
+import { type Access, ACCESS_LIMITS } from '../../../shared/model/task-access.ts';
+import { Code, RpcError } from '../../../shared/rpc/errors.ts';
+import { implement, type Implementation } from '../../cluster/rpc/service.ts';
+import { accessHandlers } from './handlers.ts';
+
+export function nodeAccess(access: Access): Implementation {
+  let open = 0;
+  const handlers = accessHandlers(async function* (call) {
+    if (open >= ACCESS_LIMITS.callsPerNode) {
+      const text = `it already has ${open} exec, cp and port-forward streams; close some first`;
+      throw new RpcError(Code.RESOURCE_EXHAUSTED, text);
+    }
+    open += 1;
+    try {
+      yield* access(call);
+    } catch (error) {
+      if (error instanceof RpcError || !(error instanceof Error)) throw error;
+      throw new RpcError(Code.FAILED_PRECONDITION, error.message, { cause: error });
+    } finally {
+      open -= 1;
+    }
+  });
+  return implement('NodeAccess', handlers);
+}

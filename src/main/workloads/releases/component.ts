@@ -1,0 +1,27 @@
+/** A manager's `Releases` service. Its code is loaded by the first call. */
+import { authorOf } from '../../cluster/rpc/author.ts';
+import { type Handlers, implement, type Implementation } from '../../cluster/rpc/service.ts';
+import type { ReleasesContext } from './context.ts';
+
+const releases = () => import('./service.ts');
+const locks = () => import('./locks.ts');
+
+/** @param ofData the calls that also need the stack's volumes */
+export const releasesService = (
+  context: ReleasesContext,
+  ofData: Partial<Handlers<'Releases'>> = {},
+): Implementation =>
+  implement('Releases', {
+    ...ofData,
+    ListReleases: async ({ stack }) => (await releases()).list(context, stack),
+    GetRelease: async (request) => (await releases()).get(context, request),
+    LockStack: async (request, caller, call) =>
+      (await locks()).lock(context, {
+        ...request,
+        author: authorOf(caller, call) ?? request.author,
+      }),
+    UnlockStack: async (request) => (await locks()).unlock(context, request),
+    BeginRelease: async (request) => (await releases()).begin(context, request),
+    UpdateRelease: async (request) => (await releases()).update(context, request),
+    RemoveReleases: async (request) => (await releases()).removeAll(context, request),
+  });

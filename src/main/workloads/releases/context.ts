@@ -1,0 +1,14 @@
+/** What the `Releases` service needs of its manager. */
+import type { Env } from '../../../shared/kit/env.ts';
+import type { ServiceSamples } from '../../../shared/wire/gen/edge.ts';
+import type { Store } from '../../cluster/store/transaction.ts';
+import type { View } from '../../cluster/store/view.ts';
+
+export type ReleasesContext = {
+  readonly store: Store;
+  /** With the leader's clock. */
+  readonly env: Pick<Env, 'nowMs' | 'newId'>;
+  /** Asks the entry nodes for their records of these services' responses. */
+  readonly responsesOf?: (serviceIds: readonly string[]) => Promise<readonly ServiceSamples[]>;
+  readonly hasImage: (view: View, digest: string) => boolean;
+};

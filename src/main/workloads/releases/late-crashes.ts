@@ -1,0 +1,169 @@
+/** Fails a successful release whose changed services begin to crash soon after its deploy (RLS93). */
+import { isSuccessful } from '../../../shared/client/deploy/releases.ts';
+import { isJob } from '../../../shared/model/checks/service-checks.ts';
+import { hasComposeDefaults } from '../../../shared/model/compose-defaults.ts';
+import { specDataUses } from '../../../shared/model/data.ts';
+import { needsOf } from '../../../shared/model/depends-on.ts';
+import { jobTest } from '../../../shared/model/releases.ts';
+import { isRun } from '../../../shared/model/runs.ts';
+import { EXITED_WAITING_LABEL, wasInterrupted } from '../../../shared/model/task-cause.ts';
+import { isServing } from '../../../shared/model/task-condition.ts';
+import { millisOf } from '../../../shared/model/time.ts';
+import { stackOf } from '../../../shared/stack/labels.ts';
+import type { Service } from '../../../shared/wire/gen/objects.ts';
+import type { StoredCheck } from '../../../shared/wire/gen/releases.ts';
+import { TaskState } from '../../../shared/wire/gen/types.ts';
+import type { Leading, Write } from '../../cluster/store/controller.ts';
+import type { TaskRow, View } from '../../cluster/store/view.ts';
+import { endMsOf } from './blame.ts';
+import { changedByOthers } from './checks.ts';
+import { liveLock } from './locks.ts';
+import { servicesOf } from './snapshot.ts';
+import { CHECK, RELEASE, releaseKey, releasesOf, stackKey } from './stored.ts';
+
+/** A service that has run this long after a deploy was not broken by it. */
+const SETTLED_MS = 120_000;
+/** Crashes must continue for longer than it takes to notice that a dependency's node is down. */
+const LOOP_MS = 30_000;
+/** How long after a first crash the next ones are waited for. */
+const REPEAT_MS = 180_000;
+
+const nameOf = ({ spec }: Service): string => spec.annotations.name;
+
+const dependsOn = ({ spec }: Service, other: Service): boolean =>
+  needsOf(spec.annotations.labels).some(({ name }) => name === nameOf(other));
+
+const currentTasks = (view: View, { id, specVersion }: Service): TaskRow[] =>
+  view.tasks.byService(id).filter((row) => row.specVersion === (specVersion?.index ?? -1));
+
+const crashesOf = (view: View, service: Service): TaskRow[] =>
+  currentTasks(view, service).filter(
+    (row) =>
+      row.state === TaskState.FAILED &&
+      !wasInterrupted(row) &&
+      row.label(EXITED_WAITING_LABEL) === undefined,
+  );
+
+/** The check that is kept after the stack's newest release has succeeded. */
+export function watchedCheck(view: View, stack: string) {
+  const open = CHECK.get(view, stackKey(stack));
+  const stored = open && RELEASE.get(view, releaseKey(open));
+  return open?.hasPassed === true && stored?.release.outcome === 'succeeded'
+    ? { open, stored, endMs: endMsOf(view, stored.release) }
+    : undefined;
+}
+
+/** The changed services with Compose's defaults that were not failing before. */
+const watchedServices = (view: View, { check }: StoredCheck): Service[] =>
+  check.changed
+    .filter((name) => !check.failing.includes(name))
+    .flatMap((name) => view.services.byName(name) ?? [])
+    .filter(({ spec }) => hasComposeDefaults(spec.annotations) && !isJob(spec));
+
+export const needsWatch = (view: View, open: StoredCheck): boolean =>
+  watchedServices(view, open).length > 0 &&
+  releasesOf(view, open.stack).some(
+    ({ release }) => release.number < open.number && isSuccessful(release),
+  );
+
+/** Infinity if it is down, and 0 if it was not meant to run when the deploy ended. */
+function upSinceMs(view: View, service: Service, endMs: number): number {
+  const tasks = view.tasks.byService(service.id);
+  const isIdle =
+    millisOf(service.meta.updatedAt) <= endMs &&
+    tasks.every((row) => row.state > TaskState.RUNNING && row.appliedAtMs <= endMs);
+  if (isIdle) return 0;
+  return tasks
+    .filter((row) => isServing(row, view.nodes.get(row.nodeId)))
+    .reduce((ms, row) => Math.min(ms, row.appliedAtMs), Infinity);
+}
+
+/** Dependencies are often not declared, so the other services of its stack and its networks count too. */
+function mayNeed(service: Service, other: Service, { stack, check }: StoredCheck): boolean {
+  if (isJob(other.spec) || isRun(other.spec.annotations)) return false;
+  if (dependsOn(service, other)) return true;
+  if (dependsOn(other, service) || check.failing.includes(nameOf(other))) return false;
+  const networks = new Set(service.spec.task.networks.map(({ target }) => target));
+  return (
+    stackOf(other) === stack || other.spec.task.networks.some(({ target }) => networks.has(target))
+  );
+}
+
+/** For each slot, when its tasks have crashed although all that they may need was up. */
+function ownCrashes(view: View, open: StoredCheck, endMs: number) {
+  const crashed = watchedServices(view, open).filter((each) =>
+    crashesOf(view, each).some(({ appliedAtMs }) => appliedAtMs > endMs),
+  );
+  if (crashed.length === 0) return [];
+  const isMigration = jobTest(servicesOf(view, open.stack).map(({ spec }) => spec));
+  const others = [...view.services.all()].filter(
+    ({ id, spec }) => !isMigration(spec) && !crashed.some((each) => each.id === id),
+  );
+  return crashed.flatMap((service) => {
+    const upMs = others
+      .filter((other) => mayNeed(service, other, open))
+      .reduce((ms, other) => Math.max(ms, upSinceMs(view, other, endMs)), 0);
+    const rows = crashesOf(view, service).filter((row) =>
+      upMs > endMs ? row.createdAtMs > upMs : row.appliedAtMs > endMs,
+    );
+    const slots = Map.groupBy(rows, ({ slot, nodeId }) => slot || nodeId);
+    return Array.from(slots.values(), (ofSlot) => ({
+      name: nameOf(service),
+      times: ofSlot.map(({ appliedAtMs }) => appliedAtMs),
+    }));
+  });
+}
+
+/** A restore changes no spec, but stops the tasks that use the data. */
+const mayHaveOtherData = (view: View, stack: string, endMs: number): boolean =>
+  servicesOf(view, stack)
+    .filter(({ spec }) => !isJob(spec) && specDataUses(spec).some(({ writes }) => writes))
+    .flatMap((service) => view.tasks.byService(service.id))
+    .some(({ state, appliedAtMs }) => state === TaskState.SHUTDOWN && appliedAtMs > endMs);
+
+export class CrashWatch {
+  /** By stack. A fast loop soon removes its first task from the history. */
+  readonly #firstCrashMs = new Map<string, number>();
+  readonly #env: Leading['env'];
+  readonly #ledSinceMs: number;
+
+  constructor(env: Leading['env']) {
+    this.#env = env;
+    this.#ledSinceMs = env.nowMs();
+  }
+
+  /** The write that is due, if any. A failure takes two, because a release may fill a raft entry. */
+  next(view: View, stack: string): Write | undefined {
+    const watched = watchedCheck(view, stack);
+    if (watched === undefined) return undefined;
+    const { open, stored, endMs } = watched;
+    const { newId } = this.#env;
+    const nowMs = this.#env.nowMs();
+    const slots = ownCrashes(view, open, endMs);
+    const knownMs = this.#firstCrashMs.get(stack) ?? 0;
+    const firstMs = slots
+      .flatMap(({ times }) => [...times, knownMs > endMs ? knownMs : Infinity])
+      .reduce((a, b) => Math.min(a, b), Infinity);
+    this.#firstCrashMs.set(stack, firstMs);
+    const settledMs = endMs + SETTLED_MS;
+    const isSuperseded =
+      slots.length > 0 &&
+      (changedByOthers(view, open).length > 0 || mayHaveOtherData(view, stack, endMs));
+    if (isSuperseded || nowMs > (firstMs <= settledMs ? firstMs + REPEAT_MS : settledMs)) {
+      this.#firstCrashMs.delete(stack);
+      return (tx) => CHECK.remove(tx, stackKey(stack));
+    }
+    const loop = slots.find(
+      ({ times }) => times.length > 1 && times.some((ms) => ms >= firstMs + LOOP_MS),
+    );
+    if (loop === undefined || nowMs < this.#ledSinceMs + LOOP_MS || liveLock(view, stack, nowMs))
+      return undefined;
+    if (open.check.failures.length === 0) {
+      const check = { ...open.check, failures: [{ service: loop.name, cause: 'tasks' }] };
+      return (tx) => CHECK.put(tx, newId, { ...open, check }, stackKey(stack));
+    }
+    const error = `the tasks of service ${loop.name} kept failing after the deploy`;
+    const release = { ...stored.release, outcome: 'failed', error };
+    return (tx) => RELEASE.put(tx, newId, { ...stored, release }, releaseKey(release));
+  }
+}

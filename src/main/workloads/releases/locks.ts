@@ -1,0 +1,70 @@
+/** The lock of a stack: a lease in the store, so that it outlasts a leader but not its client (RLS4). */
+import { LOCK_ACTIONS, RELEASES } from '../../../shared/model/releases.ts';
+import { millisOf, timestampOf } from '../../../shared/model/time.ts';
+import { failedPrecondition, invalidArgument, required } from '../../../shared/rpc/refusals.ts';
+import type {
+  LockedStackRequest,
+  LockedStackResponse,
+  LockStackRequest,
+  LockStackResponse,
+  StoredStackLock,
+} from '../../../shared/wire/gen/releases.ts';
+import type { View } from '../../cluster/store/view.ts';
+import type { ReleasesContext } from './context.ts';
+import { LOCK, stackKey } from './stored.ts';
+
+const TEXT_LENGTH_MAX = 256;
+
+/** A renewal in the future also counts as expired, or a clock that was set back would keep the stack locked. */
+export function liveLock(view: View, stack: string, nowMs: number): StoredStackLock | undefined {
+  const stored = LOCK.get(view, stackKey(stack));
+  return stored && Math.abs(nowMs - millisOf(stored.renewedAt)) < RELEASES.lockMs
+    ? stored
+    : undefined;
+}
+
+/** The leader stores its own lock as expired, so that any command can take it. */
+export const isLeaders = ({ renewedAt }: StoredStackLock): boolean => millisOf(renewedAt) === 0;
+
+/** An expired lock stays valid until another client takes it. */
+export function requireLock(view: View, { stack, lockId }: LockedStackRequest): StoredStackLock {
+  const stored = LOCK.get(view, stackKey(stack));
+  if (stored?.lockId === lockId) return stored;
+  throw failedPrecondition(`another command has taken over the lock of stack ${stack}`);
+}
+
+export function lock(
+  { store, env }: ReleasesContext,
+  request: LockStackRequest,
+): Promise<LockStackResponse> {
+  const { author, action, renew, force } = request;
+  const stack = required(request.stack, 'the stack');
+  const lockId = required(request.lockId, 'the lock ID');
+  if (!LOCK_ACTIONS.some((each) => each === action)) {
+    throw invalidArgument(`cannot lock the stack: invalid action; use ${LOCK_ACTIONS.join(', ')}`);
+  }
+  if ([stack, lockId, author].some(({ length }) => length > TEXT_LENGTH_MAX)) {
+    throw invalidArgument(
+      `cannot lock the stack: its name, the lock ID and the author are limited to ${TEXT_LENGTH_MAX} characters`,
+    );
+  }
+  return store.update((tx) => {
+    const stored = LOCK.get(tx, stackKey(stack));
+    const isOwn = stored?.lockId === lockId;
+    const isFree = force || liveLock(tx, stack, env.nowMs()) === undefined;
+    if (!isOwn && (renew || !isFree)) return { locked: false, holder: stored?.holder };
+    const renewedAt = timestampOf(env.nowMs());
+    const holder = isOwn ? stored.holder : { author, action, since: renewedAt };
+    LOCK.put(tx, env.newId, { lockId, holder, renewedAt }, stackKey(stack));
+    return { locked: true, holder };
+  });
+}
+
+export const unlock = (
+  { store }: ReleasesContext,
+  { stack, lockId }: LockedStackRequest,
+): Promise<LockedStackResponse> =>
+  store.update((tx) => {
+    if (LOCK.get(tx, stackKey(stack))?.lockId === lockId) LOCK.remove(tx, stackKey(stack));
+    return {};
+  });

@@ -1,0 +1,154 @@
+/** Finding backups in a target that another cluster, or an earlier target, has written. With real restic. */
+import assert from 'node:assert/strict';
+import { mkdir, mkdtempDisposable, readdir, rename, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { needsRestic } from '../../../../../test/support/backup-programs.ts';
+import { CreateBackupTargetRequest } from '../../../../shared/wire/gen/backups.ts';
+import { VolumeBackupSettings, VolumeRecord } from '../../../../shared/wire/gen/volume_records.ts';
+import { fetchClusterBackup } from '../../../runtime/restore/from-target.ts';
+import { Repository } from '../../../../shared/restic/repository.ts';
+import { backupStateOf, changeBackupState } from '../backup-state.ts';
+import { holdBackups, readOnlyTargets } from './hold.ts';
+import { localRepository } from './local-restic.ts';
+import { existingTarget, volumeAccess } from './stored.ts';
+import { benchTerm } from './testing/term.ts';
+import { backupKeys, checkBackups, listBackups } from './catalog.ts';
+import { ClusterState } from './cluster-state.ts';
+import { createTarget, removeTarget } from './targets.ts';
+
+test('a target with the backups of another cluster', needsRestic, async (t) => {
+  await using root = await mkdtempDisposable(join(tmpdir(), 'skein-catalog-'));
+  const at = (...path: readonly string[]): string => join(root.path, ...path);
+  const { signal } = t;
+  const term = benchTerm();
+  const create = (name: string) =>
+    createTarget(
+      term,
+      CreateBackupTargetRequest.create({ name, location: at(name), passphrase: 'p' }),
+      signal,
+    );
+  assert.equal((await create('vault')).warning, '');
+  assert.deepEqual(await readdir(at('vault/cluster/locks')), []);
+  const of = { name: 'data', recordId: '', target: '', stack: '' };
+  const access = volumeAccess(
+    term.store.view((view) => existingTarget(view, 'vault')),
+    { name: 'data', recordId: 'r' },
+  );
+  const repository = localRepository(access, signal);
+  await repository.init();
+  await writeFile(at('file'), 'orders');
+  const { id } = await repository.backup({ directory: root.path, paths: ['file'], host: 'h' });
+  await mkdir(at('vault/volumes/data-2-other'));
+  const listed = async (selector = of) => {
+    const { backups, ...rest } = await listBackups(term, selector, signal);
+    return { ids: backups.map((each) => `${each.name} ${each.recordId} ${each.id}`), ...rest };
+  };
+  const found = { ids: [`data r ${id}`], errors: [], warnings: [], runningPointIds: [] };
+
+  await t.test(
+    '[BAK18] they are found without a record, also after the target was created again',
+    async () => {
+      await rm(at('vault/cluster'), { recursive: true });
+      await term.store.update((tx) => removeTarget(tx, { name: 'vault', force: true }));
+      await create('vault');
+      assert.deepEqual(await listed(), found);
+      assert.deepEqual(
+        (await backupKeys(term, of, signal)).keys.map(({ password }) => password),
+        [access.password],
+      );
+    },
+  );
+
+  await t.test(
+    '[BAK25] the backup of an unconfirmed attempt is listed with a warning',
+    async () => {
+      const options = { directory: root.path, paths: ['file'], host: 'h', tags: ['pause=lost'] };
+      const doubtful = await repository.backup(options);
+      const volume = { id: 'r', value: VolumeRecord.create({ name: 'data' }) };
+      await term.store.update((tx) =>
+        changeBackupState(tx, volume, () => ({ unconfirmedPauseIds: ['lost'] })),
+      );
+      const { backups, warnings } = await listBackups(term, { ...of, target: 'vault' }, signal);
+      assert.deepEqual(
+        backups.map(({ isIncomplete }) => isIncomplete),
+        [false, true],
+      );
+      assert.match(warnings.join(), new RegExp(`^backup ${doubtful.id} .* may lack files`));
+      for (const file of await readdir(at('vault', access.path, 'snapshots')))
+        if (file.startsWith(doubtful.id)) await rm(at('vault', access.path, 'snapshots', file));
+    },
+  );
+
+  await t.test(
+    '[BAK19] a restored cluster writes only to a target that it has initialized',
+    async () => {
+      await term.store.update((tx) => holdBackups(tx, 'hold'));
+      await create('scratch');
+      assert.deepEqual(term.store.view(readOnlyTargets), ['vault']);
+      const member = {
+        id: 'r',
+        record: VolumeRecord.create(),
+        backup: VolumeBackupSettings.create({ to: 'vault' }),
+      };
+      assert.match(
+        (await new ClusterState(term).save([member], 'always', signal)) ?? '',
+        /is read-only/,
+      );
+      assert.deepEqual(await readdir(at('vault/cluster/snapshots')), []);
+      // No lock can be written now.
+      await rm(at('vault', access.path, 'locks'), { recursive: true });
+      await writeFile(at('vault', access.path, 'locks'), '');
+      assert.equal((await checkBackups(term, { of, readAll: true }, signal)).results[0]?.error, '');
+    },
+  );
+
+  await t.test("[BAK17] a refused clean-up of the cluster's state fails no backup", async (own) => {
+    own.mock.method(Repository.prototype, 'forget', () => Promise.reject(new Error('refused')));
+    const backup = VolumeBackupSettings.create({ to: 'scratch' });
+    const member = { id: 's', record: VolumeRecord.create({ name: 'logs-2' }), backup };
+    let warning = '';
+    const error = await new ClusterState(term).save(
+      [member],
+      'always',
+      signal,
+      (text) => (warning = text),
+    );
+    assert.equal(error, undefined);
+    assert.match(warning, /cannot remove old backups of the cluster's state .*refused/);
+    const state = term.store.view((view) => backupStateOf(view, 's'));
+    assert.deepEqual([state?.clusterFailure, state?.retentionFailure?.error], [undefined, warning]);
+  });
+
+  await t.test(
+    '[BAK18] a target that cannot be read is an error only if nothing was found',
+    async () => {
+      await rename(at('scratch'), at('unmounted'));
+      const { ids, errors, warnings } = await listed({ ...of, name: '' });
+      assert.deepEqual([ids, errors], [found.ids, []]);
+      assert.match(warnings.join(), /cannot read backup target scratch/);
+      assert.match(
+        (await listed({ ...of, name: 'logs' })).errors.join(),
+        /cannot read backup target scratch/,
+      );
+    },
+  );
+
+  await t.test('[BAK23] a damaged snapshot is reported, and another can be restored', async () => {
+    await writeFile(at('vault', access.path, 'snapshots', 'a'.repeat(64)), 'x'.repeat(200));
+    const { ids, errors, warnings } = await listed({ ...of, target: 'vault' });
+    assert.deepEqual([ids, errors], [found.ids, []]);
+    assert.match(warnings.join(), /may be the newest, is unreadable: .*aaaaaaaa/);
+    assert.equal((await repository.sizes(id)).bytes, 'orders'.length);
+
+    await rename(at('vault', access.path), at('cluster'));
+    const source = { location: root.path, password: access.password, credentials: {} };
+    await assert.rejects(
+      fetchClusterBackup({ ...source, id: undefined }, at('out')),
+      new RegExp(`is unreadable: .* --id: ${id}`),
+    );
+    await fetchClusterBackup({ ...source, id }, at('out'));
+    assert.deepEqual(await readdir(at('out')), ['file']);
+  });
+});

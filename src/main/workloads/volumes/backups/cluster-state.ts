@@ -1,0 +1,194 @@
+/** Keeps the cluster's own state in each target that gets backups of volumes. */
+import { createHash } from 'node:crypto';
+import { access, mkdtempDisposable, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { PassThrough } from 'node:stream';
+import { whyOf } from '../../../../shared/kit/why.ts';
+import { CLUSTER_FILE, DEFAULT_RETENTION } from '../../../../shared/model/backups.ts';
+import { hasFailure } from '../../../../shared/restic/output.ts';
+import { BackupPart } from '../../../../shared/wire/gen/operations.ts';
+import { SERVICES } from '../../../../shared/wire/gen/services.ts';
+import { blobFilesInUse } from '../../images/backup.ts';
+import type { View } from '../../../cluster/store/view.ts';
+import { backupStateOf, backupStates } from '../backup-state.ts';
+import { volumeRecords } from '../stored.ts';
+import { contentOf, writeBackup } from '../../../cluster/backup/backup-file.ts';
+import { failedAgain, MAINTENANCE_INTERVAL_MS } from './core/due.ts';
+import { writableTarget } from './hold.ts';
+import { openRepository } from './local-restic.ts';
+import { clusterAccess, type Target } from './stored.ts';
+import type { Term } from './term.ts';
+import { changeState, isRegular, type Member } from './volume-backup.ts';
+
+const RETENTION = { ...DEFAULT_RETENTION, last: 10 };
+const IMAGE_LIST = 'images';
+
+/** Records that change by themselves. */
+const STATUS_KINDS = new Set(
+  ['volume', 'volume-backup', 'alert-state'].map((name) => `com.skein.${name}`),
+);
+
+/** Changes when anything does that a restored cluster would miss. Tasks and statuses do not count. */
+function fingerprintOf(view: View): string {
+  const { secrets, configs, networks, clusters, resources, services, nodes } = view;
+  const settings = [...resources.all()].filter(({ kind }) => !STATUS_KINDS.has(kind));
+  const objects = [...secrets.all(), ...configs.all(), ...networks.all(), ...clusters.all()];
+  const lines = [
+    ...[...objects, ...settings].map(({ id, meta }) => `${id} ${meta.version.index}`),
+    ...[...services.all()].map(({ id, specVersion }) => `${id} ${specVersion?.index}`),
+    ...[...nodes.all()].map(({ id, spec }) => `${id} ${JSON.stringify(spec)}`),
+    ...volumeRecords
+      .all(view)
+      .map(({ id, value }) => `${id} ${value.epoch} ${value.state} ${value.hasOnlySentFiles}`),
+    ...backupStates.all(view).map(({ id, value }) => `${id} ${value.targetIds.join(' ')}`),
+  ];
+  return createHash('sha256').update(lines.toSorted().join('\n')).digest('hex');
+}
+
+/** The responses of this manager's `Operations.Backup`. */
+async function* stateParts({ call }: Term, signal: AbortSignal): AsyncGenerator<BackupPart> {
+  const parts = new PassThrough({ objectMode: true, highWaterMark: 1 });
+  const write = (bytes: Uint8Array): Promise<void> =>
+    new Promise((written, reject) => {
+      parts.write(BackupPart.decode(bytes), (error) => (error ? reject(error) : written()));
+    });
+  const { path } = SERVICES.Operations.Backup;
+  void call({ path, request: new Uint8Array(), metadata: [], signal, write }).then(
+    () => parts.end(),
+    (error: unknown) => parts.destroy(error instanceof Error ? error : new Error(String(error))),
+  );
+  yield* parts;
+}
+
+/** `snapshotId` is empty if the last attempt has failed. */
+type Saved = {
+  readonly fingerprint: string;
+  readonly snapshotId: string;
+  readonly prunedMs: number;
+};
+
+/** A volume's repository is created again if it is gone. This one is the target's identity, so it cannot be. */
+function causeOf(error: unknown, name: string): string {
+  if (!hasFailure(error, 'no-repository')) return whyOf(error);
+  return `its repository was deleted; run "skein backup target rm --force ${name}", and create the target again`;
+}
+
+const existing = async (paths: readonly string[]): Promise<string[]> =>
+  (
+    await Promise.all(
+      paths.map((path) =>
+        access(path).then(
+          () => [path],
+          () => [],
+        ),
+      ),
+    )
+  ).flat();
+
+export class ClusterState {
+  readonly #term: Term;
+  /** By target ID. A new leader saves the state again, and prunes with its second backup. */
+  readonly #saved = new Map<string, Saved>();
+
+  constructor(term: Term) {
+    this.#term = term;
+  }
+
+  /**
+   * Follows the backups of these volumes, which have one target, and records the outcome with them.
+   * Resolves with the error, if there is one. A failed removal of older backups is only a warning.
+   */
+  async save(
+    members: readonly [Member, ...Member[]],
+    when: 'always' | 'if changed',
+    signal: AbortSignal,
+    onWarning?: (text: string) => void,
+  ): Promise<string | undefined> {
+    const { store, queue, env, log } = this.#term;
+    const name = members[0].backup.to;
+    let error: string | undefined;
+    let warning: string | undefined;
+    try {
+      const target = store.view((view) => writableTarget(view, name));
+      const cause = await queue.run([target.target.id], () => this.#save(target, when, signal));
+      warning = cause && `cannot remove old backups of the cluster's state from ${name}: ${cause}`;
+    } catch (cause) {
+      signal.throwIfAborted();
+      const manager = this.#term.hostname();
+      error = `cannot back up the cluster's state to ${name} on manager ${manager}: ${causeOf(cause, name)}`;
+      log.warn({ error }, 'a backup has failed');
+    }
+    await store.update((tx) => {
+      for (const member of members.filter((each) => isRegular(tx, each))) {
+        const before = backupStateOf(tx, member.id)?.clusterFailure;
+        const after = error === undefined ? undefined : failedAgain(before, error, env.nowMs());
+        if (after !== before) changeState(tx, member, () => ({ clusterFailure: after }));
+        const text = warning;
+        if (text === undefined) continue;
+        changeState(tx, member, ({ retentionFailure }) => ({
+          retentionFailure: retentionFailure ?? failedAgain(undefined, text, env.nowMs()),
+        }));
+      }
+    });
+    if (warning !== undefined) onWarning?.(warning);
+    return error;
+  }
+
+  /** Resolves with the cause if older backups could not be removed. */
+  async #save(
+    target: Target,
+    when: 'always' | 'if changed',
+    signal: AbortSignal,
+  ): Promise<string | undefined> {
+    const { store, clusterId: host, env } = this.#term;
+    const { id } = target.target;
+    const fingerprint = store.view(fingerprintOf);
+    const saved = this.#saved.get(id);
+    const repository = await openRepository(clusterAccess(target), signal);
+    if (when === 'if changed' && saved?.fingerprint === fingerprint) {
+      // A lifecycle rule of the bucket, or a person, may have deleted it.
+      if ((await repository.snapshots()).some((each) => each.id === saved.snapshotId))
+        return undefined;
+    }
+    this.#saved.set(id, { fingerprint: '', snapshotId: '', prunedMs: saved?.prunedMs ?? 0 });
+    await using scratch = await mkdtempDisposable(join(tmpdir(), 'skein-backup-'));
+    await this.#write(join(scratch.path, CLUSTER_FILE), target, signal);
+    const { present, absent } = await this.#imageFiles();
+    await writeFile(join(scratch.path, IMAGE_LIST), present.map((path) => `${path}\0`).join(''));
+    const files = { directory: scratch.path, paths: [CLUSTER_FILE], pathsFile: IMAGE_LIST };
+    const { id: snapshotId } = await repository.backup({ ...files, host });
+    // No older backup is removed for one that is incomplete. Restic skips a path that is gone when it starts.
+    if (absent > 0 || (await existing(present)).length < present.length)
+      throw new Error('the manager lacks layers of stored images; see "skein image ls"');
+    let cause = await repository.forget(host, RETENTION).then(() => undefined, whyOf);
+    let prunedMs = saved?.prunedMs ?? 0;
+    if (saved !== undefined && env.nowMs() >= prunedMs + MAINTENANCE_INTERVAL_MS) {
+      await repository.check(saved.snapshotId === '' ? 'all' : 'sample');
+      cause ??= await repository.prune().then(() => undefined, whyOf);
+      prunedMs = env.nowMs();
+    }
+    signal.throwIfAborted();
+    this.#saved.set(id, { fingerprint, snapshotId, prunedMs });
+    return cause;
+  }
+
+  async #imageFiles(): Promise<{ present: string[]; absent: number }> {
+    const { store, imagesDirectory } = this.#term;
+    const files = store.view((view) => blobFilesInUse(view, resolve(imagesDirectory)));
+    const present = await existing(files);
+    return { present, absent: files.length - present.length };
+  }
+
+  /** Encrypted, because the temporary file has every secret. */
+  async #write(path: string, { passphrase }: Target, signal: AbortSignal): Promise<void> {
+    const ended = new AbortController();
+    try {
+      const parts = stateParts(this.#term, AbortSignal.any([signal, ended.signal]));
+      const options = { passphrase: Buffer.from(passphrase), isLowMemory: true };
+      await writeBackup(path, await contentOf(parts), options);
+    } finally {
+      ended.abort();
+    }
+  }
+}

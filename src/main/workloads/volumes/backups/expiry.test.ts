@@ -1,0 +1,68 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { restorePoints } from '../../../../shared/model/restore-points.ts';
+import { timestampOf } from '../../../../shared/model/time.ts';
+import { VolumeBackup } from '../../../../shared/wire/gen/backups.ts';
+import { VolumeRetention } from '../../../../shared/wire/gen/volume_records.ts';
+import { expiredPoints } from './expiry.ts';
+
+const MONDAY = Date.UTC(2030, 0, 7);
+
+/** One point a day. After a volume's letter, `-` is a missing backup, `?` an incomplete one and `0` an empty one. `@2` is the release. */
+function kept(keep: Partial<VolumeRetention>, ...days: string[]): number[] {
+  const backups = days.flatMap((text, day) => {
+    const [volumes = '', release = '0'] = text.split(' @');
+    const words = volumes.split(' ');
+    const time = timestampOf(MONDAY + day * 86_400_000);
+    const parts = words.map((word) => ({ recordId: word.charAt(0) }));
+    return words
+      .filter((word) => !word.endsWith('-'))
+      .map((word) =>
+        VolumeBackup.create({
+          recordId: word.charAt(0),
+          pauseId: String(day),
+          createdAt: time,
+          isEmpty: word.endsWith('0'),
+          isIncomplete: word.endsWith('?'),
+          point: { parts, release: Number(release), earliest: time, latest: time },
+        }),
+      );
+  });
+  const points = restorePoints(backups);
+  const retentions = new Map([
+    ['a', VolumeRetention.create(keep)],
+    ['b', VolumeRetention.create({ last: 1 })],
+  ]);
+  const expired = expiredPoints(points, retentions);
+  return points.filter((each) => !expired.includes(each)).map(({ id }) => Number(id));
+}
+
+test('[BAK34] a point stays while any of its volumes keeps it', () => {
+  const days = Array.from({ length: 30 }, () => 'a b');
+  assert.deepEqual(kept({ daily: 2, weekly: 3, monthly: 2 }, ...days), [20, 24, 27, 28, 29]);
+});
+
+test('[BAK34] incomplete and partial points displace no complete one, and do not pile up', () => {
+  assert.deepEqual(kept({ last: 2 }, 'a', 'a?', 'a'), [0, 2]);
+  assert.deepEqual(kept({ last: 2 }, 'a b', 'a b', 'a b-', 'a b?', 'a b-', 'a b?'), [0, 1, 4, 5]);
+  assert.deepEqual(kept({ last: 2 }, 'a b', 'a b', 'a', 'a', 'b', 'a'), [0, 1, 3, 4, 5]);
+  assert.deepEqual(kept({ last: 1 }, 'a b c-', 'a b c-', 'a b', 'a b'), [1, 3], 'c was removed');
+});
+
+test('[BAK17] [BAK34] an empty volume leaves a point complete, and displaces none with its data', () => {
+  assert.deepEqual(kept({ last: 1 }, 'a b0', 'a b0', 'a b0'), [2]);
+  assert.deepEqual(kept({ last: 1 }, 'a b', 'a', 'a b0', 'a b0'), [0, 3]);
+});
+
+test('[BAK34] the last point with all the data outlasts a part that failed until it was removed, or was emptied', () => {
+  assert.deepEqual(kept({ last: 1 }, 'a b c', 'a b c-', 'a b c-', 'a b'), [0, 2, 3]);
+  assert.deepEqual(kept({ last: 1 }, 'a b c', 'a b', 'a b0 c'), [0, 1, 2]);
+});
+
+test('[BAK34] the last complete point of the previous release stays', () => {
+  assert.deepEqual(kept({ last: 1 }, 'a b @1', 'a b @1'), [1]);
+  assert.deepEqual(
+    kept({ last: 1 }, 'a b @1', 'a b @2', 'a b @2', 'a b- @2', 'a b @3', 'a b @3'),
+    [2, 5],
+  );
+});

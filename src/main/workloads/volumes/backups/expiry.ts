@@ -1,0 +1,79 @@
+/** Which restore points the retention removes (BAK34). */
+import type { RestorePoint } from '../../../../shared/model/restore-points.ts';
+import type { VolumeRetention } from '../../../../shared/wire/gen/volume_records.ts';
+
+const HOUR_MS = 3_600_000;
+const DAY_MS = 24 * HOUR_MS;
+
+/** As in restic: the newest of each of the last periods that have any. Periods are in UTC, and weeks begin on Monday. */
+function keptBy(keep: VolumeRetention, points: readonly RestorePoint[]): readonly RestorePoint[] {
+  const newestOfEach = (count: number, periodOf: (ms: number) => number | string) =>
+    [...new Map(points.map((point) => [periodOf(point.timeMs), point])).values()]
+      .toReversed()
+      .slice(0, count);
+  return [
+    ...points.slice(-Math.max(1, keep.last)),
+    ...newestOfEach(keep.hourly, (ms) => Math.floor(ms / HOUR_MS)),
+    ...newestOfEach(keep.daily, (ms) => Math.floor(ms / DAY_MS)),
+    ...newestOfEach(keep.weekly, (ms) => Math.floor((ms / DAY_MS + 3) / 7)),
+    ...newestOfEach(keep.monthly, (ms) => new Date(ms).toISOString().slice(0, 7)),
+    ...newestOfEach(keep.yearly, (ms) => new Date(ms).getUTCFullYear()),
+  ];
+}
+
+/** The way back from a bad migration, which the next backup of the same day would otherwise displace. */
+function lastOfPreviousRelease(points: readonly RestorePoint[]): RestorePoint | undefined {
+  const newest = points.at(-1);
+  const current = Math.max(newest?.release ?? 0, newest?.unfinishedRelease ?? 0);
+  return points.findLast(({ release }) => release > 0 && release < current);
+}
+
+const volumesOf = ({ backups, missing }: RestorePoint): ReadonlySet<string> =>
+  new Set([...backups, ...missing].map(({ recordId }) => recordId));
+
+const filledOf = ({ backups }: RestorePoint): ReadonlySet<string> =>
+  new Set(backups.flatMap(({ recordId, isEmpty }) => (isEmpty ? [] : recordId)));
+
+/** The points for which no newer one has all their volumes, with data wherever they have data. */
+function unreplaced(points: readonly RestorePoint[]): readonly RestorePoint[] {
+  const found: RestorePoint[] = [];
+  for (const point of points.toReversed()) {
+    const replaces = (newer: RestorePoint): boolean =>
+      volumesOf(newer).isSupersetOf(volumesOf(point)) &&
+      filledOf(newer).isSupersetOf(filledOf(point));
+    if (!found.some(replaces)) found.push(point);
+  }
+  return found;
+}
+
+/**
+ * @param points the oldest first
+ * @param retentions by record ID, of the volumes whose repositories were read
+ */
+export function expiredPoints(
+  points: readonly RestorePoint[],
+  retentions: ReadonlyMap<string, VolumeRetention>,
+): readonly RestorePoint[] {
+  // A part whose volume is gone may be in a target that was not read.
+  const mayBeComplete = ({ missing }: RestorePoint): boolean =>
+    missing.every(({ recordId }) => !retentions.has(recordId));
+  const kept = new Set<RestorePoint | undefined>([
+    ...unreplaced(points.filter(({ isComplete }) => isComplete)),
+    ...unreplaced(points.filter(mayBeComplete)),
+  ]);
+  for (const [id, keep] of retentions) {
+    const partOf = ({ backups }: RestorePoint) => backups.find(({ recordId }) => recordId === id);
+    kept.add(points.findLast(partOf));
+    const usable = points.filter((point) => {
+      const part = partOf(point);
+      return part !== undefined && !part.isEmpty && !part.isIncomplete;
+    });
+    const complete = usable.filter(({ isComplete }) => isComplete);
+    const shared = complete.filter(({ backups }) => backups.length > 1);
+    // Each kind is counted by itself, so that a lesser point displaces no better one.
+    for (const point of [usable, complete, shared].flatMap((kind) => keptBy(keep, kind)))
+      kept.add(point);
+    for (const kind of [complete, shared]) kept.add(lastOfPreviousRelease(kind));
+  }
+  return points.filter((point) => !kept.has(point));
+}

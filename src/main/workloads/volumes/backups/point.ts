@@ -1,0 +1,245 @@
+/** Makes one restore point: has the nodes capture its volumes, together if they can (BAK30 to BAK33). */
+import { whyOf } from '../../../../shared/kit/why.ts';
+import { captureRank } from '../../../../shared/model/capture-order.ts';
+import { restorePoints } from '../../../../shared/model/restore-points.ts';
+import { timestampOf } from '../../../../shared/model/time.ts';
+import { printable } from '../../../../shared/restic/output.ts';
+import {
+  BackupPoint,
+  type CreatedBackup,
+  NodeBackupResponse,
+} from '../../../../shared/wire/gen/backups.ts';
+import { VolumeRecordState } from '../../../../shared/wire/gen/volume_records.ts';
+import { checkOf, releasesOf } from '../../releases/stored.ts';
+import type { View } from '../../../cluster/store/view.ts';
+import { captureTogether, hasBarriers, Participant } from './barrier.ts';
+import { failedAgain } from './core/due.ts';
+import { captureGroups, nodeGroups } from './core/groups.ts';
+import { pointTags } from './tags.ts';
+import { stackOfVolume } from './members.ts';
+import { applyRetention } from './retention.ts';
+import { homeClient, type Term } from './term.ts';
+import {
+  changeState,
+  type Group,
+  type GroupOutcome,
+  isRegular,
+  type Member,
+  prepareCall,
+  readyRecord,
+  storeOutcome,
+} from './volume-backup.ts';
+
+export type PointOrder = {
+  readonly group: Group;
+  /** The volumes that make the point complete. A retry backs up only some of them. */
+  readonly parts: readonly Member[];
+  readonly isScheduled: boolean;
+};
+
+/** The stack's newest release, and whether its deploy, with any migrations, has ended well. */
+function releaseOf(view: View, stack: string): { number: number; isSettled: boolean } {
+  const release = releasesOf(view, stack)[0]?.release;
+  if (release === undefined) return { number: 0, isSettled: true };
+  const hasEnded = ['succeeded', 'unverified'].includes(release.outcome);
+  return { number: release.number, isSettled: hasEnded && checkOf(view, release) === undefined };
+}
+
+const rankOf = (view: View, { record, backup }: Member): number =>
+  captureRank(record, backup, [...view.services.all()]);
+
+class PointRun {
+  readonly #term: Term;
+  readonly #order: PointOrder;
+  readonly #signal: AbortSignal;
+  readonly #attempt: { pauseId: string; startedMs: number; isScheduled: boolean };
+  readonly #point: BackupPoint;
+  readonly #outcomes: GroupOutcome[] = [];
+  /** The members on nodes without barriers. */
+  readonly #older = new Set<Member>();
+
+  constructor(term: Term, order: PointOrder, signal: AbortSignal) {
+    this.#term = term;
+    this.#order = order;
+    this.#signal = signal;
+    const { env, store } = term;
+    this.#attempt = {
+      pauseId: env.newId(),
+      startedMs: env.nowMs(),
+      isScheduled: order.isScheduled,
+    };
+    this.#point = BackupPoint.create({
+      stack: store.view((view) => stackOfVolume(view, order.group[0].record)),
+      parts: order.parts
+        .filter(({ record }) => record.state !== VolumeRecordState.NEW)
+        .map(({ id, record }) => ({ recordId: id, name: record.name })),
+    });
+  }
+
+  run(): Promise<GroupOutcome> {
+    return this.#term.queue.run([this.#attempt.pauseId], () => this.#make());
+  }
+
+  async #make(): Promise<GroupOutcome> {
+    const ready = (await Promise.all(this.#order.group.map((each) => this.#ifReady(each)))).flat();
+    await this.#inOrder([
+      nodeGroups(ready.filter((each) => !this.#older.has(each))),
+      ...captureGroups(ready.filter((each) => this.#older.has(each))).map((group) => [group]),
+    ]);
+    const outcomes = this.#outcomes;
+    const created = this.#order.group.flatMap(({ id }) =>
+      outcomes.flatMap((each) => each.created).filter(({ backup }) => backup.recordId === id),
+    );
+    const warnings = [
+      ...outcomes.flatMap((each) => each.warnings),
+      ...(await this.#finish(created)),
+    ];
+    return { created, errors: outcomes.flatMap(({ errors }) => errors), warnings };
+  }
+
+  async #ifReady(member: Member): Promise<readonly Member[]> {
+    try {
+      const record = this.#term.store.view((view) => readyRecord(view, member));
+      const ready = { ...member, record };
+      if (!(await hasBarriers(homeClient(this.#term, record), this.#signal)))
+        this.#older.add(ready);
+      return [ready];
+    } catch (error) {
+      await this.#fail([member], error);
+      return [];
+    }
+  }
+
+  /** The groups of one round share a pause. */
+  async #inOrder(rounds: readonly (readonly Group[])[]): Promise<void> {
+    const rank = (round: readonly Group[]): number =>
+      this.#term.store.view((view) => Math.min(...round.flat().map((each) => rankOf(view, each))));
+    for (const round of rounds.toSorted((a, b) => rank(a) - rank(b))) {
+      const first = round[0];
+      if (first === undefined) continue;
+      await (this.#older.has(first[0]) ? this.#onOlderNode(first) : this.#together(round));
+    }
+  }
+
+  async #together(groups: readonly Group[]): Promise<void> {
+    const { store, env } = this.#term;
+    const { stack } = this.#point;
+    const before = store.view((view) => releaseOf(view, stack));
+    const failures = new Map<Group, unknown>();
+    const running = new Map<Participant, Group>();
+    for (const group of groups) {
+      try {
+        const { client, request } = await prepareCall(
+          this.#term,
+          group,
+          this.#attempt,
+          this.#signal,
+        );
+        running.set(
+          new Participant(client, { ...request, barrierId: env.newId() }, this.#signal),
+          group,
+        );
+      } catch (error) {
+        failures.set(group, error);
+      }
+    }
+    const points = new Map<Participant, BackupPoint>();
+    await captureTogether(this.#term, [...running.keys()], (participant, span) => {
+      const { number, isSettled } = store.view((view) => releaseOf(view, stack));
+      const isCertain = isSettled && before.isSettled && number === before.number;
+      const point = {
+        ...this.#point,
+        // An older node gets its tags before its capture, when the release is not known yet.
+        release: isCertain && this.#older.size === 0 ? number : 0,
+        unfinishedRelease: isCertain ? 0 : number,
+        earliest: timestampOf(span.earliestMs),
+        latest: timestampOf(span.latestMs),
+        isLive: participant.request.noPause,
+      };
+      points.set(participant, point);
+      return pointTags(point);
+    });
+    const endings = Array.from(running, ([participant, group]) =>
+      participant.response.then(
+        (response) => this.#store(group, response, points.get(participant)),
+        (error: unknown) => void failures.set(group, error),
+      ),
+    );
+    await Promise.all(endings);
+    for (const [group, error] of failures) await this.#splitOrFail(group, error);
+  }
+
+  /** The hook, the repository or the size of one task's volumes must not cost the others their backups (BAK33). */
+  async #splitOrFail(group: Group, error: unknown): Promise<void> {
+    this.#signal.throwIfAborted();
+    const smaller = captureGroups(group);
+    if (smaller.length === 1) return this.#fail(group, error);
+    const names = group.map(({ record }) => record.name).join(', ');
+    const warning = `cannot capture volumes ${names} in one pause: ${printable(whyOf(error))}`;
+    this.#term.log.warn({ error: warning }, 'capturing volumes one after the other');
+    this.#outcomes.push({ created: [], errors: [], warnings: [warning] });
+    return this.#inOrder(smaller.map((each) => [each]));
+  }
+
+  async #onOlderNode(group: Group): Promise<void> {
+    const { env } = this.#term;
+    const signal = this.#signal;
+    const point = {
+      ...this.#point,
+      earliest: timestampOf(env.nowMs()),
+      isLive: group[0].backup.noPause,
+    };
+    // It passes the ID to restic's --tag, which takes a list.
+    const pauseId = [this.#attempt.pauseId, ...pointTags(point)].join(',');
+    await prepareCall(this.#term, group, this.#attempt, signal)
+      .then(({ client, request }) => client.Backup({ ...request, pauseId }, { signal }))
+      .then(
+        (response) => this.#store(group, response, { ...point, latest: timestampOf(env.nowMs()) }),
+        (error: unknown) => this.#fail(group, error),
+      );
+  }
+
+  async #fail(group: Group, error: unknown): Promise<void> {
+    this.#signal.throwIfAborted();
+    const results = group.map(() => ({ error: whyOf(error) }));
+    await this.#store(group, NodeBackupResponse.create({ results }));
+  }
+
+  async #store(group: Group, response: NodeBackupResponse, point?: BackupPoint): Promise<void> {
+    this.#outcomes.push(
+      await storeOutcome(this.#term, group, response, { ...this.#attempt, point }),
+    );
+  }
+
+  /** Applies the retention, and stores its outcome and the point's summary. Resolves with the warnings. */
+  async #finish(created: readonly CreatedBackup[]): Promise<readonly string[]> {
+    const { store, env } = this.#term;
+    const { group } = this.#order;
+    const [point] = restorePoints(created.map(({ backup }) => backup));
+    if (point === undefined) return [];
+    const cause = await applyRetention(this.#term, group, this.#signal).then(() => '', whyOf);
+    this.#signal.throwIfAborted();
+    const names = point.backups.map(({ name }) => name).join(', ');
+    const text = `cannot remove old backups of volume ${names}: ${printable(cause)}`;
+    const { id, release, apartMs, isComplete } = point;
+    const lastPoint = { id, release, apartMs: Math.ceil(apartMs), isComplete };
+    const done = new Set(point.backups.map(({ recordId }) => recordId));
+    await store.update((tx) => {
+      for (const member of group.filter((each) => done.has(each.id) && isRegular(tx, each))) {
+        changeState(tx, member, ({ retentionFailure, lastId }) => ({
+          lastPoint: { ...lastPoint, backupId: lastId },
+          retentionFailure:
+            cause === '' ? undefined : failedAgain(retentionFailure, text, env.nowMs()),
+        }));
+      }
+    });
+    return cause === '' ? [] : [text];
+  }
+}
+
+/** Call it in the queue of the group's volumes. @throws only if it is cancelled, or the term ends */
+export const makePoint = (
+  term: Term,
+  order: PointOrder,
+  signal: AbortSignal,
+): Promise<GroupOutcome> => new PointRun(term, order, signal).run();

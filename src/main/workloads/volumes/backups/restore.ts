@@ -1,0 +1,96 @@
+/** Begins restores. The volumes controller carries them out. */
+import { whyOf } from '../../../../shared/kit/why.ts';
+import { volumeOfRepository } from '../../../../shared/model/backups.ts';
+import { volumeNameProblem } from '../../../../shared/model/volume-names.ts';
+import { shareTask, tiedGroups } from '../../../../shared/model/volume-siblings.ts';
+import { failedPrecondition, invalidArgument } from '../../../../shared/rpc/refusals.ts';
+import type {
+  RestoreBackupRequest,
+  RestoreBackupsRequest,
+  RestoreBackupsResponse,
+  VolumeBackup,
+} from '../../../../shared/wire/gen/backups.ts';
+import type { VolumeSnapshot } from '../../../../shared/wire/gen/volume_records.ts';
+import type { Transaction } from '../../../cluster/store/transaction.ts';
+import { inheritBackup } from '../backup-state.ts';
+import { beginIfSupported, beginRestore, createRestoredRecord, volumeOf } from '../moves/begin.ts';
+import { owningStackOf } from '../moves/stack-halt.ts';
+import { expectHook } from '../expected-hook.ts';
+import { openRepository } from './local-restic.ts';
+import { existingTarget, volumeAccess } from './stored.ts';
+import type { Term } from './term.ts';
+import { dataTimeOf } from '../../../../shared/model/restore-points.ts';
+
+/** Reads the backup's size, which also shows that it exists. */
+async function snapshotOf(
+  term: Term,
+  { id, name, recordId, target }: VolumeBackup,
+  signal: AbortSignal,
+): Promise<VolumeSnapshot> {
+  if (volumeOfRepository(`${name}-${recordId}`)?.name !== name || !/^[\da-f]{8}$/.test(id)) {
+    throw invalidArgument('cannot restore: no such backup; list backups with "skein backup ls"');
+  }
+  const stored = term.store.view((view) => existingTarget(view, target));
+  try {
+    const repository = await openRepository(volumeAccess(stored, { name, recordId }), signal);
+    return { id, name, recordId, target, ...(await repository.sizes(id)) };
+  } catch (error) {
+    throw failedPrecondition(`cannot restore backup ${id} of volume ${name}: ${whyOf(error)}`);
+  }
+}
+
+type Planned = readonly [RestoreBackupRequest, VolumeSnapshot];
+
+/** The volumes of one stack or task get one operation, so that nothing runs on only some of them (BAK40). */
+function begin(
+  tx: Transaction,
+  { env }: Term,
+  planned: readonly Planned[],
+): RestoreBackupsResponse {
+  const restores = planned.map(([{ backup, nodeId, newName, ...request }, snapshot]) => {
+    const recordId = request.recordId || createRestoredRecord(tx, env, newName);
+    const volume = volumeOf(tx, recordId);
+    // A removed volume that returns under its own name has no users yet.
+    const formerStack = newName === backup.name ? backup.point?.stack : undefined;
+    const stack = formerStack ?? owningStackOf(tx, volume.value);
+    return {
+      recordId,
+      snapshot,
+      dataAt: dataTimeOf(backup),
+      nodeId,
+      volume,
+      stack,
+    };
+  });
+  if (new Set(restores.map(({ recordId }) => recordId)).size < restores.length)
+    throw invalidArgument('cannot restore: a volume is given twice');
+  const groups = tiedGroups(
+    restores,
+    (a, b) => (a.stack !== '' && a.stack === b.stack) || shareTask(a.volume.value, b.volume.value),
+  );
+  for (const group of groups) beginRestore(tx, env, ...group);
+  const started = restores.map(({ recordId, snapshot }) => {
+    const stored = volumeOf(tx, recordId);
+    inheritBackup(tx, stored, snapshot, existingTarget(tx, snapshot.target).target.id);
+    const operationId = stored.value.operation?.id ?? '';
+    expectHook(tx, stored);
+    return { recordId, operationId };
+  });
+  return { started };
+}
+
+export async function beginRestores(
+  term: Term,
+  { restores }: RestoreBackupsRequest,
+  signal: AbortSignal,
+): Promise<RestoreBackupsResponse> {
+  await term.requireSupport();
+  const planned: Planned[] = [];
+  for (const restore of restores) {
+    const problem = restore.recordId === '' ? volumeNameProblem(restore.newName) : undefined;
+    if (problem !== undefined) throw invalidArgument(`cannot restore a backup: ${problem}`);
+    planned.push([restore, await snapshotOf(term, restore.backup, signal)]);
+  }
+  signal.throwIfAborted();
+  return beginIfSupported(term.store, term.requireSupport, (tx) => begin(tx, term, planned));
+}

@@ -1,0 +1,76 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { StoredBackupTarget } from '../../../../shared/wire/gen/backups.ts';
+import {
+  VolumeBackupSettings,
+  VolumeRecord,
+  VolumeRecordState,
+  VolumeSettings,
+} from '../../../../shared/wire/gen/volume_records.ts';
+import { Bench } from '../../../orchestration/control/testing/bench.ts';
+import { changeBackupState } from '../backup-state.ts';
+import { updatePolicy, volumeRecords } from '../stored.ts';
+import { applyRetention } from './retention.ts';
+import { putTarget } from './stored.ts';
+import { KeyedQueue, type Term } from './term.ts';
+
+const idOf = (name: string): string => name.repeat(25);
+const recordOf = (name: string): VolumeRecord =>
+  VolumeRecord.create({ name, source: name, stack: 'shop', state: VolumeRecordState.BOUND });
+
+/** What a backup of volume `a`, which keeps one, removes. A point lists its volumes, with `-` after one that failed. */
+async function removed(
+  other: 'off' | 'removed' | 'elsewhere',
+  points: readonly string[],
+): Promise<string[]> {
+  const bench = new Bench();
+  await bench.write((tx) => {
+    const target = { name: 'vault', location: '/vault', id: 't' };
+    putTarget(tx, { ...StoredBackupTarget.create({ target, passphrase: 'p' }), secretId: 's' });
+    for (const name of ['a', 'b']) {
+      volumeRecords.create(tx, idOf(name), recordOf(name));
+      changeBackupState(tx, { id: idOf(name), value: recordOf(name) }, () => ({
+        targetIds: ['t'],
+      }));
+    }
+    if (other === 'removed') volumeRecords.remove(tx, idOf('b'));
+    const settings = VolumeSettings.create({ backup: { to: 'safe' } });
+    if (other === 'elsewhere') updatePolicy(tx, 'b', { settings }, () => 'policy');
+  });
+  const snapshotsOf = (name: string) =>
+    points.flatMap((text, timeMs) => {
+      const words = text.split(' ');
+      const parts = words.map((word) => `part=${word.charAt(0)}-${idOf(word.charAt(0))}`);
+      const tags = [`pause=${timeMs}`, ...parts];
+      return words.includes(name)
+        ? [{ id: `${name}${timeMs}`, timeMs, host: '', tags, isIncomplete: false }]
+        : [];
+    });
+  const result: string[] = [];
+  const open: Term['open'] = async (access) => ({
+    snapshots: async () => snapshotsOf(JSON.stringify(access).includes(idOf('a')) ? 'a' : 'b'),
+    remove: async (...ids) => void result.push(...ids),
+  });
+  const backup = VolumeBackupSettings.create({ to: 'vault', keep: { last: 1 } });
+  await applyRetention(
+    { store: bench.context.store, queue: new KeyedQueue(), open },
+    [{ id: idOf('a'), record: recordOf('a'), backup }],
+    new AbortController().signal,
+  );
+  return result;
+}
+
+test('[BAK34] a volume whose backups were turned off keeps those that it has', async () => {
+  const earlier = Array.from({ length: 30 }, () => 'b');
+  assert.deepEqual(await removed('off', [...earlier, 'a', 'a']), ['a30']);
+});
+
+test('[BAK34] the last complete point stays when a failing volume is removed or gets another target', async () => {
+  for (const other of ['removed', 'elsewhere'] as const)
+    assert.deepEqual(await removed(other, ['a b', 'a b-', 'a b-']), ['a1']);
+});
+
+test('[BAK34] a point stays whole while a volume that has left keeps its part', async () => {
+  for (const other of ['removed', 'elsewhere'] as const)
+    assert.deepEqual(await removed(other, ['a b', 'a b', 'a', 'a']), ['a2']);
+});

@@ -1,0 +1,57 @@
+/** The leader's backups during one term: the scheduler, and the calls of the `Backups` service. */
+import { Code, RpcError } from '../../../../shared/rpc/errors.ts';
+import type {
+  CreateBackupRequest,
+  FinishRestoreRequest,
+  RemoveBackupTargetRequest,
+} from '../../../../shared/wire/gen/backups.ts';
+import type { TermStore } from '../../../cluster/store/term-store.ts';
+import type { BackupsContext } from './context.ts';
+import { resumeBackups } from './hold.ts';
+import { finishRestore } from './after-restore.ts';
+import { backupKeys, checkBackups, listBackups } from './catalog.ts';
+import { ClusterState } from './cluster-state.ts';
+import { createBackups } from './create.ts';
+import { beginRestores } from './restore.ts';
+import { Scheduler } from './scheduler.ts';
+import { createTarget, describeTargets, removeTarget } from './targets.ts';
+import { KeyedQueue, type Term } from './term.ts';
+import { openRepository } from './local-restic.ts';
+
+export type BackupLeader = ReturnType<typeof leadBackups>;
+
+export function leadBackups(context: BackupsContext, store: TermStore) {
+  const term: Term = { ...context, store, open: openRepository, queue: new KeyedQueue() };
+  const cluster = new ClusterState(term);
+  const stopped = new AbortController();
+  const ended = AbortSignal.any([store.signal, stopped.signal]);
+  /** A call that is also cancelled when the term ends. */
+  const call =
+    <R, T>(run: (term: Term, request: R, signal: AbortSignal) => Promise<T>) =>
+    (request: R, signal: AbortSignal): Promise<T> =>
+      run(term, request, AbortSignal.any([signal, ended]));
+  return {
+    queue: term.queue,
+    scheduler: new Scheduler(term, cluster, ended),
+    /** Cancels what is running, and waits for restic. The next leader repeats scheduled work, which is still due. */
+    stop: (): Promise<void> => {
+      stopped.abort(new RpcError(Code.UNAVAILABLE, 'this manager is no longer the leader'));
+      return term.queue.drain();
+    },
+    createTarget: call(createTarget),
+    listTargets: call(describeTargets),
+    removeTarget: (request: RemoveBackupTargetRequest) =>
+      store.update((tx) => removeTarget(tx, request)).then(() => ({})),
+    create: call((_, request: CreateBackupRequest, signal) =>
+      createBackups(term, cluster, request, signal),
+    ),
+    list: call(listBackups),
+    check: call(checkBackups),
+    keys: call(backupKeys),
+    restore: call(beginRestores),
+    finishRestore: call((_, request: FinishRestoreRequest, signal) =>
+      finishRestore(term, request, signal).then(() => ({})),
+    ),
+    resume: async () => ({ targets: await store.update(resumeBackups) }),
+  };
+}

@@ -1,0 +1,124 @@
+/** The `Consequences` service: what a change would do to data, from the leader's records (CHG1, CHG5). */
+import { consequences } from '../../../shared/client/consequences/compare.ts';
+import type { Facts } from '../../../shared/client/consequences/facts.ts';
+import { constraintTest } from '../../../shared/model/constraints.ts';
+import { claimantOfSlot } from '../../../shared/model/data.ts';
+import { mountsOf } from '../../../shared/model/docker-socket.ts';
+import { Code, RpcError } from '../../../shared/rpc/errors.ts';
+import { stackOf } from '../../../shared/stack/labels.ts';
+import type { PlannedChange } from '../../../shared/wire/gen/consequences.ts';
+import { TaskState } from '../../../shared/wire/gen/types.ts';
+import { implement, type Implementation } from '../../cluster/rpc/service.ts';
+import type { View } from '../../cluster/store/view.ts';
+import { listVolumes } from './listing.ts';
+import { reportedDataOf } from './locate.ts';
+import { nodesOfMachine } from './machines.ts';
+import { listFormerData, listServiceData } from './node-data/listing.ts';
+import { copyText, reachableCopiesOf } from './node-data/file-copies.ts';
+import { formerFiles } from './node-data/former-files.ts';
+import { leftFiles } from './moves/left-files.ts';
+import { newSourcesOf, pathsToExamine, sourceFindings } from './node-data/source-findings.ts';
+import { SentArchives } from './sent-changes.ts';
+import type { VolumesContext } from './service.ts';
+import { placeOf } from './stored.ts';
+import { composeRefusals } from './foreign/refusals.ts';
+import { NO_INVENTORY, type VolumeInventory } from './inventory.ts';
+
+type Context = Pick<VolumesContext, 'store' | 'reports'> & { readonly nodes?: VolumeInventory };
+
+const ENTRIES_MAX = 1000;
+
+function requireBounded({ specs, actions, deploy }: PlannedChange): void {
+  const mounts = specs.flatMap(({ task }) => mountsOf(task));
+  const lists = [specs, actions, mounts, deploy?.kept ?? [], deploy?.modes ?? []];
+  if (lists.every(({ length }) => length <= ENTRIES_MAX)) return;
+  throw new RpcError(
+    Code.RESOURCE_EXHAUSTED,
+    `cannot check the change: it has more than ${ENTRIES_MAX} services, mounts or modes`,
+  );
+}
+
+function lazy<T>(read: () => T): () => T {
+  let value: T | undefined;
+  return () => (value ??= read());
+}
+
+/** @param stack if set, nothing of another stack is among the facts, and so in no result */
+function factsOf(
+  view: View,
+  { reports, nodes: inventory = NO_INVENTORY }: Context,
+  stack: string,
+): Facts {
+  const services = [...view.services.all()].filter(
+    (each) => stack === '' || stackOf(each) === stack,
+  );
+  const names = lazy(() => new Set(services.map(({ spec }) => spec.annotations.name)));
+  const nodes = lazy(() => [...view.nodes.all()]);
+  return {
+    services,
+    nodes,
+    volumes: lazy(() =>
+      listVolumes(view, () => undefined).filter(
+        ({ record, usedBy }) =>
+          stack === '' || record?.stack === stack || usedBy.some((name) => names().has(name)),
+      ),
+    ),
+    binds: lazy(() => listServiceData(view).filter(({ service }) => names().has(service))),
+    // These records do not name their stack.
+    formerBinds: lazy(() => (stack === '' ? listFormerData(view) : [])),
+    keysOfVolume: (name, { task }) => {
+      const matches = constraintTest(task.placement?.constraints ?? []);
+      const keys = inventory
+        .holders(name)
+        .filter(({ nodeId }) => nodesOfMachine(view, nodeId).some(matches))
+        .map(({ isLocal, key }) => (isLocal ? name : key));
+      return stack === '' && keys.every((key) => key !== undefined) ? keys : undefined;
+    },
+    abilities: () =>
+      nodes().flatMap((node) => {
+        const abilities = reports.abilitiesOf(node.id);
+        return abilities === undefined ? [] : { ...placeOf(node), abilities };
+      }),
+    reported: (service) => reportedDataOf(view, claimantOfSlot(service, 1)),
+    nodeIdsOf: ({ id }) => {
+      const placed = view.tasks
+        .byService(id)
+        .filter(({ nodeId, state }) => nodeId !== '' && state <= TaskState.RUNNING);
+      return [...new Set(placed.map(({ nodeId }) => nodeId))];
+    },
+    changedCopyOf: (spec, file) => {
+      const copy = reachableCopiesOf(view, spec, file).at(-1);
+      return copy && copyText(view, copy);
+    },
+    movesVolumes: true,
+    groupsData: true,
+  };
+}
+
+export function consequencesService(context: Context): Implementation {
+  const { store, nodes = NO_INVENTORY } = context;
+  const archives = new SentArchives(store, nodes);
+  return implement('Consequences', {
+    ListSentArchives: async ({ stack }) => ({ archives: await archives.list(stack) }),
+    GetSentPreview: (planned) => archives.preview(planned),
+    ListConsequences: async (change) => {
+      requireBounded(change);
+      const { found, sources } = store.view((view) => {
+        const facts = factsOf(view, context, change.stack);
+        const ofCompose = composeRefusals(view, nodes, facts, change);
+        return {
+          found: [
+            ...ofCompose,
+            ...consequences(facts, change),
+            ...leftFiles(view, facts, change),
+            ...formerFiles(view, change),
+          ],
+          sources: newSourcesOf(view, facts, change),
+        };
+      });
+      found.push(...(await archives.rollbackFindings(change)));
+      const findings = sources.length > 0 && (await nodes.paths?.examine(pathsToExamine(sources)));
+      return { consequences: [...found, ...(findings ? sourceFindings(sources, findings) : [])] };
+    },
+  });
+}

@@ -1,0 +1,64 @@
+/** The volumes whose data the cluster loses together with a node (VAPI7). */
+import { completeCopiesOf } from '../../../shared/model/volume-moves.ts';
+import { isSticky } from '../../../shared/model/volumes.ts';
+import {
+  type SetAsideData,
+  type VolumeRecord,
+  VolumeRecordState,
+} from '../../../shared/wire/gen/volume_records.ts';
+import type { Transaction } from '../../cluster/store/transaction.ts';
+import type { View } from '../../cluster/store/view.ts';
+import { nodesOfMachine } from './machines.ts';
+import { isUp } from './moves/wishes.ts';
+import { placeOf, volumeDiscards, volumeRecords } from './stored.ts';
+
+const hasCopyElsewhere = (view: View, record: VolumeRecord, nodeId: string): boolean =>
+  completeCopiesOf(record).some(
+    ({ place }) => place?.nodeId !== nodeId && view.nodes.get(place?.nodeId ?? '') !== undefined,
+  );
+
+/** The names of the follow and pinned volumes whose data no other node can reach. */
+export function heldBy(view: View, nodeId: string): readonly string[] {
+  if (nodesOfMachine(view, nodeId).length > 1) return [];
+  return (
+    volumeRecords
+      .all(view)
+      .map(({ value }) => value)
+      .filter(
+        ({ home, mode, state }) =>
+          home?.nodeId === nodeId && isSticky(mode) && state === VolumeRecordState.BOUND,
+      )
+      // A node that is up can hand over its data without loss, so its copies do not count.
+      .filter((record) => isUp(view.nodes.get(nodeId)) || !hasCopyElsewhere(view, record, nodeId))
+      .map(({ name }) => name)
+      .toSorted()
+  );
+}
+
+/** The cause and the fix, for the error of a command that would take the node out of the cluster. */
+export function heldText(names: readonly string[]): string {
+  const volumes = `${names.length === 1 ? 'volume' : 'volumes'} ${names.join(', ')}`;
+  return (
+    `it has the only copy of ${volumes}. Move the data with "skein node drain", or copy it and run "skein volume adopt", ` +
+    'delete it with "skein volume rm", or use --force'
+  );
+}
+
+/** Before a node is removed: its records go to another node on the same Docker Engine, if there is one. */
+export function handOverRecords(tx: Transaction, nodeId: string): void {
+  const heir = nodesOfMachine(tx, nodeId).find(({ id }) => id !== nodeId);
+  if (heir === undefined) return;
+  const place = placeOf(heir);
+  // Pending data still has the volume's name, under which the heir may now have the live data.
+  const isInherited = (data: SetAsideData): boolean =>
+    data.place?.nodeId === nodeId && !data.pending;
+  for (const { id, value } of volumeRecords.all(tx)) {
+    const isHome = value.home?.nodeId === nodeId;
+    if (!isHome && !value.setAside.some(isInherited)) continue;
+    const setAside = value.setAside.map((data) => (isInherited(data) ? { ...data, place } : data));
+    volumeRecords.update(tx, id, { ...value, home: isHome ? place : value.home, setAside });
+  }
+  for (const { id, value } of volumeDiscards.all(tx)) {
+    if (value.nodeId === nodeId) volumeDiscards.update(tx, id, { ...value, nodeId: heir.id });
+  }
+}

@@ -1,0 +1,30 @@
+/** What the leader knows of the volumes that nodes have. Docker Engines do not report theirs. */
+import type { PlannedArchive, SentChanges } from '../../../shared/wire/gen/consequences.ts';
+import type { VolumeStorage } from '../../../shared/wire/gen/volume_records.ts';
+import type { ForeignContainer } from '../../../shared/wire/gen/volumes.ts';
+import type { PathSurvey } from './node-data/path-survey.ts';
+
+/** Where a node has reported a volume; UNCHANGED if it has not. */
+export type StorageOf = (nodeId: string, name: string) => VolumeStorage;
+
+export type VolumeHolder = {
+  readonly nodeId: string;
+  /** False if the volume has another driver or driver options there, such as an NFS share. */
+  readonly isLocal: boolean;
+  /** The key of the data behind a volume that is not local. Older nodes do not report it. */
+  readonly key?: string;
+};
+
+export type VolumeInventory = {
+  /** The nodes that have reported a volume of this name to this leader. */
+  readonly holders: (name: string) => readonly VolumeHolder[];
+  /** The containers with data that are not tasks, by node ID. */
+  readonly containers?: ReadonlyMap<string, readonly ForeignContainer[]>;
+  /** Sets the one function that is called when `containers` has changed. */
+  readonly watchContainers?: (changed: () => void) => void;
+  readonly paths?: PathSurvey;
+  /** Asks a node what an archive would change. Resolves with the cause if it cannot say. */
+  readonly preview?: (nodeId: string, archive: PlannedArchive) => Promise<SentChanges | string>;
+};
+
+export const NO_INVENTORY: VolumeInventory = { holders: () => [] };

@@ -1,0 +1,117 @@
+/** Replaces a lost volume with its newest copy, when a user asks for it (VMOV9). */
+import type { Env } from '../../../../shared/kit/env.ts';
+import { isAvailable } from '../../../../shared/model/node-status.ts';
+import { millisOf, timestampOf } from '../../../../shared/model/time.ts';
+import { type Fallback, fallbacksOf } from '../../../../shared/model/volume-moves.ts';
+import { failedPrecondition } from '../../../../shared/rpc/refusals.ts';
+import {
+  StartCheckState,
+  VolumeOperationKind,
+} from '../../../../shared/wire/gen/volume_records.ts';
+import type {
+  FailOverVolumeRequest,
+  FailOverVolumeResponse,
+} from '../../../../shared/wire/gen/volumes.ts';
+import type { Transaction } from '../../../cluster/store/transaction.ts';
+import type { View } from '../../../cluster/store/view.ts';
+import { makeWay, refuseBusy, startOperation, targetOf, volumeOf } from './begin.ts';
+import { failoverGroupOf, type Volume } from './groups.ts';
+import { checkOn, currentChecks, whyNotPassed } from './start-checks.ts';
+import { isLost, isUp } from './wishes.ts';
+import { restoreAdvice } from '../../../../shared/model/restore-advice.ts';
+import { knownVolumes } from '../known-volumes.ts';
+
+const { FAILOVER } = VolumeOperationKind;
+
+type Plan = {
+  readonly copies: ReadonlyMap<Volume, Fallback>;
+  readonly summary: FailOverVolumeResponse;
+};
+
+/** A swap that fails leaves the volume without data too. */
+const needsFailover = (view: View, { value }: Volume): boolean =>
+  isLost(view, value) || (value.operation?.error ?? '') !== '';
+
+function newestCopy(view: View, volume: Volume): Fallback {
+  const { name, home } = volume.value;
+  const refuse = (cause: string): Error =>
+    failedPrecondition(`cannot fail over volume ${name}: ${cause}`);
+  if (!needsFailover(view, volume)) {
+    throw refuse(
+      `its node ${home?.hostname ?? ''} is up. To move the volume without loss: skein volume move ${name} NODE`,
+    );
+  }
+  const copies = fallbacksOf(volume.value);
+  const copy = copies.find(({ place }) => isUp(view.nodes.get(place.nodeId)));
+  if (copy !== undefined) return copy;
+  const nodes = [...new Set(copies.map(({ place }) => place.hostname))].join(', ');
+  throw refuse(
+    `${nodes === '' ? 'it has no copy' : `the nodes with its copies are down (${nodes})`}. ` +
+      `Wait for a node, or run ${restoreAdvice(volume.value, knownVolumes(view)).text} or "skein volume reset ${name}"` +
+      (volume.value.setAside.length > 0
+        ? `. "skein volume revert ${name}" can use data that was set aside`
+        : ''),
+  );
+}
+
+/** Without a chosen node, the leader prefers one that has passed its check to a standby that has failed it. */
+function startProblemOf(view: View, volume: Volume, sourceId: string, nodeId: string): string {
+  const checks = currentChecks(view, volume);
+  const check = checkOn(checks, nodeId || sourceId);
+  const hasOther = checks.some(({ place, state }) => {
+    const node = view.nodes.get(place?.nodeId ?? '');
+    return state === StartCheckState.PASSED && node !== undefined && isAvailable(node);
+  });
+  const why = check && (nodeId !== '' || !hasOther) ? whyNotPassed(check) : undefined;
+  return why === undefined ? '' : `node ${check?.place?.hostname ?? ''} ${why}`;
+}
+
+/** @throws RpcError if the failover would be refused */
+export function planFailover(view: View, { id, nodeId }: FailOverVolumeRequest): Plan {
+  const volume = volumeOf(view, id);
+  targetOf(view, nodeId);
+  refuseBusy(view, volume, FAILOVER);
+  const { place: source } = newestCopy(view, volume);
+  const lost = failoverGroupOf(view, volume).filter((each) => needsFailover(view, each));
+  const copies = new Map<Volume, Fallback>();
+  for (const each of lost) {
+    const copy = fallbacksOf(each.value).find(({ place }) => place.nodeId === source.nodeId);
+    if (copy === undefined) continue;
+    refuseBusy(view, each, FAILOVER);
+    copies.set(each, copy);
+  }
+  const summary = {
+    operationId: '',
+    names: [...copies.keys()].map(({ value }) => value.name),
+    source,
+    dataAt: timestampOf(Math.min(...[...copies.values()].map(({ atMs }) => atMs))),
+    uncopiedNames: lost.filter((each) => !copies.has(each)).map(({ value }) => value.name),
+    unverified: [...copies.values()].some(({ isUnverified }) => isUnverified),
+    startProblem: startProblemOf(view, volume, source.nodeId, nodeId),
+  };
+  return { copies, summary };
+}
+
+export function beginFailover(
+  tx: Transaction,
+  env: Env,
+  request: FailOverVolumeRequest,
+): FailOverVolumeResponse {
+  const { copies, summary } = planFailover(tx, request);
+  if (millisOf(summary.dataAt) < millisOf(request.dataAt)) {
+    throw failedPrecondition(
+      `cannot fail over volume ${summary.names.join(', ')}: the copy that you confirmed is no longer ` +
+        'available, and an older one would lose more. Run the command again',
+    );
+  }
+  const volumes = [...copies.keys()];
+  makeWay(tx, env, volumes);
+  const operationId = startOperation(tx, env, volumes, (volume) => {
+    const { directory = '', atMs = 0, bytes = 0 } = copies.get(volume) ?? {};
+    const target = targetOf(tx, request.nodeId);
+    const dataAt = timestampOf(atMs);
+    const { source } = summary;
+    return { kind: FAILOVER, source, sourceDirectory: directory, target, dataAt, bytes };
+  });
+  return { ...summary, operationId };
+}

@@ -1,0 +1,113 @@
+/** Which volumes and tasks have to be on one node (VMOV6). */
+import { claimantOfSlot } from '../../../../shared/model/data.ts';
+import { volumeNameOf } from '../../../../shared/model/volume-names.ts';
+import { isSticky } from '../../../../shared/model/volumes.ts';
+import type { Service } from '../../../../shared/wire/gen/objects.ts';
+import { TaskState } from '../../../../shared/wire/gen/types.ts';
+import type { VolumeRecord } from '../../../../shared/wire/gen/volume_records.ts';
+import type { Stored } from '../../../cluster/store/record-kind.ts';
+import type { TaskRow, View } from '../../../cluster/store/view.ts';
+import { bindingsOf, claimantOf, writtenNamesOf } from '../bindings.ts';
+import { isSameMachine, nodesOfMachine } from '../machines.ts';
+import { volumeRecords } from '../stored.ts';
+import { isOperated, type Operated, partIdOf } from './transitions.ts';
+import { constraintTest } from '../../../../shared/model/constraints.ts';
+import { hostGroupOf } from '../host-groups.ts';
+import { tiesOf } from '../node-data/binds.ts';
+import { isExpendable } from '../node-data/kept-volumes.ts';
+
+export type Volume = Stored<VolumeRecord>;
+
+/** A slot whose task is bound to a volume, with all the records that it is bound to. */
+export type BoundSlot = {
+  readonly service: Service;
+  readonly slot: number;
+  readonly volumes: readonly Volume[];
+};
+
+export function slotsOf(view: View, { id, value }: Volume): readonly BoundSlot[] {
+  return value.users.flatMap((user) => {
+    const service = view.services.byName(user.service);
+    if (service === undefined) return [];
+    const isOwn =
+      isExpendable(view, value) ||
+      volumeNameOf(value.source, claimantOfSlot(service, user.slot)).scope === 'slot';
+    const rows = isOwn ? [] : view.tasks.byService(service.id);
+    const others = rows.filter((row) => row.desiredState < TaskState.REMOVE).map((row) => row.slot);
+    return [...new Set([user.slot, ...others])].flatMap((slot) => {
+      const volumes = bindingsOf(view, claimantOfSlot(service, slot)).flatMap(
+        ({ record }) => record ?? [],
+      );
+      return volumes.some((each) => each.id === id) ? [{ service, slot, volumes }] : [];
+    });
+  });
+}
+
+/** The slots of all these volumes, each once. */
+export function slotsOfAll(view: View, volumes: readonly Volume[]): readonly BoundSlot[] {
+  const slots = volumes.flatMap((volume) => slotsOf(view, volume));
+  return [...new Map(slots.map((each) => [`${each.service.id} ${each.slot}`, each])).values()];
+}
+
+/** Those slots, and one of each service that needs one host with them and is not held elsewhere (HOST3). */
+export function slotsMovingWith(view: View, volumes: readonly Volume[]): readonly BoundSlot[] {
+  const slots = slotsOfAll(view, volumes);
+  const own = new Set(slots.map(({ service }) => service));
+  const others = new Set([...own].flatMap((service) => hostGroupOf(view, service))).difference(own);
+  const homeId = volumes[0]?.value.home?.nodeId ?? '';
+  const home = view.nodes.get(homeId);
+  const mates = [...others].flatMap((service) => {
+    const task = claimantOfSlot(service, 1);
+    const bound = bindingsOf(view, task).flatMap(({ record }) => record ?? []);
+    const isNear =
+      [...bound.map(({ value }) => value), ...tiesOf(view, task)].every((data) =>
+        isSameMachine(view, homeId, data.home?.nodeId ?? homeId),
+      ) &&
+      (home === undefined || constraintTest(task.spec.placement?.constraints ?? [])(home));
+    return isNear ? { service, slot: 1, volumes: bound } : [];
+  });
+  return [...slots, ...mates];
+}
+
+/** The volume, and those that tasks tie to it directly or through others; ordered by id. */
+export function groupOf(view: View, volume: Volume): readonly Volume[] {
+  const group = new Map([[volume.id, volume]]);
+  for (const member of group.values()) {
+    for (const other of slotsMovingWith(view, [member]).flatMap(({ volumes }) => volumes)) {
+      if (isSticky(other.value.mode) && !group.has(other.id)) group.set(other.id, other);
+    }
+  }
+  return [...group.values()].toSorted(byId);
+}
+
+/** Those of the group that a failover needs: an anonymous volume without copies does not prevent one (ANON9). */
+export const failoverGroupOf = (view: View, volume: Volume): readonly Volume[] =>
+  groupOf(view, volume).filter(({ id, value }) => id === volume.id || !isExpendable(view, value));
+
+export const byId = (a: Volume, b: Volume): number => (a.id < b.id ? -1 : 1);
+
+/** The records of one operation, ordered by id. */
+export const membersOf = (view: View, operationId: string): readonly Stored<Operated>[] =>
+  volumeRecords
+    .all(view)
+    .flatMap(({ id, value }) =>
+      isOperated(value) && value.operation.id === operationId ? [{ id, value }] : [],
+    )
+    .toSorted(byId);
+
+/** Records of one operation that have one target, and one job in each step. */
+export type Part = readonly Stored<Operated>[];
+
+export const partsOf = (members: readonly Stored<Operated>[]): readonly Part[] => [
+  ...Map.groupBy(members, ({ value }) => partIdOf(value.operation)).values(),
+];
+
+export const isBoundTo = (view: View, row: TaskRow, volumeId: string): boolean =>
+  bindingsOf(view, claimantOf(row)).some(({ record }) => record?.id === volumeId);
+
+/** The tasks on a node's engine that write to a volume of this name, and have not ended. */
+export const writersOn = (view: View, nodeId: string, name: string): readonly TaskRow[] =>
+  nodesOfMachine(view, nodeId)
+    .flatMap(({ id }) => view.tasks.byNode(id))
+    .filter(({ state }) => state >= TaskState.ASSIGNED && state <= TaskState.RUNNING)
+    .filter((row) => writtenNamesOf(view, row).includes(name));

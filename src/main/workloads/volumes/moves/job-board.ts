@@ -1,0 +1,240 @@
+/**
+ * The leader's `VolumeJobs` service. It sends each node the jobs that the committed records give it, and
+ * keeps the nodes' reports in memory; they report again to each new leader.
+ */
+import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
+import type { Env } from '../../../../shared/kit/env.ts';
+import { REPORTED_VOLUMES_MAX } from '../../../../shared/lanes/volumes.ts';
+import { mayHaveVolumes } from '../../../../shared/model/volumes.ts';
+import { millisOf } from '../../../../shared/model/time.ts';
+import { Code, RpcError } from '../../../../shared/rpc/errors.ts';
+import {
+  type ReportVolumeJobsRequest,
+  type VolumeAbilities,
+  type VolumeCaptures,
+  type VolumeJobList,
+  VolumeJobStatus,
+  VolumeJobStatusState,
+} from '../../../../shared/wire/gen/volume_jobs.ts';
+import type { VolumeRecord } from '../../../../shared/wire/gen/volume_records.ts';
+import { Feed } from '../../../cluster/link/feed.ts';
+import { implement, type Implementation, type Sink } from '../../../cluster/rpc/service.ts';
+import { IGNORE_TASKS } from '../../../cluster/store/interest.ts';
+import type { Change, Store } from '../../../cluster/store/transaction.ts';
+import { backupStates } from '../backup-state.ts';
+import { volumeDiscards, volumeRecords } from '../stored.ts';
+import { type JobSecrets, leaseVersions, listJobs, type NodeJob } from './jobs.ts';
+import { hurryCopies } from './last-copies.ts';
+
+/** A job's status, and since when the leader has known its state. */
+export type KnownStatus = VolumeJobStatus & { readonly sinceMs: number };
+
+/** What the leader's controllers know about the nodes' work on volumes. */
+export type JobReports = {
+  /** Undefined unless the node is connected and has reported. */
+  readonly abilitiesOf: (nodeId: string) => VolumeAbilities | undefined;
+  /** For how long the node has been without abilities since it connected or disconnected, or this leader began. */
+  readonly silentMs: (nodeId: string) => number;
+  /** In bytes. The node's inventory has newer sizes, but only of small volumes on Skein workers. */
+  readonly sizeOf: (nodeId: string, name: string) => number | undefined;
+  readonly capturesOf: (nodeId: string, recordId: string) => VolumeCaptures | undefined;
+  readonly statusOf: (nodeId: string, jobId: string) => KnownStatus | undefined;
+  /** Calls the listener when a node has connected or a job has changed its state. Returns how to stop. */
+  readonly watch: (listener: () => void) => () => void;
+};
+
+/** For a leader that no node reports to. */
+export const NO_REPORTS: JobReports = {
+  abilitiesOf: () => undefined,
+  silentMs: () => Infinity,
+  sizeOf: () => undefined,
+  capturesOf: () => undefined,
+  statusOf: () => undefined,
+  watch: () => () => undefined,
+};
+
+/** Jobs in one report. */
+const JOBS_MAX = 10_000;
+/** Errors go into records. */
+const ERROR_LENGTH_MAX = 500;
+
+type Report = {
+  readonly abilities: VolumeAbilities | undefined;
+  readonly jobs: ReadonlyMap<string, KnownStatus>;
+  readonly sizes: ReadonlyMap<string, number>;
+  /** By record id. */
+  readonly captures: ReadonlyMap<string, VolumeCaptures>;
+};
+
+const affectsJobs = (change: Change): boolean =>
+  (change.kind === 'service' && mayHaveVolumes(change.object.spec)) ||
+  (volumeRecords.of(change) ??
+    volumeDiscards.of(change) ??
+    backupStates.of(change)?.value.drill) !== undefined;
+
+export type JobBoardOptions = JobSecrets & { readonly store: Store; readonly env: Env };
+
+export class JobBoard implements JobReports {
+  readonly implementation: Implementation;
+  readonly #options: JobBoardOptions;
+  readonly #feed = new Feed<VolumeJobList>();
+  readonly #reports = new Map<string, Report>();
+  readonly #silentSinceMs = new Map<string, number>();
+  readonly #listeners = new Set<() => void>();
+  /** By node; undefined when the store has changed since they were listed. */
+  #jobs: ReadonlyMap<string, readonly NodeJob[]> | undefined;
+  /** The volumes by their home; undefined at the same times. */
+  #homes: ReadonlyMap<string, readonly VolumeRecord[]> | undefined;
+  #leases: ReadonlyMap<string, readonly string[]> | undefined;
+  /** Set while this manager leads. */
+  #term: { readonly sinceMs: number } | undefined;
+
+  constructor(options: JobBoardOptions) {
+    this.#options = options;
+    this.implementation = implement('VolumeJobs', {
+      WatchJobs: (_request, { nodeId }, sink) => this.#watchJobs(nodeId, sink),
+      ReportJobs: (request, { nodeId }) => {
+        this.#report(nodeId, request);
+        return {};
+      },
+      HurryCopies: async ({ since }, { nodeId }) => ({
+        volumes: await options.store.update((tx) => hurryCopies(tx, nodeId, millisOf(since))),
+      }),
+    });
+  }
+
+  start(): void {
+    const { store, env } = this.#options;
+    this.#feed.start(store.watch(({ changes }) => this.#onChanges(changes), IGNORE_TASKS));
+    this.#term = { sinceMs: env.nowMs() };
+    this.#jobs = undefined;
+    this.#homes = undefined;
+    this.#leases = undefined;
+  }
+
+  stop(): void {
+    this.#feed.stop();
+    this.#term = undefined;
+    this.#reports.clear();
+    this.#silentSinceMs.clear();
+  }
+
+  readonly abilitiesOf = (nodeId: string): VolumeAbilities | undefined =>
+    this.#feed.get(nodeId) ? this.#reports.get(nodeId)?.abilities : undefined;
+
+  readonly setPool = (nodeId: string, pool: VolumeAbilities['pool']): void => {
+    const report = this.#reports.get(nodeId);
+    if (report?.abilities === undefined) return;
+    this.#reports.set(nodeId, { ...report, abilities: { ...report.abilities, pool } });
+    this.#notify();
+  };
+
+  readonly sizeOf = (nodeId: string, name: string): number | undefined =>
+    this.#reports.get(nodeId)?.sizes.get(name);
+
+  readonly capturesOf = (nodeId: string, recordId: string): VolumeCaptures | undefined =>
+    this.#reports.get(nodeId)?.captures.get(recordId);
+
+  readonly silentMs = (nodeId: string): number => {
+    if (this.#term === undefined || this.abilitiesOf(nodeId) !== undefined) return 0;
+    return this.#options.env.nowMs() - (this.#silentSinceMs.get(nodeId) ?? this.#term.sinceMs);
+  };
+
+  readonly statusOf = (nodeId: string, id: string): KnownStatus | undefined => {
+    const reported = this.#reports.get(nodeId)?.jobs.get(id);
+    if (reported !== undefined || this.#term === undefined) return reported;
+    const error = this.#jobsOf(nodeId).find(({ job }) => job.id === id)?.error;
+    if (error === undefined) return undefined;
+    const status = VolumeJobStatus.create({ id, state: VolumeJobStatusState.FAILED, error });
+    return { ...status, sinceMs: this.#term.sinceMs };
+  };
+
+  readonly watch = (listener: () => void): (() => void) => {
+    this.#listeners.add(listener);
+    return () => this.#listeners.delete(listener);
+  };
+
+  #notify(): void {
+    for (const listener of this.#listeners) listener();
+  }
+
+  #onChanges(changes: readonly Change[]): void {
+    for (const { kind, action, object } of changes) {
+      if (kind !== 'node' || action !== 'remove') continue;
+      this.#reports.delete(object.id);
+      this.#silentSinceMs.delete(object.id);
+    }
+    if (!changes.some(affectsJobs)) return;
+    this.#jobs = undefined;
+    this.#homes = undefined;
+    this.#leases = undefined;
+    this.#feed.wakeAll();
+  }
+
+  #jobsOf(nodeId: string): readonly NodeJob[] {
+    this.#jobs ??= this.#options.store.view((view) =>
+      Map.groupBy(listJobs(view, this.#options), (each) => each.nodeId),
+    );
+    return this.#jobs.get(nodeId) ?? [];
+  }
+
+  #volumesOn(nodeId: string): readonly string[] {
+    this.#homes ??= this.#options.store.view((view) => {
+      const records = volumeRecords.all(view).map(({ value }) => value);
+      return Map.groupBy(records, ({ home }) => home?.nodeId ?? '');
+    });
+    const names = (this.#homes.get(nodeId) ?? []).map(({ name }) => name);
+    return names.toSorted().slice(0, REPORTED_VOLUMES_MAX);
+  }
+
+  #report(nodeId: string, { abilities, jobs, sizes, captures }: ReportVolumeJobsRequest): void {
+    this.#feed.requireLeader();
+    if (jobs.length > JOBS_MAX) {
+      throw new RpcError(Code.INVALID_ARGUMENT, `cannot report more than ${JOBS_MAX} volume jobs`);
+    }
+    const before = this.#reports.get(nodeId);
+    const nowMs = this.#options.env.nowMs();
+    let isNews = before?.abilities === undefined;
+    const statuses = jobs.map((job) => {
+      const known = before?.jobs.get(job.id);
+      const isSame = known?.state === job.state;
+      isNews ||= !isSame;
+      const error = job.error.slice(0, ERROR_LENGTH_MAX);
+      return [job.id, { ...job, error, sinceMs: isSame ? known.sinceMs : nowMs }] as const;
+    });
+    this.#reports.set(nodeId, {
+      abilities,
+      jobs: new Map(statuses),
+      captures: new Map(
+        captures.slice(0, REPORTED_VOLUMES_MAX).map((each) => [each.recordId, each]),
+      ),
+      sizes: new Map(sizes.slice(0, REPORTED_VOLUMES_MAX).map(({ name, bytes }) => [name, bytes])),
+    });
+    if (isNews) this.#notify();
+  }
+
+  #watchJobs(nodeId: string, sink: Sink<VolumeJobList>): Promise<void> {
+    let sent: VolumeJobList | undefined;
+    return this.#feed.serve(sink, {
+      key: nodeId,
+      next: () => {
+        const jobs = this.#jobsOf(nodeId).flatMap(({ job, error }) =>
+          error === undefined ? [job] : [],
+        );
+        this.#leases ??= this.#options.store.view(leaseVersions);
+        const list = {
+          jobs,
+          measure: this.#volumesOn(nodeId),
+          leaseVersions: this.#leases.get(nodeId)?.toSorted() ?? [],
+        };
+        return deepEqual(list, sent) ? [] : [(sent = list)];
+      },
+      onOpen: () => {
+        // The node tries its programs before its first report, and a move should wait for that.
+        this.#silentSinceMs.set(nodeId, this.#options.env.nowMs());
+        this.#notify();
+      },
+      onClose: () => this.#silentSinceMs.set(nodeId, this.#options.env.nowMs()),
+    });
+  }
+}

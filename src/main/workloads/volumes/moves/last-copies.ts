@@ -1,0 +1,43 @@
+/** The leader's side of the copies that a node asks for before it stops (LEASE16). */
+import { millisOf } from '../../../../shared/model/time.ts';
+import { newestCopyOf, longStopText } from '../../../../shared/model/volume-moves.ts';
+import { isSticky } from '../../../../shared/model/volumes.ts';
+import type { LastCopy } from '../../../../shared/wire/gen/volume_jobs.ts';
+import { VolumeRecordState } from '../../../../shared/wire/gen/volume_records.ts';
+import type { Transaction } from '../../../cluster/store/transaction.ts';
+import { settingsOf, volumeRecords } from '../stored.ts';
+import type { Volume } from './groups.ts';
+import { isLost } from './wishes.ts';
+
+function hurry(tx: Transaction, { id, value: record }: Volume, sinceMs: number): LastCopy {
+  const { name, standbys, copyRun, operation, unconfirmed, copyFailure } = record;
+  const isDone = millisOf(newestCopyOf(record)?.capturedAt) >= sinceMs;
+  const [next] = standbys
+    .filter(({ failingSince }) => failingSince === undefined)
+    .toSorted((a, b) => millisOf(b.capturedAt) - millisOf(a.capturedAt));
+  const isBlocked = operation !== undefined || unconfirmed !== undefined || isLost(tx, record);
+  const isPending = !isDone && !isBlocked && next !== undefined;
+  if (isPending && copyRun === undefined && next.triedAt !== undefined) {
+    // A standby that has not been tried is due.
+    const due = standbys.map((each) => (each === next ? { ...each, triedAt: undefined } : each));
+    volumeRecords.update(tx, id, { ...record, standbys: due });
+  }
+  const error = isDone ? '' : (copyFailure?.error ?? '');
+  return { name, isDone, isPending, error, loss: longStopText(record) ?? '' };
+}
+
+/**
+ * Makes a copy due for each volume of the node that has copies, but none from after `sinceMs`.
+ * @param sinceMs by that node's clock, as the times of its copies are
+ */
+export const hurryCopies = (tx: Transaction, nodeId: string, sinceMs: number): LastCopy[] =>
+  volumeRecords
+    .all(tx)
+    .filter(
+      ({ value }) =>
+        value.home?.nodeId === nodeId &&
+        value.state === VolumeRecordState.BOUND &&
+        isSticky(value.mode) &&
+        (settingsOf(tx, value)?.copies?.count ?? 0) > 0,
+    )
+    .map((volume) => hurry(tx, volume, sinceMs));

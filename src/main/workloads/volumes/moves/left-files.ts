@@ -1,0 +1,75 @@
+/** What a drain or a volume's move does to the sent files that tasks have changed (BIND15). */
+import {
+  type Facts,
+  type Finding,
+  taskCount,
+  warning,
+} from '../../../../shared/client/consequences/facts.ts';
+import { skeinCommand } from '../../../../shared/client/diagnosis.ts';
+import { printable } from '../../../../shared/restic/output.ts';
+import type { PlannedChange } from '../../../../shared/wire/gen/consequences.ts';
+import type { View } from '../../../cluster/store/view.ts';
+import { groupOf, slotsMovingWith } from './groups.ts';
+import { volumeRecords } from '../stored.ts';
+import {
+  changedFilesOf,
+  copyText,
+  type FileTie,
+  staysWith,
+  waysToUntie,
+} from '../node-data/file-copies.ts';
+
+const left = (name: string, { file }: FileTie, text: string): Finding =>
+  warning('left-behind', name, file.target, text);
+
+function* stranded(
+  view: View,
+  name: string,
+  tie: FileTie,
+  leaveVolumes: boolean,
+): Iterable<Finding> {
+  const { nodeId } = tie.copy;
+  const hostname = view.nodes.get(nodeId)?.description?.hostname ?? nodeId;
+  const what = `the changed file ${printable(tie.file.name)}`;
+  yield left(
+    name,
+    tie,
+    `service ${name} cannot run until node ${hostname} is active again: ${what} stays behind`,
+  );
+  const text =
+    `cannot move service ${name}: ${what} is on node ${hostname}, so its task waits for ` +
+    `"${skeinCommand('node', 'update', '--availability', 'active', hostname)}". ${waysToUntie(view, tie)}. ` +
+    'For a reboot, drain with --leave-volumes';
+  if (!leaveVolumes) yield { ...left(name, tie, text), severity: 'failure' };
+}
+
+export function* leftFiles(
+  view: View,
+  facts: Pick<Facts, 'services' | 'nodeIdsOf'>,
+  { drain, movedVolumeId }: PlannedChange,
+): Iterable<Finding> {
+  const volume = volumeRecords.get(view, movedVolumeId);
+  if (volume === undefined && drain === undefined) return;
+  const slots = volume === undefined ? [] : slotsMovingWith(view, groupOf(view, volume));
+  const moving = new Set(slots.map(({ service }) => service.id));
+  for (const service of facts.services) {
+    const { id, spec } = service;
+    const { name } = spec.annotations;
+    if (spec.mode?.case !== 'replicated' || taskCount(spec) === 0) continue;
+    for (const tie of changedFilesOf(view, spec)) {
+      const { file, copy } = tie;
+      const nodeIds = facts.nodeIdsOf(service);
+      const isUsed = nodeIds.includes(copy.nodeId);
+      const isDrained = drain?.nodeId === copy.nodeId;
+      const stays = staysWith(view, spec, file);
+      if (stays && isDrained && (isUsed || nodeIds.length === 0))
+        yield* stranded(view, name, tie, drain.leaveVolumes);
+      if (!stays && isUsed && (isDrained || moving.has(id)))
+        yield left(
+          name,
+          tie,
+          `service ${name} starts on another node without its changes to ${printable(file.name)}, which stay at ${copyText(view, copy)}`,
+        );
+    }
+  }
+}

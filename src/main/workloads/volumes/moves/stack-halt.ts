@@ -1,0 +1,108 @@
+/**
+ * A restore of several parts stops their whole stack (BAK41). A service without a volume could otherwise
+ * finish a request on the new data that it began on the old.
+ */
+import { withDependencies } from '../../../../shared/model/depends-on.ts';
+import { isNodeDown, isUp } from '../../../../shared/model/task-condition.ts';
+import { stackOf } from '../../../../shared/stack/labels.ts';
+import type { Service } from '../../../../shared/wire/gen/objects.ts';
+import { RestartPolicyRestartCondition, TaskState } from '../../../../shared/wire/gen/types.ts';
+import { VolumeProgress } from '../../../../shared/wire/gen/volume_jobs.ts';
+import {
+  VolumeOperationStep,
+  type VolumeRecord,
+} from '../../../../shared/wire/gen/volume_records.ts';
+import type { TaskRow, View } from '../../../cluster/store/view.ts';
+import { volumeRecords } from '../stored.ts';
+import { isBoundTo, type Volume } from './groups.ts';
+
+/** The stack that uses the volume, or else the one that has declared it. Empty if there is none. */
+export function owningStackOf(view: View, { stack, users }: VolumeRecord): string {
+  const stacks = users
+    .flatMap(({ service }) => view.services.byName(service) ?? [])
+    .flatMap((service) => stackOf(service) ?? []);
+  return stacks.includes(stack) ? stack : (stacks[0] ?? stack);
+}
+
+/** The stack that must not run now because of this volume. Empty if there is none. */
+export function haltedStackOf({ operation, unswapped }: VolumeRecord): string {
+  const isStopping = operation !== undefined && operation.step >= VolumeOperationStep.STOPPING;
+  return (isStopping ? operation : unswapped)?.stack ?? '';
+}
+
+/** The volume that keeps the service's stack stopped, preferably one that is stuck. */
+export function haltingVolumeOf(view: View, service: Service): Volume | undefined {
+  const stack = stackOf(service) ?? '';
+  if (stack === '') return undefined;
+  const volumes = volumeRecords.all(view).filter(({ value }) => haltedStackOf(value) === stack);
+  return volumes.find(({ value }) => value.operation?.error !== '') ?? volumes[0];
+}
+
+/** Whether a halt stops this task. It spares a long-running task that would never be replaced. */
+export const stopsWithStack = (row: TaskRow): boolean =>
+  row.desiredState > TaskState.RUNNING ||
+  (row.desiredState === TaskState.RUNNING &&
+    row.shared().spec.restart?.condition !== RestartPolicyRestartCondition.NONE);
+
+const servicesOfStack = (view: View, stack: string): readonly Service[] =>
+  stack === '' ? [] : [...view.services.all()].filter((service) => stackOf(service) === stack);
+
+/** The tasks that must have ended before the stack's data is replaced. */
+export const haltedTasksOf = (view: View, stack: string): readonly TaskRow[] =>
+  servicesOfStack(view, stack)
+    .flatMap(({ id }) => view.tasks.byService(id))
+    .filter(stopsWithStack);
+
+/** Whether the task may have a container on a node that can still report its end. */
+function isAlive(view: View, { state, nodeId }: TaskRow): boolean {
+  const node = view.nodes.get(nodeId);
+  if (node === undefined || isNodeDown(node)) return false;
+  return state >= TaskState.ASSIGNED && state <= TaskState.RUNNING;
+}
+
+/** A service stops after its dependents. Those with data, and what they depend on, also stop after all others. */
+function servicesBefore(view: View, stack: string, serviceId: string): readonly Service[] {
+  const all = servicesOfStack(view, stack);
+  const own = all.find(({ id }) => id === serviceId);
+  if (own === undefined) return [];
+  const users = new Set(
+    volumeRecords
+      .all(view)
+      .flatMap(({ value }) => (value.hasOnlySentFiles ? [] : value.users))
+      .map(({ service }) => service),
+  );
+  const withData = all.filter(({ spec }) => users.has(spec.annotations.name));
+  const late = withDependencies(withData, all);
+  const needed = withDependencies([own], all);
+  return all
+    .filter((other) => !needed.has(other))
+    .filter(
+      (other) => (late.has(own) && !late.has(other)) || withDependencies([other], all).has(own),
+    );
+}
+
+/** A task that must end before the halt stops this one, because it may need this one to finish its work. */
+export function taskToStopBefore(view: View, stack: string, row: TaskRow): TaskRow | undefined {
+  if (!isUp(row, view.nodes.get(row.nodeId)) || !isAlive(view, row)) return undefined;
+  const volumes = volumeRecords.all(view).filter(({ value }) => haltedStackOf(value) === stack);
+  const willStop = (other: TaskRow): boolean =>
+    stopsWithStack(other) ||
+    (other.desiredState === TaskState.RUNNING &&
+      volumes.some(({ id }) => isBoundTo(view, other, id)));
+  return servicesBefore(view, stack, row.serviceId)
+    .flatMap(({ id }) => view.tasks.byService(id))
+    .find((other) => isAlive(view, other) && willStop(other));
+}
+
+/** Names the tasks that a restore of several parts has told to stop, and still waits for. */
+export function haltProgressOf(
+  view: View,
+  { operation }: VolumeRecord,
+): VolumeProgress | undefined {
+  if (operation?.step !== VolumeOperationStep.STOPPING) return undefined;
+  const names = haltedTasksOf(view, operation.stack)
+    .filter((row) => isAlive(view, row) && row.desiredState >= TaskState.SHUTDOWN)
+    .map((row) => `${row.shared().serviceAnnotations.name}.${row.slot || row.nodeId}`);
+  if (names.length === 0) return undefined;
+  return VolumeProgress.create({ awaitedTasks: [...new Set(names)].toSorted() });
+}

@@ -1,0 +1,250 @@
+/** How a record changes when its operation ends or commits. These functions only compute. */
+import { timestampOf } from '../../../../shared/model/time.ts';
+import {
+  isWithinNode,
+  MOVE_ATTEMPTS,
+  newestCopyOf,
+  poolDirection,
+} from '../../../../shared/model/volume-moves.ts';
+import { rewindsAfter } from '../../../../shared/model/volume-rewinds.ts';
+import {
+  SetAsideData,
+  SetAsideDataReason,
+  type VolumeOperation,
+  VolumeOperationCause,
+  VolumeOperationKind,
+  VolumeOperationStep,
+  VolumeOutcome,
+  type VolumePlace,
+  type VolumeRecord,
+  VolumeRecordState,
+  type VolumeStandby,
+} from '../../../../shared/wire/gen/volume_records.ts';
+import { rehomed } from '../stored.ts';
+
+export type Directory = { readonly place: VolumePlace | undefined; readonly directory: string };
+
+/** The next version of a record, and the directories that it no longer needs. */
+export type Transition = {
+  readonly record: VolumeRecord;
+  readonly discards?: readonly Directory[];
+};
+
+/** A record that has an operation. */
+export type Operated = VolumeRecord & { readonly operation: VolumeOperation };
+
+export const isOperated = (record: VolumeRecord): record is Operated =>
+  record.operation !== undefined;
+
+const { MOVE, FAILOVER, RESTORE } = VolumeOperationKind;
+
+const REASONS = {
+  [MOVE]: SetAsideDataReason.MOVED,
+  [FAILOVER]: SetAsideDataReason.FAILOVER,
+  [RESTORE]: SetAsideDataReason.RESTORE,
+} as const;
+
+const reasonOf = ({ kind, isRevert }: VolumeOperation): SetAsideDataReason =>
+  isRevert ? SetAsideDataReason.REVERT : REASONS[kind];
+
+/** Short, because users see it in the names of engine volumes. */
+export const directoryOf = (id: string): string => id.slice(0, 12);
+
+export const partIdOf = ({ id, part }: VolumeOperation): string =>
+  part === 0 ? id : `${id}-part${part}`;
+
+/** On the target, for the data that its volume had before the swap. */
+export const replacedDirectoryOf = ({ id }: VolumeOperation): string => `${directoryOf(id)}-old`;
+
+/** Whether a failover swaps in the copy itself, on the node that has it. */
+export const isInPlace = ({ kind, source, target }: VolumeOperation): boolean =>
+  kind === FAILOVER && source?.nodeId === target?.nodeId;
+
+const outcomeOf = ({ id, kind, cause, isRevert }: VolumeOperation, nowMs: number): VolumeOutcome =>
+  VolumeOutcome.create({ operationId: id, kind, cause, isRevert, at: timestampOf(nowMs) });
+
+/** Data that may be the only one of its state, and so is never deleted automatically. */
+const kept = (
+  { target, directory, bytes, epoch }: VolumeOperation,
+  reason: SetAsideDataReason,
+  nowMs: number,
+): SetAsideData =>
+  SetAsideData.create({ place: target, directory, bytes, epoch, reason, at: timestampOf(nowMs) });
+
+/** The outcome of a move whose task cannot start, and whose volume stays on the new node all the same. */
+export const stranded = (undone: VolumeOutcome, why: string, nowMs: number): VolumeOutcome => ({
+  ...undone,
+  // As for a user's move, since the leader does not try again.
+  cause: VolumeOperationCause.USER,
+  at: timestampOf(nowMs),
+  error: `${undone.error}. The volume cannot go back: ${why}`,
+  failedNodeIds: [],
+  gaveUp: false,
+});
+
+/** Ends the operation without its effect. It does not count as a failed attempt. */
+export function calledOff(record: Operated, error: string, nowMs: number): Transition {
+  const { operation, unswapped } = record;
+  const outcome =
+    operation.undoes === undefined
+      ? { ...outcomeOf(operation, nowMs), error }
+      : stranded(operation.undoes, error, nowMs);
+  const next = { ...record, operation: unswapped, unswapped: undefined, outcome };
+  if (operation.step === VolumeOperationStep.SWAPPING) {
+    const staged = kept(operation, SetAsideDataReason.NAMESAKE, nowMs);
+    return { record: { ...next, setAside: [...record.setAside, staged] } };
+  }
+  const { target: place, directory } = operation;
+  return { record: next, discards: isInPlace(operation) ? [] : [{ place, directory }] };
+}
+
+/** The outcome with its error. An automatic move counts as one more failed attempt. */
+export function afterFailure(
+  outcome: VolumeOutcome,
+  error: string,
+  failedNodeIds: readonly string[],
+): VolumeOutcome {
+  if (outcome.cause === VolumeOperationCause.USER) return { ...outcome, error };
+  const gaveUp = failedNodeIds.length >= MOVE_ATTEMPTS;
+  return {
+    ...outcome,
+    error: gaveUp ? `${failedNodeIds.length} moves failed, the last because ${error}` : error,
+    failedNodeIds,
+    gaveUp,
+  };
+}
+
+export function failed(record: Operated, error: string, nowMs: number): Transition {
+  const { operation } = record;
+  const ended = calledOff(record, error, nowMs);
+  if (operation.cause === VolumeOperationCause.USER) return ended;
+  const failedNodeIds = [...(record.outcome?.failedNodeIds ?? []), operation.target?.nodeId ?? ''];
+  const outcome = afterFailure(outcomeOf(operation, nowMs), error, failedNodeIds);
+  return { ...ended, record: { ...ended.record, outcome } };
+}
+
+/** Before other data replaces a lost volume: the next copy would overwrite all that is left of it. */
+export function withLastCopyKept(record: VolumeRecord): VolumeRecord {
+  const copy = newestCopyOf(record);
+  if (copy === undefined) return record;
+  const { place, directory, bytes, capturedAt: at } = copy;
+  const reason = SetAsideDataReason.LAST_COPY;
+  const data = SetAsideData.create({ place, directory, bytes, at, reason, epoch: record.epoch });
+  const emptied = { ...copy, directory: '', capturedAt: undefined };
+  const standbys = record.standbys.map((each) => (each === copy ? emptied : each));
+  return { ...record, standbys, setAside: [...record.setAside, data] };
+}
+
+/** The standby whose copy a failover uses; undefined for data that was set aside. */
+export const sourceStandbyOf = ({ standbys, operation }: Operated): VolumeStandby | undefined =>
+  standbys.find(
+    ({ place, directory }) =>
+      place?.nodeId === operation.source?.nodeId && directory === operation.sourceDirectory,
+  );
+
+/** Forgets the copy that a failover was to use, so that the next failover takes another. */
+export function withoutSource(record: Operated): Operated {
+  const { source, sourceDirectory } = record.operation;
+  const isSource = ({ place, directory }: Directory): boolean =>
+    place?.nodeId === source?.nodeId && directory === sourceDirectory;
+  return {
+    ...record,
+    standbys: record.standbys.map((each) =>
+      isSource(each) ? { ...each, directory: '', capturedAt: undefined } : each,
+    ),
+    setAside: record.setAside.filter((each) => !isSource(each)),
+  };
+}
+
+export type Commit = {
+  /** Whether the former home is still in the cluster, and is not the target's own engine. */
+  readonly leavesData: boolean;
+  readonly bytes: number;
+  readonly nowMs: number;
+};
+
+/** The one write that changes the home and raises the epoch (VMOV4). */
+export function committed(record: Operated, { leavesData, bytes, nowMs }: Commit): Transition {
+  const { operation, unswapped, home } = record;
+  const { target, directory, kind, isRevert, otherNames } = operation;
+  const replacesData = kind === RESTORE || isRevert;
+  const joint =
+    otherNames.length === 0 ? undefined : { otherNames, isRevert, at: timestampOf(nowMs) };
+  const isUsed = (each: Directory): boolean =>
+    each.place?.nodeId === target?.nodeId && each.directory === directory;
+  const former = SetAsideData.create({
+    place: home,
+    directory: `${directoryOf(operation.id)}-former`,
+    reason: reasonOf(operation),
+    // A move's source has not changed since its tasks stopped, which is when the final pass began.
+    at: kind === MOVE ? operation.stepAt : timestampOf(nowMs),
+    bytes: kind === MOVE ? bytes : 0,
+    pending: true,
+    epoch: record.epoch,
+  });
+  const epoch = record.epoch + 1;
+  const step = { step: VolumeOperationStep.SWAPPING, stepAt: timestampOf(nowMs), error: '' };
+  return {
+    record: {
+      ...rehomed(record, target, nowMs),
+      epoch,
+      state: VolumeRecordState.BOUND,
+      operation: { ...operation, ...step, epoch, bytes },
+      unswapped: undefined,
+      unconfirmed: undefined,
+      jointRestore: replacesData ? joint : record.jointRestore,
+      rewinds: rewindsAfter(record, operation, nowMs),
+      failedOver:
+        operation.takeoverId === ''
+          ? record.failedOver
+          : { from: home, to: target, dataAt: operation.dataAt, at: step.stepAt },
+      standbys: record.standbys
+        .map((each) => (isUsed(each) ? { ...each, directory: '', capturedAt: undefined } : each))
+        // Their copies have the data that was replaced, so the next ones are due at once.
+        .map((each) => (replacesData ? { ...each, triedAt: undefined } : each)),
+      setAside: [
+        ...record.setAside.filter((each) => !isUsed(each)),
+        ...(leavesData ? [former] : []),
+        ...(unswapped === undefined ? [] : [kept(unswapped, reasonOf(operation), nowMs)]),
+      ],
+    },
+  };
+}
+
+export type Swap = {
+  /** The size of the data that the swap has set aside; undefined if there was none. */
+  readonly replacedBytes: number | undefined;
+  /** Whether the target had the volume's own data. */
+  readonly wasHome: boolean;
+  readonly nowMs: number;
+};
+
+export function finished(record: Operated, { replacedBytes, wasHome, nowMs }: Swap): Transition {
+  const { operation } = record;
+  const replaced = SetAsideData.create({
+    place: operation.target,
+    directory: replacedDirectoryOf(operation),
+    reason: wasHome ? reasonOf(operation) : SetAsideDataReason.NAMESAKE,
+    at: timestampOf(nowMs),
+    bytes: replacedBytes ?? 0,
+    epoch: wasHome ? record.epoch - 1 : 0,
+  });
+  const setAside = [...record.setAside, ...(replacedBytes === undefined ? [] : [replaced])];
+  const { undoes, services, from, fromStorage: storage, target } = operation;
+  const done = outcomeOf(operation, nowMs);
+  const where = isWithinNode(operation)
+    ? poolDirection(operation)
+    : `to node ${target?.hostname ?? ''}`;
+  const back = `The volume went back ${where}`;
+  const outcome = undoes ? { ...undoes, at: done.at, error: `${undoes.error}. ${back}` } : done;
+  const failedNodeIds = record.outcome?.failedNodeIds ?? [];
+  const trial = services.length === 0 ? undefined : { from, storage, services, failedNodeIds };
+  return { record: { ...record, operation: undefined, outcome, setAside, trial } };
+}
+
+/** The directories of the standbys, complete or not. */
+export const standbyDirectories = (standbys: VolumeRecord['standbys']): readonly Directory[] =>
+  standbys.flatMap(({ place, directory, spareDirectory }) => [
+    { place, directory },
+    { place, directory: spareDirectory },
+  ]);

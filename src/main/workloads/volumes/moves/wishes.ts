@@ -1,0 +1,96 @@
+/** When the leader moves a volume by itself, and what that means for its tasks meanwhile (VMOV5). */
+import { constraintTest } from '../../../../shared/model/constraints.ts';
+import { concurrencyOf, sharesData } from '../../../../shared/model/data-sharing.ts';
+import { claimantOfSlot } from '../../../../shared/model/data.ts';
+import { isHalted } from '../../../../shared/model/volume-moves.ts';
+import { isSticky } from '../../../../shared/model/volumes.ts';
+import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
+import { NodeSpecAvailability } from '../../../../shared/wire/gen/specs.ts';
+import { NodeStatusState } from '../../../../shared/wire/gen/types.ts';
+import {
+  VolumeMode,
+  VolumeOperationCause,
+  type VolumeRecord,
+  VolumeRecordState,
+} from '../../../../shared/wire/gen/volume_records.ts';
+import type { View } from '../../../cluster/store/view.ts';
+import { bindingsOf } from '../bindings.ts';
+import { isSameMachine, nodesOfMachine } from '../machines.ts';
+import { tiesOf } from '../node-data/binds.ts';
+import { slotsOf, type Volume } from './groups.ts';
+
+export const isUp = (node: Node | undefined): node is Node =>
+  node !== undefined && node.status.state !== NodeStatusState.DOWN;
+
+const isDrained = ({ spec }: Node): boolean => spec.availability === NodeSpecAvailability.DRAIN;
+
+export const homeNodesOf = (view: View, { home }: VolumeRecord): readonly Node[] =>
+  nodesOfMachine(view, home?.nodeId ?? '');
+
+/** Whether a drain leaves no node that could run the volume's tasks. */
+export function isHomeDrained(view: View, record: VolumeRecord): boolean {
+  const nodes = homeNodesOf(view, record);
+  return nodes.some(isDrained) && nodes.every((node) => isDrained(node) || !isUp(node));
+}
+
+/** Whether the data cannot be reached: its node is down or removed, or no longer has it. A node whose disk has failed is down. */
+export const isLost = (view: View, record: VolumeRecord): boolean =>
+  record.state === VolumeRecordState.MISSING || !homeNodesOf(view, record).some(isUp);
+
+const follows = ({ mode, state }: VolumeRecord): boolean =>
+  mode === VolumeMode.FOLLOW && state === VolumeRecordState.BOUND;
+
+const needsData = ({ spec }: Service): boolean => sharesData(spec) && concurrencyOf(spec) > 0;
+
+/** The nodes with other data that a sharing service needs together with this volume (DATA5). */
+export function apartFrom(view: View, volume: Volume): readonly Node[] {
+  const homes = volume.value.users.flatMap(({ service: name, slot }) => {
+    const service = view.services.byName(name);
+    if (service === undefined || !needsData(service)) return [];
+    const task = claimantOfSlot(service, slot);
+    const records = bindingsOf(view, task).flatMap(({ record }) => record ?? []);
+    if (records.every(({ id }) => id !== volume.id)) return [];
+    const staying = records
+      .map(({ value }) => value)
+      .filter(({ mode, state }) => isSticky(mode) && state === VolumeRecordState.BOUND);
+    return [...staying, ...tiesOf(view, task)].flatMap(({ home }) => home?.nodeId ?? []);
+  });
+  return [...new Set(homes)]
+    .filter((id) => !isSameMachine(view, id, volume.value.home?.nodeId ?? ''))
+    .flatMap((id) => nodesOfMachine(view, id).filter(isUp));
+}
+
+/** Whether the leader still tries to bring the volume and that data to one node. */
+export const isGathering = (view: View, volume: Volume): boolean =>
+  mayMove(volume.value) && !isLost(view, volume.value) && apartFrom(view, volume).length > 0;
+
+/** Why the volume should leave its home, if it should. */
+export function causeToMove(view: View, volume: Volume): VolumeOperationCause | undefined {
+  const { value: record } = volume;
+  if (!follows(record) || record.staysDuringDrain) return undefined;
+  if (isHomeDrained(view, record)) return VolumeOperationCause.DRAIN;
+  const mustLeave =
+    isHomeExcluded(view, volume) || (!isLost(view, record) && apartFrom(view, volume).length > 0);
+  return mustLeave ? VolumeOperationCause.CONSTRAINTS : undefined;
+}
+
+/** Whether the constraints of a service that uses the volume exclude its node. */
+export function isHomeExcluded(view: View, volume: Volume): boolean {
+  const { value: record } = volume;
+  const nodes = homeNodesOf(view, record);
+  const excluded = record.users.filter(({ service }) => {
+    const constraints = view.services.byName(service)?.spec.task.placement?.constraints ?? [];
+    return nodes.length > 0 && constraints.length > 0 && !nodes.some(constraintTest(constraints));
+  });
+  const stillMounts = (name: string): boolean =>
+    slotsOf(view, volume).some(({ service }) => service.spec.annotations.name === name);
+  return excluded.some(({ service }) => stillMounts(service));
+}
+
+/** Whether the leader still tries to move the volume when something calls for that. */
+export const mayMove = (record: VolumeRecord): boolean =>
+  follows(record) && !record.staysDuringDrain && record.outcome?.gaveUp !== true;
+
+/** Whether the volume's tasks run on its drained home, because it is about to move or is being copied. */
+export const outlastsDrain = (view: View, record: VolumeRecord): boolean =>
+  mayMove(record) && !isHalted(record) && isHomeDrained(view, record);

@@ -1,0 +1,64 @@
+/** The nodes' copies of sent files that tasks have changed (BIND12 to BIND14). */
+import {
+  IGNORED_LABEL,
+  type KeptVersion,
+  keptVersionsOf,
+} from '../../../../shared/model/mount-labels.ts';
+import { printable } from '../../../../shared/restic/output.ts';
+import type { FileCopy } from '../../../../shared/wire/gen/mounts.ts';
+import type { ServiceSpec } from '../../../../shared/wire/gen/specs.ts';
+import { millisOf } from '../../../../shared/model/time.ts';
+import type { View } from '../../../cluster/store/view.ts';
+import { serviceMountsRecords } from './stored.ts';
+import { constraintTest } from '../../../../shared/model/constraints.ts';
+import { canStayWithFiles, concurrencyOf } from '../../../../shared/model/data-sharing.ts';
+import { BIND_LABEL } from '../../../../shared/model/node-data.ts';
+
+/** On nodes that still exist, the oldest first. */
+export const changedCopiesOf = (view: View, { secretId }: KeptVersion): readonly FileCopy[] =>
+  serviceMountsRecords
+    .all(view)
+    .flatMap(({ value }) => value.changedFiles)
+    .filter((copy) => copy.secretId === secretId && view.nodes.get(copy.nodeId) !== undefined)
+    .toSorted((a, b) => millisOf(a.since) - millisOf(b.since));
+
+export const copyText = (view: View, { nodeId, path }: FileCopy): string =>
+  `${printable(path)} on node ${view.nodes.get(nodeId)?.description?.hostname ?? nodeId}`;
+
+/** The copies on nodes that the service's constraints allow. */
+export function reachableCopiesOf(
+  view: View,
+  { task }: ServiceSpec,
+  file: KeptVersion,
+): readonly FileCopy[] {
+  const matches = constraintTest(task.placement?.constraints ?? []);
+  return changedCopiesOf(view, file).filter(({ nodeId }) => {
+    const node = view.nodes.get(nodeId);
+    return node !== undefined && matches(node);
+  });
+}
+
+/** Whether the service's tasks stay with a changed copy of this file. Replicas may each have changed an ignored one. */
+export function staysWith(
+  view: View,
+  spec: ServiceSpec,
+  { isState, secretId }: KeptVersion,
+): boolean {
+  const isIgnored = view.secrets.get(secretId)?.spec.annotations.labels[IGNORED_LABEL] === 'true';
+  return canStayWithFiles(spec) && (isState || (isIgnored && concurrencyOf(spec) <= 1));
+}
+
+export type FileTie = { readonly file: KeptVersion; readonly copy: FileCopy };
+
+export const changedFilesOf = (view: View, spec: ServiceSpec): readonly FileTie[] =>
+  keptVersionsOf(spec.task).flatMap((file) =>
+    reachableCopiesOf(view, spec, file).map((copy) => ({ file, copy })),
+  );
+
+/** The changed state files that keep a service on a node. */
+export const fileTiesOf = (view: View, spec: ServiceSpec): readonly FileTie[] =>
+  changedFilesOf(view, spec).filter(({ file }) => staysWith(view, spec, file));
+
+export const waysToUntie = (view: View, { copy }: FileTie): string =>
+  `To use another node, copy ${copyText(view, copy)} into the project under a new name, mount that, and deploy. ` +
+  `To start with the file as it was sent, set the service label ${BIND_LABEL}=unpinned`;

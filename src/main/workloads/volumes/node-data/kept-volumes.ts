@@ -1,0 +1,90 @@
+/** The anonymous volumes that a slot keeps. Its tasks mount them by name, so the rules of named volumes apply (ANON6). */
+import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
+import { type Claimant, dataKindOf } from '../../../../shared/model/data.ts';
+import { cleanPath, mountsOf } from '../../../../shared/model/docker-socket.ts';
+import { isEngineNode } from '../../../../shared/model/engines.ts';
+import { ANONYMOUS } from '../../../../shared/model/node-data.ts';
+import { localVolumesOf } from '../../../../shared/model/volumes.ts';
+import { AnonymousRecord } from '../../../../shared/wire/gen/mounts.ts';
+import type { Service } from '../../../../shared/wire/gen/objects.ts';
+import { Mount, MountType } from '../../../../shared/wire/gen/types.ts';
+import type { VolumeRecord } from '../../../../shared/wire/gen/volume_records.ts';
+import { RecordKind, type Stored } from '../../../cluster/store/record-kind.ts';
+import type { TaskRow, View } from '../../../cluster/store/view.ts';
+import { policyModeOf, settingsOf, volumeRecords } from '../stored.ts';
+import { mountsRecordOf, writtenTargetsOf } from './stored.ts';
+
+type ServiceSlot = Pick<AnonymousRecord, 'serviceId' | 'slot'>;
+
+const keyOf = ({ serviceId, slot }: ServiceSlot): string => `${serviceId}.${slot}`;
+
+export const anonymousRecords = new RecordKind<AnonymousRecord>(
+  'anonymous-volume',
+  AnonymousRecord,
+  keyOf,
+);
+
+export const anonymousRecordsOf = (
+  view: View,
+  slot: ServiceSlot,
+): readonly Stored<AnonymousRecord>[] => anonymousRecords.find(view, keyOf(slot));
+
+/** Undefined once a user has removed the volume. */
+export const volumeRecordOf = (view: View, { volume }: AnonymousRecord): VolumeRecord | undefined =>
+  volumeRecords.find(view, volume)[0]?.value;
+
+const NONE: readonly Mount[] = [];
+
+/** The mounts that a task gets in addition to its spec's, or in place of their anonymous volumes. */
+export function keptMountsOf(view: View, task: Claimant): readonly Mount[] {
+  if (!hasComposeDefaults(task.serviceAnnotations)) return NONE;
+  return anonymousRecordsOf(view, task).flatMap(({ value }) => {
+    const { target, volume: source, isDeclared, isDetached } = value;
+    if (isDetached || volumeRecordOf(view, value) === undefined) return [];
+    const asked = mountsOf(task.spec).find((mount) => cleanPath(mount.target) === target);
+    if (asked !== undefined) return dataKindOf(asked) === 'anonymous' ? { ...asked, source } : [];
+    return isDeclared ? [] : Mount.create({ type: MountType.VOLUME, source, target });
+  });
+}
+
+/** The slots that keep a volume, with or without a task, in ascending order. */
+export function keptSlotsOf(view: View, service: Service): readonly number[] {
+  if (writtenTargetsOf(view, service).length === 0) return [];
+  const slots = anonymousRecords
+    .all(view)
+    .flatMap(({ value }) =>
+      value.serviceId === service.id && !value.isDetached ? value.slot : [],
+    );
+  return [...new Set(slots)].toSorted((a, b) => a - b);
+}
+
+/** All mounts of a task that can have a volume record. */
+export function volumeMountsOf(view: View, task: Claimant): readonly Mount[] {
+  const kept = keptMountsOf(view, task);
+  return kept.length === 0 ? localVolumesOf(task.spec) : [...localVolumesOf(task.spec), ...kept];
+}
+
+const namesVolume = (service: Service | undefined, name: string): boolean =>
+  service !== undefined && mountsOf(service.spec.task).some(({ source }) => source === name);
+
+/** Whether tasks start without this volume when its node is lost: it is anonymous, and no user has set anything for it or mounted it by name (ANON9). */
+export const isExpendable = (view: View, record: VolumeRecord): boolean =>
+  ANONYMOUS.test(record.name) &&
+  (settingsOf(view, record) ?? policyModeOf(view, record.name, record.source)) === undefined &&
+  !record.users.some(({ service }) => namesVolume(view.services.byName(service), record.name)) &&
+  record.users.some(({ service, slot }) =>
+    anonymousRecordsOf(view, { serviceId: view.services.byName(service)?.id ?? '', slot }).some(
+      ({ value }) => value.volume === record.name,
+    ),
+  );
+
+/** Whether the task's node reports its writes to anonymous volumes. */
+export function isWatched(view: View, row: TaskRow): boolean {
+  const node = view.nodes.get(row.nodeId);
+  return (
+    hasComposeDefaults(row.shared().serviceAnnotations) &&
+    node !== undefined &&
+    !isEngineNode(node) &&
+    mountsRecordOf(view, row.serviceId)?.unwatchedNodeIds.includes(node.id) !== true
+  );
+}

@@ -1,0 +1,77 @@
+/** Why a restore lets no task of a service start: its stack is halted (BAK41), or waits for `after_restore` (BAK46). */
+import { withDependencies } from '../../../shared/model/depends-on.ts';
+import { isRun } from '../../../shared/model/runs.ts';
+import { CAUSE_WORDS } from '../../../shared/model/task-cause.ts';
+import { stackOf } from '../../../shared/stack/labels.ts';
+import type { Service } from '../../../shared/wire/gen/objects.ts';
+import type { View } from '../../cluster/store/view.ts';
+import { hookServiceOf } from './backup-hooks.ts';
+import { awaitsAfterRestore, backupStateOf } from './backup-state.ts';
+import type { Volume } from './moves/groups.ts';
+import { haltingVolumeOf, owningStackOf } from './moves/stack-halt.ts';
+import { settingsOf, volumeRecords } from './stored.ts';
+
+type Hook = {
+  readonly volume: Volume;
+  readonly service: Service;
+  /** Its service, and all that this depends on. */
+  readonly needed: ReadonlySet<Service>;
+};
+
+/** Whether the volume has restored data that its command has yet to load. */
+function isUnloaded(view: View, volume: Volume): boolean {
+  const { rewinds, operation } = volume.value;
+  // A restore by an older version has left no rewind, and its stack has been running since.
+  if (rewinds.length === 0 || !awaitsAfterRestore(view, volume)) return false;
+  const { hookOperationId, hookFailure } = backupStateOf(view, volume.id) ?? {};
+  // During the download the volume has its earlier data, whose command may have failed.
+  return operation?.id !== hookOperationId || hookFailure !== undefined;
+}
+
+function openHooksOf(view: View, stack: string): readonly Hook[] {
+  return volumeRecords
+    .all(view)
+    .filter((volume) => isUnloaded(view, volume))
+    .flatMap((volume) => {
+      const backup = settingsOf(view, volume.value)?.backup;
+      const name = backup && hookServiceOf(view, volume, backup).service;
+      const all = [...view.services.all()];
+      const service = all.find(({ spec }) => spec.annotations.name === name);
+      // A volume that a restore has created has no stack until a task is placed.
+      if (
+        service === undefined ||
+        (owningStackOf(view, volume.value) || stackOf(service)) !== stack
+      )
+        return [];
+      return { volume, service, needed: withDependencies([service], all) };
+    });
+}
+
+function awaitedHookOf(view: View, own: Service): Hook | undefined {
+  const stack = stackOf(own) ?? '';
+  // A user may need a one-off command to repair the data.
+  if (stack === '' || isRun(own.spec.annotations)) return undefined;
+  const hooks = openHooksOf(view, stack);
+  // A service with a command of its own also waits for those of its dependencies.
+  const due = hooks.filter(({ service, needed }) =>
+    hooks.every((other) => other.service === service || !needed.has(other.service)),
+  );
+  const isNeeded = due.some(({ needed }) => needed.values().some(({ id }) => id === own.id));
+  return isNeeded ? undefined : due[0];
+}
+
+export const isHeldByRestore = (view: View, service: Service): boolean =>
+  (haltingVolumeOf(view, service) ?? awaitedHookOf(view, service)) !== undefined;
+
+/** The error of a task that waits for an `after_restore` command; undefined if the service's tasks do not. */
+export function hookWaitText(view: View, service: Service): string | undefined {
+  const hook = awaitedHookOf(view, service);
+  if (hook === undefined) return undefined;
+  const { name } = hook.volume.value;
+  const command = `its after_restore command in service ${hook.service.spec.annotations.name}`;
+  const error = backupStateOf(view, hook.volume.id)?.hookError;
+  const again = `skein backup after-restore ${name}`;
+  return error
+    ? `${CAUSE_WORDS.volume}${name}: ${command} has failed: ${error}. Run it again with "${again}", or add --skip to start without it`
+    : `${CAUSE_WORDS.volume}${name}, which is being restored: ${command} must succeed first. To start without it: ${again} --skip`;
+}

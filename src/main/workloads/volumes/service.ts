@@ -1,0 +1,325 @@
+/** The leader's `Volumes` service: the calls behind `skein volume`. */
+import type { Env } from '../../../shared/kit/env.ts';
+import { RUNTIME_PLUGIN } from '../../../shared/model/plugins.ts';
+import { volumeNameProblem } from '../../../shared/model/volume-names.ts';
+import { modeName, VOLUME_MODES } from '../../../shared/model/volumes.ts';
+import type { Node } from '../../../shared/wire/gen/objects.ts';
+import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
+import { VolumeStorage } from '../../../shared/wire/gen/volume_records.ts';
+import {
+  type AdoptVolumeRequest,
+  type NamedVolume,
+  type RemoveNamedVolumeRequest,
+  RemoveNamedVolumeResponse,
+  type SetVolumeModeRequest,
+  type SetVolumeModeResponse,
+  type SetVolumeSettingsRequest,
+  type SetVolumeSettingsResponse,
+  type ListNamedVolumesRequest,
+  type ListNamedVolumesResponse,
+} from '../../../shared/wire/gen/volumes.ts';
+import { failedPrecondition, invalidArgument, required } from '../../../shared/rpc/refusals.ts';
+import { implement, type Implementation } from '../../cluster/rpc/service.ts';
+import type { Store, Transaction } from '../../cluster/store/transaction.ts';
+import type { View } from '../../cluster/store/view.ts';
+import { refuseAmbiguousHooks } from './backup-hooks.ts';
+import { listVolumes, progressOf, reportedStatus } from './listing.ts';
+import { nodesOfMachine } from './machines.ts';
+import { serviceMounts } from './mounts.ts';
+import { beginIfSupported, beginMove, cancelOperation, drainWithVolumes } from './moves/begin.ts';
+import { beginFailover, planFailover } from './moves/failover.ts';
+import type { JobReports } from './moves/job-board.ts';
+import { revert } from './moves/revert.ts';
+import type { NodeVolumes } from './node-volumes.ts';
+import {
+  adopt,
+  planSettings,
+  planMode,
+  remove,
+  removePolicy,
+  removeSetAside,
+  reset,
+  setMode,
+} from './operations.ts';
+import { changePool, listPools, type PoolNodes } from './pools.ts';
+import { splitOf } from './split.ts';
+import { placeOf, updatePolicy, volumeRecords, volumePolicies } from './stored.ts';
+import { confirmPlace } from './unconfirmed.ts';
+import { refuseAutomaticFailover } from './leases/refusals.ts';
+import { foreignWriters } from './foreign/writers.ts';
+import { isStackPolicyName } from '../../../shared/model/stack-policy.ts';
+import { planStackPolicy, setStackPolicy, stopInheriting } from './stack-policies.ts';
+import { stopExpectingHooks } from './expected-hook.ts';
+
+const { UNCHANGED, POOL } = VolumeStorage;
+
+export type VolumesContext = {
+  readonly store: Store;
+  readonly env: Env;
+  readonly nodes: NodeVolumes;
+  readonly reports: JobReports;
+  readonly pools: PoolNodes;
+  /** The `protectionWarnings` of volumes. */
+  readonly warningsIn?: (view: View) => (volume: NamedVolume) => readonly string[];
+  /** Rejects unless every manager has the feature. */
+  readonly requireSupport: (
+    feature:
+      | 'volumes'
+      | 'volume-moves'
+      | 'volume-recovery'
+      | 'backup-guards'
+      | 'auto-failover'
+      | 'live-copies'
+      | 'drills'
+      | 'stack-restores'
+      | 'stack-policies'
+      | 'volume-pools',
+  ) => Promise<void>;
+};
+
+const sizesIn =
+  ({ nodes, reports }: VolumesContext) =>
+  (nodeId: string, name: string): { bytes: number } | undefined => {
+    const bytes = nodes.volumeOn(nodeId, name)?.size?.bytes ?? reports.sizeOf(nodeId, name);
+    return bytes === undefined ? undefined : { bytes };
+  };
+
+export function volumesService(context: VolumesContext): Implementation {
+  const { store, env, nodes, reports, requireSupport } = context;
+  const write = async <T>(change: (tx: Transaction) => T): Promise<T> => {
+    await requireSupport('volume-moves');
+    return await store.update(change);
+  };
+  return implement('Volumes', {
+    ListNamedVolumes: (request) => listNamed(context, request),
+    ListForeignWriters: () => ({ writers: store.view((view) => foreignWriters(view, nodes)) }),
+    ListPools: () => ({ pools: store.view((view) => listPools(view, reports)) }),
+    ChangePool: (request, _caller, { signal }) => changePool(context, request, signal),
+    SetMode: (request) => changeMode(context, request),
+    SetSettings: (request) => changeSettings(context, request),
+    Move: async (request) => {
+      if (request.storage !== UNCHANGED) await requireSupport('volume-pools');
+      return await write((tx) => beginMove(tx, env, request, nodes.storageOf));
+    },
+    Cancel: async ({ id }) => {
+      await store.update((tx) => cancelOperation(tx, env, id));
+      return {};
+    },
+    FailOver: (request) =>
+      write((tx) =>
+        request.dryRun ? planFailover(tx, request).summary : beginFailover(tx, env, request),
+      ),
+    Drain: async ({ nodeId, leaveVolumes }) => {
+      await store.update((tx) => drainWithVolumes(tx, nodeId, leaveVolumes));
+      return {};
+    },
+    RemoveSetAside: async (request) => {
+      await store.update((tx) => removeSetAside(tx, request, env.newId));
+      return {};
+    },
+    Adopt: async (request) => {
+      await adoptOnNode(context, request);
+      return {};
+    },
+    Confirm: async ({ id }) => {
+      await store.update((tx) => confirmPlace(tx, required(id, 'the volume ID')));
+      return {};
+    },
+    Revert: async (request) => {
+      await requireSupport('volume-recovery');
+      return await beginIfSupported(store, requireSupport, (tx) => revert(tx, env, request));
+    },
+    Reset: async ({ id }) => {
+      await store.update((tx) => reset(tx, required(id, 'the volume ID'), env.nowMs()));
+      return {};
+    },
+    Remove: (request) =>
+      (request.nodeId === '' ? removeWithData : removeSeparate)(context, request),
+  });
+}
+
+function listNamed(
+  context: VolumesContext,
+  { withAbilities, ownersOf }: ListNamedVolumesRequest,
+): ListNamedVolumesResponse {
+  const { store, env, nodes, reports } = context;
+  return {
+    stackPolicies: store.view((view) =>
+      volumePolicies.all(view).flatMap(({ value }) => (value.coverage ? value : [])),
+    ),
+    owners: Object.fromEntries(ownersOf.flatMap((name) => ownerOf(context, name))),
+    nodes: (withAbilities ? store.view((view) => [...view.nodes.all()]) : []).flatMap((node) => {
+      const abilities = reports.abilitiesOf(node.id);
+      return abilities === undefined ? [] : { ...placeOf(node), abilities };
+    }),
+    volumes: store.view((view) => {
+      const warningsOf = context.warningsIn?.(view);
+      return withSplits(view, nodes, listVolumes(view, sizesIn(context))).map((volume) => ({
+        ...volume,
+        status: reportedStatus(volume, (id, name) => nodes.lacks(id, name), env.nowMs()),
+        progress: volume.progress ?? progressOf(reports, volume),
+        captures: volume.nodeIds.flatMap((id) => reports.capturesOf(id, volume.id) ?? [])[0],
+        isPooled: volume.nodeIds.some((id) => nodes.storageOf(id, volume.name) === POOL),
+        protectionWarnings: warningsOf?.(volume) ?? [],
+      }));
+    }),
+  };
+}
+
+function withSplits(
+  view: View,
+  nodes: NodeVolumes,
+  volumes: readonly NamedVolume[],
+): NamedVolume[] {
+  const mounts = serviceMounts(view);
+  return volumes.map((volume) => ({
+    ...volume,
+    split: splitOf(view, volume, mounts.get(volume.name) ?? [], nodes.named(volume.name)),
+  }));
+}
+
+/** The name and its stack, if it has one. Nodes also know older volumes, and those that have no record. */
+function ownerOf({ store, nodes }: VolumesContext, name: string): readonly [string, string][] {
+  const records = store.view((view) => volumeRecords.find(view, name));
+  const stack = records.find(({ value }) => value.stack !== '')?.value.stack ?? nodes.stackOf(name);
+  return stack === undefined ? [] : [[name, stack]];
+}
+
+async function changeMode(
+  { store, env, requireSupport }: VolumesContext,
+  { name, mode, dryRun }: SetVolumeModeRequest,
+): Promise<SetVolumeModeResponse> {
+  const problem = volumeNameProblem(name);
+  if (problem !== undefined) throw invalidArgument(`cannot set the mode of a volume: ${problem}`);
+  if (modeName(mode) === '') {
+    throw invalidArgument(
+      `cannot set the mode of volume ${name}: use one of ${VOLUME_MODES.join(', ')}`,
+    );
+  }
+  const plan = store.head((view) => planMode(view, name, mode));
+  if (plan.isChange) await requireSupport('volumes');
+  const { isChange, previous } = dryRun
+    ? plan
+    : await store.update((tx) => setMode(tx, name, mode, env.newId));
+  return { changed: isChange, previous };
+}
+
+async function changeSettings(
+  { store, env, requireSupport }: VolumesContext,
+  request: SetVolumeSettingsRequest,
+): Promise<SetVolumeSettingsResponse> {
+  const { name, settings, dryRun } = request;
+  // It loads the parser of schedules.
+  const { settingsProblem } = await import('../../../shared/spec/volume-settings.ts');
+  const isStack = isStackPolicyName(name);
+  const problem =
+    volumeNameProblem(isStack ? name.replace(':', '_') : name) ??
+    (settings && settingsProblem(settings));
+  if (problem !== undefined) throw invalidArgument(`cannot update volume ${name}: ${problem}`);
+  const { changed, previous, next } = store.head((view) =>
+    isStack ? planStackPolicy(view, request) : planSettings(view, request),
+  );
+  if (changed && request.coverage) await requireSupport('stack-policies');
+  store.head((view) => refuseAmbiguousHooks(view, name, previous.backup, next.backup));
+  if (changed && next.backup?.service) await requireSupport('backup-guards');
+  if (changed && next.backup?.drill) await requireSupport('drills');
+  if (changed && next.copies?.noPause) await requireSupport('live-copies');
+  if (changed && next.copies?.failover) await requireSupport('auto-failover');
+  if (next.copies?.failover && !previous.copies?.failover)
+    store.head((view) => refuseAutomaticFailover(view, name));
+  if (changed) await requireSupport('volume-moves');
+  if (!changed || dryRun) return { changed, previous };
+  await store.update((tx) => {
+    stopExpectingHooks(tx);
+    if (isStack) setStackPolicy(tx, request, env.newId);
+    else {
+      updatePolicy(tx, name, { settings: planSettings(tx, request).own }, env.newId);
+      stopInheriting(tx, request);
+    }
+  });
+  return { changed, previous };
+}
+
+function adoptOnNode(
+  { store, env, nodes }: VolumesContext,
+  request: AdoptVolumeRequest,
+): Promise<void> {
+  const id = required(request.id, 'the volume ID');
+  const nodeId = required(request.nodeId, 'the node ID');
+  return store.update((tx) => {
+    const name = volumeRecords.get(tx, id)?.value.name;
+    const node = tx.nodes.get(nodeId);
+    if (name !== undefined && node !== undefined && nodes.lacks(nodeId, name)) {
+      throw failedPrecondition(
+        `cannot adopt volume ${name} on node ${placeOf(node).hostname}: the node has no volume of that ` +
+          'name. Create it there and copy the data into it first',
+      );
+    }
+    adopt(tx, id, nodeId, env.nowMs());
+  });
+}
+
+/** Why none of these nodes, which share one Docker Engine, can be told to delete a volume. */
+function whyUnreachable(machine: readonly Node[]): string {
+  if (machine.length === 0) return 'the node was removed from the cluster';
+  if (machine.every(({ status }) => status.state === NodeStatusState.DOWN))
+    return 'the node is down';
+  const isSkein = machine.some(({ description }) =>
+    description?.engine?.plugins.some(({ type }) => type === RUNTIME_PLUGIN),
+  );
+  return isSkein
+    ? 'the node is not connected, or runs an older version of Skein'
+    : 'the node is a Docker Engine';
+}
+
+async function removeSeparate(
+  context: VolumesContext,
+  { name, nodeId }: RemoveNamedVolumeRequest,
+): Promise<RemoveNamedVolumeResponse> {
+  const separate = context.store
+    .head((view) =>
+      withSplits(
+        view,
+        context.nodes,
+        listVolumes(view, () => undefined),
+      ),
+    )
+    .flatMap((volume) => (volume.name === name ? (volume.split?.volumes ?? []) : []))
+    .filter((each) => each.nodeId === nodeId);
+  if (separate.length === 0 || separate.some(({ usedBy }) => usedBy.length > 0)) {
+    throw failedPrecondition(
+      `cannot remove volume ${name}: that node has no unused separate volume of this name; see "skein volume ls"`,
+    );
+  }
+  return await deleteOn(context, nodeId, name, '');
+}
+
+async function removeWithData(
+  context: VolumesContext,
+  request: RemoveNamedVolumeRequest,
+): Promise<RemoveNamedVolumeResponse> {
+  const { store, env } = context;
+  const { id } = request;
+  if (id === '') {
+    await store.update((tx) => removePolicy(tx, required(request.name, 'the volume name')));
+    return RemoveNamedVolumeResponse.create();
+  }
+  const { name, home } = await store.update((tx) => remove(tx, id, env.newId));
+  if (home === undefined) return RemoveNamedVolumeResponse.create();
+  return await deleteOn(context, home.nodeId, name, id);
+}
+
+async function deleteOn(
+  { store, nodes }: VolumesContext,
+  nodeId: string,
+  name: string,
+  recordId: string,
+): Promise<RemoveNamedVolumeResponse> {
+  const machine = store.view((view) => nodesOfMachine(view, nodeId));
+  const node = machine.find(
+    (each) => each.status.state !== NodeStatusState.DOWN && nodes.takesOrders(each.id),
+  );
+  if (node === undefined) return { keptBecause: whyUnreachable(machine), failed: false };
+  const error = await nodes.delete(node.id, name, recordId);
+  return { keptBecause: error, failed: error !== '' };
+}

@@ -1,0 +1,136 @@
+/** Finds volumes whose data is on several hosts although nobody asked for one on each node (SPLIT1, SPLIT2). */
+import { nodeNames, skeinCommand } from '../../../shared/client/diagnosis.ts';
+import { constraintTest } from '../../../shared/model/constraints.ts';
+import { GROUP_LABEL } from '../../../shared/model/data-groups.ts';
+import { concurrencyOf, keepsReplicasApart } from '../../../shared/model/data-sharing.ts';
+import { declaringStackOf } from '../../../shared/stack/labels.ts';
+import type { Node } from '../../../shared/wire/gen/objects.ts';
+import { VolumeMode } from '../../../shared/wire/gen/volume_records.ts';
+import type { NamedVolume, ReportedVolume, VolumeSplit } from '../../../shared/wire/gen/volumes.ts';
+import type { View } from '../../cluster/store/view.ts';
+import { machineOf } from './machines.ts';
+import { placedTasks, type ServiceMount, taskMounts } from './mounts.ts';
+import { placeOf, volumeRecords } from './stored.ts';
+import { gatherCommands } from '../../../shared/client/consequences/fixes.ts';
+
+/** The volume of one name on a host. */
+type Part = { readonly node: Node; readonly users: Set<string>; report?: ReportedVolume };
+
+/** A service that was scaled down to one replica has still asked for the volumes of the others. */
+function asksForOwn({ service: { spec } }: ServiceMount, home: Node | undefined): boolean {
+  const pair = { ...spec, mode: { case: 'replicated', value: { replicas: 2n } } } as const;
+  return (
+    keepsReplicasApart(concurrencyOf(spec) > 1 ? spec : pair) ||
+    (home !== undefined && !constraintTest(spec.task.placement?.constraints ?? [])(home))
+  );
+}
+
+function partsOf(
+  view: View,
+  { name, record, usedBy }: NamedVolume,
+  mounts: readonly ServiceMount[],
+  reports: ReadonlyMap<string, ReportedVolume>,
+): readonly Part[] {
+  const parts = new Map<string, Part>();
+  const partOn = (nodeId = ''): Part | undefined => {
+    const node = view.nodes.get(nodeId);
+    return node && parts.getOrInsert(machineOf(node), { node, users: new Set() });
+  };
+  const home = view.nodes.get(record?.home?.nodeId ?? '');
+  const together = mounts.filter((mount) => !asksForOwn(mount, home));
+  const services = together.map(({ service }) => service.spec.annotations.name);
+  for (const task of placedTasks(
+    view,
+    services.filter((each) => usedBy.includes(each)),
+    name,
+  )) {
+    // A reader in a group needs the same files as the writers.
+    const isInGroup = GROUP_LABEL in task.shared().serviceAnnotations.labels;
+    if (isInGroup || taskMounts(view, task, name).some(({ readonly }) => !readonly))
+      partOn(task.nodeId)?.users.add(task.shared().serviceAnnotations.name);
+  }
+  for (const [nodeId, report] of reports) Object.assign(partOn(nodeId) ?? {}, { report });
+  const records = volumeRecords.find(view, name).map(({ value }) => value);
+  const homes = new Set(records.map((each) => partOn(each.home?.nodeId)));
+  // These have data that a user has given up, or that another problem or list names.
+  const known = new Set(
+    records
+      .flatMap(({ formerHomes, setAside }) => [
+        ...formerHomes.filter(({ nodeId }) =>
+          setAside.every(({ place }) => place?.nodeId !== nodeId),
+        ),
+        ...setAside.flatMap(({ pending, place }) => (pending ? [place] : [])),
+      ])
+      .map((place) => partOn(place?.nodeId)),
+  );
+  const stacks = [
+    ...records.flatMap(({ stack }) => stack || []),
+    ...mounts.flatMap(({ mount }) => (mount.readonly ? [] : (declaringStackOf(mount) ?? ''))),
+  ];
+  // A volume with a marker was a home once, and one of another stack only has the same name.
+  const isLeftOver = ({ report }: Part): boolean =>
+    together.length === mounts.length && report?.recordId === '' && stacks.includes(report.stack);
+  return [...parts.values()]
+    .filter((part) => part !== partOn(home?.id))
+    .filter(
+      (part) => part.users.size > 0 || (isLeftOver(part) && !known.has(part) && !homes.has(part)),
+    )
+    .toSorted((a, b) => placeOf(a.node).hostname.localeCompare(placeOf(b.node).hostname));
+}
+
+function adviceOf(
+  view: View,
+  { name, record }: NamedVolume,
+  parts: readonly Part[],
+): Pick<VolumeSplit, 'problem' | 'command'> {
+  const nodes = parts.map(({ node }) => node);
+  const home = view.nodes.get(record?.home?.nodeId ?? '');
+  const setMode = (mode: string): string => skeinCommand('volume', 'update', '--mode', mode, name);
+  const cause =
+    `its data is split over separate volumes on ${nodeNames(home ? [home, ...nodes] : nodes)}. ` +
+    `If each node should have its own, run "${setMode('per-node')}". Otherwise`;
+  const users = [...new Set(parts.flatMap((part) => [...part.users]))].toSorted();
+  if (users.length === 0 && record !== undefined) {
+    const references = nodes.map((node) => `${name}@${placeOf(node).hostname}`);
+    return {
+      problem: `${cause} copy the files that you need from ${nodeNames(nodes)}, where no task uses them, and delete the rest`,
+      command: skeinCommand('volume', 'rm', ...references),
+    };
+  }
+  // The last replica of any other service could stay on another node.
+  const keepers = record?.users.map(({ service }) => service) ?? users.slice(0, 1);
+  const specs = users.flatMap((each) => view.services.byName(each)?.spec ?? []);
+  return {
+    problem: `${cause} bring the tasks to one node; the other volumes are kept, but not merged`,
+    command: gatherCommands(specs, setMode('follow'), (each) => keepers.includes(each)).join(
+      ' && ',
+    ),
+  };
+}
+
+/** @param reports the volumes of this name, by node ID */
+export function splitOf(
+  view: View,
+  volume: NamedVolume,
+  mounts: readonly ServiceMount[],
+  reports: ReadonlyMap<string, ReportedVolume>,
+): VolumeSplit | undefined {
+  const { record, writtenMode } = volume;
+  if (writtenMode === VolumeMode.PER_NODE || record?.operation || record?.unconfirmed)
+    return undefined;
+  if (reports.values().some(({ isLocal }) => !isLocal)) return undefined;
+  const fixed = mounts.filter(({ name, mount }) => name === mount.source && !name.includes('{{'));
+  const parts = partsOf(view, volume, fixed, reports);
+  if (parts.length < (record?.home === undefined ? 2 : 1)) return undefined;
+  const volumes = parts.map(({ node, users, report }) => ({
+    ...placeOf(node),
+    size: report?.size,
+    usedBy: [...users].toSorted(),
+  }));
+  // Outside stacks, a volume on each node is Swarm's documented default.
+  const isProblem =
+    writtenMode !== VolumeMode.LOOSE &&
+    volumes.some(({ usedBy, size }) => usedBy.length > 0 || size?.bytes !== 0) &&
+    fixed.some(({ mount }) => declaringStackOf(mount) !== undefined);
+  return { volumes, ...(isProblem ? adviceOf(view, volume, parts) : { problem: '', command: '' }) };
+}

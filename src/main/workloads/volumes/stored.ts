@@ -1,0 +1,120 @@
+/** The stored records of named volumes, and the policies that users set for them. */
+import { deepEqual } from '../../../shared/kit/deep-equal.ts';
+import { timestampOf } from '../../../shared/model/time.ts';
+import type { Node } from '../../../shared/wire/gen/objects.ts';
+import {
+  VolumeDiscard,
+  type VolumeFailoverSettings,
+  VolumeMode,
+  type VolumePlace,
+  VolumePolicy,
+  VolumeRecord,
+  type VolumeSettings,
+} from '../../../shared/wire/gen/volume_records.ts';
+import { RecordKind, type Stored } from '../../cluster/store/record-kind.ts';
+import type { Transaction } from '../../cluster/store/transaction.ts';
+import type { View } from '../../cluster/store/view.ts';
+import { stackPolicyName, withInherited } from '../../../shared/model/stack-policy.ts';
+import { stackOf } from '../../../shared/stack/labels.ts';
+
+export const volumeRecords = new RecordKind('volume', VolumeRecord, ({ name }) => name);
+
+/** At most one for a name. */
+export const volumePolicies = new RecordKind('volume-policy', VolumePolicy, ({ name }) => name);
+
+export const volumeDiscards = new RecordKind('volume-discard', VolumeDiscard, ({ name }) => name);
+
+/** Former homes that a record lists. */
+const FORMER_HOMES_MAX = 8;
+
+/** The mode that the user has set for a volume, by its own name or else by its template. */
+export function policyModeOf(view: View, name: string, source: string): VolumeMode | undefined {
+  return policiesOf(view, name, source).find(({ mode }) => mode !== VolumeMode.UNSET)?.mode;
+}
+
+/** A record, or only the names of a volume. Without a record, a volume inherits nothing. */
+type Volume = Pick<VolumeRecord, 'name' | 'source'> &
+  Partial<Pick<VolumeRecord, 'stack' | 'users'>>;
+
+/** The stack that has declared the volume. An external volume counts for the first stack that uses it. */
+export function stackOfVolume(view: View, { stack, users = [] }: Volume): string | undefined {
+  if (stack) return stack;
+  return users
+    .flatMap(({ service }) => view.services.byName(service) ?? [])
+    .map(stackOf)
+    .find(Boolean);
+}
+
+/** The policy of the volume's stack, unless the user has declared the volume a cache with mode `loose`. */
+export function stackPolicyOf(view: View, volume: Volume): Stored<VolumePolicy> | undefined {
+  const stack = stackOfVolume(view, volume);
+  const [policy] = stack === undefined ? [] : volumePolicies.find(view, stackPolicyName(stack));
+  return policy && policyModeOf(view, volume.name, volume.source) !== VolumeMode.LOOSE
+    ? policy
+    : undefined;
+}
+
+/** The settings under the volume's own name, or else under its template. */
+export const ownSettingsOf = (view: View, { name, source }: Volume): VolumeSettings | undefined =>
+  policiesOf(view, name, source).find(({ settings }) => settings !== undefined)?.settings;
+
+/** The settings for copies and backups that apply to the volume. */
+export const settingsOf = (view: View, volume: Volume): VolumeSettings | undefined =>
+  withInherited(stackPolicyOf(view, volume)?.value, volume, ownSettingsOf(view, volume));
+
+/** The volume of this name. A template gets the stack of the volumes that are named by it. */
+export function volumeNamed(view: View, name: string): Volume {
+  const record =
+    volumeRecords.find(view, name)[0] ??
+    volumeRecords.all(view).find(({ value }) => value.source === name);
+  return { source: name, ...record?.value, name };
+}
+
+/** Undefined unless failover is automatic. */
+export const failoverOf = (view: View, volume: Volume): VolumeFailoverSettings | undefined =>
+  settingsOf(view, volume)?.copies?.failover;
+
+const policiesOf = (view: View, name: string, source: string): readonly VolumePolicy[] =>
+  [...volumePolicies.find(view, name), ...volumePolicies.find(view, source)].map(
+    ({ value }) => value,
+  );
+
+/** Changes the policy of a name or template, or creates it. */
+export function updatePolicy(
+  tx: Transaction,
+  name: string,
+  change: Partial<Omit<VolumePolicy, 'name'>>,
+  newId: () => string,
+): void {
+  const [policy] = volumePolicies.find(tx, name);
+  const next = { ...(policy?.value ?? VolumePolicy.create({ name })), ...change };
+  if (policy === undefined) volumePolicies.create(tx, newId(), next);
+  else if (!deepEqual(next, policy.value)) volumePolicies.update(tx, policy.id, next);
+}
+
+export const placeOf = (node: Node): VolumePlace => ({
+  nodeId: node.id,
+  hostname: node.description?.hostname ?? node.id,
+});
+
+/** The record with another home, or with none; the one that it had becomes a former home. */
+export function rehomed(
+  record: VolumeRecord,
+  home: VolumePlace | undefined,
+  nowMs: number,
+): VolumeRecord {
+  const formerHomes = [...(record.home === undefined ? [] : [record.home]), ...record.formerHomes]
+    .filter(({ nodeId }) => nodeId !== home?.nodeId)
+    .slice(0, FORMER_HOMES_MAX);
+  const since = timestampOf(nowMs);
+  return {
+    ...record,
+    home,
+    formerHomes,
+    since,
+    leftBehind: false,
+    hasOnlySentFiles: false,
+    trial: undefined,
+    lease: undefined,
+  };
+}

@@ -1,0 +1,130 @@
+/** A worker's reports and deletions, between a mock Docker Engine and the leader's services. */
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer, type ServerResponse } from 'node:http';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test, type TestContext } from 'node:test';
+import { until } from '../../../../../test/support/until.ts';
+import { MARKER_FILE, markerText } from '../../../../shared/model/volume-marker.ts';
+import { Node } from '../../../../shared/wire/gen/objects.ts';
+import { NodeStatusState } from '../../../../shared/wire/gen/types.ts';
+import { VolumeMode, VolumeRecord } from '../../../../shared/wire/gen/volume_records.ts';
+import { engineClient } from '../../../../shared/host/docker/client.ts';
+import { VolumeKeeper } from '../../../../workers/tasks/executors/docker/volume-keeper.ts';
+import { openControlSocket } from '../../../cli/testing/control-socket.ts';
+import { silentLog } from '../../../log.ts';
+import { Channel } from '../../../cluster/rpc/client.ts';
+import { volumeRecords } from '../stored.ts';
+import { ThreadVolumes } from './thread-volumes.ts';
+import { VolumeAgent } from './volume-agent.ts';
+
+/** Its volumes are directories. The first attempt to delete a volume finds it in use. */
+async function mockEngine(t: TestContext) {
+  const directory = mkdtempSync(join(tmpdir(), 'skein-volumes-'));
+  const root = join(directory, 'volumes');
+  const markersDir = join(directory, 'markers');
+  mkdirSync(root);
+  mkdirSync(markersDir);
+  const watchers: ServerResponse[] = [];
+  const refused = new Set<string>();
+  const server = createServer(({ method, url = '' }, response) => {
+    const name = url.replace(/^\/volumes\/|\?.*/g, '');
+    if (url === '/_ping') response.end('OK');
+    else if (url.startsWith('/events')) {
+      response.flushHeaders();
+      watchers.push(response);
+    } else if (url.startsWith('/containers')) response.end('[]');
+    else if (method === 'GET') {
+      const listed = readdirSync(root).map((Name) => ({
+        Name,
+        Driver: 'local',
+        Mountpoint: join(root, Name, '_data'),
+      }));
+      response.end(JSON.stringify({ Volumes: listed }));
+    } else if (refused.has(name)) {
+      rmSync(join(root, name), { recursive: true });
+      response.writeHead(204).end();
+    } else {
+      refused.add(name);
+      response.writeHead(409).end();
+    }
+  });
+  const socketPath = join(directory, 'engine.sock');
+  await once(server.listen(socketPath), 'listening');
+  const volumes = new ThreadVolumes((request) => keeper.answer(request));
+  const keeper: VolumeKeeper = new VolumeKeeper(engineClient({ socketPath }), markersDir, () =>
+    volumes.onChange(),
+  );
+  t.after(() => {
+    keeper.close();
+    server.close().closeAllConnections();
+    rmSync(directory, { recursive: true });
+  });
+  const add = (name: string, record: string): void => {
+    mkdirSync(join(root, name, '_data'), { recursive: true });
+    writeFileSync(join(root, name, '_data', 'file'), Buffer.alloc(8192, 1));
+    writeFileSync(join(root, name, MARKER_FILE), markerText({ record, epoch: 1 }));
+    writeFileSync(join(markersDir, name), markerText({ record, epoch: 1 }));
+    for (const watcher of watchers) watcher.write('{}\n');
+  };
+  return {
+    agent: new VolumeAgent(volumes, silentLog),
+    add,
+    unmark: (name: string) => rmSync(join(root, name, MARKER_FILE)),
+    names: () => readdirSync(root),
+  };
+}
+
+test('[VAPI9] [VAPI11] a worker reports changes, and deletes only the data of the removed record', async (t) => {
+  const { agent, add, unmark, names } = await mockEngine(t);
+  await using socket = await openControlSocket({
+    nodes: [Node.create({ id: 'manager', status: { state: NodeStatusState.READY } })],
+  });
+  using channel = new Channel({ to: 'socket', path: socket.path });
+  const volumes = channel.service('Volumes');
+  const session = new AbortController();
+  const following = agent.follow(channel, session.signal);
+  t.after(() => session.abort());
+  for (const [name, marker] of [
+    ['mine', 'mine'],
+    ['taken', 'another'],
+    ['replaced', 'replaced'],
+  ] as const) {
+    const record = VolumeRecord.create({
+      name,
+      mode: VolumeMode.FOLLOW,
+      epoch: 1,
+      home: { nodeId: 'manager' },
+    });
+    await socket.store.update((tx) => volumeRecords.create(tx, name, record));
+    add(name, marker);
+    await until(`the size of ${name} is reported`, 30_000, async () =>
+      (await volumes.ListNamedVolumes({})).volumes.every(({ size }) => (size?.bytes ?? 0) >= 8192),
+    );
+  }
+  assert.deepEqual(await volumes.Remove({ id: 'mine' }), { keptBecause: '', failed: false });
+  assert.deepEqual(await volumes.Remove({ id: 'taken' }), {
+    keptBecause: 'the volume there belongs to another record',
+    failed: true,
+  });
+  unmark('replaced');
+  assert.deepEqual(await volumes.Remove({ id: 'replaced' }), {
+    keptBecause: 'the volume there was deleted and created again, and may hold other data',
+    failed: true,
+  });
+  assert.deepEqual(names().toSorted(), ['replaced', 'taken']);
+  session.abort();
+  await following;
+});
+
+test('[VAPI7] [VAPI9] an older leader is not asked again; without a leader, marked volumes count as held', async (t) => {
+  const { agent, add } = await mockEngine(t);
+  add('data', 'record');
+  assert.deepEqual(await agent.held(), ['data']);
+  await using socket = await openControlSocket({ hasVolumes: false });
+  using channel = new Channel({ to: 'socket', path: socket.path });
+  await agent.follow(channel, new AbortController().signal);
+  assert.deepEqual(await agent.held(), []);
+});
