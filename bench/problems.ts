@@ -7,7 +7,7 @@
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { listProblems } from '../src/shared/client/problems.ts';
+import { listProblems } from '../src/shared/client/monitoring/problems.ts';
 import { NodeRole } from '../src/shared/wire/gen/types.ts';
 import { Swarm } from '../test/support/swarm.ts';
 import { Undo } from '../test/support/undo.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { openControlSocket } from '../src/main/cli/testing/control-socket.ts';
 import { everyField } from '../src/shared/docker-api/testing/every-field.ts';
-import { HOST_ACCESS_CONSTRAINT } from '../src/shared/model/host-access.ts';
+import { HOST_ACCESS_CONSTRAINT } from '../src/shared/model/tasks/host-access.ts';
 import { containerOf } from '../src/shared/spec/edit.ts';
 import { Cluster, Node, Secret } from '../src/shared/wire/gen/objects.ts';
 import type { ServiceSpec } from '../src/shared/wire/gen/specs.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { globSync, readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { type Command, Parser } from '@oclif/core';
-import { splitCommand } from '../src/main/cli/attach.ts';
+import { splitCommand } from '../src/main/cli/exec/attach.ts';
 import { COMMANDS } from '../src/main/commands/index.ts';
 import { shellWords } from '../src/shared/spec/syntax/words.ts';
 import { problemLines } from '../src/shared/stack/problems.ts';

@@ -2,17 +2,17 @@
 import type { NodeIdentity } from '../../src/main/cluster/ca/security-context.ts';
 import { wireGuardKeyPlugins } from '../../src/main/network/mesh/wireguard-keys.ts';
 import { BUILD_VERSION } from '../../src/main/version.ts';
-import { CLIENT_ADDRESS_PLUGIN } from '../../src/shared/model/client-address.ts';
+import { CLIENT_ADDRESS_PLUGIN } from '../../src/shared/model/networks/client-address.ts';
 import {
   MESH_PLUGIN,
   TUNNEL_PLUGIN,
   VIRTUAL_IP_PLUGIN,
   WIREGUARD_TUNNEL,
-} from '../../src/shared/model/engines.ts';
-import { HOST_ADDRESS_PLUGIN } from '../../src/shared/model/mesh-sources.ts';
-import { HOST_MTU_PLUGIN } from '../../src/shared/model/network-mtu.ts';
-import { VERSION_PLUGIN } from '../../src/shared/model/node-version.ts';
-import { HOST_PLUGIN, type Plugin, RUNTIME_PLUGIN } from '../../src/shared/model/plugins.ts';
+} from '../../src/shared/model/nodes/engines.ts';
+import { HOST_ADDRESS_PLUGIN } from '../../src/shared/model/networks/mesh-sources.ts';
+import { HOST_MTU_PLUGIN } from '../../src/shared/model/networks/network-mtu.ts';
+import { VERSION_PLUGIN } from '../../src/shared/model/nodes/node-version.ts';
+import { HOST_PLUGIN, type Plugin, RUNTIME_PLUGIN } from '../../src/shared/model/nodes/plugins.ts';
 import { NodeDescription } from '../../src/shared/wire/gen/types.ts';
 import { fakeId } from './wire.ts';
 

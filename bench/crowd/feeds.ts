@@ -10,7 +10,7 @@ import { silentLog as log } from '../../src/main/log.ts';
 import { FEED_REQUESTS, REPORT_PAUSES_MS } from '../../src/main/network/mesh/feed-requests.ts';
 import { SyncBatcher } from '../../src/main/network/mesh/sync-batcher.ts';
 import { implement } from '../../src/main/cluster/rpc/service.ts';
-import { edgeRequest } from '../../src/shared/model/edge-backends.ts';
+import { edgeRequest } from '../../src/shared/model/routes/edge-backends.ts';
 import { deepEqual } from '../../src/shared/kit/deep-equal.ts';
 import { SERVICES } from '../../src/shared/wire/gen/services.ts';
 import { TaskState } from '../../src/shared/wire/gen/types.ts';

@@ -2,7 +2,7 @@
 import { WakeFlag } from '../../src/main/base/kit/wake-flag.ts';
 import { silentLog } from '../../src/main/log.ts';
 import { NetworkStream } from '../../src/main/network/mesh/network-stream.ts';
-import { MachineTable } from '../../src/shared/model/machine-table.ts';
+import { MachineTable } from '../../src/shared/model/networks/machine-table.ts';
 import { NetworkChanges } from '../../src/shared/wire/gen/routes.ts';
 
 const unused = (): Promise<never> => Promise.reject(new Error('a witness makes no calls'));

@@ -5,7 +5,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { testCluster } from '../../src/main/cluster/ca/testing/identities.ts';
 import { Role } from '../../src/main/cluster/rpc/authorise.ts';
-import { localRootCertificate } from '../../src/shared/client/certificates.ts';
+import { localRootCertificate } from '../../src/shared/client/routes/certificates.ts';
 import { searchRequests } from '../../src/shared/client/log-search/requests.ts';
 import { Cluster, freePort } from '../../test/support/cluster.ts';
 import { HttpsClient, type Site } from '../../test/support/https-client.ts';

@@ -9,7 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { MeshTables } from '../../src/main/network/mesh/mesh-tables.ts';
 import { Caller } from '../../src/shared/lanes/calls.ts';
 import type { MeshCalls } from '../../src/shared/lanes/mesh.ts';
-import { attachmentTask } from '../../src/shared/model/virtual-ip-table.ts';
+import { attachmentTask } from '../../src/shared/model/networks/virtual-ip-table.ts';
 import { NeighbourTask, NetworkChanges } from '../../src/shared/wire/gen/routes.ts';
 import { Mesh } from '../../src/workers/mesh/mesh.ts';
 import { commandsCpuMs } from './commands-cpu.ts';

@@ -3,7 +3,7 @@ import { readIdentity } from '../../src/main/cluster/ca/security-context.ts';
 import { silentLog } from '../../src/main/log.ts';
 import { MeshThread } from '../../src/main/network/mesh/thread.ts';
 import type { Credentials } from '../../src/main/cluster/rpc/listener.ts';
-import { NO_PORT_OPTIONS } from '../../src/shared/model/port-options.ts';
+import { NO_PORT_OPTIONS } from '../../src/shared/model/networks/port-options.ts';
 import { RouteChanges } from '../../src/shared/wire/gen/routes.ts';
 import { freePort } from '../../test/support/cluster.ts';
 

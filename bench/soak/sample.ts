@@ -1,7 +1,7 @@
 /** What a node holds at one moment, and the rule by which each of these series is judged. */
 import { lstatSync, readdirSync } from 'node:fs';
 import { join, relative } from 'node:path';
-import { LOG_STORE } from '../../src/shared/model/log-store.ts';
+import { LOG_STORE } from '../../src/shared/model/monitoring/log-store.ts';
 import { bytesOf, ProcessStat } from '../support/process-stat.ts';
 import type { Rule } from './verdict.ts';
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { statfsSync } from 'node:fs';
 import { join } from 'node:path';
 import { deleteSubvolumes, snapshot } from '../../src/shared/host/pool/btrfs.ts';
-import { poolPathOf } from '../../src/shared/model/pool.ts';
+import { poolPathOf } from '../../src/shared/model/data/pool.ts';
 import { WAIT_MS } from '../../test/support/hosts.ts';
 import { run as runCommand } from '../../test/support/run.ts';
 import { DISTINCT_SUMS } from '../../test/support/shop/busy-database.ts';

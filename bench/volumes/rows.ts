@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { millisOf } from '../../src/shared/model/time.ts';
-import { newestCopyOf } from '../../src/shared/model/volume-moves.ts';
+import { newestCopyOf } from '../../src/shared/model/data/volume-moves.ts';
 import { NodeStatusState } from '../../src/shared/wire/gen/types.ts';
 import { type Host, WAIT_MS } from '../../test/support/hosts.ts';
 import { until } from '../../test/support/until.ts';

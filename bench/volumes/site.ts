@@ -4,7 +4,7 @@ import { spawn } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { localDataOf } from '../../src/shared/model/pool.ts';
+import { localDataOf } from '../../src/shared/model/data/pool.ts';
 import type { VolumeRecord } from '../../src/shared/wire/gen/volume_records.ts';
 import { whyNoEngine } from '../../test/support/dockerd.ts';
 import { type Host, Hosts, WAIT_MS } from '../../test/support/hosts.ts';

@@ -29,30 +29,38 @@ export {
   removeAlert,
   testAlert,
   unmuteAlert,
-} from '../shared/client/alerts.ts';
+} from '../shared/client/monitoring/alerts.ts';
 export {
   addCertificate,
   listCertificates,
   localRootCertificate,
   removeCertificate,
   renewCertificate,
-} from '../shared/client/certificates.ts';
+} from '../shared/client/routes/certificates.ts';
 export { runCommand, type RunOptions, type RunResult } from '../shared/client/runs.ts';
-export { listRoutes, type ServiceRoute, setRouteWeights } from '../shared/client/http-routes.ts';
+export {
+  listRoutes,
+  type ServiceRoute,
+  setRouteWeights,
+} from '../shared/client/routes/http-routes.ts';
 export { Changes } from '../shared/client/changes.ts';
 export type { Clock, Cluster } from '../shared/client/cluster.ts';
-export { listCompanions } from '../shared/client/companions.ts';
+export { listCompanions } from '../shared/client/nodes/companions.ts';
 export { checkChange, type Warning } from '../shared/client/consequences/check.ts';
 export type { CheckOptions } from '../shared/client/service-writes.ts';
 export type { Consequence, PlannedChange } from '../shared/wire/gen/consequences.ts';
-export { type Applied, apply, removeKeptNetworks } from '../shared/client/deploy/apply.ts';
-export { plan, planDeploy, type PlanOptions } from '../shared/client/deploy/plan.ts';
-export { type LockOptions, type StackLock, withStackLock } from '../shared/client/deploy/lock.ts';
+export { type Applied, apply, removeKeptNetworks } from '../shared/client/deploy/apply/apply.ts';
+export { plan, planDeploy, type PlanOptions } from '../shared/client/deploy/plan/plan.ts';
+export {
+  type LockOptions,
+  type StackLock,
+  withStackLock,
+} from '../shared/client/deploy/apply/lock.ts';
 export { applyRelease, type DeployOptions, deployStack } from '../shared/client/deploy/library.ts';
-export { type Released, type ReleaseOptions } from '../shared/client/deploy/record.ts';
-export type { StoredPhase } from '../shared/client/deploy/apply-phases.ts';
+export { type Released, type ReleaseOptions } from '../shared/client/deploy/apply/record.ts';
+export type { StoredPhase } from '../shared/client/deploy/apply/apply-phases.ts';
 export { listReleases } from '../shared/client/deploy/releases.ts';
-export { planRollback, type Rollback } from '../shared/client/deploy/rollback.ts';
+export { planRollback, type Rollback } from '../shared/client/deploy/rollback/rollback.ts';
 export { removeStack } from '../shared/client/deploy/remove.ts';
 export { type ClusterState, readState } from '../shared/client/deploy/state.ts';
 export type {
@@ -63,16 +71,16 @@ export type {
   RefusalCode,
   Step,
 } from '../shared/client/deploy/steps.ts';
-export { diagnoseServices } from '../shared/client/diagnose.ts';
-export type { Diagnosis, DiagnosisCode } from '../shared/client/diagnosis.ts';
+export { diagnoseServices } from '../shared/client/diagnosis/diagnose.ts';
+export type { Diagnosis, DiagnosisCode } from '../shared/client/diagnosis/diagnosis.ts';
 export {
   equipNodes,
   type EquipOptions,
   type EquipResult,
   unequipNodes,
-} from '../shared/client/equip.ts';
+} from '../shared/client/nodes/equip.ts';
 export { ClientError, type ClientErrorCode } from '../shared/client/errors.ts';
-export { type EventOptions, readEvents } from '../shared/client/events.ts';
+export { type EventOptions, readEvents } from '../shared/client/monitoring/events.ts';
 export { listTasks, serviceRows } from '../shared/client/lists.ts';
 export type { FoundLine, LogQuery, LogSearchOptions } from '../shared/client/log-search/query.ts';
 export {
@@ -81,7 +89,7 @@ export {
   searchRequests,
 } from '../shared/client/log-search/requests.ts';
 export { searchLogs } from '../shared/client/log-search/search.ts';
-export { LogReader } from '../shared/client/logs.ts';
+export { LogReader } from '../shared/client/logs/logs.ts';
 export {
   findConfig,
   findNetwork,
@@ -90,7 +98,11 @@ export {
   findService,
   findTask,
 } from '../shared/client/lookup.ts';
-export { type MetricSeries, type MetricsOptions, readMetrics } from '../shared/client/metrics.ts';
+export {
+  type MetricSeries,
+  type MetricsOptions,
+  readMetrics,
+} from '../shared/client/monitoring/metrics.ts';
 export {
   activateNode,
   drainNode,
@@ -108,9 +120,17 @@ export {
   planRebalance,
   type RebalanceOptions,
 } from '../shared/client/rebalance.ts';
-export { listProblems, type ProblemOptions, watchProblems } from '../shared/client/problems.ts';
-export { type RouteBaseline, withRouteBaselines } from '../shared/client/route-baseline.ts';
-export { followRollout, type RolloutEvent, type RolloutOptions } from '../shared/client/rollout.ts';
+export {
+  listProblems,
+  type ProblemOptions,
+  watchProblems,
+} from '../shared/client/monitoring/problems.ts';
+export { type RouteBaseline, withRouteBaselines } from '../shared/client/rollout/route-baseline.ts';
+export {
+  followRollout,
+  type RolloutEvent,
+  type RolloutOptions,
+} from '../shared/client/rollout/rollout.ts';
 export { stackServices } from '../shared/client/stacks.ts';
 export { waitUntilStopped } from '../shared/client/stop-wait.ts';
 export {
@@ -131,8 +151,8 @@ export {
   readUsageHistory,
   type UsageHistoryOptions,
   type UsageOptions,
-} from '../shared/client/usage.ts';
-export type { ProblemCode } from '../shared/model/problems.ts';
+} from '../shared/client/monitoring/usage.ts';
+export type { ProblemCode } from '../shared/model/monitoring/problems.ts';
 export type { Problem, ProblemList } from '../shared/wire/gen/problems.ts';
 export { Code, RpcError } from '../shared/rpc/errors.ts';
 export { readStack, type StackFiles } from '../shared/stack/in-memory.ts';

@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import { after, before, describe, test } from 'node:test';
 import { addressLoss } from '../../src/shared/client/client-address.ts';
-import { CLIENT_ADDRESS_LABEL } from '../../src/shared/model/client-address.ts';
+import { CLIENT_ADDRESS_LABEL } from '../../src/shared/model/networks/client-address.ts';
 import { DEFAULTS_LABEL } from '../../src/shared/model/compose-defaults.ts';
 import type { Service } from '../../src/shared/wire/gen/objects.ts';
 import type { ServiceSpec } from '../../src/shared/wire/gen/specs.ts';

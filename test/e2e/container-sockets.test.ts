@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
-import { SOCKET_LABEL } from '../../src/shared/model/docker-socket.ts';
+import { SOCKET_LABEL } from '../../src/shared/model/tasks/docker-socket.ts';
 import type { Service } from '../../src/shared/wire/gen/objects.ts';
 import { MountType } from '../../src/shared/wire/gen/types.ts';
 import {

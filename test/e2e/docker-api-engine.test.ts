@@ -5,7 +5,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { engineSockets, findEngine } from '../../src/main/cli/engine.ts';
+import { engineSockets, findEngine } from '../../src/main/cli/docker/engine.ts';
 import { Daemon } from '../support/daemon.ts';
 import { dockerClient } from '../support/docker-api.ts';
 import { DockerEngine, whyNoEngine } from '../support/dockerd.ts';

@@ -11,7 +11,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { hashSync } from 'bcryptjs';
 import { Channel } from '../../src/main/cluster/rpc/client.ts';
-import { localRootCertificate } from '../../src/shared/client/certificates.ts';
+import { localRootCertificate } from '../../src/shared/client/routes/certificates.ts';
 import type { ServiceSpec } from '../../src/shared/wire/gen/specs.ts';
 import {
   NodeStatusState,

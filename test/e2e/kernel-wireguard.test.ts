@@ -5,8 +5,8 @@
 import assert from 'node:assert/strict';
 import { dirname, join } from 'node:path';
 import { test, type TestContext } from 'node:test';
-import { wireGuardKey } from '../../src/shared/model/engines.ts';
-import { wireGuardNames } from '../../src/shared/model/tunnels.ts';
+import { wireGuardKey } from '../../src/shared/model/nodes/engines.ts';
+import { wireGuardNames } from '../../src/shared/model/networks/tunnels.ts';
 import type { Task } from '../../src/shared/wire/gen/objects.ts';
 import { Lab } from '../support/lab.ts';
 import { skeinCommand } from '../support/skein-command.ts';

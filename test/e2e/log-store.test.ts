@@ -4,7 +4,7 @@ import { readdirSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { searchLogs } from '../../src/shared/client/log-search/search.ts';
-import { readUsage, readUsageHistory } from '../../src/shared/client/usage.ts';
+import { readUsage, readUsageHistory } from '../../src/shared/client/monitoring/usage.ts';
 import type { Daemon } from '../support/daemon.ts';
 import { type DockerEngine, whyNoEngine } from '../support/dockerd.ts';
 import { Lab } from '../support/lab.ts';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
 import { connect } from 'node:tls';
-import { localRootCertificate } from '../../src/shared/client/certificates.ts';
+import { localRootCertificate } from '../../src/shared/client/routes/certificates.ts';
 import { Cluster, freePort } from '../support/cluster.ts';
 import { HttpsClient } from '../support/https-client.ts';
 import { oldVersion } from '../support/old-version.ts';

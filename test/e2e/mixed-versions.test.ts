@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Code } from '../../src/shared/rpc/errors.ts';
-import { SCHEDULE_LABEL } from '../../src/shared/model/schedule.ts';
-import { MODE_LABEL } from '../../src/shared/model/volumes.ts';
+import { SCHEDULE_LABEL } from '../../src/shared/model/services/schedule.ts';
+import { MODE_LABEL } from '../../src/shared/model/data/volumes.ts';
 import { MountType } from '../../src/shared/wire/gen/types.ts';
 import { type ManagerProcess, Managers } from '../support/managers.ts';
 import { oldVersion } from '../support/old-version.ts';

@@ -7,7 +7,7 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import type { Service, Task } from '../../src/shared/wire/gen/objects.ts';
-import { TUNNEL_PREFIX } from '../../src/shared/model/tunnels.ts';
+import { TUNNEL_PREFIX } from '../../src/shared/model/networks/tunnels.ts';
 import type { Daemon } from '../support/daemon.ts';
 import { type DockerEngine, whyNoEngine } from '../support/dockerd.ts';
 import type { Namespace } from '../support/lab-network.ts';

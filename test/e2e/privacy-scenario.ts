@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
-import { macOf } from '../../src/shared/model/tunnels.ts';
+import { macOf } from '../../src/shared/model/networks/tunnels.ts';
 import type { SshHost } from '../support/ssh-hosts.ts';
 import { until } from '../support/until.ts';
 

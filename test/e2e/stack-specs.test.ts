@@ -9,12 +9,12 @@ import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { messageJson } from '../../src/shared/spec/message-json.ts';
 import { withNetworkNames } from '../../src/shared/client/references.ts';
-import { apply } from '../../src/shared/client/deploy/apply.ts';
-import { plan } from '../../src/shared/client/deploy/plan.ts';
+import { apply } from '../../src/shared/client/deploy/apply/apply.ts';
+import { plan } from '../../src/shared/client/deploy/plan/plan.ts';
 import { readState } from '../../src/shared/client/deploy/state.ts';
 import type { DesiredStack } from '../../src/shared/client/deploy/steps.ts';
 import { DEFAULTS_LABEL } from '../../src/shared/model/compose-defaults.ts';
-import { withServiceLabel } from '../../src/shared/model/job-runs.ts';
+import { withServiceLabel } from '../../src/shared/model/services/job-runs.ts';
 import { readComposeFiles } from '../../src/shared/stack/compose/compose-file.ts';
 import { removeStack } from '../../src/shared/client/deploy/remove.ts';
 import {

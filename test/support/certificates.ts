@@ -1,7 +1,7 @@
 /** The certificates' controller on a store in memory, with a clock that tests set ahead. */
 import assert from 'node:assert/strict';
 import { until } from './until.ts';
-import { HTTPS_LABELS, type HttpsSetting } from '../../src/shared/model/https-settings.ts';
+import { HTTPS_LABELS, type HttpsSetting } from '../../src/shared/model/routes/https-settings.ts';
 import { withLabel } from '../../src/shared/model/cluster-labels.ts';
 import type { CertificateStatus } from '../../src/shared/wire/gen/certificates.ts';
 import { EntryNode } from '../../src/shared/wire/gen/edge.ts';

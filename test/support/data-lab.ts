@@ -6,7 +6,7 @@ import { realEnv } from '../../src/main/env.ts';
 import { bindRecords } from '../../src/main/workloads/volumes/node-data/stored.ts';
 import { placeOf, volumeRecords } from '../../src/main/workloads/volumes/stored.ts';
 import type { Cluster } from '../../src/shared/client/cluster.ts';
-import { specDataUses } from '../../src/shared/model/data.ts';
+import { specDataUses } from '../../src/shared/model/data/data.ts';
 import { Code, RpcError } from '../../src/shared/rpc/errors.ts';
 import { readStack } from '../../src/shared/stack/in-memory.ts';
 import { BindRecord } from '../../src/shared/wire/gen/mounts.ts';

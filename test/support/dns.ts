@@ -6,7 +6,7 @@ import { Dns } from '../../src/main/network/dns/component.ts';
 import { createProvider } from '../../src/main/network/dns/service.ts';
 import { hostStatus } from '../../src/main/network/dns/stored.ts';
 import { codeOf } from '../../src/shared/kit/why.ts';
-import { PUBLIC_ADDRESS_LABEL } from '../../src/shared/model/public-addresses.ts';
+import { PUBLIC_ADDRESS_LABEL } from '../../src/shared/model/networks/public-addresses.ts';
 import {
   CreateDnsProviderRequest,
   type DnsHost,

@@ -11,7 +11,7 @@ import { connect } from '../../src/main/api.ts';
 import type { Cluster } from '../../src/shared/client/cluster.ts';
 import type { NodeState } from '../../src/shared/lanes/http.ts';
 import type { Route } from '../../src/workers/http/docker/handler.ts';
-import { LocalEngine } from '../../src/workers/http/docker/local-engine.ts';
+import { LocalEngine } from '../../src/workers/http/docker/engine/local-engine.ts';
 import { Polls } from '../../src/workers/http/docker/polls.ts';
 import { ROUTES } from '../../src/workers/http/docker/routes.ts';
 import { dockerServer } from '../../src/workers/http/docker/server.ts';

@@ -14,7 +14,7 @@ import {
   symlinkSync,
 } from 'node:fs';
 import { join } from 'node:path';
-import { findEngine } from '../../src/main/cli/engine.ts';
+import { findEngine } from '../../src/main/cli/docker/engine.ts';
 import {
   defaultEngineVersion,
   type EngineVersion,

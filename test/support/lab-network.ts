@@ -4,7 +4,7 @@
  */
 import { existsSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
-import { wireGuardNames } from '../../src/shared/model/tunnels.ts';
+import { wireGuardNames } from '../../src/shared/model/networks/tunnels.ts';
 import { run } from './run.ts';
 import type { Undo } from './undo.ts';
 

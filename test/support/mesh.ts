@@ -7,7 +7,7 @@ import { Caller, threadStopped } from '../../src/shared/lanes/calls.ts';
 import type { LogMessage } from '../../src/shared/lanes/common.ts';
 import type { HandoverData } from '../../src/shared/lanes/handover.ts';
 import type { FromMesh, MeshCalls, MeshPort, ToMesh } from '../../src/shared/lanes/mesh.ts';
-import { NO_PORT_OPTIONS } from '../../src/shared/model/port-options.ts';
+import { NO_PORT_OPTIONS } from '../../src/shared/model/networks/port-options.ts';
 import { RouteChanges } from '../../src/shared/wire/gen/routes.ts';
 import type { Init } from '../../src/shared/wire/runtime.ts';
 import { until } from './until.ts';

@@ -4,7 +4,7 @@ import { zstdCompressSync } from 'node:zlib';
 import { digestOf } from '../../src/main/workloads/images/manifests.ts';
 import type { Channel } from '../../src/main/cluster/rpc/client.ts';
 import type { Blob } from '../../src/shared/lanes/images.ts';
-import { IMAGE_STORE } from '../../src/shared/model/stored-images.ts';
+import { IMAGE_STORE } from '../../src/shared/model/images/stored-images.ts';
 import type { StoredImage } from '../../src/shared/wire/gen/images.ts';
 
 export const blobOf = (bytes: Uint8Array): Blob => ({

@@ -10,7 +10,7 @@ import { hashSync } from 'bcryptjs';
 import { freePort } from './cluster.ts';
 import { until } from './until.ts';
 import { identityMessage } from '../../src/shared/lanes/common.ts';
-import { NO_PORT_OPTIONS } from '../../src/shared/model/port-options.ts';
+import { NO_PORT_OPTIONS } from '../../src/shared/model/networks/port-options.ts';
 import { EdgeUpdate } from '../../src/shared/wire/gen/edge.ts';
 import { RouteChanges } from '../../src/shared/wire/gen/routes.ts';
 import { readIdentity } from '../../src/main/cluster/ca/security-context.ts';

@@ -3,8 +3,8 @@
  * and runs them whenever their stage or path is named.
  */
 export const SLOW_FILES: ReadonlySet<string> = new Set([
-  'src/main/cli/remote/files.test.ts',
-  'src/main/cli/secret-file.test.ts',
+  'src/main/cli/keys/secret-file.test.ts',
+  'src/main/cli/sent-files/files.test.ts',
   'src/main/cli/service/image-digests.test.ts',
   'src/main/cluster/backup/backup-file.test.ts',
   'src/main/cluster/raft/core/safety.test.ts',
@@ -32,9 +32,9 @@ export const SLOW_FILES: ReadonlySet<string> = new Set([
   'src/main/orchestration/leader/services/updates.test.ts',
   'src/main/runtime/node/data-key.test.ts',
   'src/main/status/problems/services/services.test.ts',
-  'src/shared/client/deploy/dangers.test.ts',
-  'src/shared/client/deploy/plan.test.ts',
+  'src/shared/client/deploy/plan/plan.test.ts',
   'src/shared/client/deploy/usual-stacks.test.ts',
+  'src/shared/client/deploy/warnings/dangers.test.ts',
   'src/workers/allocator/core/churn.test.ts',
   'src/workers/allocator/scale.test.ts',
   'src/workers/http/console/read-upload.test.ts',

@@ -30,8 +30,8 @@ const QUICK: readonly Stage[] = ['types', 'lint', 'unit', 'smoke'];
 /** The tests that run a second time on Docker 20.10: the executor, and networks across hosts. */
 export const ON_OLD_DOCKER: readonly string[] = [
   'src/workers/tasks/executors/docker/docker.integration.test.ts',
-  'src/workers/tasks/executors/docker/fences.integration.test.ts',
   'src/workers/tasks/executors/docker/pauses.integration.test.ts',
+  'src/workers/tasks/executors/docker/volumes/fences.integration.test.ts',
   'test/e2e/networks.test.ts',
 ];
 

@@ -4,7 +4,7 @@ import { ServiceSpec } from '../../shared/wire/gen/specs.ts';
 import { MountType } from '../../shared/wire/gen/types.ts';
 import { Channel } from '../cluster/rpc/client.ts';
 import { clusterOver } from '../cluster/rpc/cluster.ts';
-import { deployWarnings, unlessGone } from '../../shared/client/deploy/warnings.ts';
+import { deployWarnings, unlessGone } from '../../shared/client/deploy/warnings/warnings.ts';
 import { warningsOf } from './present/plan.ts';
 
 test('the checks after a stored change warn when the manager is gone, and do not fail', async () => {

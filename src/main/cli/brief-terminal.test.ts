@@ -4,7 +4,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Change } from '../../shared/client/deploy/steps.ts';
 import { BriefTerminal } from './brief-terminal.ts';
 import { briefPlanOf } from './present/plan.ts';
-import { erase } from './terminal.ts';
+import { erase } from './terminal/terminal.ts';
 import { FakeTerminal } from './testing/control-socket.ts';
 
 /** Shows a status for so many seconds of a clock that skips its sleeps. */

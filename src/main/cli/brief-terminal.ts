@@ -4,7 +4,7 @@ import { backoffMs } from '../../shared/kit/backoff.ts';
 import { singleLine } from '../../shared/kit/message-lines.ts';
 import { realClock } from '../cluster/rpc/cluster.ts';
 import { wrap } from './present/table.ts';
-import { paint, type Terminal } from './terminal.ts';
+import { paint, type Terminal } from './terminal/terminal.ts';
 
 const TICK_MS = 1000;
 /** How long a log stays silent before it gets the status as a line. */

@@ -1,10 +1,10 @@
 /** Confirmation before a command that gives up or deletes data, or makes a dangerous change. */
 import { Flags } from '@oclif/core';
 import type { Plan } from '../../shared/client/deploy/steps.ts';
-import { dangerTexts } from '../../shared/client/deploy/warnings.ts';
+import { dangerTexts } from '../../shared/client/deploy/warnings/warnings.ts';
 import { CommandError, ExitCode } from './command-error.ts';
 import { warningsOf } from './present/plan.ts';
-import { ask, type Terminal } from './terminal.ts';
+import { ask, type Terminal } from './terminal/terminal.ts';
 
 export const yesFlag = {
   yes: Flags.boolean({ char: 'y', description: 'Do not ask for confirmation', default: false }),

@@ -1,6 +1,6 @@
 /** Whether the other managers keep their quorum while a node restarts. */
-import type { ClusterStatus } from '../../shared/client/cluster-status.ts';
-import { nodeName } from '../../shared/client/diagnosis.ts';
+import type { ClusterStatus } from '../../shared/client/nodes/cluster-status.ts';
+import { nodeName } from '../../shared/client/diagnosis/diagnosis.ts';
 import type { Node } from '../../shared/wire/gen/objects.ts';
 
 /** One or two managers cannot keep their quorum, so they may restart. */

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import type { Cluster } from '../../shared/client/cluster.ts';
 import { fileName } from '../../shared/client/deploy/versions.ts';
-import { specReferences } from '../../shared/model/spec-references.ts';
+import { specReferences } from '../../shared/model/services/spec-references.ts';
 import { millisOf } from '../../shared/model/time.ts';
 import type { ProjectSummary } from '../../shared/stack/compose/compose-file.ts';
 import type { Config, Secret } from '../../shared/wire/gen/objects.ts';
@@ -10,7 +10,7 @@ import { CommandError } from './command-error.ts';
 import { NoManagerError, withCluster } from './connection.ts';
 import { composeFiles, findComposeFiles, type ProjectFlags } from './project.ts';
 import type { Selection } from './remote/selection.ts';
-import type { Terminal } from './terminal.ts';
+import type { Terminal } from './terminal/terminal.ts';
 
 type Kind = {
   readonly section: keyof ProjectSummary['names'];

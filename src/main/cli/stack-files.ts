@@ -9,15 +9,15 @@ import {
   stackOf,
 } from '../../shared/stack/compose/compose-file.ts';
 import { fileKind } from '../../shared/stack/compose/kind.ts';
-import type { Source } from '../../shared/stack/compose/project.ts';
+import type { Source } from '../../shared/stack/compose/project/project.ts';
 import { type BuildFlags, scopeOf } from './images/flags.ts';
 import { machine } from './machine.ts';
 import { Outside, type RelativeBinds } from '../../shared/stack/outside.ts';
 import { ConfigError, noteLines, problemLines } from '../../shared/stack/problems.ts';
 import { FILE_BYTES_MAX } from '../../shared/stack/source/limits.ts';
-import { printFileNotes } from './brief-plan.ts';
+import { printFileNotes } from './deploy/brief-plan.ts';
 import { CommandError, ExitCode, reading } from './command-error.ts';
-import type { Terminal } from './terminal.ts';
+import type { Terminal } from './terminal/terminal.ts';
 import { composeFiles, projectContext, type ProjectFlags, projectFlags } from './project.ts';
 
 const STANDARD_INPUT = '-';

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { zstdDecompressSync } from 'node:zlib';
 import { Config } from '@oclif/core';
-import { IMAGE_STORE, storedImageReference } from '../../shared/model/stored-images.ts';
+import { IMAGE_STORE, storedImageReference } from '../../shared/model/images/stored-images.ts';
 import { Code, RpcError } from '../../shared/rpc/errors.ts';
 import { containerOf } from '../../shared/spec/edit.ts';
 import { StoredImage } from '../../shared/wire/gen/images.ts';

@@ -11,7 +11,7 @@ import { parsePlatform } from '../cli/images/platforms.ts';
 import { composeFiles, projectContext } from '../cli/project.ts';
 import { waitFlags } from '../cli/service/flags.ts';
 import { stackFileFlags, stackSources, whole } from '../cli/stack-files.ts';
-import { processTerminal, type Terminal } from '../cli/terminal.ts';
+import { processTerminal, type Terminal } from '../cli/terminal/terminal.ts';
 
 function selected(builds: readonly Build[], names: readonly string[]): readonly Build[] {
   if (builds.length === 0) throw new CommandError('cannot build: no service has a "build" key');

@@ -1,12 +1,12 @@
 /** `skein companion`: runs beside a Docker Engine that is a node of the cluster. */
 import { Command, Flags } from '@oclif/core';
 import { whyOf } from '../../shared/kit/why.ts';
-import { COMPANION } from '../../shared/model/companion.ts';
+import { COMPANION } from '../../shared/model/nodes/companion.ts';
 import { CommandError } from '../cli/command-error.ts';
-import { findEngine } from '../cli/engine.ts';
-import { hostPort, logStoreBytesOf, nodeFlags } from '../cli/node-flags.ts';
+import { findEngine } from '../cli/docker/engine.ts';
+import { hostPort, logStoreBytesOf, nodeFlags } from '../cli/flags/node-flags.ts';
 import { Places } from '../cli/places.ts';
-import { processTerminal } from '../cli/terminal.ts';
+import { processTerminal } from '../cli/terminal/terminal.ts';
 import { requireLinux } from '../cli/linux-only.ts';
 
 export class CompanionCommand extends Command {
@@ -57,7 +57,7 @@ export class CompanionCommand extends Command {
 }
 
 async function installFrom(image: string, engineSocket: string): Promise<void> {
-  const { engineClient } = await import('../cli/engine-client.ts');
+  const { engineClient } = await import('../cli/docker/engine-client.ts');
   const { install } = await import('../orchestration/engines/companion/container.ts');
   try {
     const result = await install(engineClient({ socketPath: engineSocket }), {

@@ -1,14 +1,14 @@
 /** `skein complete`: what a shell offers when Tab is pressed. The shells' own files only pass the words on. */
 import type { Command } from '@oclif/core';
-import { ClientCommand } from '../cli/client-command.ts';
+import { ClientCommand } from '../cli/base-commands/client-command.ts';
 import type { Cluster } from '../../shared/client/cluster.ts';
 import { LOCAL_CONTEXT, readContexts } from '../cli/remote/contexts.ts';
 import { type Given, givenIn, isRemoteSocket, remoteOf, select } from '../cli/remote/selection.ts';
 import { withCluster, withRemote } from '../cli/connection.ts';
 import { stackOf } from '../../shared/stack/labels.ts';
-import { singleLine } from '../cli/terminal-text.ts';
+import { singleLine } from '../cli/terminal/terminal-text.ts';
 import { COMMANDS, HIDDEN_COMMANDS } from './index.ts';
-import { referenceOf } from '../../shared/model/volume-reference.ts';
+import { referenceOf } from '../../shared/model/data/volume-reference.ts';
 
 type Id = keyof typeof COMMANDS;
 

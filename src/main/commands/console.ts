@@ -8,7 +8,7 @@ import {
 } from '../../shared/client/console.ts';
 import { shellQuote } from '../../shared/kit/shell-quote.ts';
 import { openBrowser } from '../cli/browser.ts';
-import { ClientCommand } from '../cli/client-command.ts';
+import { ClientCommand } from '../cli/base-commands/client-command.ts';
 import { withCluster, withRemote } from '../cli/connection.ts';
 import { isRemoteSocket, remoteOf } from '../cli/remote/selection.ts';
 import { openTunnel } from '../cluster/ssh/tunnel.ts';

@@ -3,12 +3,12 @@ import { fstatSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { isatty } from 'node:tty';
 import { findRunningTask } from '../../shared/client/access.ts';
-import { argument } from '../cli/arguments.ts';
-import { ClientCommand } from '../cli/client-command.ts';
+import { argument } from '../cli/flags/arguments.ts';
+import { ClientCommand } from '../cli/base-commands/client-command.ts';
 import { CommandError, ExitCode } from '../cli/command-error.ts';
 import { withCluster } from '../cli/connection.ts';
-import { writeData } from '../cli/terminal.ts';
-import { attempt, TARGET_HELP, textOrJson } from '../cli/task-target.ts';
+import { writeData } from '../cli/terminal/terminal.ts';
+import { attempt, TARGET_HELP, textOrJson } from '../cli/exec/task-target.ts';
 import {
   copyFromTask,
   copyToTask,

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Config } from '@oclif/core';
-import type { Plugin } from '../../shared/model/plugins.ts';
+import type { Plugin } from '../../shared/model/nodes/plugins.ts';
 import { timestampOf } from '../../shared/model/time.ts';
-import { PAUSE_EXCEEDED } from '../../shared/model/volume-moves.ts';
+import { PAUSE_EXCEEDED } from '../../shared/model/data/volume-moves.ts';
 import { shellWords } from '../../shared/spec/syntax/words.ts';
 import { ListAlertsResponse } from '../../shared/wire/gen/alerts.ts';
 import {

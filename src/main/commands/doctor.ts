@@ -1,7 +1,7 @@
 /** `skein doctor`: whether this machine has what a node needs, or whether the cluster survives the loss of a host. */
 import { Command, Flags } from '@oclif/core';
-import { listCompanions } from '../../shared/client/companions.ts';
-import { meshAddress } from '../../shared/model/engines.ts';
+import { listCompanions } from '../../shared/client/nodes/companions.ts';
+import { meshAddress } from '../../shared/model/nodes/engines.ts';
 import { RpcError } from '../../shared/rpc/errors.ts';
 import { NodeStatusState } from '../../shared/wire/gen/types.ts';
 import type { NodeVolumeAbilities } from '../../shared/wire/gen/volumes.ts';
@@ -20,13 +20,13 @@ import { type Endpoint, nodePorts } from '../cli/doctor/node-ports.ts';
 import { readFacts } from '../cli/doctor/production/facts.ts';
 import { findingJson, findingsOf, losesData, reportText } from '../cli/doctor/production/report.ts';
 import { programs, thisHost, triedPrograms, user, wireGuard } from '../cli/doctor/programs.ts';
-import { socketFlag } from '../cli/client-command.ts';
+import { socketFlag } from '../cli/base-commands/client-command.ts';
 import { CommandError } from '../cli/command-error.ts';
 import { withCluster } from '../cli/connection.ts';
-import { DEFAULT_PORT, hostPort, nodeFlags } from '../cli/node-flags.ts';
+import { DEFAULT_PORT, hostPort, nodeFlags } from '../cli/flags/node-flags.ts';
 import { type Column, tableOf } from '../cli/present/table.ts';
 import { contextFlag, givenIn, requireLocal, select } from '../cli/remote/selection.ts';
-import { processTerminal, type Terminal } from '../cli/terminal.ts';
+import { processTerminal, type Terminal } from '../cli/terminal/terminal.ts';
 import { realEnv } from '../env.ts';
 import { programStatus } from '../base/kit/programs/status.ts';
 

@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { Command, Flags } from '@oclif/core';
 import { CommandError } from '../cli/command-error.ts';
 import { givenIn, localContextFlag, requireLocal } from '../cli/remote/selection.ts';
-import { processTerminal, type Terminal } from '../cli/terminal.ts';
+import { processTerminal, type Terminal } from '../cli/terminal/terminal.ts';
 import { clusterFiles } from '../cli/up/cluster-files.ts';
 import { stopAll } from '../cli/up/processes.ts';
 import { isAlive, readRecord, removeState, withLock, writeRecord } from '../cli/up/state.ts';

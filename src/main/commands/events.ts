@@ -1,10 +1,10 @@
 /** `skein events`. */
 import { Flags } from '@oclif/core';
-import { readEvents } from '../../shared/client/events.ts';
+import { readEvents } from '../../shared/client/monitoring/events.ts';
 import { timeMsOf } from '../../shared/spec/syntax/times.ts';
-import { ClientCommand } from '../cli/client-command.ts';
+import { ClientCommand } from '../cli/base-commands/client-command.ts';
 import { withCluster } from '../cli/connection.ts';
-import { forFlag } from '../cli/flag-map.ts';
+import { forFlag } from '../cli/flags/flag-map.ts';
 import { eventJson, eventLine } from '../cli/present/events.ts';
 import { realEnv } from '../env.ts';
 

@@ -1,11 +1,11 @@
 /** `skein exec`: a command in a running task. */
 import { execInTask, findRunningTask } from '../../shared/client/access.ts';
 import type { Control } from '../../shared/client/cluster.ts';
-import { RUNTIME_PLUGIN } from '../../shared/model/plugins.ts';
+import { RUNTIME_PLUGIN } from '../../shared/model/nodes/plugins.ts';
 import { CommandError } from '../cli/command-error.ts';
 import { projectFlags } from '../cli/project.ts';
-import { ProjectCommand } from '../cli/project-command.ts';
-import { attempt, TARGET_HELP } from '../cli/task-target.ts';
+import { ProjectCommand } from '../cli/base-commands/project-command.ts';
+import { attempt, TARGET_HELP } from '../cli/exec/task-target.ts';
 import {
   attached,
   commandFlags,
@@ -13,7 +13,7 @@ import {
   modeOf,
   settingsOf,
   splitCommand,
-} from '../cli/attach.ts';
+} from '../cli/exec/attach.ts';
 
 async function offersTerminal(control: Control, nodeId: string): Promise<boolean> {
   const { node } = await control.GetNode({ nodeId });

@@ -3,7 +3,7 @@ import { X509Certificate } from 'node:crypto';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { routeLabels } from '../../shared/model/http-routes.ts';
+import { routeLabels } from '../../shared/model/routes/http-routes.ts';
 import {
   openControlSocket,
   type ControlSocket,

@@ -1,6 +1,6 @@
 /** `skein info`: the cluster in a few lines. */
 import { NodeRole, NodeStatusState, TaskState } from '../../shared/wire/gen/types.ts';
-import { ClientCommand, inspectFlags } from '../cli/client-command.ts';
+import { ClientCommand, inspectFlags } from '../cli/base-commands/client-command.ts';
 import { withCluster } from '../cli/connection.ts';
 import { theCluster } from '../../shared/client/lookup.ts';
 import { BRIEF } from '../../shared/rpc/brief.ts';

@@ -1,7 +1,7 @@
 /** `skein leave`: takes this machine's node out of its cluster. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Flags } from '@oclif/core';
-import { ClientCommand } from '../cli/client-command.ts';
+import { ClientCommand } from '../cli/base-commands/client-command.ts';
 import { CommandError, ExitCode } from '../cli/command-error.ts';
 import { withCluster } from '../cli/connection.ts';
 import { realEnv } from '../env.ts';

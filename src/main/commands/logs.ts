@@ -1,6 +1,6 @@
 /** `skein logs`. */
 import { Args, Flags } from '@oclif/core';
-import { LogsCommand, logsFlags } from '../cli/logs-command.ts';
+import { LogsCommand, logsFlags } from '../cli/base-commands/logs-command.ts';
 
 export class SearchLogsCommand extends LogsCommand {
   static override summary = 'Search the logs of all services, including tasks that are gone';

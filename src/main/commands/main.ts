@@ -2,7 +2,7 @@
 import { Config, Errors, run } from '@oclif/core';
 import { escapeNewlines } from '../../shared/kit/message-lines.ts';
 import { asCommandError } from '../cli/command-error.ts';
-import { processTerminal } from '../cli/terminal.ts';
+import { processTerminal } from '../cli/terminal/terminal.ts';
 import { showSshMessagesWith } from '../cluster/ssh/messages.ts';
 import { whyOf } from '../../shared/kit/why.ts';
 import { configuration, isHelpAsked } from './configuration.ts';

@@ -1,9 +1,9 @@
 /** `skein manager`: runs a manager in the foreground. */
 import { Command, Flags } from '@oclif/core';
-import { managerFlags, managerSettingsOf } from '../cli/manager-flags.ts';
-import { processTerminal } from '../cli/terminal.ts';
+import { managerFlags, managerSettingsOf } from '../cli/flags/manager-flags.ts';
+import { processTerminal } from '../cli/terminal/terminal.ts';
 import { commandName, launcherOf } from '../cli/up/launcher.ts';
-import { availabilityOf } from '../cli/availability.ts';
+import { availabilityOf } from '../cli/flags/availability.ts';
 import {
   executorOf,
   hostnameOf,
@@ -13,7 +13,7 @@ import {
   meshSettingsOf,
   nodeFlags,
   offerOf,
-} from '../cli/node-flags.ts';
+} from '../cli/flags/node-flags.ts';
 import { requireLinux } from '../cli/linux-only.ts';
 
 export class ManagerCommand extends Command {

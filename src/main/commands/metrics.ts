@@ -1,7 +1,7 @@
 /** `skein metrics`. */
 import { Flags } from '@oclif/core';
-import { type MetricSeries, readMetrics } from '../../shared/client/metrics.ts';
-import { ClientCommand, listFlags } from '../cli/client-command.ts';
+import { type MetricSeries, readMetrics } from '../../shared/client/monitoring/metrics.ts';
+import { ClientCommand, listFlags } from '../cli/base-commands/client-command.ts';
 import { withCluster } from '../cli/connection.ts';
 
 const labelsText = ({ labels }: MetricSeries): string =>

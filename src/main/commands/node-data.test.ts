@@ -7,7 +7,7 @@ import { Task } from '../../shared/wire/gen/objects.ts';
 import { NodeDescription, NodeStatusState, TaskState } from '../../shared/wire/gen/types.ts';
 import { FakeTerminal } from '../cli/testing/control-socket.ts';
 import { realEnv } from '../env.ts';
-import { leftAnonymousVolumes } from '../status/problems/anonymous-volumes.ts';
+import { leftAnonymousVolumes } from '../status/problems/data/anonymous-volumes.ts';
 import {
   bindRecords,
   serviceMountsRecords,
@@ -15,7 +15,7 @@ import {
 } from '../workloads/volumes/node-data/stored.ts';
 import { fails, run, socket, useCluster } from './testing/typed.ts';
 import { believeMounts } from '../workloads/volumes/node-data/reports.ts';
-import { RUNTIME_PLUGIN } from '../../shared/model/plugins.ts';
+import { RUNTIME_PLUGIN } from '../../shared/model/nodes/plugins.ts';
 
 async function deploy(service: string, volumes = '{}'): Promise<string> {
   const input = `services: { db: { ${service} } }\nvolumes: ${volumes}`;

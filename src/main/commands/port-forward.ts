@@ -1,11 +1,11 @@
 /** `skein port-forward`: a local port that leads to a port of one task. */
 import { findRunningTask } from '../../shared/client/access.ts';
 import { Code, hasCode } from '../../shared/rpc/errors.ts';
-import { argument } from '../cli/arguments.ts';
-import { ClientCommand } from '../cli/client-command.ts';
+import { argument } from '../cli/flags/arguments.ts';
+import { ClientCommand } from '../cli/base-commands/client-command.ts';
 import { CommandError, ExitCode } from '../cli/command-error.ts';
 import { withCluster } from '../cli/connection.ts';
-import { attempt, TARGET_HELP, textOrJson } from '../cli/task-target.ts';
+import { attempt, TARGET_HELP, textOrJson } from '../cli/exec/task-target.ts';
 import { checkForward, forwardPort } from '../workloads/exec/client/port-forward.ts';
 
 function portsOf(word: string): { readonly localPort: number; readonly port: number } {

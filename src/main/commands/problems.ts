@@ -1,10 +1,14 @@
 /** `skein problems`. */
 import { Flags } from '@oclif/core';
 import type { Cluster } from '../../shared/client/cluster.ts';
-import { listProblems, problemJson, watchProblems } from '../../shared/client/problems.ts';
+import {
+  listProblems,
+  problemJson,
+  watchProblems,
+} from '../../shared/client/monitoring/problems.ts';
 import { stackServices } from '../../shared/client/stacks.ts';
 import type { ProblemList } from '../../shared/wire/gen/problems.ts';
-import { ClientCommand } from '../cli/client-command.ts';
+import { ClientCommand } from '../cli/base-commands/client-command.ts';
 import { ExitCode } from '../cli/command-error.ts';
 import { withCluster } from '../cli/connection.ts';
 import {
@@ -15,7 +19,7 @@ import {
   warningsOf,
 } from '../cli/present/problems.ts';
 import { tableOf } from '../cli/present/table.ts';
-import { singleLine } from '../cli/terminal-text.ts';
+import { singleLine } from '../cli/terminal/terminal-text.ts';
 
 type Options = { readonly stack: string | undefined; readonly isJson: boolean };
 

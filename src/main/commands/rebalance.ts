@@ -8,13 +8,13 @@ import {
   moveTasks,
   planRebalance,
 } from '../../shared/client/rebalance.ts';
-import { MOVES_MAX } from '../../shared/model/rebalance.ts';
+import { MOVES_MAX } from '../../shared/model/placement/rebalance.ts';
 import type { RebalancePlan, TaskMove } from '../../shared/wire/gen/operator.ts';
-import { ClientCommand } from '../cli/client-command.ts';
+import { ClientCommand } from '../cli/base-commands/client-command.ts';
 import { CommandError } from '../cli/command-error.ts';
 import { withCluster } from '../cli/connection.ts';
 import { type Column, tableOf } from '../cli/present/table.ts';
-import { timeoutMsOf, untilInterrupted } from '../cli/wait.ts';
+import { timeoutMsOf, untilInterrupted } from '../cli/rollout/wait.ts';
 import { warnOf } from '../../shared/client/service-writes.ts';
 import { warnOn } from '../cli/present/plan.ts';
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { apply } from '../../shared/client/deploy/apply.ts';
-import { planDeploy } from '../../shared/client/deploy/plan.ts';
+import { apply } from '../../shared/client/deploy/apply/apply.ts';
+import { planDeploy } from '../../shared/client/deploy/plan/plan.ts';
 import { removeStack } from '../../shared/client/deploy/remove.ts';
-import { RUN_LABEL } from '../../shared/model/runs.ts';
+import { RUN_LABEL } from '../../shared/model/services/runs.ts';
 import { containerOf } from '../../shared/spec/edit.ts';
 import { readCompose, withFiles } from '../../shared/stack/testing/compose.ts';
 import { Node } from '../../shared/wire/gen/objects.ts';

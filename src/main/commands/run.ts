@@ -3,7 +3,7 @@ import { Flags } from '@oclif/core';
 import { hasClientCode } from '../../shared/client/errors.ts';
 import { findService } from '../../shared/client/lookup.ts';
 import { runCommand, type RunOptions } from '../../shared/client/runs.ts';
-import { deployedFilesNotes } from '../cli/remote/run-files.ts';
+import { deployedFilesNotes } from '../cli/sent-files/run-files.ts';
 import { printedLines } from '../../shared/kit/message-lines.ts';
 import { shellWords } from '../../shared/spec/syntax/words.ts';
 import { stackOf } from '../../shared/stack/labels.ts';
@@ -14,15 +14,15 @@ import {
   modeOf,
   settingsOf,
   splitCommand,
-} from '../cli/attach.ts';
+} from '../cli/exec/attach.ts';
 import { CommandError, ExitCode } from '../cli/command-error.ts';
 import type { Clients } from '../cli/connection.ts';
 import { projectFlags } from '../cli/project.ts';
-import { ProjectCommand } from '../cli/project-command.ts';
-import type { FileRunFlags } from '../cli/run-from-files.ts';
+import { ProjectCommand } from '../cli/base-commands/project-command.ts';
+import type { FileRunFlags } from '../cli/exec/run-from-files.ts';
 import { readProject } from '../cli/short-names.ts';
-import { attempt } from '../cli/task-target.ts';
-import { untilInterrupted } from '../cli/wait.ts';
+import { attempt } from '../cli/exec/task-target.ts';
+import { untilInterrupted } from '../cli/rollout/wait.ts';
 
 /** An empty one clears the image's entrypoint, as in Docker. */
 const entrypointOf = (text: string): readonly string[] => (text === '' ? [''] : shellWords(text));
@@ -107,7 +107,7 @@ export class RunCommand extends ProjectCommand {
       throw error;
     });
     if (stored !== undefined && !flags.build) return { stored, settings: { spec: undefined } };
-    const { FileRun } = await import('../cli/run-from-files.ts');
+    const { FileRun } = await import('../cli/exec/run-from-files.ts');
     const full = stored?.spec.annotations.name ?? name;
     const key = (await keyInFiles()) ?? full.slice(`${stored && stackOf(stored)}_`.length);
     const run = new FileRun(cluster, { name: full, key, stored }, flags, this.terminal);

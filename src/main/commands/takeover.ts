@@ -1,8 +1,8 @@
 /** `skein takeover`: Skein's managers in place of Docker's, and back. */
 import { networkInterfaces } from 'node:os';
 import { Args, Flags } from '@oclif/core';
-import type { Wait } from '../../shared/client/roles.ts';
-import { ClientCommand } from '../cli/client-command.ts';
+import type { Wait } from '../../shared/client/nodes/roles.ts';
+import { ClientCommand } from '../cli/base-commands/client-command.ts';
 import { CommandError, ExitCode } from '../cli/command-error.ts';
 import type { Cluster } from '../../shared/client/cluster.ts';
 import { withCluster } from '../cli/connection.ts';
@@ -19,7 +19,7 @@ import { restartPending } from '../cli/takeover/socket-handover.ts';
 import { demoteEngines, untilJoined } from '../cli/takeover/take-over.ts';
 import { type Outcome, outcomeOf, workloadOf } from '../cli/takeover/tasks.ts';
 import { handBack } from '../cli/takeover/way-back.ts';
-import { timeoutMsOf } from '../cli/wait.ts';
+import { timeoutMsOf } from '../cli/rollout/wait.ts';
 import { untilGone } from './leave.ts';
 
 const SHORT_ID = 12;

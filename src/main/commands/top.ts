@@ -1,13 +1,13 @@
 /** `skein top`. */
 import { Args, Flags } from '@oclif/core';
 import { stackServices } from '../../shared/client/stacks.ts';
-import { readUsage, readUsageHistory } from '../../shared/client/usage.ts';
-import { USAGE } from '../../shared/model/usage.ts';
+import { readUsage, readUsageHistory } from '../../shared/client/monitoring/usage.ts';
+import { USAGE } from '../../shared/model/monitoring/usage.ts';
 import { SyntaxProblem } from '../../shared/spec/syntax/problem.ts';
-import { ClientCommand, listFlags } from '../cli/client-command.ts';
+import { ClientCommand, listFlags } from '../cli/base-commands/client-command.ts';
 import { CommandError, ExitCode } from '../cli/command-error.ts';
 import { withCluster } from '../cli/connection.ts';
-import { forFlag } from '../cli/flag-map.ts';
+import { forFlag } from '../cli/flags/flag-map.ts';
 import { NODES_VIEW, SERVICES_VIEW, TASKS_VIEW, usageListing } from '../cli/present/usage.ts';
 import { durationMsOf } from '../../shared/spec/syntax/quantities.ts';
 

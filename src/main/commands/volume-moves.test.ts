@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { beforeEach, describe, test } from 'node:test';
 import { until } from '../../../test/support/until.ts';
-import { ABANDONED_LABEL, withServiceLabel } from '../../shared/model/job-runs.ts';
-import { HOST_PLUGIN } from '../../shared/model/plugins.ts';
+import { ABANDONED_LABEL, withServiceLabel } from '../../shared/model/services/job-runs.ts';
+import { HOST_PLUGIN } from '../../shared/model/nodes/plugins.ts';
 import { timestampOf } from '../../shared/model/time.ts';
 import { Node } from '../../shared/wire/gen/objects.ts';
 import {

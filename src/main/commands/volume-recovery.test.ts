@@ -1,9 +1,9 @@
 /** `backup restore` for the volumes of one task, `volume confirm` and `volume revert`. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { incompleteBackupText } from '../../shared/model/backups.ts';
+import { incompleteBackupText } from '../../shared/model/backups/backups.ts';
 import { timestampOf } from '../../shared/model/time.ts';
-import { missingVolumeText, unusablePoolText } from '../../shared/model/volume-guard.ts';
+import { missingVolumeText, unusablePoolText } from '../../shared/model/data/volume-guard.ts';
 import { ListBackupsResponse, type VolumeBackup } from '../../shared/wire/gen/backups.ts';
 import { Node, Task } from '../../shared/wire/gen/objects.ts';
 import { NodeStatusState, TaskState } from '../../shared/wire/gen/types.ts';

@@ -1,10 +1,10 @@
 /** `skein worker`: runs a worker in the foreground. */
 import { Command } from '@oclif/core';
 import { CommandError } from '../cli/command-error.ts';
-import { managerFlags, managerSettingsOf } from '../cli/manager-flags.ts';
-import { processTerminal } from '../cli/terminal.ts';
+import { managerFlags, managerSettingsOf } from '../cli/flags/manager-flags.ts';
+import { processTerminal } from '../cli/terminal/terminal.ts';
 import { commandName, launcherOf } from '../cli/up/launcher.ts';
-import { availabilityOf } from '../cli/availability.ts';
+import { availabilityOf } from '../cli/flags/availability.ts';
 import {
   DEFAULT_PORT,
   executorOf,
@@ -16,7 +16,7 @@ import {
   meshSettingsOf,
   nodeFlags,
   offerOf,
-} from '../cli/node-flags.ts';
+} from '../cli/flags/node-flags.ts';
 import { requireLinux } from '../cli/linux-only.ts';
 
 export class WorkerCommand extends Command {

@@ -1,8 +1,8 @@
 /** What a node says while it runs: JSON lines for programs, sentences on a terminal. */
 import { type DestinationStream, type Logger, pino } from 'pino';
 import { RpcError } from '../../shared/rpc/errors.ts';
-import { singleLine } from '../cli/terminal-text.ts';
-import { paint, type Terminal } from '../cli/terminal.ts';
+import { singleLine } from '../cli/terminal/terminal-text.ts';
+import { paint, type Terminal } from '../cli/terminal/terminal.ts';
 
 const COLORS = { warn: 'yellow', error: 'red', fatal: 'red' } as const;
 const isColored = (level: string): level is keyof typeof COLORS => Object.hasOwn(COLORS, level);

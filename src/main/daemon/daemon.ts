@@ -14,7 +14,7 @@ import { isHostShuttingDown } from './host-shutdown.ts';
 import { lowerOomScore } from './oom-protection.ts';
 import { reserveOnServer } from './reserve/reserve.ts';
 import { Systemd } from './systemd.ts';
-import { processTerminal } from '../cli/terminal.ts';
+import { processTerminal } from '../cli/terminal/terminal.ts';
 import { welcome } from './welcome.ts';
 
 export type DaemonOptions = Omit<

@@ -1,5 +1,5 @@
 /** Commands, files and TCP connections in a running task, on any node. */
-import { ACCESS_LIMITS, type AccessKind } from '../model/task-access.ts';
+import { ACCESS_LIMITS, type AccessKind } from '../model/tasks/task-access.ts';
 import { Code, hasCode } from '../rpc/errors.ts';
 import type { Duplex, ServiceClient } from '../rpc/service.ts';
 import type {

@@ -1,5 +1,5 @@
 /** `attachable` takes effect only on Docker Engines in swarm mode. */
-import { RUNTIME_PLUGIN } from '../model/plugins.ts';
+import { RUNTIME_PLUGIN } from '../model/nodes/plugins.ts';
 import type { NetworkSpec } from '../wire/gen/specs.ts';
 import type { Control } from './cluster.ts';
 

@@ -5,11 +5,11 @@ import {
   CLIENT_ADDRESS_PLUGIN,
   keepsClientAddress,
   NO_VISITORS,
-} from '../model/client-address.ts';
-import { constraintTest } from '../model/constraints.ts';
-import { isLoopback } from '../model/engines.ts';
-import { RUNTIME_LABEL } from '../model/plugins.ts';
-import { addressesOf, portOptionsOf } from '../model/port-options.ts';
+} from '../model/networks/client-address.ts';
+import { constraintTest } from '../model/placement/constraints.ts';
+import { isLoopback } from '../model/nodes/engines.ts';
+import { RUNTIME_LABEL } from '../model/nodes/plugins.ts';
+import { addressesOf, portOptionsOf } from '../model/networks/port-options.ts';
 import type { Node } from '../wire/gen/objects.ts';
 import { type NetworkSpec, NodeSpecAvailability, type ServiceSpec } from '../wire/gen/specs.ts';
 import { NodeStatusState, type PortConfig, PortConfigPublishMode } from '../wire/gen/types.ts';

@@ -1,7 +1,7 @@
 /** Notes about the present state of services' data (VAPI14). `consequences/` has those about a change. */
-import { specDataUses } from '../model/data.ts';
-import { BIND_LABEL } from '../model/node-data.ts';
-import { keptFilesText, STATE_DIRECTORY } from '../model/sent-archives.ts';
+import { specDataUses } from '../model/data/data.ts';
+import { BIND_LABEL } from '../model/data/node-data.ts';
+import { keptFilesText, STATE_DIRECTORY } from '../model/data/sent-archives.ts';
 import { Code, unless } from '../rpc/errors.ts';
 import type { ServiceData } from '../wire/gen/mounts.ts';
 import type { ServiceSpec } from '../wire/gen/specs.ts';
@@ -11,7 +11,7 @@ import { type Warning, warningText } from './consequences/check.ts';
 import { anonymousText, AT_RISK } from './consequences/discarded.ts';
 import { boundServices, isLooseByDefault, taskCount } from './consequences/facts.ts';
 import { looseText } from './consequences/left-behind.ts';
-import { skeinCommand } from './diagnosis.ts';
+import { skeinCommand } from './diagnosis/diagnosis.ts';
 
 type Clients = Pick<Cluster, 'volumes' | 'mounts'>;
 type Specs = readonly ServiceSpec[];

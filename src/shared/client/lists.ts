@@ -2,8 +2,8 @@
 import { byAlphabet } from '../kit/alphabet.ts';
 import { isJob } from '../model/checks/service-checks.ts';
 import { needsOf } from '../model/depends-on.ts';
-import { migrationTest } from '../model/releases.ts';
-import { isServing } from '../model/task-condition.ts';
+import { migrationTest } from '../model/services/releases.ts';
+import { isServing } from '../model/tasks/task-condition.ts';
 import { BRIEF } from '../rpc/brief.ts';
 import type {
   ListServiceStatusesResponseServiceStatus as Status,
@@ -13,12 +13,12 @@ import type { Node, Service, Task } from '../wire/gen/objects.ts';
 import { TaskState } from '../wire/gen/types.ts';
 import type { Init } from '../wire/runtime.ts';
 import type { Cluster, Control } from './cluster.ts';
-import { completedSlots, isOneOff } from './convergence.ts';
-import { taskDiagnoser } from './diagnose-task.ts';
-import { diagnoseUpdate } from './diagnose-update.ts';
-import type { Diagnosis } from './diagnosis.ts';
-import { completionsOf, type JobRun, lastRunOf } from './job-results.ts';
-import { PortMesh } from './published-ports.ts';
+import { completedSlots, isOneOff } from './rollout/convergence.ts';
+import { taskDiagnoser } from './diagnosis/diagnose-task.ts';
+import { diagnoseUpdate } from './diagnosis/diagnose-update.ts';
+import type { Diagnosis } from './diagnosis/diagnosis.ts';
+import { completionsOf, type JobRun, lastRunOf } from './text/job-results.ts';
+import { PortMesh } from './diagnosis/published-ports.ts';
 import { type Condition, serviceConditions } from './service-conditions.ts';
 import { inOrder, isOver, type TaskPosition } from './task-order.ts';
 

@@ -1,5 +1,5 @@
 /** Plans a rebalancing, and makes its moves. The leader carries out each move by itself once it has begun. */
-import { MOVE_FAILED } from '../model/rebalance.ts';
+import { MOVE_FAILED } from '../model/placement/rebalance.ts';
 import { Code, hasCode, unless } from '../rpc/errors.ts';
 import type { RebalancePlan, TaskMove } from '../wire/gen/operator.ts';
 import { NodeStatusState, TaskState } from '../wire/gen/types.ts';

@@ -1,11 +1,11 @@
 /** Finds what a spec names: its networks, secrets and configs get the ids that the cluster gave them. */
 import assert from 'node:assert/strict';
-import { type ReferenceKind, specReferences } from '../model/spec-references.ts';
+import { type ReferenceKind, specReferences } from '../model/services/spec-references.ts';
 import type { ServiceSpec } from '../wire/gen/specs.ts';
 import type { Control } from './cluster.ts';
 import { findConfig, findNetwork, findSecret } from './lookup.ts';
 import { containerOf, withContainer, withTask } from '../spec/edit.ts';
-import { withRouteNames } from '../model/route-access.ts';
+import { withRouteNames } from '../model/routes/route-access.ts';
 
 type Found = { readonly id: string; readonly name: string };
 

@@ -1,10 +1,10 @@
 /** Services that no node of the cluster could ever run are refused before anything tries. */
-import { RUNTIME_NONE, RUNTIME_PLUGIN } from '../model/plugins.ts';
+import { RUNTIME_NONE, RUNTIME_PLUGIN } from '../model/nodes/plugins.ts';
 import type { Node } from '../wire/gen/objects.ts';
 import { NodeSpecAvailability, type ServiceSpec } from '../wire/gen/specs.ts';
 import type { Control } from './cluster.ts';
 import { containerOf } from '../spec/edit.ts';
-import { type Diagnosis, serviceObject, skeinCommand } from './diagnosis.ts';
+import { type Diagnosis, serviceObject, skeinCommand } from './diagnosis/diagnosis.ts';
 import { ClientError } from './errors.ts';
 
 /** What a node runs tasks as; a stock engine says nothing of it. */

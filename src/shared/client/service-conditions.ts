@@ -4,7 +4,7 @@ import {
   type EndpointState,
   SERVICE_STATES,
   type ServiceState,
-} from '../model/service-condition.ts';
+} from '../model/services/service-condition.ts';
 import { Code, unless } from '../rpc/errors.ts';
 import type { EndpointCondition, ServiceCondition } from '../wire/gen/problems.ts';
 import type { Cluster } from './cluster.ts';

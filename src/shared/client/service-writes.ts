@@ -1,7 +1,7 @@
 /** Where clients write services. Each write first reports its consequences (CHG1). */
-import { specDataUses } from '../model/data.ts';
+import { specDataUses } from '../model/data/data.ts';
 import { deepEqual } from '../kit/deep-equal.ts';
-import { routesIn } from '../model/route-matching.ts';
+import { routesIn } from '../model/routes/route-matching.ts';
 import { isStopped } from '../model/stopped.ts';
 import { retryingConflicts } from '../rpc/errors.ts';
 import { failedPrecondition, found } from '../rpc/refusals.ts';

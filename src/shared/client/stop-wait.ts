@@ -4,11 +4,11 @@ import type { Task } from '../wire/gen/objects.ts';
 import { TaskState } from '../wire/gen/types.ts';
 import { Changes } from './changes.ts';
 import type { Cluster } from './cluster.ts';
-import type { Observation } from './convergence.ts';
+import type { Observation } from './rollout/convergence.ts';
 import { ClientError } from './errors.ts';
-import { observeServices } from './observe.ts';
+import { observeServices } from './rollout/observe.ts';
 import { isGone, Outage } from './outage.ts';
-import type { RolloutOptions } from './rollout.ts';
+import type { RolloutOptions } from './rollout/rollout.ts';
 import { unlessUnanswered } from './unanswered.ts';
 
 /**

@@ -2,7 +2,7 @@
  * Records in a service's label which variables were set for its spec (CHG17). As a part of the spec, the record
  * stays true after a rollback or a deploy of other services. It has names, and no values.
  */
-import { withServiceLabel } from '../model/job-runs.ts';
+import { withServiceLabel } from '../model/services/job-runs.ts';
 import type { ServiceVariables } from '../stack/variable-uses.ts';
 import type { ServiceSpec } from '../wire/gen/specs.ts';
 

@@ -5,9 +5,9 @@ import {
   rollsBackByDefault,
   withChosen,
   withImpliedConfig,
-} from '../model/routed-updates.ts';
-import { withDefaults } from '../model/service-defaults.ts';
-import { DEFAULT_NETWORK_DRIVER } from '../model/networks.ts';
+} from '../model/services/routed-updates.ts';
+import { withDefaults } from '../model/services/service-defaults.ts';
+import { DEFAULT_NETWORK_DRIVER } from '../model/networks/networks.ts';
 import { parseUnlockKey } from '../model/unlock-key.ts';
 import {
   ClusterSpec,

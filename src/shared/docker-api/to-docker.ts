@@ -1,6 +1,6 @@
 /** The store's objects as Docker's API returns them. Every API version gets every field, as from a Docker Engine. */
-import { hasImpliedOrder, withImpliedConfig } from '../model/routed-updates.ts';
-import { withDefaults } from '../model/service-defaults.ts';
+import { hasImpliedOrder, withImpliedConfig } from '../model/services/routed-updates.ts';
+import { withDefaults } from '../model/services/service-defaults.ts';
 import { Cluster, Config, type Network, Node, Secret, Service, Task } from '../wire/gen/objects.ts';
 import { NetworkSpec, ServiceSpec } from '../wire/gen/specs.ts';
 import type { Codec } from '../wire/runtime.ts';

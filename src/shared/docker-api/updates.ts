@@ -1,24 +1,24 @@
 /** The spec that an update through Docker's API stores: what the client sent, and what it could not know. */
-import { keepStoredForm } from '../client/deploy/stored-form.ts';
+import { keepStoredForm } from '../client/deploy/plan/stored-form.ts';
 import { deepEqual } from '../kit/deep-equal.ts';
-import { replacesRunningTasks } from '../model/dirty.ts';
+import { replacesRunningTasks } from '../model/services/dirty.ts';
 import {
   labelledSocketMode,
   mountsSocket,
   SOCKET_LABEL,
   withSocketGuard,
-} from '../model/docker-socket.ts';
+} from '../model/tasks/docker-socket.ts';
 import {
   hasAccessConstraint,
   HOST_ACCESS_CONSTRAINT,
   usesHostAccess,
-} from '../model/host-access.ts';
+} from '../model/tasks/host-access.ts';
 import { containerOf, withContainer, withPlacement } from '../spec/edit.ts';
 import type { ServiceSpec } from '../wire/gen/specs.ts';
 import { type Mount, MountVolumeOptions } from '../wire/gen/types.ts';
 import { isSubset, keepOwnLabels, omittedOwnLabels, withOwnLabels } from './own-labels.ts';
 import { serviceSpecJson } from './to-docker.ts';
-import { withRouteFallbacks } from '../model/route-fallbacks.ts';
+import { withRouteFallbacks } from '../model/routes/route-fallbacks.ts';
 
 const mountKey = ({ type, source, target }: Mount): string =>
   JSON.stringify([type, source, target]);

@@ -1,6 +1,6 @@
 /** The IPv4 addresses of Docker's bridges on this host. Node's own list leaves out a bridge without a running container. */
 import { contains, parseAddress, parseSubnet, type Subnet } from '../model/addresses.ts';
-import { isDockerBridge } from '../model/tunnels.ts';
+import { isDockerBridge } from '../model/networks/tunnels.ts';
 import {
   findAttribute,
   netlinkRequest,

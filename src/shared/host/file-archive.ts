@@ -5,7 +5,7 @@
  */
 import { createHash } from 'node:crypto';
 import { constants, createZstdDecompress, zstdCompressSync, zstdDecompressSync } from 'node:zlib';
-import { ARCHIVE_LIMITS, type Owner, STATE_DIRECTORY } from '../model/sent-archives.ts';
+import { ARCHIVE_LIMITS, type Owner, STATE_DIRECTORY } from '../model/data/sent-archives.ts';
 
 /** An earlier archive that follows this one, and supplies the entries of these ignored paths. */
 export type Carried = {

@@ -1,8 +1,8 @@
 /** What this host has at the source of a bind mount. */
 import { opendir, readFile, realpath, stat } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { isWithin } from '../model/data.ts';
-import type { PathState } from '../model/host-paths.ts';
+import { isWithin } from '../model/data/data.ts';
+import type { PathState } from '../model/data/host-paths.ts';
 
 /** Types of file systems that several hosts mount at once. Other FUSE file systems may be local. */
 const NETWORK_FILE_SYSTEM =

@@ -63,7 +63,7 @@ test('[DOC104] ip runs again after each kind of change, and only then', { skip }
   const runs = isolated(`
     import { execSync } from 'node:child_process';
     import { subscribe } from 'node:diagnostics_channel';
-    import { askIp } from ${from('../../workers/tasks/executors/docker/routing.ts')};
+    import { askIp } from ${from('../../workers/tasks/executors/docker/networks/routing.ts')};
     let runs = 0;
     subscribe('child_process', () => (runs += 1));
     await askIp(['link']);

@@ -63,7 +63,7 @@ const SCRIPT = `
   import { Nftables } from ${from('./nftables.ts')};
   import { guardTable, sourcesTable } from ${from('../../workers/mesh/core/guard-rules.ts')};
   import { DnsRedirects } from ${from('../../workers/mesh/dns-redirects.ts')};
-  import { clampMss } from ${from('../../workers/tasks/executors/docker/mss-clamp.ts')};
+  import { clampMss } from ${from('../../workers/tasks/executors/docker/networks/mss-clamp.ts')};
   ${PLAN}
   for (let n = 0; n < 20; n += 1) serve('10.1.0.' + n, '10.2.0.' + n);
   const nftables = new Nftables();

@@ -1,7 +1,7 @@
 /** Publishing port 53 on a host with a stub resolver, such as systemd-resolved's, beside which no wildcard can be bound (MSH60). */
 import { existsSync, readFileSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
-import { NETWORK_BRIDGE } from '../model/tunnels.ts';
+import { NETWORK_BRIDGE } from '../model/networks/tunnels.ts';
 import { bridgeAddresses } from './bridge-addresses.ts';
 
 export const DNS_PORT = 53;

@@ -1,5 +1,5 @@
 /** Exec, copy and port forwarding between the main thread and the thread that has the task. */
-import type { AccessKind } from '../model/task-access.ts';
+import type { AccessKind } from '../model/tasks/task-access.ts';
 
 export type AccessCalls = {
   /** `start` is an encoded `AccessStart`. The input is `AccessRequest`s, and the output `AccessResponse`s. */

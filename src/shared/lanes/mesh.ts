@@ -16,9 +16,9 @@ import type {
   WithdrawnMessage,
 } from './edge.ts';
 import type { FromHandover, HandoverData, ToHandover } from './handover.ts';
-import type { StopReason } from '../model/node-status.ts';
-import type { PortOptions } from '../model/port-options.ts';
-import type { Bridge, Gate, NamedTask } from '../model/named-tasks.ts';
+import type { StopReason } from '../model/nodes/node-status.ts';
+import type { PortOptions } from '../model/networks/port-options.ts';
+import type { Bridge, Gate, NamedTask } from '../model/networks/named-tasks.ts';
 import type { EdgeNode } from '../wire/gen/edge.ts';
 import type { PushedTables, SilentPath } from '../wire/gen/routes.ts';
 

@@ -9,10 +9,10 @@
  * A number is reused only after `turned` has acknowledged its removal, because until then a
  * response may still refer to it.
  */
-import type { ConstraintSubject } from '../model/constraints.ts';
-import type { NetworkLimit, NetworkNode } from '../model/network-limits.ts';
-import type { Plugin } from '../model/plugins.ts';
-import type { HostNeeds } from '../model/host-needs.ts';
+import type { ConstraintSubject } from '../model/placement/constraints.ts';
+import type { NetworkLimit, NetworkNode } from '../model/placement/network-limits.ts';
+import type { Plugin } from '../model/nodes/plugins.ts';
+import type { HostNeeds } from '../model/placement/host-needs.ts';
 
 /** A reservation of a generic resource. */
 export type GenericRequest = { readonly kind: string; readonly count: number };

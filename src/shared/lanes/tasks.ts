@@ -7,14 +7,14 @@
  * A new thread receives `secrets`, `configs`, `assign` for every task with its newest status, the removals in progress,
  * and `settle`. It adopts the tasks that still run, and reports those that have changed.
  */
-import type { ApiSocketMode, SocketOffer } from '../model/docker-socket.ts';
-import type { Refusable } from '../model/host-refusals.ts';
-import type { MountFacts } from '../model/node-data.ts';
+import type { ApiSocketMode, SocketOffer } from '../model/tasks/docker-socket.ts';
+import type { Refusable } from '../model/placement/host-refusals.ts';
+import type { MountFacts } from '../model/data/node-data.ts';
 import type { AccessCalls } from './access.ts';
 import type { CallMessage, ReplyMessage } from './calls.ts';
 import type { OpenTask } from './mesh.ts';
 import type { RunningContainer } from './telemetry.ts';
-import type { Bridge, NamedTask } from '../model/named-tasks.ts';
+import type { Bridge, NamedTask } from '../model/networks/named-tasks.ts';
 import type { FenceFailure, NodeStorage, VolumeFence, VolumeRequest } from './volumes.ts';
 
 /** A worker's executor and its settings. */

@@ -5,7 +5,7 @@
  */
 import type { CallMessage, ReplyMessage } from './calls.ts';
 import type { IdentityMessage } from './common.ts';
-import type { LeaseRequest } from '../model/volume-failover.ts';
+import type { LeaseRequest } from '../model/data/volume-failover.ts';
 import type { LeaseStandby } from '../wire/gen/volume_records.ts';
 
 export type VolumeThreadData = {

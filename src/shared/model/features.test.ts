@@ -12,8 +12,8 @@ import {
   serviceNeeds,
   UNANNOUNCED_FEATURES,
 } from './features.ts';
-import { portLabel } from './port-options.ts';
-import { SCHEDULE_LABEL } from './schedule.ts';
+import { portLabel } from './networks/port-options.ts';
+import { SCHEDULE_LABEL } from './services/schedule.ts';
 
 const service = (
   labels: Readonly<Record<string, string>>,

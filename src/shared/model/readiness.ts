@@ -2,7 +2,7 @@
 import type { ServiceSpec } from '../wire/gen/specs.ts';
 import { hasComposeDefaults } from './compose-defaults.ts';
 import { parseTimerMs } from './quantities.ts';
-import { routedPorts } from './routed-ports.ts';
+import { routedPorts } from './routes/routed-ports.ts';
 
 type Labels = Readonly<Record<string, string>>;
 

@@ -6,7 +6,7 @@
 import { deepEqual } from '../kit/deep-equal.ts';
 import type { ServiceSpec } from '../wire/gen/specs.ts';
 import { Placement } from '../wire/gen/types.ts';
-import { withServiceLabel } from './job-runs.ts';
+import { withServiceLabel } from './services/job-runs.ts';
 
 const STOPPED_LABEL = 'com.skein.stopped-replicas';
 export const STOPPED_JOB_LABEL = 'com.skein.stopped-job';

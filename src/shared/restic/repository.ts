@@ -7,9 +7,9 @@ import {
   isS3,
   shortBackupId,
   TARGET_ID_FILE,
-} from '../model/backups.ts';
-import { notInstalled, restoresHoles, versionIn, versionProblem } from '../model/programs.ts';
-import { splitCredentials } from '../model/s3-options.ts';
+} from '../model/backups/backups.ts';
+import { notInstalled, restoresHoles, versionIn, versionProblem } from '../model/nodes/programs.ts';
+import { splitCredentials } from '../model/backups/s3-options.ts';
 import type { BackupRepository } from '../wire/gen/backups.ts';
 import type { VolumeRetention } from '../wire/gen/volume_records.ts';
 import {

@@ -1,7 +1,7 @@
 /** Reads cron's syntax, and computes when a time comes next: nothing is timed here. */
 import { Cron } from 'croner';
 import { isJob } from '../model/checks/service-checks.ts';
-import { scheduleOf } from '../model/schedule.ts';
+import { scheduleOf } from '../model/services/schedule.ts';
 import type { ServiceSpec } from '../wire/gen/specs.ts';
 
 /** What is wrong with a schedule, in words. */

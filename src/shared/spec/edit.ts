@@ -9,8 +9,8 @@ import {
   RestartPolicyRestartCondition,
   type UpdateConfig,
 } from '../wire/gen/types.ts';
-import { DEFAULT_UPDATE_CONFIG } from '../model/service-defaults.ts';
-import { updateConfigOf, withChosen, withImpliedConfig } from '../model/routed-updates.ts';
+import { DEFAULT_UPDATE_CONFIG } from '../model/services/service-defaults.ts';
+import { updateConfigOf, withChosen, withImpliedConfig } from '../model/services/routed-updates.ts';
 
 export function containerOf(spec: ServiceSpec): ContainerSpec {
   const { runtime } = spec.task;

@@ -11,7 +11,7 @@ import {
   requestLabel,
   settingProblem,
   usesHostAccess,
-} from '../model/host-access.ts';
+} from '../model/tasks/host-access.ts';
 import type { ServiceSpec } from '../wire/gen/specs.ts';
 import { containerOf, withContainer, withPlacement } from './edit.ts';
 import type { List } from './lists.ts';

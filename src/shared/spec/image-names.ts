@@ -1,5 +1,5 @@
 /** The parts of an image reference such as `nginx:1.27@sha256:...`. */
-import { parseImageReference } from '../model/image-reference.ts';
+import { parseImageReference } from '../model/images/image-reference.ts';
 
 /** `nginx` is `nginx:latest`. */
 export const withTag = (image: string): string =>

@@ -7,8 +7,8 @@ import {
   portLabel,
   portOptionsText,
   withAddresses,
-} from '../model/port-options.ts';
-import { preferenceText } from '../model/preferences.ts';
+} from '../model/networks/port-options.ts';
+import { preferenceText } from '../model/placement/preferences.ts';
 import { Placement, type PortConfig, Resources } from '../wire/gen/types.ts';
 import {
   capabilityOf,

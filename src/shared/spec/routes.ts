@@ -1,7 +1,7 @@
 /** The HTTP routes of a service as a list, for flags and files. */
 import { routeProblem } from '../model/checks/route-checks.ts';
-import { labelledRoutes, routeName, withRoutes } from '../model/http-routes.ts';
-import { parseRoute, type Route } from '../model/route-syntax.ts';
+import { labelledRoutes, routeName, withRoutes } from '../model/routes/http-routes.ts';
+import { parseRoute, type Route } from '../model/routes/route-syntax.ts';
 import type { ServiceSpec } from '../wire/gen/specs.ts';
 import { PortConfigProtocol } from '../wire/gen/types.ts';
 import type { List } from './lists.ts';

@@ -13,7 +13,7 @@ import {
   UpdateConfigFailureAction,
   UpdateConfigUpdateOrder,
 } from '../wire/gen/types.ts';
-import { SCHEDULE_LABEL } from '../model/schedule.ts';
+import { SCHEDULE_LABEL } from '../model/services/schedule.ts';
 import { scheduleProblem } from './cron.ts';
 import { withPrivileges } from './privileges.ts';
 import { booleanOf, integerOf, SyntaxProblem, wordOf } from './syntax/problem.ts';

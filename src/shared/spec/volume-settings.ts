@@ -1,6 +1,6 @@
 /** The settings for a volume's copies and backups: their defaults, their limits, and how they are shown. */
-import { shellWordIn } from '../model/backup-hooks.ts';
-import { targetNameProblem } from '../model/backups.ts';
+import { shellWordIn } from '../model/backups/backup-hooks.ts';
+import { targetNameProblem } from '../model/backups/backups.ts';
 import { durationMs, durationOf, durationText } from '../model/time.ts';
 import type {
   VolumeBackupSettings,

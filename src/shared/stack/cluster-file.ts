@@ -32,7 +32,7 @@ import {
   type WorkerShape,
 } from './schema.ts';
 import { configTextsIn, scriptsIn } from './scripts.ts';
-import { withImpliedRollback } from '../model/routed-updates.ts';
+import { withImpliedRollback } from '../model/services/routed-updates.ts';
 import { writeService } from './service-keys.ts';
 import { SpecWriter } from './spec-writer.ts';
 import { textOf } from './source/encoding.ts';
@@ -55,7 +55,7 @@ import {
   type VolumeSetting,
   volumeSettingsOf,
 } from './volume-settings.ts';
-import type { StackPolicy } from '../model/stack-policy.ts';
+import type { StackPolicy } from '../model/data/stack-policy.ts';
 
 type Labels = Readonly<Record<string, string>>;
 

@@ -1,8 +1,8 @@
 /** A local cluster's name, which determines its state directory. */
 import { createHash } from 'node:crypto';
 import type { FileKind } from './compose/kind.ts';
-import type { Source } from './compose/project.ts';
-import { projectName } from './compose/project-name.ts';
+import type { Source } from './compose/project/project.ts';
+import { projectName } from './compose/project/project-name.ts';
 import { Outside, type FileContext } from './outside.ts';
 import { withVariables } from './source/interpolation.ts';
 import { treeOf } from './source/yaml.ts';

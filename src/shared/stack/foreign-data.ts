@@ -3,9 +3,9 @@ import { shellQuote } from '../kit/shell-quote.ts';
 import { stackOf } from './labels.ts';
 import type { Annotations } from '../wire/gen/types.ts';
 import type { ForeignContainer } from '../wire/gen/volumes.ts';
-import { type DataUse, dataText, isWithin } from '../model/data.ts';
-import { BIND_LABEL } from '../model/node-data.ts';
-import { CAUSE_WORDS } from '../model/task-cause.ts';
+import { type DataUse, dataText, isWithin } from '../model/data/data.ts';
+import { BIND_LABEL } from '../model/data/node-data.ts';
+import { CAUSE_WORDS } from '../model/tasks/task-cause.ts';
 
 /** Containers that one node reports. Those that run come first. */
 export const REPORTED_CONTAINERS_MAX = 200;

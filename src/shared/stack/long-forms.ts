@@ -1,6 +1,6 @@
 /** Items of a service's lists that a file writes as keys with values. All throw SyntaxProblem. */
 import { conditionOf, type Need } from '../model/depends-on.ts';
-import { NO_PORT_OPTIONS } from '../model/port-options.ts';
+import { NO_PORT_OPTIONS } from '../model/networks/port-options.ts';
 import type { ContainerSpecUlimit } from '../wire/gen/specs.ts';
 import {
   Mount,

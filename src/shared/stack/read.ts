@@ -3,7 +3,7 @@ import type { BuildScope } from './build.ts';
 import { type DesiredCluster, readClusterFile } from './cluster-file.ts';
 import { readComposeFiles } from './compose/compose-file.ts';
 import type { FileKind } from './compose/kind.ts';
-import type { Source } from './compose/project.ts';
+import type { Source } from './compose/project/project.ts';
 import type { FileContext } from './outside.ts';
 
 /**

@@ -2,7 +2,7 @@
  * The shape of a cluster file: which keys there are and what kind of value each takes. What the values
  * mean is read later, by the same parsers as the command line's.
  */
-import { VOLUME_MODES } from '../model/volumes.ts';
+import { VOLUME_MODES } from '../model/data/volumes.ts';
 import {
   amount,
   either,

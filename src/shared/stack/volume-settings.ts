@@ -1,6 +1,6 @@
 /** What a file sets for its volumes. That is stored apart from services, so no task restarts. */
-import { volumeNameProblem } from '../model/volume-names.ts';
-import { parseMode, SETTINGS_PARTS } from '../model/volumes.ts';
+import { volumeNameProblem } from '../model/data/volume-names.ts';
+import { parseMode, SETTINGS_PARTS } from '../model/data/volumes.ts';
 import { SyntaxProblem } from '../spec/syntax/problem.ts';
 import { durationOf } from '../spec/syntax/quantities.ts';
 import { shellWords } from '../spec/syntax/words.ts';

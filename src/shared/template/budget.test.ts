@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { expandContainerSpec } from '../model/templates.ts';
+import { expandContainerSpec } from '../model/tasks/templates.ts';
 import { containerProblems } from '../model/checks/container-checks.ts';
-import { volumeNameOf } from '../model/volume-names.ts';
+import { volumeNameOf } from '../model/data/volume-names.ts';
 import { Task } from '../wire/gen/objects.ts';
 import { ContainerSpec, TaskSpec } from '../wire/gen/specs.ts';
 import { Template } from './template.ts';

@@ -12,7 +12,7 @@ import type {
 } from '../../shared/lanes/companion.ts';
 import { targetsOf } from '../../shared/lanes/edge.ts';
 import { STOP_GRACE_MS } from '../../shared/lanes/mesh.ts';
-import { NO_PORT_OPTIONS } from '../../shared/model/port-options.ts';
+import { NO_PORT_OPTIONS } from '../../shared/model/networks/port-options.ts';
 import { Backends } from '../../shared/host/peers/core/backends.ts';
 import { Dialler } from '../../shared/host/peers/dial.ts';
 import { PeerRequests } from '../../shared/host/peers/peer-requests.ts';

@@ -6,7 +6,7 @@ import { Caller, Responder, threadStopped } from '../../shared/lanes/calls.ts';
 import { type LogMessage, logMessage } from '../../shared/lanes/common.ts';
 import type { EdgeThreadData, FromEdge, EdgeCalls, ToEdge } from '../../shared/lanes/edge.ts';
 import { STOP_GRACE_MS } from '../../shared/lanes/mesh.ts';
-import { mergeBackends } from '../../shared/model/edge-backends.ts';
+import { mergeBackends } from '../../shared/model/routes/edge-backends.ts';
 import { EdgeBackends, EdgeTable, EdgeUpdate, EdgeRoute } from '../../shared/wire/gen/edge.ts';
 import { Shares } from '../../shared/host/peers/core/shares.ts';
 import { Gateway } from '../../shared/host/peers/http/gateway.ts';

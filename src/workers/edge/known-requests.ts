@@ -1,7 +1,12 @@
 /** The requests that have worked for one service, by method and path, and their failures since (EDG90). */
 import { callerOf } from '../../shared/host/memory-budget.ts';
-import { loggedPath } from '../../shared/model/request-log.ts';
-import { ALL_PAGES, FAILING, sampleHash, SAMPLES } from '../../shared/model/response-samples.ts';
+import { loggedPath } from '../../shared/model/monitoring/request-log.ts';
+import {
+  ALL_PAGES,
+  FAILING,
+  sampleHash,
+  SAMPLES,
+} from '../../shared/model/monitoring/response-samples.ts';
 import { KnownRequest } from '../../shared/wire/gen/edge.ts';
 import type { Incoming } from './incoming.ts';
 import { PathPatterns, topPatternOf } from './path-patterns.ts';

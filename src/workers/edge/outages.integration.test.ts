@@ -4,7 +4,7 @@ import { TestEdge } from '../../../test/support/edge.ts';
 import { TIMEOUT_MS } from '../../../test/support/mesh.ts';
 import { until } from '../../../test/support/until.ts';
 import { testCluster } from '../../main/cluster/ca/testing/identities.ts';
-import { LOSSES_REASON, TIMEOUTS_REASON } from '../../shared/model/http-routes.ts';
+import { LOSSES_REASON, TIMEOUTS_REASON } from '../../shared/model/routes/http-routes.ts';
 
 test('[EDG16] three timeouts in a row are an outage, until a task responds', async () => {
   await using edge = await TestEdge.start(await testCluster(), { route: { timeoutMs: 100 } });

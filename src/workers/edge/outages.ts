@@ -1,6 +1,6 @@
 /** The routed ports on which no task has answered a request lately, for `skein problems` (EDG16). */
 import { deepEqual } from '../../shared/kit/deep-equal.ts';
-import { LOSSES_REASON, TIMEOUTS_REASON } from '../../shared/model/http-routes.ts';
+import { LOSSES_REASON, TIMEOUTS_REASON } from '../../shared/model/routes/http-routes.ts';
 import type { EdgeBackends, EdgeOutage } from '../../shared/wire/gen/edge.ts';
 
 /** Without requests, nothing shows that an outage has ended. */

@@ -1,5 +1,5 @@
 /** Counts responses by service, class of status and latency, for metrics. */
-import { LATENCY_BOUNDS_MS } from '../../shared/model/metrics.ts';
+import { LATENCY_BOUNDS_MS } from '../../shared/model/monitoring/metrics.ts';
 import type { RequestCounts } from '../../shared/wire/gen/edge.ts';
 
 const REPORT_MS = 1000;

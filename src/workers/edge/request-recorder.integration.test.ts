@@ -6,7 +6,7 @@ import { VERSIONS } from '../../../test/support/https-client.ts';
 import { TIMEOUT_MS } from '../../../test/support/mesh.ts';
 import { until } from '../../../test/support/until.ts';
 import { testCluster } from '../../main/cluster/ca/testing/identities.ts';
-import { decodeRecord } from '../../shared/model/request-log.ts';
+import { decodeRecord } from '../../shared/model/monitoring/request-log.ts';
 
 const cluster = await testCluster();
 

@@ -6,7 +6,7 @@ import {
   encodeRecord,
   loggedHost,
   loggedPath,
-} from '../../shared/model/request-log.ts';
+} from '../../shared/model/monitoring/request-log.ts';
 import type { EdgeService, EdgeUpdate } from '../../shared/wire/gen/edge.ts';
 import { LoggedTask } from '../../shared/wire/gen/log_store.ts';
 import type { Incoming } from './incoming.ts';

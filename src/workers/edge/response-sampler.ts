@@ -1,7 +1,7 @@
 /** Records each service's responses for the managers: the known requests, and a small sample of all (EDG66). */
 import { callerOf } from '../../shared/host/memory-budget.ts';
-import { loggedPath } from '../../shared/model/request-log.ts';
-import { sampleHash, SAMPLES } from '../../shared/model/response-samples.ts';
+import { loggedPath } from '../../shared/model/monitoring/request-log.ts';
+import { sampleHash, SAMPLES } from '../../shared/model/monitoring/response-samples.ts';
 import type {
   GetResponseSamplesRequest,
   ResponseSample,

@@ -4,7 +4,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Backend, Failure, TaskRequest } from '../../shared/host/peers/http/attempt.ts';
-import { routeName } from '../../shared/model/http-routes.ts';
+import { routeName } from '../../shared/model/routes/http-routes.ts';
 import type { EdgeRoute, RouteCheck } from '../../shared/wire/gen/edge.ts';
 import { checkedHost, firstUrl, isRedirect, nextHop } from './core/check-redirects.ts';
 import { ANSWERS, type ExchangeContext } from './exchange.ts';

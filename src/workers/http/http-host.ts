@@ -18,7 +18,7 @@ import { SharedStoreIndex } from '../../shared/lanes/store-index.ts';
 import { adopt } from '../../shared/host/adopt.ts';
 import { LISTENER_ROUTES } from './listener-routes.ts';
 import { ConsoleServer } from './api/server.ts';
-import { LocalEngine } from './docker/local-engine.ts';
+import { LocalEngine } from './docker/engine/local-engine.ts';
 import { Polls } from './docker/polls.ts';
 import { ResponseCache } from './docker/response-cache.ts';
 import { ROUTES } from './docker/routes.ts';

@@ -1,6 +1,6 @@
 /** Keeps the DNS server listening on the gateway of each network, and reports where it cannot (NAM13, NAM14). */
 import { DNS_PORT } from '../../shared/host/stub-resolver.ts';
-import type { Gate } from '../../shared/model/named-tasks.ts';
+import type { Gate } from '../../shared/model/networks/named-tasks.ts';
 import { type DnsRedirects, RESOLVER_PORT } from './dns-redirects.ts';
 import { dismissOldStandby } from './old-standby.ts';
 import { listenProblem } from './port-problems.ts';

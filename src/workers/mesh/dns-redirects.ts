@@ -2,7 +2,7 @@
 import { watchNftables } from '../../shared/host/firewall-changes.ts';
 import type { Nftables, NftTable } from '../../shared/host/nftables.ts';
 import { DNS_PORT } from '../../shared/host/stub-resolver.ts';
-import type { Bridge } from '../../shared/model/named-tasks.ts';
+import type { Bridge } from '../../shared/model/networks/named-tasks.ts';
 import { virtualIpTableName } from './virtual-ip-bridge.ts';
 
 /** No protocol uses it, and only root can listen on it. */

@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
 import { test, type TestContext } from 'node:test';
 import { testCluster } from '../../main/cluster/ca/testing/identities.ts';
-import { NO_PORT_OPTIONS } from '../../shared/model/port-options.ts';
+import { NO_PORT_OPTIONS } from '../../shared/model/networks/port-options.ts';
 import { freePort } from '../../../test/support/cluster.ts';
 import { until } from '../../../test/support/until.ts';
 import { Flows } from '../../shared/host/peers/core/flows.ts';

@@ -14,8 +14,8 @@ import {
   STOP_GRACE_MS,
   type ToMesh,
 } from '../../shared/lanes/mesh.ts';
-import type { Bridge, Gate, NamedTask } from '../../shared/model/named-tasks.ts';
-import { tunnelName } from '../../shared/model/tunnels.ts';
+import type { Bridge, Gate, NamedTask } from '../../shared/model/networks/named-tasks.ts';
+import { tunnelName } from '../../shared/model/networks/tunnels.ts';
 import type { EdgeNode } from '../../shared/wire/gen/edge.ts';
 import { NetworkChanges, RouteChanges } from '../../shared/wire/gen/routes.ts';
 import { kernel } from './bridge-device.ts';
@@ -39,7 +39,7 @@ import { Listeners, RETIRE_GRACE_MS } from '../../shared/host/listeners/listener
 import { TableGuard } from './table-guard.ts';
 import { Tunnels } from './tunnels.ts';
 import { VirtualIps } from './virtual-ips.ts';
-import { isLoopback } from '../../shared/model/engines.ts';
+import { isLoopback } from '../../shared/model/nodes/engines.ts';
 import { SourceFilter } from './source-filter.ts';
 
 const NO_FILTER =

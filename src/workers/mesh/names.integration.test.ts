@@ -13,7 +13,7 @@ import {
   streamDecode,
   streamEncode,
 } from 'dns-packet';
-import type { NamedTask } from '../../shared/model/named-tasks.ts';
+import type { NamedTask } from '../../shared/model/networks/named-tasks.ts';
 import { NeighbourPlace } from '../../shared/wire/gen/routes.ts';
 import { NameTable } from './core/name-table.ts';
 import { DnsForwarder, FORWARD_LIMITS } from './dns-forwarder.ts';

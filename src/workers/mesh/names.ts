@@ -5,9 +5,9 @@
 import { createSocket } from 'node:dgram';
 import { createServer, type Socket } from 'node:net';
 import { networkInterfaces } from 'node:os';
-import type { Gate } from '../../shared/model/named-tasks.ts';
+import type { Gate } from '../../shared/model/networks/named-tasks.ts';
 import { contains, parseAddress, parseSubnet } from '../../shared/model/addresses.ts';
-import { SEARCH_DOMAIN } from '../../shared/model/named-places.ts';
+import { SEARCH_DOMAIN } from '../../shared/model/networks/named-places.ts';
 import type { DnsClient, NameTable } from './core/name-table.ts';
 import { framed, Unframer } from '../../shared/host/peers/datagrams.ts';
 import { DnsForwarder, type Transport } from './dns-forwarder.ts';

@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { fc } from '../../../test/support/fast-check.ts';
-import { MachineTable } from '../../shared/model/machine-table.ts';
-import { namedTask } from '../../shared/model/named-tasks.ts';
-import { TUNNEL_PORT } from '../../shared/model/tunnels.ts';
-import { attachmentTask } from '../../shared/model/virtual-ip-table.ts';
+import { MachineTable } from '../../shared/model/networks/machine-table.ts';
+import { namedTask } from '../../shared/model/networks/named-tasks.ts';
+import { TUNNEL_PORT } from '../../shared/model/networks/tunnels.ts';
+import { attachmentTask } from '../../shared/model/networks/virtual-ip-table.ts';
 import {
   NeighbourTask,
   NetworkChanges,

@@ -3,7 +3,11 @@
  * are handled by tcp.ts and udp-listener.ts.
  */
 import type { MeshPort } from '../../shared/lanes/mesh.ts';
-import { addressesOf, isWildcard, listenAddresses } from '../../shared/model/port-options.ts';
+import {
+  addressesOf,
+  isWildcard,
+  listenAddresses,
+} from '../../shared/model/networks/port-options.ts';
 import type { ServedPort } from '../../shared/host/peers/core/backends.ts';
 import { isStubResolverPort } from '../../shared/host/stub-resolver.ts';
 import { LOOPBACKS } from './local-addresses.ts';

@@ -3,7 +3,7 @@ import { type LogMessage, logMessage } from '../../shared/lanes/common.ts';
 import { whyOf } from '../../shared/kit/why.ts';
 import type { Sender } from '../../shared/lanes/lane.ts';
 import type { FromMesh, MeshPort } from '../../shared/lanes/mesh.ts';
-import { protocolWord } from '../../shared/model/port-options.ts';
+import { protocolWord } from '../../shared/model/networks/port-options.ts';
 import { PortConfigProtocol } from '../../shared/wire/gen/types.ts';
 import type { Listeners } from '../../shared/host/listeners/listeners.ts';
 import type { Destination, ServedPort, Backends } from '../../shared/host/peers/core/backends.ts';

@@ -11,7 +11,7 @@ import {
   TIMEOUT_MS,
 } from '../../../test/support/mesh.ts';
 import { until } from '../../../test/support/until.ts';
-import { NO_PORT_OPTIONS } from '../../shared/model/port-options.ts';
+import { NO_PORT_OPTIONS } from '../../shared/model/networks/port-options.ts';
 import { RefusingTasks } from './refusing-tasks.ts';
 
 test('[MSH3] a port reports its task that refuses connections', async () => {

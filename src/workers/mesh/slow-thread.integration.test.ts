@@ -21,7 +21,7 @@ import { Backends } from '../../shared/host/peers/core/backends.ts';
 import { Dialler } from '../../shared/host/peers/dial.ts';
 import { PEER } from '../../shared/host/peers/peer-limits.ts';
 import { Peers } from '../../shared/host/peers/peers.ts';
-import { NO_PORT_OPTIONS } from '../../shared/model/port-options.ts';
+import { NO_PORT_OPTIONS } from '../../shared/model/networks/port-options.ts';
 import { RoutePort } from '../../shared/wire/gen/routes.ts';
 
 const host = '127.0.0.1';

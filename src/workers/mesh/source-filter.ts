@@ -1,7 +1,7 @@
 /** Keeps hosts that are not nodes of the cluster away from the mesh port (MSH31) and the tunnel ports (MSH33). */
 import type { Nftables, NftTable } from '../../shared/host/nftables.ts';
 import { contains, parseAddress, parseSubnet, type Subnet } from '../../shared/model/addresses.ts';
-import { ANY_SOURCE, sourceOf } from '../../shared/model/mesh-sources.ts';
+import { ANY_SOURCE, sourceOf } from '../../shared/model/networks/mesh-sources.ts';
 import { sourcesTable } from './core/guard-rules.ts';
 
 /** One for the host, like the ports. A table named after a former node would keep dropping the packets of new peers. */

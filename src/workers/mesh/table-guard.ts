@@ -10,7 +10,7 @@ import {
   type OpenTask,
   type ToMesh,
 } from '../../shared/lanes/mesh.ts';
-import type { NamedTask } from '../../shared/model/named-tasks.ts';
+import type { NamedTask } from '../../shared/model/networks/named-tasks.ts';
 import type { PushedTables } from '../../shared/wire/gen/routes.ts';
 import { ContainerWatch } from './container-watch.ts';
 

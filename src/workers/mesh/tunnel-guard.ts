@@ -5,7 +5,7 @@
 import { kernel } from './bridge-device.ts';
 import { guardTable } from './core/guard-rules.ts';
 import { type Nftables, type NftTable, tableName } from '../../shared/host/nftables.ts';
-import { isDockerBridge } from '../../shared/model/tunnels.ts';
+import { isDockerBridge } from '../../shared/model/networks/tunnels.ts';
 
 const PERIOD_MS = 5000;
 

@@ -1,7 +1,7 @@
 /** Keeps the kernel's state for the virtual IPs of one bridge in line with a plan (SPEC.md, rules VIP4 to VIP6). */
 import { deepEqual } from '../../shared/kit/deep-equal.ts';
 import { whyOf } from '../../shared/kit/why.ts';
-import { macOf } from '../../shared/model/tunnels.ts';
+import { macOf } from '../../shared/model/networks/tunnels.ts';
 import type { Flow, Kernel } from './bridge-device.ts';
 import { ConnectionResets } from './connection-resets.ts';
 import { hasLost, includes } from './core/backend-pool.ts';

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { MachineTable } from '../../shared/model/machine-table.ts';
-import { attachmentTask } from '../../shared/model/virtual-ip-table.ts';
+import { MachineTable } from '../../shared/model/networks/machine-table.ts';
+import { attachmentTask } from '../../shared/model/networks/virtual-ip-table.ts';
 import { NeighbourTask, NetworkChanges } from '../../shared/wire/gen/routes.ts';
 import type { Flow, Kernel } from './bridge-device.ts';
 import { Nftables } from '../../shared/host/nftables.ts';

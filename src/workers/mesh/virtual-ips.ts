@@ -4,9 +4,9 @@
  */
 import { deepEqual } from '../../shared/kit/deep-equal.ts';
 import { whyOf } from '../../shared/kit/why.ts';
-import type { Bridge, NamedTask } from '../../shared/model/named-tasks.ts';
-import type { HostTask } from '../../shared/model/host-tasks.ts';
-import type { MachineTable, TableChanges } from '../../shared/model/machine-table.ts';
+import type { Bridge, NamedTask } from '../../shared/model/networks/named-tasks.ts';
+import type { HostTask } from '../../shared/model/networks/host-tasks.ts';
+import type { MachineTable, TableChanges } from '../../shared/model/networks/machine-table.ts';
 import type { SilentPath } from '../../shared/wire/gen/routes.ts';
 import { addressesOf, localMember, type LocalSources, remoteMember } from './core/members.ts';
 import { isBehind, type TunnelPath, tunnelPaths } from './core/peer-paths.ts';

@@ -7,7 +7,7 @@ import { once } from 'node:events';
 import { readlinkSync, statSync } from 'node:fs';
 import { delegateRun } from '../../shared/host/delegated-run.ts';
 import { whyOf } from '../../shared/kit/why.ts';
-import { wireGuardNames } from '../../shared/model/tunnels.ts';
+import { wireGuardNames } from '../../shared/model/networks/tunnels.ts';
 
 /** Fits the packets of every bridge. The containers' own MTU is what avoids fragments. */
 const DEVICE_MTU = '1500';

@@ -1,7 +1,7 @@
 /** What is done to the WireGuard interface for each table from the leader. The interface is a fake. */
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
-import { MachineTable } from '../../shared/model/machine-table.ts';
+import { MachineTable } from '../../shared/model/networks/machine-table.ts';
 import { NetworkChanges, WireGuardPeer } from '../../shared/wire/gen/routes.ts';
 import type { WireGuardDevice } from './wireguard-device.ts';
 import { WireGuard } from './wireguard.ts';

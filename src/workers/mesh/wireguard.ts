@@ -1,7 +1,7 @@
 /** Keeps the host's WireGuard interface in step with the peers that the leader sends (rules TUN3, WG1 to WG3). */
 import { whyOf } from '../../shared/kit/why.ts';
 import type { WireGuardKeys } from '../../shared/lanes/mesh.ts';
-import type { MachineTable } from '../../shared/model/machine-table.ts';
+import type { MachineTable } from '../../shared/model/networks/machine-table.ts';
 import { distinctPeers, wireGuardConfig } from './core/wireguard-config.ts';
 import { HostWireGuardDevice, type WireGuardDevice } from './wireguard-device.ts';
 

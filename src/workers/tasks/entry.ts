@@ -4,7 +4,7 @@ import { Caller, threadStopped } from '../../shared/lanes/calls.ts';
 import { type LogMessage, logMessage } from '../../shared/lanes/common.ts';
 import { serveAsync, type ThreadStart } from '../../shared/lanes/serve.ts';
 import type { FromTasks, NodeCalls, TaskThreadData, ToTasks } from '../../shared/lanes/tasks.ts';
-import type { VolumeKeeper } from './executors/docker/volume-keeper.ts';
+import type { VolumeKeeper } from './executors/docker/volumes/volume-keeper.ts';
 import type { ExecutorLog } from '../../shared/host/tasks/output.ts';
 import { openExecutor, openFences, openVolumeKeeper } from './open-executor.ts';
 import { TaskHost } from './task-host.ts';

@@ -1,5 +1,5 @@
 /** What task controllers need of the mesh's DNS server. */
-import type { Bridge, NamedTask } from '../../shared/model/named-tasks.ts';
+import type { Bridge, NamedTask } from '../../shared/model/networks/named-tasks.ts';
 
 /** The names by which containers find each other. */
 export type Names = {

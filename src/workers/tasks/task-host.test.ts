@@ -24,7 +24,7 @@ import type { LogOptions, LogRecord } from '../../shared/host/tasks/output.ts';
 import type { Controller, Executor } from './executors/executor.ts';
 import { simulatedExecutor } from './executors/simulated/executor.ts';
 import { logOptions } from './logs.ts';
-import { CAUSE_WORDS } from '../../shared/model/task-cause.ts';
+import { CAUSE_WORDS } from '../../shared/model/tasks/task-cause.ts';
 
 const S = TaskState;
 

@@ -24,7 +24,7 @@ import { taskDigest } from './core/digest.ts';
 import { TaskMachine } from './core/task-machine.ts';
 import { TemporaryError } from '../../shared/host/tasks/errors.ts';
 import type { ExecutorLog } from '../../shared/host/tasks/output.ts';
-import type { Fences } from './executors/docker/fences.ts';
+import type { Fences } from './executors/docker/volumes/fences.ts';
 import type { Controller, Executor } from './executors/executor.ts';
 import type { Clock } from './executors/simulated/executor.ts';
 import { LogSubscriptions } from './logs.ts';

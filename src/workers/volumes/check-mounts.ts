@@ -1,7 +1,7 @@
 /** Checks a task's bind mounts on the node that it may move to. */
 import type Docker from 'dockerode';
-import { hostPathOf } from '../../shared/model/data.ts';
-import { isSocketMount } from '../../shared/model/docker-socket.ts';
+import { hostPathOf } from '../../shared/model/data/data.ts';
+import { isSocketMount } from '../../shared/model/tasks/docker-socket.ts';
 import type { Task } from '../../shared/wire/gen/objects.ts';
 import { call, callOptional } from '../../shared/host/docker/calls.ts';
 import { imageReference } from '../../shared/host/docker/images.ts';

@@ -7,9 +7,9 @@ import { dirname, join } from 'node:path';
 import * as v from 'valibot';
 import { readText, writeFileAtomic } from '../../shared/host/files.ts';
 import { createSubvolume, deleteSubvolumes } from '../../shared/host/pool/btrfs.ts';
-import type { VolumePlace } from '../../shared/model/pool.ts';
-import { DIRECTORY_LABEL } from '../../shared/model/volume-marker.ts';
-import { directoryVolumeName } from '../../shared/model/volumes.ts';
+import type { VolumePlace } from '../../shared/model/data/pool.ts';
+import { DIRECTORY_LABEL } from '../../shared/model/data/volume-marker.ts';
+import { directoryVolumeName } from '../../shared/model/data/volumes.ts';
 import type { EngineVolume, VolumeEngine } from './engine.ts';
 import { clear } from './files.ts';
 

@@ -12,7 +12,7 @@ import {
   removeVolume,
 } from '../../shared/host/pool/volumes.ts';
 import { TASK_ID_LABEL } from '../../shared/model/names.ts';
-import { localDataOf, type VolumePlace } from '../../shared/model/pool.ts';
+import { localDataOf, type VolumePlace } from '../../shared/model/data/pool.ts';
 import { Locks } from './locks.ts';
 
 const CALL_TIMEOUT_MS = 60_000;

@@ -20,12 +20,12 @@ import {
 } from '../../shared/wire/gen/volume_jobs.ts';
 import { engineClient } from '../../shared/host/docker/client.ts';
 import { Baselines } from './baselines.ts';
-import { Captures } from './captures.ts';
+import { Captures } from './capture/captures.ts';
 import { DockerVolumes, type VolumeEngine } from './engine.ts';
 import { JobWork } from './job-work.ts';
 import { Jobs } from './jobs.ts';
 import { Leftovers } from './leftovers.ts';
-import { Pauses } from './pause.ts';
+import { Pauses } from './capture/pause.ts';
 import { PeerConnection } from './peer-connection.ts';
 import { pullImage } from './pull-image.ts';
 import type { VolumeLog, VolumeTools } from './tools.ts';

@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 import type { Duplex } from 'node:stream';
 import { writeFileAtomic } from '../../shared/host/files.ts';
 import { whyOf } from '../../shared/kit/why.ts';
-import { CANNOT_VERIFY } from '../../shared/model/volume-moves.ts';
+import { CANNOT_VERIFY } from '../../shared/model/data/volume-moves.ts';
 import type { JobVolume } from '../../shared/wire/gen/volume_jobs.ts';
 import { CopyReader } from './copy-reader.ts';
 import { Directory, type DirectoryState } from './directories.ts';

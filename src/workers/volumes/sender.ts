@@ -6,7 +6,7 @@ import type { Duplex } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { backoffMs } from '../../shared/kit/backoff.ts';
 import { whyOf } from '../../shared/kit/why.ts';
-import { CANNOT_VERIFY } from '../../shared/model/volume-moves.ts';
+import { CANNOT_VERIFY } from '../../shared/model/data/volume-moves.ts';
 import {
   type JobVolume,
   TransferKind,
@@ -14,7 +14,7 @@ import {
 } from '../../shared/wire/gen/volume_jobs.ts';
 import type { ShownIdentity } from '../../shared/host/peers/peer-server.ts';
 import type { Baselines } from './baselines.ts';
-import type { Captures } from './captures.ts';
+import type { Captures } from './capture/captures.ts';
 import { Directory, directoryName } from './directories.ts';
 import type { Labels } from './engine.ts';
 import type { Connection } from './local-connection.ts';

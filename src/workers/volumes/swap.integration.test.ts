@@ -6,7 +6,7 @@ import { describe, test } from 'node:test';
 import { RUNS_LONG } from '../../../test/support/long.ts';
 import { readMarker } from '../../shared/host/docker/volume-files.ts';
 import { isSubvolume } from '../../shared/host/pool/btrfs.ts';
-import type { VolumePlace } from '../../shared/model/pool.ts';
+import type { VolumePlace } from '../../shared/model/data/pool.ts';
 import { Directory, discard } from './directories.ts';
 import type { VolumeEngine } from './engine.ts';
 import { setAside, swap } from './swap.ts';

@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ifExists, isEmpty, syncDirectory, writeFileAtomic } from '../../shared/host/files.ts';
 import { showSubvolume } from '../../shared/host/pool/btrfs.ts';
-import { MARKER_FILE, markerText } from '../../shared/model/volume-marker.ts';
+import { MARKER_FILE, markerText } from '../../shared/model/data/volume-marker.ts';
 import { readMarker } from '../../shared/host/docker/volume-files.ts';
 import { Directory, directoryName, ensureData } from './directories.ts';
 import type { EngineVolume, Labels, VolumeEngine } from './engine.ts';

@@ -6,7 +6,7 @@ import * as v from 'valibot';
 import { LocalConnection } from './local-connection.ts';
 import type { Receiver } from './receiver.ts';
 import { lineOf, readLine, PeerRequest } from './transfer-protocol.ts';
-import type { LeaseRequest } from '../../shared/model/volume-failover.ts';
+import type { LeaseRequest } from '../../shared/model/data/volume-failover.ts';
 
 const REQUEST_MS = 30_000;
 

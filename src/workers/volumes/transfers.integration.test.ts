@@ -6,7 +6,7 @@ import { describe, test } from 'node:test';
 import { TEST_SEED } from '../../../test/support/seed.ts';
 import { until } from '../../../test/support/until.ts';
 import { Random } from '../../shared/kit/random.ts';
-import { MARKER_FILE, markerText } from '../../shared/model/volume-marker.ts';
+import { MARKER_FILE, markerText } from '../../shared/model/data/volume-marker.ts';
 import { TransferKind } from '../../shared/wire/gen/volume_jobs.ts';
 import { PeerConnection } from './peer-connection.ts';
 import {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { rmSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { RELEASES } from '../../../src/shared/model/releases.ts';
+import { RELEASES } from '../../../src/shared/model/services/releases.ts';
 import type { Release } from '../../../src/shared/wire/gen/releases.ts';
 import { until } from '../../support/until.ts';
 import type { Cluster } from './cluster.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { Resolver } from 'node:dns/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { isFailoverReady } from '../../../src/shared/model/volume-failover.ts';
+import { isFailoverReady } from '../../../src/shared/model/data/volume-failover.ts';
 import { until } from '../../support/until.ts';
 import { PUBLIC_SITE, ZONE } from './clients.ts';
 import { type Fault, FAULTS, LASTING_FAULTS } from './faults.ts';

@@ -1,7 +1,7 @@
 /** Runs one step: its operations and its fault together, then the wait for convergence and the checks of the results. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { millisOf } from '../../../src/shared/model/time.ts';
-import { failedOverText } from '../../../src/shared/model/volume-failover.ts';
+import { failedOverText } from '../../../src/shared/model/data/volume-failover.ts';
 import type { Finished } from '../../support/run.ts';
 import { until } from '../../support/until.ts';
 import type { Container } from './checks/convergence.ts';

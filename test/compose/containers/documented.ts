@@ -1,6 +1,6 @@
 /** What each row of the manual's tables of differences (docs/reference/compose.md) allows. A test compares the subjects. */
-import { DIFFERENCES } from '../../../src/shared/client/deploy/compose-differences.ts';
-import { isWithin } from '../../../src/shared/model/data.ts';
+import { DIFFERENCES } from '../../../src/shared/client/deploy/compose/compose-differences.ts';
+import { isWithin } from '../../../src/shared/model/data/data.ts';
 import { COPIED, type Fields } from './fields.ts';
 import { HOME } from './model.ts';
 

@@ -1,7 +1,7 @@
 /** A container's inspection as a flat table, in which two spellings of the same setting are equal. */
 import type Docker from 'dockerode';
-import { cleanPath } from '../../../src/shared/model/docker-socket.ts';
-import { ANONYMOUS } from '../../../src/shared/model/node-data.ts';
+import { cleanPath } from '../../../src/shared/model/tasks/docker-socket.ts';
+import { ANONYMOUS } from '../../../src/shared/model/data/node-data.ts';
 import { storedName } from '../../../src/shared/model/stack-names.ts';
 import type { Inspection, Served } from './recording.ts';
 

@@ -1,6 +1,6 @@
 /** A project as Docker Compose reads it. */
 import { resolve } from 'node:path';
-import { isWithin } from '../../../src/shared/model/data.ts';
+import { isWithin } from '../../../src/shared/model/data/data.ts';
 
 /** Projects are copied to directories below this one. */
 export const HOME = '/root';

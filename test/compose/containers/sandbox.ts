@@ -4,7 +4,7 @@ import { mkdirSync, readFileSync, realpathSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type Docker from 'dockerode';
 import { engineClient } from '../../../src/shared/host/docker/client.ts';
-import { isAvailable } from '../../../src/shared/model/node-status.ts';
+import { isAvailable } from '../../../src/shared/model/nodes/node-status.ts';
 import { requireDockerd } from '../../../src/workers/tasks/executors/docker/testing/engine-versions.ts';
 import { whyNoEngine } from '../../support/dockerd.ts';
 import { type Finished, pause, tryRun } from '../../support/run.ts';

@@ -1,9 +1,9 @@
 /** Stand-ins for what a project needs from outside: images, builds, devices, login sessions, and files that its user would write. */
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
-import { isDeviceOrSession } from '../../../src/shared/client/deploy/compose-mounts.ts';
+import { isDeviceOrSession } from '../../../src/shared/client/deploy/compose/compose-mounts.ts';
 import { tar } from '../../../src/shared/host/docker/tar.ts';
-import { looksLikeFile } from '../../../src/shared/model/host-paths.ts';
+import { looksLikeFile } from '../../../src/shared/model/data/host-paths.ts';
 import { imageOf, type Model, type Service } from './model.ts';
 import type { Sandbox } from './sandbox.ts';
 

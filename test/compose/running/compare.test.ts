@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { DIFFERENCES } from '../../../src/shared/client/deploy/compose-differences.ts';
+import { DIFFERENCES } from '../../../src/shared/client/deploy/compose/compose-differences.ts';
 import { type App, generatedApp, type Service } from './app.ts';
 import {
   announcements,

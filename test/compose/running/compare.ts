@@ -1,5 +1,5 @@
 /** Compares the observations of two runs, and decides which differences the deploy announced. */
-import { DIFFERENCES } from '../../../src/shared/client/deploy/compose-differences.ts';
+import { DIFFERENCES } from '../../../src/shared/client/deploy/compose/compose-differences.ts';
 import { type App, isServer, mountsOf, type Service } from './app.ts';
 import { TARGETS } from './files.ts';
 import {

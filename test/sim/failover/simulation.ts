@@ -1,6 +1,6 @@
 /** The single-writer rule of automatic failover, under partitions, crashes, pauses, failed disks, elections and changes of the settings. */
 import assert from 'node:assert/strict';
-import { LEASE_CALL_MS } from '../../../src/shared/model/volume-failover.ts';
+import { LEASE_CALL_MS } from '../../../src/shared/model/data/volume-failover.ts';
 import type { Listen } from '../trace.ts';
 import { errorOf, World } from '../world.ts';
 import { Host } from './host.ts';

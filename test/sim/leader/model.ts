@@ -5,9 +5,9 @@
 import assert from 'node:assert/strict';
 import { isDeepStrictEqual } from 'node:util';
 import type { TaskRow, View } from '../../../src/main/cluster/store/view.ts';
-import { NODE_MESSAGE } from '../../../src/shared/model/node-status.ts';
+import { NODE_MESSAGE } from '../../../src/shared/model/nodes/node-status.ts';
 import { millisOf } from '../../../src/shared/model/time.ts';
-import { UNFIT_MESSAGE } from '../../../src/shared/model/unfit.ts';
+import { UNFIT_MESSAGE } from '../../../src/shared/model/tasks/unfit.ts';
 import type { Node, Service } from '../../../src/shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../src/shared/wire/gen/specs.ts';
 import {

@@ -48,7 +48,7 @@ export const OUTAGE_BUGS: Readonly<Record<string, Bug>> = {
   'awaited-node-gets-tasks': {
     what: 'placement ignores that a node is awaited',
     seed: 2,
-    file: 'src/shared/model/node-status.ts',
+    file: 'src/shared/model/nodes/node-status.ts',
     changes: [
       {
         right: 'node.status.state === NodeStatusState.READY &&',

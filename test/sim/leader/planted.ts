@@ -250,7 +250,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   'changed-spec-counts-as-fresh': {
     what: 'a task whose spec differs from the new one is not replaced',
     seed: 1,
-    file: 'src/shared/model/dirty.ts',
+    file: 'src/shared/model/services/dirty.ts',
     changes: [{ right: 'return !isSame || endpointDiffers(', wrong: 'return endpointDiffers(' }],
   },
   'failed-counts-as-stopped': {

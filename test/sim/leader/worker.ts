@@ -14,7 +14,7 @@ import { TaskThreads } from '../../../src/main/orchestration/agent/tasks.ts';
 import type { FromTasks, ToTasks } from '../../../src/shared/lanes/tasks.ts';
 import type { AssignmentsMessage } from '../../../src/shared/wire/gen/dispatcher.ts';
 import { type NodeDescription, NodeStatusState } from '../../../src/shared/wire/gen/types.ts';
-import type { StopReason } from '../../../src/shared/model/node-status.ts';
+import type { StopReason } from '../../../src/shared/model/nodes/node-status.ts';
 import { durationMs } from '../../../src/shared/model/time.ts';
 import { TaskHost } from '../../../src/workers/tasks/task-host.ts';
 import { simulatedExecutor } from '../../../src/workers/tasks/executors/simulated/executor.ts';

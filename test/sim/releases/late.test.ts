@@ -1,7 +1,7 @@
 /** What happens after a release's tasks have started well. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { planRollback } from '../../../src/shared/client/deploy/rollback.ts';
+import { planRollback } from '../../../src/shared/client/deploy/rollback/rollback.ts';
 import { withContainer } from '../../../src/shared/spec/edit.ts';
 import { api, imageOf, Shop, web } from './shop.ts';
 

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { applyRelease, deployStack } from '../../../src/shared/client/deploy/library.ts';
-import { withStackLock } from '../../../src/shared/client/deploy/lock.ts';
-import { planDeploy } from '../../../src/shared/client/deploy/plan.ts';
+import { withStackLock } from '../../../src/shared/client/deploy/apply/lock.ts';
+import { planDeploy } from '../../../src/shared/client/deploy/plan/plan.ts';
 import { api, Shop, stackWith, web } from './shop.ts';
 
 test('[RLS14] deployStack records a good release, and undoes a failed one as a whole', async () => {

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { changeBackupState } from '../../../src/main/workloads/volumes/backup-state.ts';
 import { volumeRecords } from '../../../src/main/workloads/volumes/stored.ts';
-import { planRollback } from '../../../src/shared/client/deploy/rollback.ts';
+import { planRollback } from '../../../src/shared/client/deploy/rollback/rollback.ts';
 import { timestampOf } from '../../../src/shared/model/time.ts';
 import { api, imageOf, Shop, web } from './shop.ts';
 

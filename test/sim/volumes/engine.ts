@@ -4,7 +4,7 @@
  */
 import { RpcError } from '../../../src/shared/rpc/errors.ts';
 import { StoreError } from '../../../src/main/cluster/store/transaction.ts';
-import { withEngineOutage } from '../../../src/shared/model/engine-outage.ts';
+import { withEngineOutage } from '../../../src/shared/model/nodes/engine-outage.ts';
 import { durationMs, timestampOf } from '../../../src/shared/model/time.ts';
 import {
   AssignmentChangeAssignmentAction,
@@ -20,8 +20,8 @@ import {
 } from '../../../src/shared/wire/gen/types.ts';
 import type { SimulatedLeader } from '../leader/leader.ts';
 import type { World } from '../world.ts';
-import { RUNTIME_PLUGIN } from '../../../src/shared/model/plugins.ts';
-import { RUN_LABEL } from '../../../src/shared/model/runs.ts';
+import { RUNTIME_PLUGIN } from '../../../src/shared/model/nodes/plugins.ts';
+import { RUN_LABEL } from '../../../src/shared/model/services/runs.ts';
 
 export type Container = {
   task: Task;

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { beginRestore } from '../../../src/main/workloads/volumes/moves/begin.ts';
-import { newestCopyOf } from '../../../src/shared/model/volume-moves.ts';
+import { newestCopyOf } from '../../../src/shared/model/data/volume-moves.ts';
 import { NodeSpecAvailability } from '../../../src/shared/wire/gen/specs.ts';
 import {
   SetAsideDataReason,

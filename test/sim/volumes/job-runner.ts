@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { StoreError } from '../../../src/main/cluster/store/transaction.ts';
-import { pullPolicyOf } from '../../../src/shared/model/pull-policy.ts';
+import { pullPolicyOf } from '../../../src/shared/model/images/pull-policy.ts';
 import { timestampOf } from '../../../src/shared/model/time.ts';
 import { RpcError } from '../../../src/shared/rpc/errors.ts';
 import type { Task } from '../../../src/shared/wire/gen/objects.ts';

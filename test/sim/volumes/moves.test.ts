@@ -4,14 +4,14 @@ import { test } from 'node:test';
 import { drainWithVolumes } from '../../../src/main/workloads/volumes/moves/begin.ts';
 import { reset, setMode } from '../../../src/main/workloads/volumes/operations.ts';
 import { updatePolicy, volumeRecords } from '../../../src/main/workloads/volumes/stored.ts';
-import { diskPlugin } from '../../../src/shared/model/disk-space.ts';
+import { diskPlugin } from '../../../src/shared/model/nodes/disk-space.ts';
 import { timestampOf } from '../../../src/shared/model/time.ts';
-import { stallOf } from '../../../src/shared/model/update-stall.ts';
+import { stallOf } from '../../../src/shared/model/services/update-stall.ts';
 import {
   completeCopiesOf,
   MOVED_KEEP_MS,
   newestCopyOf,
-} from '../../../src/shared/model/volume-moves.ts';
+} from '../../../src/shared/model/data/volume-moves.ts';
 import { Node } from '../../../src/shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../src/shared/wire/gen/specs.ts';
 import { TransferKind, type VolumeJob } from '../../../src/shared/wire/gen/volume_jobs.ts';

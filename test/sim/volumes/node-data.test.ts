@@ -12,8 +12,8 @@ import { believeMounts } from '../../../src/main/workloads/volumes/node-data/rep
 import { realEnv } from '../../../src/main/env.ts';
 import { DEFAULTS_LABEL } from '../../../src/shared/model/compose-defaults.ts';
 import { withNeeds } from '../../../src/shared/model/depends-on.ts';
-import { BIND_LABEL, VOLUMES_FROM_LABEL } from '../../../src/shared/model/node-data.ts';
-import { RUNTIME_PLUGIN } from '../../../src/shared/model/plugins.ts';
+import { BIND_LABEL, VOLUMES_FROM_LABEL } from '../../../src/shared/model/data/node-data.ts';
+import { RUNTIME_PLUGIN } from '../../../src/shared/model/nodes/plugins.ts';
 import {
   AdoptDirectoryRequest,
   ReportMountsRequest,
@@ -34,10 +34,10 @@ import { VolumeCluster } from './cluster.ts';
 import { whyTiedDown } from '../../../src/main/workloads/volumes/moves/bind-ties.ts';
 import { leftFiles } from '../../../src/main/workloads/volumes/moves/left-files.ts';
 import { volumeRecords } from '../../../src/main/workloads/volumes/stored.ts';
-import { mountLabelKey } from '../../../src/shared/model/mount-labels.ts';
+import { mountLabelKey } from '../../../src/shared/model/data/mount-labels.ts';
 import { PlannedChange } from '../../../src/shared/wire/gen/consequences.ts';
 import { Secret } from '../../../src/shared/wire/gen/objects.ts';
-import { mountsOf } from '../../../src/shared/model/docker-socket.ts';
+import { mountsOf } from '../../../src/shared/model/tasks/docker-socket.ts';
 import { anonymousRecords } from '../../../src/main/workloads/volumes/node-data/kept-volumes.ts';
 import { adopt as adoptVolume } from '../../../src/main/workloads/volumes/operations.ts';
 import { failoverGroupOf, groupOf } from '../../../src/main/workloads/volumes/moves/groups.ts';

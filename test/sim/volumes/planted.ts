@@ -3,13 +3,13 @@ import type { Bug } from '../planted.ts';
 
 const VOLUMES = 'src/main/orchestration/leader/volumes';
 const MOVES = 'src/main/orchestration/leader/volume-moves';
-const SHARING = 'src/shared/model/data-sharing.ts';
+const SHARING = 'src/shared/model/data/data-sharing.ts';
 
 export const VOLUME_BUGS: Readonly<Record<string, Bug>> = {
   'volume-home-ignored': {
     what: 'a task is placed away from its data, on an empty volume',
     seed: 1,
-    file: 'src/shared/model/volumes.ts',
+    file: 'src/shared/model/data/volumes.ts',
     changes: [{ right: 'mode === VolumeMode.FOLLOW || ', wrong: '' }],
   },
   'volume-guard-missing': {
@@ -87,7 +87,7 @@ export const VOLUME_BUGS: Readonly<Record<string, Bug>> = {
   'data-split-unlisted': {
     what: 'a split volume is no problem',
     seed: 26,
-    file: 'src/main/status/problems/split-data.ts',
+    file: 'src/main/status/problems/data/split-data.ts',
     changes: [{ right: '!split?.problem', wrong: 'true' }],
   },
 };

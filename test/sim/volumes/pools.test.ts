@@ -4,8 +4,11 @@ import { test } from 'node:test';
 import { beginRestore } from '../../../src/main/workloads/volumes/moves/begin.ts';
 import { revert } from '../../../src/main/workloads/volumes/moves/revert.ts';
 import { setMode } from '../../../src/main/workloads/volumes/operations.ts';
-import { missingVolumeText, unusablePoolText } from '../../../src/shared/model/volume-guard.ts';
-import { fallbacksOf, newestCopyOf } from '../../../src/shared/model/volume-moves.ts';
+import {
+  missingVolumeText,
+  unusablePoolText,
+} from '../../../src/shared/model/data/volume-guard.ts';
+import { fallbacksOf, newestCopyOf } from '../../../src/shared/model/data/volume-moves.ts';
 import {
   SetAsideDataReason,
   VolumeMode,

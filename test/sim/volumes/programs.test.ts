@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { beginRestore } from '../../../src/main/workloads/volumes/moves/begin.ts';
-import { type ProgramName, versionProblem } from '../../../src/shared/model/programs.ts';
+import { type ProgramName, versionProblem } from '../../../src/shared/model/nodes/programs.ts';
 import { VolumeSnapshot } from '../../../src/shared/wire/gen/volume_records.ts';
 import { MovingCluster } from './moving-cluster.ts';
 

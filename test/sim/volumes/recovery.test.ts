@@ -7,7 +7,7 @@ import { revert } from '../../../src/main/workloads/volumes/moves/revert.ts';
 import { NodeVolumes } from '../../../src/main/workloads/volumes/node-volumes.ts';
 import { adopt, reset, setMode } from '../../../src/main/workloads/volumes/operations.ts';
 import { confirmPlace, markUnconfirmed } from '../../../src/main/workloads/volumes/unconfirmed.ts';
-import { unconfirmedDoubt } from '../../../src/shared/model/volume-place.ts';
+import { unconfirmedDoubt } from '../../../src/shared/model/data/volume-place.ts';
 import { NodeSpecAvailability } from '../../../src/shared/wire/gen/specs.ts';
 import { TaskState } from '../../../src/shared/wire/gen/types.ts';
 import {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { adopt, reset, setMode } from '../../../src/main/workloads/volumes/operations.ts';
 import { volumeRecords } from '../../../src/main/workloads/volumes/stored.ts';
-import { GUARD_OPTION } from '../../../src/shared/model/volume-guard.ts';
+import { GUARD_OPTION } from '../../../src/shared/model/data/volume-guard.ts';
 import { NodeSpecAvailability } from '../../../src/shared/wire/gen/specs.ts';
 import { TaskState, UpdateConfigUpdateOrder } from '../../../src/shared/wire/gen/types.ts';
 import { VolumeMode, VolumeRecordState } from '../../../src/shared/wire/gen/volume_records.ts';

@@ -23,7 +23,7 @@ import {
   newestCopyOf,
   operationText,
   undoWarning,
-} from '../../../src/shared/model/volume-moves.ts';
+} from '../../../src/shared/model/data/volume-moves.ts';
 import {
   VolumeOperationStep,
   VolumeSettings,
@@ -35,9 +35,9 @@ import { MovingCluster } from './moving-cluster.ts';
 import { planFailover } from '../../../src/main/workloads/volumes/moves/failover.ts';
 import { FailOverVolumeRequest } from '../../../src/shared/wire/gen/volumes.ts';
 import { listVolumes } from '../../../src/main/workloads/volumes/listing.ts';
-import { restoreAdvice } from '../../../src/shared/model/restore-advice.ts';
+import { restoreAdvice } from '../../../src/shared/model/data/restore-advice.ts';
 import { markUnconfirmed } from '../../../src/main/workloads/volumes/unconfirmed.ts';
-import { taskCause } from '../../../src/shared/model/task-cause.ts';
+import { taskCause } from '../../../src/shared/model/tasks/task-cause.ts';
 import { expectHook } from '../../../src/main/workloads/volumes/expected-hook.ts';
 
 const { COPYING, STOPPING, SWAPPING } = VolumeOperationStep;

@@ -1,6 +1,6 @@
 /** What a manager reports about split data, if the nodes report the volumes on the simulated disks. */
 import type { Found } from '../../../src/main/status/problems/source.ts';
-import { splitData } from '../../../src/main/status/problems/split-data.ts';
+import { splitData } from '../../../src/main/status/problems/data/split-data.ts';
 import { listVolumes } from '../../../src/main/workloads/volumes/listing.ts';
 import { serviceMounts } from '../../../src/main/workloads/volumes/mounts.ts';
 import { splitOf } from '../../../src/main/workloads/volumes/split.ts';

@@ -1,7 +1,7 @@
 /** Follows `skein problems` through the shop's faults. */
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
-import { watchProblems } from '../../../src/shared/client/problems.ts';
+import { watchProblems } from '../../../src/shared/client/monitoring/problems.ts';
 import type { Problem } from '../../../src/shared/wire/gen/problems.ts';
 import { type Hosts, WAIT_MS } from '../hosts.ts';
 import { until } from '../until.ts';

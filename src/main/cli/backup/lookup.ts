@@ -2,10 +2,10 @@
 import { Flags } from '@oclif/core';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { requireFeature } from '../../../shared/client/features.ts';
-import { volumeNameProblem } from '../../../shared/model/volume-names.ts';
+import { volumeNameProblem } from '../../../shared/model/data/volume-names.ts';
 import type { BackupSelector } from '../../../shared/wire/gen/backups.ts';
 import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
-import { argument } from '../arguments.ts';
+import { argument } from '../flags/arguments.ts';
 import { findTrackedVolume, listVolumes } from '../volume/lookup.ts';
 
 export const volumeArgument = {

@@ -1,11 +1,11 @@
 /** Chooses the volumes that `skein backup restore` restores, and keeps those of one task together (BAK20, BAK21). */
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { requireFeature } from '../../../shared/client/features.ts';
-import { restorePoints } from '../../../shared/model/restore-points.ts';
+import { restorePoints } from '../../../shared/model/backups/restore-points.ts';
 import { millisOf } from '../../../shared/model/time.ts';
-import { shareTask, tiedGroups } from '../../../shared/model/volume-siblings.ts';
-import { canBeRefilled } from '../../../shared/model/volume-place.ts';
-import { isSticky } from '../../../shared/model/volumes.ts';
+import { shareTask, tiedGroups } from '../../../shared/model/data/volume-siblings.ts';
+import { canBeRefilled } from '../../../shared/model/data/volume-place.ts';
+import { isSticky } from '../../../shared/model/data/volumes.ts';
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
 import { CommandError } from '../command-error.ts';
@@ -23,8 +23,8 @@ import {
 import { chooseAround, choosePause, hasData, type History } from './same-pause.ts';
 import { planStack, withOlderParts } from './whole-stack.ts';
 import { escapeNewlines } from '../../../shared/kit/message-lines.ts';
-import { referenceOf } from '../../../shared/model/volume-reference.ts';
-import { restoreAdvice } from '../../../shared/model/restore-advice.ts';
+import { referenceOf } from '../../../shared/model/data/volume-reference.ts';
+import { restoreAdvice } from '../../../shared/model/data/restore-advice.ts';
 
 export type Plan = { readonly planned: PlannedRestore[]; readonly failures: CommandError[] };
 

@@ -1,7 +1,7 @@
 /** Chooses the backups that `skein backup restore` restores. */
 import { POLL_MS } from '../../../shared/client/changes.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import { incompleteBackupText } from '../../../shared/model/backups.ts';
+import { incompleteBackupText } from '../../../shared/model/backups/backups.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import type { BackupSelector, VolumeBackup } from '../../../shared/wire/gen/backups.ts';
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
@@ -10,12 +10,12 @@ import { CommandError, ExitCode } from '../command-error.ts';
 import { isUnavailable } from '../volume/notes.ts';
 import { backupAge, backupTime } from './present.ts';
 import { defaultsOf, isNamedBy } from './same-pause.ts';
-import { dataTimeOf } from '../../../shared/model/restore-points.ts';
+import { dataTimeOf } from '../../../shared/model/backups/restore-points.ts';
 import { isJob } from '../../../shared/model/checks/service-checks.ts';
 import { isGone } from '../../../shared/client/outage.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
 import { isStopped } from '../../../shared/model/stopped.ts';
-import { shareTask, tiedGroups } from '../../../shared/model/volume-siblings.ts';
+import { shareTask, tiedGroups } from '../../../shared/model/data/volume-siblings.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 

@@ -4,7 +4,7 @@ import {
   pointIdOf,
   type RestorePoint,
   dataTimeOf,
-} from '../../../shared/model/restore-points.ts';
+} from '../../../shared/model/backups/restore-points.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import type { VolumeBackup } from '../../../shared/wire/gen/backups.ts';
 import { ageText } from '../present/age.ts';

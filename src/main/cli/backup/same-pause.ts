@@ -1,6 +1,6 @@
 /** Finds the backups of some volumes that are from one restore point, or from one pause of an older version (BAK20). */
-import { shortBackupId } from '../../../shared/model/backups.ts';
-import { dataTimeOf, pointIdOf } from '../../../shared/model/restore-points.ts';
+import { shortBackupId } from '../../../shared/model/backups/backups.ts';
+import { dataTimeOf, pointIdOf } from '../../../shared/model/backups/restore-points.ts';
 import { durationOf, durationText, millisOf } from '../../../shared/model/time.ts';
 import type { VolumeBackup } from '../../../shared/wire/gen/backups.ts';
 import { CommandError } from '../command-error.ts';

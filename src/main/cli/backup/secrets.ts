@@ -1,8 +1,8 @@
 /** The files with a backup target's passphrase and credentials. */
 import { Flags } from '@oclif/core';
-import { type Credentials, parseCredentials } from '../../../shared/model/backups.ts';
+import { type Credentials, parseCredentials } from '../../../shared/model/backups/backups.ts';
 import { reading } from '../command-error.ts';
-import { secretFile } from '../secret-file.ts';
+import { secretFile } from '../keys/secret-file.ts';
 
 export const credentialsFlag = {
   'credentials-file': Flags.string({

@@ -1,15 +1,15 @@
 /** What a restore means for a whole stack: its restore point, the volumes left out, and its release (BAK50, BAK51). */
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import { stepsText } from '../../../shared/client/deploy/way-back.ts';
-import { skeinCommand } from '../../../shared/client/diagnosis.ts';
-import { shortBackupId } from '../../../shared/model/backups.ts';
-import { defaultPoint, hasVolume } from '../../../shared/model/default-point.ts';
+import { stepsText } from '../../../shared/client/deploy/rollback/way-back.ts';
+import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
+import { shortBackupId } from '../../../shared/model/backups/backups.ts';
+import { defaultPoint, hasVolume } from '../../../shared/model/backups/default-point.ts';
 import {
   apartText,
   pointIdOf,
   type RestorePoint,
   restorePoints,
-} from '../../../shared/model/restore-points.ts';
+} from '../../../shared/model/backups/restore-points.ts';
 import { durationOf, durationText, timestampOf } from '../../../shared/model/time.ts';
 import { Code, unless } from '../../../shared/rpc/errors.ts';
 import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
@@ -18,7 +18,7 @@ import { listVolumes } from '../volume/lookup.ts';
 import { refuseEmptied } from './emptied.ts';
 import { type Choice, type PlannedRestore, targetWords } from './plan.ts';
 import { stackVolumes } from './stack-volumes.ts';
-import { referenceOf } from '../../../shared/model/volume-reference.ts';
+import { referenceOf } from '../../../shared/model/data/volume-reference.ts';
 
 const usedVolumesOf = (stack: string, all: readonly NamedVolume[]): NamedVolume[] =>
   all.filter(

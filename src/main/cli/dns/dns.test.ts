@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fc } from '../../../../test/support/fast-check.ts';
 import { parseRecords } from '../../network/dns/providers/command.ts';
-import { secretText } from '../secret-file.ts';
+import { secretText } from '../keys/secret-file.ts';
 import { parseKeyFile } from './key-file.ts';
 
 const KEY = { name: 'skein', algorithm: 'hmac-sha512', secret: 'ab//c+Q=' };

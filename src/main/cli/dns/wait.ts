@@ -3,8 +3,8 @@ import type { Cluster } from '../../../shared/client/cluster.ts';
 import { Code, RpcError, unless } from '../../../shared/rpc/errors.ts';
 import { type DnsHost, WithdrawDnsNodeResponse } from '../../../shared/wire/gen/dns.ts';
 import { CommandError } from '../command-error.ts';
-import { singleLine } from '../terminal-text.ts';
-import type { Terminal } from '../terminal.ts';
+import { singleLine } from '../terminal/terminal-text.ts';
+import type { Terminal } from '../terminal/terminal.ts';
 
 const POLL_MS = 250;
 const SETTLE_MS = 45_000;

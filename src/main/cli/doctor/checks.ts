@@ -16,7 +16,7 @@ import { networkInterfaces, release } from 'node:os';
 import { dirname, join } from 'node:path';
 import { runSync } from '../../../shared/host/run.ts';
 import { descriptorLimit } from '../../../shared/host/descriptor-limit.ts';
-import { findEngine } from '../engine.ts';
+import { findEngine } from '../docker/engine.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
 import { sizeText } from '../../../shared/kit/size-text.ts';
 

@@ -1,6 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { notInstalled, type ProgramName, versionProblem } from '../../../shared/model/programs.ts';
+import {
+  notInstalled,
+  type ProgramName,
+  versionProblem,
+} from '../../../shared/model/nodes/programs.ts';
 import { NodeVolumeAbilities } from '../../../shared/wire/gen/volumes.ts';
 import { nodePorts, type Probes } from './node-ports.ts';
 import { type Host, programs, user, triedPrograms, wireGuard } from './programs.ts';

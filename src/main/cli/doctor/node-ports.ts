@@ -10,13 +10,13 @@ import {
   type ProbeTarget,
   probeTcp,
 } from '../../../shared/host/tcp-probe.ts';
-import { COMPANION } from '../../../shared/model/companion.ts';
+import { COMPANION } from '../../../shared/model/nodes/companion.ts';
 import {
   addressOfMac,
   TUNNEL_PORT,
   TUNNEL_PREFIX,
   WIREGUARD_PORT,
-} from '../../../shared/model/tunnels.ts';
+} from '../../../shared/model/networks/tunnels.ts';
 import { good, type Seen, weak } from './checks.ts';
 
 /** A lost packet is sent twice more in this time. */

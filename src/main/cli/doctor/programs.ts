@@ -1,6 +1,6 @@
 /** Checks for the programs that overlay networks and volumes need. A node runs without them, but loses features. */
 import { runSync } from '../../../shared/host/run.ts';
-import { notInstalled, reportedProblem } from '../../../shared/model/programs.ts';
+import { notInstalled, reportedProblem } from '../../../shared/model/nodes/programs.ts';
 import { printable } from '../../../shared/restic/output.ts';
 import type { ProgramStatus } from '../../../shared/wire/gen/volume_jobs.ts';
 import type { NodeVolumeAbilities } from '../../../shared/wire/gen/volumes.ts';

@@ -1,5 +1,5 @@
 /** A build of Skein, as its `--version` describes it. */
-import { OLDER_VERSION } from '../../../shared/model/node-version.ts';
+import { OLDER_VERSION } from '../../../shared/model/nodes/node-version.ts';
 
 export type Build = {
   readonly number: string;

@@ -1,7 +1,7 @@
 /** What would fail only after a drain has stopped the tasks (RET1). Pure. The leader may still find other causes. */
-import { nodeName } from '../../../shared/client/diagnosis.ts';
-import { constraintSubject, constraintTest } from '../../../shared/model/constraints.ts';
-import { hasPlatform, hasRuntime } from '../../../shared/model/node-fit.ts';
+import { nodeName } from '../../../shared/client/diagnosis/diagnosis.ts';
+import { constraintSubject, constraintTest } from '../../../shared/model/placement/constraints.ts';
+import { hasPlatform, hasRuntime } from '../../../shared/model/nodes/node-fit.ts';
 import type { Node, Service, Task } from '../../../shared/wire/gen/objects.ts';
 import {
   PortConfigProtocol,

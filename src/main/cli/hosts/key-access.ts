@@ -1,6 +1,6 @@
 /** What commands that add and remove managers do for the SSH keys of tokens (TOK25, TOK27). */
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import { nodeName } from '../../../shared/client/diagnosis.ts';
+import { nodeName } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { hasClientCode } from '../../../shared/client/errors.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
 import { SSH_ADDRESS_FILE } from '../../../shared/model/tokens.ts';

@@ -1,7 +1,7 @@
 /** Finds the SSH address of each node. A host counts only if it has the node's certificate (UPG1). */
 import { isIP } from 'node:net';
 import { Flags } from '@oclif/core';
-import { nodeName } from '../../../shared/client/diagnosis.ts';
+import { nodeName } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { clusterStatus } from '../../../shared/client/cluster-status.ts';
+import { clusterStatus } from '../../../shared/client/nodes/cluster-status.ts';
 import { Node } from '../../../shared/wire/gen/objects.ts';
 import { StatusResponse } from '../../../shared/wire/gen/operations.ts';
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';

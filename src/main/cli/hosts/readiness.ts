@@ -1,10 +1,10 @@
 /** When a node may be restarted, and when it serves again (UPG2). */
-import { type ClusterStatus, clusterStatus } from '../../../shared/client/cluster-status.ts';
+import { type ClusterStatus, clusterStatus } from '../../../shared/client/nodes/cluster-status.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import { nodeName } from '../../../shared/client/diagnosis.ts';
-import { routesAmong } from '../../../shared/client/http-routes.ts';
-import { statusMessage, statusWord } from '../../../shared/client/node-text.ts';
-import { portsOfService } from '../../../shared/client/published-ports.ts';
+import { nodeName } from '../../../shared/client/diagnosis/diagnosis.ts';
+import { routesAmong } from '../../../shared/client/routes/http-routes.ts';
+import { statusMessage, statusWord } from '../../../shared/client/text/node-text.ts';
+import { portsOfService } from '../../../shared/client/diagnosis/published-ports.ts';
 import { Code, unless } from '../../../shared/rpc/errors.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeStatusState, PortConfigProtocol } from '../../../shared/wire/gen/types.ts';

@@ -1,11 +1,11 @@
 /** What `node retire` checks before it changes anything (RET1). */
-import { clusterStatus } from '../../../shared/client/cluster-status.ts';
+import { clusterStatus } from '../../../shared/client/nodes/cluster-status.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { listServiceData } from '../../../shared/client/data-notes.ts';
-import { nodeName, skeinCommand } from '../../../shared/client/diagnosis.ts';
-import { isEngineNode } from '../../../shared/model/engines.ts';
-import { completeCopiesOf } from '../../../shared/model/volume-moves.ts';
-import { isSticky } from '../../../shared/model/volumes.ts';
+import { nodeName, skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
+import { isEngineNode } from '../../../shared/model/nodes/engines.ts';
+import { completeCopiesOf } from '../../../shared/model/data/volume-moves.ts';
+import { isSticky } from '../../../shared/model/data/volumes.ts';
 import { Code, unless } from '../../../shared/rpc/errors.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
@@ -17,7 +17,7 @@ import { checkDrain } from '../volume/drain.ts';
 import { isUnavailable } from '../volume/notes.ts';
 import { whyImmovable, whyNoRoom, whyUnplaceable } from './drain-obstacles.ts';
 import { isUp } from './readiness.ts';
-import { restoreAdvice } from '../../../shared/model/restore-advice.ts';
+import { restoreAdvice } from '../../../shared/model/data/restore-advice.ts';
 
 export const retireRefusal = (node: Node, ...causes: readonly string[]): CommandError =>
   new CommandError(causes.map((cause) => `cannot retire node ${nodeName(node)}: ${cause}`));

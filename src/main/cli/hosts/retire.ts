@@ -1,18 +1,18 @@
 /** Takes a node out of its cluster and Skein off its host. Each step can be repeated (RET2). */
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import { nodeName, skeinCommand } from '../../../shared/client/diagnosis.ts';
+import { nodeName, skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { drainNode } from '../../../shared/client/operator.ts';
-import { askForRole, untilRole } from '../../../shared/client/roles.ts';
+import { askForRole, untilRole } from '../../../shared/client/nodes/roles.ts';
 import { Code, unless } from '../../../shared/rpc/errors.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeRole, NodeStatusState, TaskState } from '../../../shared/wire/gen/types.ts';
 import type { SshAddress } from '../../cluster/ssh/address.ts';
 import { asCommandError, CommandError } from '../command-error.ts';
-import { progressOn } from '../progress.ts';
-import type { Terminal } from '../terminal.ts';
+import { progressOn } from '../rollout/progress.ts';
+import type { Terminal } from '../terminal/terminal.ts';
 import { drain } from '../volume/drain.ts';
 import { VolumeWatch } from '../volume/follow.ts';
-import { waitForServices } from '../wait.ts';
+import { waitForServices } from '../rollout/wait.ts';
 import type { Locator } from './locate.ts';
 import { retireRefusal, strandedData } from './retire-plan.ts';
 import { deleteUfwRules } from './ufw-rules.ts';

@@ -1,10 +1,10 @@
 /** Deletes the rules that set-up has added to ufw for a node. Its provider will give the address to a stranger (RET5). */
-import { nodeName } from '../../../shared/client/diagnosis.ts';
+import { nodeName } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { hasClientCode } from '../../../shared/client/errors.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
-import { advertisedAddress, isEngineNode } from '../../../shared/model/engines.ts';
-import { nodeSources, sourceOf } from '../../../shared/model/mesh-sources.ts';
-import { publicAddresses } from '../../../shared/model/public-addresses.ts';
+import { advertisedAddress, isEngineNode } from '../../../shared/model/nodes/engines.ts';
+import { nodeSources, sourceOf } from '../../../shared/model/networks/mesh-sources.ts';
+import { publicAddresses } from '../../../shared/model/networks/public-addresses.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import type { SshAddress } from '../../cluster/ssh/address.ts';
 import { runScript } from '../../cluster/ssh/script.ts';

@@ -1,6 +1,6 @@
 /** What `node retire` does on the host. Each script can be repeated. */
 import { shellQuote } from '../../../shared/kit/shell-quote.ts';
-import { poolPathOf } from '../../../shared/model/pool.ts';
+import { poolPathOf } from '../../../shared/model/data/pool.ts';
 import { SSH_ADDRESS_FILE } from '../../../shared/model/tokens.ts';
 import type { SshAddress } from '../../cluster/ssh/address.ts';
 import { runScript } from '../../cluster/ssh/script.ts';

@@ -2,11 +2,11 @@
 import { randomUUID } from 'node:crypto';
 import { hostname } from 'node:os';
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import { nodeName } from '../../../shared/client/diagnosis.ts';
+import { nodeName } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { findNode } from '../../../shared/client/lookup.ts';
-import { nodesInOrder } from '../../../shared/client/node-text.ts';
-import { isEngineNode } from '../../../shared/model/engines.ts';
-import { nodeVersion } from '../../../shared/model/node-version.ts';
+import { nodesInOrder } from '../../../shared/client/text/node-text.ts';
+import { isEngineNode } from '../../../shared/model/nodes/engines.ts';
+import { nodeVersion } from '../../../shared/model/nodes/node-version.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { userName } from '../../cluster/ssh/user-name.ts';
 import { asCommandError, CommandError } from '../command-error.ts';

@@ -1,8 +1,8 @@
 /** Carries out the plan of `cluster upgrade`, one node at a time. */
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import { nodeName } from '../../../shared/client/diagnosis.ts';
-import { faultOf, TRAFFIC_PLUGIN } from '../../../shared/model/node-faults.ts';
-import { nodeVersion } from '../../../shared/model/node-version.ts';
+import { nodeName } from '../../../shared/client/diagnosis/diagnosis.ts';
+import { faultOf, TRAFFIC_PLUGIN } from '../../../shared/model/nodes/node-faults.ts';
+import { nodeVersion } from '../../../shared/model/nodes/node-version.ts';
 import { unlockKeyText } from '../../../shared/model/unlock-key.ts';
 import { RpcError } from '../../../shared/rpc/errors.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';

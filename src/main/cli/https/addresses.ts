@@ -1,15 +1,18 @@
 /** The URLs of services' routes, which a deploy prints at its end. */
-import { listCertificates, settledCertificates } from '../../../shared/client/certificates.ts';
+import {
+  listCertificates,
+  settledCertificates,
+} from '../../../shared/client/routes/certificates.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import { routesAmong, schemeOf, urlOf } from '../../../shared/client/http-routes.ts';
+import { routesAmong, schemeOf, urlOf } from '../../../shared/client/routes/http-routes.ts';
 import { Code, unless } from '../../../shared/rpc/errors.ts';
 import type { CertificateStatus } from '../../../shared/wire/gen/certificates.ts';
 import type { EdgeListener } from '../../../shared/wire/gen/edge.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { withStatus } from '../brief-terminal.ts';
 import { namesText } from '../present/plan.ts';
-import type { Terminal } from '../terminal.ts';
-import { singleLine } from '../terminal-text.ts';
+import type { Terminal } from '../terminal/terminal.ts';
+import { singleLine } from '../terminal/terminal-text.ts';
 import { unreachableTaskWarnings } from './engine-tasks.ts';
 import { recordFailures } from '../dns/wait.ts';
 

@@ -1,9 +1,9 @@
 /** Routed tasks that the proxy cannot reach, because they run on a Docker Engine without a companion (EDG14). */
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import { listCompanions } from '../../../shared/client/companions.ts';
-import { nodeNames } from '../../../shared/client/diagnosis.ts';
-import { isEngineNode } from '../../../shared/model/engines.ts';
-import { routedPorts } from '../../../shared/model/routed-ports.ts';
+import { listCompanions } from '../../../shared/client/nodes/companions.ts';
+import { nodeNames } from '../../../shared/client/diagnosis/diagnosis.ts';
+import { isEngineNode } from '../../../shared/model/nodes/engines.ts';
+import { routedPorts } from '../../../shared/model/routes/routed-ports.ts';
 import type { Node, Service, Task } from '../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
 

@@ -1,7 +1,7 @@
 /** Routes and certificates in tables and as JSON. */
-import type { ServiceRoute } from '../../../shared/client/http-routes.ts';
-import { routeName } from '../../../shared/model/http-routes.ts';
-import { routeText } from '../../../shared/model/route-syntax.ts';
+import type { ServiceRoute } from '../../../shared/client/routes/http-routes.ts';
+import { routeName } from '../../../shared/model/routes/http-routes.ts';
+import { routeText } from '../../../shared/model/routes/route-syntax.ts';
 import type { Json } from '../../../shared/spec/message-json.ts';
 import type { CertificateStatus } from '../../../shared/wire/gen/certificates.ts';
 import { ageText } from '../present/age.ts';

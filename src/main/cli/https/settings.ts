@@ -1,12 +1,12 @@
 /** The HTTPS flags of `cluster update`. An empty value restores the default. */
 import { HTTPS_CHECKS } from '../../../shared/model/checks/https-checks.ts';
 import { withLabel } from '../../../shared/model/cluster-labels.ts';
-import { HTTPS_LABELS, type HttpsSetting } from '../../../shared/model/https-settings.ts';
+import { HTTPS_LABELS, type HttpsSetting } from '../../../shared/model/routes/https-settings.ts';
 import { SyntaxProblem } from '../../../shared/spec/syntax/problem.ts';
 import type { ExternalAccount } from '../../../shared/wire/gen/certificates.ts';
 import type { ClusterSpec } from '../../../shared/wire/gen/specs.ts';
-import { forFlag } from '../flag-map.ts';
-import { pemFile, secretFile } from '../secret-file.ts';
+import { forFlag } from '../flags/flag-map.ts';
+import { pemFile, secretFile } from '../keys/secret-file.ts';
 
 const editOf =
   (setting: HttpsSetting) =>

@@ -4,7 +4,7 @@ import { existsSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { isAbsolute, join } from 'node:path';
 import { readText } from '../../../shared/host/files.ts';
-import { parseImageReference } from '../../../shared/model/image-reference.ts';
+import { parseImageReference } from '../../../shared/model/images/image-reference.ts';
 import { canonicalImage } from '../../../shared/spec/image-names.ts';
 import type { Build, Recipe } from '../../../shared/stack/build.ts';
 import { basesOf } from './base-images.ts';

@@ -7,9 +7,9 @@ import { text } from 'node:stream/consumers';
 import { whyOf } from '../../../shared/kit/why.ts';
 import { briefOf } from '../brief-terminal.ts';
 import { CommandError } from '../command-error.ts';
-import { field } from '../docker-config.ts';
-import { findEngine } from '../engine.ts';
-import type { Terminal } from '../terminal.ts';
+import { field } from '../docker/docker-config.ts';
+import { findEngine } from '../docker/engine.ts';
+import type { Terminal } from '../terminal/terminal.ts';
 import type { ImagePlatform } from './platforms.ts';
 
 type Environment = Readonly<Record<string, string | undefined>>;

@@ -1,6 +1,6 @@
 /** Stored images by the ID that `image ls` prints. */
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import { IMAGE_STORE } from '../../../shared/model/stored-images.ts';
+import { IMAGE_STORE } from '../../../shared/model/images/stored-images.ts';
 import { Code, unless } from '../../../shared/rpc/errors.ts';
 import { CommandError } from '../command-error.ts';
 

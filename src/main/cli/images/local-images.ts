@@ -1,6 +1,6 @@
 /** Built images for a cluster whose nodes all use the engine that built them. */
 import { createHash } from 'node:crypto';
-import { PULL_LABEL } from '../../../shared/model/pull-policy.ts';
+import { PULL_LABEL } from '../../../shared/model/images/pull-policy.ts';
 import { containerOf, withContainer } from '../../../shared/spec/edit.ts';
 import type { Build } from '../../../shared/stack/build.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';

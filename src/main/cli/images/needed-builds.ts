@@ -1,10 +1,10 @@
 /** Decides whether a service that has both `build` and `image` is built. As in Compose, a registry's image comes first. */
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import { getsComposeDefaults } from '../../../shared/client/deploy/compose-defaults.ts';
+import { getsComposeDefaults } from '../../../shared/client/deploy/compose/compose-defaults.ts';
 import { hasOnlyProcesses } from '../../../shared/client/runnable.ts';
 import { printedLines } from '../../../shared/kit/message-lines.ts';
 import { hasComposeDefaults } from '../../../shared/model/compose-defaults.ts';
-import { parseStoredImage } from '../../../shared/model/stored-images.ts';
+import { parseStoredImage } from '../../../shared/model/images/stored-images.ts';
 import { containerOf } from '../../../shared/spec/edit.ts';
 import { canonicalImage, isImmutable } from '../../../shared/spec/image-names.ts';
 import type { Build } from '../../../shared/stack/build.ts';

@@ -12,7 +12,7 @@ import { readText, writeFileAtomic } from '../../../shared/host/files.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
 import type { Build } from '../../../shared/stack/build.ts';
 import { commitTimeMs, gitState } from '../git-state.ts';
-import type { Terminal } from '../terminal.ts';
+import type { Terminal } from '../terminal/terminal.ts';
 import type { LocalImage } from './docker-cli.ts';
 
 /** One file for each image name, which the next build replaces. */

@@ -1,6 +1,6 @@
 /** Which platforms an image needs in a cluster. */
-import { constraintTest } from '../../../shared/model/constraints.ts';
-import { architectureName } from '../../../shared/model/node-fit.ts';
+import { constraintTest } from '../../../shared/model/placement/constraints.ts';
+import { architectureName } from '../../../shared/model/nodes/node-fit.ts';
 import { runsContainers } from '../../../shared/client/runnable.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';

@@ -9,7 +9,7 @@ import type { CreateRunRequest } from '../../../shared/wire/gen/runs.ts';
 import { CommandError } from '../command-error.ts';
 import { composeFiles, projectContext, type ProjectFlags } from '../project.ts';
 import { projectSources, whole } from '../stack-files.ts';
-import type { Terminal } from '../terminal.ts';
+import type { Terminal } from '../terminal/terminal.ts';
 import { builtSpecs } from './stack-images.ts';
 
 export async function builtImageOf(

@@ -14,7 +14,7 @@ import { createGunzip, createZstdDecompress } from 'node:zlib';
 import tar, { type Header } from 'tar-stream';
 import * as v from 'valibot';
 import { whyOf } from '../../../shared/kit/why.ts';
-import { IMAGE_STORE } from '../../../shared/model/stored-images.ts';
+import { IMAGE_STORE } from '../../../shared/model/images/stored-images.ts';
 import { DockerError } from './docker-cli.ts';
 import type { ImagePlatform } from './platforms.ts';
 

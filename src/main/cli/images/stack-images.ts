@@ -8,8 +8,8 @@ import {
 import type { Cluster, WithUploads } from '../../../shared/client/cluster.ts';
 import { requireFeature } from '../../../shared/client/features.ts';
 import { runsContainers, onlyProcesses } from '../../../shared/client/runnable.ts';
-import { parseImageReference } from '../../../shared/model/image-reference.ts';
-import { architectureName } from '../../../shared/model/node-fit.ts';
+import { parseImageReference } from '../../../shared/model/images/image-reference.ts';
+import { architectureName } from '../../../shared/model/nodes/node-fit.ts';
 import { containerOf, withContainer, withPlacement } from '../../../shared/spec/edit.ts';
 import { canonicalImage } from '../../../shared/spec/image-names.ts';
 import type { Build } from '../../../shared/stack/build.ts';

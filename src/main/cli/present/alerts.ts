@@ -1,6 +1,6 @@
 /** Alerts in tables and as JSON. */
 import { Flags } from '@oclif/core';
-import { isMuted } from '../../../shared/model/alerts.ts';
+import { isMuted } from '../../../shared/model/monitoring/alerts.ts';
 import { durationText, millisOf } from '../../../shared/model/time.ts';
 import { type Json, timeText } from '../../../shared/spec/message-json.ts';
 import type { Alert, AlertStatus } from '../../../shared/wire/gen/alerts.ts';

@@ -8,7 +8,7 @@ import {
 import { RaftMember } from '../../../shared/wire/gen/raft.ts';
 import type { Init } from '../../../shared/wire/runtime.ts';
 import { statusJson, statusText } from './cluster-status.ts';
-import { clusterStatus } from '../../../shared/client/cluster-status.ts';
+import { clusterStatus } from '../../../shared/client/nodes/cluster-status.ts';
 
 const member = (n: number): RaftMember =>
   RaftMember.create({ raftId: BigInt(n), nodeId: `node${n}`, addr: `10.0.0.${n}:2377` });

@@ -7,7 +7,7 @@ import {
   type ClusterStatus,
   isEngine,
   memberState,
-} from '../../../shared/client/cluster-status.ts';
+} from '../../../shared/client/nodes/cluster-status.ts';
 import { sizeText } from '../../../shared/kit/size-text.ts';
 
 const count = (value: number | undefined): string => (value === undefined ? '-' : String(value));

@@ -1,11 +1,11 @@
 /** Whether services serve, in the words of lists and of `service ps`. */
-import type { Diagnosis } from '../../../shared/client/diagnosis.ts';
-import { type JobRun, nextRunMs } from '../../../shared/client/job-results.ts';
+import type { Diagnosis } from '../../../shared/client/diagnosis/diagnosis.ts';
+import { type JobRun, nextRunMs } from '../../../shared/client/text/job-results.ts';
 import type { ServiceRow } from '../../../shared/client/lists.ts';
 import type { Condition } from '../../../shared/client/service-conditions.ts';
-import { stateOf } from '../../../shared/client/service-text.ts';
+import { stateOf } from '../../../shared/client/text/service-text.ts';
 import { printedLines } from '../../../shared/kit/message-lines.ts';
-import type { ServiceState } from '../../../shared/model/service-condition.ts';
+import type { ServiceState } from '../../../shared/model/services/service-condition.ts';
 import { type Json, timeText } from '../../../shared/spec/message-json.ts';
 import { ageText } from './age.ts';
 

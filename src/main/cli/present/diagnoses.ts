@@ -1,11 +1,11 @@
 /** Diagnoses as lines for standard error. */
 import { printedLines } from '../../../shared/kit/message-lines.ts';
-import { diagnoseUpdate } from '../../../shared/client/diagnose-update.ts';
-import { type Diagnosis, skeinCommand } from '../../../shared/client/diagnosis.ts';
-import type { LastLines } from '../../../shared/client/last-lines.ts';
+import { diagnoseUpdate } from '../../../shared/client/diagnosis/diagnose-update.ts';
+import { type Diagnosis, skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
+import type { LastLines } from '../../../shared/client/logs/last-lines.ts';
 import type { TaskRow } from '../../../shared/client/lists.ts';
 import { isOver } from '../../../shared/client/task-order.ts';
-import { isUndone } from '../../../shared/model/job-runs.ts';
+import { isUndone } from '../../../shared/model/services/job-runs.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 
 export const noteLines = (diagnoses: readonly Diagnosis[]): string =>

@@ -1,8 +1,8 @@
 /** Events of the history, as lines and as JSON. */
 import { type Json, timeText } from '../../../shared/spec/message-json.ts';
 import type { HistoryEvent } from '../../../shared/wire/gen/events.ts';
-import { singleLine } from '../terminal-text.ts';
-import { requesterText, eventDetails } from '../../../shared/client/event-text.ts';
+import { singleLine } from '../terminal/terminal-text.ts';
+import { requesterText, eventDetails } from '../../../shared/client/text/event-text.ts';
 
 const orNull = (text: string): string | null => (text === '' ? null : text);
 

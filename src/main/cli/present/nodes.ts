@@ -1,5 +1,5 @@
 /** Nodes as lists show them. */
-import { advertisedAddress } from '../../../shared/model/engines.ts';
+import { advertisedAddress } from '../../../shared/model/nodes/engines.ts';
 import type { Companion } from '../../../shared/wire/gen/companions.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeRole, RaftMemberStatusReachability } from '../../../shared/wire/gen/types.ts';
@@ -12,8 +12,8 @@ import {
   availabilityWord,
   statusMessage,
   managerWord,
-} from '../../../shared/client/node-text.ts';
-import { nodeVersion } from '../../../shared/model/node-version.ts';
+} from '../../../shared/client/text/node-text.ts';
+import { nodeVersion } from '../../../shared/model/nodes/node-version.ts';
 
 /** What the node's state comes from, and what its certificate wants of somebody. */
 const messageText = (node: Node): string =>

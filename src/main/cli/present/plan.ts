@@ -2,8 +2,8 @@
 import { printedLines } from '../../../shared/kit/message-lines.ts';
 import type { Change } from '../../../shared/client/deploy/steps.ts';
 import type { Warning } from '../../../shared/client/consequences/check.ts';
-import { parseStoredImage } from '../../../shared/model/stored-images.ts';
-import type { Terminal } from '../terminal.ts';
+import { parseStoredImage } from '../../../shared/model/images/stored-images.ts';
+import type { Terminal } from '../terminal/terminal.ts';
 
 const TO_DO = { created: 'create', updated: 'update', removed: 'remove', kept: 'keep' };
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { NODE_MESSAGE } from '../../../shared/model/node-status.ts';
+import { NODE_MESSAGE } from '../../../shared/model/nodes/node-status.ts';
 import { fc } from '../../../../test/support/fast-check.ts';
 import * as control from '../../../shared/wire/gen/control.ts';
 import * as objects from '../../../shared/wire/gen/objects.ts';

@@ -1,12 +1,16 @@
 /** A node as `docker node inspect --pretty` shows it. */
-import { advertisedAddress, tunnelAddress } from '../../../shared/model/engines.ts';
-import { publicAddresses } from '../../../shared/model/public-addresses.ts';
+import { advertisedAddress, tunnelAddress } from '../../../shared/model/nodes/engines.ts';
+import { publicAddresses } from '../../../shared/model/networks/public-addresses.ts';
 import { printedLines } from '../../../shared/kit/message-lines.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { RaftMemberStatusReachability } from '../../../shared/wire/gen/types.ts';
 import type { VolumePool } from '../../../shared/wire/gen/volume_jobs.ts';
 import { timeText, wordFor } from '../../../shared/spec/message-json.ts';
-import { availabilityWord, statusMessage, statusWord } from '../../../shared/client/node-text.ts';
+import {
+  availabilityWord,
+  statusMessage,
+  statusWord,
+} from '../../../shared/client/text/node-text.ts';
 import { capitalized, entry, labelLines, section } from './pretty.ts';
 import { sizeText } from '../../../shared/kit/size-text.ts';
 

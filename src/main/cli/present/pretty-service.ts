@@ -1,6 +1,6 @@
 /** A service as `docker service inspect --pretty` shows it. */
 import { printedLines } from '../../../shared/kit/message-lines.ts';
-import { preferenceText } from '../../../shared/model/preferences.ts';
+import { preferenceText } from '../../../shared/model/placement/preferences.ts';
 import { millisOf, durationText } from '../../../shared/model/time.ts';
 import type { Network, Service } from '../../../shared/wire/gen/objects.ts';
 import {
@@ -19,17 +19,20 @@ import {
   UpdateStatusUpdateState,
 } from '../../../shared/wire/gen/types.ts';
 import { containerOf } from '../../../shared/spec/edit.ts';
-import { portsOfService } from '../../../shared/client/published-ports.ts';
+import { portsOfService } from '../../../shared/client/diagnosis/published-ports.ts';
 import type { Condition } from '../../../shared/client/service-conditions.ts';
 import { ageText } from './age.ts';
 import { endpointText } from './conditions.ts';
 import { wordFor } from '../../../shared/spec/message-json.ts';
 import { hostAccessLines } from './pretty-host-access.ts';
 import { capitalized, entry, labelLines, section } from './pretty.ts';
-import { modeWord } from '../../../shared/client/service-text.ts';
+import { modeWord } from '../../../shared/client/text/service-text.ts';
 import { sizeText } from '../../../shared/kit/size-text.ts';
-import { DEFAULT_UPDATE_CONFIG, withDefaults } from '../../../shared/model/service-defaults.ts';
-import { overlapsIfServer, updateConfigOf } from '../../../shared/model/routed-updates.ts';
+import {
+  DEFAULT_UPDATE_CONFIG,
+  withDefaults,
+} from '../../../shared/model/services/service-defaults.ts';
+import { overlapsIfServer, updateConfigOf } from '../../../shared/model/services/routed-updates.ts';
 
 function modeLines(service: Service): readonly string[] {
   const { mode } = service.spec;

@@ -3,7 +3,7 @@ import { deepEqual } from '../../../shared/kit/deep-equal.ts';
 import { millisOf, timestampOf } from '../../../shared/model/time.ts';
 import { timeText } from '../../../shared/spec/message-json.ts';
 import type { Problem, ProblemList } from '../../../shared/wire/gen/problems.ts';
-import { singleLine } from '../terminal-text.ts';
+import { singleLine } from '../terminal/terminal-text.ts';
 import { ageText } from './age.ts';
 import type { Column } from './table.ts';
 

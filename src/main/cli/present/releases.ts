@@ -3,7 +3,7 @@ import { commitText, outcomeText } from '../../../shared/client/deploy/releases.
 import { millisOf } from '../../../shared/model/time.ts';
 import { type Json, timeText } from '../../../shared/spec/message-json.ts';
 import type { Release } from '../../../shared/wire/gen/releases.ts';
-import { singleLine } from '../terminal-text.ts';
+import { singleLine } from '../terminal/terminal-text.ts';
 import { ageText } from './age.ts';
 import type { Column } from './table.ts';
 

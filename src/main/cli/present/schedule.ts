@@ -1,5 +1,5 @@
 /** What a job with a schedule tells of its runs. */
-import { scheduleOf } from '../../../shared/model/schedule.ts';
+import { scheduleOf } from '../../../shared/model/services/schedule.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { scheduleProblem, timesOf } from '../../../shared/spec/cron.ts';
 

@@ -1,15 +1,18 @@
 /** Services as lists show them. */
-import { protocolWord } from '../../../shared/model/port-options.ts';
+import { protocolWord } from '../../../shared/model/networks/port-options.ts';
 import { isStopped } from '../../../shared/model/stopped.ts';
 import { PortConfig } from '../../../shared/wire/gen/types.ts';
 import { unpinned } from '../../../shared/spec/image-names.ts';
 import { containerOf } from '../../../shared/spec/edit.ts';
-import { portsOfService, servedPortTexts } from '../../../shared/client/published-ports.ts';
+import {
+  portsOfService,
+  servedPortTexts,
+} from '../../../shared/client/diagnosis/published-ports.ts';
 import { type Json, messageJson, timeText } from '../../../shared/spec/message-json.ts';
 import { stateJson, stateText } from './conditions.ts';
 import type { Column } from './table.ts';
 import type { ServiceRow } from '../../../shared/client/lists.ts';
-import { modeWord, replicasText } from '../../../shared/client/service-text.ts';
+import { modeWord, replicasText } from '../../../shared/client/text/service-text.ts';
 
 const portsText = ({ service, mesh }: ServiceRow): string =>
   servedPortTexts(service, mesh).join(', ');

@@ -3,7 +3,7 @@
  * cut: on a terminal that is too narrow, columns without a word are left out, others wrap, and long texts stand
  * below their line.
  */
-import { singleLine } from '../terminal-text.ts';
+import { singleLine } from '../terminal/terminal-text.ts';
 import { padded, piecesOf, widthOf } from './text-width.ts';
 
 export type Column<Row> = {

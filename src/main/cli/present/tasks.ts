@@ -6,11 +6,11 @@ import { unpinned } from '../../../shared/spec/image-names.ts';
 import { portText } from '../../../shared/spec/syntax/ports.ts';
 import { ageText } from './age.ts';
 import { type Json, messageJson, timeText } from '../../../shared/spec/message-json.ts';
-import { statusMessage, statusWord } from '../../../shared/client/node-text.ts';
+import { statusMessage, statusWord } from '../../../shared/client/text/node-text.ts';
 import type { Column } from './table.ts';
 import { slotName } from '../../../shared/client/task-order.ts';
 import type { TaskRow } from '../../../shared/client/lists.ts';
-import { stateWord, imageOf, doubtOf, errorText } from '../../../shared/client/task-text.ts';
+import { stateWord, imageOf, doubtOf, errorText } from '../../../shared/client/text/task-text.ts';
 
 const portsOf = ({ status, endpoint }: Task): readonly PortConfig[] =>
   status.portStatus?.ports ??

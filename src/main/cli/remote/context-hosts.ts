@@ -1,6 +1,6 @@
 /** Keeps a context current as nodes join, change their role and leave (RET4). */
 import { isDeepStrictEqual } from 'node:util';
-import { nodeName } from '../../../shared/client/diagnosis.ts';
+import { nodeName } from '../../../shared/client/diagnosis/diagnosis.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { sshAddress } from '../../cluster/ssh/address.ts';
 import type { Context } from './contexts-format.ts';

@@ -5,7 +5,7 @@ import { sshAddress, sshAddresses } from '../../cluster/ssh/address.ts';
 import type { Reached } from '../../cluster/ssh/dialer.ts';
 import { inheritedSettings, resolved } from '../../cluster/ssh/learned.ts';
 import { CommandError } from '../command-error.ts';
-import { processTerminal } from '../terminal.ts';
+import { processTerminal } from '../terminal/terminal.ts';
 import { findContext, readContexts, updateContexts } from './contexts.ts';
 import { fixedAddressWarning, type News, refreshed } from './refresh.ts';
 import { contextOfSocket } from './selection.ts';

@@ -4,7 +4,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, beforeEach, describe, test } from 'node:test';
 import { MockEngine } from '../../../../test/support/mock-engine.ts';
-import { PULL_LABEL } from '../../../shared/model/pull-policy.ts';
+import { PULL_LABEL } from '../../../shared/model/images/pull-policy.ts';
 import { run, socket, specOf, useCluster } from '../../commands/testing/typed.ts';
 import { readCompose, withFiles } from '../../../shared/stack/testing/compose.ts';
 import { containerOf } from '../../../shared/spec/edit.ts';

@@ -3,7 +3,7 @@
  * same image and a moved tag is a change (docs/deploy/images.md).
  */
 import { Flags } from '@oclif/core';
-import { hostPullPolicy, pullPolicyOf } from '../../../shared/model/pull-policy.ts';
+import { hostPullPolicy, pullPolicyOf } from '../../../shared/model/images/pull-policy.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
 import { containerOf, withContainer, withPlacement } from '../../../shared/spec/edit.ts';
@@ -14,11 +14,11 @@ import {
   withTag,
 } from '../../../shared/spec/image-names.ts';
 import type { Cluster, Control } from '../../../shared/client/cluster.ts';
-import { type Engine, findEngine } from '../engine.ts';
+import { type Engine, findEngine } from '../docker/engine.ts';
 import { Logins } from './registry-auth.ts';
 import type { Manifest } from './registry-lookup.ts';
-import { registryOfImage } from '../../../shared/model/registries.ts';
-import { IMAGE_STORE } from '../../../shared/model/stored-images.ts';
+import { registryOfImage } from '../../../shared/model/images/registries.ts';
+import { IMAGE_STORE } from '../../../shared/model/images/stored-images.ts';
 import { Code, unless } from '../../../shared/rpc/errors.ts';
 import { hasDockerNode, hasOnlyProcesses } from '../../../shared/client/runnable.ts';
 

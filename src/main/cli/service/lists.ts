@@ -4,7 +4,7 @@ import { environmentOf } from '../../../shared/spec/syntax/container-settings.ts
 import { accessOf, DEVICES, HOST_VALUES } from '../../../shared/spec/host-access.ts';
 import { type List, LISTS, withItems } from '../../../shared/spec/lists.ts';
 import { SyntaxProblem } from '../../../shared/spec/syntax/problem.ts';
-import { withRoutes } from '../../../shared/model/http-routes.ts';
+import { withRoutes } from '../../../shared/model/routes/http-routes.ts';
 import { ROUTES, withRoutePort } from '../../../shared/spec/routes.ts';
 
 /** A list flag whose items only it knows. */

@@ -2,7 +2,7 @@
 import { runSync } from '../../../shared/host/run.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
-import { dockerFile, field } from '../docker-config.ts';
+import { dockerFile, field } from '../docker/docker-config.ts';
 import { containerOf, withContainer } from '../../../shared/spec/edit.ts';
 
 /** The key of Docker Hub's credentials. */

@@ -3,7 +3,7 @@ import {
   type ReferenceKind,
   refersTo,
   specReferences,
-} from '../../../shared/model/spec-references.ts';
+} from '../../../shared/model/services/spec-references.ts';
 import type { Control } from '../../../shared/client/cluster.ts';
 
 type Removed = {

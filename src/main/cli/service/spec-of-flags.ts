@@ -2,7 +2,7 @@
  * What `service create` and `service update` make of their flags: a spec whose networks, secrets and
  * configs are still named, to be found later. Every problem names its flag.
  */
-import { forFlag } from '../flag-map.ts';
+import { forFlag } from '../flags/flag-map.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { environmentFileOf } from '../../../shared/spec/syntax/container-settings.ts';
 import { LISTS, withItems } from '../../../shared/spec/lists.ts';
@@ -10,7 +10,10 @@ import { emptySpec, modeFor } from '../../../shared/spec/modes.ts';
 import { withContainer } from '../../../shared/spec/edit.ts';
 import { LIST_FLAGS } from './lists.ts';
 import { SETTINGS } from './settings.ts';
-import { withImpliedRollback, withRoutedDefaults } from '../../../shared/model/routed-updates.ts';
+import {
+  withImpliedRollback,
+  withRoutedDefaults,
+} from '../../../shared/model/services/routed-updates.ts';
 
 /** Flags as parsed: a switch is a boolean, a list flag has many values. */
 export type RawFlags = Readonly<Record<string, string | boolean | readonly string[] | undefined>>;

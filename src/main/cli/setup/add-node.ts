@@ -2,7 +2,7 @@
 import type { Cluster, Control } from '../../../shared/client/cluster.ts';
 import { theCluster } from '../../../shared/client/lookup.ts';
 import { hostPort } from '../../../shared/kit/host-port.ts';
-import { advertisedAddress } from '../../../shared/model/engines.ts';
+import { advertisedAddress } from '../../../shared/model/nodes/engines.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeRole } from '../../../shared/wire/gen/types.ts';
 import { rootCommand } from '../../cluster/ssh/address.ts';

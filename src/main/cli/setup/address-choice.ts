@@ -1,9 +1,13 @@
 /** Chooses the address that a node advertises, and describes the result (SET30). Pure. */
 import { isIPv4 } from 'node:net';
 import { hostPort } from '../../../shared/kit/host-port.ts';
-import { advertisedAddress, meshAddress, tunnelAddress } from '../../../shared/model/engines.ts';
-import { isPublicIpv4 } from '../../../shared/model/network-encryption.ts';
-import { publicAddresses } from '../../../shared/model/public-addresses.ts';
+import {
+  advertisedAddress,
+  meshAddress,
+  tunnelAddress,
+} from '../../../shared/model/nodes/engines.ts';
+import { isPublicIpv4 } from '../../../shared/model/networks/network-encryption.ts';
+import { publicAddresses } from '../../../shared/model/networks/public-addresses.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import type { HostNetwork } from './host-network.ts';
 import { type Endpoint, endpointOf } from './ports.ts';

@@ -1,7 +1,7 @@
 /** What `cluster init` and `node add` find out about a host before they change it. */
 import { X509Certificate } from 'node:crypto';
 import { shellQuote } from '../../../shared/kit/shell-quote.ts';
-import { versionIn, versionProblem } from '../../../shared/model/programs.ts';
+import { versionIn, versionProblem } from '../../../shared/model/nodes/programs.ts';
 import type { SshAddress } from '../../cluster/ssh/address.ts';
 import { runScript } from '../../cluster/ssh/script.ts';
 import { subjectField } from '../../base/x509/chains.ts';

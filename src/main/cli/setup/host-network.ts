@@ -5,7 +5,7 @@ import { ClientError } from '../../../shared/client/errors.ts';
 import { run } from '../../../shared/host/run.ts';
 import { shellQuote } from '../../../shared/kit/shell-quote.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
-import { isDockerBridge } from '../../../shared/model/tunnels.ts';
+import { isDockerBridge } from '../../../shared/model/networks/tunnels.ts';
 import { destinationOf, type SshAddress } from '../../cluster/ssh/address.ts';
 import { runScript } from '../../cluster/ssh/script.ts';
 import { identityIn, PRINT_CERTIFICATE, valuesOf } from './facts.ts';

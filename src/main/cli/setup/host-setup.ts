@@ -4,7 +4,10 @@ import { Flags, type Interfaces } from '@oclif/core';
 import manifest from '../../../../package.json' with { type: 'json' };
 import type { Control } from '../../../shared/client/cluster.ts';
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
-import { PUBLIC_ADDRESS_LABEL, publicAddresses } from '../../../shared/model/public-addresses.ts';
+import {
+  PUBLIC_ADDRESS_LABEL,
+  publicAddresses,
+} from '../../../shared/model/networks/public-addresses.ts';
 import { RpcError, retryingConflicts } from '../../../shared/rpc/errors.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeStatusState, RaftMemberStatusReachability } from '../../../shared/wire/gen/types.ts';
@@ -12,12 +15,12 @@ import { realEnv } from '../../env.ts';
 import { type SshAddress, sshAddress } from '../../cluster/ssh/address.ts';
 import { lastLines } from '../../cluster/ssh/failures.ts';
 import { runScript } from '../../cluster/ssh/script.ts';
-import { advertiseAddrOf, publicAddrChange, publicAddrFlag } from '../address-flags.ts';
-import { addressPoolsOf } from '../address-pool-flag.ts';
+import { advertiseAddrOf, publicAddrChange, publicAddrFlag } from '../flags/address-flags.ts';
+import { addressPoolsOf } from '../flags/address-pool-flag.ts';
 import { CommandError, ExitCode } from '../command-error.ts';
 import { NoManagerError } from '../connection.ts';
-import { flagMap } from '../flag-map.ts';
-import { timeoutMsOf } from '../wait.ts';
+import { flagMap } from '../flags/flag-map.ts';
+import { timeoutMsOf } from '../rollout/wait.ts';
 import { advertises, natAddress } from './address-choice.ts';
 import { type AddressChoice, addressOptions, addressVariable } from './address-options.ts';
 import type { Host } from './host-network.ts';
@@ -43,8 +46,8 @@ import {
   startScript,
   unitName,
 } from './units.ts';
-import { wireGuardKey } from '../../../shared/model/engines.ts';
-import { hasPublicTunnels } from '../../../shared/model/network-encryption.ts';
+import { wireGuardKey } from '../../../shared/model/nodes/engines.ts';
+import { hasPublicTunnels } from '../../../shared/model/networks/network-encryption.ts';
 
 const POLL_MS = 500;
 const CALL = { timeoutMs: 10_000 } as const;

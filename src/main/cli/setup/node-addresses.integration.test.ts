@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { Parser } from '@oclif/core';
-import { MESH_PLUGIN } from '../../../shared/model/engines.ts';
+import { MESH_PLUGIN } from '../../../shared/model/nodes/engines.ts';
 import { Node } from '../../../shared/wire/gen/objects.ts';
 import { StatusResponse } from '../../../shared/wire/gen/operations.ts';
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';

@@ -1,8 +1,8 @@
 /** Changes, prints and tests the addresses of a host that is a node (SET30, SET33). */
 import { isIP, isIPv6 } from 'node:net';
-import { clusterStatus } from '../../../shared/client/cluster-status.ts';
+import { clusterStatus } from '../../../shared/client/nodes/cluster-status.ts';
 import type { Control } from '../../../shared/client/cluster.ts';
-import { isPublicIpv4 } from '../../../shared/model/network-encryption.ts';
+import { isPublicIpv4 } from '../../../shared/model/networks/network-encryption.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import type { StatusResponse } from '../../../shared/wire/gen/operations.ts';
 import { runScript } from '../../cluster/ssh/script.ts';

@@ -1,18 +1,18 @@
 /** The other nodes of a cluster, and the test of all ports between them and one node (SET4, SET32). */
 import type { Control } from '../../../shared/client/cluster.ts';
-import { nodeName } from '../../../shared/client/diagnosis.ts';
+import { nodeName } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { hasClientCode } from '../../../shared/client/errors.ts';
 import { theCluster } from '../../../shared/client/lookup.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
-import { advertisedAddress, tunnelAddress } from '../../../shared/model/engines.ts';
-import { encryptsNewNetworks } from '../../../shared/model/network-encryption.ts';
+import { advertisedAddress, tunnelAddress } from '../../../shared/model/nodes/engines.ts';
+import { encryptsNewNetworks } from '../../../shared/model/networks/network-encryption.ts';
 import {
   DEFAULT_NETWORK_DRIVER,
   isEncrypted,
   isIngressNetwork,
   networkDriver,
-} from '../../../shared/model/networks.ts';
-import { TUNNEL_PORT, WIREGUARD_PORT } from '../../../shared/model/tunnels.ts';
+} from '../../../shared/model/networks/networks.ts';
+import { TUNNEL_PORT, WIREGUARD_PORT } from '../../../shared/model/networks/tunnels.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { type SshAddress, sshAddress } from '../../cluster/ssh/address.ts';
 import { endpointsOf } from './address-choice.ts';

@@ -1,6 +1,6 @@
 /** Gives a manager's new address to workers that cannot learn it from any manager they know (SET35). */
 import type { Control } from '../../../shared/client/cluster.ts';
-import { nodeName } from '../../../shared/client/diagnosis.ts';
+import { nodeName } from '../../../shared/client/diagnosis/diagnosis.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { sshAddress } from '../../cluster/ssh/address.ts';
 import { runScript } from '../../cluster/ssh/script.ts';

@@ -5,7 +5,7 @@ import {
   isIngressNetwork,
   DEFAULT_NETWORK_DRIVER,
   networkDriver,
-} from '../../../shared/model/networks.ts';
+} from '../../../shared/model/networks/networks.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { addressToward, isPrivateIpv4, managerCandidates } from './address-choice.ts';
 import { isChosen } from './address-options.ts';

@@ -1,8 +1,8 @@
 /** Companions in a takeover: a hint at its end, and their removal before Docker manages again. */
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import { listCompanions } from '../../../shared/client/companions.ts';
-import { unequipNodes } from '../../../shared/client/equip.ts';
-import { isEngineNode } from '../../../shared/model/engines.ts';
+import { listCompanions } from '../../../shared/client/nodes/companions.ts';
+import { unequipNodes } from '../../../shared/client/nodes/equip.ts';
+import { isEngineNode } from '../../../shared/model/nodes/engines.ts';
 import type { Journey } from './journey.ts';
 
 const REMOVAL_MS = 60_000;

@@ -3,10 +3,10 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type Docker from 'dockerode';
 import * as v from 'valibot';
-import { RUNTIME_PLUGIN } from '../../../shared/model/plugins.ts';
+import { RUNTIME_PLUGIN } from '../../../shared/model/nodes/plugins.ts';
 import { CommandError } from '../command-error.ts';
-import { engineClient } from '../engine-client.ts';
-import { findEngine } from '../engine.ts';
+import { engineClient } from '../docker/engine-client.ts';
+import { findEngine } from '../docker/engine.ts';
 import type { SwarmFacts } from './core/obstacles.ts';
 import type { ServiceFacts } from './core/service-findings.ts';
 

@@ -1,13 +1,13 @@
 /** What a takeover and its reversal share: listing a cluster's managers, and changing their roles. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { asFormerManager, isFormerManager } from '../../../shared/model/engine-managers.ts';
-import { isEngineNode } from '../../../shared/model/engines.ts';
+import { asFormerManager, isFormerManager } from '../../../shared/model/nodes/engine-managers.ts';
+import { isEngineNode } from '../../../shared/model/nodes/engines.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import type { ClusterSpec } from '../../../shared/wire/gen/specs.ts';
 import { type NodeRole, NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import { realEnv } from '../../env.ts';
 import { RpcError, retryingConflicts } from '../../../shared/rpc/errors.ts';
-import { askForRole, untilRole, type Wait } from '../../../shared/client/roles.ts';
+import { askForRole, untilRole, type Wait } from '../../../shared/client/nodes/roles.ts';
 import { CommandError, ExitCode } from '../command-error.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { theCluster } from '../../../shared/client/lookup.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SCHEDULE_LABEL } from '../../../shared/model/schedule.ts';
+import { SCHEDULE_LABEL } from '../../../shared/model/services/schedule.ts';
 import { AlertStatus } from '../../../shared/wire/gen/alerts.ts';
 import { Service } from '../../../shared/wire/gen/objects.ts';
 import { MountType } from '../../../shared/wire/gen/types.ts';

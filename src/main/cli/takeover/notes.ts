@@ -1,9 +1,9 @@
 /** What changes for the services of a cluster when its managers change kind. */
-import { claimantOfSlot, dataUses } from '../../../shared/model/data.ts';
-import { concurrencyOf, replicasShare } from '../../../shared/model/data-sharing.ts';
-import { isEngineNode } from '../../../shared/model/engines.ts';
+import { claimantOfSlot, dataUses } from '../../../shared/model/data/data.ts';
+import { concurrencyOf, replicasShare } from '../../../shared/model/data/data-sharing.ts';
+import { isEngineNode } from '../../../shared/model/nodes/engines.ts';
 import { FEATURE_NAMES, FEATURES } from '../../../shared/model/features.ts';
-import { isLocalVolume, isSticky, MODE_LABEL } from '../../../shared/model/volumes.ts';
+import { isLocalVolume, isSticky, MODE_LABEL } from '../../../shared/model/data/volumes.ts';
 import type { AlertStatus } from '../../../shared/wire/gen/alerts.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { VolumeMode } from '../../../shared/wire/gen/volume_records.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SOCKET_LABEL } from '../../../shared/model/docker-socket.ts';
-import { withLocalManager } from '../../../shared/model/local-manager.ts';
+import { SOCKET_LABEL } from '../../../shared/model/tasks/docker-socket.ts';
+import { withLocalManager } from '../../../shared/model/nodes/local-manager.ts';
 import { Cluster, Node, Service, Task } from '../../../shared/wire/gen/objects.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { MountType, NodeRole, TaskState } from '../../../shared/wire/gen/types.ts';

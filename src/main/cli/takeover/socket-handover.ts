@@ -1,18 +1,18 @@
 /** Restarts the services that mount the Docker socket, so that they get the socket of the new managers (TKO7). */
 import { theCluster } from '../../../shared/client/lookup.ts';
-import { followRollout } from '../../../shared/client/rollout.ts';
+import { followRollout } from '../../../shared/client/rollout/rollout.ts';
 import { isJob } from '../../../shared/model/checks/service-checks.ts';
 import { withLabel } from '../../../shared/model/cluster-labels.ts';
 import {
   labelledSocketMode,
   mountsSocket,
   SOCKET_LABEL,
-} from '../../../shared/model/docker-socket.ts';
+} from '../../../shared/model/tasks/docker-socket.ts';
 import {
   isHandingBack,
   localManagerOf,
   withHandingBack,
-} from '../../../shared/model/local-manager.ts';
+} from '../../../shared/model/nodes/local-manager.ts';
 import { Code, RpcError, retryingConflicts } from '../../../shared/rpc/errors.ts';
 import { withTask } from '../../../shared/spec/edit.ts';
 import type { Node, Service } from '../../../shared/wire/gen/objects.ts';

@@ -1,11 +1,11 @@
 /** The way there: Skein's managers join those of Docker, and then the engines are workers. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { formerManagers, withFormerManagers } from '../../../shared/model/engine-managers.ts';
-import { withHandingBack } from '../../../shared/model/local-manager.ts';
+import { formerManagers, withFormerManagers } from '../../../shared/model/nodes/engine-managers.ts';
+import { withHandingBack } from '../../../shared/model/nodes/local-manager.ts';
 import type { StatusResponse } from '../../../shared/wire/gen/operations.ts';
 import { NodeRole } from '../../../shared/wire/gen/types.ts';
 import { RpcError } from '../../../shared/rpc/errors.ts';
-import type { Wait } from '../../../shared/client/roles.ts';
+import type { Wait } from '../../../shared/client/nodes/roles.ts';
 import { CommandError, ExitCode } from '../command-error.ts';
 import { NoManagerError, withCluster } from '../connection.ts';
 import { requireOfSkeinManagers } from '../../../shared/client/features.ts';

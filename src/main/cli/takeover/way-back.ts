@@ -1,18 +1,18 @@
 /** The way back: engines manage again, and of Skein's managers only the one that is asked is left. */
-import { constraintTest } from '../../../shared/model/constraints.ts';
+import { constraintTest } from '../../../shared/model/placement/constraints.ts';
 import {
   asFormerManager,
   formerManagers,
   isFormerManager,
   withEngineManagers,
   withFormerManagers,
-} from '../../../shared/model/engine-managers.ts';
-import { isEngineNode } from '../../../shared/model/engines.ts';
+} from '../../../shared/model/nodes/engine-managers.ts';
+import { isEngineNode } from '../../../shared/model/nodes/engines.ts';
 import {
   localManagerOf,
   withHandingBack,
   withLocalManager,
-} from '../../../shared/model/local-manager.ts';
+} from '../../../shared/model/nodes/local-manager.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import { Code, unless } from '../../../shared/rpc/errors.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';

@@ -3,7 +3,7 @@ import { NO_AUTHORITIES } from '../../cluster/ca/testing/no-authorities.ts';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { erase, type Terminal } from '../terminal.ts';
+import { erase, type Terminal } from '../terminal/terminal.ts';
 import { testCluster } from '../../cluster/ca/testing/identities.ts';
 import { newJoinToken } from '../../cluster/ca/tokens.ts';
 import type { ControlContext } from '../../orchestration/control/context.ts';

@@ -7,8 +7,12 @@ import { existsSync, readFileSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import { overlaps, parseSubnet } from '../../../shared/model/addresses.ts';
 import { runSync } from '../../../shared/host/run.ts';
-import { SPARE_POOL } from '../../../shared/model/address-pools.ts';
-import { ipv4Routes, LIST_ROUTES, listedRoutes } from '../../../shared/model/host-networks.ts';
+import { SPARE_POOL } from '../../../shared/model/networks/address-pools.ts';
+import {
+  ipv4Routes,
+  LIST_ROUTES,
+  listedRoutes,
+} from '../../../shared/model/networks/host-networks.ts';
 
 const POOLS = 250;
 const ROUTES = '/proc/net/route';

@@ -2,8 +2,8 @@
 import { existsSync, mkdirSync } from 'node:fs';
 import { whyOf } from '../../../shared/kit/why.ts';
 import { shellQuote } from '../../../shared/kit/shell-quote.ts';
-import { isWithin } from '../../../shared/model/data.ts';
-import { cleanPath } from '../../../shared/model/docker-socket.ts';
+import { isWithin } from '../../../shared/model/data/data.ts';
+import { cleanPath } from '../../../shared/model/tasks/docker-socket.ts';
 
 /**
  * The services' specs stay as `docker stack deploy` writes them, without `create_host_path`: adding it would

@@ -4,26 +4,26 @@ import {
   apply,
   removeKeptNetworks,
   requireAccepted,
-} from '../../../shared/client/deploy/apply.ts';
-import { planDeploy } from '../../../shared/client/deploy/plan.ts';
+} from '../../../shared/client/deploy/apply/apply.ts';
+import { planDeploy } from '../../../shared/client/deploy/plan/plan.ts';
 import { CLUSTER_LABEL } from '../../../shared/stack/labels.ts';
 import type { DesiredCluster } from '../../../shared/stack/cluster-file.ts';
 import { CommandError } from '../command-error.ts';
 import type { Cluster, Control, WithUploads } from '../../../shared/client/cluster.ts';
-import { findEngine } from '../engine.ts';
+import { findEngine } from '../docker/engine.ts';
 import type { BuildFlags } from '../images/flags.ts';
 import { withBuiltImages } from '../images/with-built-images.ts';
 import { summaryOf, warningsOf } from '../present/plan.ts';
-import { progressOn } from '../progress.ts';
-import { unservedPorts } from '../../../shared/client/published-ports.ts';
+import { progressOn } from '../rollout/progress.ts';
+import { unservedPorts } from '../../../shared/client/diagnosis/published-ports.ts';
 import { hasDockerNode, hasOnlyProcesses } from '../../../shared/client/runnable.ts';
-import type { Terminal } from '../terminal.ts';
-import { NotConverged, waitForServices } from '../wait.ts';
+import type { Terminal } from '../terminal/terminal.ts';
+import { NotConverged, waitForServices } from '../rollout/wait.ts';
 import { createBindSources } from './bind-sources.ts';
 import { withImages } from './images.ts';
 import { type Fitting, forProcesses, NETWORK_NOTE } from './plain-processes.ts';
-import { dangerTexts, deployWarnings } from '../../../shared/client/deploy/warnings.ts';
-import { withRouteBaselines } from '../../../shared/client/route-baseline.ts';
+import { dangerTexts, deployWarnings } from '../../../shared/client/deploy/warnings/warnings.ts';
+import { withRouteBaselines } from '../../../shared/client/rollout/route-baseline.ts';
 import { knownRisks } from '../../../shared/client/data-notes.ts';
 import { Code, unless } from '../../../shared/rpc/errors.ts';
 

@@ -5,7 +5,7 @@ import type { BuildScope } from '../../../shared/stack/build.ts';
 import type { DesiredCluster } from '../../../shared/stack/cluster-file.ts';
 import { clusterName } from '../../../shared/stack/cluster-name.ts';
 import { type FileKind, fileKind } from '../../../shared/stack/compose/kind.ts';
-import type { Source } from '../../../shared/stack/compose/project.ts';
+import type { Source } from '../../../shared/stack/compose/project/project.ts';
 import { machine } from '../machine.ts';
 import { ConfigError } from '../../../shared/stack/problems.ts';
 import { readDesired } from '../../../shared/stack/read.ts';

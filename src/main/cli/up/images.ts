@@ -1,5 +1,5 @@
 /** The images of `skein up`: the user's logins, local builds and digests. */
-import { PULL_LABEL } from '../../../shared/model/pull-policy.ts';
+import { PULL_LABEL } from '../../../shared/model/images/pull-policy.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import type { DesiredCluster } from '../../../shared/stack/cluster-file.ts';
 import type { Control } from '../../../shared/client/cluster.ts';

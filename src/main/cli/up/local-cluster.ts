@@ -14,7 +14,7 @@ import { withCluster } from '../connection.ts';
 import { theCluster } from '../../../shared/client/lookup.ts';
 import { autoExecutor } from '../../runtime/node/executor/choice.ts';
 import { readExecutorHistory } from '../../runtime/node/executor/record.ts';
-import { detectEngine } from '../engine.ts';
+import { detectEngine } from '../docker/engine.ts';
 import { freeAddressPool } from './address-pool.ts';
 import { type ClusterFiles, refuseOtherFile } from './cluster-files.ts';
 import { freePort, lastWords, launch, poll, stopAll } from './processes.ts';

@@ -1,5 +1,5 @@
 /** Drains a node, and waits until its tasks and volumes have left and the replacements serve. */
-import { ANONYMOUS } from '../../../shared/model/node-data.ts';
+import { ANONYMOUS } from '../../../shared/model/data/node-data.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { Code, unless } from '../../../shared/rpc/errors.ts';
 import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
@@ -9,13 +9,13 @@ import { type NamedVolume, NamedVolumeStatus } from '../../../shared/wire/gen/vo
 import { combined, CommandError } from '../command-error.ts';
 import { VolumeWatch, type WaitFlags } from './follow.ts';
 import { warningsOf } from '../present/plan.ts';
-import type { Terminal } from '../terminal.ts';
+import type { Terminal } from '../terminal/terminal.ts';
 import { drainRecords } from '../dns/wait.ts';
 import { drainNode } from '../../../shared/client/operator.ts';
 import { checkChange, textsOf, warningsAmong } from '../../../shared/client/consequences/check.ts';
 import { allVolumes } from '../../../shared/client/data-notes.ts';
-import { Replacements } from '../replacements.ts';
-import { unreplacedNotes } from '../unreplaced-tasks.ts';
+import { Replacements } from '../rollout/replacements.ts';
+import { unreplacedNotes } from '../rollout/unreplaced-tasks.ts';
 
 export type DrainOptions = WaitFlags & {
   readonly nodeId: string;

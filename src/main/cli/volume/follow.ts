@@ -5,8 +5,8 @@ import { ClientError } from '../../../shared/client/errors.ts';
 import { isGone, Outage } from '../../../shared/client/outage.ts';
 import { unlessUnanswered } from '../../../shared/client/unanswered.ts';
 import { escapeNewlines } from '../../../shared/kit/message-lines.ts';
-import { isAbandoned } from '../../../shared/model/job-runs.ts';
-import { operationText, operationVerb } from '../../../shared/model/volume-moves.ts';
+import { isAbandoned } from '../../../shared/model/services/job-runs.ts';
+import { operationText, operationVerb } from '../../../shared/model/data/volume-moves.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { RestartPolicyRestartCondition } from '../../../shared/wire/gen/types.ts';
@@ -18,9 +18,9 @@ import {
 import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
 import { CommandError } from '../command-error.ts';
 import { wrap } from '../present/table.ts';
-import { progressOn } from '../progress.ts';
-import type { Terminal } from '../terminal.ts';
-import { untilInterrupted, waitForServices } from '../wait.ts';
+import { progressOn } from '../rollout/progress.ts';
+import type { Terminal } from '../terminal/terminal.ts';
+import { untilInterrupted, waitForServices } from '../rollout/wait.ts';
 import { boundServices } from '../../../shared/client/consequences/facts.ts';
 
 /** Between two lines about the same step, where lines are not redrawn. */

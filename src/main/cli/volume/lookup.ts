@@ -4,7 +4,7 @@ import { CommandError } from '../command-error.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { requireFeature } from '../../../shared/client/features.ts';
 import { byAlphabet } from '../../../shared/kit/alphabet.ts';
-import { referenceOf } from '../../../shared/model/volume-reference.ts';
+import { referenceOf } from '../../../shared/model/data/volume-reference.ts';
 
 /** All volumes, sorted. @throws RpcError with the reason if the leader keeps no volume records */
 export async function listVolumes(cluster: Cluster): Promise<readonly NamedVolume[]> {

@@ -1,20 +1,24 @@
 /** Warnings and hints about volumes, for the commands that list volumes and remove nodes (VAPI14). */
-import { failoverReport } from '../../../shared/model/failover-mismatch.ts';
-import { operationText } from '../../../shared/model/volume-moves.ts';
-import { divergedDoubt, doubtText, unconfirmedDoubt } from '../../../shared/model/volume-place.ts';
-import { directoryVolumeName } from '../../../shared/model/volumes.ts';
+import { failoverReport } from '../../../shared/model/data/failover-mismatch.ts';
+import { operationText } from '../../../shared/model/data/volume-moves.ts';
+import {
+  divergedDoubt,
+  doubtText,
+  unconfirmedDoubt,
+} from '../../../shared/model/data/volume-place.ts';
+import { directoryVolumeName } from '../../../shared/model/data/volumes.ts';
 import { type NamedVolume, NamedVolumeStatus } from '../../../shared/wire/gen/volumes.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import { unlessGone } from '../../../shared/client/deploy/warnings.ts';
+import { unlessGone } from '../../../shared/client/deploy/warnings/warnings.ts';
 import { warningsOf } from '../present/plan.ts';
 import {
   checkText,
   failedChecksOf,
   recentFailoverOf,
-} from '../../../shared/model/volume-failover.ts';
+} from '../../../shared/model/data/volume-failover.ts';
 import { allVolumes } from '../../../shared/client/data-notes.ts';
 import type { Warning } from '../../../shared/client/consequences/check.ts';
-import { restoreAdvice } from '../../../shared/model/restore-advice.ts';
+import { restoreAdvice } from '../../../shared/model/data/restore-advice.ts';
 
 const { MISSING, NODE_DOWN, NODE_REMOVED, POOL_FAULT } = NamedVolumeStatus;
 const LOST: ReadonlySet<NamedVolumeStatus> = new Set([MISSING, NODE_DOWN, NODE_REMOVED]);

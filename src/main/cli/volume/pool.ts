@@ -1,6 +1,6 @@
 /** What the commands of `skein node pool` share. */
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import { nodeName } from '../../../shared/client/diagnosis.ts';
+import { nodeName } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { requireFeature } from '../../../shared/client/features.ts';
 import { findNodeOrSelf } from '../../../shared/client/lookup.ts';
 import { sizeText } from '../../../shared/kit/size-text.ts';
@@ -8,7 +8,7 @@ import { printable } from '../../../shared/restic/output.ts';
 import { Code, unless } from '../../../shared/rpc/errors.ts';
 import type { VolumePool } from '../../../shared/wire/gen/volume_jobs.ts';
 import type { ChangePoolResponse } from '../../../shared/wire/gen/volumes.ts';
-import { argument } from '../arguments.ts';
+import { argument } from '../flags/arguments.ts';
 import { CommandError } from '../command-error.ts';
 
 export const poolArgs = { node: argument('Host name or ID of the node, or "self"') };

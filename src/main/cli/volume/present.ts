@@ -1,13 +1,17 @@
 /** Volumes as table rows and as JSON. */
-import { hasDrills, tookText } from '../../../shared/model/drills.ts';
+import { hasDrills, tookText } from '../../../shared/model/backups/drills.ts';
 import { durationMs, millisOf } from '../../../shared/model/time.ts';
 import {
   completeCopiesOf,
   newestCopyOf,
   operationText,
   replacementAfter,
-} from '../../../shared/model/volume-moves.ts';
-import { directoryVolumeName, mirrorDirectory, modeName } from '../../../shared/model/volumes.ts';
+} from '../../../shared/model/data/volume-moves.ts';
+import {
+  directoryVolumeName,
+  mirrorDirectory,
+  modeName,
+} from '../../../shared/model/data/volumes.ts';
 import type { Timestamp } from '../../../shared/wire/gen/well-known.ts';
 import {
   type RestoreProof,
@@ -27,8 +31,8 @@ import {
   checkText,
   failedChecksOf,
   isFailoverReady,
-} from '../../../shared/model/volume-failover.ts';
-import { ANONYMOUS } from '../../../shared/model/node-data.ts';
+} from '../../../shared/model/data/volume-failover.ts';
+import { ANONYMOUS } from '../../../shared/model/data/node-data.ts';
 
 /** A volume, or with `kept` one of its directories on other nodes. */
 export type VolumeRow = NamedVolume & {

@@ -18,7 +18,7 @@ import {
   VolumeSettings,
 } from '../../../shared/wire/gen/volume_records.ts';
 import { CommandError, ExitCode } from '../command-error.ts';
-import { forFlag } from '../flag-map.ts';
+import { forFlag } from '../flags/flag-map.ts';
 
 const text = (description: string) => Flags.string({ description });
 

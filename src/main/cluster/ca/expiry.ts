@@ -1,6 +1,6 @@
 /** When a certificate needs an operator's attention. Connected nodes renew theirs in time. */
 import { X509Certificate } from 'node:crypto';
-import { isEngineNode } from '../../../shared/model/engines.ts';
+import { isEngineNode } from '../../../shared/model/nodes/engines.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 
 /** How long before expiry a certificate that is not being renewed is reported. */

@@ -1,6 +1,6 @@
 /** Why a manager cannot call a node, as a message for the user. */
-import { equipHint } from '../../../shared/model/companion.ts';
-import { isEngineNode } from '../../../shared/model/engines.ts';
+import { equipHint } from '../../../shared/model/nodes/companion.ts';
+import { isEngineNode } from '../../../shared/model/nodes/engines.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import type { LinkHello } from '../../../shared/wire/gen/link.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FEATURE_NAMES, UNANNOUNCED_FEATURES } from '../../../shared/model/features.ts';
-import { SCHEDULE_LABEL } from '../../../shared/model/schedule.ts';
+import { SCHEDULE_LABEL } from '../../../shared/model/services/schedule.ts';
 import { ManagerFeatures } from '../../../shared/wire/gen/operations.ts';
 import { RaftMember } from '../../../shared/wire/gen/raft.ts';
 import { testCluster } from '../ca/testing/identities.ts';

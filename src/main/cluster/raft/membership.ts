@@ -1,5 +1,5 @@
 /** The leader's `RaftMembership` service. */
-import { HOW_TO_ALLOW } from '../../../shared/model/engine-managers.ts';
+import { HOW_TO_ALLOW } from '../../../shared/model/nodes/engine-managers.ts';
 import { type JoinResponse, RaftMember } from '../../../shared/wire/gen/raft.ts';
 import { type ConfChange, ConfChangeType } from '../../../shared/wire/gen/raftpb.ts';
 import type { Caller } from '../rpc/authorise.ts';

@@ -3,7 +3,7 @@
  * readers and listeners see them as UNKNOWN. So no reader needs a rule of its own, and no write is needed for a node
  * that returns unchanged.
  */
-import { NODE_MESSAGE } from '../../../shared/model/node-status.ts';
+import { NODE_MESSAGE } from '../../../shared/model/nodes/node-status.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';

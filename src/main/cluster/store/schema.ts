@@ -4,9 +4,9 @@
  */
 import { heldPorts, holderKey } from '../../../shared/model/checks/conflict-checks.ts';
 import { needsOf } from '../../../shared/model/depends-on.ts';
-import { awaitedJobs } from '../../../shared/model/releases.ts';
-import { labelledRoutes, routeIndexKeys } from '../../../shared/model/http-routes.ts';
-import { isIngressNetwork } from '../../../shared/model/networks.ts';
+import { awaitedJobs } from '../../../shared/model/services/releases.ts';
+import { labelledRoutes, routeIndexKeys } from '../../../shared/model/routes/http-routes.ts';
+import { isIngressNetwork } from '../../../shared/model/networks/networks.ts';
 import type { Codec } from '../../../shared/wire/runtime.ts';
 import {
   Cluster,
@@ -22,7 +22,7 @@ import {
 } from '../../../shared/wire/gen/objects.ts';
 import type { IndexEntry } from '../../../shared/wire/gen/types.ts';
 import type { IndexNames, Kind, ObjectKind, ObjectTypes } from './view.ts';
-import { unreadableRoutes } from '../../../shared/model/route-fallbacks.ts';
+import { unreadableRoutes } from '../../../shared/model/routes/route-fallbacks.ts';
 
 /** A table's protobuf field numbers. */
 export type WireFields = {

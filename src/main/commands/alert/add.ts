@@ -1,16 +1,16 @@
 /** `skein alert add`. */
 import { Flags } from '@oclif/core';
-import { addAlert } from '../../../shared/client/alerts.ts';
-import { ALERT_TYPES, isAlertType } from '../../../shared/model/alerts.ts';
-import { argument } from '../../cli/arguments.ts';
-import { ClientCommand } from '../../cli/client-command.ts';
+import { addAlert } from '../../../shared/client/monitoring/alerts.ts';
+import { ALERT_TYPES, isAlertType } from '../../../shared/model/monitoring/alerts.ts';
+import { argument } from '../../cli/flags/arguments.ts';
+import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { CommandError, ExitCode } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
-import { forFlag } from '../../cli/flag-map.ts';
+import { forFlag } from '../../cli/flags/flag-map.ts';
 import { alertJson } from '../../cli/present/alerts.ts';
 import { realEnv } from '../../env.ts';
 import { durationMsOf } from '../../../shared/spec/syntax/quantities.ts';
-import { secretFile } from '../../cli/secret-file.ts';
+import { secretFile } from '../../cli/keys/secret-file.ts';
 
 const HOUR_MS = 3_600_000;
 

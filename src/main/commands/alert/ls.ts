@@ -1,7 +1,7 @@
 /** `skein alert ls`. */
 import { Flags } from '@oclif/core';
-import { listAlerts } from '../../../shared/client/alerts.ts';
-import { ClientCommand, listFlags } from '../../cli/client-command.ts';
+import { listAlerts } from '../../../shared/client/monitoring/alerts.ts';
+import { ClientCommand, listFlags } from '../../cli/base-commands/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { alertColumns, alertStatusJson } from '../../cli/present/alerts.ts';
 import { realEnv } from '../../env.ts';

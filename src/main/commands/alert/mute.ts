@@ -1,11 +1,11 @@
 /** `skein alert mute`. */
 import { Flags } from '@oclif/core';
-import { muteAlert } from '../../../shared/client/alerts.ts';
+import { muteAlert } from '../../../shared/client/monitoring/alerts.ts';
 import { timeText } from '../../../shared/spec/message-json.ts';
-import { argument } from '../../cli/arguments.ts';
-import { ClientCommand } from '../../cli/client-command.ts';
+import { argument } from '../../cli/flags/arguments.ts';
+import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
-import { forFlag } from '../../cli/flag-map.ts';
+import { forFlag } from '../../cli/flags/flag-map.ts';
 import { textOrJsonFlag } from '../../cli/present/alerts.ts';
 import { durationMsOf } from '../../../shared/spec/syntax/quantities.ts';
 

@@ -1,7 +1,7 @@
 /** `skein alert rm`. */
-import { removeAlert } from '../../../shared/client/alerts.ts';
+import { removeAlert } from '../../../shared/client/monitoring/alerts.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import { RemovalCommand } from '../../cli/removal-command.ts';
+import { RemovalCommand } from '../../cli/base-commands/removal-command.ts';
 
 export class AlertRmCommand extends RemovalCommand {
   static override summary = 'Remove alerts';

@@ -1,7 +1,7 @@
 /** `skein alert test`. */
-import { testAlert } from '../../../shared/client/alerts.ts';
-import { argument } from '../../cli/arguments.ts';
-import { ClientCommand } from '../../cli/client-command.ts';
+import { testAlert } from '../../../shared/client/monitoring/alerts.ts';
+import { argument } from '../../cli/flags/arguments.ts';
+import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { textOrJsonFlag } from '../../cli/present/alerts.ts';
 

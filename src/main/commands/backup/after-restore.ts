@@ -2,7 +2,7 @@
 import { Flags } from '@oclif/core';
 import { requireFeature } from '../../../shared/client/features.ts';
 import { volumeArgument } from '../../cli/backup/lookup.ts';
-import { ClientCommand } from '../../cli/client-command.ts';
+import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { findTrackedVolume } from '../../cli/volume/lookup.ts';
 

@@ -1,7 +1,7 @@
 /** `skein backup check`. */
 import { Flags } from '@oclif/core';
 import { selectBackups, targetFlag, volumeArgument } from '../../cli/backup/lookup.ts';
-import { ClientCommand } from '../../cli/client-command.ts';
+import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { combined, CommandError } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
 

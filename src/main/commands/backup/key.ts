@@ -2,7 +2,7 @@
 import { Flags } from '@oclif/core';
 import { shellQuote } from '../../../shared/kit/shell-quote.ts';
 import { selectBackups, targetFlag, volumeArgument } from '../../cli/backup/lookup.ts';
-import { ClientCommand } from '../../cli/client-command.ts';
+import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 
 export class BackupKeyCommand extends ClientCommand {

@@ -11,12 +11,12 @@ import {
   VOLUME_COLUMN,
   isRunning,
 } from '../../cli/backup/present.ts';
-import { ClientCommand, listFlags } from '../../cli/client-command.ts';
+import { ClientCommand, listFlags } from '../../cli/base-commands/client-command.ts';
 import { combined, CommandError } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { realEnv } from '../../env.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import { type RestorePoint, restorePoints } from '../../../shared/model/restore-points.ts';
+import { type RestorePoint, restorePoints } from '../../../shared/model/backups/restore-points.ts';
 import { stackVolumes } from '../../cli/backup/stack-volumes.ts';
 import { listVolumes } from '../../cli/volume/lookup.ts';
 import type { ListBackupsResponse } from '../../../shared/wire/gen/backups.ts';

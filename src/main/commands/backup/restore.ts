@@ -18,7 +18,7 @@ import {
   type PlannedRestore,
 } from '../../cli/backup/plan.ts';
 import { stackNotes } from '../../cli/backup/whole-stack.ts';
-import { ClientCommand } from '../../cli/client-command.ts';
+import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { asCommandError, combined, CommandError, ExitCode } from '../../cli/command-error.ts';
 import { confirm, yesFlag } from '../../cli/confirm.ts';
 import { withCluster } from '../../cli/connection.ts';
@@ -26,8 +26,8 @@ import { followOperation, VolumeWatch, type WaitFlags } from '../../cli/volume/f
 import { listVolumes } from '../../cli/volume/lookup.ts';
 import { isLost, isUnavailable } from '../../cli/volume/notes.ts';
 import { volumeWaitFlags } from '../../cli/volume/wait-flags.ts';
-import { shareTask, tiedGroups } from '../../../shared/model/volume-siblings.ts';
-import { timeoutMsOf } from '../../cli/wait.ts';
+import { shareTask, tiedGroups } from '../../../shared/model/data/volume-siblings.ts';
+import { timeoutMsOf } from '../../cli/rollout/wait.ts';
 
 type Started = { readonly recordId: string; readonly operationId: string };
 

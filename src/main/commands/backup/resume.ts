@@ -1,6 +1,6 @@
 /** `skein backup resume`. */
 import { requireFeature } from '../../../shared/client/features.ts';
-import { ClientCommand } from '../../cli/client-command.ts';
+import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 
 export class BackupResumeCommand extends ClientCommand {

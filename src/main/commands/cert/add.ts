@@ -1,12 +1,12 @@
 /** `skein cert add`. */
 import { X509Certificate } from 'node:crypto';
 import { Flags } from '@oclif/core';
-import { addCertificate } from '../../../shared/client/certificates.ts';
-import { argument } from '../../cli/arguments.ts';
-import { ClientCommand } from '../../cli/client-command.ts';
+import { addCertificate } from '../../../shared/client/routes/certificates.ts';
+import { argument } from '../../cli/flags/arguments.ts';
+import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { parsePem } from '../../base/x509/core/pem.ts';
-import { pemFile } from '../../cli/secret-file.ts';
+import { pemFile } from '../../cli/keys/secret-file.ts';
 
 /** Whether the file has one certificate, and that is not self-signed. */
 function lacksChain(text: string): boolean {

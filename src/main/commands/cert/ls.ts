@@ -1,7 +1,7 @@
 /** `skein cert ls`. */
 import { Flags } from '@oclif/core';
-import { listCertificates } from '../../../shared/client/certificates.ts';
-import { ClientCommand, listFlags } from '../../cli/client-command.ts';
+import { listCertificates } from '../../../shared/client/routes/certificates.ts';
+import { ClientCommand, listFlags } from '../../cli/base-commands/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { certificateColumns, certificateJson } from '../../cli/https/present.ts';
 import { realEnv } from '../../env.ts';

@@ -1,11 +1,14 @@
 /** `skein cert renew`. */
-import { renewCertificate, settledCertificates } from '../../../shared/client/certificates.ts';
-import { argument } from '../../cli/arguments.ts';
-import { ClientCommand } from '../../cli/client-command.ts';
+import {
+  renewCertificate,
+  settledCertificates,
+} from '../../../shared/client/routes/certificates.ts';
+import { argument } from '../../cli/flags/arguments.ts';
+import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { CommandError, ExitCode } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { waitFlags } from '../../cli/service/flags.ts';
-import { timeoutMsOf } from '../../cli/wait.ts';
+import { timeoutMsOf } from '../../cli/rollout/wait.ts';
 
 export class CertRenewCommand extends ClientCommand {
   static override summary = 'Order a new certificate for a host now';

@@ -1,7 +1,7 @@
 /** `skein cert rm`. */
-import { removeCertificate } from '../../../shared/client/certificates.ts';
+import { removeCertificate } from '../../../shared/client/routes/certificates.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import { RemovalCommand } from '../../cli/removal-command.ts';
+import { RemovalCommand } from '../../cli/base-commands/removal-command.ts';
 
 export class CertRmCommand extends RemovalCommand {
   static override summary = 'Remove certificates that were added or that no route uses';

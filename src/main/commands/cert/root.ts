@@ -1,6 +1,6 @@
 /** `skein cert root`. */
-import { localRootCertificate } from '../../../shared/client/certificates.ts';
-import { ClientCommand } from '../../cli/client-command.ts';
+import { localRootCertificate } from '../../../shared/client/routes/certificates.ts';
+import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 
 export class CertRootCommand extends ClientCommand {

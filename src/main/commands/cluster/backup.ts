@@ -4,10 +4,10 @@ import { Args, Flags } from '@oclif/core';
 import { millisOf } from '../../../shared/model/time.ts';
 import type { BackupHeader } from '../../../shared/wire/gen/operations.ts';
 import { contentOf, writeBackup } from '../../cluster/backup/backup-file.ts';
-import { ClientCommand, inspectFlags } from '../../cli/client-command.ts';
+import { ClientCommand, inspectFlags } from '../../cli/base-commands/client-command.ts';
 import { CommandError } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
-import { newPassphraseOf, passphraseFlag } from '../../cli/passphrase.ts';
+import { newPassphraseOf, passphraseFlag } from '../../cli/keys/passphrase.ts';
 import { sizeText } from '../../../shared/kit/size-text.ts';
 
 const WITHOUT_IMAGES =

@@ -2,9 +2,9 @@
 import { Flags } from '@oclif/core';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { rootCommand } from '../../cluster/ssh/address.ts';
-import { ADDRESS_POOL_FLAG } from '../../cli/address-pool-flag.ts';
-import { argument } from '../../cli/arguments.ts';
-import { OutputCommand } from '../../cli/client-command.ts';
+import { ADDRESS_POOL_FLAG } from '../../cli/flags/address-pool-flag.ts';
+import { argument } from '../../cli/flags/arguments.ts';
+import { OutputCommand } from '../../cli/base-commands/client-command.ts';
 import { CommandError, ExitCode } from '../../cli/command-error.ts';
 import { withRemote } from '../../cli/connection.ts';
 import { recordAddress } from '../../cli/hosts/key-access.ts';

@@ -1,6 +1,6 @@
 /** `skein cluster inspect`. */
 import { Cluster } from '../../../shared/wire/gen/objects.ts';
-import { ClientCommand, inspectFlags } from '../../cli/client-command.ts';
+import { ClientCommand, inspectFlags } from '../../cli/base-commands/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { theCluster } from '../../../shared/client/lookup.ts';
 

@@ -10,21 +10,21 @@ import {
   locationProblem,
   passphraseProblem,
   withoutTrailingSlash,
-} from '../../../shared/model/backups.ts';
+} from '../../../shared/model/backups/backups.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import { BackupFile } from '../../cluster/backup/backup-file.ts';
 import { BackupError } from '../../cluster/backup/records.ts';
 import type { Restored } from '../../runtime/restore/restore.ts';
-import { inspectFlags } from '../../cli/client-command.ts';
+import { inspectFlags } from '../../cli/base-commands/client-command.ts';
 import { credentialsFlag, credentialsOf, targetPassphraseOf } from '../../cli/backup/secrets.ts';
 import { CommandError, ExitCode } from '../../cli/command-error.ts';
-import { availabilityOf } from '../../cli/availability.ts';
-import { passphraseFlag, passphrasesOf } from '../../cli/passphrase.ts';
+import { availabilityOf } from '../../cli/flags/availability.ts';
+import { passphraseFlag, passphrasesOf } from '../../cli/keys/passphrase.ts';
 import { givenIn, localContextFlag, requireLocal } from '../../cli/remote/selection.ts';
-import { processTerminal, type Terminal } from '../../cli/terminal.ts';
+import { processTerminal, type Terminal } from '../../cli/terminal/terminal.ts';
 import { realEnv } from '../../env.ts';
 import { findBlobFiles, importBlobFiles } from '../../workloads/images/backup.ts';
-import { pemFile } from '../../cli/secret-file.ts';
+import { pemFile } from '../../cli/keys/secret-file.ts';
 
 export class ClusterRestoreCommand extends Command {
   static override summary = "Restore a manager's state directory from a backup";

@@ -1,5 +1,5 @@
 /** `skein cluster rotate-data-key`: a new key for the log of one manager. */
-import { ClientCommand } from '../../cli/client-command.ts';
+import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 
 export class ClusterRotateDataKeyCommand extends ClientCommand {

@@ -1,9 +1,9 @@
 /** `skein cluster status`: how the managers are, by the word of one of them and of those it reaches. */
-import { ClientCommand, inspectFlags } from '../../cli/client-command.ts';
+import { ClientCommand, inspectFlags } from '../../cli/base-commands/client-command.ts';
 import { CommandError } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { statusJson, statusText, twoManagersWarning } from '../../cli/present/cluster-status.ts';
-import { clusterStatus } from '../../../shared/client/cluster-status.ts';
+import { clusterStatus } from '../../../shared/client/nodes/cluster-status.ts';
 
 export class ClusterStatusCommand extends ClientCommand {
   static override summary = 'Show the managers, the leader, quorum and replication lag';

@@ -1,7 +1,7 @@
 /** `skein cluster token`: what a new node needs to join. */
 import { Args, Flags } from '@oclif/core';
 import { NodeRole } from '../../../shared/wire/gen/types.ts';
-import { ClientCommand } from '../../cli/client-command.ts';
+import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import type { Control } from '../../../shared/client/cluster.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { theCluster } from '../../../shared/client/lookup.ts';

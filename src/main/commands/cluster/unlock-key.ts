@@ -1,9 +1,9 @@
 /** `skein cluster unlock-key`: what opens a locked manager. */
 import { Flags } from '@oclif/core';
-import { ClientCommand } from '../../cli/client-command.ts';
+import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { CommandError } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
-import { setNewUnlockKey } from '../../cli/new-unlock-key.ts';
+import { setNewUnlockKey } from '../../cli/keys/new-unlock-key.ts';
 import { unlockKeyHelp } from '../../cli/present/unlock-key.ts';
 import { theCluster } from '../../../shared/client/lookup.ts';
 import { unlockKeyText } from '../../../shared/model/unlock-key.ts';

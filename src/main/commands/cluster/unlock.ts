@@ -1,11 +1,11 @@
 /** `skein cluster unlock`: lets a locked manager start. */
 import { createInterface } from 'node:readline/promises';
 import { Writable } from 'node:stream';
-import { ClientCommand } from '../../cli/client-command.ts';
+import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
-import type { Terminal } from '../../cli/terminal.ts';
-import { unlockKeyOf } from '../../cli/unlock-key.ts';
-import { secretText } from '../../cli/secret-file.ts';
+import type { Terminal } from '../../cli/terminal/terminal.ts';
+import { unlockKeyOf } from '../../cli/keys/unlock-key.ts';
+import { secretText } from '../../cli/keys/secret-file.ts';
 
 export class ClusterUnlockCommand extends ClientCommand {
   static override summary = 'Unlock a manager after a restart';

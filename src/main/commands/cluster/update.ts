@@ -1,5 +1,5 @@
 /** `skein cluster update`. */
-import { forFlag } from '../../cli/flag-map.ts';
+import { forFlag } from '../../cli/flags/flag-map.ts';
 import { Flags } from '@oclif/core';
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
 import {
@@ -8,23 +8,23 @@ import {
   ROTATE_NETWORK_KEYS,
   withLabel,
 } from '../../../shared/model/cluster-labels.ts';
-import { withEngineManagers } from '../../../shared/model/engine-managers.ts';
+import { withEngineManagers } from '../../../shared/model/nodes/engine-managers.ts';
 import type { ClusterSpec } from '../../../shared/wire/gen/specs.ts';
-import { ClientCommand } from '../../cli/client-command.ts';
+import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { CommandError } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
-import { EXTERNAL_CA, externalCasOf } from '../../cli/external-cas.ts';
+import { EXTERNAL_CA, externalCasOf } from '../../cli/flags/external-cas.ts';
 import { theCluster } from '../../../shared/client/lookup.ts';
 import { mapOf } from '../../../shared/spec/syntax/fields.ts';
 import { integerOf, SyntaxProblem, wordOf } from '../../../shared/spec/syntax/problem.ts';
 import { durationOf, durationMsOf } from '../../../shared/spec/syntax/quantities.ts';
-import { isValidKeep, LOG_KEEP_LABEL } from '../../../shared/model/log-store.ts';
-import { IMAGE_UNUSED_LABEL, isValidImageUnused } from '../../../shared/model/registries.ts';
-import { IMAGE_KEEP_LABEL } from '../../../shared/model/stored-images.ts';
-import { setExternalAccount } from '../../../shared/client/certificates.ts';
+import { isValidKeep, LOG_KEEP_LABEL } from '../../../shared/model/monitoring/log-store.ts';
+import { IMAGE_UNUSED_LABEL, isValidImageUnused } from '../../../shared/model/images/registries.ts';
+import { IMAGE_KEEP_LABEL } from '../../../shared/model/images/stored-images.ts';
+import { setExternalAccount } from '../../../shared/client/routes/certificates.ts';
 import { externalAccountIn, HTTPS_EDITS, withAcmeCaFile } from '../../cli/https/settings.ts';
-import { setNewUnlockKey } from '../../cli/new-unlock-key.ts';
-import { ANY_SOURCE, sourceOf, SOURCES_MAX } from '../../../shared/model/mesh-sources.ts';
+import { setNewUnlockKey } from '../../cli/keys/new-unlock-key.ts';
+import { ANY_SOURCE, sourceOf, SOURCES_MAX } from '../../../shared/model/networks/mesh-sources.ts';
 
 const ON_OR_OFF = { true: true, false: false };
 const PERMISSION = { allowed: true, refused: false };

@@ -2,7 +2,7 @@
 import { configProblems } from '../../../shared/model/checks/payload-checks.ts';
 import type { Problems } from '../../../shared/model/checks/problem.ts';
 import { ConfigSpec } from '../../../shared/wire/gen/specs.ts';
-import { type NewPayload, PayloadCreateCommand } from '../../cli/payload-command.ts';
+import { type NewPayload, PayloadCreateCommand } from '../../cli/base-commands/payload-command.ts';
 import type { Control } from '../../../shared/client/cluster.ts';
 
 export class ConfigCreateCommand extends PayloadCreateCommand {

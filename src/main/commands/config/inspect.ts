@@ -1,7 +1,7 @@
 /** `skein config inspect`. */
 import { Config } from '../../../shared/wire/gen/objects.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import { InspectCommand, type InspectFlags } from '../../cli/inspect-command.ts';
+import { InspectCommand, type InspectFlags } from '../../cli/base-commands/inspect-command.ts';
 import { findConfig } from '../../../shared/client/lookup.ts';
 
 export class ConfigInspectCommand extends InspectCommand {

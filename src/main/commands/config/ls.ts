@@ -1,7 +1,7 @@
 /** `skein config ls`. */
 import type { Control } from '../../../shared/client/cluster.ts';
-import type { nameFilters } from '../../cli/filters.ts';
-import { PayloadLsCommand } from '../../cli/payload-command.ts';
+import type { nameFilters } from '../../cli/flags/filters.ts';
+import { PayloadLsCommand } from '../../cli/base-commands/payload-command.ts';
 import type { Config } from '../../../shared/wire/gen/objects.ts';
 
 export class ConfigLsCommand extends PayloadLsCommand {

@@ -1,5 +1,5 @@
 /** `skein config rm`. */
-import { RemovalCommand } from '../../cli/removal-command.ts';
+import { RemovalCommand } from '../../cli/base-commands/removal-command.ts';
 import { findConfig } from '../../../shared/client/lookup.ts';
 import { rollbackWarning } from '../../cli/service/rollback-warning.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';

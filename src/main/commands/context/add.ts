@@ -1,7 +1,7 @@
 /** `skein context add`. */
 import { Flags } from '@oclif/core';
-import { argument } from '../../cli/arguments.ts';
-import { OutputCommand } from '../../cli/client-command.ts';
+import { argument } from '../../cli/flags/arguments.ts';
+import { OutputCommand } from '../../cli/base-commands/client-command.ts';
 import { CommandError } from '../../cli/command-error.ts';
 import { withRemote } from '../../cli/connection.ts';
 import { checkContextName, readContexts, updateContexts } from '../../cli/remote/contexts.ts';

@@ -2,8 +2,12 @@
 import { resolve } from 'node:path';
 import { Flags } from '@oclif/core';
 import { shellQuote } from '../../../shared/kit/shell-quote.ts';
-import { ClientCommand } from '../../cli/client-command.ts';
-import { requireDockerApi, saveDockerContext, useDockerContext } from '../../cli/docker-context.ts';
+import { ClientCommand } from '../../cli/base-commands/client-command.ts';
+import {
+  requireDockerApi,
+  saveDockerContext,
+  useDockerContext,
+} from '../../cli/docker/docker-context.ts';
 import { dockerSocketBeside } from '../../cli/places.ts';
 import { remoteDockerHost } from '../../cli/remote/docker-host.ts';
 import { isRemoteSocket } from '../../cli/remote/selection.ts';

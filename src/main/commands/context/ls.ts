@@ -1,6 +1,6 @@
 /** `skein context ls`. */
 import { Flags } from '@oclif/core';
-import { listFlags, OutputCommand } from '../../cli/client-command.ts';
+import { listFlags, OutputCommand } from '../../cli/base-commands/client-command.ts';
 import { Places } from '../../cli/places.ts';
 import { LOCAL_CONTEXT, readContexts } from '../../cli/remote/contexts.ts';
 import { overrideWarning } from './use.ts';

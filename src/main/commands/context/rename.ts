@@ -1,6 +1,6 @@
 /** `skein context rename`. */
-import { argument } from '../../cli/arguments.ts';
-import { OutputCommand } from '../../cli/client-command.ts';
+import { argument } from '../../cli/flags/arguments.ts';
+import { OutputCommand } from '../../cli/base-commands/client-command.ts';
 import { CommandError } from '../../cli/command-error.ts';
 import { checkContextName, findContext, updateContexts } from '../../cli/remote/contexts.ts';
 

@@ -1,6 +1,6 @@
 /** `skein context rm`. */
-import { argument } from '../../cli/arguments.ts';
-import { OutputCommand } from '../../cli/client-command.ts';
+import { argument } from '../../cli/flags/arguments.ts';
+import { OutputCommand } from '../../cli/base-commands/client-command.ts';
 import {
   checkContextName,
   findContext,

@@ -1,6 +1,6 @@
 /** `skein context use`. */
-import { argument } from '../../cli/arguments.ts';
-import { OutputCommand } from '../../cli/client-command.ts';
+import { argument } from '../../cli/flags/arguments.ts';
+import { OutputCommand } from '../../cli/base-commands/client-command.ts';
 import { findContext, LOCAL_CONTEXT, updateContexts } from '../../cli/remote/contexts.ts';
 
 /** Empty unless a variable takes precedence over the current context. */

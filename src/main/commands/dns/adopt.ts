@@ -1,6 +1,6 @@
 /** `skein dns adopt`. */
-import { argument } from '../../cli/arguments.ts';
-import { ClientCommand } from '../../cli/client-command.ts';
+import { argument } from '../../cli/flags/arguments.ts';
+import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { CommandError } from '../../cli/command-error.ts';
 import { withDns } from '../../cli/dns/connection.ts';
 import { recordFailures } from '../../cli/dns/wait.ts';

@@ -1,5 +1,5 @@
 /** `skein dns resume`. */
-import { ClientCommand } from '../../cli/client-command.ts';
+import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { withDns } from '../../cli/dns/connection.ts';
 
 export class DnsResumeCommand extends ClientCommand {

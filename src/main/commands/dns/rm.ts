@@ -1,8 +1,8 @@
 /** `skein dns rm`. */
 import { Flags } from '@oclif/core';
-import { ClientCommand } from '../../cli/client-command.ts';
+import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { withDns } from '../../cli/dns/connection.ts';
-import { eachReference } from '../../cli/each-reference.ts';
+import { eachReference } from '../../cli/base-commands/each-reference.ts';
 
 export class DnsRmCommand extends ClientCommand {
   static override summary = "Delete the cluster's address records of hosts that no route manages";

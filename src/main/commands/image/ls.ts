@@ -1,8 +1,8 @@
 /** `skein image ls`. */
 import { requireFeature } from '../../../shared/client/features.ts';
-import { ClientCommand, listFlags } from '../../cli/client-command.ts';
+import { ClientCommand, listFlags } from '../../cli/base-commands/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
-import { filtersOf } from '../../cli/filters.ts';
+import { filtersOf } from '../../cli/flags/filters.ts';
 import {
   imageColumns,
   imageId,

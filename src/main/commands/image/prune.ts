@@ -1,7 +1,7 @@
 /** `skein image prune`. */
 import { Flags } from '@oclif/core';
 import { requireFeature } from '../../../shared/client/features.ts';
-import { ClientCommand } from '../../cli/client-command.ts';
+import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { imageRow } from '../../cli/images/present.ts';
 import { sizeText } from '../../../shared/kit/size-text.ts';

@@ -1,10 +1,10 @@
 /** `skein image push`. */
 import { Flags } from '@oclif/core';
 import { requireFeature } from '../../../shared/client/features.ts';
-import { parseImageReference } from '../../../shared/model/image-reference.ts';
-import { storedNameProblem } from '../../../shared/model/stored-images.ts';
-import { argument } from '../../cli/arguments.ts';
-import { ClientCommand } from '../../cli/client-command.ts';
+import { parseImageReference } from '../../../shared/model/images/image-reference.ts';
+import { storedNameProblem } from '../../../shared/model/images/stored-images.ts';
+import { argument } from '../../cli/flags/arguments.ts';
+import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { CommandError, ExitCode } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { DockerCli, explained } from '../../cli/images/docker-cli.ts';

@@ -1,7 +1,7 @@
 /** `skein image rm`. */
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { requireFeature } from '../../../shared/client/features.ts';
-import { RemovalCommand } from '../../cli/removal-command.ts';
+import { RemovalCommand } from '../../cli/base-commands/removal-command.ts';
 
 export class ImageRmCommand extends RemovalCommand {
   static override summary = "Remove images from the cluster's store";

@@ -1,14 +1,14 @@
 /** `skein network create`. */
 import { Flags } from '@oclif/core';
-import { argument } from '../../cli/arguments.ts';
+import { argument } from '../../cli/flags/arguments.ts';
 import { attachableWarnings } from '../../../shared/client/attachable.ts';
 import { parseSubnet } from '../../../shared/model/addresses.ts';
 import { ipv6OnlyProblem } from '../../../shared/model/checks/network-checks.ts';
 import { NetworkSpec } from '../../../shared/wire/gen/specs.ts';
-import { ClientCommand } from '../../cli/client-command.ts';
+import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { CommandError, ExitCode } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
-import { flagMap } from '../../cli/flag-map.ts';
+import { flagMap } from '../../cli/flags/flag-map.ts';
 
 const many = (description: string, char?: 'o' | 'l') =>
   Flags.string({

@@ -1,8 +1,8 @@
 /** `skein network ls`. */
 import type { Network } from '../../../shared/wire/gen/objects.ts';
-import { ClientCommand, listFlags } from '../../cli/client-command.ts';
+import { ClientCommand, listFlags } from '../../cli/base-commands/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
-import { filtersOf, nameFilters } from '../../cli/filters.ts';
+import { filtersOf, nameFilters } from '../../cli/flags/filters.ts';
 import { type Json, timeText } from '../../../shared/spec/message-json.ts';
 import { byAlphabet } from '../../../shared/kit/alphabet.ts';
 

@@ -1,7 +1,7 @@
 /** `skein node add`. */
 import { Flags } from '@oclif/core';
-import { argument } from '../../cli/arguments.ts';
-import { ClientCommand } from '../../cli/client-command.ts';
+import { argument } from '../../cli/flags/arguments.ts';
+import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { CommandError } from '../../cli/command-error.ts';
 import { HostSetup, setupFlags } from '../../cli/setup/host-setup.ts';
 import { twoManagersWarning } from '../../cli/present/cluster-status.ts';

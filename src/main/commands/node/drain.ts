@@ -1,11 +1,11 @@
 /** `skein node drain`. */
 import { Flags } from '@oclif/core';
 import { findNode } from '../../../shared/client/lookup.ts';
-import { argument } from '../../cli/arguments.ts';
-import { ClientCommand } from '../../cli/client-command.ts';
+import { argument } from '../../cli/flags/arguments.ts';
+import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { volumeWaitFlags } from '../../cli/volume/wait-flags.ts';
-import { timeoutMsOf } from '../../cli/wait.ts';
+import { timeoutMsOf } from '../../cli/rollout/wait.ts';
 import { drain } from '../../cli/volume/drain.ts';
 
 export class NodeDrainCommand extends ClientCommand {

@@ -1,9 +1,9 @@
 /** `skein node equip`. */
 import { Flags } from '@oclif/core';
-import { equipNodes } from '../../../shared/client/equip.ts';
-import { COMPANION } from '../../../shared/model/companion.ts';
+import { equipNodes } from '../../../shared/client/nodes/equip.ts';
+import { COMPANION } from '../../../shared/model/nodes/companion.ts';
 import { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
-import { EquipCommand, equipFlags } from '../../cli/equip-command.ts';
+import { EquipCommand, equipFlags } from '../../cli/base-commands/equip-command.ts';
 import { createFlags } from '../../cli/service/flags.ts';
 import { withLogin } from '../../cli/service/registry-auth.ts';
 

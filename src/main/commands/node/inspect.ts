@@ -2,9 +2,9 @@
 import { Node } from '../../../shared/wire/gen/objects.ts';
 import { VolumePool } from '../../../shared/wire/gen/volume_jobs.ts';
 import { messageJson } from '../../../shared/spec/message-json.ts';
-import { prettyFlags } from '../../cli/client-command.ts';
+import { prettyFlags } from '../../cli/base-commands/client-command.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import { InspectCommand, type InspectFlags } from '../../cli/inspect-command.ts';
+import { InspectCommand, type InspectFlags } from '../../cli/base-commands/inspect-command.ts';
 import { findNodeOrSelf } from '../../../shared/client/lookup.ts';
 import { prettyNode } from '../../cli/present/pretty-node.ts';
 import { poolOf } from '../../cli/volume/pool.ts';

@@ -1,12 +1,12 @@
 /** `skein node ls`. */
-import { listCompanions } from '../../../shared/client/companions.ts';
+import { listCompanions } from '../../../shared/client/nodes/companions.ts';
 import { NodeRole } from '../../../shared/wire/gen/types.ts';
 import { NodeSpecMembership } from '../../../shared/wire/gen/specs.ts';
-import { ClientCommand, listFlags } from '../../cli/client-command.ts';
+import { ClientCommand, listFlags } from '../../cli/base-commands/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
-import { enumFilter, filtersOf, labelFilter, nameFilters } from '../../cli/filters.ts';
+import { enumFilter, filtersOf, labelFilter, nameFilters } from '../../cli/flags/filters.ts';
 import { nodeColumns, nodeJson } from '../../cli/present/nodes.ts';
-import { nodesInOrder } from '../../../shared/client/node-text.ts';
+import { nodesInOrder } from '../../../shared/client/text/node-text.ts';
 
 const ROLES = { worker: NodeRole.WORKER, manager: NodeRole.MANAGER } as const;
 const MEMBERSHIPS = {

@@ -1,13 +1,13 @@
 /** `skein node retire`. */
 import { Flags, type Interfaces } from '@oclif/core';
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import { nodeName } from '../../../shared/client/diagnosis.ts';
+import { nodeName } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { findNode } from '../../../shared/client/lookup.ts';
-import { isEngineNode } from '../../../shared/model/engines.ts';
+import { isEngineNode } from '../../../shared/model/nodes/engines.ts';
 import { printable } from '../../../shared/restic/output.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
-import { argument } from '../../cli/arguments.ts';
-import { ClientCommand } from '../../cli/client-command.ts';
+import { argument } from '../../cli/flags/arguments.ts';
+import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { confirm, yesFlag } from '../../cli/confirm.ts';
 import { withCluster, withRemote } from '../../cli/connection.ts';
 import { accessWarnings } from '../../cli/hosts/key-access.ts';
@@ -27,7 +27,7 @@ import { recordHosts } from '../../cli/remote/context-hosts.ts';
 import { inspectHost } from '../../cli/setup/facts.ts';
 import { checkDrain } from '../../cli/volume/drain.ts';
 import { poolOf } from '../../cli/volume/pool.ts';
-import { timeoutMsOf } from '../../cli/wait.ts';
+import { timeoutMsOf } from '../../cli/rollout/wait.ts';
 import type { SshAddress } from '../../cluster/ssh/address.ts';
 
 type RetireFlags = Interfaces.InferredFlags<typeof NodeRetireCommand.flags>;

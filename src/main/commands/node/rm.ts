@@ -1,9 +1,9 @@
 /** `skein node rm`. */
 import { Flags } from '@oclif/core';
-import { RemovalCommand } from '../../cli/removal-command.ts';
+import { RemovalCommand } from '../../cli/base-commands/removal-command.ts';
 import { findNode } from '../../../shared/client/lookup.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import { skeinCommand } from '../../../shared/client/diagnosis.ts';
+import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { Code, hasCode, RpcError } from '../../../shared/rpc/errors.ts';
 import { accessWarnings } from '../../cli/hosts/key-access.ts';
 import { recordHosts } from '../../cli/remote/context-hosts.ts';

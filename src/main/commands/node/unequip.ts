@@ -1,6 +1,6 @@
 /** `skein node unequip`. */
-import { unequipNodes } from '../../../shared/client/equip.ts';
-import { EquipCommand, equipFlags } from '../../cli/equip-command.ts';
+import { unequipNodes } from '../../../shared/client/nodes/equip.ts';
+import { EquipCommand, equipFlags } from '../../cli/base-commands/equip-command.ts';
 
 export class NodeUnequipCommand extends EquipCommand {
   static override summary = 'Remove the companion from Docker Engine nodes';

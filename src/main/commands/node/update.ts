@@ -1,16 +1,16 @@
 /** `skein node update`: what a node may be asked to do, and its labels. */
 import { Flags } from '@oclif/core';
-import { argument } from '../../cli/arguments.ts';
+import { argument } from '../../cli/flags/arguments.ts';
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
 import { retryingConflicts } from '../../../shared/rpc/errors.ts';
 import { NodeRole } from '../../../shared/wire/gen/types.ts';
-import { ClientCommand } from '../../cli/client-command.ts';
+import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { CommandError, ExitCode } from '../../cli/command-error.ts';
-import { flagMap } from '../../cli/flag-map.ts';
+import { flagMap } from '../../cli/flags/flag-map.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { findNode } from '../../../shared/client/lookup.ts';
-import { availabilityOf } from '../../cli/availability.ts';
-import { publicAddrChange, publicAddrFlag } from '../../cli/address-flags.ts';
+import { availabilityOf } from '../../cli/flags/availability.ts';
+import { publicAddrChange, publicAddrFlag } from '../../cli/flags/address-flags.ts';
 import { checkDrain } from '../../cli/volume/drain.ts';
 
 const many = (description: string) =>

@@ -1,11 +1,11 @@
 /** `skein registry login`. */
 import { Flags } from '@oclif/core';
 import { loginRegistry } from '../../../shared/client/registries.ts';
-import { argument } from '../../cli/arguments.ts';
-import { ClientCommand } from '../../cli/client-command.ts';
+import { argument } from '../../cli/flags/arguments.ts';
+import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { CommandError, ExitCode } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
-import { secretText } from '../../cli/secret-file.ts';
+import { secretText } from '../../cli/keys/secret-file.ts';
 
 export class RegistryLoginCommand extends ClientCommand {
   static override summary = 'Store credentials with which the nodes pull from a registry';

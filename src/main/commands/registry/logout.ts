@@ -1,7 +1,7 @@
 /** `skein registry logout`. */
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { logoutRegistry } from '../../../shared/client/registries.ts';
-import { RemovalCommand } from '../../cli/removal-command.ts';
+import { RemovalCommand } from '../../cli/base-commands/removal-command.ts';
 
 export class RegistryLogoutCommand extends RemovalCommand {
   static override summary = "Remove the cluster's credentials for registries";

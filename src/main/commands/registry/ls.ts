@@ -3,7 +3,7 @@ import { Flags } from '@oclif/core';
 import { listRegistryLogins } from '../../../shared/client/registries.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import { timeText } from '../../../shared/spec/message-json.ts';
-import { ClientCommand, listFlags } from '../../cli/client-command.ts';
+import { ClientCommand, listFlags } from '../../cli/base-commands/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { ageText } from '../../cli/present/age.ts';
 import { realEnv } from '../../env.ts';

@@ -15,7 +15,7 @@ import {
   whyNoEngine,
 } from '../../../workers/tasks/executors/docker/testing/own-engine.ts';
 import { connect } from '../../api.ts';
-import type { ClientCommand } from '../../cli/client-command.ts';
+import type { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { FakeTerminal } from '../../cli/testing/control-socket.ts';
 import { collect, pulledImages } from '../../workloads/images/pulled/collector.ts';
 import { silentLog as log } from '../../log.ts';

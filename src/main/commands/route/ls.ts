@@ -1,10 +1,10 @@
 /** `skein route ls`. */
 import { Flags } from '@oclif/core';
-import { listCertificates } from '../../../shared/client/certificates.ts';
-import { listRoutes, urlOf } from '../../../shared/client/http-routes.ts';
-import { hostsInMaintenance } from '../../../shared/client/maintenance.ts';
-import { coversHost, routeName } from '../../../shared/model/http-routes.ts';
-import { ClientCommand, listFlags } from '../../cli/client-command.ts';
+import { listCertificates } from '../../../shared/client/routes/certificates.ts';
+import { listRoutes, urlOf } from '../../../shared/client/routes/http-routes.ts';
+import { hostsInMaintenance } from '../../../shared/client/routes/maintenance.ts';
+import { coversHost, routeName } from '../../../shared/model/routes/http-routes.ts';
+import { ClientCommand, listFlags } from '../../cli/base-commands/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { routeColumns, routeJson } from '../../cli/https/present.ts';
 import { realEnv } from '../../env.ts';

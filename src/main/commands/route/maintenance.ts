@@ -1,12 +1,12 @@
 /** `skein route maintenance`. */
 import { Args } from '@oclif/core';
-import { absentEntryWarnings } from '../../../shared/client/absent-entry-nodes.ts';
-import { setMaintenance } from '../../../shared/client/maintenance.ts';
-import { hostNameOf } from '../../../shared/model/route-syntax.ts';
-import { ClientCommand } from '../../cli/client-command.ts';
+import { absentEntryWarnings } from '../../../shared/client/routes/absent-entry-nodes.ts';
+import { setMaintenance } from '../../../shared/client/routes/maintenance.ts';
+import { hostNameOf } from '../../../shared/model/routes/route-syntax.ts';
+import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { CommandError, ExitCode } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
-import { singleLine } from '../../cli/terminal-text.ts';
+import { singleLine } from '../../cli/terminal/terminal-text.ts';
 
 export class RouteMaintenanceCommand extends ClientCommand {
   static override summary = 'Serve a maintenance page for a host, or stop serving it';

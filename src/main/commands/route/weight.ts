@@ -1,8 +1,8 @@
 /** `skein route weight`. */
-import { setRouteWeights } from '../../../shared/client/http-routes.ts';
-import { routeName } from '../../../shared/model/http-routes.ts';
-import { parseRoute, ROUTE_LIMITS } from '../../../shared/model/route-syntax.ts';
-import { ClientCommand } from '../../cli/client-command.ts';
+import { setRouteWeights } from '../../../shared/client/routes/http-routes.ts';
+import { routeName } from '../../../shared/model/routes/http-routes.ts';
+import { parseRoute, ROUTE_LIMITS } from '../../../shared/model/routes/route-syntax.ts';
+import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { CommandError, ExitCode } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { weightText } from '../../cli/https/present.ts';

@@ -8,7 +8,7 @@ import {
   payloadArguments,
   PayloadCreateCommand,
   payloadFlags,
-} from '../../cli/payload-command.ts';
+} from '../../cli/base-commands/payload-command.ts';
 import type { Control } from '../../../shared/client/cluster.ts';
 
 export class SecretCreateCommand extends PayloadCreateCommand {

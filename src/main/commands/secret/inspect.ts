@@ -1,7 +1,7 @@
 /** `skein secret inspect`. */
 import { Secret } from '../../../shared/wire/gen/objects.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import { InspectCommand, type InspectFlags } from '../../cli/inspect-command.ts';
+import { InspectCommand, type InspectFlags } from '../../cli/base-commands/inspect-command.ts';
 import { findSecret } from '../../../shared/client/lookup.ts';
 
 export class SecretInspectCommand extends InspectCommand {

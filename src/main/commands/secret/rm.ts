@@ -1,5 +1,5 @@
 /** `skein secret rm`. */
-import { RemovalCommand } from '../../cli/removal-command.ts';
+import { RemovalCommand } from '../../cli/base-commands/removal-command.ts';
 import { findSecret } from '../../../shared/client/lookup.ts';
 import { rollbackWarning } from '../../cli/service/rollback-warning.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';

@@ -1,9 +1,9 @@
 /** `skein service create`: creates a service, and waits until it runs. */
-import { splitAtArgument } from '../../cli/arguments.ts';
-import { ClientCommand } from '../../cli/client-command.ts';
+import { splitAtArgument } from '../../cli/flags/arguments.ts';
+import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { CommandError, ExitCode } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
-import { progressOn } from '../../cli/progress.ts';
+import { progressOn } from '../../cli/rollout/progress.ts';
 import { environmentFilesOf } from '../../cli/service/environment-files.ts';
 import { createFlags, waitFlags } from '../../cli/service/flags.ts';
 import { withDigest } from '../../cli/service/image-digests.ts';
@@ -11,10 +11,10 @@ import { withReferences } from '../../../shared/client/references.ts';
 import { withLogin } from '../../cli/service/registry-auth.ts';
 import { refuseCommandless } from '../../../shared/client/runnable.ts';
 import { createdSpec } from '../../cli/service/spec-of-flags.ts';
-import { timeoutMsOf, waitForServices } from '../../cli/wait.ts';
+import { timeoutMsOf, waitForServices } from '../../cli/rollout/wait.ts';
 import { realEnv } from '../../env.ts';
-import { protectionCheck } from '../../../shared/client/deploy/protection.ts';
-import { deployWarnings } from '../../../shared/client/deploy/warnings.ts';
+import { protectionCheck } from '../../../shared/client/deploy/apply/protection.ts';
+import { deployWarnings } from '../../../shared/client/deploy/warnings/warnings.ts';
 import { warningsOf } from '../../cli/present/plan.ts';
 import { createService } from '../../../shared/client/service-writes.ts';
 import type { Warning } from '../../../shared/client/consequences/check.ts';

@@ -1,9 +1,9 @@
 /** `skein service inspect`. */
 import { Flags } from '@oclif/core';
 import { Service } from '../../../shared/wire/gen/objects.ts';
-import { prettyFlags } from '../../cli/client-command.ts';
+import { prettyFlags } from '../../cli/base-commands/client-command.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import { InspectCommand, type InspectFlags } from '../../cli/inspect-command.ts';
+import { InspectCommand, type InspectFlags } from '../../cli/base-commands/inspect-command.ts';
 import { findService } from '../../../shared/client/lookup.ts';
 import { serviceConditions } from '../../../shared/client/service-conditions.ts';
 import { prettyService } from '../../cli/present/pretty-service.ts';

@@ -1,9 +1,9 @@
 /** `skein service ls`. */
-import { ClientCommand, listFlags } from '../../cli/client-command.ts';
+import { ClientCommand, listFlags } from '../../cli/base-commands/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
-import { filtersOf, nameFilters } from '../../cli/filters.ts';
+import { filtersOf, nameFilters } from '../../cli/flags/filters.ts';
 import { serviceColumns, serviceJson } from '../../cli/present/services.ts';
-import { modeWord } from '../../../shared/client/service-text.ts';
+import { modeWord } from '../../../shared/client/text/service-text.ts';
 import { serviceRows } from '../../../shared/client/lists.ts';
 
 export class ServiceLsCommand extends ClientCommand {

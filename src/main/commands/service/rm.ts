@@ -1,5 +1,5 @@
 /** `skein service rm`. */
-import { RemovalCommand } from '../../cli/removal-command.ts';
+import { RemovalCommand } from '../../cli/base-commands/removal-command.ts';
 import { findService } from '../../../shared/client/lookup.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { warnOn } from '../../cli/present/plan.ts';

@@ -1,13 +1,16 @@
 /** `skein service rollback`: back to how a service was before its last update. */
-import { argument } from '../../cli/arguments.ts';
-import { ClientCommand } from '../../cli/client-command.ts';
+import { argument } from '../../cli/flags/arguments.ts';
+import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
-import { protectionCheck, rollbackWarnings } from '../../../shared/client/deploy/protection.ts';
+import {
+  protectionCheck,
+  rollbackWarnings,
+} from '../../../shared/client/deploy/apply/protection.ts';
 import { findService } from '../../../shared/client/lookup.ts';
 import { linesOnceOn, warningsOf } from '../../cli/present/plan.ts';
-import { progressOn } from '../../cli/progress.ts';
+import { progressOn } from '../../cli/rollout/progress.ts';
 import { waitFlags } from '../../cli/service/flags.ts';
-import { timeoutMsOf, waitForServices } from '../../cli/wait.ts';
+import { timeoutMsOf, waitForServices } from '../../cli/rollout/wait.ts';
 import { updateService, withLatestService } from '../../../shared/client/service-writes.ts';
 
 export class ServiceRollbackCommand extends ClientCommand {

@@ -1,15 +1,15 @@
 /** `skein service scale`: sets the number of replicas. */
-import { ClientCommand } from '../../cli/client-command.ts';
+import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { CommandError, ExitCode } from '../../cli/command-error.ts';
 import { retryingConflicts } from '../../../shared/rpc/errors.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { findService } from '../../../shared/client/lookup.ts';
-import { progressOn } from '../../cli/progress.ts';
+import { progressOn } from '../../cli/rollout/progress.ts';
 import { waitFlags } from '../../cli/service/flags.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { VALUES } from '../../../shared/spec/values.ts';
 import { SyntaxProblem } from '../../../shared/spec/syntax/problem.ts';
-import { timeoutMsOf, type Waited, waitForServices } from '../../cli/wait.ts';
+import { timeoutMsOf, type Waited, waitForServices } from '../../cli/rollout/wait.ts';
 import { warningsOf } from '../../cli/present/plan.ts';
 import { updateService } from '../../../shared/client/service-writes.ts';
 

@@ -2,11 +2,11 @@
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { stopService } from '../../../shared/client/operator.ts';
 import { waitUntilStopped } from '../../../shared/client/stop-wait.ts';
-import { scheduleOf } from '../../../shared/model/schedule.ts';
+import { scheduleOf } from '../../../shared/model/services/schedule.ts';
 import { stoppedSpec } from '../../../shared/model/stopped.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { ServiceActionCommand } from '../../cli/service/action-command.ts';
-import { untilInterrupted, type WaitOptions } from '../../cli/wait.ts';
+import { untilInterrupted, type WaitOptions } from '../../cli/rollout/wait.ts';
 
 export class ServiceStopCommand extends ServiceActionCommand {
   static override summary = 'Stop all tasks of services, and keep the services';

@@ -1,12 +1,12 @@
 /** `skein service update`: changes a service, and waits until it has converged. */
-import { argument } from '../../cli/arguments.ts';
+import { argument } from '../../cli/flags/arguments.ts';
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
-import { ClientCommand } from '../../cli/client-command.ts';
+import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { CommandError, ExitCode } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { findService } from '../../../shared/client/lookup.ts';
-import { progressOn } from '../../cli/progress.ts';
+import { progressOn } from '../../cli/rollout/progress.ts';
 import { containerOf, withContainer, withPlacement, withTask } from '../../../shared/spec/edit.ts';
 import { unpinned } from '../../../shared/spec/image-names.ts';
 import { environmentFilesOf } from '../../cli/service/environment-files.ts';
@@ -17,16 +17,16 @@ import { withNetworkNames, withReferences } from '../../../shared/client/referen
 import { withLogin } from '../../cli/service/registry-auth.ts';
 import { updatedSpec } from '../../cli/service/spec-of-flags.ts';
 import { shellWords } from '../../../shared/spec/syntax/words.ts';
-import { NotConverged, timeoutMsOf, waitForServices } from '../../cli/wait.ts';
+import { NotConverged, timeoutMsOf, waitForServices } from '../../cli/rollout/wait.ts';
 import { linesOnceOn, warningsOf } from '../../cli/present/plan.ts';
 import {
   protectionCheck,
   rollbackWarnings,
   undoneWarnings,
-} from '../../../shared/client/deploy/protection.ts';
-import { deployWarnings } from '../../../shared/client/deploy/warnings.ts';
+} from '../../../shared/client/deploy/apply/protection.ts';
+import { deployWarnings } from '../../../shared/client/deploy/warnings/warnings.ts';
 import { listedImage } from '../../cli/images/listed-image.ts';
-import { withRouteBaselines } from '../../../shared/client/route-baseline.ts';
+import { withRouteBaselines } from '../../../shared/client/rollout/route-baseline.ts';
 import { updateService, withLatestService } from '../../../shared/client/service-writes.ts';
 import { knownRisks } from '../../../shared/client/data-notes.ts';
 

@@ -1,7 +1,7 @@
 /** `skein stack config`. */
 import { Command, Flags } from '@oclif/core';
 import { stackFileFlags, projectSources, whole } from '../../cli/stack-files.ts';
-import { processTerminal, type Terminal } from '../../cli/terminal.ts';
+import { processTerminal, type Terminal } from '../../cli/terminal/terminal.ts';
 import { wholeFile } from '../../../shared/stack/compose/whole-file.ts';
 import { composeFiles, projectContext } from '../../cli/project.ts';
 import { problemLines } from '../../../shared/stack/problems.ts';

@@ -14,7 +14,7 @@ import { missingCommands } from '../../../../test/support/run.ts';
 import { skeinCommand } from '../../../../test/support/skein-command.ts';
 import { until } from '../../../../test/support/until.ts';
 import { findService } from '../../../shared/client/lookup.ts';
-import { routesIn } from '../../../shared/model/route-matching.ts';
+import { routesIn } from '../../../shared/model/routes/route-matching.ts';
 import { connect, listReleases } from '../../api.ts';
 import { FakeDocker } from '../../cli/images/testing/fake-docker.ts';
 import { FakeTerminal } from '../../cli/testing/control-socket.ts';

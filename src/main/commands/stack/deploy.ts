@@ -1,30 +1,30 @@
 /** `skein stack deploy`: deploys Compose files to a running cluster. */
 import { dirname } from 'node:path';
 import { Flags } from '@oclif/core';
-import { planDeploy } from '../../../shared/client/deploy/plan.ts';
+import { planDeploy } from '../../../shared/client/deploy/plan/plan.ts';
 import { commitText } from '../../../shared/client/deploy/releases.ts';
-import { resuming } from '../../../shared/client/deploy/resume.ts';
-import { limitedTo } from '../../../shared/client/deploy/selection.ts';
+import { resuming } from '../../../shared/client/deploy/apply/resume.ts';
+import { limitedTo } from '../../../shared/client/deploy/plan/selection.ts';
 import { requireFeature } from '../../../shared/client/features.ts';
 import type { Release } from '../../../shared/wire/gen/releases.ts';
-import { stackArgument } from '../../cli/arguments.ts';
+import { stackArgument } from '../../cli/flags/arguments.ts';
 import { releaseTerminal } from '../../cli/brief-terminal.ts';
-import { ClientCommand } from '../../cli/client-command.ts';
+import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { CommandError } from '../../cli/command-error.ts';
 import { reportDangers } from '../../cli/confirm.ts';
 import { type Clients, withCluster } from '../../cli/connection.ts';
 import { type GitState, gitState, runningCommit } from '../../cli/git-state.ts';
 import { buildFlags } from '../../cli/images/flags.ts';
-import { withInterruptibleLock } from '../../cli/interruptible-lock.ts';
+import { withInterruptibleLock } from '../../cli/deploy/interruptible-lock.ts';
 import { planOf } from '../../cli/present/plan.ts';
 import { releaseText } from '../../cli/present/releases.ts';
 import { composeFiles } from '../../cli/project.ts';
-import { imagesFromFlag, promotedRelease, withImagesOf } from '../../cli/promotion.ts';
+import { imagesFromFlag, promotedRelease, withImagesOf } from '../../cli/deploy/promotion.ts';
 import { resolveImageFlag } from '../../cli/service/image-digests.ts';
 import { withLogins } from '../../cli/service/registry-auth.ts';
 import { desiredStack, desiredStackFlags } from '../../cli/stack-files.ts';
-import { planStack } from '../../cli/stack-plan.ts';
-import { LockedStack, lockOptions, releaseFlags } from '../../cli/stack-release.ts';
+import { planStack } from '../../cli/deploy/stack-plan.ts';
+import { LockedStack, lockOptions, releaseFlags } from '../../cli/deploy/stack-release.ts';
 
 export class StackDeployCommand extends ClientCommand {
   static override summary = 'Deploy or update a stack from Compose files';

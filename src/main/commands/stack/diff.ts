@@ -1,12 +1,12 @@
 /** `skein stack diff`: what a deployment would change. */
 import { Flags } from '@oclif/core';
-import { limitedTo } from '../../../shared/client/deploy/selection.ts';
-import { stackArgument } from '../../cli/arguments.ts';
-import { ClientCommand } from '../../cli/client-command.ts';
+import { limitedTo } from '../../../shared/client/deploy/plan/selection.ts';
+import { stackArgument } from '../../cli/flags/arguments.ts';
+import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { refuseDangerousFlag, reportDangers } from '../../cli/confirm.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { planOf } from '../../cli/present/plan.ts';
-import { planStack } from '../../cli/stack-plan.ts';
+import { planStack } from '../../cli/deploy/stack-plan.ts';
 import { resolveImageFlag } from '../../cli/service/image-digests.ts';
 import { desiredStack, desiredStackFlags } from '../../cli/stack-files.ts';
 

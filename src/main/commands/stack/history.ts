@@ -2,12 +2,12 @@
 import { listReleases } from '../../../shared/client/deploy/releases.ts';
 import { requireFeature } from '../../../shared/client/features.ts';
 import { stackServices } from '../../../shared/client/stacks.ts';
-import { stackArgument } from '../../cli/arguments.ts';
-import { listFlags } from '../../cli/client-command.ts';
+import { stackArgument } from '../../cli/flags/arguments.ts';
+import { listFlags } from '../../cli/base-commands/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { releaseColumns, releaseJson } from '../../cli/present/releases.ts';
 import { projectFlags } from '../../cli/project.ts';
-import { ProjectCommand } from '../../cli/project-command.ts';
+import { ProjectCommand } from '../../cli/base-commands/project-command.ts';
 
 export class StackHistoryCommand extends ProjectCommand {
   static override summary = 'List the releases of a stack';

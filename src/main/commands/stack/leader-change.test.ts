@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { resuming } from '../../../shared/client/deploy/resume.ts';
+import { resuming } from '../../../shared/client/deploy/apply/resume.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { noLeader } from '../../../shared/rpc/unavailable.ts';
 import { openControlSocket } from '../../cli/testing/control-socket.ts';

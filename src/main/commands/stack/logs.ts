@@ -1,6 +1,6 @@
 /** `skein stack logs`. */
-import { stackArgument } from '../../cli/arguments.ts';
-import { LogsCommand, logsFlags } from '../../cli/logs-command.ts';
+import { stackArgument } from '../../cli/flags/arguments.ts';
+import { LogsCommand, logsFlags } from '../../cli/base-commands/logs-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 
 export class StackLogsCommand extends LogsCommand {

@@ -1,7 +1,7 @@
 /** `skein stack ls`. */
-import { ClientCommand, listFlags } from '../../cli/client-command.ts';
+import { ClientCommand, listFlags } from '../../cli/base-commands/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
-import { filtersOf } from '../../cli/filters.ts';
+import { filtersOf } from '../../cli/flags/filters.ts';
 import { stackState } from '../../cli/present/conditions.ts';
 import { serviceConditions } from '../../../shared/client/service-conditions.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';

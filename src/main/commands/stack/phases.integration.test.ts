@@ -8,7 +8,7 @@ import { startWithConsole } from '../../../../test/support/http-api.ts';
 import { Nodes, TIMEOUT_MS } from '../../../../test/support/nodes.ts';
 import { until } from '../../../../test/support/until.ts';
 import { findService } from '../../../shared/client/lookup.ts';
-import { isAbandoned } from '../../../shared/model/job-runs.ts';
+import { isAbandoned } from '../../../shared/model/services/job-runs.ts';
 import { containerOf } from '../../../shared/spec/edit.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
 import { connect, createToken, listReleases, rollbackService } from '../../api.ts';

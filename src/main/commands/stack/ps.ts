@@ -1,13 +1,13 @@
 /** `skein stack ps`. */
-import { stackArgument } from '../../cli/arguments.ts';
-import { listFlags } from '../../cli/client-command.ts';
+import { stackArgument } from '../../cli/flags/arguments.ts';
+import { listFlags } from '../../cli/base-commands/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
-import { filtersOf } from '../../cli/filters.ts';
+import { filtersOf } from '../../cli/flags/filters.ts';
 import { projectFlags } from '../../cli/project.ts';
 import { stackServices } from '../../../shared/client/stacks.ts';
-import { TASK_FILTERS } from '../../cli/task-filters.ts';
-import { TasksCommand } from '../../cli/tasks-command.ts';
-import { pausedMigrations } from '../../../shared/client/diagnose-update.ts';
+import { TASK_FILTERS } from '../../cli/flags/task-filters.ts';
+import { TasksCommand } from '../../cli/base-commands/tasks-command.ts';
+import { pausedMigrations } from '../../../shared/client/diagnosis/diagnose-update.ts';
 import { updateNote } from '../../cli/present/diagnoses.ts';
 
 export class StackPsCommand extends TasksCommand {

@@ -1,13 +1,13 @@
 /** `skein stack rm`. */
-import { RemovalCommand } from '../../cli/removal-command.ts';
+import { RemovalCommand } from '../../cli/base-commands/removal-command.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { removeStack } from '../../../shared/client/deploy/remove.ts';
-import { resuming } from '../../../shared/client/deploy/resume.ts';
-import { specDataUses } from '../../../shared/model/data.ts';
+import { resuming } from '../../../shared/client/deploy/apply/resume.ts';
+import { specDataUses } from '../../../shared/model/data/data.ts';
 import { ofStack } from '../../../shared/stack/labels.ts';
-import { singleLine } from '../../cli/terminal-text.ts';
+import { singleLine } from '../../cli/terminal/terminal-text.ts';
 import { namesText, warnOn } from '../../cli/present/plan.ts';
-import { lockOptions } from '../../cli/stack-release.ts';
+import { lockOptions } from '../../cli/deploy/stack-release.ts';
 
 export class StackRmCommand extends RemovalCommand {
   static override summary = 'Remove stacks with their services, networks, secrets and configs';

@@ -1,12 +1,12 @@
 /** `skein stack services`. */
-import { stackArgument } from '../../cli/arguments.ts';
-import { listFlags } from '../../cli/client-command.ts';
+import { stackArgument } from '../../cli/flags/arguments.ts';
+import { listFlags } from '../../cli/base-commands/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
-import { filtersOf } from '../../cli/filters.ts';
+import { filtersOf } from '../../cli/flags/filters.ts';
 import { serviceColumns, serviceJson } from '../../cli/present/services.ts';
 import { serviceRows } from '../../../shared/client/lists.ts';
 import { projectFlags } from '../../cli/project.ts';
-import { ProjectCommand } from '../../cli/project-command.ts';
+import { ProjectCommand } from '../../cli/base-commands/project-command.ts';
 import { stackServices } from '../../../shared/client/stacks.ts';
 
 export class StackServicesCommand extends ProjectCommand {

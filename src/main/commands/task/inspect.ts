@@ -1,7 +1,7 @@
 /** `skein task inspect`. */
 import { Task } from '../../../shared/wire/gen/objects.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import { InspectCommand, type InspectFlags } from '../../cli/inspect-command.ts';
+import { InspectCommand, type InspectFlags } from '../../cli/base-commands/inspect-command.ts';
 import { findTask } from '../../../shared/client/lookup.ts';
 
 export class TaskInspectCommand extends InspectCommand {

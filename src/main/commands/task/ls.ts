@@ -1,11 +1,11 @@
 /** `skein task ls`: tasks of all services. */
 import { Flags } from '@oclif/core';
-import { listFlags } from '../../cli/client-command.ts';
+import { listFlags } from '../../cli/base-commands/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
-import { filtersOf } from '../../cli/filters.ts';
+import { filtersOf } from '../../cli/flags/filters.ts';
 import { findService } from '../../../shared/client/lookup.ts';
-import { TASK_FILTERS } from '../../cli/task-filters.ts';
-import { TasksCommand } from '../../cli/tasks-command.ts';
+import { TASK_FILTERS } from '../../cli/flags/task-filters.ts';
+import { TasksCommand } from '../../cli/base-commands/tasks-command.ts';
 
 const KEYS = [...TASK_FILTERS, 'service'];
 

@@ -10,7 +10,7 @@ import { BackupHeader, StatusResponse } from '../../../shared/wire/gen/operation
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { LogMessage, LogStream } from '../../../shared/wire/gen/logbroker.ts';
 import { NodeRole, NodeStatusState, TaskState } from '../../../shared/wire/gen/types.ts';
-import type { ClientCommand } from '../../cli/client-command.ts';
+import type { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { containerOf } from '../../../shared/spec/edit.ts';
 import {
   type ControlSocket,

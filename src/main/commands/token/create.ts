@@ -4,15 +4,15 @@ import { Flags } from '@oclif/core';
 import { ClientError } from '../../../shared/client/errors.ts';
 import { createToken, removeToken } from '../../../shared/client/tokens.ts';
 import { TOKEN_PERMISSIONS, TOKEN_ROLES } from '../../../shared/model/tokens.ts';
-import { argument } from '../../cli/arguments.ts';
-import { ClientCommand } from '../../cli/client-command.ts';
+import { argument } from '../../cli/flags/arguments.ts';
+import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { CommandError, ExitCode } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
-import { forFlag } from '../../cli/flag-map.ts';
+import { forFlag } from '../../cli/flags/flag-map.ts';
 import { managersWithout } from '../../cli/hosts/key-access.ts';
 import { tokenJson } from '../../cli/present/tokens.ts';
 import { isRemoteSocket, remoteOf } from '../../cli/remote/selection.ts';
-import { secretFile } from '../../cli/secret-file.ts';
+import { secretFile } from '../../cli/keys/secret-file.ts';
 import {
   authorizedLine,
   installKey,

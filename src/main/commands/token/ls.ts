@@ -1,7 +1,7 @@
 /** `skein token ls`. */
 import { Flags } from '@oclif/core';
 import { listTokens } from '../../../shared/client/tokens.ts';
-import { ClientCommand, listFlags } from '../../cli/client-command.ts';
+import { ClientCommand, listFlags } from '../../cli/base-commands/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { tokenColumns, tokenJson } from '../../cli/present/tokens.ts';
 import { realEnv } from '../../env.ts';

@@ -1,7 +1,7 @@
 /** `skein token rm`. */
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { removeToken } from '../../../shared/client/tokens.ts';
-import { RemovalCommand } from '../../cli/removal-command.ts';
+import { RemovalCommand } from '../../cli/base-commands/removal-command.ts';
 
 export class TokenRmCommand extends RemovalCommand {
   static override summary = 'Remove API tokens and end their open streams';

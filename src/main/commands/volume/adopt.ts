@@ -1,13 +1,13 @@
 /** `skein volume adopt`. */
-import { argument } from '../../cli/arguments.ts';
-import { ClientCommand } from '../../cli/client-command.ts';
+import { argument } from '../../cli/flags/arguments.ts';
+import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { confirm, yesFlag } from '../../cli/confirm.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { findLiveNode } from '../../../shared/client/lookup.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { requireFeature } from '../../../shared/client/features.ts';
 import { findTrackedVolume, listVolumes } from '../../cli/volume/lookup.ts';
-import { ANONYMOUS } from '../../../shared/model/node-data.ts';
+import { ANONYMOUS } from '../../../shared/model/data/node-data.ts';
 import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
 import { warningsOf } from '../../cli/present/plan.ts';
 

@@ -1,7 +1,7 @@
 /** `skein volume cancel`. */
 import { requireFeature } from '../../../shared/client/features.ts';
-import { argument } from '../../cli/arguments.ts';
-import { ClientCommand } from '../../cli/client-command.ts';
+import { argument } from '../../cli/flags/arguments.ts';
+import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { findTrackedVolume } from '../../cli/volume/lookup.ts';
 

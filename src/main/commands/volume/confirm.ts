@@ -1,15 +1,15 @@
 /** `skein volume confirm`. */
 import { Flags } from '@oclif/core';
 import { requireFeature } from '../../../shared/client/features.ts';
-import { divergedDoubt } from '../../../shared/model/volume-place.ts';
+import { divergedDoubt } from '../../../shared/model/data/volume-place.ts';
 import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
-import { ClientCommand } from '../../cli/client-command.ts';
+import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { CommandError, ExitCode } from '../../cli/command-error.ts';
 import { confirm, yesFlag } from '../../cli/confirm.ts';
 import { withCluster } from '../../cli/connection.ts';
-import { eachReference } from '../../cli/each-reference.ts';
+import { eachReference } from '../../cli/base-commands/each-reference.ts';
 import { findTrackedVolume, listVolumes } from '../../cli/volume/lookup.ts';
-import { referenceOf } from '../../../shared/model/volume-reference.ts';
+import { referenceOf } from '../../../shared/model/data/volume-reference.ts';
 
 const isInDoubt = ({ record }: NamedVolume): boolean =>
   record !== undefined &&

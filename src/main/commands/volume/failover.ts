@@ -2,23 +2,23 @@
 import { Flags } from '@oclif/core';
 import { requireFeature } from '../../../shared/client/features.ts';
 import { findLiveNode } from '../../../shared/client/lookup.ts';
-import { mismatchSentences } from '../../../shared/model/failover-mismatch.ts';
+import { mismatchSentences } from '../../../shared/model/data/failover-mismatch.ts';
 import { millisOf } from '../../../shared/model/time.ts';
-import { undoWarning } from '../../../shared/model/volume-moves.ts';
+import { undoWarning } from '../../../shared/model/data/volume-moves.ts';
 import {
   type FailOverVolumeResponse,
   type NamedVolume,
   NamedVolumeStatus,
 } from '../../../shared/wire/gen/volumes.ts';
-import { argument } from '../../cli/arguments.ts';
-import { ClientCommand } from '../../cli/client-command.ts';
+import { argument } from '../../cli/flags/arguments.ts';
+import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { confirm, yesFlag } from '../../cli/confirm.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { ageText } from '../../cli/present/age.ts';
 import { followOperation } from '../../cli/volume/follow.ts';
 import { findTrackedVolume, listVolumes } from '../../cli/volume/lookup.ts';
 import { volumeWaitFlags } from '../../cli/volume/wait-flags.ts';
-import { timeoutMsOf } from '../../cli/wait.ts';
+import { timeoutMsOf } from '../../cli/rollout/wait.ts';
 
 export class VolumeFailoverCommand extends ClientCommand {
   static override summary = 'Replace a lost volume with its newest standby copy';

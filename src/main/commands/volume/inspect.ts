@@ -1,7 +1,7 @@
 /** `skein volume inspect`. */
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import { forFlag } from '../../cli/flag-map.ts';
-import { InspectCommand, type InspectFlags } from '../../cli/inspect-command.ts';
+import { forFlag } from '../../cli/flags/flag-map.ts';
+import { InspectCommand, type InspectFlags } from '../../cli/base-commands/inspect-command.ts';
 import { formatOf } from '../../cli/present/format.ts';
 import { rowFields } from '../../cli/present/list-fields.ts';
 import { findVolume } from '../../cli/volume/lookup.ts';

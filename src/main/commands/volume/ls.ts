@@ -1,11 +1,11 @@
 /** `skein volume ls`. */
 import { Flags } from '@oclif/core';
-import { hasDrills } from '../../../shared/model/drills.ts';
-import { modeName } from '../../../shared/model/volumes.ts';
+import { hasDrills } from '../../../shared/model/backups/drills.ts';
+import { modeName } from '../../../shared/model/data/volumes.ts';
 import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
-import { ClientCommand, listFlags } from '../../cli/client-command.ts';
+import { ClientCommand, listFlags } from '../../cli/base-commands/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
-import { filtersOf } from '../../cli/filters.ts';
+import { filtersOf } from '../../cli/flags/filters.ts';
 import { listVolumes } from '../../cli/volume/lookup.ts';
 import { placeNotes, workNotes } from '../../cli/volume/notes.ts';
 import {
@@ -20,7 +20,7 @@ import {
 } from '../../cli/volume/present.ts';
 import { looseHint, protectionNotes } from '../../../shared/client/data-notes.ts';
 import { warningsOf } from '../../cli/present/plan.ts';
-import { referenceOf } from '../../../shared/model/volume-reference.ts';
+import { referenceOf } from '../../../shared/model/data/volume-reference.ts';
 
 const FILTERS: Readonly<Record<string, (volume: NamedVolume, value: string) => boolean>> = {
   name: ({ name }, value) => name.startsWith(value),

@@ -3,13 +3,13 @@ import { Args, Flags } from '@oclif/core';
 import { requireFeature } from '../../../shared/client/features.ts';
 import { findLiveNode } from '../../../shared/client/lookup.ts';
 import { VolumeStorage } from '../../../shared/wire/gen/volume_records.ts';
-import { argument } from '../../cli/arguments.ts';
-import { ClientCommand } from '../../cli/client-command.ts';
+import { argument } from '../../cli/flags/arguments.ts';
+import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { followOperation } from '../../cli/volume/follow.ts';
 import { findTrackedVolume } from '../../cli/volume/lookup.ts';
 import { volumeWaitFlags } from '../../cli/volume/wait-flags.ts';
-import { timeoutMsOf } from '../../cli/wait.ts';
+import { timeoutMsOf } from '../../cli/rollout/wait.ts';
 import { warnOf } from '../../../shared/client/service-writes.ts';
 import { warnOn } from '../../cli/present/plan.ts';
 

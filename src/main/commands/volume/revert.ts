@@ -3,11 +3,11 @@ import { Flags } from '@oclif/core';
 import { requireFeature } from '../../../shared/client/features.ts';
 import { findLiveNode } from '../../../shared/client/lookup.ts';
 import { millisOf } from '../../../shared/model/time.ts';
-import { directoryVolumeName } from '../../../shared/model/volumes.ts';
+import { directoryVolumeName } from '../../../shared/model/data/volumes.ts';
 import type { SetAsideData } from '../../../shared/wire/gen/volume_records.ts';
 import type { NamedVolume, RevertVolumeResponse } from '../../../shared/wire/gen/volumes.ts';
-import { argument } from '../../cli/arguments.ts';
-import { ClientCommand } from '../../cli/client-command.ts';
+import { argument } from '../../cli/flags/arguments.ts';
+import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { CommandError } from '../../cli/command-error.ts';
 import { confirm, yesFlag } from '../../cli/confirm.ts';
 import { withCluster } from '../../cli/connection.ts';
@@ -15,7 +15,7 @@ import { followOperation } from '../../cli/volume/follow.ts';
 import { listVolumes } from '../../cli/volume/lookup.ts';
 import { reasonText } from '../../cli/volume/present.ts';
 import { volumeWaitFlags } from '../../cli/volume/wait-flags.ts';
-import { timeoutMsOf } from '../../cli/wait.ts';
+import { timeoutMsOf } from '../../cli/rollout/wait.ts';
 
 type Found = { readonly volume: NamedVolume; readonly data: SetAsideData; readonly name: string };
 

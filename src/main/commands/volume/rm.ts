@@ -1,12 +1,12 @@
 /** `skein volume rm`. */
-import { directoryVolumeName, mountedText } from '../../../shared/model/volumes.ts';
+import { directoryVolumeName, mountedText } from '../../../shared/model/data/volumes.ts';
 import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
-import { ClientCommand } from '../../cli/client-command.ts';
+import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { CommandError } from '../../cli/command-error.ts';
 import { confirm, yesFlag } from '../../cli/confirm.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { withCluster } from '../../cli/connection.ts';
-import { eachReference } from '../../cli/each-reference.ts';
+import { eachReference } from '../../cli/base-commands/each-reference.ts';
 import { findVolume, listVolumes } from '../../cli/volume/lookup.ts';
 import { keptRows } from '../../cli/volume/present.ts';
 

@@ -1,6 +1,6 @@
 /** `skein volume unfence`. */
 import { Args } from '@oclif/core';
-import { ClientCommand } from '../../cli/client-command.ts';
+import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { confirm, yesFlag } from '../../cli/confirm.ts';
 import { withCluster } from '../../cli/connection.ts';
 

@@ -2,12 +2,12 @@
 import { Flags } from '@oclif/core';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { requireFeature } from '../../../shared/client/features.ts';
-import { parseMode, SETTINGS_PARTS, VOLUME_MODES } from '../../../shared/model/volumes.ts';
+import { parseMode, SETTINGS_PARTS, VOLUME_MODES } from '../../../shared/model/data/volumes.ts';
 import { VolumeSettings } from '../../../shared/wire/gen/volume_records.ts';
-import { ClientCommand } from '../../cli/client-command.ts';
+import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { CommandError, ExitCode } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
-import { eachReference } from '../../cli/each-reference.ts';
+import { eachReference } from '../../cli/base-commands/each-reference.ts';
 import { listVolumes } from '../../cli/volume/lookup.ts';
 import {
   alsoTurnedOff,

@@ -1,6 +1,6 @@
 /** Has the kernel take memory from tasks before it takes that of Skein and Docker (OOM6). It needs cgroup v2. */
 import { run } from '../../../shared/host/run.ts';
-import { PROTECTED_MIB } from '../../../shared/model/oom-kills.ts';
+import { PROTECTED_MIB } from '../../../shared/model/nodes/oom-kills.ts';
 
 const SYSTEMCTL = (...args: readonly string[]): Promise<string> =>
   run('systemctl', args, { timeoutMs: 60_000 });

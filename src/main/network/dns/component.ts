@@ -1,5 +1,5 @@
 /** A manager's DNS component. The handlers, the controller and the providers are loaded on first use. */
-import { labelledRoutes } from '../../../shared/model/http-routes.ts';
+import { labelledRoutes } from '../../../shared/model/routes/http-routes.ts';
 import { implement } from '../../cluster/rpc/service.ts';
 import { type Job, type JobTerm, resultOf } from '../../cluster/store/controller.ts';
 import { refusal } from '../../cluster/store/refusals.ts';

@@ -1,8 +1,8 @@
 /** The leader's controller of address records. `plan` judges the entry nodes, and `reconcile` updates one host. */
 import { backoffMs } from '../../../shared/kit/backoff.ts';
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
-import { isEngineNode } from '../../../shared/model/engines.ts';
-import { entryNodeTest } from '../../../shared/model/https-settings.ts';
+import { isEngineNode } from '../../../shared/model/nodes/engines.ts';
+import { entryNodeTest } from '../../../shared/model/routes/https-settings.ts';
 import { found } from '../../../shared/rpc/refusals.ts';
 import type { DnsNodeFailures, WithdrawDnsNodeResponse } from '../../../shared/wire/gen/dns.ts';
 import { ClusterSpec, NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';

@@ -19,7 +19,7 @@ import { type Knot, knotMissing, startKnot } from '../../../../test/support/knot
 import { until } from '../../../../test/support/until.ts';
 import { CreateDnsProviderRequest, type DnsProvider } from '../../../shared/wire/gen/dns.ts';
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
-import { dnsProblems } from '../../status/problems/dns.ts';
+import { dnsProblems } from '../../status/problems/network/dns.ts';
 import { adoptHost, removeHost, removeProvider } from './service.ts';
 import { dnsProviders, holdProviders } from './stored.ts';
 

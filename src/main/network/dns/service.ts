@@ -1,7 +1,7 @@
 /** The calls of the `Dns` service that write. */
-import { DNS_LIMITS } from '../../../shared/model/dns.ts';
-import { isLocalHost } from '../../../shared/model/http-routes.ts';
-import { hostNameOf } from '../../../shared/model/route-syntax.ts';
+import { DNS_LIMITS } from '../../../shared/model/routes/dns.ts';
+import { isLocalHost } from '../../../shared/model/routes/http-routes.ts';
+import { hostNameOf } from '../../../shared/model/routes/route-syntax.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { failedPrecondition, invalidArgument } from '../../../shared/rpc/refusals.ts';
 import type {

@@ -1,8 +1,12 @@
 /** Checks the settings of a new provider. No message repeats a value, which may be a misplaced credential. */
 import { isIP } from 'node:net';
 import { isLoopback } from '../../../shared/host/http.ts';
-import { DNS_LIMITS, DNS_PROVIDER_TYPES, TSIG_ALGORITHMS } from '../../../shared/model/dns.ts';
-import { hostNameOf, isAddressHost } from '../../../shared/model/route-syntax.ts';
+import {
+  DNS_LIMITS,
+  DNS_PROVIDER_TYPES,
+  TSIG_ALGORITHMS,
+} from '../../../shared/model/routes/dns.ts';
+import { hostNameOf, isAddressHost } from '../../../shared/model/routes/route-syntax.ts';
 import { invalidArgument } from '../../../shared/rpc/refusals.ts';
 import { type CreateDnsProviderRequest, DnsProvider } from '../../../shared/wire/gen/dns.ts';
 import { serverOf } from './providers/rfc2136.ts';

@@ -1,7 +1,7 @@
 /** Providers are internal secrets, because they contain credentials. Hosts and the failures of nodes are records. */
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
-import { ANY_ROUTE, labelledRoutes } from '../../../shared/model/http-routes.ts';
-import type { Route } from '../../../shared/model/route-syntax.ts';
+import { ANY_ROUTE, labelledRoutes } from '../../../shared/model/routes/http-routes.ts';
+import type { Route } from '../../../shared/model/routes/route-syntax.ts';
 import { DnsHost, DnsNodeFailures, StoredDnsProvider } from '../../../shared/wire/gen/dns.ts';
 import { RecordKind } from '../../cluster/store/record-kind.ts';
 import { SecretKind } from '../../cluster/store/secret-kind.ts';

@@ -1,5 +1,5 @@
 /** Brings the address records of one host in line with the entry nodes, and stores the result (DNS3, DNS4). */
-import { skeinCommand } from '../../../shared/client/diagnosis.ts';
+import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
 import type { DnsHost, StoredDnsProvider } from '../../../shared/wire/gen/dns.ts';
 import type { DnsTerm } from './context.ts';
 import { type Targets, typeOf, wantedAddresses } from './core/targets.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { NODE_MESSAGE } from '../../../shared/model/node-status.ts';
-import { PUBLIC_ADDRESS_LABEL } from '../../../shared/model/public-addresses.ts';
+import { NODE_MESSAGE } from '../../../shared/model/nodes/node-status.ts';
+import { PUBLIC_ADDRESS_LABEL } from '../../../shared/model/networks/public-addresses.ts';
 import type { DnsNodeFailures } from '../../../shared/wire/gen/dns.ts';
 import { EntryNode } from '../../../shared/wire/gen/edge.ts';
 import { Node } from '../../../shared/wire/gen/objects.ts';

@@ -6,7 +6,7 @@ import { connect, createServer } from 'node:tls';
 import { until } from '../../../../test/support/until.ts';
 import { StoredCertificate } from '../../../shared/wire/gen/certificates.ts';
 import { Node } from '../../../shared/wire/gen/objects.ts';
-import { RouteCertificates } from '../../status/problems/route-certificates.ts';
+import { RouteCertificates } from '../../status/problems/network/route-certificates.ts';
 import { newKey } from '../../base/x509/certificates.ts';
 import { constrainedRoot, siteCertificate } from '../../base/x509/sites.ts';
 import { issueAtMs, withFailure, withRenewalWindow } from './core/schedule.ts';

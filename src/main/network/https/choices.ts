@@ -1,5 +1,5 @@
 /** The certificates that the cluster's routes need. */
-import { ANY_ROUTE, labelledRoutes } from '../../../shared/model/http-routes.ts';
+import { ANY_ROUTE, labelledRoutes } from '../../../shared/model/routes/http-routes.ts';
 import type { StoredCertificate } from '../../../shared/wire/gen/certificates.ts';
 import type { Change } from '../../cluster/store/transaction.ts';
 import type { View } from '../../cluster/store/view.ts';

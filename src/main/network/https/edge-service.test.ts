@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { until } from '../../../../test/support/until.ts';
-import { RUNTIME_PLUGIN } from '../../../shared/model/plugins.ts';
+import { RUNTIME_PLUGIN } from '../../../shared/model/nodes/plugins.ts';
 import type { Encoded } from '../../../shared/rpc/service.ts';
 import { EdgeUpdate, EdgeService as RoutedService } from '../../../shared/wire/gen/edge.ts';
 import { Node, Service, Task } from '../../../shared/wire/gen/objects.ts';
@@ -13,7 +13,7 @@ import { silentLog } from '../../log.ts';
 import { openMemoryStore } from '../../cluster/store/testing/memory-log.ts';
 import { EdgeService } from './edge-service.ts';
 import { edgeBackends } from './testing/backends.ts';
-import { MESH_PLUGIN } from '../../../shared/model/engines.ts';
+import { MESH_PLUGIN } from '../../../shared/model/nodes/engines.ts';
 
 const TIMEOUT_MS = 20_000;
 const SKEIN = [{ type: RUNTIME_PLUGIN, name: 'docker' }];

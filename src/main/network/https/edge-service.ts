@@ -2,9 +2,9 @@
  * The leader's `Edge` service: sends routes, certificates and backends to the nodes, and keeps their reports in
  * memory. Nodes report again to the next leader.
  */
-import { isEngineNode } from '../../../shared/model/engines.ts';
-import { routeLabels } from '../../../shared/model/http-routes.ts';
-import type { NodeCounts } from '../../../shared/model/task-counts.ts';
+import { isEngineNode } from '../../../shared/model/nodes/engines.ts';
+import { routeLabels } from '../../../shared/model/routes/http-routes.ts';
+import type { NodeCounts } from '../../../shared/model/networks/task-counts.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { Encoded } from '../../../shared/rpc/service.ts';
 import {

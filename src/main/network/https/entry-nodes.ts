@@ -1,8 +1,8 @@
 /** Waits until the entry nodes can answer a challenge: a failed validation counts against the authority's rate limit. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { whyOf } from '../../../shared/kit/why.ts';
-import { isEngineNode } from '../../../shared/model/engines.ts';
-import { entryNodeTest } from '../../../shared/model/https-settings.ts';
+import { isEngineNode } from '../../../shared/model/nodes/engines.ts';
+import { entryNodeTest } from '../../../shared/model/routes/https-settings.ts';
 import type { EntryNode } from '../../../shared/wire/gen/edge.ts';
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import type { View } from '../../cluster/store/view.ts';

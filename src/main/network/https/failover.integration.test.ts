@@ -8,7 +8,7 @@ import { freePort } from '../../../../test/support/cluster.ts';
 import { Managers } from '../../../../test/support/managers.ts';
 import { pebbleMissing, startPebble } from '../../../../test/support/pebble.ts';
 import { Undo } from '../../../../test/support/undo.ts';
-import { HTTPS_LABELS } from '../../../shared/model/https-settings.ts';
+import { HTTPS_LABELS } from '../../../shared/model/routes/https-settings.ts';
 import { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { connect, listCertificates, renewCertificate } from '../../api.ts';
 import { AcmeProxy } from '../../../../test/support/acme-proxy.ts';

@@ -1,6 +1,6 @@
 /** The CA for local names. It is separate from the cluster's root CA, so that browsers never need to trust that. */
 import { X509Certificate } from 'node:crypto';
-import { LOCAL_DOMAINS } from '../../../shared/model/http-routes.ts';
+import { LOCAL_DOMAINS } from '../../../shared/model/routes/http-routes.ts';
 import type { IssuedCertificate, StoredLocalRoot } from '../../../shared/wire/gen/certificates.ts';
 import { lifeOf } from '../../cluster/ca/expiry.ts';
 import { newKey } from '../../base/x509/certificates.ts';

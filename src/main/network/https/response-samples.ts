@@ -1,5 +1,5 @@
 /** Collects the entry nodes' records of responses (EDG66, EDG90). */
-import { FAILING, SAMPLES } from '../../../shared/model/response-samples.ts';
+import { FAILING, SAMPLES } from '../../../shared/model/monitoring/response-samples.ts';
 import type { GetResponseSamplesRequest, ServiceSamples } from '../../../shared/wire/gen/edge.ts';
 import type { NodeLinks } from '../../cluster/link/node-links.ts';
 

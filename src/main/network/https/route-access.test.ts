@@ -2,11 +2,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import { apply } from '../../../shared/client/deploy/apply.ts';
-import { planDeploy } from '../../../shared/client/deploy/plan.ts';
-import { protectionCheck, rollbackWarnings } from '../../../shared/client/deploy/protection.ts';
-import { deployWarnings } from '../../../shared/client/deploy/warnings.ts';
-import { routeWarnings } from '../../../shared/client/deploy/route-warnings.ts';
+import { apply } from '../../../shared/client/deploy/apply/apply.ts';
+import { planDeploy } from '../../../shared/client/deploy/plan/plan.ts';
+import {
+  protectionCheck,
+  rollbackWarnings,
+} from '../../../shared/client/deploy/apply/protection.ts';
+import { deployWarnings } from '../../../shared/client/deploy/warnings/warnings.ts';
+import { routeWarnings } from '../../../shared/client/deploy/warnings/route-warnings.ts';
 import { warningText } from '../../../shared/client/consequences/check.ts';
 import { serviceNeeds } from '../../../shared/model/features.ts';
 import { one, readCompose, withFiles } from '../../../shared/stack/testing/compose.ts';
@@ -15,7 +18,7 @@ import { Node, Service } from '../../../shared/wire/gen/objects.ts';
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { type ControlSocket, openControlSocket } from '../../cli/testing/control-socket.ts';
-import { accessProblems } from '../../status/problems/route-access.ts';
+import { accessProblems } from '../../status/problems/network/route-access.ts';
 import { edgeServices, routedServices } from './core/edge-index.ts';
 import { routeTable } from './core/route-table.ts';
 

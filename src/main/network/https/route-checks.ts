@@ -1,7 +1,7 @@
 /** Has an entry node request a service's routes, so that a deploy needs no DNS record, certificate or open port (EDG61). */
-import { runsContainers } from '../../../shared/model/host-paths.ts';
+import { runsContainers } from '../../../shared/model/data/host-paths.ts';
 import { hasHealthCheck } from '../../../shared/model/readiness.ts';
-import { hasRuntime } from '../../../shared/model/node-fit.ts';
+import { hasRuntime } from '../../../shared/model/nodes/node-fit.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { found } from '../../../shared/rpc/refusals.ts';
 import {
@@ -15,8 +15,8 @@ import type { NodeLinks } from '../../cluster/link/node-links.ts';
 import { withBlame } from '../../workloads/releases/blame.ts';
 import type { Store } from '../../cluster/store/transaction.ts';
 import type { View } from '../../cluster/store/view.ts';
-import { routesOf } from '../../../shared/model/http-routes.ts';
-import { type Broken, brokenRequests } from '../../../shared/model/broken-requests.ts';
+import { routesOf } from '../../../shared/model/routes/http-routes.ts';
+import { type Broken, brokenRequests } from '../../../shared/model/monitoring/broken-requests.ts';
 import { totalsOf } from './request-totals.ts';
 import { responseSamples } from './response-samples.ts';
 

@@ -1,7 +1,11 @@
 /** The calls of the `Certificates` service that write. */
 import { goQuote } from '../../../shared/kit/go-text.ts';
-import { CERTIFICATE_LIMITS } from '../../../shared/model/https-settings.ts';
-import { CERTIFICATE_NAME, hostNameOf, TLS_MODES } from '../../../shared/model/route-syntax.ts';
+import { CERTIFICATE_LIMITS } from '../../../shared/model/routes/https-settings.ts';
+import {
+  CERTIFICATE_NAME,
+  hostNameOf,
+  TLS_MODES,
+} from '../../../shared/model/routes/route-syntax.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { failedPrecondition, invalidArgument } from '../../../shared/rpc/refusals.ts';
 import {

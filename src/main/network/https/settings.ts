@@ -1,6 +1,6 @@
 /** The ACME settings in effect on this manager. */
 import { createHash } from 'node:crypto';
-import { HTTPS_LABELS } from '../../../shared/model/https-settings.ts';
+import { HTTPS_LABELS } from '../../../shared/model/routes/https-settings.ts';
 import { ClusterSpec } from '../../../shared/wire/gen/specs.ts';
 import type { View } from '../../cluster/store/view.ts';
 import type { Authority } from './core/schedule.ts';

@@ -3,7 +3,7 @@ import {
   entryNodeTest,
   logsRequests,
   trustedProxiesOf,
-} from '../../../shared/model/https-settings.ts';
+} from '../../../shared/model/routes/https-settings.ts';
 import type { EdgeSupply } from './edge-supply.ts';
 import { certificateKey, choicesIn, storedFor } from './choices.ts';
 import { clusterSpecIn } from './settings.ts';

@@ -4,9 +4,9 @@ import {
   CLIENT_ADDRESS_ERROR_PLUGIN,
   CLIENT_ADDRESS_PLUGIN,
   NO_VISITORS,
-} from '../../../shared/model/client-address.ts';
-import { isLoopback, VIRTUAL_IP_PLUGIN } from '../../../shared/model/engines.ts';
-import { type Plugin, RUNTIME_PLUGIN } from '../../../shared/model/plugins.ts';
+} from '../../../shared/model/networks/client-address.ts';
+import { isLoopback, VIRTUAL_IP_PLUGIN } from '../../../shared/model/nodes/engines.ts';
+import { type Plugin, RUNTIME_PLUGIN } from '../../../shared/model/nodes/plugins.ts';
 
 function problemOf(plugins: readonly Plugin[]): string {
   const runs = (runtime: string): boolean =>

@@ -1,9 +1,9 @@
 /** Which tasks the leader reports as abandoned, over a store in memory. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { TUNNEL_PLUGIN, VIRTUAL_IP_PLUGIN } from '../../../shared/model/engines.ts';
-import { NODE_MESSAGE } from '../../../shared/model/node-status.ts';
-import { HOST_PLUGIN } from '../../../shared/model/plugins.ts';
+import { TUNNEL_PLUGIN, VIRTUAL_IP_PLUGIN } from '../../../shared/model/nodes/engines.ts';
+import { NODE_MESSAGE } from '../../../shared/model/nodes/node-status.ts';
+import { HOST_PLUGIN } from '../../../shared/model/nodes/plugins.ts';
 import { Node, Service, Task } from '../../../shared/wire/gen/objects.ts';
 import { MountType, NodeStatusState, TaskState } from '../../../shared/wire/gen/types.ts';
 import { VolumeMode, VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';

@@ -1,6 +1,6 @@
 /** Finds the tasks that a failover has left on a volume's former home. A failed disk can keep them from stopping. */
-import { dataUses } from '../../../shared/model/data.ts';
-import { isSticky } from '../../../shared/model/volumes.ts';
+import { dataUses } from '../../../shared/model/data/data.ts';
+import { isSticky } from '../../../shared/model/data/volumes.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
 import type { Change } from '../../cluster/store/transaction.ts';
 import type { TaskRow, View } from '../../cluster/store/view.ts';

@@ -1,12 +1,19 @@
 /** The addresses from which this host may send to other nodes, and at which clients reach it. */
 import { existsSync, readFileSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
-import { HOST_ADDRESS_PLUGIN, sourceOf, SOURCES_MAX } from '../../../shared/model/mesh-sources.ts';
+import {
+  HOST_ADDRESS_PLUGIN,
+  sourceOf,
+  SOURCES_MAX,
+} from '../../../shared/model/networks/mesh-sources.ts';
 import { formatAddress } from '../../../shared/model/addresses.ts';
-import { isPublicIpv4 } from '../../../shared/model/network-encryption.ts';
-import { isPublicIpv6, PUBLIC_ADDRESS_PLUGIN } from '../../../shared/model/public-addresses.ts';
-import type { Plugin } from '../../../shared/model/plugins.ts';
-import { isDockerBridge } from '../../../shared/model/tunnels.ts';
+import { isPublicIpv4 } from '../../../shared/model/networks/network-encryption.ts';
+import {
+  isPublicIpv6,
+  PUBLIC_ADDRESS_PLUGIN,
+} from '../../../shared/model/networks/public-addresses.ts';
+import type { Plugin } from '../../../shared/model/nodes/plugins.ts';
+import { isDockerBridge } from '../../../shared/model/networks/tunnels.ts';
 
 const HOST_OR_LINK_LOCAL = /^(?:127\.|::1$|169\.254\.|fe80:)/;
 

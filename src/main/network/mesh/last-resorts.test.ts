@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { NODE_MESSAGE } from '../../../shared/model/node-status.ts';
-import type { TaskCount } from '../../../shared/model/task-counts.ts';
+import { NODE_MESSAGE } from '../../../shared/model/nodes/node-status.ts';
+import type { TaskCount } from '../../../shared/model/networks/task-counts.ts';
 import { NodeStatusState, TaskState } from '../../../shared/wire/gen/types.ts';
 import type { Store, Transaction } from '../../cluster/store/transaction.ts';
 import { BackendFollower, lead } from './testing/backend-feeds.ts';

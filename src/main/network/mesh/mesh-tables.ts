@@ -1,8 +1,8 @@
 /** The routes, names and tunnel tables that the leader last sent to this node, and their stored form. */
 import type { PortSource } from '../../../shared/lanes/mesh.ts';
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
-import { MachineTable } from '../../../shared/model/machine-table.ts';
-import { RouteTable } from '../../../shared/model/route-table.ts';
+import { MachineTable } from '../../../shared/model/networks/machine-table.ts';
+import { RouteTable } from '../../../shared/model/routes/route-table.ts';
 import {
   Neighbours,
   type NeighbourTask,

@@ -1,5 +1,5 @@
 /** The leader's end of `WatchNetworks`, `SyncNetworks` and `ConfirmNetworks`. */
-import { isUnresponsive } from '../../../shared/model/node-status.ts';
+import { isUnresponsive } from '../../../shared/model/nodes/node-status.ts';
 import { Encoded } from '../../../shared/rpc/service.ts';
 import type {
   NetworkChanges,

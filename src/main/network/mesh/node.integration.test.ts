@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import type { MeshPort } from '../../../shared/lanes/mesh.ts';
-import { NO_PORT_OPTIONS } from '../../../shared/model/port-options.ts';
+import { NO_PORT_OPTIONS } from '../../../shared/model/networks/port-options.ts';
 import { RouteChanges } from '../../../shared/wire/gen/routes.ts';
 import { freePort } from '../../../../test/support/cluster.ts';
 import { until } from '../../../../test/support/until.ts';

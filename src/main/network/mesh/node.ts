@@ -12,16 +12,16 @@ import {
   type MeshStop,
   type OpenTask,
 } from '../../../shared/lanes/mesh.ts';
-import type { Bridge, Gate, NamedTask } from '../../../shared/model/named-tasks.ts';
+import type { Bridge, Gate, NamedTask } from '../../../shared/model/networks/named-tasks.ts';
 import {
   gatesOf,
   namedAttachments,
   reportedIdentity,
   resolvesToTasks,
-} from '../../../shared/model/named-places.ts';
+} from '../../../shared/model/networks/named-places.ts';
 import { hasComposeDefaults } from '../../../shared/model/compose-defaults.ts';
-import { RESOLVER_PLUGIN } from '../../../shared/model/node-faults.ts';
-import { isPublicListener } from '../../../shared/model/public-addresses.ts';
+import { RESOLVER_PLUGIN } from '../../../shared/model/nodes/node-faults.ts';
+import { isPublicListener } from '../../../shared/model/networks/public-addresses.ts';
 import { printable } from '../../../shared/restic/output.ts';
 import {
   isLoopback,
@@ -29,7 +29,7 @@ import {
   NFTABLES_ERROR_PLUGIN,
   TUNNEL_PLUGIN,
   VIRTUAL_IP_PLUGIN,
-} from '../../../shared/model/engines.ts';
+} from '../../../shared/model/nodes/engines.ts';
 import { Task } from '../../../shared/wire/gen/objects.ts';
 import {
   type NodeDescription,
@@ -54,9 +54,9 @@ import type { PortProbe } from './port-probe.ts';
 import type { MeshFile } from './mesh-file.ts';
 import type { StatusUpdate, StoredTask } from '../../orchestration/agent/tasks.ts';
 import type { Channel } from '../../cluster/rpc/client.ts';
-import { DRAIN_LABEL } from '../../../shared/model/port-options.ts';
+import { DRAIN_LABEL } from '../../../shared/model/networks/port-options.ts';
 import { parseTimerMs } from '../../../shared/model/quantities.ts';
-import { isBackend } from '../../../shared/model/task-condition.ts';
+import { isBackend } from '../../../shared/model/tasks/task-condition.ts';
 import { hostAddressPlugins, publicAddressPlugins } from './host-addresses.ts';
 
 /** How a node serves published ports. */

@@ -13,8 +13,8 @@ import {
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
 import type { OpenTask } from '../../../shared/lanes/mesh.ts';
 import type { RunningContainer } from '../../../shared/lanes/telemetry.ts';
-import { isLoopback } from '../../../shared/model/engines.ts';
-import { isUp } from '../../../shared/model/task-condition.ts';
+import { isLoopback } from '../../../shared/model/nodes/engines.ts';
+import { isUp } from '../../../shared/model/tasks/task-condition.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import type { EdgeService } from '../../../shared/wire/gen/edge.ts';
 import { Task } from '../../../shared/wire/gen/objects.ts';

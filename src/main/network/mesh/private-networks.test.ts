@@ -6,15 +6,15 @@ import {
   MESH_ALLOW_LABEL,
   withLabel,
 } from '../../../shared/model/cluster-labels.ts';
-import { MESH_PLUGIN, TUNNEL_PLUGIN } from '../../../shared/model/engines.ts';
-import { HOST_ADDRESS_PLUGIN } from '../../../shared/model/mesh-sources.ts';
-import { isEncrypted } from '../../../shared/model/networks.ts';
-import type { Plugin } from '../../../shared/model/plugins.ts';
+import { MESH_PLUGIN, TUNNEL_PLUGIN } from '../../../shared/model/nodes/engines.ts';
+import { HOST_ADDRESS_PLUGIN } from '../../../shared/model/networks/mesh-sources.ts';
+import { isEncrypted } from '../../../shared/model/networks/networks.ts';
+import type { Plugin } from '../../../shared/model/nodes/plugins.ts';
 import { Cluster, Node, Task } from '../../../shared/wire/gen/objects.ts';
 import { RouteChanges } from '../../../shared/wire/gen/routes.ts';
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import { Bench } from '../../orchestration/control/testing/bench.ts';
-import { tunnelProblems } from '../../status/problems/tunnels.ts';
+import { tunnelProblems } from '../../status/problems/network/tunnels.ts';
 import { PortIndex } from './core/port-index.ts';
 import { hostAddressPlugins } from './host-addresses.ts';
 import { MeshTables } from './mesh-tables.ts';

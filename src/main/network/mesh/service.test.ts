@@ -1,7 +1,7 @@
 /** The leader's routes over a store in memory. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { HOST_PLUGIN } from '../../../shared/model/plugins.ts';
+import { HOST_PLUGIN } from '../../../shared/model/nodes/plugins.ts';
 import {
   Network,
   NetworkAttachment,
@@ -16,8 +16,8 @@ import {
   RouteChanges,
 } from '../../../shared/wire/gen/routes.ts';
 import { Annotations, NodeStatusState, TaskState } from '../../../shared/wire/gen/types.ts';
-import { NODE_MESSAGE } from '../../../shared/model/node-status.ts';
-import { RouteTable } from '../../../shared/model/route-table.ts';
+import { NODE_MESSAGE } from '../../../shared/model/nodes/node-status.ts';
+import { RouteTable } from '../../../shared/model/routes/route-table.ts';
 import { realEnv } from '../../env.ts';
 import { openMemoryStore } from '../../cluster/store/testing/memory-log.ts';
 import type { Store, Transaction } from '../../cluster/store/transaction.ts';

@@ -2,7 +2,7 @@
  * The leader's `Routes` service: sends Skein's nodes the backends of published ports and the tasks on their networks,
  * and keeps their reports of the ports that they serve and the peers that they cannot reach.
  */
-import type { NodeCounts } from '../../../shared/model/task-counts.ts';
+import type { NodeCounts } from '../../../shared/model/networks/task-counts.ts';
 import type {
   NodePorts,
   PushedTables,

@@ -10,8 +10,8 @@ import { ask, served, service, TestMesh, TIMEOUT_MS } from '../../../../test/sup
 import { until } from '../../../../test/support/until.ts';
 import { Peers } from '../../../shared/host/peers/peers.ts';
 import { postTables } from '../../../shared/host/peers/pushed-tables.ts';
-import { OUTAGE_PREFIXES } from '../../../shared/model/engine-outage.ts';
-import { MachineTable } from '../../../shared/model/machine-table.ts';
+import { OUTAGE_PREFIXES } from '../../../shared/model/nodes/engine-outage.ts';
+import { MachineTable } from '../../../shared/model/networks/machine-table.ts';
 import { NetworkChanges, PushedTables } from '../../../shared/wire/gen/routes.ts';
 import { NodeStatusState, TaskState } from '../../../shared/wire/gen/types.ts';
 import { testCluster } from '../../cluster/ca/testing/identities.ts';

@@ -6,14 +6,14 @@ import { hash } from 'node:crypto';
 import { createSecureContext } from 'node:tls';
 import { type PeerIdentity, Peers } from '../../../shared/host/peers/peers.ts';
 import { postTables } from '../../../shared/host/peers/pushed-tables.ts';
-import { meshAddress } from '../../../shared/model/engines.ts';
+import { meshAddress } from '../../../shared/model/nodes/engines.ts';
 import {
   isGivenUp,
   isHeld,
   isRestarting,
   isUnresponsive,
-} from '../../../shared/model/node-status.ts';
-import { hasServingTask } from '../../../shared/model/task-condition.ts';
+} from '../../../shared/model/nodes/node-status.ts';
+import { hasServingTask } from '../../../shared/model/tasks/task-condition.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { PushedTables } from '../../../shared/wire/gen/routes.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';

@@ -1,7 +1,7 @@
 /** Tells the leader what a task serves (SVC91, SVC93). */
 import { clientsOf, reachablePorts, readListeners } from '../../../shared/host/listening.ts';
 import { answersRequests } from '../../../shared/host/answers-requests.ts';
-import { SUCCESSION_PORTS_MAX } from '../../../shared/model/succession.ts';
+import { SUCCESSION_PORTS_MAX } from '../../../shared/model/services/succession.ts';
 import { type InspectPortsRequest, InspectPortsResponse } from '../../../shared/wire/gen/routes.ts';
 import type { NodeLinks } from '../../cluster/link/node-links.ts';
 import { implement, type Implementation } from '../../cluster/rpc/service.ts';

@@ -15,7 +15,7 @@ import {
   type Gate,
   type NamedTask,
   namedTask,
-} from '../../../shared/model/named-tasks.ts';
+} from '../../../shared/model/networks/named-tasks.ts';
 import {
   type NeighbourTask,
   NetworkChanges,

@@ -4,12 +4,12 @@
  */
 import { createPrivateKey, createPublicKey, hkdfSync } from 'node:crypto';
 import type { WireGuardKeys } from '../../../shared/lanes/mesh.ts';
-import type { Plugin } from '../../../shared/model/plugins.ts';
+import type { Plugin } from '../../../shared/model/nodes/plugins.ts';
 import {
   TUNNEL_PLUGIN,
   WIREGUARD_KEY_PLUGIN,
   WIREGUARD_TUNNEL,
-} from '../../../shared/model/engines.ts';
+} from '../../../shared/model/nodes/engines.ts';
 import type { NodeIdentity } from '../../cluster/ca/security-context.ts';
 
 const KEY_BYTES = 32;

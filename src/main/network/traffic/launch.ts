@@ -10,7 +10,7 @@ import { isSea } from 'node:sea';
 import { descriptorLimit } from '../../../shared/host/descriptor-limit.ts';
 import { memoryLimitBytes } from '../../../shared/host/memory-budget.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
-import { PROTECTED_MIB } from '../../../shared/model/oom-kills.ts';
+import { PROTECTED_MIB } from '../../../shared/model/nodes/oom-kills.ts';
 import { BUILD_VERSION } from '../../version.ts';
 import { readProcessFile, TRAFFIC_ARGUMENT, trafficDirectory } from './locate.ts';
 

@@ -1,10 +1,10 @@
 /** What the mesh and edge threads have been sent, kept for a new thread, a new process or a returning daemon. */
 import type { EdgeThreadData, ToEdge } from '../../../shared/lanes/edge.ts';
 import type { OpenTask, ToMesh } from '../../../shared/lanes/mesh.ts';
-import { mergeBackends } from '../../../shared/model/edge-backends.ts';
-import { MachineTable } from '../../../shared/model/machine-table.ts';
-import type { Bridge, NamedTask } from '../../../shared/model/named-tasks.ts';
-import { RouteTable } from '../../../shared/model/route-table.ts';
+import { mergeBackends } from '../../../shared/model/routes/edge-backends.ts';
+import { MachineTable } from '../../../shared/model/networks/machine-table.ts';
+import type { Bridge, NamedTask } from '../../../shared/model/networks/named-tasks.ts';
+import { RouteTable } from '../../../shared/model/routes/route-table.ts';
 import { EdgeBackends, EdgeUpdate } from '../../../shared/wire/gen/edge.ts';
 import { NetworkChanges, RouteChanges } from '../../../shared/wire/gen/routes.ts';
 

@@ -5,7 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { abortable } from '../../../shared/kit/abortable.ts';
 import type { Env } from '../../../shared/kit/env.ts';
-import type { StopReason } from '../../../shared/model/node-status.ts';
+import type { StopReason } from '../../../shared/model/nodes/node-status.ts';
 import type { SessionMessage } from '../../../shared/wire/gen/dispatcher.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import {

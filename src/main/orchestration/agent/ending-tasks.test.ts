@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { GATED_LABEL } from '../../../shared/model/volume-guard.ts';
+import { GATED_LABEL } from '../../../shared/model/data/volume-guard.ts';
 import { Task } from '../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
 import { endingAmong } from './ending-tasks.ts';

@@ -1,5 +1,5 @@
 /** Which tasks must have stopped before another task may write to their volumes (VAPI16). */
-import { GATED_LABEL } from '../../../shared/model/volume-guard.ts';
+import { GATED_LABEL } from '../../../shared/model/data/volume-guard.ts';
 import { Task } from '../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
 

@@ -3,7 +3,7 @@
  * that it is listed, and rejects assigned tasks with an explanation.
  */
 import { arch, hostname } from 'node:os';
-import { RUNTIME_NONE, RUNTIME_PLUGIN } from '../../../shared/model/plugins.ts';
+import { RUNTIME_NONE, RUNTIME_PLUGIN } from '../../../shared/model/nodes/plugins.ts';
 import { timestampOf } from '../../../shared/model/time.ts';
 import type { Env } from '../../../shared/kit/env.ts';
 import { Task } from '../../../shared/wire/gen/objects.ts';

@@ -8,9 +8,9 @@ import {
   counterFileOf,
 } from '../../../shared/host/oom-kills.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
-import { OOM_KILLS } from '../../../shared/model/oom-kills.ts';
-import { taskCause } from '../../../shared/model/task-cause.ts';
-import { HOST_SERIES } from '../../../shared/model/usage.ts';
+import { OOM_KILLS } from '../../../shared/model/nodes/oom-kills.ts';
+import { taskCause } from '../../../shared/model/tasks/task-cause.ts';
+import { HOST_SERIES } from '../../../shared/model/monitoring/usage.ts';
 import { Task } from '../../../shared/wire/gen/objects.ts';
 import { TaskState, type TaskStatus } from '../../../shared/wire/gen/types.ts';
 import type { OomKill } from '../../../shared/wire/gen/usage.ts';

@@ -4,7 +4,7 @@ import { mkdtempDisposable, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { CAUSE_WORDS } from '../../../shared/model/task-cause.ts';
+import { CAUSE_WORDS } from '../../../shared/model/tasks/task-cause.ts';
 import { Config, Task } from '../../../shared/wire/gen/objects.ts';
 import type { ContainerSpec } from '../../../shared/wire/gen/specs.ts';
 import {

@@ -3,10 +3,10 @@
  * the leader may have replaced them, and replaces them otherwise.
  */
 import type { ResumeDecision } from '../../../shared/lanes/tasks.ts';
-import { isVolume } from '../../../shared/model/data.ts';
-import { writesDataBind } from '../../../shared/model/node-data.ts';
-import { whyRunsOnce } from '../../../shared/model/run-once.ts';
-import { CAUSE_WORDS } from '../../../shared/model/task-cause.ts';
+import { isVolume } from '../../../shared/model/data/data.ts';
+import { writesDataBind } from '../../../shared/model/data/node-data.ts';
+import { whyRunsOnce } from '../../../shared/model/services/run-once.ts';
+import { CAUSE_WORDS } from '../../../shared/model/tasks/task-cause.ts';
 import { Config, Task } from '../../../shared/wire/gen/objects.ts';
 import type { ContainerSpec } from '../../../shared/wire/gen/specs.ts';
 import { RestartPolicyRestartCondition, TaskState } from '../../../shared/wire/gen/types.ts';

@@ -2,7 +2,7 @@
  * One session with a manager, made of four concurrent streams. When any of them ends, the session
  * ends and the agent opens another.
  */
-import type { StopReason } from '../../../shared/model/node-status.ts';
+import type { StopReason } from '../../../shared/model/nodes/node-status.ts';
 import { durationMs } from '../../../shared/model/time.ts';
 import { setTimeout as sleep } from 'node:timers/promises';
 import {

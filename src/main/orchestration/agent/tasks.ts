@@ -15,8 +15,8 @@ import {
   type ApiSocketMode,
   NO_MANAGER,
   type SocketOffer,
-} from '../../../shared/model/docker-socket.ts';
-import type { Bridge, NamedTask } from '../../../shared/model/named-tasks.ts';
+} from '../../../shared/model/tasks/docker-socket.ts';
+import type { Bridge, NamedTask } from '../../../shared/model/networks/named-tasks.ts';
 import {
   threadOf,
   type ControllerCalls,

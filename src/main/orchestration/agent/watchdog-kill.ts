@@ -1,7 +1,7 @@
 /** Finds the last kill of this node by systemd's watchdog. Only the journal keeps a unit's result after its restart. */
 import { run } from '../../../shared/host/run.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
-import { OOM_KILLS } from '../../../shared/model/oom-kills.ts';
+import { OOM_KILLS } from '../../../shared/model/nodes/oom-kills.ts';
 import type { Log } from '../../log.ts';
 
 /** 0 if there was none in the last day. Never rejects. */

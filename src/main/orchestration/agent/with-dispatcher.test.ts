@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { before, describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { NODE_MESSAGE } from '../../../shared/model/node-status.ts';
+import { NODE_MESSAGE } from '../../../shared/model/nodes/node-status.ts';
 import { NodeStatusState, TaskState, TaskStatus } from '../../../shared/wire/gen/types.ts';
 import { testCluster, type TestCluster } from '../../cluster/ca/testing/identities.ts';
 import { Role } from '../../cluster/rpc/authorise.ts';

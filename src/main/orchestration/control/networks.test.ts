@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { initialNetworkSpecs } from '../../../shared/model/networks.ts';
+import { initialNetworkSpecs } from '../../../shared/model/networks/networks.ts';
 import { Network, Service, Task } from '../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
 import { Code } from '../../../shared/rpc/errors.ts';

@@ -4,7 +4,7 @@ import {
   needsIngress,
   networkConflictProblems,
 } from '../../../shared/model/checks/conflict-checks.ts';
-import { isIngressNetwork, isPredefinedNetwork } from '../../../shared/model/networks.ts';
+import { isIngressNetwork, isPredefinedNetwork } from '../../../shared/model/networks/networks.ts';
 import {
   type CreateNetworkRequest,
   type GetNetworkRequest,
@@ -29,7 +29,7 @@ import {
   encryptsNewNetworks,
   isPlainByOmission,
   withDefaultEncryption,
-} from '../../../shared/model/network-encryption.ts';
+} from '../../../shared/model/networks/network-encryption.ts';
 
 type NetworkHandlers = Pick<
   Handlers<'Control'>,

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { withEngineManagers } from '../../../shared/model/engine-managers.ts';
+import { withEngineManagers } from '../../../shared/model/nodes/engine-managers.ts';
 import { test } from 'node:test';
 import { Cluster, Node, Task } from '../../../shared/wire/gen/objects.ts';
 import {

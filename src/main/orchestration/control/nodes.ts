@@ -1,8 +1,8 @@
 /** Nodes: get, list, update, remove (CTL20 to CTL26). They are created by joining. */
 import { X509Certificate } from 'node:crypto';
-import { RUNTIME_PLUGIN } from '../../../shared/model/plugins.ts';
+import { RUNTIME_PLUGIN } from '../../../shared/model/nodes/plugins.ts';
 import { labelsProblems } from '../../../shared/model/checks/name-checks.ts';
-import { allowsEngineManagers, HOW_TO_ALLOW } from '../../../shared/model/engine-managers.ts';
+import { allowsEngineManagers, HOW_TO_ALLOW } from '../../../shared/model/nodes/engine-managers.ts';
 import { timestampOf } from '../../../shared/model/time.ts';
 import {
   RemoveNodeResponse,

@@ -1,6 +1,6 @@
 /** The `Operator` calls that plan a rebalancing and begin one move. */
-import { awaitsOthers, NODE_MESSAGE } from '../../../shared/model/node-status.ts';
-import { MOVES_MAX } from '../../../shared/model/rebalance.ts';
+import { awaitsOthers, NODE_MESSAGE } from '../../../shared/model/nodes/node-status.ts';
+import { MOVES_MAX } from '../../../shared/model/placement/rebalance.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { failedPrecondition, found, invalidArgument } from '../../../shared/rpc/refusals.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';

@@ -1,19 +1,19 @@
 /** Checks the secrets and configs that services reference: they must exist while in use. */
 import { circleProblem } from '../../../shared/model/checks/conflict-checks.ts';
 import { circleOf, needsOf } from '../../../shared/model/depends-on.ts';
-import { SCHEDULE_LABEL } from '../../../shared/model/schedule.ts';
+import { SCHEDULE_LABEL } from '../../../shared/model/services/schedule.ts';
 import type { Secret, Service } from '../../../shared/wire/gen/objects.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { scheduleProblem } from '../../../shared/spec/cron.ts';
 import type { RpcError } from '../../../shared/rpc/errors.ts';
 import type { View } from '../../cluster/store/view.ts';
 import { invalidArgument } from '../../../shared/rpc/refusals.ts';
-import { usersInSecret } from '../../../shared/model/htpasswd.ts';
-import { ANY_ROUTE } from '../../../shared/model/http-routes.ts';
-import { routeSecretNames } from '../../../shared/model/route-access.ts';
-import { concurrencyOf } from '../../../shared/model/data-sharing.ts';
-import { containerLabelsOf, joinsOf } from '../../../shared/model/host-access.ts';
-import { isRun } from '../../../shared/model/runs.ts';
+import { usersInSecret } from '../../../shared/model/routes/htpasswd.ts';
+import { ANY_ROUTE } from '../../../shared/model/routes/http-routes.ts';
+import { routeSecretNames } from '../../../shared/model/routes/route-access.ts';
+import { concurrencyOf } from '../../../shared/model/data/data-sharing.ts';
+import { containerLabelsOf, joinsOf } from '../../../shared/model/tasks/host-access.ts';
+import { isRun } from '../../../shared/model/services/runs.ts';
 import { startedSpec } from '../../../shared/model/stopped.ts';
 
 type Named = { readonly spec: { readonly annotations: { readonly name: string } } };

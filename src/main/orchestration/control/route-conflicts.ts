@@ -6,7 +6,7 @@ import {
   routeConflictProblems,
   usesProxyPorts,
 } from '../../../shared/model/checks/route-checks.ts';
-import { ANY_ROUTE } from '../../../shared/model/http-routes.ts';
+import { ANY_ROUTE } from '../../../shared/model/routes/http-routes.ts';
 import { refuseProblems } from '../../../shared/rpc/refusals.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';

@@ -1,5 +1,5 @@
 /** The `Runs` service. The manager derives a run's spec from a stored service, or from a spec that the caller could deploy. */
-import { isRun } from '../../../shared/model/runs.ts';
+import { isRun } from '../../../shared/model/services/runs.ts';
 import { failedPrecondition, found } from '../../../shared/rpc/refusals.ts';
 import type { Handlers } from '../../cluster/rpc/service.ts';
 import type { ControlContext } from './context.ts';

@@ -1,5 +1,5 @@
 /** Counts a service's running and desired tasks from rows, without decoding them. */
-import { isNodeDown, isUp } from '../../../shared/model/task-condition.ts';
+import { isNodeDown, isUp } from '../../../shared/model/tasks/task-condition.ts';
 import type {
   ListServiceStatusesRequest,
   ListServiceStatusesResponse,

@@ -15,7 +15,7 @@ import {
   HOST_ACCESS_CONSTRAINT,
   HOST_LABEL_PREFIX,
   JOIN_CONSTRAINT,
-} from '../../../shared/model/host-access.ts';
+} from '../../../shared/model/tasks/host-access.ts';
 
 type Spec = Init<ServiceSpec>;
 

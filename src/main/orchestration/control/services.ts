@@ -6,14 +6,14 @@ import {
   portProblems,
 } from '../../../shared/model/checks/conflict-checks.ts';
 import { isJob, serviceProblems } from '../../../shared/model/checks/service-checks.ts';
-import { withSocketGuard } from '../../../shared/model/docker-socket.ts';
+import { withSocketGuard } from '../../../shared/model/tasks/docker-socket.ts';
 import { runtimeName } from '../../../shared/model/names.ts';
-import { awaitsFirstRun, scheduleOf } from '../../../shared/model/schedule.ts';
-import { withDefaults } from '../../../shared/model/service-defaults.ts';
-import { missingReferences } from '../../../shared/model/spec-references.ts';
+import { awaitsFirstRun, scheduleOf } from '../../../shared/model/services/schedule.ts';
+import { withDefaults } from '../../../shared/model/services/service-defaults.ts';
+import { missingReferences } from '../../../shared/model/services/spec-references.ts';
 import { isStopped, startedSpec, stoppedSpec } from '../../../shared/model/stopped.ts';
 import { timestampOf } from '../../../shared/model/time.ts';
-import { updatedService } from '../../../shared/model/updated-service.ts';
+import { updatedService } from '../../../shared/model/services/updated-service.ts';
 import {
   RemoveServiceResponse,
   type CreateServiceRequest,
@@ -25,7 +25,7 @@ import {
 } from '../../../shared/wire/gen/control.ts';
 import { Service } from '../../../shared/wire/gen/objects.ts';
 import type { FailedUpdate } from '../../../shared/wire/gen/operator.ts';
-import { withCause } from '../../../shared/model/rollback-cause.ts';
+import { withCause } from '../../../shared/model/services/rollback-cause.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import {
   JobStatus,
@@ -56,8 +56,8 @@ import {
 import { inWords } from './store-errors.ts';
 import { refuseRouteConflicts } from './route-conflicts.ts';
 import { noteNewBinds } from '../../workloads/volumes/node-data/stored.ts';
-import { withRouteFallbacks } from '../../../shared/model/route-fallbacks.ts';
-import { isRun } from '../../../shared/model/runs.ts';
+import { withRouteFallbacks } from '../../../shared/model/routes/route-fallbacks.ts';
+import { isRun } from '../../../shared/model/services/runs.ts';
 import { refuseUnfenceable } from '../../workloads/volumes/leases/refusals.ts';
 import { hasSucceeded, withNextRun } from '../../workloads/releases/jobs.ts';
 import { inheritVolumes } from '../../workloads/volumes/node-data/attach.ts';

@@ -6,7 +6,7 @@
  * read, and one removed by then is omitted. The response is built from stored bytes; a task is
  * decoded only if a filter requires it.
  */
-import { isDirty } from '../../../shared/model/dirty.ts';
+import { isDirty } from '../../../shared/model/services/dirty.ts';
 import { runtimeName, taskName } from '../../../shared/model/names.ts';
 import { ListTasksRequestFilters } from '../../../shared/wire/gen/control.ts';
 import { Encoded } from '../../../shared/rpc/service.ts';

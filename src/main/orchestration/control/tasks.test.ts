@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fc } from '../../../../test/support/fast-check.ts';
-import { isDirty } from '../../../shared/model/dirty.ts';
+import { isDirty } from '../../../shared/model/services/dirty.ts';
 import { runtimeName, taskName } from '../../../shared/model/names.ts';
 import { ListTasksRequestFilters, ListTasksResponse } from '../../../shared/wire/gen/control.ts';
 import { Node, Service, Task } from '../../../shared/wire/gen/objects.ts';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { RESTART_DEFAULT_LABEL } from '../../../shared/model/default-restart.ts';
-import { JOIN_LABEL } from '../../../shared/model/host-access.ts';
-import { RUNTIME_PLUGIN } from '../../../shared/model/plugins.ts';
+import { RESTART_DEFAULT_LABEL } from '../../../shared/model/services/default-restart.ts';
+import { JOIN_LABEL } from '../../../shared/model/tasks/host-access.ts';
+import { RUNTIME_PLUGIN } from '../../../shared/model/nodes/plugins.ts';
 import { Service } from '../../../shared/wire/gen/objects.ts';
 import { RestartPolicyRestartCondition, TaskState } from '../../../shared/wire/gen/types.ts';
 import { Bench } from './testing/bench.ts';

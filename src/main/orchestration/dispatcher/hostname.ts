@@ -1,5 +1,5 @@
 /** Keeps invalid host names out of the store, without locking out a node that is already a member. */
-import { hostnameProblem } from '../../../shared/model/hostname.ts';
+import { hostnameProblem } from '../../../shared/model/nodes/hostname.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import type { NodeDescription } from '../../../shared/wire/gen/types.ts';
 import type { Log } from '../../log.ts';

@@ -5,7 +5,7 @@ import { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeStatusState, TaskState } from '../../../shared/wire/gen/types.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import { Code } from '../../../shared/rpc/errors.ts';
-import { NODE_MESSAGE } from '../../../shared/model/node-status.ts';
+import { NODE_MESSAGE } from '../../../shared/model/nodes/node-status.ts';
 import { Bench } from './testing/bench.ts';
 import { status } from './testing/calls.ts';
 

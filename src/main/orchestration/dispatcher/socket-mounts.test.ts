@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { mountsOf, SOCKET_LABEL } from '../../../shared/model/docker-socket.ts';
-import { withHandingBack, withLocalManager } from '../../../shared/model/local-manager.ts';
+import { mountsOf, SOCKET_LABEL } from '../../../shared/model/tasks/docker-socket.ts';
+import { withHandingBack, withLocalManager } from '../../../shared/model/nodes/local-manager.ts';
 import { Node } from '../../../shared/wire/gen/objects.ts';
 import { MountType, NodeRole } from '../../../shared/wire/gen/types.ts';
 import type { Transaction } from '../../cluster/store/transaction.ts';

@@ -5,9 +5,9 @@ import {
   socketFile,
   socketModeOf,
   withSocketMounts,
-} from '../../../shared/model/docker-socket.ts';
-import { isEngineNode } from '../../../shared/model/engines.ts';
-import { isHandingBack, localManagerOf } from '../../../shared/model/local-manager.ts';
+} from '../../../shared/model/tasks/docker-socket.ts';
+import { isEngineNode } from '../../../shared/model/nodes/engines.ts';
+import { isHandingBack, localManagerOf } from '../../../shared/model/nodes/local-manager.ts';
 import type { Node, Task } from '../../../shared/wire/gen/objects.ts';
 import { type Mount, NodeRole } from '../../../shared/wire/gen/types.ts';
 import type { TaskRow, View } from '../../cluster/store/view.ts';

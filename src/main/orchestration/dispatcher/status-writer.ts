@@ -11,9 +11,9 @@ import { TaskState, type TaskStatus } from '../../../shared/wire/gen/types.ts';
 import type { Cancel, Turns } from '../../base/kit/turns.ts';
 import type { Store } from '../../cluster/store/transaction.ts';
 import { withGuardExplained } from '../../workloads/volumes/guard.ts';
-import { MOVE_FAILED } from '../../../shared/model/rebalance.ts';
+import { MOVE_FAILED } from '../../../shared/model/placement/rebalance.ts';
 import { timestampOf } from '../../../shared/model/time.ts';
-import { EXITED_WAITING_LABEL } from '../../../shared/model/task-cause.ts';
+import { EXITED_WAITING_LABEL } from '../../../shared/model/tasks/task-cause.ts';
 import { isWaitingExit } from './core/waiting-exits.ts';
 import { Traffic } from './traffic.ts';
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { until } from '../../../../test/support/until.ts';
-import { RUNTIME_PLUGIN } from '../../../shared/model/plugins.ts';
+import { RUNTIME_PLUGIN } from '../../../shared/model/nodes/plugins.ts';
 import { Code, hasCode } from '../../../shared/rpc/errors.ts';
 import type { CompanionUpdate } from '../../../shared/wire/gen/companions.ts';
 import { Node, Task } from '../../../shared/wire/gen/objects.ts';

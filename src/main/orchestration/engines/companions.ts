@@ -1,8 +1,8 @@
 /** The leader's `Companions` service. It keeps them in memory; they connect again to the next leader. */
-import { COMPANION } from '../../../shared/model/companion.ts';
-import { companionAddress, isEngineNode } from '../../../shared/model/engines.ts';
-import { ANY_ROUTE } from '../../../shared/model/http-routes.ts';
-import { routedPorts } from '../../../shared/model/routed-ports.ts';
+import { COMPANION } from '../../../shared/model/nodes/companion.ts';
+import { companionAddress, isEngineNode } from '../../../shared/model/nodes/engines.ts';
+import { ANY_ROUTE } from '../../../shared/model/routes/http-routes.ts';
+import { routedPorts } from '../../../shared/model/routes/routed-ports.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import {
   type Companion,

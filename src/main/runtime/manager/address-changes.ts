@@ -3,7 +3,7 @@
  * have moved, this manager is the only one that those workers can find (NODE23).
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { NODE_MESSAGE } from '../../../shared/model/node-status.ts';
+import { NODE_MESSAGE } from '../../../shared/model/nodes/node-status.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import type { Log } from '../../log.ts';

@@ -4,12 +4,12 @@
  * half a cluster.
  */
 import { durationOf } from '../../../shared/model/time.ts';
-import { initialNetworkSpecs } from '../../../shared/model/networks.ts';
+import { initialNetworkSpecs } from '../../../shared/model/networks/networks.ts';
 import type { Env } from '../../../shared/kit/env.ts';
 import { Cluster, Network, Node } from '../../../shared/wire/gen/objects.ts';
 import { type NodeSpecAvailability, NodeSpecMembership } from '../../../shared/wire/gen/specs.ts';
 import { NodeRole } from '../../../shared/wire/gen/types.ts';
-import { BLOCK_PREFIX, NEW_CLUSTER_POOL } from '../../../shared/model/address-pools.ts';
+import { BLOCK_PREFIX, NEW_CLUSTER_POOL } from '../../../shared/model/networks/address-pools.ts';
 import { clusterRootCa, ownCertificate } from '../../cluster/ca/bootstrap.ts';
 import type { RootCa } from '../../cluster/ca/root.ts';
 import type { NodeIdentity } from '../../cluster/ca/security-context.ts';

@@ -81,7 +81,7 @@ import { releasesService } from '../../workloads/releases/component.ts';
 import { releaseJudge } from '../../workloads/releases/judge.ts';
 import { hasImage } from '../../workloads/images/stored.ts';
 import { runHandlers } from '../../orchestration/control/runs.ts';
-import { LEASE_CALL_MS } from '../../../shared/model/volume-failover.ts';
+import { LEASE_CALL_MS } from '../../../shared/model/data/volume-failover.ts';
 import { LeaseBoard } from '../../workloads/volumes/leases/lease-board.ts';
 import { leasedVolumes } from '../../workloads/volumes/leases/leased-volumes.ts';
 import { Dns } from '../../network/dns/component.ts';

@@ -1,5 +1,5 @@
 /** The managers of the cluster by node, as the store, raft and the network together know them. */
-import { allowsEngineManagers } from '../../../shared/model/engine-managers.ts';
+import { allowsEngineManagers } from '../../../shared/model/nodes/engine-managers.ts';
 import {
   NodeRole,
   RaftMemberStatusReachability,

@@ -6,9 +6,12 @@
  */
 import { join } from 'node:path';
 import type { MeshStop } from '../../../shared/lanes/mesh.ts';
-import { hostOf } from '../../../shared/model/engines.ts';
-import { ADDRESS_LOST_PLUGIN, MANAGER_STOPPED_PLUGIN } from '../../../shared/model/node-faults.ts';
-import type { StopReason } from '../../../shared/model/node-status.ts';
+import { hostOf } from '../../../shared/model/nodes/engines.ts';
+import {
+  ADDRESS_LOST_PLUGIN,
+  MANAGER_STOPPED_PLUGIN,
+} from '../../../shared/model/nodes/node-faults.ts';
+import type { StopReason } from '../../../shared/model/nodes/node-status.ts';
 import { failedPrecondition } from '../../../shared/rpc/refusals.ts';
 import { Peer } from '../../../shared/wire/gen/types.ts';
 import { Remotes } from '../../orchestration/agent/core/remotes.ts';

@@ -1,6 +1,6 @@
 /** What a node offers beside what its machine has: the operator's labels and resources. */
 import type { ExecutorChoice } from '../../../shared/lanes/tasks.ts';
-import type { Refusable } from '../../../shared/model/host-refusals.ts';
+import type { Refusable } from '../../../shared/model/placement/host-refusals.ts';
 import type { GenericResource, NodeDescription } from '../../../shared/wire/gen/types.ts';
 import type { AgentControllers } from '../../orchestration/agent/agent.ts';
 

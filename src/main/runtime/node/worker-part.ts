@@ -1,6 +1,6 @@
 /** Starts the components that every node runs for its tasks in order, and connects them to the managers through the agent. */
 import { join } from 'node:path';
-import type { StopReason } from '../../../shared/model/node-status.ts';
+import type { StopReason } from '../../../shared/model/nodes/node-status.ts';
 import {
   Agent,
   type AgentControllers,
@@ -18,7 +18,7 @@ import { PeersFile } from './peers-file.ts';
 import { Reboot } from '../../orchestration/agent/reboot.ts';
 import { readBootId, ResumeFile } from '../../orchestration/agent/resume-file.ts';
 import { REAL_TURNS } from '../../base/kit/turns.ts';
-import { VERSION_PLUGIN } from '../../../shared/model/node-version.ts';
+import { VERSION_PLUGIN } from '../../../shared/model/nodes/node-version.ts';
 import { BUILD_VERSION } from '../../version.ts';
 import { WorkerLeases } from '../../workloads/volumes/leases/node-leases.ts';
 import type { WorkerComponent, WorkerContext, WorkerOptions } from './worker/context.ts';

@@ -1,6 +1,6 @@
 /** Fetches the cluster's state from a backup target, for `skein cluster restore --from`. */
 import { BackupRepository } from '../../../shared/wire/gen/backups.ts';
-import { CLUSTER_REPOSITORY } from '../../../shared/model/backups.ts';
+import { CLUSTER_REPOSITORY } from '../../../shared/model/backups/backups.ts';
 import { hasFailure } from '../../../shared/restic/output.ts';
 import type { Snapshot } from '../../../shared/restic/repository.ts';
 import { localRepository } from '../../workloads/volumes/backups/local-restic.ts';

@@ -1,11 +1,11 @@
 /** What the `skein` command reads besides a stack's own objects. It is open to deployers, and to tokens over SSH. */
-import { labelledRoutes } from '../../../shared/model/http-routes.ts';
+import { labelledRoutes } from '../../../shared/model/routes/http-routes.ts';
 import { SERVICES } from '../../../shared/wire/gen/services.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import type { WatchMessageEvent } from '../../../shared/wire/gen/watch.ts';
 import { Ownership } from './deployer/ownership.ts';
 import { rule, type StackRule, type StackScope } from './stack-scope.ts';
-import { stackPolicyName } from '../../../shared/model/stack-policy.ts';
+import { stackPolicyName } from '../../../shared/model/data/stack-policy.ts';
 
 export const withOwnership = <T>(scope: StackScope, read: (own: Ownership) => T): T =>
   scope.view((view) => read(new Ownership(view, scope.token)));

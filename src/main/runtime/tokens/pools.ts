@@ -1,7 +1,7 @@
 /** The part of each pool of calls that tokens may use. The rest is reserved for the control socket (TOK20). */
 import { Shares } from '../../../shared/host/peers/core/shares.ts';
 import { CALL_POOLS } from '../../../shared/model/call-pools.ts';
-import { ACCESS_LIMITS } from '../../../shared/model/task-access.ts';
+import { ACCESS_LIMITS } from '../../../shared/model/tasks/task-access.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { SERVICES } from '../../../shared/wire/gen/services.ts';
 import type { ApiToken } from '../../../shared/wire/gen/tokens.ts';

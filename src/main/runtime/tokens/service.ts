@@ -1,5 +1,5 @@
 /** The `Tokens` service: creates, lists and removes API tokens. */
-import { hostNameOf } from '../../../shared/model/route-syntax.ts';
+import { hostNameOf } from '../../../shared/model/routes/route-syntax.ts';
 import { durationMs, timestampOf } from '../../../shared/model/time.ts';
 import { TOKEN_PERMISSIONS, TOKEN_ROLES } from '../../../shared/model/tokens.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';

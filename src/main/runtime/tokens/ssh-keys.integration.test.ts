@@ -8,7 +8,7 @@ import { Node } from '../../../shared/wire/gen/objects.ts';
 import { ApiToken, ReportSshHostRequest } from '../../../shared/wire/gen/tokens.ts';
 import { NodeRole } from '../../../shared/wire/gen/types.ts';
 import { silentLog } from '../../log.ts';
-import { missingSshKeys } from '../../status/problems/ssh-keys.ts';
+import { missingSshKeys } from '../../status/problems/nodes/ssh-keys.ts';
 import { authorizedLine, keyText } from '../../cluster/ssh/authorized-key.ts';
 import { sampleKey } from '../../cluster/ssh/testing/keys.ts';
 import { clock, open } from '../../cluster/store/testing/store-kit.ts';

@@ -1,6 +1,10 @@
 /** Validates the settings of an alert. No message repeats the URL. */
-import { ALERT_TYPES, ALERT_URL_LENGTH_MAX, isAlertType } from '../../../shared/model/alerts.ts';
-import { PROBLEM_CODES } from '../../../shared/model/problems.ts';
+import {
+  ALERT_TYPES,
+  ALERT_URL_LENGTH_MAX,
+  isAlertType,
+} from '../../../shared/model/monitoring/alerts.ts';
+import { PROBLEM_CODES } from '../../../shared/model/monitoring/problems.ts';
 import { durationMs } from '../../../shared/model/time.ts';
 import type { AddAlertRequest } from '../../../shared/wire/gen/alerts.ts';
 

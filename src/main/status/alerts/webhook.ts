@@ -1,7 +1,7 @@
 /** Posts a message to an alert's URL. No result contains a part of the URL or of the response. */
 import { createHmac } from 'node:crypto';
 import { httpRequest, HttpTimeoutError } from '../../../shared/host/http.ts';
-import { isAlertType } from '../../../shared/model/alerts.ts';
+import { isAlertType } from '../../../shared/model/monitoring/alerts.ts';
 import type { AlertMessage, StoredAlert } from '../../../shared/wire/gen/alerts.ts';
 import { type Origin, type Payload, PAYLOADS } from './core/payload.ts';
 

@@ -1,10 +1,13 @@
 /** The series of services, nodes and problems, from this manager's copy of the store. */
 import { X509Certificate } from 'node:crypto';
 import { WeakCache } from '../../../shared/kit/weak-cache.ts';
-import { engineOutageOf } from '../../../shared/model/engine-outage.ts';
-import { PROBLEM_CODES } from '../../../shared/model/problems.ts';
-import { ENDPOINT_STATES, SERVICE_STATES } from '../../../shared/model/service-condition.ts';
-import { isUp, taskCondition } from '../../../shared/model/task-condition.ts';
+import { engineOutageOf } from '../../../shared/model/nodes/engine-outage.ts';
+import { PROBLEM_CODES } from '../../../shared/model/monitoring/problems.ts';
+import {
+  ENDPOINT_STATES,
+  SERVICE_STATES,
+} from '../../../shared/model/services/service-condition.ts';
+import { isUp, taskCondition } from '../../../shared/model/tasks/task-condition.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';
 import type { Node, Service } from '../../../shared/wire/gen/objects.ts';

@@ -1,11 +1,11 @@
 /** Answers `GetMetrics`. Only the figures of volumes' captures need a leader. */
-import { isEngineNode } from '../../../shared/model/engines.ts';
+import { isEngineNode } from '../../../shared/model/nodes/engines.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { found } from '../../../shared/rpc/refusals.ts';
 import type { GetRequestCountsResponse } from '../../../shared/wire/gen/edge.ts';
 import type { GetMetricsRequest, MetricFamily } from '../../../shared/wire/gen/metrics.ts';
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
-import { capturedVolumes } from '../problems/captured-volumes.ts';
+import { capturedVolumes } from '../problems/data/captured-volumes.ts';
 import {
   addConditions,
   addNodes,
@@ -20,7 +20,7 @@ import { nodeNames } from './node-names.ts';
 import { addHost, addResponses, addTasks } from './node-series.ts';
 import { isReporter } from './reporter.ts';
 import type { MetricsSources } from './sources.ts';
-import { reportedPools } from '../problems/pools.ts';
+import { reportedPools } from '../problems/data/pools.ts';
 import { addPools } from './pool-series.ts';
 import { addVolumes } from './volume-series.ts';
 

@@ -7,8 +7,11 @@ import { test } from 'node:test';
 import { startWithConsole } from '../../../../test/support/http-api.ts';
 import { Nodes, TIMEOUT_MS } from '../../../../test/support/nodes.ts';
 import { until } from '../../../../test/support/until.ts';
-import { METRICS_PATH_LABEL, METRICS_PORT_LABEL } from '../../../shared/model/metrics.ts';
-import { EXEC_LABEL } from '../../../shared/model/task-access.ts';
+import {
+  METRICS_PATH_LABEL,
+  METRICS_PORT_LABEL,
+} from '../../../shared/model/monitoring/metrics.ts';
+import { EXEC_LABEL } from '../../../shared/model/tasks/task-access.ts';
 import { NodeRole } from '../../../shared/wire/gen/types.ts';
 import { connect, createToken, findRunningTask, findService, readMetrics } from '../../api.ts';
 import type { Node } from '../../runtime/node/node.ts';

@@ -1,5 +1,5 @@
 /** The series of one node's host and tasks. No label has a task's ID: each restart would add new series. */
-import { LATENCY_BOUNDS_MS } from '../../../shared/model/metrics.ts';
+import { LATENCY_BOUNDS_MS } from '../../../shared/model/monitoring/metrics.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';
 import type { RequestCounts } from '../../../shared/wire/gen/edge.ts';
 import type { HostUsage, TaskUsage } from '../../../shared/wire/gen/usage.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { METRICS_PORT_LABEL } from '../../../shared/model/metrics.ts';
+import { METRICS_PORT_LABEL } from '../../../shared/model/monitoring/metrics.ts';
 import { Code } from '../../../shared/rpc/errors.ts';
 import { Node, Service, Task } from '../../../shared/wire/gen/objects.ts';
 import { NodeStatusState, TaskState } from '../../../shared/wire/gen/types.ts';

@@ -1,6 +1,6 @@
 /** What Prometheus should scrape. A target that should answer and cannot stays listed, so that it shows as down. */
-import { isEngineNode } from '../../../shared/model/engines.ts';
-import { declaresMetrics } from '../../../shared/model/metrics.ts';
+import { isEngineNode } from '../../../shared/model/nodes/engines.ts';
+import { declaresMetrics } from '../../../shared/model/monitoring/metrics.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';
 import type { ScrapeTarget } from '../../../shared/wire/gen/metrics.ts';
 import type { Node, Service } from '../../../shared/wire/gen/objects.ts';

@@ -8,7 +8,7 @@ import {
   type MetricsEndpoint,
   metricsEndpointOf,
   SCRAPE_LIMITS,
-} from '../../../shared/model/metrics.ts';
+} from '../../../shared/model/monitoring/metrics.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import type { ScrapeTaskResponse } from '../../../shared/wire/gen/metrics.ts';
 import { NodeStatusState, TaskState } from '../../../shared/wire/gen/types.ts';

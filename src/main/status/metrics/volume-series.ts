@@ -1,8 +1,8 @@
 /** How old the newest backup, standby copy and proven restore of each volume are, and what its captures cost. */
 import { durationMs, millisOf } from '../../../shared/model/time.ts';
-import { newestCopyOf } from '../../../shared/model/volume-moves.ts';
+import { newestCopyOf } from '../../../shared/model/data/volume-moves.ts';
 import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
-import { stackOfVolume } from '../problems/volumes.ts';
+import { stackOfVolume } from '../problems/data/volumes.ts';
 import type { View } from '../../cluster/store/view.ts';
 import { backupStateOf, drillHealthOf } from '../../workloads/volumes/backup-state.ts';
 import { volumeRecords } from '../../workloads/volumes/stored.ts';

@@ -1,5 +1,5 @@
 /** Alerts whose last delivery failed. */
-import { skeinCommand } from '../../../shared/client/diagnosis.ts';
+import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { allAlerts, stateOf } from '../alerts/stored.ts';
 import type { View } from '../../cluster/store/view.ts';
 import type { StoreContext } from './context.ts';

@@ -1,8 +1,8 @@
 /** Routed and published TCP ports on which serving tasks do not listen, as the nodes' port probes report them. */
-import { skeinCommand } from '../../../shared/client/diagnosis.ts';
-import { portsOfService } from '../../../shared/client/published-ports.ts';
-import { ANY_ROUTE } from '../../../shared/model/http-routes.ts';
-import { routedPorts } from '../../../shared/model/routed-ports.ts';
+import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
+import { portsOfService } from '../../../shared/client/diagnosis/published-ports.ts';
+import { ANY_ROUTE } from '../../../shared/model/routes/http-routes.ts';
+import { routedPorts } from '../../../shared/model/routes/routed-ports.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import type { ClosedPorts, ProbeSummary } from '../../../shared/wire/gen/routes.ts';
 import { SERVICES } from '../../../shared/wire/gen/services.ts';

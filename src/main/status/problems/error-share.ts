@@ -1,5 +1,5 @@
 /** Finds a site that fails as a whole or in large part, for which no request need have worked before (PRB90, PRB91). Pure. */
-import { FAILING, SAMPLES } from '../../../shared/model/response-samples.ts';
+import { FAILING, SAMPLES } from '../../../shared/model/monitoring/response-samples.ts';
 import type { ResponseSample } from '../../../shared/wire/gen/edge.ts';
 
 type Samples = readonly ResponseSample[];

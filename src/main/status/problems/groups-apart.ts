@@ -1,9 +1,9 @@
 /** Groups that need one host, and whose tasks run on several (HOST4). */
-import { nodeNames, skeinCommand } from '../../../shared/client/diagnosis.ts';
-import { groupNameOf, needsOneHost } from '../../../shared/model/data-groups.ts';
+import { nodeNames, skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
+import { groupNameOf, needsOneHost } from '../../../shared/model/data/data-groups.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
-import { isServing } from '../../../shared/model/task-condition.ts';
+import { isServing } from '../../../shared/model/tasks/task-condition.ts';
 import type { View } from '../../cluster/store/view.ts';
 import { machineOf } from '../../workloads/volumes/machines.ts';
 import type { ProblemsContext } from './context.ts';

@@ -1,5 +1,5 @@
 /** Registry logins whose helper fails, and services whose tasks run different images under one tag. */
-import { skeinCommand } from '../../../shared/client/diagnosis.ts';
+import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { mixedImageText } from '../../../shared/client/registries.ts';
 import type { MixedImage } from '../../../shared/wire/gen/registries.ts';
 import { UpdateStatusUpdateState } from '../../../shared/wire/gen/types.ts';

@@ -1,5 +1,5 @@
 /** The problems that alerts have sent and not resolved. A new leader starts from them, because their evidence may have gone with the old one (PRB52). */
-import { type ProblemCode, problemKey } from '../../../shared/model/problems.ts';
+import { type ProblemCode, problemKey } from '../../../shared/model/monitoring/problems.ts';
 import { allAlerts, stateOf } from '../alerts/stored.ts';
 import type { View } from '../../cluster/store/view.ts';
 

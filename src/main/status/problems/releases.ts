@@ -1,7 +1,7 @@
 /** Releases that have failed with no client there to report it, or after a migration (RLS16). */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { TARGET_WAIT_MS, wayBackText } from '../../../shared/client/deploy/way-back.ts';
-import { skeinCommand } from '../../../shared/client/diagnosis.ts';
+import { TARGET_WAIT_MS, wayBackText } from '../../../shared/client/deploy/rollback/way-back.ts';
+import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
 import { printable } from '../../../shared/restic/output.ts';
 import type { Release } from '../../../shared/wire/gen/releases.ts';
@@ -12,7 +12,7 @@ import { askForReports } from './ask.ts';
 import type { ProblemsContext } from './context.ts';
 import type { Found, ProblemSource } from './source.ts';
 import { millisOf } from '../../../shared/model/time.ts';
-import { lacksWritesAt } from '../../../shared/model/volume-rewinds.ts';
+import { lacksWritesAt } from '../../../shared/model/backups/volume-rewinds.ts';
 import { servicesOf } from '../../workloads/releases/snapshot.ts';
 import { backupStateOf } from '../../workloads/volumes/backup-state.ts';
 import { volumesOf } from '../../workloads/volumes/restored-data.ts';

@@ -1,7 +1,7 @@
 /** From the responses on two entry nodes to the problem, in virtual time. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SAMPLES } from '../../../shared/model/response-samples.ts';
+import { SAMPLES } from '../../../shared/model/monitoring/response-samples.ts';
 import { timestampOf } from '../../../shared/model/time.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import {

@@ -1,25 +1,29 @@
 /** Services whose requests worked before and now keep failing, or that fail as a whole (PRB50 to PRB52, PRB90). */
-import { checkedText } from '../../../shared/client/diagnose-routes.ts';
-import { skeinCommand } from '../../../shared/client/diagnosis.ts';
-import { labelledRoutes, TIMEOUT_ADVICE } from '../../../shared/model/http-routes.ts';
+import { checkedText } from '../../../shared/client/diagnosis/diagnose-routes.ts';
+import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
+import { labelledRoutes, TIMEOUT_ADVICE } from '../../../shared/model/routes/http-routes.ts';
 import { awaitedPorts } from '../../../shared/model/readiness.ts';
-import { CLIENT_CLOSED } from '../../../shared/model/request-log.ts';
-import { FAILING, SAMPLES } from '../../../shared/model/response-samples.ts';
-import { isBackend } from '../../../shared/model/task-condition.ts';
+import { CLIENT_CLOSED } from '../../../shared/model/monitoring/request-log.ts';
+import { FAILING, SAMPLES } from '../../../shared/model/monitoring/response-samples.ts';
+import { isBackend } from '../../../shared/model/tasks/task-condition.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';
 import type { ServiceSamples } from '../../../shared/wire/gen/edge.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { SERVICES } from '../../../shared/wire/gen/services.ts';
-import { type Broken, brokenRequests, brokenText } from '../../../shared/model/broken-requests.ts';
+import {
+  type Broken,
+  brokenRequests,
+  brokenText,
+} from '../../../shared/model/monitoring/broken-requests.ts';
 import { blameForRequest, rollbackCommand } from '../../workloads/releases/blame.ts';
 import { servicesOf } from '../../workloads/releases/snapshot.ts';
 import type { View } from '../../cluster/store/view.ts';
 import { ask } from './ask.ts';
 import { censusOf } from './conditions/census.ts';
 import type { ProblemsContext } from './context.ts';
-import { reportedEntryNodes } from './entry-nodes.ts';
+import { reportedEntryNodes } from './network/entry-nodes.ts';
 import {
   areWidespread,
   errorsGoOn,

@@ -1,5 +1,5 @@
 /** What a source of problems implements. `sources.ts` lists them. */
-import type { ProblemCode, ProblemKind } from '../../../shared/model/problems.ts';
+import type { ProblemCode, ProblemKind } from '../../../shared/model/monitoring/problems.ts';
 import type { Interest } from '../../cluster/store/interest.ts';
 import type { Change } from '../../cluster/store/transaction.ts';
 

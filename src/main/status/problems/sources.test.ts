@@ -1,7 +1,7 @@
 /** The tracker, and the sources other than services, in virtual time. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LOST_DOCKER_RULES_PLUGIN } from '../../../shared/model/engines.ts';
+import { LOST_DOCKER_RULES_PLUGIN } from '../../../shared/model/nodes/engines.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import { Cluster, Node, Service, Task } from '../../../shared/wire/gen/objects.ts';
 import type { ProblemList } from '../../../shared/wire/gen/problems.ts';

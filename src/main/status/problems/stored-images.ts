@@ -1,6 +1,6 @@
 /** Stored images that services need and no manager has, and images on fewer than a majority of the managers. */
-import { skeinCommand } from '../../../shared/client/diagnosis.ts';
-import { storedImageOf } from '../../../shared/model/stored-images.ts';
+import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
+import { storedImageOf } from '../../../shared/model/images/stored-images.ts';
 import { Code, unless } from '../../../shared/rpc/errors.ts';
 import type { ListImagesResponse, StoredImage } from '../../../shared/wire/gen/images.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';

@@ -1,6 +1,6 @@
 /** One source with its last report: reads it one call at a time, and remembers since when each problem exists. */
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
-import { problemKey } from '../../../shared/model/problems.ts';
+import { problemKey } from '../../../shared/model/monitoring/problems.ts';
 import { millisOf, timestampOf } from '../../../shared/model/time.ts';
 import { Problem } from '../../../shared/wire/gen/problems.ts';
 import type { ProblemsContext } from './context.ts';

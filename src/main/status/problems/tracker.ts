@@ -10,7 +10,7 @@ import type {
 import { listConditions } from './conditions/list.ts';
 import type { ProblemsContext } from './context.ts';
 import type { ConditionsRequest, ProblemFeed } from './feed.ts';
-import { QuorumSource } from './quorum.ts';
+import { QuorumSource } from './nodes/quorum.ts';
 import type { ProblemSource, SourceReport } from './source.ts';
 import { TrackedSource } from './tracked-source.ts';
 import { hasOnlyTasks } from '../../cluster/store/interest.ts';

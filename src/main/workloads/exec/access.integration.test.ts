@@ -10,7 +10,7 @@ import { Nodes, STEADY_LEADER } from '../../../../test/support/nodes.ts';
 import { isAlive } from '../../../../test/support/run.ts';
 import { until } from '../../../../test/support/until.ts';
 import type { WithAccess } from '../../../shared/client/access.ts';
-import { type AccessKind, EXEC_LABEL } from '../../../shared/model/task-access.ts';
+import { type AccessKind, EXEC_LABEL } from '../../../shared/model/tasks/task-access.ts';
 import type { AccessStart } from '../../../shared/wire/gen/access.ts';
 import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
 import { NodeRole } from '../../../shared/wire/gen/types.ts';

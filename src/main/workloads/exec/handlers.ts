@@ -4,7 +4,7 @@ import {
   type AccessCall,
   type AccessKind,
   type AccessOutput,
-} from '../../../shared/model/task-access.ts';
+} from '../../../shared/model/tasks/task-access.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { type AccessRequest, AccessResponse } from '../../../shared/wire/gen/access.ts';
 import type { Caller } from '../../cluster/rpc/authorise.ts';

@@ -1,5 +1,5 @@
 /** The `NodeAccess` service, which a node serves on its links. */
-import { type Access, ACCESS_LIMITS } from '../../../shared/model/task-access.ts';
+import { type Access, ACCESS_LIMITS } from '../../../shared/model/tasks/task-access.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { implement, type Implementation } from '../../cluster/rpc/service.ts';
 import { accessHandlers } from './handlers.ts';

@@ -4,7 +4,7 @@ import {
   type AccessOutput,
   allowsAccess,
   EXEC_LABEL,
-} from '../../../shared/model/task-access.ts';
+} from '../../../shared/model/tasks/task-access.ts';
 import { Code, hasCode, RpcError } from '../../../shared/rpc/errors.ts';
 import type { Duplex, ServiceClient } from '../../../shared/rpc/service.ts';
 import type { AccessRequest, AccessResponse } from '../../../shared/wire/gen/access.ts';
@@ -14,7 +14,7 @@ import type { NodeLinks } from '../../cluster/link/node-links.ts';
 import { implement, type Implementation } from '../../cluster/rpc/service.ts';
 import type { Store } from '../../cluster/store/transaction.ts';
 import { accessHandlers } from './handlers.ts';
-import { isRun } from '../../../shared/model/runs.ts';
+import { isRun } from '../../../shared/model/services/runs.ts';
 
 /** Longer than a node's longest delay between dials: this manager may have just started. */
 const LINK_WAIT_MS = 10_000;

@@ -1,7 +1,7 @@
 /** The main thread's end of the access calls that controller threads carry out. */
 import type { AccessCalls } from '../../../shared/lanes/access.ts';
 import type { Caller } from '../../../shared/lanes/calls.ts';
-import type { Access } from '../../../shared/model/task-access.ts';
+import type { Access } from '../../../shared/model/tasks/task-access.ts';
 import { AccessRequest, AccessResponse, AccessStart } from '../../../shared/wire/gen/access.ts';
 
 /** Requests that are sent before the thread reads them. */

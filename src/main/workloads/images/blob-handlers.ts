@@ -1,6 +1,6 @@
 /** The calls that every manager answers from its own disk: `ImageBlobs` and `TaskImages`. */
 import type { Blob } from '../../../shared/lanes/images.ts';
-import { IMAGE_STORE, isBlobDigest } from '../../../shared/model/stored-images.ts';
+import { IMAGE_STORE, isBlobDigest } from '../../../shared/model/images/stored-images.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import type { BlobChunk, ImageRecord } from '../../../shared/wire/gen/images.ts';
 import { type Caller, Role } from '../../cluster/rpc/authorise.ts';

@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 import { ifExists, syncDirectory } from '../../../shared/host/files.ts';
 import { codeOf, whyOf, isDiskFull } from '../../../shared/kit/why.ts';
 import { type Blob, PARTIAL } from '../../../shared/lanes/images.ts';
-import { IMAGE_STORE } from '../../../shared/model/stored-images.ts';
+import { IMAGE_STORE } from '../../../shared/model/images/stored-images.ts';
 import type { Log } from '../../log.ts';
 import { blobFileName, blobOfFileName } from './files.ts';
 import { ImagesThread, isCorrupt, TransferError } from './thread.ts';

@@ -1,5 +1,5 @@
 /** Reads and checks the image configs of a commit. */
-import { IMAGE_STORE, isBlobDigest } from '../../../shared/model/stored-images.ts';
+import { IMAGE_STORE, isBlobDigest } from '../../../shared/model/images/stored-images.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { platformText } from './manifests.ts';
 

@@ -2,8 +2,8 @@
  * The leader's job for the image store. It removes unused images, and labels the Docker Engine nodes whose
  * companion serves images. Placement reads the label, which outlasts a change of leader.
  */
-import { isEngineNode } from '../../../shared/model/engines.ts';
-import { IMAGE_ENDPOINT_LABEL } from '../../../shared/model/stored-images.ts';
+import { isEngineNode } from '../../../shared/model/nodes/engines.ts';
+import { IMAGE_ENDPOINT_LABEL } from '../../../shared/model/images/stored-images.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import {

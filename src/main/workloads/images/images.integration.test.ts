@@ -17,7 +17,7 @@ import {
   putBlob,
 } from '../../../../test/support/stored-images.ts';
 import { until } from '../../../../test/support/until.ts';
-import { IMAGE_STORE } from '../../../shared/model/stored-images.ts';
+import { IMAGE_STORE } from '../../../shared/model/images/stored-images.ts';
 import { Code } from '../../../shared/rpc/errors.ts';
 import { NodeRole, TaskState } from '../../../shared/wire/gen/types.ts';
 import { KeyFiles } from '../../cluster/ca/key-files.ts';

@@ -1,7 +1,7 @@
 /** Copies blobs between managers, so that each has every stored image and nothing else. */
 import { whyOf } from '../../../shared/kit/why.ts';
 import type { Blob } from '../../../shared/lanes/images.ts';
-import { isEngineNode } from '../../../shared/model/engines.ts';
+import { isEngineNode } from '../../../shared/model/nodes/engines.ts';
 import { Code, hasCode, RpcError } from '../../../shared/rpc/errors.ts';
 import type { ListCompleteImagesResponse } from '../../../shared/wire/gen/images.ts';
 import type { BlobStore } from './blob-store.ts';

@@ -1,11 +1,11 @@
 /** Selects stored images for a command or the garbage collection, and removes them. */
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
-import { parseImageReference } from '../../../shared/model/image-reference.ts';
+import { parseImageReference } from '../../../shared/model/images/image-reference.ts';
 import {
   IMAGE_STORE,
   imageKeepOf,
   storedImageReference,
-} from '../../../shared/model/stored-images.ts';
+} from '../../../shared/model/images/stored-images.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import type { ImageRecord } from '../../../shared/wire/gen/images.ts';
 import type { Store, Transaction } from '../../cluster/store/transaction.ts';

@@ -6,7 +6,7 @@ import {
   IMAGE_STORE,
   storedImageReference,
   storedNameProblem,
-} from '../../../shared/model/stored-images.ts';
+} from '../../../shared/model/images/stored-images.ts';
 import { timestampOf } from '../../../shared/model/time.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import type {

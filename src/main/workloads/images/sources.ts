@@ -1,7 +1,7 @@
 /** Reading from whichever manager answers first, so that one that is down or lacks a blob costs no time. */
 import { SilenceError, within } from '../../../shared/kit/async-streams.ts';
 import type { Blob } from '../../../shared/lanes/images.ts';
-import { IMAGE_STORE, isBlobDigest } from '../../../shared/model/stored-images.ts';
+import { IMAGE_STORE, isBlobDigest } from '../../../shared/model/images/stored-images.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import type { BlobChunk } from '../../../shared/wire/gen/images.ts';
 import type { Channel } from '../../cluster/rpc/client.ts';

@@ -2,7 +2,10 @@
 import assert from 'node:assert/strict';
 import { basename } from 'node:path';
 import { test } from 'node:test';
-import { IMAGE_ENDPOINT_LABEL, storedImageReference } from '../../../shared/model/stored-images.ts';
+import {
+  IMAGE_ENDPOINT_LABEL,
+  storedImageReference,
+} from '../../../shared/model/images/stored-images.ts';
 import { timestampOf } from '../../../shared/model/time.ts';
 import { ImageRecord } from '../../../shared/wire/gen/images.ts';
 import { Node, Service, Task } from '../../../shared/wire/gen/objects.ts';

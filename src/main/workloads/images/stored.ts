@@ -1,12 +1,12 @@
 /** The records of stored images, and which services use them. */
 import type { Blob } from '../../../shared/lanes/images.ts';
-import { parseImageReference } from '../../../shared/model/image-reference.ts';
+import { parseImageReference } from '../../../shared/model/images/image-reference.ts';
 import {
   IMAGE_STORE,
   parseStoredImage,
   storedImageOf,
   storedImageReference,
-} from '../../../shared/model/stored-images.ts';
+} from '../../../shared/model/images/stored-images.ts';
 import { ImageRecord } from '../../../shared/wire/gen/images.ts';
 import type { Task } from '../../../shared/wire/gen/objects.ts';
 import type { TaskSpec } from '../../../shared/wire/gen/specs.ts';

@@ -1,7 +1,7 @@
 /** What was already wrong with a stack when a release began (RLS17, RLS18). */
-import { jobTest } from '../../../shared/model/releases.ts';
+import { jobTest } from '../../../shared/model/services/releases.ts';
 import { isStopped } from '../../../shared/model/stopped.ts';
-import { isServing, taskCondition } from '../../../shared/model/task-condition.ts';
+import { isServing, taskCondition } from '../../../shared/model/tasks/task-condition.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import type { Release, ReleaseSpecs, StoredRelease } from '../../../shared/wire/gen/releases.ts';

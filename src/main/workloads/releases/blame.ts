@@ -1,7 +1,7 @@
 /** Finds the release with which requests began to fail (RLS90, RLS91). */
 import { isSuccessful } from '../../../shared/client/deploy/releases.ts';
-import { skeinCommand } from '../../../shared/client/diagnosis.ts';
-import type { Broken } from '../../../shared/model/broken-requests.ts';
+import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
+import type { Broken } from '../../../shared/model/monitoring/broken-requests.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';
 import type { Release, StoredRelease } from '../../../shared/wire/gen/releases.ts';

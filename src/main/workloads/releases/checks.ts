@@ -1,7 +1,7 @@
 /** The open check of a stack's newest release: all that the leader needs to judge and undo it without its client (RLS13). */
 import { zstdCompressSync } from 'node:zlib';
 import { specDigest, valueDigest } from '../../../shared/client/spec-digest.ts';
-import { jobTest, RELEASES } from '../../../shared/model/releases.ts';
+import { jobTest, RELEASES } from '../../../shared/model/services/releases.ts';
 import { isStopped } from '../../../shared/model/stopped.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';

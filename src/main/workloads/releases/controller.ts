@@ -1,5 +1,5 @@
 /** Abandons the jobs of a release whose client has gone without reporting an outcome (RLS10). */
-import { RELEASES } from '../../../shared/model/releases.ts';
+import { RELEASES } from '../../../shared/model/services/releases.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import type { StoredRelease } from '../../../shared/wire/gen/releases.ts';
 import type { Controller, Leading, Reconciliation } from '../../cluster/store/controller.ts';

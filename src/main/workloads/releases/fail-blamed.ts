@@ -1,6 +1,6 @@
 /** Keeps rollbacks away from releases that turned out to be broken after their deploy (RLS90, RLS91). */
-import { type Broken, brokenRequests } from '../../../shared/model/broken-requests.ts';
-import { labelledRoutes } from '../../../shared/model/http-routes.ts';
+import { type Broken, brokenRequests } from '../../../shared/model/monitoring/broken-requests.ts';
+import { labelledRoutes } from '../../../shared/model/routes/http-routes.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import type { LockedStackRequest, Release } from '../../../shared/wire/gen/releases.ts';
 import type { View } from '../../cluster/store/view.ts';

@@ -1,17 +1,17 @@
 /** What the leader records about the runs of jobs: that one is abandoned, and for whom an earlier one has completed. */
-import { dependentDigest } from '../../../shared/client/deploy/completed-for.ts';
+import { dependentDigest } from '../../../shared/client/deploy/plan/completed-for.ts';
 import { isJob } from '../../../shared/model/checks/service-checks.ts';
-import { dirtyTest } from '../../../shared/model/dirty.ts';
+import { dirtyTest } from '../../../shared/model/services/dirty.ts';
 import {
   ABANDONED_LABEL,
   COMPLETED_FOR_LABEL,
   isAbandoned,
   UNDONE,
   withServiceLabel,
-} from '../../../shared/model/job-runs.ts';
-import { awaitedJobs, migrationTest } from '../../../shared/model/releases.ts';
-import { runOutcome, RunSlots, runsToEnd } from '../../../shared/model/run-outcome.ts';
-import { scheduleOf } from '../../../shared/model/schedule.ts';
+} from '../../../shared/model/services/job-runs.ts';
+import { awaitedJobs, migrationTest } from '../../../shared/model/services/releases.ts';
+import { runOutcome, RunSlots, runsToEnd } from '../../../shared/model/services/run-outcome.ts';
+import { scheduleOf } from '../../../shared/model/services/schedule.ts';
 import { isStopped } from '../../../shared/model/stopped.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';

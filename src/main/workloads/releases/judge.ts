@@ -1,6 +1,6 @@
 /** The leader's job that finishes the check of a release whose client has gone (RLS13), and watches a successful one (RLS93). */
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import { RELEASES } from '../../../shared/model/releases.ts';
+import { RELEASES } from '../../../shared/model/services/releases.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import type { Job, JobTerm } from '../../cluster/store/controller.ts';
 import { CrashWatch, watchedCheck } from './late-crashes.ts';

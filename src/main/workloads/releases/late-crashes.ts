@@ -2,12 +2,12 @@
 import { isSuccessful } from '../../../shared/client/deploy/releases.ts';
 import { isJob } from '../../../shared/model/checks/service-checks.ts';
 import { hasComposeDefaults } from '../../../shared/model/compose-defaults.ts';
-import { specDataUses } from '../../../shared/model/data.ts';
+import { specDataUses } from '../../../shared/model/data/data.ts';
 import { needsOf } from '../../../shared/model/depends-on.ts';
-import { jobTest } from '../../../shared/model/releases.ts';
-import { isRun } from '../../../shared/model/runs.ts';
-import { EXITED_WAITING_LABEL, wasInterrupted } from '../../../shared/model/task-cause.ts';
-import { isServing } from '../../../shared/model/task-condition.ts';
+import { jobTest } from '../../../shared/model/services/releases.ts';
+import { isRun } from '../../../shared/model/services/runs.ts';
+import { EXITED_WAITING_LABEL, wasInterrupted } from '../../../shared/model/tasks/task-cause.ts';
+import { isServing } from '../../../shared/model/tasks/task-condition.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';

@@ -1,5 +1,5 @@
 /** The lock of a stack: a lease in the store, so that it outlasts a leader but not its client (RLS4). */
-import { LOCK_ACTIONS, RELEASES } from '../../../shared/model/releases.ts';
+import { LOCK_ACTIONS, RELEASES } from '../../../shared/model/services/releases.ts';
 import { millisOf, timestampOf } from '../../../shared/model/time.ts';
 import { failedPrecondition, invalidArgument, required } from '../../../shared/rpc/refusals.ts';
 import type {

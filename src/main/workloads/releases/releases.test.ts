@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
-import { RELEASES } from '../../../shared/model/releases.ts';
+import { RELEASES } from '../../../shared/model/services/releases.ts';
 import { Service } from '../../../shared/wire/gen/objects.ts';
 import {
   BeginReleaseRequest,

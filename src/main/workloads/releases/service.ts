@@ -1,14 +1,14 @@
 /** Stores, lists and expires releases. A transaction writes one release at most, since each may fill a raft entry. */
-import { labelledRoutes, routeName } from '../../../shared/model/http-routes.ts';
+import { labelledRoutes, routeName } from '../../../shared/model/routes/http-routes.ts';
 import {
   isBlameless,
   jobsSince,
   jobTest,
   OUTCOMES,
   RELEASES,
-} from '../../../shared/model/releases.ts';
-import { specReferences } from '../../../shared/model/spec-references.ts';
-import { storedImageOf } from '../../../shared/model/stored-images.ts';
+} from '../../../shared/model/services/releases.ts';
+import { specReferences } from '../../../shared/model/services/spec-references.ts';
+import { storedImageOf } from '../../../shared/model/images/stored-images.ts';
 import { timestampOf } from '../../../shared/model/time.ts';
 import { failedPrecondition, found, invalidArgument } from '../../../shared/rpc/refusals.ts';
 import {

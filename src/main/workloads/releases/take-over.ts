@@ -5,7 +5,7 @@
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { ReleaseDriver } from '../../../shared/client/deploy/driver.ts';
 import { ClientError } from '../../../shared/client/errors.ts';
-import { checkTimeoutMs } from '../../../shared/model/releases.ts';
+import { checkTimeoutMs } from '../../../shared/model/services/releases.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import { StoredStackLock } from '../../../shared/wire/gen/releases.ts';
 import type { JobTerm } from '../../cluster/store/controller.ts';

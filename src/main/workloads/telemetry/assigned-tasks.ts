@@ -2,8 +2,8 @@
 import { join } from 'node:path';
 import type { RecordedTask, RunningContainer, TaskPlace } from '../../../shared/lanes/telemetry.ts';
 import type { ExecutorChoice } from '../../../shared/lanes/tasks.ts';
-import { loggedTaskOf } from '../../../shared/client/logged-task.ts';
-import { storesLogs } from '../../../shared/model/log-store.ts';
+import { loggedTaskOf } from '../../../shared/client/logs/logged-task.ts';
+import { storesLogs } from '../../../shared/model/monitoring/log-store.ts';
 import { taskName } from '../../../shared/model/names.ts';
 import { Task } from '../../../shared/wire/gen/objects.ts';
 import { TaskState, type TaskStatus } from '../../../shared/wire/gen/types.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
-import { unpackLines } from '../../../shared/model/stored-lines.ts';
+import { unpackLines } from '../../../shared/model/monitoring/stored-lines.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { SearchLogsRequest, SearchLogsResponse } from '../../../shared/wire/gen/log_store.ts';
 import { linked, type Linked } from '../../cluster/link/testing/linked.ts';

@@ -5,7 +5,7 @@ import {
   lineBytes,
   type LogLine,
   packLines,
-} from '../../../shared/model/stored-lines.ts';
+} from '../../../shared/model/monitoring/stored-lines.ts';
 import type { ServiceClient } from '../../../shared/rpc/service.ts';
 import {
   type LogNote,

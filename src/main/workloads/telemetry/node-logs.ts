@@ -1,5 +1,5 @@
 /** The `NodeLogs` service, which a node with a log store serves on its links. */
-import { isValidKeep, searchProblem } from '../../../shared/model/log-store.ts';
+import { isValidKeep, searchProblem } from '../../../shared/model/monitoring/log-store.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { Encoded } from '../../../shared/rpc/service.ts';
 import {

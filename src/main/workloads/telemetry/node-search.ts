@@ -1,8 +1,12 @@
 /** A manager's search on one node. The node's response is untrusted, so the manager sets the node's name. */
 import { SilenceError, within } from '../../../shared/kit/async-streams.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
-import { LOG_SEARCH } from '../../../shared/model/log-store.ts';
-import { type LogLine, ResumePoint, unpackLines } from '../../../shared/model/stored-lines.ts';
+import { LOG_SEARCH } from '../../../shared/model/monitoring/log-store.ts';
+import {
+  type LogLine,
+  ResumePoint,
+  unpackLines,
+} from '../../../shared/model/monitoring/stored-lines.ts';
 import { Code, hasCode } from '../../../shared/rpc/errors.ts';
 import type { ServiceClient } from '../../../shared/rpc/service.ts';
 import type {

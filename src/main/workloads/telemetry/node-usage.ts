@@ -1,6 +1,6 @@
 /** The `NodeUsage` service, which a node serves on its links. */
 import { readConnectionTable } from '../../../shared/host/connection-table.ts';
-import { isValidWindow } from '../../../shared/model/usage.ts';
+import { isValidWindow } from '../../../shared/model/monitoring/usage.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { Encoded } from '../../../shared/rpc/service.ts';
 import {

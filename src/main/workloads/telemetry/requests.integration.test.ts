@@ -11,9 +11,9 @@ import { HttpsClient } from '../../../../test/support/https-client.ts';
 import { Nodes, TIMEOUT_MS } from '../../../../test/support/nodes.ts';
 import { killMarked } from '../../../../test/support/programs.ts';
 import { until } from '../../../../test/support/until.ts';
-import { localRootCertificate } from '../../../shared/client/certificates.ts';
+import { localRootCertificate } from '../../../shared/client/routes/certificates.ts';
 import { connect, createToken, type TokenOptions } from '../../api.ts';
-import { ClientCommand } from '../../cli/client-command.ts';
+import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { FakeTerminal } from '../../cli/testing/control-socket.ts';
 import { COMMANDS } from '../../commands/index.ts';
 

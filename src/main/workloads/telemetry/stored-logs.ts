@@ -1,12 +1,12 @@
 /** The `StoredLogs` service of every manager. It also sends the cluster's retention time to the nodes. */
-import { isEngineNode } from '../../../shared/model/engines.ts';
-import { entryNodeTest } from '../../../shared/model/https-settings.ts';
+import { isEngineNode } from '../../../shared/model/nodes/engines.ts';
+import { entryNodeTest } from '../../../shared/model/routes/https-settings.ts';
 import {
   LOG_SEARCH,
   LOG_STORE,
   logKeepMs,
   searchProblem,
-} from '../../../shared/model/log-store.ts';
+} from '../../../shared/model/monitoring/log-store.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import {
   type LogNote,

@@ -10,7 +10,7 @@ import { killMarked } from '../../../../test/support/programs.ts';
 import { until } from '../../../../test/support/until.ts';
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import { connect, searchLogs } from '../../api.ts';
-import { ClientCommand } from '../../cli/client-command.ts';
+import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { FakeTerminal } from '../../cli/testing/control-socket.ts';
 import { COMMANDS } from '../../commands/index.ts';
 import type { Node, NodeOptions } from '../../runtime/node/node.ts';

@@ -16,7 +16,7 @@ import type {
   TelemetryThreadData,
   ToTelemetry,
 } from '../../../shared/lanes/telemetry.ts';
-import { isValidKeep, LOG_STORE } from '../../../shared/model/log-store.ts';
+import { isValidKeep, LOG_STORE } from '../../../shared/model/monitoring/log-store.ts';
 import type { Log } from '../../log.ts';
 import { workerEntry } from '../../base/threads/entry.ts';
 import type { Outlet } from '../../base/threads/thread-options.ts';

@@ -5,7 +5,7 @@ import {
   hasHooks,
   hookCandidates,
   severalWritersText,
-} from '../../../shared/model/backup-hooks.ts';
+} from '../../../shared/model/backups/backup-hooks.ts';
 import { failedPrecondition } from '../../../shared/rpc/refusals.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';
 import type {

@@ -1,5 +1,5 @@
 /** What the leader stores about each volume's backups, and whether they are as they should be. */
-import { PAUSE_TAG } from '../../../shared/model/backups.ts';
+import { PAUSE_TAG } from '../../../shared/model/backups/backups.ts';
 import type { Snapshot } from '../../../shared/restic/repository.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import { DrillState, VolumeBackupState } from '../../../shared/wire/gen/backups.ts';
@@ -13,7 +13,7 @@ import { RecordKind, type Stored } from '../../cluster/store/record-kind.ts';
 import type { Transaction } from '../../cluster/store/transaction.ts';
 import type { View } from '../../cluster/store/view.ts';
 import { settingsOf, stackPolicyOf, volumeRecords } from './stored.ts';
-import { inherits } from '../../../shared/model/stack-policy.ts';
+import { inherits } from '../../../shared/model/data/stack-policy.ts';
 
 export const backupStates = new RecordKind('volume-backup', VolumeBackupState, ({ name }) => name);
 

@@ -1,10 +1,20 @@
 /** Which record governs each of a task's named volumes. */
-import { constraintTest } from '../../../shared/model/constraints.ts';
-import { nodesOfGroup } from '../../../shared/model/data-groups.ts';
-import { concurrencyOf, replicasShare } from '../../../shared/model/data-sharing.ts';
-import { type Claimant, claimantOfSlot, dataUseOf, dataUses } from '../../../shared/model/data.ts';
-import { volumeNameOf } from '../../../shared/model/volume-names.ts';
-import { isSticky, localVolumesOf, MODE_LABEL, parseMode } from '../../../shared/model/volumes.ts';
+import { constraintTest } from '../../../shared/model/placement/constraints.ts';
+import { nodesOfGroup } from '../../../shared/model/data/data-groups.ts';
+import { concurrencyOf, replicasShare } from '../../../shared/model/data/data-sharing.ts';
+import {
+  type Claimant,
+  claimantOfSlot,
+  dataUseOf,
+  dataUses,
+} from '../../../shared/model/data/data.ts';
+import { volumeNameOf } from '../../../shared/model/data/volume-names.ts';
+import {
+  isSticky,
+  localVolumesOf,
+  MODE_LABEL,
+  parseMode,
+} from '../../../shared/model/data/volumes.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import type { TaskSpec } from '../../../shared/wire/gen/specs.ts';
@@ -14,7 +24,7 @@ import type { Stored } from '../../cluster/store/record-kind.ts';
 import type { TaskRow, View } from '../../cluster/store/view.ts';
 import { policyModeOf, volumeRecords } from './stored.ts';
 import { keptMountsOf, volumeMountsOf, keptSlotsOf } from './node-data/kept-volumes.ts';
-import { mountsOf } from '../../../shared/model/docker-socket.ts';
+import { mountsOf } from '../../../shared/model/tasks/docker-socket.ts';
 
 export function claimantOf(row: TaskRow): Claimant {
   const { spec, serviceAnnotations } = row.shared();

@@ -1,9 +1,9 @@
 /** The `Consequences` service: what a change would do to data, from the leader's records (CHG1, CHG5). */
 import { consequences } from '../../../shared/client/consequences/compare.ts';
 import type { Facts } from '../../../shared/client/consequences/facts.ts';
-import { constraintTest } from '../../../shared/model/constraints.ts';
-import { claimantOfSlot } from '../../../shared/model/data.ts';
-import { mountsOf } from '../../../shared/model/docker-socket.ts';
+import { constraintTest } from '../../../shared/model/placement/constraints.ts';
+import { claimantOfSlot } from '../../../shared/model/data/data.ts';
+import { mountsOf } from '../../../shared/model/tasks/docker-socket.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';
 import type { PlannedChange } from '../../../shared/wire/gen/consequences.ts';

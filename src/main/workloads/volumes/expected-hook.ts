@@ -1,5 +1,5 @@
 /** Data that is restored while no service mounts it waits for the `after_restore` of the next deploy (BAK60). */
-import { isRun } from '../../../shared/model/runs.ts';
+import { isRun } from '../../../shared/model/services/runs.ts';
 import type { Transaction } from '../../cluster/store/transaction.ts';
 import type { View } from '../../cluster/store/view.ts';
 import { awaitsAfterRestore, backupStateOf, changeBackupState } from './backup-state.ts';

@@ -1,5 +1,5 @@
 /** Tells a volume in a pool that cannot be used from one that was deleted (POOL2). */
-import { isPoolFault, missingVolumeOf } from '../../../shared/model/task-cause.ts';
+import { isPoolFault, missingVolumeOf } from '../../../shared/model/tasks/task-cause.ts';
 import { type VolumeRecord, VolumeRecordState } from '../../../shared/wire/gen/volume_records.ts';
 import type { View } from '../../cluster/store/view.ts';
 

@@ -5,9 +5,9 @@ import {
   missingDirectoryText,
   missingVolumeText,
   RECORD_LABEL,
-} from '../../../shared/model/volume-guard.ts';
-import { POOL_LABEL } from '../../../shared/model/pool.ts';
-import { isLocalVolume, isSticky } from '../../../shared/model/volumes.ts';
+} from '../../../shared/model/data/volume-guard.ts';
+import { POOL_LABEL } from '../../../shared/model/data/pool.ts';
+import { isLocalVolume, isSticky } from '../../../shared/model/data/volumes.ts';
 import type { Task } from '../../../shared/wire/gen/objects.ts';
 import {
   Driver,
@@ -21,9 +21,9 @@ import { type VolumeRecord, VolumeRecordState } from '../../../shared/wire/gen/v
 import type { Stored } from '../../cluster/store/record-kind.ts';
 import type { TaskRow, View } from '../../cluster/store/view.ts';
 import { bindingsOf, claimantOf } from './bindings.ts';
-import { dataUses, type DataUse } from '../../../shared/model/data.ts';
-import { mountsOf } from '../../../shared/model/docker-socket.ts';
-import { hasMountLabel } from '../../../shared/model/mount-labels.ts';
+import { dataUses, type DataUse } from '../../../shared/model/data/data.ts';
+import { mountsOf } from '../../../shared/model/tasks/docker-socket.ts';
+import { hasMountLabel } from '../../../shared/model/data/mount-labels.ts';
 import { isSameMachine } from './machines.ts';
 import { recordsAt } from './node-data/bind-index.ts';
 import { isGuarded, mountsRecordOf } from './node-data/stored.ts';

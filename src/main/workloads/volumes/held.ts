@@ -1,6 +1,6 @@
 /** The volumes whose data the cluster loses together with a node (VAPI7). */
-import { completeCopiesOf } from '../../../shared/model/volume-moves.ts';
-import { isSticky } from '../../../shared/model/volumes.ts';
+import { completeCopiesOf } from '../../../shared/model/data/volume-moves.ts';
+import { isSticky } from '../../../shared/model/data/volumes.ts';
 import {
   type SetAsideData,
   type VolumeRecord,

@@ -1,7 +1,7 @@
 /** The members of a group (DATA4), and those that need one host even without data (HOST1). */
 import { WeakCache } from '../../../shared/kit/weak-cache.ts';
-import { groupNameOf, needsOneHost } from '../../../shared/model/data-groups.ts';
-import { concurrencyOf } from '../../../shared/model/data-sharing.ts';
+import { groupNameOf, needsOneHost } from '../../../shared/model/data/data-groups.ts';
+import { concurrencyOf } from '../../../shared/model/data/data-sharing.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import type { View } from '../../cluster/store/view.ts';

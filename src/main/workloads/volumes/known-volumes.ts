@@ -1,5 +1,5 @@
 /** What the advice to restore a volume needs from the store (BAK55). */
-import type { KnownVolume } from '../../../shared/model/restore-advice.ts';
+import type { KnownVolume } from '../../../shared/model/data/restore-advice.ts';
 import type { View } from '../../cluster/store/view.ts';
 import { backedUpAt } from './backup-state.ts';
 import { serviceMounts } from './mounts.ts';

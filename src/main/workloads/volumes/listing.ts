@@ -1,6 +1,6 @@
 /** The list of volumes that users see (VAPI8). */
 import { millisOf } from '../../../shared/model/time.ts';
-import { MODE_LABEL, parseMode } from '../../../shared/model/volumes.ts';
+import { MODE_LABEL, parseMode } from '../../../shared/model/data/volumes.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';

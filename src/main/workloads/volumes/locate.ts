@@ -4,8 +4,8 @@ import {
   type DataUse,
   dataUses,
   type ReportedData,
-} from '../../../shared/model/data.ts';
-import { isSticky } from '../../../shared/model/volumes.ts';
+} from '../../../shared/model/data/data.ts';
+import { isSticky } from '../../../shared/model/data/volumes.ts';
 import { VolumeMode, type VolumePlace } from '../../../shared/wire/gen/volume_records.ts';
 import type { View } from '../../cluster/store/view.ts';
 import { bindingsOf } from './bindings.ts';
@@ -13,7 +13,7 @@ import { allBindsOf, tiesOf } from './node-data/binds.ts';
 import { bindRecords, mountsRecordOf } from './node-data/stored.ts';
 import { placeOf, policyModeOf } from './stored.ts';
 import { changedCopiesOf, reachableCopiesOf, staysWith } from './node-data/file-copies.ts';
-import { keptVersionsOf } from '../../../shared/model/mount-labels.ts';
+import { keptVersionsOf } from '../../../shared/model/data/mount-labels.ts';
 
 /** What nodes have found in the containers of the task's service. */
 export function reportedDataOf(view: View, task: Claimant): ReportedData {

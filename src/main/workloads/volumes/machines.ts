@@ -1,6 +1,6 @@
 /** Which nodes share a Docker Engine, and so its volumes, as the workers of `skein up` do. */
 import { WeakCache } from '../../../shared/kit/weak-cache.ts';
-import { HOST_PLUGIN } from '../../../shared/model/plugins.ts';
+import { HOST_PLUGIN } from '../../../shared/model/nodes/plugins.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import type { View } from '../../cluster/store/view.ts';
 

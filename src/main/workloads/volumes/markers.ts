@@ -1,5 +1,5 @@
 /** Corrects records by the markers that nodes report beside their volumes' data (VAPI10). */
-import { NODE_MESSAGE } from '../../../shared/model/node-status.ts';
+import { NODE_MESSAGE } from '../../../shared/model/nodes/node-status.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import { type VolumeRecord, VolumeRecordState } from '../../../shared/wire/gen/volume_records.ts';

@@ -1,12 +1,12 @@
 /** Which services and tasks mount a named volume. */
-import { volumeNameOf } from '../../../shared/model/volume-names.ts';
-import { localVolumesOf } from '../../../shared/model/volumes.ts';
+import { volumeNameOf } from '../../../shared/model/data/volume-names.ts';
+import { localVolumesOf } from '../../../shared/model/data/volumes.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { type Mount, TaskState } from '../../../shared/wire/gen/types.ts';
 import type { TaskRow, View } from '../../cluster/store/view.ts';
 import { keptMountsOf, volumeMountsOf, keptSlotsOf } from './node-data/kept-volumes.ts';
-import { claimantOfSlot } from '../../../shared/model/data.ts';
-import { concurrencyOf } from '../../../shared/model/data-sharing.ts';
+import { claimantOfSlot } from '../../../shared/model/data/data.ts';
+import { concurrencyOf } from '../../../shared/model/data/data-sharing.ts';
 
 export type ServiceMount = {
   readonly service: Service;

@@ -1,7 +1,7 @@
 /** The leader's questions about paths. The test answers for the node. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { MOUNTS_PLUGIN } from '../../../shared/model/mount-labels.ts';
+import { MOUNTS_PLUGIN } from '../../../shared/model/data/mount-labels.ts';
 import { Calls } from '../../orchestration/dispatcher/testing/calls.ts';
 import { realEnv } from '../../env.ts';
 import { PlacementCluster } from '../../orchestration/leader/placement/testing/cluster.ts';

@@ -13,7 +13,7 @@ import {
   type ReportVolumesRequest,
   VolumeOrder,
 } from '../../../shared/wire/gen/volumes.ts';
-import { PATH_STATES, type PathState } from '../../../shared/model/host-paths.ts';
+import { PATH_STATES, type PathState } from '../../../shared/model/data/host-paths.ts';
 import { isAsked } from './node-data/find-sources.ts';
 import { type PathFindings, PathSurvey } from './node-data/path-survey.ts';
 import { Feed, type FeedStream } from '../../cluster/link/feed.ts';

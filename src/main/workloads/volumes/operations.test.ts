@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { until } from '../../../../test/support/until.ts';
-import { HOST_PLUGIN } from '../../../shared/model/plugins.ts';
+import { HOST_PLUGIN } from '../../../shared/model/nodes/plugins.ts';
 import { Cluster, Node, Service, Task } from '../../../shared/wire/gen/objects.ts';
 import { MountType, NodeStatusState, TaskState } from '../../../shared/wire/gen/types.ts';
 import {

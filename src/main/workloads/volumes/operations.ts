@@ -3,14 +3,14 @@
  * `RpcError` before it writes anything if it is refused.
  */
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
-import { operationTitle } from '../../../shared/model/volume-moves.ts';
+import { operationTitle } from '../../../shared/model/data/volume-moves.ts';
 import {
   directoryVolumeName,
   isSticky,
   modeName,
   mountedText,
   SETTINGS_PARTS,
-} from '../../../shared/model/volumes.ts';
+} from '../../../shared/model/data/volumes.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
 import { NodeStatusState, TaskState } from '../../../shared/wire/gen/types.ts';

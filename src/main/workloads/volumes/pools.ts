@@ -2,7 +2,7 @@
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { failedPrecondition, required } from '../../../shared/rpc/refusals.ts';
 import type { ServiceClient } from '../../../shared/rpc/service.ts';
-import { isEngineNode } from '../../../shared/model/engines.ts';
+import { isEngineNode } from '../../../shared/model/nodes/engines.ts';
 import type { VolumePool } from '../../../shared/wire/gen/volume_jobs.ts';
 import type {
   ChangePoolRequest,

@@ -1,7 +1,7 @@
 /** Why a restore lets no task of a service start: its stack is halted (BAK41), or waits for `after_restore` (BAK46). */
 import { withDependencies } from '../../../shared/model/depends-on.ts';
-import { isRun } from '../../../shared/model/runs.ts';
-import { CAUSE_WORDS } from '../../../shared/model/task-cause.ts';
+import { isRun } from '../../../shared/model/services/runs.ts';
+import { CAUSE_WORDS } from '../../../shared/model/tasks/task-cause.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import type { View } from '../../cluster/store/view.ts';

@@ -1,7 +1,7 @@
 /** Compares the runs of a stack's migrations with the data that its volumes have now (BAK52, BAK53). */
 import { withDependencies } from '../../../shared/model/depends-on.ts';
 import { millisOf } from '../../../shared/model/time.ts';
-import { lacksWritesAt } from '../../../shared/model/volume-rewinds.ts';
+import { lacksWritesAt } from '../../../shared/model/backups/volume-rewinds.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import type { Release } from '../../../shared/wire/gen/releases.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';

@@ -15,11 +15,14 @@ import {
   unpackArchive,
 } from '../../../shared/host/file-archive.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
-import { hasMountAbility } from '../../../shared/model/mount-labels.ts';
-import { hasRuntime } from '../../../shared/model/node-fit.ts';
-import { jobTest } from '../../../shared/model/releases.ts';
-import { ARCHIVE_LIMITS, archivesOf } from '../../../shared/model/sent-archives.ts';
-import { changedDirectories, sentDirectoriesOf } from '../../../shared/model/sent-directories.ts';
+import { hasMountAbility } from '../../../shared/model/data/mount-labels.ts';
+import { hasRuntime } from '../../../shared/model/nodes/node-fit.ts';
+import { jobTest } from '../../../shared/model/services/releases.ts';
+import { ARCHIVE_LIMITS, archivesOf } from '../../../shared/model/data/sent-archives.ts';
+import {
+  changedDirectories,
+  sentDirectoriesOf,
+} from '../../../shared/model/data/sent-directories.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { ofStack, stackOf } from '../../../shared/stack/labels.ts';
 import {

@@ -1,8 +1,8 @@
 /** The leader's `Volumes` service: the calls behind `skein volume`. */
 import type { Env } from '../../../shared/kit/env.ts';
-import { RUNTIME_PLUGIN } from '../../../shared/model/plugins.ts';
-import { volumeNameProblem } from '../../../shared/model/volume-names.ts';
-import { modeName, VOLUME_MODES } from '../../../shared/model/volumes.ts';
+import { RUNTIME_PLUGIN } from '../../../shared/model/nodes/plugins.ts';
+import { volumeNameProblem } from '../../../shared/model/data/volume-names.ts';
+import { modeName, VOLUME_MODES } from '../../../shared/model/data/volumes.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import { VolumeStorage } from '../../../shared/wire/gen/volume_records.ts';
@@ -47,7 +47,7 @@ import { placeOf, updatePolicy, volumeRecords, volumePolicies } from './stored.t
 import { confirmPlace } from './unconfirmed.ts';
 import { refuseAutomaticFailover } from './leases/refusals.ts';
 import { foreignWriters } from './foreign/writers.ts';
-import { isStackPolicyName } from '../../../shared/model/stack-policy.ts';
+import { isStackPolicyName } from '../../../shared/model/data/stack-policy.ts';
 import { planStackPolicy, setStackPolicy, stopInheriting } from './stack-policies.ts';
 import { stopExpectingHooks } from './expected-hook.ts';
 

@@ -1,8 +1,8 @@
 /** Finds volumes whose data is on several hosts although nobody asked for one on each node (SPLIT1, SPLIT2). */
-import { nodeNames, skeinCommand } from '../../../shared/client/diagnosis.ts';
-import { constraintTest } from '../../../shared/model/constraints.ts';
-import { GROUP_LABEL } from '../../../shared/model/data-groups.ts';
-import { concurrencyOf, keepsReplicasApart } from '../../../shared/model/data-sharing.ts';
+import { nodeNames, skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
+import { constraintTest } from '../../../shared/model/placement/constraints.ts';
+import { GROUP_LABEL } from '../../../shared/model/data/data-groups.ts';
+import { concurrencyOf, keepsReplicasApart } from '../../../shared/model/data/data-sharing.ts';
 import { declaringStackOf } from '../../../shared/stack/labels.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { VolumeMode } from '../../../shared/wire/gen/volume_records.ts';

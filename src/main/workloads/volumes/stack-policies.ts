@@ -1,7 +1,11 @@
 /** Changes the policies that stacks set for all their volumes (VAPI40). */
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
-import { inherits, stackPolicyName, withInherited } from '../../../shared/model/stack-policy.ts';
-import { isSticky } from '../../../shared/model/volumes.ts';
+import {
+  inherits,
+  stackPolicyName,
+  withInherited,
+} from '../../../shared/model/data/stack-policy.ts';
+import { isSticky } from '../../../shared/model/data/volumes.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';
 import { VolumeSettings } from '../../../shared/wire/gen/volume_records.ts';
 import type {

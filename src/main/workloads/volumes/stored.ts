@@ -14,7 +14,7 @@ import {
 import { RecordKind, type Stored } from '../../cluster/store/record-kind.ts';
 import type { Transaction } from '../../cluster/store/transaction.ts';
 import type { View } from '../../cluster/store/view.ts';
-import { stackPolicyName, withInherited } from '../../../shared/model/stack-policy.ts';
+import { stackPolicyName, withInherited } from '../../../shared/model/data/stack-policy.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';
 
 export const volumeRecords = new RecordKind('volume', VolumeRecord, ({ name }) => name);

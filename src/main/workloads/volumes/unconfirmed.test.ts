@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { RUNTIME_PLUGIN } from '../../../shared/model/plugins.ts';
-import { whyNotBackedUp } from '../../../shared/model/volume-place.ts';
+import { RUNTIME_PLUGIN } from '../../../shared/model/nodes/plugins.ts';
+import { whyNotBackedUp } from '../../../shared/model/data/volume-place.ts';
 import { timestampOf } from '../../../shared/model/time.ts';
 import { Node, Service, Task } from '../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';

@@ -1,10 +1,10 @@
 /** After `cluster restore`, no task starts on a volume until its place is certain (VAPI19, VAPI20). */
 import type { Env } from '../../../shared/kit/env.ts';
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
-import { RUNTIME_DEFAULT, RUNTIME_PLUGIN } from '../../../shared/model/plugins.ts';
+import { RUNTIME_DEFAULT, RUNTIME_PLUGIN } from '../../../shared/model/nodes/plugins.ts';
 import { millisOf, timestampOf } from '../../../shared/model/time.ts';
-import { isAbsentAtHome } from '../../../shared/model/volume-place.ts';
-import { isSticky } from '../../../shared/model/volumes.ts';
+import { isAbsentAtHome } from '../../../shared/model/data/volume-place.ts';
+import { isSticky } from '../../../shared/model/data/volumes.ts';
 import { failedPrecondition } from '../../../shared/rpc/refusals.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
@@ -26,7 +26,7 @@ import { callOff, volumeOf } from './moves/begin.ts';
 import { isLost } from './moves/wishes.ts';
 import { shutDown, usersOf } from './operations.ts';
 import { placeOf, volumeRecords } from './stored.ts';
-import { restoreAdvice } from '../../../shared/model/restore-advice.ts';
+import { restoreAdvice } from '../../../shared/model/data/restore-advice.ts';
 import { knownVolumes } from './known-volumes.ts';
 
 const { NEW, MISSING } = VolumeRecordState;

@@ -1,9 +1,9 @@
 /** Why data of a volume has no record, without which it gets neither backups nor copies. */
-import { skeinCommand } from '../../../shared/client/diagnosis.ts';
-import { claimantOfSlot, isNamedVolume } from '../../../shared/model/data.ts';
-import { mountsOf } from '../../../shared/model/docker-socket.ts';
+import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
+import { claimantOfSlot, isNamedVolume } from '../../../shared/model/data/data.ts';
+import { mountsOf } from '../../../shared/model/tasks/docker-socket.ts';
 import { millisOf } from '../../../shared/model/time.ts';
-import { isLocalVolume } from '../../../shared/model/volumes.ts';
+import { isLocalVolume } from '../../../shared/model/data/volumes.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
 import {
   VolumeMode,

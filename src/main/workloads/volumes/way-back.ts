@@ -1,11 +1,11 @@
 /** Finds the restore point and the release that belong together, and what has to stop on the way there (BAK54). */
-import { defaultPoint } from '../../../shared/model/default-point.ts';
+import { defaultPoint } from '../../../shared/model/backups/default-point.ts';
 import { needsOf } from '../../../shared/model/depends-on.ts';
-import { awaitedJobs, jobTest } from '../../../shared/model/releases.ts';
-import { type RestorePoint, restorePoints } from '../../../shared/model/restore-points.ts';
+import { awaitedJobs, jobTest } from '../../../shared/model/services/releases.ts';
+import { type RestorePoint, restorePoints } from '../../../shared/model/backups/restore-points.ts';
 import { isStopped } from '../../../shared/model/stopped.ts';
 import { millisOf, timestampOf } from '../../../shared/model/time.ts';
-import { lacksWritesAt } from '../../../shared/model/volume-rewinds.ts';
+import { lacksWritesAt } from '../../../shared/model/backups/volume-rewinds.ts';
 import { RpcError } from '../../../shared/rpc/errors.ts';
 import type { ListBackupsResponse } from '../../../shared/wire/gen/backups.ts';
 import {

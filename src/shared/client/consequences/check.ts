@@ -1,5 +1,5 @@
 /** Asks the leader what a change would do, or compares in the client if the leader cannot (CHG1). */
-import { specDataUses } from '../../model/data.ts';
+import { specDataUses } from '../../model/data/data.ts';
 import { BRIEF } from '../../rpc/brief.ts';
 import { Code, unless } from '../../rpc/errors.ts';
 import { type Consequence, PlannedChange } from '../../wire/gen/consequences.ts';

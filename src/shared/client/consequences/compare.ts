@@ -1,7 +1,7 @@
 /** Compares services and their data before and after a change. Pure: the leader runs it, or else the client (CHG1). */
-import { migrationTest } from '../../model/releases.ts';
-import { isRun } from '../../model/runs.ts';
-import { isSticky } from '../../model/volumes.ts';
+import { migrationTest } from '../../model/services/releases.ts';
+import { isRun } from '../../model/services/runs.ts';
+import { isSticky } from '../../model/data/volumes.ts';
 import { specAfterRestart, specAfterScale, specAfterStart } from '../../rpc/operator-changes.ts';
 import { invalidArgument } from '../../rpc/refusals.ts';
 import type { PlannedAction, PlannedChange } from '../../wire/gen/consequences.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { DIRECTORY_ORIGIN_LABEL } from '../../model/sent-archives.ts';
+import { DIRECTORY_ORIGIN_LABEL } from '../../model/data/sent-archives.ts';
 import { PlannedChange } from '../../wire/gen/consequences.ts';
 import { Service } from '../../wire/gen/objects.ts';
 import { MountType } from '../../wire/gen/types.ts';

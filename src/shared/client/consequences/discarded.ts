@@ -1,22 +1,22 @@
 /** Data in anonymous volumes, which goes with its container unless it is kept (ANON4). */
 import { isJob } from '../../model/checks/service-checks.ts';
-import { type DataUse, isWithin, dataKindOf } from '../../model/data.ts';
-import { replacesRunningTasks } from '../../model/dirty.ts';
+import { type DataUse, isWithin, dataKindOf } from '../../model/data/data.ts';
+import { replacesRunningTasks } from '../../model/services/dirty.ts';
 import {
   externalVolumeText,
   isSameContainer,
   namedVolumeText,
   protectionText,
-} from '../../model/node-data.ts';
-import { storedImageOf } from '../../model/stored-images.ts';
+} from '../../model/data/node-data.ts';
+import { storedImageOf } from '../../model/images/stored-images.ts';
 import type { AnonymousVolume } from '../../wire/gen/mounts.ts';
 import type { Service } from '../../wire/gen/objects.ts';
 import { originOf } from '../build-origin.ts';
 import { type Facts, type Finding, taskCount, type Version, versionOf, warning } from './facts.ts';
 import { displacesTask, introduced, type Update } from './update.ts';
-import { asksForOverlap } from '../../model/data-sharing.ts';
-import { followsImage, keepsWrites } from '../../model/sent-masks.ts';
-import { cleanPath, mountsOf } from '../../model/docker-socket.ts';
+import { asksForOverlap } from '../../model/data/data-sharing.ts';
+import { followsImage, keepsWrites } from '../../model/data/sent-masks.ts';
+import { cleanPath, mountsOf } from '../../model/tasks/docker-socket.ts';
 import { isStopped } from '../../model/stopped.ts';
 import { overlapWarning } from './second-writer.ts';
 import type { Mount } from '../../wire/gen/types.ts';

@@ -1,13 +1,13 @@
 /** What a drain does to the data on its node (VAPI18, BIND7). */
-import { isOnNode, dataText } from '../../model/data.ts';
-import { staysOnWatchedHost } from '../../model/host-watchers.ts';
-import { ANONYMOUS } from '../../model/node-data.ts';
-import { isSticky, modeName } from '../../model/volumes.ts';
+import { isOnNode, dataText } from '../../model/data/data.ts';
+import { staysOnWatchedHost } from '../../model/data/host-watchers.ts';
+import { ANONYMOUS } from '../../model/data/node-data.ts';
+import { isSticky, modeName } from '../../model/data/volumes.ts';
 import type { PlannedDrain } from '../../wire/gen/consequences.ts';
 import { NodeSpecAvailability } from '../../wire/gen/specs.ts';
 import { VolumeMode } from '../../wire/gen/volume_records.ts';
 import type { NamedVolume } from '../../wire/gen/volumes.ts';
-import { skeinCommand } from '../diagnosis.ts';
+import { skeinCommand } from '../diagnosis/diagnosis.ts';
 import { lostVolumes, NOT_MOVED } from './discarded.ts';
 import {
   boundServices,

@@ -1,11 +1,11 @@
 /** Data that is not on the node where a changed service has to run: it moves, or the task waits. */
-import { constraintTest } from '../../model/constraints.ts';
-import { replicasShare, sharesData } from '../../model/data-sharing.ts';
-import { dataText, type DataUse, isWithin } from '../../model/data.ts';
-import { bindModeOf } from '../../model/node-data.ts';
+import { constraintTest } from '../../model/placement/constraints.ts';
+import { replicasShare, sharesData } from '../../model/data/data-sharing.ts';
+import { dataText, type DataUse, isWithin } from '../../model/data/data.ts';
+import { bindModeOf } from '../../model/data/node-data.ts';
 import { stackOf } from '../../stack/labels.ts';
 import { VolumeMode } from '../../wire/gen/volume_records.ts';
-import { skeinCommand } from '../diagnosis.ts';
+import { skeinCommand } from '../diagnosis/diagnosis.ts';
 import {
   boundServices,
   excludes,

@@ -1,5 +1,5 @@
 /** Deployed values that lose a part because a variable is not set (CHG8). No text contains a value. */
-import { specReferences } from '../../model/spec-references.ts';
+import { specReferences } from '../../model/services/spec-references.ts';
 import { containerOf } from '../../spec/edit.ts';
 import type { UnsetValue } from '../../stack/unset.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';

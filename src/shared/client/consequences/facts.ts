@@ -1,6 +1,6 @@
 /** What the comparison of a change knows about the cluster, and the form of its results. */
-import { constraintTest } from '../../model/constraints.ts';
-import { concurrencyOf } from '../../model/data-sharing.ts';
+import { constraintTest } from '../../model/placement/constraints.ts';
+import { concurrencyOf } from '../../model/data/data-sharing.ts';
 import {
   claimantOfSlot,
   type DataUse,
@@ -8,16 +8,16 @@ import {
   isOnNode,
   isWithin,
   type ReportedData,
-} from '../../model/data.ts';
+} from '../../model/data/data.ts';
 import { isStopped } from '../../model/stopped.ts';
-import { isSticky } from '../../model/volumes.ts';
+import { isSticky } from '../../model/data/volumes.ts';
 import type { Consequence } from '../../wire/gen/consequences.ts';
 import type { ServiceData } from '../../wire/gen/mounts.ts';
 import type { Node, Service } from '../../wire/gen/objects.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { VolumeMode } from '../../wire/gen/volume_records.ts';
 import type { NamedVolume, NodeVolumeAbilities } from '../../wire/gen/volumes.ts';
-import type { KeptVersion } from '../../model/mount-labels.ts';
+import type { KeptVersion } from '../../model/data/mount-labels.ts';
 
 /** The functions let a manager skip the lists for services without data. */
 export type Facts = {

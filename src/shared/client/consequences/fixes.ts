@@ -1,7 +1,7 @@
 /** Commands that warnings, problems and doctor suggest. */
-import { concurrencyOf, DATA_LABEL, SHARED } from '../../model/data-sharing.ts';
+import { concurrencyOf, DATA_LABEL, SHARED } from '../../model/data/data-sharing.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
-import { skeinCommand } from '../diagnosis.ts';
+import { skeinCommand } from '../diagnosis/diagnosis.ts';
 
 export const shareCommand = (service: string): string =>
   skeinCommand('service', 'update', '--label-add', `${DATA_LABEL}=${SHARED}`, service);

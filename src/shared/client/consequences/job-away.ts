@@ -1,9 +1,9 @@
 /** A job that would run away from a volume's node. It would get an empty volume there, and could still succeed (CHG14). */
-import { constraintTest } from '../../model/constraints.ts';
-import { nodesOfGroup } from '../../model/data-groups.ts';
-import { concurrencyOf, replicasShare } from '../../model/data-sharing.ts';
-import type { DataUse } from '../../model/data.ts';
-import { isSticky } from '../../model/volumes.ts';
+import { constraintTest } from '../../model/placement/constraints.ts';
+import { nodesOfGroup } from '../../model/data/data-groups.ts';
+import { concurrencyOf, replicasShare } from '../../model/data/data-sharing.ts';
+import type { DataUse } from '../../model/data/data.ts';
+import { isSticky } from '../../model/data/volumes.ts';
 import { VolumeMode } from '../../wire/gen/volume_records.ts';
 import { type Finding, homeOf, type Version, warning } from './facts.ts';
 import { chosenMode, type Update } from './update.ts';

@@ -1,7 +1,7 @@
 /** The rollback of a single migration would run the previous one again, and release what waits for it (CHG13). */
 import { stackOf } from '../../stack/labels.ts';
 import type { Service } from '../../wire/gen/objects.ts';
-import { skeinCommand } from '../diagnosis.ts';
+import { skeinCommand } from '../diagnosis/diagnosis.ts';
 import { type Finding, warning } from './facts.ts';
 
 export function* jobRollback(job: Service): Iterable<Finding> {

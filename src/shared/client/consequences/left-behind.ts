@@ -1,10 +1,14 @@
 /** Data that stays on a node while a changed service runs, or may run, without it. */
-import { hasSeveralWriters, keepsReplicasApart, replicasShare } from '../../model/data-sharing.ts';
-import { dataText, type DataUse, isOnNode, isSameData, isWithin } from '../../model/data.ts';
-import { bindModeOf } from '../../model/node-data.ts';
+import {
+  hasSeveralWriters,
+  keepsReplicasApart,
+  replicasShare,
+} from '../../model/data/data-sharing.ts';
+import { dataText, type DataUse, isOnNode, isSameData, isWithin } from '../../model/data/data.ts';
+import { bindModeOf } from '../../model/data/node-data.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import type { VolumeMode } from '../../wire/gen/volume_records.ts';
-import { skeinCommand } from '../diagnosis.ts';
+import { skeinCommand } from '../diagnosis/diagnosis.ts';
 import { type Finding, type Home, homeOf, isLooseByDefault, taskCount, warning } from './facts.ts';
 import { placeOf } from './replaced.ts';
 import { chosenMode, displacesTask, introduced, type Update } from './update.ts';

@@ -1,9 +1,9 @@
 /** Paths in a container that get other data than they had. */
 import { posix } from 'node:path';
 import { deepEqual } from '../../kit/deep-equal.ts';
-import { dataText, type DataUse, isNamedVolume, isWithin } from '../../model/data.ts';
-import { isEngineNode } from '../../model/engines.ts';
-import { isLocalVolume } from '../../model/volumes.ts';
+import { dataText, type DataUse, isNamedVolume, isWithin } from '../../model/data/data.ts';
+import { isEngineNode } from '../../model/nodes/engines.ts';
+import { isLocalVolume } from '../../model/data/volumes.ts';
 import { declaringStackOf, DOCKER_LABEL } from '../../stack/labels.ts';
 import type { Driver } from '../../wire/gen/types.ts';
 import { type Facts, type Finding, newAmong, type Version, warning } from './facts.ts';

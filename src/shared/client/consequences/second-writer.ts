@@ -1,9 +1,9 @@
 /** Data that gets a second writer: the service's own next task, or another service (OWN4). */
 import { deepEqual } from '../../kit/deep-equal.ts';
 import { isJob } from '../../model/checks/service-checks.ts';
-import { asksForOverlap, concurrencyOf, hasSeveralWriters } from '../../model/data-sharing.ts';
-import { isOnNode, dataText, type DataUse, isSameData } from '../../model/data.ts';
-import { routedPorts } from '../../model/routed-ports.ts';
+import { asksForOverlap, concurrencyOf, hasSeveralWriters } from '../../model/data/data-sharing.ts';
+import { isOnNode, dataText, type DataUse, isSameData } from '../../model/data/data.ts';
+import { routedPorts } from '../../model/routes/routed-ports.ts';
 import { startedSpec } from '../../model/stopped.ts';
 import { containerOf } from '../../spec/edit.ts';
 import { stackOf } from '../../stack/labels.ts';

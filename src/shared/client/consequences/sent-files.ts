@@ -1,6 +1,6 @@
 /** Describes what a deploy or a rollback does to the files in a sent directory (CHG15). */
 import { singleLine } from '../../kit/message-lines.ts';
-import { STATE_DIRECTORY } from '../../model/sent-archives.ts';
+import { STATE_DIRECTORY } from '../../model/data/sent-archives.ts';
 import type { SentChanges, SentPreview } from '../../wire/gen/consequences.ts';
 import { type Finding, warning } from './facts.ts';
 

@@ -1,6 +1,6 @@
 /** The part of a service's spec that a setting of its Compose file decides. */
-import { portLabel } from '../../model/port-options.ts';
-import { specReferences } from '../../model/spec-references.ts';
+import { portLabel } from '../../model/networks/port-options.ts';
+import { specReferences } from '../../model/services/spec-references.ts';
 import { containerOf, withContainer } from '../../spec/edit.ts';
 import { IMAGE_LABEL } from '../../stack/labels.ts';
 import type { VariableSetting } from '../../stack/variable-uses.ts';

@@ -1,6 +1,6 @@
 /** A stopped service that a change starts along the way (CHG9). */
 import { isJob } from '../../model/checks/service-checks.ts';
-import { scheduleOf } from '../../model/schedule.ts';
+import { scheduleOf } from '../../model/services/schedule.ts';
 import { isStopped } from '../../model/stopped.ts';
 import { type Finding, taskCount, warning } from './facts.ts';
 import type { Update } from './update.ts';

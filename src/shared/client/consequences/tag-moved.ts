@@ -1,9 +1,9 @@
 /** A service with data that restarts only because its image's tag has another digest now (CHG10). */
 import { isJob } from '../../model/checks/service-checks.ts';
-import { specDataUses } from '../../model/data.ts';
-import { replacesRunningTasks } from '../../model/dirty.ts';
-import { routesIn } from '../../model/route-matching.ts';
-import { storedImageOf } from '../../model/stored-images.ts';
+import { specDataUses } from '../../model/data/data.ts';
+import { replacesRunningTasks } from '../../model/services/dirty.ts';
+import { routesIn } from '../../model/routes/route-matching.ts';
+import { storedImageOf } from '../../model/images/stored-images.ts';
 import { containerOf, withContainer } from '../../spec/edit.ts';
 import { canonicalImage, unpinned } from '../../spec/image-names.ts';
 import { IMAGE_LABEL } from '../../stack/labels.ts';

@@ -1,9 +1,9 @@
 /** Routes that admit more clients after a change (CHG7). */
 import { containsSubnet, parseSubnet } from '../../model/addresses.ts';
-import { routeName } from '../../model/http-routes.ts';
-import { admitsMore, match, routesIn } from '../../model/route-matching.ts';
-import { isProtected } from '../../model/route-options.ts';
-import type { Route } from '../../model/route-syntax.ts';
+import { routeName } from '../../model/routes/http-routes.ts';
+import { admitsMore, match, routesIn } from '../../model/routes/route-matching.ts';
+import { isProtected } from '../../model/routes/route-options.ts';
+import type { Route } from '../../model/routes/route-syntax.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { type Finding, warning } from './facts.ts';
 

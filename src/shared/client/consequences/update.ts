@@ -1,7 +1,7 @@
 /** One service before and after a change. */
-import type { DataUse } from '../../model/data.ts';
+import type { DataUse } from '../../model/data/data.ts';
 import { startedSpec } from '../../model/stopped.ts';
-import { MODE_LABEL, parseMode } from '../../model/volumes.ts';
+import { MODE_LABEL, parseMode } from '../../model/data/volumes.ts';
 import type { PlannedDeploy } from '../../wire/gen/consequences.ts';
 import type { Service } from '../../wire/gen/objects.ts';
 import { VolumeMode } from '../../wire/gen/volume_records.ts';

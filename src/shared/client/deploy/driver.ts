@@ -1,6 +1,6 @@
 /** Takes a release from its plan to its outcome and its rollback: for the CLI, the console, the library and the leader. */
 import { whyOf } from '../../kit/why.ts';
-import { isBlameless } from '../../model/releases.ts';
+import { isBlameless } from '../../model/services/releases.ts';
 import { RpcError } from '../../rpc/errors.ts';
 import type { Release, ReleaseCheck, StoredCheck } from '../../wire/gen/releases.ts';
 import type { Cluster } from '../cluster.ts';
@@ -8,11 +8,11 @@ import type { Warning } from '../consequences/check.ts';
 import { knownRisks } from '../data-notes.ts';
 import { ClientError, type ClientErrorCode, hasClientCode } from '../errors.ts';
 import { isGone } from '../outage.ts';
-import { withoutPausedRollback } from '../rollout-failure.ts';
-import { followRollout, type RolloutOptions, type RolloutTarget } from '../rollout.ts';
-import { type Applied, apply, removeKeptNetworks, requireAccepted } from './apply.ts';
-import { requireApproved } from './approval.ts';
-import { checkedTargets } from './baseline.ts';
+import { withoutPausedRollback } from '../rollout/rollout-failure.ts';
+import { followRollout, type RolloutOptions, type RolloutTarget } from '../rollout/rollout.ts';
+import { type Applied, apply, removeKeptNetworks, requireAccepted } from './apply/apply.ts';
+import { requireApproved } from './apply/approval.ts';
+import { checkedTargets } from './apply/baseline.ts';
 import {
   codedFailures,
   type Failure,
@@ -22,24 +22,24 @@ import {
   RolloutError,
   withOldMarked,
 } from './failures.ts';
-import type { StackLock } from './lock.ts';
-import { withoutStepsOf } from './phases.ts';
-import { type ProtectionCheck, protectionCheck, undoneWarnings } from './protection.ts';
+import type { StackLock } from './apply/lock.ts';
+import { withoutStepsOf } from './plan/phases.ts';
+import { type ProtectionCheck, protectionCheck, undoneWarnings } from './apply/protection.ts';
 import {
   applyRecorded,
   Recorder,
   type Released,
   type ReleaseOptions,
   removeRetired,
-} from './record.ts';
+} from './apply/record.ts';
 import { isSuccessful, listReleases } from './releases.ts';
-import { resuming } from './resume.ts';
-import { planRollback, type Rollback } from './rollback.ts';
+import { resuming } from './apply/resume.ts';
+import { planRollback, type Rollback } from './rollback/rollback.ts';
 import type { Change, DesiredStack, Plan } from './steps.ts';
-import { decisionTest, planUndo, supersededText } from './undo.ts';
-import { letOldTasksDrain } from './waits.ts';
-import { deployWarnings, updatedSpecs } from './warnings.ts';
-import { afterFailedRelease } from './way-back.ts';
+import { decisionTest, planUndo, supersededText } from './rollback/undo.ts';
+import { letOldTasksDrain } from './apply/waits.ts';
+import { deployWarnings, updatedSpecs } from './warnings/warnings.ts';
+import { afterFailedRelease } from './rollback/way-back.ts';
 
 export type PlannedRelease = Omit<ReleaseOptions, 'verify'> & { readonly desired: DesiredStack };
 

@@ -2,13 +2,13 @@
 import type { Cluster } from '../cluster.ts';
 import { type Warning, warningText } from '../consequences/check.ts';
 import { ClientError } from '../errors.ts';
-import { requireAccepted } from './apply.ts';
-import { requireApproved } from './approval.ts';
+import { requireAccepted } from './apply/apply.ts';
+import { requireApproved } from './apply/approval.ts';
 import { type DriverOptions, ReleaseDriver } from './driver.ts';
-import { type LockOptions, type StackLock, withStackLock } from './lock.ts';
-import { planDeploy } from './plan.ts';
-import type { Released, ReleaseOptions } from './record.ts';
-import { resuming } from './resume.ts';
+import { type LockOptions, type StackLock, withStackLock } from './apply/lock.ts';
+import { planDeploy } from './plan/plan.ts';
+import type { Released, ReleaseOptions } from './apply/record.ts';
+import { resuming } from './apply/resume.ts';
 import type { DesiredStack, Plan } from './steps.ts';
 
 const TIMEOUT_MS = 600_000;

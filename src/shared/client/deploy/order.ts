@@ -10,7 +10,7 @@ import { conflictingKeys, requestedPorts } from '../../model/checks/conflict-che
 import { needsOf } from '../../model/depends-on.ts';
 import type { Service } from '../../wire/gen/objects.ts';
 import { nameOf } from './draft.ts';
-import { holdersOf, keepsAny } from './ports.ts';
+import { holdersOf, keepsAny } from './plan/ports.ts';
 
 export type Transition = {
   /** `other` is a service that is not in the files and stays. */

@@ -1,11 +1,11 @@
 /** Takes a whole stack out of the cluster. */
 import { ofStack } from '../../stack/labels.ts';
 import type { Cluster } from '../cluster.ts';
-import { tasksHaveToEnd } from './waits.ts';
+import { tasksHaveToEnd } from './apply/waits.ts';
 import { ClientError } from '../errors.ts';
-import { resuming } from './resume.ts';
+import { resuming } from './apply/resume.ts';
 import { Code, unless } from '../../rpc/errors.ts';
-import { type LockOptions, type StackLock, withStackLock } from './lock.ts';
+import { type LockOptions, type StackLock, withStackLock } from './apply/lock.ts';
 import { listReleases } from './releases.ts';
 import { type CheckOptions, type Warn, warnOf } from '../service-writes.ts';
 

@@ -1,10 +1,10 @@
 /** Replaces the names in a desired service with the IDs of stored or planned objects. */
-import type { ReferenceKind } from '../../model/spec-references.ts';
+import type { ReferenceKind } from '../../model/services/spec-references.ts';
 import type { Network } from '../../wire/gen/objects.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { withResolved } from '../references.ts';
 import { byLowerName, type Draft, isPlaceholder, nameOf, type Stored } from './draft.ts';
-import type { Versions } from './payloads.ts';
+import type { Versions } from './plan/payloads.ts';
 
 /** What services can refer to once the steps before them are done. */
 export type PlannedObjects = {

@@ -1,8 +1,8 @@
 /** Reads everything that a plan depends on. Reading changes nothing in the cluster. */
-import { writesSharableData } from '../../model/data.ts';
+import { writesSharableData } from '../../model/data/data.ts';
 import { serviceNeeds } from '../../model/features.ts';
-import { labelledRoutes } from '../../model/http-routes.ts';
-import { isProtected } from '../../model/route-options.ts';
+import { labelledRoutes } from '../../model/routes/http-routes.ts';
+import { isProtected } from '../../model/routes/route-options.ts';
 import { BRIEF } from '../../rpc/brief.ts';
 import { Code, hasCode, isOutOfSequence } from '../../rpc/errors.ts';
 import { ofStack } from '../../stack/labels.ts';
@@ -14,20 +14,20 @@ import type { VolumeMode } from '../../wire/gen/volume_records.ts';
 import { visitedPorts } from '../client-address.ts';
 import type { Cluster, Control } from '../cluster.ts';
 import { managerFeatures, requireFeature } from '../features.ts';
-import { hostsInMaintenance } from '../maintenance.ts';
+import { hostsInMaintenance } from '../routes/maintenance.ts';
 import { hasCommand } from '../runnable.ts';
-import { readScaledToZero } from './scaled-to-zero.ts';
+import { readScaledToZero } from './plan/scaled-to-zero.ts';
 import type { DesiredStack } from './steps.ts';
 import { DIGEST_LABEL, fileName } from './versions.ts';
 import { type KnownVolumes, readKnownVolumes } from './volume-owners.ts';
 import type { Release } from '../../wire/gen/releases.ts';
 import { listReleases } from './releases.ts';
-import { type Oversized, readOversized } from './reservations.ts';
-import { isRun } from '../../model/runs.ts';
-import { readEndedServices } from './ended-services.ts';
-import { type LastRun, readJobs } from './last-runs.ts';
-import { mayBeLinked } from '../../model/data-groups.ts';
-import { stackPolicyName } from '../../model/stack-policy.ts';
+import { type Oversized, readOversized } from './plan/reservations.ts';
+import { isRun } from '../../model/services/runs.ts';
+import { readEndedServices } from './plan/ended-services.ts';
+import { type LastRun, readJobs } from './plan/last-runs.ts';
+import { mayBeLinked } from '../../model/data/data-groups.ts';
+import { stackPolicyName } from '../../model/data/stack-policy.ts';
 
 /** The leader's answer to a dry run of setting a volume's mode. */
 export type ModeCheck =

@@ -5,7 +5,7 @@ import type { Consequence } from '../../wire/gen/consequences.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import type { VolumeMode } from '../../wire/gen/volume_records.ts';
 import type { Codec } from '../../wire/runtime.ts';
-import type { RouteBaseline } from '../route-baseline.ts';
+import type { RouteBaseline } from '../rollout/route-baseline.ts';
 import type { Finding } from '../consequences/facts.ts';
 
 /** What stack files describe. Services refer to networks, secrets and configs by name. */

@@ -7,8 +7,8 @@ import { volumePolicies, volumeRecords } from '../../../main/workloads/volumes/s
 import { readStack } from '../../stack/in-memory.ts';
 import { VolumeRecord } from '../../wire/gen/volume_records.ts';
 import type { Cluster } from '../cluster.ts';
-import { apply } from './apply.ts';
-import { plan, planDeploy } from './plan.ts';
+import { apply } from './apply/apply.ts';
+import { plan, planDeploy } from './plan/plan.ts';
 import { removeStack } from './remove.ts';
 import { readState } from './state.ts';
 import type { DesiredStack } from './steps.ts';

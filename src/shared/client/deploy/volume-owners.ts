@@ -1,5 +1,5 @@
 /** Finds the volumes that a stack declares, and the stacks that created them (OWN1, OWN2). */
-import { volumeNameOf } from '../../model/volume-names.ts';
+import { volumeNameOf } from '../../model/data/volume-names.ts';
 import { Code, hasCode } from '../../rpc/errors.ts';
 import { containerOf } from '../../spec/edit.ts';
 import { declaringStackOf } from '../../stack/labels.ts';
@@ -8,8 +8,8 @@ import { VolumeMode } from '../../wire/gen/volume_records.ts';
 import { ListNamedVolumesResponse, type NamedVolume } from '../../wire/gen/volumes.ts';
 import type { Cluster } from '../cluster.ts';
 import type { DesiredStack } from './steps.ts';
-import { isNamedVolume } from '../../model/data.ts';
-import { policyOfStack, type StackPolicy } from '../../model/stack-policy.ts';
+import { isNamedVolume } from '../../model/data/data.ts';
+import { policyOfStack, type StackPolicy } from '../../model/data/stack-policy.ts';
 
 /** A mount of a volume that its stack declares, which excludes external volumes. */
 export type Declared = {

@@ -1,14 +1,14 @@
 /** Reads the tasks that are in no log store through the log broker, which has only tasks that still exist. */
 import { SilenceError, within } from '../../kit/async-streams.ts';
-import { isEngineNode } from '../../model/engines.ts';
-import { storesLogs } from '../../model/log-store.ts';
+import { isEngineNode } from '../../model/nodes/engines.ts';
+import { storesLogs } from '../../model/monitoring/log-store.ts';
 import {
   compareLines,
   lineBytes,
   lineFilter,
   type LogLine,
   taskFilter,
-} from '../../model/stored-lines.ts';
+} from '../../model/monitoring/stored-lines.ts';
 import { timestampOf } from '../../model/time.ts';
 import { Code, hasCode, RpcError } from '../../rpc/errors.ts';
 import type { SearchLogsRequest } from '../../wire/gen/log_store.ts';
@@ -16,10 +16,10 @@ import { LogStream } from '../../wire/gen/logbroker.ts';
 import type { Node, Task } from '../../wire/gen/objects.ts';
 import { NodeStatusState, TaskState } from '../../wire/gen/types.ts';
 import type { Cluster } from '../cluster.ts';
-import { type Line, wholeLines } from '../log-lines.ts';
-import { loggedTaskOf } from '../logged-task.ts';
-import { LogReader } from '../logs.ts';
-import { sortedPast } from '../sorted-past.ts';
+import { type Line, wholeLines } from '../logs/log-lines.ts';
+import { loggedTaskOf } from '../logs/logged-task.ts';
+import { LogReader } from '../logs/logs.ts';
+import { sortedPast } from '../logs/sorted-past.ts';
 import { nodeNameIn, type Scope } from './scope.ts';
 import type { FeedOptions } from './store-feed.ts';
 

@@ -4,7 +4,7 @@ import { Code, hasCode } from '../../rpc/errors.ts';
 import type { EndedTask } from '../../wire/gen/log_store.ts';
 import { TaskState } from '../../wire/gen/types.ts';
 import type { Cluster } from '../cluster.ts';
-import { loggedTaskOf } from '../logged-task.ts';
+import { loggedTaskOf } from '../logs/logged-task.ts';
 import type { Scope } from './scope.ts';
 
 const ENDED = new Set<TaskState>([TaskState.COMPLETE, TaskState.SHUTDOWN, TaskState.FAILED]);

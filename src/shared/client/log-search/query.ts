@@ -1,5 +1,5 @@
 /** What `searchLogs` takes and gives. */
-import type { LogLine } from '../../model/stored-lines.ts';
+import type { LogLine } from '../../model/monitoring/stored-lines.ts';
 
 /** A line must match every field that is given. */
 export type LogQuery = {

@@ -1,6 +1,6 @@
 /** Searches the request logs of the entry nodes. */
-import { decodeRecord, type RequestRecord } from '../../model/request-log.ts';
-import type { LogLine } from '../../model/stored-lines.ts';
+import { decodeRecord, type RequestRecord } from '../../model/monitoring/request-log.ts';
+import type { LogLine } from '../../model/monitoring/stored-lines.ts';
 import type { RequestFilter } from '../../wire/gen/log_store.ts';
 import type { Cluster } from '../cluster.ts';
 import { ClientError } from '../errors.ts';

@@ -1,10 +1,10 @@
 /** Resolves a query's names against the cluster. A name that matches nothing may still be in a store. */
-import { referencesTo, taskFilter } from '../../model/stored-lines.ts';
+import { referencesTo, taskFilter } from '../../model/monitoring/stored-lines.ts';
 import { stackOf } from '../../stack/labels.ts';
 import type { StoredLogSelector } from '../../wire/gen/log_store.ts';
 import type { Node, Service, Task } from '../../wire/gen/objects.ts';
 import type { Control } from '../cluster.ts';
-import { loggedTaskOf } from '../logged-task.ts';
+import { loggedTaskOf } from '../logs/logged-task.ts';
 import { findNode } from '../lookup.ts';
 import type { LogQuery } from './query.ts';
 

@@ -1,9 +1,9 @@
 /** Searches task logs across the cluster, including those of tasks and services that are gone. */
 import { interleave, mergeSorted } from '../../kit/async-streams.ts';
-import { equipHint } from '../../model/companion.ts';
-import { isEngineNode } from '../../model/engines.ts';
-import { searchProblem } from '../../model/log-store.ts';
-import { compareLines, type LogLine, referencesTo } from '../../model/stored-lines.ts';
+import { equipHint } from '../../model/nodes/companion.ts';
+import { isEngineNode } from '../../model/nodes/engines.ts';
+import { searchProblem } from '../../model/monitoring/log-store.ts';
+import { compareLines, type LogLine, referencesTo } from '../../model/monitoring/stored-lines.ts';
 import { type RequestFilter, SearchLogsRequest } from '../../wire/gen/log_store.ts';
 import type { Task } from '../../wire/gen/objects.ts';
 import type { Cluster } from '../cluster.ts';

@@ -1,5 +1,5 @@
 /** Reads the nodes' log stores through a manager. While following, it reconnects and repeats no line. */
-import { type LogLine, ResumePoint, unpackLines } from '../../model/stored-lines.ts';
+import { type LogLine, ResumePoint, unpackLines } from '../../model/monitoring/stored-lines.ts';
 import { Code, hasCode } from '../../rpc/errors.ts';
 import type { SearchLogsRequest, SearchLogsResponse } from '../../wire/gen/log_store.ts';
 import type { Cluster } from '../cluster.ts';

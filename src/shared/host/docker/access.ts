@@ -3,7 +3,7 @@ import { IncomingMessage } from 'node:http';
 import { posix } from 'node:path';
 import { PassThrough } from 'node:stream';
 import type Docker from 'dockerode';
-import { type AccessCall, type AccessOutput, linkRefusal } from '../../model/task-access.ts';
+import { type AccessCall, type AccessOutput, linkRefusal } from '../../model/tasks/task-access.ts';
 import { feed, forward } from '../tasks/access-streams.ts';
 import { call, callOptional, ignoring } from './calls.ts';
 import { execIn } from './exec.ts';

@@ -4,7 +4,11 @@ import { readFile } from 'node:fs/promises';
 import { addAbortSignal, Duplex, Readable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type Docker from 'dockerode';
-import { ACCESS_LIMITS, type AccessCall, type AccessOutput } from '../../model/task-access.ts';
+import {
+  ACCESS_LIMITS,
+  type AccessCall,
+  type AccessOutput,
+} from '../../model/tasks/task-access.ts';
 import { AccessStart, type TerminalSize } from '../../wire/gen/access.ts';
 import { feed } from '../tasks/access-streams.ts';
 import { call, callOptional, ignoring } from './calls.ts';

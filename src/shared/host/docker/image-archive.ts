@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { get, type IncomingMessage } from 'node:http';
 import { text } from 'node:stream/consumers';
-import { architectureName } from '../../model/node-fit.ts';
+import { architectureName } from '../../model/nodes/node-fit.ts';
 import { tar, tarFileHeader } from './tar.ts';
 
 type Descriptor = {

@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { test } from 'node:test';
 import { MockEngine } from '../../../../test/support/mock-engine.ts';
 import { until } from '../../../../test/support/until.ts';
-import { PULL_LABEL, type PullPolicy } from '../../model/pull-policy.ts';
+import { PULL_LABEL, type PullPolicy } from '../../model/images/pull-policy.ts';
 import { Task } from '../../wire/gen/objects.ts';
 import { ContainerSpec } from '../../wire/gen/specs.ts';
 import { Cancellation } from '../tasks/cancellation.ts';

@@ -1,7 +1,11 @@
 /** Decides whether a task's image is pulled, and how long the task waits for the pull (rule DOC3). */
 import type Docker from 'dockerode';
-import { type PullPolicy, pullPolicyOf } from '../../model/pull-policy.ts';
-import { engineTagOf, parseStoredImage, type StoredImageName } from '../../model/stored-images.ts';
+import { type PullPolicy, pullPolicyOf } from '../../model/images/pull-policy.ts';
+import {
+  engineTagOf,
+  parseStoredImage,
+  type StoredImageName,
+} from '../../model/images/stored-images.ts';
 import type { Task } from '../../wire/gen/objects.ts';
 import type { PullImageRequest } from '../../wire/gen/registries.ts';
 import type { ContainerSpec } from '../../wire/gen/specs.ts';

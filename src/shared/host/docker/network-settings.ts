@@ -4,9 +4,9 @@
  * tunnel connects it to other hosts. The ingress network is ignored.
  */
 import type Docker from 'dockerode';
-import { containerLabelsOf, hostSetting } from '../../model/host-access.ts';
-import { addressesIn, isPredefined, namesIn } from '../../model/named-places.ts';
-import { macOf } from '../../model/tunnels.ts';
+import { containerLabelsOf, hostSetting } from '../../model/tasks/host-access.ts';
+import { addressesIn, isPredefined, namesIn } from '../../model/networks/named-places.ts';
+import { macOf } from '../../model/networks/tunnels.ts';
 import type { NetworkAttachment, Task } from '../../wire/gen/objects.ts';
 
 export const NETWORK_LABEL = 'skein.network.id';

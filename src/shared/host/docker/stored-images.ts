@@ -2,7 +2,11 @@
 import { Readable } from 'node:stream';
 import type Docker from 'dockerode';
 import { whyOf } from '../../kit/why.ts';
-import { engineTagOf, IMAGE_STORE, type StoredImageName } from '../../model/stored-images.ts';
+import {
+  engineTagOf,
+  IMAGE_STORE,
+  type StoredImageName,
+} from '../../model/images/stored-images.ts';
 import type { ExecutorLog } from '../tasks/output.ts';
 import { call, callOptional } from './calls.ts';
 import { type EnginePlatform, ImageReader, type Manifest } from './image-archive.ts';

@@ -7,7 +7,7 @@ import {
   memoryFileOf,
   parseMarker,
   type VolumeMarker,
-} from '../../model/volume-marker.ts';
+} from '../../model/data/volume-marker.ts';
 
 /** A volume with more files and directories than this is not measured. */
 const MEASURED_ENTRIES_MAX = 5000;

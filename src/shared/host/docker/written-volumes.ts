@@ -2,8 +2,8 @@
 import { lstat, writeFile } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
 import type Docker from 'dockerode';
-import { ANONYMOUS } from '../../model/node-data.ts';
-import { MARKER_FILE } from '../../model/volume-marker.ts';
+import { ANONYMOUS } from '../../model/data/node-data.ts';
+import { MARKER_FILE } from '../../model/data/volume-marker.ts';
 import { call, ignoring } from './calls.ts';
 import { isFileError, walk } from './volume-files.ts';
 

@@ -1,6 +1,6 @@
 /** The file in Docker's data root that says that the host has a pool, and on what. */
 import * as v from 'valibot';
-import { configFileOf } from '../../model/pool.ts';
+import { configFileOf } from '../../model/data/pool.ts';
 import { readText, writeFileAtomic } from '../files.ts';
 
 const Config = v.object({

@@ -2,7 +2,7 @@
 import { stat, statfs } from 'node:fs/promises';
 import { sizeText } from '../../kit/size-text.ts';
 import { whyOf } from '../../kit/why.ts';
-import { poolLowMarks, poolRootOf } from '../../model/pool.ts';
+import { poolLowMarks, poolRootOf } from '../../model/data/pool.ts';
 import type { VolumePool } from '../../wire/gen/volume_jobs.ts';
 import { usageOf } from './btrfs.ts';
 import { readConfig } from './config.ts';

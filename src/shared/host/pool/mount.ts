@@ -1,6 +1,6 @@
 /** Mounts a pool with a script in Docker's data root, which also works at boot and after Skein is uninstalled. */
 import { shellQuote } from '../../kit/shell-quote.ts';
-import { poolPathOf } from '../../model/pool.ts';
+import { poolPathOf } from '../../model/data/pool.ts';
 import { writeFileAtomic } from '../files.ts';
 import { runTool } from './btrfs.ts';
 import type { PoolConfig } from './config.ts';

@@ -2,7 +2,7 @@
 import { access, chown, constants, lstat, mkdir, rename, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { whyOf } from '../../kit/why.ts';
-import { poolPathOf } from '../../model/pool.ts';
+import { poolPathOf } from '../../model/data/pool.ts';
 import { ifExists, isEmpty, syncDirectory } from '../files.ts';
 import { createSubvolume, deleteSubvolumes, isOnBtrfs } from './btrfs.ts';
 import { whileLocked } from '../file-lock.ts';

@@ -15,7 +15,7 @@ import {
 import { join } from 'node:path';
 import { sizeText } from '../../kit/size-text.ts';
 import { whyOf } from '../../kit/why.ts';
-import { configFileOf, unfinishedFileOf } from '../../model/pool.ts';
+import { configFileOf, unfinishedFileOf } from '../../model/data/pool.ts';
 import { ifExists, isEmpty, syncDirectory } from '../files.ts';
 import { RunError } from '../run.ts';
 import { btrfs, isOnBtrfs, runTool, usageOf } from './btrfs.ts';

@@ -1,7 +1,7 @@
 /** Checks a pool, and repairs what it can: a missing mount, too little space, and the holes that fstrim has made in its file. */
 import { stat } from 'node:fs/promises';
 import { whyOf } from '../../kit/why.ts';
-import { poolPathOf } from '../../model/pool.ts';
+import { poolPathOf } from '../../model/data/pool.ts';
 import { VolumePool } from '../../wire/gen/volume_jobs.ts';
 import { usageOf } from './btrfs.ts';
 import { readConfig } from './config.ts';

@@ -1,6 +1,6 @@
 /** Creates and removes Docker volumes together with their directories in the pool. */
 import type Docker from 'dockerode';
-import { localDataOf, pooledOptions } from '../../model/pool.ts';
+import { localDataOf, pooledOptions } from '../../model/data/pool.ts';
 import { call, callOptional } from '../docker/calls.ts';
 import { hasPool } from './has-pool.ts';
 import { Pool } from './pool.ts';

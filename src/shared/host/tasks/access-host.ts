@@ -1,7 +1,7 @@
 /** A thread's end of the access calls: runs each one, and sends its output to the main thread. */
 import type { AccessCalls } from '../../lanes/access.ts';
 import type { Handlers } from '../../lanes/calls.ts';
-import type { Access } from '../../model/task-access.ts';
+import type { Access } from '../../model/tasks/task-access.ts';
 import { AccessRequest, AccessResponse, AccessStart } from '../../wire/gen/access.ts';
 
 async function* decoded(input: AsyncIterable<Uint8Array>): AsyncGenerator<AccessRequest> {

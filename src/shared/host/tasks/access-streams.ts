@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import type { Writable } from 'node:stream';
-import type { AccessCall, AccessOutput } from '../../model/task-access.ts';
+import type { AccessCall, AccessOutput } from '../../model/tasks/task-access.ts';
 import type { TerminalSize } from '../../wire/gen/access.ts';
 
 const CONNECT_TIMEOUT_MS = 10_000;

@@ -1,5 +1,5 @@
 /** The errors of operations on tasks. */
-import { CAUSE_WORDS } from '../../model/task-cause.ts';
+import { CAUSE_WORDS } from '../../model/tasks/task-cause.ts';
 
 /** The operation was cancelled, and left the task as it was. */
 export class CancelledError extends Error {

@@ -9,7 +9,7 @@ import type { NetworkSpec, ServiceSpec } from '../../wire/gen/specs.ts';
 import { type IPAMOptions, type PortConfig, PortConfigPublishMode } from '../../wire/gen/types.ts';
 import { formatSubnet, overlaps, parseSubnet, type Subnet } from '../addresses.ts';
 import { circleText } from '../depends-on.ts';
-import { DEFAULT_NETWORK_DRIVER, isIngressNetwork, networkDriver } from '../networks.ts';
+import { DEFAULT_NETWORK_DRIVER, isIngressNetwork, networkDriver } from '../networks/networks.ts';
 import { invalid, type Path, type Problem, type Problems } from './problem.ts';
 
 const unimplemented = (path: Path, text: string): Problem => ({

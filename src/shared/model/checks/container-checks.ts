@@ -4,13 +4,13 @@ import { Task } from '../../wire/gen/objects.ts';
 import type { ContainerSpec, TaskSpec } from '../../wire/gen/specs.ts';
 import type { Mount } from '../../wire/gen/types.ts';
 import type { Duration } from '../../wire/gen/well-known.ts';
-import { parseImageReference } from '../image-reference.ts';
+import { parseImageReference } from '../images/image-reference.ts';
 import { TEMPLATE_LIMITS } from '../../template/budget.ts';
 import { TemplateError } from '../../template/error.ts';
-import { expandContainerSpec, templateContext } from '../templates.ts';
-import { POOL_LABEL } from '../pool.ts';
-import { EPOCH_LABEL, RECORD_LABEL } from '../volume-guard.ts';
-import { MODE_LABEL, parseMode, VOLUME_MODES } from '../volumes.ts';
+import { expandContainerSpec, templateContext } from '../tasks/templates.ts';
+import { POOL_LABEL } from '../data/pool.ts';
+import { EPOCH_LABEL, RECORD_LABEL } from '../data/volume-guard.ts';
+import { MODE_LABEL, parseMode, VOLUME_MODES } from '../data/volumes.ts';
 import {
   invalid,
   malformedSpan,

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ServiceSpec } from '../../wire/gen/specs.ts';
-import { parsePortOptions } from '../port-options.ts';
+import { parsePortOptions } from '../networks/port-options.ts';
 import { parseTimerMs } from '../quantities.ts';
 import { serviceProblems } from './service-checks.ts';
 

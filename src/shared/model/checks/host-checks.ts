@@ -7,7 +7,7 @@ import {
   hostLabelProblems,
   hostSetting,
   usesHostAccess,
-} from '../host-access.ts';
+} from '../tasks/host-access.ts';
 import { invalid, type Problems } from './problem.ts';
 
 export function* hostAccessProblems({ task, endpoint, networks }: ServiceSpec): Problems {

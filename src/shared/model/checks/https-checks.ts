@@ -8,7 +8,7 @@ import {
   itemsOf,
   proxySubnet,
   TRUSTED_PROXIES_MAX,
-} from '../https-settings.ts';
+} from '../routes/https-settings.ts';
 import { invalid, type Problems } from './problem.ts';
 
 function proxiesProblem(text: string): string | undefined {

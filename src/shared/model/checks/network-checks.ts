@@ -7,7 +7,7 @@ import {
   isIngressNetwork,
   networkDriver,
   PREDEFINED_LABEL,
-} from '../networks.ts';
+} from '../networks/networks.ts';
 import { labelNameProblems, labelsProblems } from './name-checks.ts';
 import { invalid, type Path, type Problems } from './problem.ts';
 

@@ -11,11 +11,11 @@ import {
   routeLabels,
   routeName,
   ROUTES_PER_SERVICE_MAX,
-} from '../http-routes.ts';
-import { isAddressHost, parseRoute, type Route } from '../route-syntax.ts';
+} from '../routes/http-routes.ts';
+import { isAddressHost, parseRoute, type Route } from '../routes/route-syntax.ts';
 import { invalid, type Problems } from './problem.ts';
-import { isProtected, optionsProblem } from '../route-options.ts';
-import { isDeadEnd } from '../route-fallbacks.ts';
+import { isProtected, optionsProblem } from '../routes/route-options.ts';
+import { isDeadEnd } from '../routes/route-fallbacks.ts';
 
 const PATH = ['annotations', 'labels'];
 

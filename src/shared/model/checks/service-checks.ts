@@ -13,9 +13,9 @@ import { socketProblems } from './socket-checks.ts';
 import { taskProblems } from './task-checks.ts';
 import { changesRouting, routeProblems } from './route-checks.ts';
 import { DEFAULTS_LABEL, DEFAULTS_VALUES } from '../compose-defaults.ts';
-import { CLIENT_ADDRESS_LABEL, CLIENT_ADDRESS_MODES } from '../client-address.ts';
-import { BIND_LABEL, BIND_MODES } from '../node-data.ts';
-import { DRAIN_LABEL } from '../port-options.ts';
+import { CLIENT_ADDRESS_LABEL, CLIENT_ADDRESS_MODES } from '../networks/client-address.ts';
+import { BIND_LABEL, BIND_MODES } from '../data/node-data.ts';
+import { DRAIN_LABEL } from '../networks/port-options.ts';
 import { parseTimerMs } from '../quantities.ts';
 import { START_TIMEOUT_LABEL } from '../readiness.ts';
 

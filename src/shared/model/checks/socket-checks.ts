@@ -7,8 +7,8 @@ import {
   mountsOf,
   SOCKET_LABEL,
   SOCKET_MODES,
-} from '../docker-socket.ts';
-import { containerLabelsOf } from '../host-access.ts';
+} from '../tasks/docker-socket.ts';
+import { containerLabelsOf } from '../tasks/host-access.ts';
 import { invalid, type Problems } from './problem.ts';
 
 /** A Docker socket under another name, a directory above the usual one, or a template that may expand to either. */

@@ -2,7 +2,7 @@
 import { goFloat, goQuote } from '../../kit/go-text.ts';
 import type { GenericRuntimeSpec, TaskSpec } from '../../wire/gen/specs.ts';
 import type { GenericResource, Resources, RestartPolicy } from '../../wire/gen/types.ts';
-import { parseConstraints } from '../constraints.ts';
+import { parseConstraints } from '../placement/constraints.ts';
 import {
   configReferenceProblems,
   containerProblems,

@@ -1,7 +1,7 @@
 /** Small settings of a container: ulimits, health checks, placement preferences, generic resources. */
 import type { ContainerSpecUlimit } from '../../wire/gen/specs.ts';
 import { GenericResource, type PlacementPreference } from '../../wire/gen/types.ts';
-import { descriptorOf } from '../../model/preferences.ts';
+import { descriptorOf } from '../../model/placement/preferences.ts';
 import { notA, SyntaxProblem } from './problem.ts';
 
 /** `nofile=1024:2048`, or one number for both. */

@@ -6,7 +6,7 @@ import {
   type DeviceRequest,
   isCdiName,
   requestProblem,
-} from '../../model/host-access.ts';
+} from '../../model/tasks/host-access.ts';
 import { mapOf, readFields, splitFields } from './fields.ts';
 import { integerOf, SyntaxProblem } from './problem.ts';
 

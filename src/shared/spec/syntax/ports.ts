@@ -3,7 +3,11 @@
  * `published=8080,target=80,mode=host`.
  */
 import { isIP } from 'node:net';
-import { NO_PORT_OPTIONS, type PortOptions, protocolWord } from '../../model/port-options.ts';
+import {
+  NO_PORT_OPTIONS,
+  type PortOptions,
+  protocolWord,
+} from '../../model/networks/port-options.ts';
 import { PortConfig, PortConfigProtocol, PortConfigPublishMode } from '../../wire/gen/types.ts';
 import { deepEqual } from '../../kit/deep-equal.ts';
 import { readFields } from './fields.ts';

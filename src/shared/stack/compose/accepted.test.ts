@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { portOptionsOf } from '../../model/port-options.ts';
+import { portOptionsOf } from '../../model/networks/port-options.ts';
 import { containerOf } from '../../spec/edit.ts';
 import { noteLines, problemLines } from '../problems.ts';
 import { one, readCompose, withFiles } from '../testing/compose.ts';

@@ -1,5 +1,5 @@
 /** Accepts values with braces that are not Skein's templates (MNG70). */
-import { withoutBrokenTemplates } from '../../model/literal-braces.ts';
+import { withoutBrokenTemplates } from '../../model/tasks/literal-braces.ts';
 import { containerOf, withContainer } from '../../spec/edit.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { bindKey, type RelativeBinds } from '../outside.ts';

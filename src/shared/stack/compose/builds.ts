@@ -26,7 +26,7 @@ import {
 } from '../source/shapes.ts';
 import type { Entry, SourcePosition, Tree } from '../source/tree.ts';
 import { Diagnostics } from './diagnostics.ts';
-import { isUrl } from './paths.ts';
+import { isUrl } from './project/paths.ts';
 import {
   entriesAt,
   entriesOf,

@@ -2,17 +2,17 @@
  * The one place to add a service key, whether it belongs to Compose or to `x-skein`. The cluster file format is
  * frozen, so a new key needs no entry in its schema.
  */
-import { LOG_STORE_LABEL } from '../../model/log-store.ts';
-import { BIND_LABEL, BIND_MODES } from '../../model/node-data.ts';
-import { REBALANCE_LABEL, REBALANCE_MODES } from '../../model/rebalance.ts';
+import { LOG_STORE_LABEL } from '../../model/monitoring/log-store.ts';
+import { BIND_LABEL, BIND_MODES } from '../../model/data/node-data.ts';
+import { REBALANCE_LABEL, REBALANCE_MODES } from '../../model/placement/rebalance.ts';
 import {
   METRICS_PATH,
   METRICS_PATH_LABEL,
   METRICS_PORT,
   METRICS_PORT_LABEL,
-} from '../../model/metrics.ts';
+} from '../../model/monitoring/metrics.ts';
 import { LISTS } from '../../spec/lists.ts';
-import { EXEC_LABEL } from '../../model/task-access.ts';
+import { EXEC_LABEL } from '../../model/tasks/task-access.ts';
 import { VALUES } from '../../spec/values.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { amount, flag, keys, matching, word, written } from '../source/shapes.ts';

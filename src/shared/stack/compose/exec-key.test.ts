@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { allowsAccess } from '../../model/task-access.ts';
+import { allowsAccess } from '../../model/tasks/task-access.ts';
 import { one, readCompose, withFiles } from '../testing/compose.ts';
 
 function allows(value: string): boolean {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { serviceProblems } from '../../model/checks/service-checks.ts';
-import { replacesRunningTasks } from '../../model/dirty.ts';
+import { replacesRunningTasks } from '../../model/services/dirty.ts';
 import { serviceNeeds } from '../../model/features.ts';
-import { HOST_ACCESS_CONSTRAINT } from '../../model/host-access.ts';
+import { HOST_ACCESS_CONSTRAINT } from '../../model/tasks/host-access.ts';
 import { containerOf, withContainer, withPlacement } from '../../spec/edit.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { one, readCompose, withFiles } from '../testing/compose.ts';

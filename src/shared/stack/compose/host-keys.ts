@@ -1,5 +1,5 @@
 /** The Compose keys that give a service access to its host. */
-import type { Device, DeviceRequest } from '../../model/host-access.ts';
+import type { Device, DeviceRequest } from '../../model/tasks/host-access.ts';
 import { containerOf, withContainer } from '../../spec/edit.ts';
 import { DEVICE_REQUESTS, DEVICES, HOST_VALUES } from '../../spec/host-access.ts';
 import { countOf, deviceFrom, gpusFrom, requestFrom } from '../../spec/syntax/devices.ts';

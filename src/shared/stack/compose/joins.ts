@@ -1,6 +1,6 @@
 /** The keys with which a service uses the namespaces or volumes of another one (MNG60, MNG61). */
-import { VOLUMES_OF_LABEL } from '../../model/data-groups.ts';
-import { JOIN_PREFIX, type Namespace } from '../../model/host-access.ts';
+import { VOLUMES_OF_LABEL } from '../../model/data/data-groups.ts';
+import { JOIN_PREFIX, type Namespace } from '../../model/tasks/host-access.ts';
 import { HOST_VALUES } from '../../spec/host-access.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import type { Tree } from '../source/tree.ts';

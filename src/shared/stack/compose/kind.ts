@@ -6,7 +6,7 @@ import { SERVICE } from '../schema.ts';
 import type { Tree } from '../source/tree.ts';
 import { treeOf } from '../source/yaml.ts';
 import { SERVICE_KEYS } from './keys.ts';
-import type { Source } from './project.ts';
+import type { Source } from './project/project.ts';
 import { entriesOf, wordOf } from './trees.ts';
 import { looseTextOf } from '../../kit/text-encoding.ts';
 

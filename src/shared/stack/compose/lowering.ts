@@ -2,7 +2,7 @@
  * A Compose file in the words of the cluster file, whose reader then checks and reads it. Every part keeps its
  * place, so problems stand where their author wrote them.
  */
-import { PULL_LABEL, type PullPolicy } from '../../model/pull-policy.ts';
+import { PULL_LABEL, type PullPolicy } from '../../model/images/pull-policy.ts';
 import { IMAGE_LABEL } from '../labels.ts';
 import { type Budget, sizeOf } from '../source/limits.ts';
 import { colonHint } from '../source/shapes.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { metricsEndpointOf } from '../../model/metrics.ts';
+import { metricsEndpointOf } from '../../model/monitoring/metrics.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { one, readCompose, withFiles } from '../testing/compose.ts';
 

@@ -1,6 +1,6 @@
 /** What a Compose file says about mounts beyond the service spec. A deploy applies it to services with Compose's defaults. */
 import { posix } from 'node:path';
-import { isTmpfsOption, type KeptFile } from '../../model/mount-labels.ts';
+import { isTmpfsOption, type KeptFile } from '../../model/data/mount-labels.ts';
 import type { Tree } from '../source/tree.ts';
 import { entriesOf, itemsOf, textOf, wordOf } from './trees.ts';
 

@@ -1,5 +1,5 @@
 /** A service's mounts, short and long, as keys of the cluster file. */
-import { isTmpfsOption } from '../../model/mount-labels.ts';
+import { isTmpfsOption } from '../../model/data/mount-labels.ts';
 import type { Entry, Problem, Tree } from '../source/tree.ts';
 import { octal } from './file-mode.ts';
 import { entriesAt, entriesOf, problemAt, textOf, textsAt, withEntries } from './trees.ts';

@@ -2,7 +2,7 @@
 import { parseSubnet } from '../../model/addresses.ts';
 import { scopedName, STACK_LABEL, storedName } from '../../model/stack-names.ts';
 import type { Entry, SourcePosition, Tree } from '../source/tree.ts';
-import { pairsOf } from './long-form.ts';
+import { pairsOf } from './project/long-form.ts';
 import type { Diagnostics } from './diagnostics.ts';
 import {
   type Entries,

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { routeLabels } from '../../model/http-routes.ts';
+import { routeLabels } from '../../model/routes/http-routes.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { one, readCompose, withFiles } from '../testing/compose.ts';
 

@@ -1,13 +1,13 @@
 /** `x-skein.routes`. */
-import { routeName } from '../../model/http-routes.ts';
-import { parseRoute, type Route, routeFrom } from '../../model/route-syntax.ts';
+import { routeName } from '../../model/routes/http-routes.ts';
+import { parseRoute, type Route, routeFrom } from '../../model/routes/route-syntax.ts';
 import { checkedRoute, ROUTES, withRoutePort } from '../../spec/routes.ts';
 import { SyntaxProblem } from '../../spec/syntax/problem.ts';
 import { either, flag, keys, list, names, type Output, something, text } from '../source/shapes.ts';
 import { placeOf, type Tree, treeAt } from '../source/tree.ts';
 import { directKey } from './direct-key.ts';
 import { entriesOf, itemsOf, wordOf } from './trees.ts';
-import { withRouteNames } from '../../model/route-access.ts';
+import { withRouteNames } from '../../model/routes/route-access.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import type { Diagnostics } from './diagnostics.ts';
 import { scopedName } from '../../model/stack-names.ts';

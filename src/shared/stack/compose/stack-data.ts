@@ -1,5 +1,5 @@
 /** `backup`, `copies`, `max_pause` and `expendable` in the top-level `x-skein` (VAPI41). */
-import type { StackPolicy } from '../../model/stack-policy.ts';
+import type { StackPolicy } from '../../model/data/stack-policy.ts';
 import { VolumeSettings } from '../../wire/gen/volume_records.ts';
 import { STACK_DATA } from '../schema.ts';
 import type { Entry, Tree } from '../source/tree.ts';

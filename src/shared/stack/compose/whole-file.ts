@@ -8,9 +8,9 @@ import { treeOf } from '../source/yaml.ts';
 import { loadComposeFiles, stackOf } from './compose-file.ts';
 import { composeFrom } from './from-cluster-file.ts';
 import { fileKind } from './kind.ts';
-import { movedTo, withBuildContexts } from './paths.ts';
+import { movedTo, withBuildContexts } from './project/paths.ts';
 import { yamlOf } from './print.ts';
-import type { ProjectOptions, Source } from './project.ts';
+import type { ProjectOptions, Source } from './project/project.ts';
 import {
   entriesAt,
   entriesOf,
@@ -21,7 +21,7 @@ import {
   withEntries,
   without,
 } from './trees.ts';
-import { isAside } from './value-errors.ts';
+import { isAside } from './project/value-errors.ts';
 
 export type Printed = {
   readonly text: string;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fc } from '../../../../test/support/fast-check.ts';
-import { NEW_CLUSTER_POOL } from '../../../shared/model/address-pools.ts';
+import { NEW_CLUSTER_POOL } from '../../../shared/model/networks/address-pools.ts';
 import { parseSubnet } from '../../../shared/model/addresses.ts';
 import type { NetworkInit } from '../testing/world.ts';
 import { World } from '../testing/world.ts';

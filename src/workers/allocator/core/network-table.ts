@@ -18,7 +18,7 @@ import {
   NEW_CLUSTER_POOL,
   SPARE_POOL,
   SWARM_POOL,
-} from '../../../shared/model/address-pools.ts';
+} from '../../../shared/model/networks/address-pools.ts';
 import { AddressPool } from './address-pool.ts';
 import { AddressSpace, type Holding } from './address-space.ts';
 import type { Agenda } from './agenda.ts';

@@ -1,5 +1,5 @@
 /** The responses that a route's options send instead of a task. Pure. */
-import { REFUSAL_HEADER } from '../../../shared/model/route-options.ts';
+import { REFUSAL_HEADER } from '../../../shared/model/routes/route-options.ts';
 
 const refusal = (
   option: string,

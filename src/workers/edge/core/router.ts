@@ -5,7 +5,7 @@ import {
   parseSubnet,
   type Subnet,
 } from '../../../shared/model/addresses.ts';
-import { isDeadEnd } from '../../../shared/model/route-fallbacks.ts';
+import { isDeadEnd } from '../../../shared/model/routes/route-fallbacks.ts';
 import { EdgeAccess, type EdgeRoute, type EdgeTable } from '../../../shared/wire/gen/edge.ts';
 import { isUnder, normalPath, withoutPrefix } from './path.ts';
 import { REFUSALS } from './refusals.ts';

@@ -5,7 +5,7 @@ import { type HttpResponse, readResponse } from '../../../shared/host/http.ts';
 import { budgetBytes } from '../../../shared/host/memory-budget.ts';
 import type { Backend, Failure, TaskRequest } from '../../../shared/host/peers/http/attempt.ts';
 import { Budget } from '../../../shared/kit/budget.ts';
-import { authTarget } from '../../../shared/model/route-options.ts';
+import { authTarget } from '../../../shared/model/routes/route-options.ts';
 import type { EdgeAccess } from '../../../shared/wire/gen/edge.ts';
 import type { ExchangeContext } from '../exchange.ts';
 

@@ -1,7 +1,7 @@
 /** Basic and forward authentication (OPT1, OPT4). It is loaded with the first request that needs either. */
 import { callerOf } from '../../../shared/host/memory-budget.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
-import { REFUSAL_HEADER } from '../../../shared/model/route-options.ts';
+import { REFUSAL_HEADER } from '../../../shared/model/routes/route-options.ts';
 import type { EdgeAccess } from '../../../shared/wire/gen/edge.ts';
 import { withoutHeaders } from '../core/header-lists.ts';
 import { requestHeaders, responseHeaders } from '../core/headers.ts';

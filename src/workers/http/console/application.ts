@@ -1,9 +1,9 @@
 /** What makes services an application: their addresses with certificates, and the releases of their stacks. */
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { commitText, listReleases } from '../../../shared/client/deploy/releases.ts';
-import { urlOf } from '../../../shared/client/http-routes.ts';
+import { urlOf } from '../../../shared/client/routes/http-routes.ts';
 import type { AddressRow, ReleaseRow } from '../../../shared/console/views.ts';
-import { routesOf } from '../../../shared/model/http-routes.ts';
+import { routesOf } from '../../../shared/model/routes/http-routes.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';
 import type { CertificateStatus } from '../../../shared/wire/gen/certificates.ts';
 import type { EdgeListener } from '../../../shared/wire/gen/edge.ts';

@@ -1,8 +1,8 @@
 /** Plans the deploy of an upload or a rollback, and starts a plan. Plans stay on the manager, because their steps contain secrets. */
-import { requireApproved } from '../../../shared/client/deploy/approval.ts';
-import { planDeploy } from '../../../shared/client/deploy/plan.ts';
+import { requireApproved } from '../../../shared/client/deploy/apply/approval.ts';
+import { planDeploy } from '../../../shared/client/deploy/plan/plan.ts';
 import { listReleases } from '../../../shared/client/deploy/releases.ts';
-import { planRollback } from '../../../shared/client/deploy/rollback.ts';
+import { planRollback } from '../../../shared/client/deploy/rollback/rollback.ts';
 import { hasClientCode } from '../../../shared/client/errors.ts';
 import type { Calls, DeployInput, DeployPlan } from '../../../shared/console/protocol.ts';
 import { PROBLEMS_MAX } from '../../../shared/stack/problems.ts';
@@ -16,9 +16,9 @@ import { differenceText } from './rows.ts';
 import { requireAccess, requireWholeCluster } from './session.ts';
 import { SingleUse } from './single-use.ts';
 import { readInThread } from './upload-thread.ts';
-import { dangerTexts, deployWarnings } from '../../../shared/client/deploy/warnings.ts';
+import { dangerTexts, deployWarnings } from '../../../shared/client/deploy/warnings/warnings.ts';
 import { warningText } from '../../../shared/client/consequences/check.ts';
-import { beforeRollback } from '../../../shared/client/deploy/way-back.ts';
+import { beforeRollback } from '../../../shared/client/deploy/rollback/way-back.ts';
 
 const plans = new SingleUse<Planned>(600_000, 4);
 

@@ -1,5 +1,5 @@
 /** Applies a plan and follows its rollout. It runs to its end even if the page is closed. */
-import { requireCurrent } from '../../../shared/client/deploy/apply.ts';
+import { requireCurrent } from '../../../shared/client/deploy/apply/apply.ts';
 import type { Change, DesiredStack, Plan } from '../../../shared/client/deploy/steps.ts';
 import { ClientError } from '../../../shared/client/errors.ts';
 import {
@@ -7,7 +7,7 @@ import {
   type RolloutEvent,
   type RolloutOptions,
   type RolloutTarget,
-} from '../../../shared/client/rollout.ts';
+} from '../../../shared/client/rollout/rollout.ts';
 import type {
   DeployedService,
   DeployOutcome,
@@ -23,13 +23,13 @@ import { checkedControl } from '../../../shared/client/features.ts';
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
 import { type Warning, warningText } from '../../../shared/client/consequences/check.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import { withStackLock } from '../../../shared/client/deploy/lock.ts';
-import { planDeploy } from '../../../shared/client/deploy/plan.ts';
+import { withStackLock } from '../../../shared/client/deploy/apply/lock.ts';
+import { planDeploy } from '../../../shared/client/deploy/plan/plan.ts';
 import { ReleaseDriver, type ReleaseView } from '../../../shared/client/deploy/driver.ts';
 import { type Failure, failuresIn, RolloutError } from '../../../shared/client/deploy/failures.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
-import { resuming } from '../../../shared/client/deploy/resume.ts';
-import { planRollback } from '../../../shared/client/deploy/rollback.ts';
+import { resuming } from '../../../shared/client/deploy/apply/resume.ts';
+import { planRollback } from '../../../shared/client/deploy/rollback/rollback.ts';
 
 /** As `skein stack deploy` waits by default. */
 const TIMEOUT_MS = 600_000;

@@ -1,8 +1,8 @@
 /** The views of the cluster's status and of all nodes. */
-import { clusterStatus, memberState } from '../../../shared/client/cluster-status.ts';
+import { clusterStatus, memberState } from '../../../shared/client/nodes/cluster-status.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import type { ServiceRow } from '../../../shared/client/lists.ts';
-import { nodesInOrder } from '../../../shared/client/node-text.ts';
+import { nodesInOrder } from '../../../shared/client/text/node-text.ts';
 import { pageOf, wordFilter } from '../../../shared/console/paging.ts';
 import type { ClusterView, NodesView } from '../../../shared/console/views.ts';
 import type { StatusResponse } from '../../../shared/wire/gen/operations.ts';

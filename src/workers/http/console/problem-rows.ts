@@ -1,6 +1,6 @@
 /** Problems in the order in which a person should read them. */
 import { PAGE_ROWS, type ProblemRow, type Severity } from '../../../shared/console/views.ts';
-import type { ProblemCode } from '../../../shared/model/problems.ts';
+import type { ProblemCode } from '../../../shared/model/monitoring/problems.ts';
 import type { Problem } from '../../../shared/wire/gen/problems.ts';
 import type { Release } from '../../../shared/wire/gen/releases.ts';
 import { clipped, timeOf } from './rows.ts';

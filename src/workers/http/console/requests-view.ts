@@ -7,7 +7,7 @@ import {
 } from '../../../shared/client/log-search/requests.ts';
 import { PAGE_ROWS, type RequestRow, type RequestsView } from '../../../shared/console/views.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
-import { filterProblem } from '../../../shared/model/request-log.ts';
+import { filterProblem } from '../../../shared/model/monitoring/request-log.ts';
 import { badRequest } from '../api/errors.ts';
 import type { Parsed } from './requests.ts';
 import { clipped } from './rows.ts';

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { PortMesh } from '../../../shared/client/published-ports.ts';
+import { PortMesh } from '../../../shared/client/diagnosis/published-ports.ts';
 import { Service } from '../../../shared/wire/gen/objects.ts';
 import { Problem, ServiceCondition } from '../../../shared/wire/gen/problems.ts';
 import type { ServiceRow } from '../../../shared/client/lists.ts';
-import { SCHEDULE_LABEL } from '../../../shared/model/schedule.ts';
-import type { ServiceState } from '../../../shared/model/service-condition.ts';
+import { SCHEDULE_LABEL } from '../../../shared/model/services/schedule.ts';
+import type { ServiceState } from '../../../shared/model/services/service-condition.ts';
 import { CertificateStatus } from '../../../shared/wire/gen/certificates.ts';
 import { Release } from '../../../shared/wire/gen/releases.ts';
 import { certificateRow } from './application.ts';

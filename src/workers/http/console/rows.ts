@@ -1,18 +1,18 @@
 /** The rows of the console's views. Counts and states come from the functions that the CLI uses. */
 import { commitText } from '../../../shared/client/deploy/releases.ts';
-import { eventDetails, requesterText } from '../../../shared/client/event-text.ts';
-import { nextRunMs } from '../../../shared/client/job-results.ts';
+import { eventDetails, requesterText } from '../../../shared/client/text/event-text.ts';
+import { nextRunMs } from '../../../shared/client/text/job-results.ts';
 import type * as lists from '../../../shared/client/lists.ts';
 import {
   availabilityWord,
   managerWord,
   statusMessage,
   statusWord,
-} from '../../../shared/client/node-text.ts';
-import { servedPortTexts } from '../../../shared/client/published-ports.ts';
-import { modeWord, replicasText, stateOf } from '../../../shared/client/service-text.ts';
+} from '../../../shared/client/text/node-text.ts';
+import { servedPortTexts } from '../../../shared/client/diagnosis/published-ports.ts';
+import { modeWord, replicasText, stateOf } from '../../../shared/client/text/service-text.ts';
 import { slotName } from '../../../shared/client/task-order.ts';
-import { doubtOf, errorText, imageOf, stateWord } from '../../../shared/client/task-text.ts';
+import { doubtOf, errorText, imageOf, stateWord } from '../../../shared/client/text/task-text.ts';
 import type {
   AddressRow,
   Amounts,
@@ -23,8 +23,8 @@ import type {
   ServiceRow,
   TaskRow,
 } from '../../../shared/console/views.ts';
-import { scheduleOf } from '../../../shared/model/schedule.ts';
-import { parseStoredImage } from '../../../shared/model/stored-images.ts';
+import { scheduleOf } from '../../../shared/model/services/schedule.ts';
+import { parseStoredImage } from '../../../shared/model/images/stored-images.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import { containerOf } from '../../../shared/spec/edit.ts';
 import { unpinned } from '../../../shared/spec/image-names.ts';
@@ -35,7 +35,7 @@ import type { Node } from '../../../shared/wire/gen/objects.ts';
 import type { Release } from '../../../shared/wire/gen/releases.ts';
 import { NodeRole, TaskState, UpdateStatusUpdateState } from '../../../shared/wire/gen/types.ts';
 import type { CpuAndMemory, HostUsage } from '../../../shared/wire/gen/usage.ts';
-import { nodeVersion } from '../../../shared/model/node-version.ts';
+import { nodeVersion } from '../../../shared/model/nodes/node-version.ts';
 
 const TEXT_MAX = 2000;
 const ENDPOINTS_MAX = 50;

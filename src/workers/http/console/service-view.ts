@@ -1,7 +1,7 @@
 /** The view of one service. */
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import { differencesOf } from '../../../shared/client/deploy/differences.ts';
-import { diagnoseTask, taskDiagnoser } from '../../../shared/client/diagnose-task.ts';
+import { differencesOf } from '../../../shared/client/deploy/plan/differences.ts';
+import { diagnoseTask, taskDiagnoser } from '../../../shared/client/diagnosis/diagnose-task.ts';
 import { serviceRows, type TaskRow } from '../../../shared/client/lists.ts';
 import {
   type Amounts,
@@ -10,7 +10,7 @@ import {
   type ServiceView,
   type UsageSeries,
 } from '../../../shared/console/views.ts';
-import { routedPorts } from '../../../shared/model/routed-ports.ts';
+import { routedPorts } from '../../../shared/model/routes/routed-ports.ts';
 import { timestampOf } from '../../../shared/model/time.ts';
 import { containerOf, withContainer, withTask } from '../../../shared/spec/edit.ts';
 import type { Service, Task } from '../../../shared/wire/gen/objects.ts';

@@ -2,9 +2,9 @@
 import { pageOf, wordFilter } from '../../../shared/console/paging.ts';
 import type { VolumeRow, VolumesView } from '../../../shared/console/views.ts';
 import { byAlphabet } from '../../../shared/kit/alphabet.ts';
-import { hasDrills, tookText } from '../../../shared/model/drills.ts';
-import { newestCopyOf, operationText } from '../../../shared/model/volume-moves.ts';
-import { modeName } from '../../../shared/model/volumes.ts';
+import { hasDrills, tookText } from '../../../shared/model/backups/drills.ts';
+import { newestCopyOf, operationText } from '../../../shared/model/data/volume-moves.ts';
+import { modeName } from '../../../shared/model/data/volumes.ts';
 import { wordFor } from '../../../shared/spec/message-json.ts';
 import { NamedVolume, NamedVolumeStatus } from '../../../shared/wire/gen/volumes.ts';
 import { type ListQuery, Problems } from './list-views.ts';

@@ -4,9 +4,9 @@ import { findNetwork } from '../../../shared/client/lookup.ts';
 import { isMessage } from '../../../shared/docker-api/field.ts';
 import { ApiError } from './errors.ts';
 import { type Context, type Handler, type Request, type Route, TO_ENGINE } from './handler.ts';
-import { fieldOf } from './local-engine.ts';
-import { ifFound } from './lookup.ts';
-import { engineNetwork } from './networks.ts';
+import { fieldOf } from './engine/local-engine.ts';
+import { ifFound } from './endpoints/lookup.ts';
+import { engineNetwork } from './endpoints/networks.ts';
 
 const ENGINE_MODE = /^(?:default|bridge|host|none|container:.*)?$/;
 

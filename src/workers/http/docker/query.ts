@@ -1,5 +1,5 @@
 /** The query string of a request. Unknown parameters are ignored. */
-import { Filters } from './filters.ts';
+import { Filters } from './endpoints/filters.ts';
 
 const FALSE = new Set(['', '0', 'no', 'false', 'none']);
 

@@ -1,17 +1,17 @@
-/** Every route that Skein answers itself. `engine-paths.ts` lists what goes to the engine. */
+/** Every route that Skein answers itself. `engine/engine-paths.ts` lists what goes to the engine. */
 import { ATTACHMENT_ROUTES } from './attachments.ts';
-import { CONFIG_ROUTES } from './configs.ts';
-import { EVENT_ROUTES } from './events.ts';
+import { CONFIG_ROUTES } from './endpoints/configs.ts';
+import { EVENT_ROUTES } from './endpoints/events.ts';
 import type { Route } from './handler.ts';
-import { LOG_ROUTES } from './logs.ts';
-import { NETWORK_ROUTES } from './networks.ts';
-import { NODE_ROUTES } from './nodes.ts';
-import { PING_ROUTES } from './ping.ts';
-import { SYSTEM_ROUTES } from './system.ts';
-import { SECRET_ROUTES } from './secrets.ts';
-import { SERVICE_ROUTES } from './services.ts';
-import { SWARM_ROUTES } from './swarm.ts';
-import { TASK_ROUTES } from './tasks.ts';
+import { LOG_ROUTES } from './endpoints/logs.ts';
+import { NETWORK_ROUTES } from './endpoints/networks.ts';
+import { NODE_ROUTES } from './endpoints/nodes.ts';
+import { PING_ROUTES } from './endpoints/ping.ts';
+import { SYSTEM_ROUTES } from './endpoints/system.ts';
+import { SECRET_ROUTES } from './endpoints/secrets.ts';
+import { SERVICE_ROUTES } from './endpoints/services.ts';
+import { SWARM_ROUTES } from './endpoints/swarm.ts';
+import { TASK_ROUTES } from './endpoints/tasks.ts';
 
 export const ROUTES: readonly Route[] = [
   // The first match wins.

@@ -4,7 +4,7 @@
  */
 import http, { type IncomingMessage } from 'node:http';
 import { Duplex } from 'node:stream';
-import { SCRAPE_LIMITS } from '../../../shared/model/metrics.ts';
+import { SCRAPE_LIMITS } from '../../../shared/model/monitoring/metrics.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import type { ScrapeTaskResponse } from '../../../shared/wire/gen/metrics.ts';
 import type { ConsoleRequest } from '../api/handler.ts';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fc } from '../../../../test/support/fast-check.ts';
 import type { OpenTask } from '../../../shared/lanes/mesh.ts';
-import { NO_PORT_OPTIONS } from '../../../shared/model/port-options.ts';
+import { NO_PORT_OPTIONS } from '../../../shared/model/networks/port-options.ts';
 import { RouteChanges } from '../../../shared/wire/gen/routes.ts';
 import { choose, SUSPECT_MS, Suspects } from '../../../shared/host/peers/core/choose.ts';
 import { proxyHeader } from './proxy-header.ts';

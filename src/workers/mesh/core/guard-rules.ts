@@ -4,7 +4,7 @@ import {
   isDockerBridge,
   TUNNEL_PORT,
   WIREGUARD_PORT,
-} from '../../../shared/model/tunnels.ts';
+} from '../../../shared/model/networks/tunnels.ts';
 
 /**
  * A wildcard covers Docker's bridges from the moment they are created. The host's own bridges that it would match,

@@ -1,6 +1,6 @@
 /** A task as the virtual IPs of one network see it (SPEC.md, rules VIP1 to VIP3). Pure. */
-import { type HostTask, isAttachment } from '../../../shared/model/host-tasks.ts';
-import type { NamedTask } from '../../../shared/model/named-tasks.ts';
+import { type HostTask, isAttachment } from '../../../shared/model/networks/host-tasks.ts';
+import type { NamedTask } from '../../../shared/model/networks/named-tasks.ts';
 import type { NeighbourTask } from '../../../shared/wire/gen/routes.ts';
 
 export type Member = {

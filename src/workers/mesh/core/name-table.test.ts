@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { NamedTask } from '../../../shared/model/named-tasks.ts';
+import type { NamedTask } from '../../../shared/model/networks/named-tasks.ts';
 import { NeighbourPlace } from '../../../shared/wire/gen/routes.ts';
 import { NameTable, REMEMBER_MS } from './name-table.ts';
 

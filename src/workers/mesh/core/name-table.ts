@@ -3,9 +3,9 @@ import {
   type NamedAttachment,
   type NamedTask,
   namedTask,
-} from '../../../shared/model/named-tasks.ts';
-import { TASKS_PREFIX } from '../../../shared/model/named-places.ts';
-import type { HostTask } from '../../../shared/model/host-tasks.ts';
+} from '../../../shared/model/networks/named-tasks.ts';
+import { TASKS_PREFIX } from '../../../shared/model/networks/named-places.ts';
+import type { HostTask } from '../../../shared/model/networks/host-tasks.ts';
 import { endsWithHash, storedName } from '../../../shared/model/stack-names.ts';
 import type { VirtualIp } from '../../../shared/wire/gen/routes.ts';
 

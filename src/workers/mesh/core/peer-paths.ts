@@ -1,7 +1,7 @@
 /** The paths over which this node sends traffic to others (SPEC.md, rule PEER1). Pure. */
-import type { Host } from '../../../shared/model/host-tasks.ts';
-import type { MachineTable } from '../../../shared/model/machine-table.ts';
-import { TUNNEL_PORT, WIREGUARD_PORT } from '../../../shared/model/tunnels.ts';
+import type { Host } from '../../../shared/model/networks/host-tasks.ts';
+import type { MachineTable } from '../../../shared/model/networks/machine-table.ts';
+import { TUNNEL_PORT, WIREGUARD_PORT } from '../../../shared/model/networks/tunnels.ts';
 import type { SilentPath } from '../../../shared/wire/gen/routes.ts';
 import { addressesOf, addressOf } from './members.ts';
 import type { Path } from './path-table.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { HostTasks, TaskChanges } from '../../../shared/model/host-tasks.ts';
+import { HostTasks, TaskChanges } from '../../../shared/model/networks/host-tasks.ts';
 import { NetworkMachine } from '../../../shared/wire/gen/routes.ts';
 import { TunnelRoutes } from './tunnel-routes.ts';
 

@@ -1,6 +1,6 @@
 /** The kernel's entries for a tunnel: which container is on which host. Pure. */
-import type { HostTask } from '../../../shared/model/host-tasks.ts';
-import { macOf } from '../../../shared/model/tunnels.ts';
+import type { HostTask } from '../../../shared/model/networks/host-tasks.ts';
+import { macOf } from '../../../shared/model/networks/tunnels.ts';
 import { Claims, WatchedMap } from './watched-map.ts';
 
 export type KernelRoutes = {

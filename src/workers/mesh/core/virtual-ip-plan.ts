@@ -2,7 +2,7 @@
  * Which tasks each virtual IP of one network leads to (SPEC.md, rules VIP1 to VIP3). Changes are collected until
  * `commit`, which revises only the services and addresses that they affect. Pure.
  */
-import { TASKS_PREFIX } from '../../../shared/model/named-places.ts';
+import { TASKS_PREFIX } from '../../../shared/model/networks/named-places.ts';
 import type { VirtualIp } from '../../../shared/wire/gen/routes.ts';
 import { BackendPool, type Groups } from './backend-pool.ts';
 import { isIpv4, type Member } from './members.ts';

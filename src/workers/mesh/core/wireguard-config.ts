@@ -1,5 +1,5 @@
 /** The configuration of a host's WireGuard interface, in the format of `wg syncconf`. Pure. */
-import { WIREGUARD_PORT } from '../../../shared/model/tunnels.ts';
+import { WIREGUARD_PORT } from '../../../shared/model/networks/tunnels.ts';
 import type { WireGuardPeer } from '../../../shared/wire/gen/routes.ts';
 
 /** Also makes a new peer start its handshake at once, and keeps stateful firewalls open. */

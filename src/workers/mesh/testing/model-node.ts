@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Nftables } from '../../../shared/host/nftables.ts';
-import type { NamedTask } from '../../../shared/model/named-tasks.ts';
+import type { NamedTask } from '../../../shared/model/networks/named-tasks.ts';
 import type { NetworkChanges } from '../../../shared/wire/gen/routes.ts';
 import type { Kernel } from '../bridge-device.ts';
 import { NameTable } from '../core/name-table.ts';

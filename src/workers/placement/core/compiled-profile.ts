@@ -1,11 +1,11 @@
 /** A prepared profile: constraints parsed, rooms computed, requests summed by kind. */
 import type { GenericRequest, Platform, Profile } from '../../../shared/lanes/placement.ts';
-import type { NetworkLimit } from '../../../shared/model/network-limits.ts';
-import type { Plugin } from '../../../shared/model/plugins.ts';
-import { parseConstraints, type Constraint } from '../../../shared/model/constraints.ts';
-import type { HostNeeds } from '../../../shared/model/host-needs.ts';
-import { architectureName } from '../../../shared/model/node-fit.ts';
-import { type Preference, preferenceOf } from '../../../shared/model/preferences.ts';
+import type { NetworkLimit } from '../../../shared/model/placement/network-limits.ts';
+import type { Plugin } from '../../../shared/model/nodes/plugins.ts';
+import { parseConstraints, type Constraint } from '../../../shared/model/placement/constraints.ts';
+import type { HostNeeds } from '../../../shared/model/placement/host-needs.ts';
+import { architectureName } from '../../../shared/model/nodes/node-fit.ts';
+import { type Preference, preferenceOf } from '../../../shared/model/placement/preferences.ts';
 import { roomsFor, type RoomMask } from './room.ts';
 
 /** A preference that divides nodes into branches. */

@@ -2,18 +2,18 @@
  * The filters that decide whether a node can run another task of a profile. They are checked in
  * order, and the first refusal counts.
  */
-import type { NetworkLimit } from '../../../shared/model/network-limits.ts';
+import type { NetworkLimit } from '../../../shared/model/placement/network-limits.ts';
 import type { NodeFacts } from '../../../shared/lanes/placement.ts';
-import { matchesConstraints } from '../../../shared/model/constraints.ts';
-import { isDiskFailurePlugin, isOutagePlugin } from '../../../shared/model/engine-outage.ts';
-import { HOST_FILTERS, HOST_SUPPORT_FILTER } from '../../../shared/model/host-filters.ts';
-import { isRefusedBy } from '../../../shared/model/network-limits.ts';
-import { hasPlatform, hasRuntime } from '../../../shared/model/node-fit.ts';
-import { hasPlugin } from '../../../shared/model/plugins.ts';
+import { matchesConstraints } from '../../../shared/model/placement/constraints.ts';
+import { isDiskFailurePlugin, isOutagePlugin } from '../../../shared/model/nodes/engine-outage.ts';
+import { HOST_FILTERS, HOST_SUPPORT_FILTER } from '../../../shared/model/placement/host-filters.ts';
+import { isRefusedBy } from '../../../shared/model/placement/network-limits.ts';
+import { hasPlatform, hasRuntime } from '../../../shared/model/nodes/node-fit.ts';
+import { hasPlugin } from '../../../shared/model/nodes/plugins.ts';
 import type { CompiledProfile } from './compiled-profile.ts';
 import type { NodeTable } from './node-table.ts';
-import { CAUSE_WORDS } from '../../../shared/model/task-cause.ts';
-import { hasFullDisk } from '../../../shared/model/disk-space.ts';
+import { CAUSE_WORDS } from '../../../shared/model/tasks/task-cause.ts';
+import { hasFullDisk } from '../../../shared/model/nodes/disk-space.ts';
 
 /** What is left of a node, and how many active tasks of the service are on it. */
 type Rest = { readonly nodes: NodeTable; readonly node: number; readonly replicas: number };

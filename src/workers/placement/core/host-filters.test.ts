@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Plugin } from '../../../shared/model/plugins.ts';
-import { hostNeedsOf } from '../../../shared/model/host-needs.ts';
+import type { Plugin } from '../../../shared/model/nodes/plugins.ts';
+import { hostNeedsOf } from '../../../shared/model/placement/host-needs.ts';
 import {
   type HostOffer,
   hostOfferPlugins,
   refusalPlugin,
-} from '../../../shared/model/host-offer.ts';
+} from '../../../shared/model/placement/host-offer.ts';
 import {
   IMAGE_ENDPOINT_LABEL,
   IMAGE_ENDPOINT_PLUGIN,
-} from '../../../shared/model/stored-images.ts';
+} from '../../../shared/model/images/stored-images.ts';
 import { one, readCompose, withFiles } from '../../../shared/stack/testing/compose.ts';
 import { compileProfile } from './compiled-profile.ts';
 import { explanation, PASSES, verdict } from './filters.ts';

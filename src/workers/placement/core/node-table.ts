@@ -4,7 +4,7 @@
  * journal.
  */
 import assert from 'node:assert/strict';
-import { HOST_PLUGIN } from '../../../shared/model/plugins.ts';
+import { HOST_PLUGIN } from '../../../shared/model/nodes/plugins.ts';
 import type { GenericClaim, NodeFacts } from '../../../shared/lanes/placement.ts';
 import { grownFloat64, grownInt32, grownUint8 } from '../../../shared/kit/columns.ts';
 import type { CompiledProfile } from './compiled-profile.ts';

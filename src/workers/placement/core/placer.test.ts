@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fc } from '../../../../test/support/fast-check.ts';
-import { HOST_PLUGIN } from '../../../shared/model/plugins.ts';
+import { HOST_PLUGIN } from '../../../shared/model/nodes/plugins.ts';
 import type {
   Explanation,
   GenericClaim,

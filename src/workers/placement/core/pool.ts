@@ -14,7 +14,7 @@ import {
   type ConstraintSubject,
   matchesConstraints,
   subjectLabel,
-} from '../../../shared/model/constraints.ts';
+} from '../../../shared/model/placement/constraints.ts';
 import { grownInt32, grownUint8 } from '../../../shared/kit/columns.ts';
 import type { CompiledProfile, Level } from './compiled-profile.ts';
 import { hasLeft, PASSES, UNKNOWN, verdict } from './filters.ts';

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { after, before, describe, test } from 'node:test';
 import { until } from '../../../../test/support/until.ts';
-import { RUNTIME_PLUGIN } from '../../../shared/model/plugins.ts';
+import { RUNTIME_PLUGIN } from '../../../shared/model/nodes/plugins.ts';
 import { AccessRequest, AccessStart } from '../../../shared/wire/gen/access.ts';
 import type { Task } from '../../../shared/wire/gen/objects.ts';
 import type { Dependencies } from '../core/dependencies.ts';

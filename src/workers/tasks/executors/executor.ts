@@ -6,8 +6,8 @@
  */
 import type { TaskAddress } from '../../../shared/lanes/edge.ts';
 import type { LocalPort } from '../../../shared/lanes/mesh.ts';
-import type { ApiSocketMode, SocketOffer } from '../../../shared/model/docker-socket.ts';
-import type { Access } from '../../../shared/model/task-access.ts';
+import type { ApiSocketMode, SocketOffer } from '../../../shared/model/tasks/docker-socket.ts';
+import type { Access } from '../../../shared/model/tasks/task-access.ts';
 import type { Task } from '../../../shared/wire/gen/objects.ts';
 import type { PullImageRequest } from '../../../shared/wire/gen/registries.ts';
 import type {

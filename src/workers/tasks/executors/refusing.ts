@@ -1,6 +1,6 @@
 /** Enforces a node's `--refuse` flag on the node itself, whatever the leader assigns. */
-import { refusalPlugin } from '../../../shared/model/host-offer.ts';
-import { type Refusable, refusableIn } from '../../../shared/model/host-refusals.ts';
+import { refusalPlugin } from '../../../shared/model/placement/host-offer.ts';
+import { type Refusable, refusableIn } from '../../../shared/model/placement/host-refusals.ts';
 import type { Task } from '../../../shared/wire/gen/objects.ts';
 import type { Cancellation } from '../../../shared/host/tasks/cancellation.ts';
 import { FatalError } from '../../../shared/host/tasks/errors.ts';

@@ -21,9 +21,9 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import type { ContainerSpec } from '../../../shared/wire/gen/specs.ts';
 import type { FileTarget } from '../../../shared/wire/gen/types.ts';
-import { expandPayload, type PayloadSources } from '../../../shared/model/templates.ts';
+import { expandPayload, type PayloadSources } from '../../../shared/model/tasks/templates.ts';
 import { FatalError } from '../../../shared/host/tasks/errors.ts';
-import { OWNER_LABEL } from '../../../shared/model/mount-labels.ts';
+import { OWNER_LABEL } from '../../../shared/model/data/mount-labels.ts';
 
 export type TaskFile = {
   readonly kind: 'secret' | 'config';

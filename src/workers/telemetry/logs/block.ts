@@ -8,7 +8,7 @@
 import { createCipheriv, createDecipheriv, hash, hkdfSync, randomBytes } from 'node:crypto';
 import { constants, crc32, zstdCompressSync, zstdDecompressSync } from 'node:zlib';
 import { Packr } from 'msgpackr';
-import { type LogLine, SHORT_TASK_ID } from '../../../shared/model/stored-lines.ts';
+import { type LogLine, SHORT_TASK_ID } from '../../../shared/model/monitoring/stored-lines.ts';
 import type { LoggedTask } from '../../../shared/wire/gen/log_store.ts';
 
 const MAGIC = Buffer.from('SKL1');

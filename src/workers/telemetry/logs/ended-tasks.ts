@@ -1,5 +1,5 @@
 /** Finds, for each replica, the task that ended last on this node. */
-import { taskFilter } from '../../../shared/model/stored-lines.ts';
+import { taskFilter } from '../../../shared/model/monitoring/stored-lines.ts';
 import type { EndedTask, StoredLogSelector } from '../../../shared/wire/gen/log_store.ts';
 import type { Block } from './block.ts';
 import type { LogFile } from './log-file.ts';

@@ -1,7 +1,7 @@
 /** Reads one task's log from its start to its end, across interruptions. */
 import { backoffMs } from '../../../shared/kit/backoff.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
-import type { LogLine } from '../../../shared/model/stored-lines.ts';
+import type { LogLine } from '../../../shared/model/monitoring/stored-lines.ts';
 import type { LoggedTask } from '../../../shared/wire/gen/log_store.ts';
 import { TemporaryError } from '../../../shared/host/tasks/errors.ts';
 import type { LogFiles, LogFilesOptions } from './log-files.ts';

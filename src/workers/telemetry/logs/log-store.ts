@@ -1,7 +1,7 @@
 /** A node's log store: follows its tasks' logs into files, keeps the request log, and searches both. */
 import type { RecordedTask, TaskPlace } from '../../../shared/lanes/telemetry.ts';
-import { LOG_STORE } from '../../../shared/model/log-store.ts';
-import { REQUEST_LOG_SHARE } from '../../../shared/model/request-log.ts';
+import { LOG_STORE } from '../../../shared/model/monitoring/log-store.ts';
+import { REQUEST_LOG_SHARE } from '../../../shared/model/monitoring/request-log.ts';
 import type {
   EndedTask,
   SearchLogsRequest,
@@ -14,7 +14,7 @@ import { RequestLog } from './request-log.ts';
 import { Search } from './search.ts';
 import { Searches } from './searches.ts';
 import type { Source } from './sources.ts';
-import { taskFilter } from '../../../shared/model/stored-lines.ts';
+import { taskFilter } from '../../../shared/model/monitoring/stored-lines.ts';
 
 /** Also the delay of the first run, in which a node that was away learns the current retention time. */
 export const EXPIRE_EVERY_MS = 600_000;

@@ -2,7 +2,7 @@
  * Limits how many of a task's lines are stored. It goes by the lines' own times, so catching up after a restart
  * drops nothing that would have been kept live.
  */
-import { lineBytes } from '../../../shared/model/stored-lines.ts';
+import { lineBytes } from '../../../shared/model/monitoring/stored-lines.ts';
 
 export const RATE = {
   linesPerSecond: 2000,

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
 import type { RequestBatch } from '../../../shared/lanes/request-batches.ts';
-import { lineBytes, type LogLine } from '../../../shared/model/stored-lines.ts';
+import { lineBytes, type LogLine } from '../../../shared/model/monitoring/stored-lines.ts';
 import { LoggedTask } from '../../../shared/wire/gen/log_store.ts';
 import { LogFiles, type LogFilesOptions } from './log-files.ts';
 import type { Snapshot } from './scan.ts';

@@ -9,7 +9,7 @@ import {
   lineFilter,
   type LogLine,
   taskFilter,
-} from '../../../shared/model/stored-lines.ts';
+} from '../../../shared/model/monitoring/stored-lines.ts';
 import type { SearchLogsRequest, StoredLogSelector } from '../../../shared/wire/gen/log_store.ts';
 import { type BlockHeader, taskKeyOf } from './block.ts';
 import type { FileSummary, LogFile } from './log-file.ts';

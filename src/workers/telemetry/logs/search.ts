@@ -7,7 +7,7 @@ import {
   type LogLine,
   packLines,
   taskFilter,
-} from '../../../shared/model/stored-lines.ts';
+} from '../../../shared/model/monitoring/stored-lines.ts';
 import {
   type LogNote,
   type SearchLogsRequest,

@@ -1,5 +1,5 @@
 /** The open searches of a node. Past a limit, the one whose reader has been idle longest is ended. */
-import type { LogLine } from '../../../shared/model/stored-lines.ts';
+import type { LogLine } from '../../../shared/model/monitoring/stored-lines.ts';
 import type { Page, Search } from './search.ts';
 
 export const SEARCHES = { countMax: 64, bytesMax: 128 << 20 } as const;

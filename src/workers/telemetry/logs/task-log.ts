@@ -1,5 +1,5 @@
 /** Collects one task's records into blocks. Each block carries the position from which reading resumes. */
-import { lineBytes, type LogLine } from '../../../shared/model/stored-lines.ts';
+import { lineBytes, type LogLine } from '../../../shared/model/monitoring/stored-lines.ts';
 import type { LoggedTask } from '../../../shared/wire/gen/log_store.ts';
 import type { LogRecord } from '../../../shared/host/tasks/output.ts';
 import type { Block } from './block.ts';

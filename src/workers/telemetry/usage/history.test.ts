@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { USAGE, type UsageWindow, usageWindow } from '../../../shared/model/usage.ts';
+import { USAGE, type UsageWindow, usageWindow } from '../../../shared/model/monitoring/usage.ts';
 import { History, SERIES_MAX } from './history.ts';
 
 const { sampleMs, hourMs, dayMs, dayStepMs } = USAGE;

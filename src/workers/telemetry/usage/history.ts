@@ -1,5 +1,5 @@
 /** A node's usage history: an hour and a day for the host, each running task and each service. */
-import { STEP_BYTES, USAGE, type UsageWindow } from '../../../shared/model/usage.ts';
+import { STEP_BYTES, USAGE, type UsageWindow } from '../../../shared/model/monitoring/usage.ts';
 import type { CpuAndMemory } from '../../../shared/wire/gen/usage.ts';
 import { Ring } from './ring.ts';
 

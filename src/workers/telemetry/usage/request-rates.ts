@@ -1,6 +1,6 @@
 /** Turns the proxy's counts into the rates of one slot of the usage history (USG7). */
 import type { RequestTotals } from '../../../shared/lanes/telemetry.ts';
-import { latencySeries, requestSeries, USAGE } from '../../../shared/model/usage.ts';
+import { latencySeries, requestSeries, USAGE } from '../../../shared/model/monitoring/usage.ts';
 import type { CpuAndMemory } from '../../../shared/wire/gen/usage.ts';
 
 const SLOT_SECONDS = USAGE.sampleMs / 1000;

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { setImmediate } from 'node:timers';
 import type { RecordedTask } from '../../../shared/lanes/telemetry.ts';
-import { HOST_SERIES, usageWindow } from '../../../shared/model/usage.ts';
+import { HOST_SERIES, usageWindow } from '../../../shared/model/monitoring/usage.ts';
 import type { Meter } from './meters.ts';
 import { Sampler } from './sampler.ts';
 

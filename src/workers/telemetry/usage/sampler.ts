@@ -1,7 +1,7 @@
 /** Samples the host and its running tasks every 10 seconds, and keeps their history. */
 import { whyOf } from '../../../shared/kit/why.ts';
 import type { RecordedTask, TaskPlace } from '../../../shared/lanes/telemetry.ts';
-import { HOST_SERIES, USAGE } from '../../../shared/model/usage.ts';
+import { HOST_SERIES, USAGE } from '../../../shared/model/monitoring/usage.ts';
 import type {
   CpuAndMemory,
   GetNodeHistoryRequest,

@@ -8,7 +8,7 @@ import {
   NODE_TAG,
   PAUSE_TAG,
   VOLUME_HOST,
-} from '../../../shared/model/backups.ts';
+} from '../../../shared/model/backups/backups.ts';
 import { durationMs } from '../../../shared/model/time.ts';
 import type { Repository } from '../../../shared/restic/repository.ts';
 import {

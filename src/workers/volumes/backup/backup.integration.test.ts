@@ -9,7 +9,7 @@ import { delimiter, join } from 'node:path';
 import { test } from 'node:test';
 import { BACKUP_PROGRAMS, needsRestic } from '../../../../test/support/backup-programs.ts';
 import { until } from '../../../../test/support/until.ts';
-import { TARGET_ID_FILE } from '../../../shared/model/backups.ts';
+import { TARGET_ID_FILE } from '../../../shared/model/backups/backups.ts';
 import {
   BackupRepository,
   MaintainRepositoryRequest,

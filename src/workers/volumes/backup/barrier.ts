@@ -1,6 +1,6 @@
 /** A node's side of a common pause: its backup waits at each step until the leader asks for a later one (BAK31). */
 import { once, setMaxListeners } from 'node:events';
-import { STEP_POLL_MS, STEP_WAIT_MS } from '../../../shared/model/backup-steps.ts';
+import { STEP_POLL_MS, STEP_WAIT_MS } from '../../../shared/model/backups/backup-steps.ts';
 import {
   type AdvanceBackupRequest,
   type AdvanceBackupResponse,

@@ -5,7 +5,7 @@
 import { readdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { ifExists } from '../../../shared/host/files.ts';
-import { directoryVolumeName } from '../../../shared/model/volumes.ts';
+import { directoryVolumeName } from '../../../shared/model/data/volumes.ts';
 
 /** A base keeps overwritten data allocated, and its node may no longer get copies. */
 const KEEP_MS = 48 * 3_600_000;

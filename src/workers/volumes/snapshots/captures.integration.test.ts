@@ -8,7 +8,7 @@ import { longTest } from '../../../../test/support/long.ts';
 import { until } from '../../../../test/support/until.ts';
 import { settle, WAIT_MS } from '../../../../test/support/volume-nodes.ts';
 import { usageOf } from '../../../shared/host/pool/btrfs.ts';
-import { TARGET_ID_FILE } from '../../../shared/model/backups.ts';
+import { TARGET_ID_FILE } from '../../../shared/model/backups/backups.ts';
 import {
   BackupRepository,
   NodeBackupRequest,
@@ -16,9 +16,9 @@ import {
   RestoreOrder,
 } from '../../../shared/wire/gen/backups.ts';
 import { answer, restore } from '../backup/index.ts';
-import { Captures } from '../captures.ts';
+import { Captures } from '../capture/captures.ts';
 import { Leftovers } from '../leftovers.ts';
-import { Pauses } from '../pause.ts';
+import { Pauses } from '../capture/pause.ts';
 import { markNow } from '../survey.ts';
 import { FakeEngine, whyNoDisk } from '../testing/fake-engine.ts';
 import { describeTree, shell, whyNoCopies } from '../testing/trees.ts';

@@ -2,7 +2,7 @@
 import { statfs } from 'node:fs/promises';
 import { usageOf } from '../../../shared/host/pool/btrfs.ts';
 import { growFor } from '../../../shared/host/pool/growth.ts';
-import { poolReserves } from '../../../shared/model/pool.ts';
+import { poolReserves } from '../../../shared/model/data/pool.ts';
 import { mib } from '../space.ts';
 
 /** A new snapshot must leave this multiple of the reserves, so that it is not deleted again at once. */

@@ -6,7 +6,7 @@ import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Pool } from '../../../shared/host/pool/pool.ts';
-import type { VolumePlace } from '../../../shared/model/pool.ts';
+import type { VolumePlace } from '../../../shared/model/data/pool.ts';
 import type { EngineVolume, Labels, VolumeEngine, VolumeUser } from '../engine.ts';
 import { type TestPool, testPool } from './pool.ts';
 

@@ -6,7 +6,7 @@ import { Scheduler } from '../../../../src/main/workloads/volumes/backups/schedu
 import { KeyedQueue, type Term } from '../../../../src/main/workloads/volumes/backups/term.ts';
 import { putTarget } from '../../../../src/main/workloads/volumes/backups/stored.ts';
 import { silentLog } from '../../../../src/main/log.ts';
-import { VolumeProblems } from '../../../../src/main/status/problems/volumes.ts';
+import { VolumeProblems } from '../../../../src/main/status/problems/data/volumes.ts';
 import type { Job, JobTerm, Write } from '../../../../src/main/cluster/store/controller.ts';
 import {
   backupStateOf,

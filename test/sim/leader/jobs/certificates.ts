@@ -8,7 +8,7 @@ import {
 import { managedCertificates } from '../../../../src/main/network/https/stored.ts';
 import type { Job, JobTerm, Write } from '../../../../src/main/cluster/store/controller.ts';
 import { withLabel } from '../../../../src/shared/model/cluster-labels.ts';
-import { HTTPS_LABELS } from '../../../../src/shared/model/https-settings.ts';
+import { HTTPS_LABELS } from '../../../../src/shared/model/routes/https-settings.ts';
 import { IssuedCertificate } from '../../../../src/shared/wire/gen/certificates.ts';
 import { Service } from '../../../../src/shared/wire/gen/objects.ts';
 import type { JobScenario, JobSetting } from './scenario.ts';

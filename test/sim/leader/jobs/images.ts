@@ -7,7 +7,7 @@ import { collectImages } from '../../../../src/main/workloads/images/registries/
 import { unusedImagesController } from '../../../../src/main/workloads/images/registries/controller.ts';
 import type { Job, JobTerm, Write } from '../../../../src/main/cluster/store/controller.ts';
 import type { View } from '../../../../src/main/cluster/store/view.ts';
-import { IMAGE_STORE } from '../../../../src/shared/model/stored-images.ts';
+import { IMAGE_STORE } from '../../../../src/shared/model/images/stored-images.ts';
 import { timestampOf } from '../../../../src/shared/model/time.ts';
 import { Code, RpcError } from '../../../../src/shared/rpc/errors.ts';
 import { Encoded, type ServiceClient } from '../../../../src/shared/rpc/service.ts';

@@ -11,7 +11,7 @@ import {
   prependPath,
 } from '../../../../../test/support/program-versions.ts';
 import { missingCommands } from '../../../../../test/support/run.ts';
-import { versionProblem } from '../../../../shared/model/programs.ts';
+import { versionProblem } from '../../../../shared/model/nodes/programs.ts';
 import { programStatus } from './status.ts';
 
 const skip = missingCommands('rsync', 'restic').length > 0 && 'needs rsync and restic';

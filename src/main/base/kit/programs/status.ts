@@ -9,7 +9,7 @@ import {
   type ProgramName,
   versionIn,
   versionProblem,
-} from '../../../../shared/model/programs.ts';
+} from '../../../../shared/model/nodes/programs.ts';
 import { printable } from '../../../../shared/restic/output.ts';
 import type { ProgramStatus } from '../../../../shared/wire/gen/volume_jobs.ts';
 import { execute, TRIALS } from './trials.ts';

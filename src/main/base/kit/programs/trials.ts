@@ -16,7 +16,7 @@ import { join } from 'node:path';
 import { runNft } from '../../../../shared/host/nft.ts';
 import { run } from '../../../../shared/host/run.ts';
 import { whyOf } from '../../../../shared/kit/why.ts';
-import type { ProgramName } from '../../../../shared/model/programs.ts';
+import type { ProgramName } from '../../../../shared/model/nodes/programs.ts';
 
 const TIMEOUT_MS = 30_000;
 

@@ -1,13 +1,13 @@
 /** Whether a volume's backups would survive its host, and are known to restore. */
-import { nodeName, skeinCommand } from '../../../../shared/client/diagnosis.ts';
+import { nodeName, skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
 import { millisOf } from '../../../../shared/model/time.ts';
 import type { BackupTargetStatus } from '../../../../shared/wire/gen/backups.ts';
 import type { NamedVolume } from '../../../../shared/wire/gen/volumes.ts';
 import { ageText } from '../../present/age.ts';
 import type { Facts } from './facts.ts';
 import type { Fix, Verdict } from './finding.ts';
-import { inherits, policyOfStack } from '../../../../shared/model/stack-policy.ts';
-import { referenceOf } from '../../../../shared/model/volume-reference.ts';
+import { inherits, policyOfStack } from '../../../../shared/model/data/stack-policy.ts';
+import { referenceOf } from '../../../../shared/model/data/volume-reference.ts';
 
 export const DAILY = '0 3 * * *';
 export const CREATE_TARGET =

@@ -1,14 +1,14 @@
 /** What the copies and backups of a volume cost its services and its disk while every host is up. */
-import { skeinCommand } from '../../../../shared/client/diagnosis.ts';
+import { skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
 import { sizeText } from '../../../../shared/kit/size-text.ts';
 import { durationMs } from '../../../../shared/model/time.ts';
-import { isEngineNode } from '../../../../shared/model/engines.ts';
-import { PAUSE_EXCEEDED } from '../../../../shared/model/volume-moves.ts';
+import { isEngineNode } from '../../../../shared/model/nodes/engines.ts';
+import { PAUSE_EXCEEDED } from '../../../../shared/model/data/volume-moves.ts';
 import type { CaptureCost } from '../../../../shared/wire/gen/volume_jobs.ts';
 import type { NamedVolume } from '../../../../shared/wire/gen/volumes.ts';
 import type { Facts } from './facts.ts';
 import type { Fix, Verdict } from './finding.ts';
-import { referenceOf } from '../../../../shared/model/volume-reference.ts';
+import { referenceOf } from '../../../../shared/model/data/volume-reference.ts';
 
 type PoolFacts = Pick<Facts, 'abilities' | 'volumes'> & {
   readonly hosts: Pick<Facts['hosts'], 'nodes'>;

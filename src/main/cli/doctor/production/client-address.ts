@@ -4,8 +4,12 @@ import {
   addressLoss,
   visitedPorts,
 } from '../../../../shared/client/client-address.ts';
-import { nodeName, nodeNames, skeinCommand } from '../../../../shared/client/diagnosis.ts';
-import { CLIENT_ADDRESS_LABEL } from '../../../../shared/model/client-address.ts';
+import {
+  nodeName,
+  nodeNames,
+  skeinCommand,
+} from '../../../../shared/client/diagnosis/diagnosis.ts';
+import { CLIENT_ADDRESS_LABEL } from '../../../../shared/model/networks/client-address.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
 import type { Facts } from './facts.ts';
 import type { Finding, Fix } from './finding.ts';

@@ -1,6 +1,6 @@
 /** What the loss of a host does to the managers and to alerts. */
-import { nodeName, skeinCommand } from '../../../../shared/client/diagnosis.ts';
-import { isEngineNode } from '../../../../shared/model/engines.ts';
+import { nodeName, skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
+import { isEngineNode } from '../../../../shared/model/nodes/engines.ts';
 import { millisOf } from '../../../../shared/model/time.ts';
 import type { Facts } from './facts.ts';
 import { ADD_NODE, type Finding, type Fix } from './finding.ts';

@@ -1,12 +1,12 @@
 /** Reads the cluster, and groups its nodes by host. */
 import type { Cluster } from '../../../../shared/client/cluster.ts';
-import { nodeName } from '../../../../shared/client/diagnosis.ts';
+import { nodeName } from '../../../../shared/client/diagnosis/diagnosis.ts';
 import { requireFeature } from '../../../../shared/client/features.ts';
 import { serviceConditions } from '../../../../shared/client/service-conditions.ts';
-import { constraintTest } from '../../../../shared/model/constraints.ts';
-import { isAvailable } from '../../../../shared/model/node-status.ts';
-import { isRun } from '../../../../shared/model/runs.ts';
-import { isServing } from '../../../../shared/model/task-condition.ts';
+import { constraintTest } from '../../../../shared/model/placement/constraints.ts';
+import { isAvailable } from '../../../../shared/model/nodes/node-status.ts';
+import { isRun } from '../../../../shared/model/services/runs.ts';
+import { isServing } from '../../../../shared/model/tasks/task-condition.ts';
 import type { Node, Service, Task } from '../../../../shared/wire/gen/objects.ts';
 import {
   NodeStatusState,

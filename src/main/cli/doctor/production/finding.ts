@@ -1,5 +1,5 @@
 /** What `skein doctor --production` reports. docs/guides/production.md explains each code. */
-import { skeinCommand } from '../../../../shared/client/diagnosis.ts';
+import { skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
 
 /** The worst first. A `note` needs no fix. */
 export const SEVERITIES = ['data-loss', 'outage', 'risk', 'note'] as const;

@@ -1,7 +1,7 @@
 /** Collects the findings, and prints them by stack and host. */
 import { byAlphabet } from '../../../../shared/kit/alphabet.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
-import { singleLine } from '../../terminal-text.ts';
+import { singleLine } from '../../terminal/terminal-text.ts';
 import { ofClientAddresses } from './client-address.ts';
 import { ofAlerts, ofManagers } from './cluster.ts';
 import type { Facts } from './facts.ts';

@@ -1,11 +1,15 @@
 /** Whether visitors still reach a route after the loss of an entry node. */
-import { skeinCommand } from '../../../../shared/client/diagnosis.ts';
-import { isEngineNode } from '../../../../shared/model/engines.ts';
-import { isLocalHost, labelledRoutes } from '../../../../shared/model/http-routes.ts';
-import { entryNodeTest, trustedProxiesOf } from '../../../../shared/model/https-settings.ts';
-import { isOnlyDrained } from '../../../../shared/model/node-status.ts';
-import { publicAddresses } from '../../../../shared/model/public-addresses.ts';
-import { isAddressHost, type Route, routeText } from '../../../../shared/model/route-syntax.ts';
+import { skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
+import { isEngineNode } from '../../../../shared/model/nodes/engines.ts';
+import { isLocalHost, labelledRoutes } from '../../../../shared/model/routes/http-routes.ts';
+import { entryNodeTest, trustedProxiesOf } from '../../../../shared/model/routes/https-settings.ts';
+import { isOnlyDrained } from '../../../../shared/model/nodes/node-status.ts';
+import { publicAddresses } from '../../../../shared/model/networks/public-addresses.ts';
+import {
+  isAddressHost,
+  type Route,
+  routeText,
+} from '../../../../shared/model/routes/route-syntax.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
 import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
 import type { Facts } from './facts.ts';

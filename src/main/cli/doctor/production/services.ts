@@ -1,22 +1,22 @@
 /** What the loss of a host does to a service's tasks, and to its data outside tracked volumes. */
-import { skeinCommand } from '../../../../shared/client/diagnosis.ts';
+import { skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
 import { isJob } from '../../../../shared/model/checks/service-checks.ts';
 import {
   type DataUse,
   dataText,
   isNamedVolume,
   specDataUses,
-} from '../../../../shared/model/data.ts';
-import { DATA_LABEL, replicasShare, SHARED } from '../../../../shared/model/data-sharing.ts';
+} from '../../../../shared/model/data/data.ts';
+import { DATA_LABEL, replicasShare, SHARED } from '../../../../shared/model/data/data-sharing.ts';
 import {
   BIND_LABEL,
   bindModeOf,
   protectionText,
   ANONYMOUS,
-} from '../../../../shared/model/node-data.ts';
+} from '../../../../shared/model/data/node-data.ts';
 import { isStopped } from '../../../../shared/model/stopped.ts';
-import { volumeNameOf } from '../../../../shared/model/volume-names.ts';
-import { isSticky, localVolumesOf } from '../../../../shared/model/volumes.ts';
+import { volumeNameOf } from '../../../../shared/model/data/volume-names.ts';
+import { isSticky, localVolumesOf } from '../../../../shared/model/data/volumes.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
 import type { ServiceData } from '../../../../shared/wire/gen/mounts.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
@@ -25,9 +25,9 @@ import { VolumeMode } from '../../../../shared/wire/gen/volume_records.ts';
 import type { Facts } from './facts.ts';
 import { ADD_NODE, type Finding, type Fix, type Verdict } from './finding.ts';
 import { gatherCommands, shareCommand } from '../../../../shared/client/consequences/fixes.ts';
-import { scheduleOf } from '../../../../shared/model/schedule.ts';
+import { scheduleOf } from '../../../../shared/model/services/schedule.ts';
 import { ofSwarmDefaults } from './swarm-defaults.ts';
-import { OWN_CONSTRAINT } from '../../../../shared/model/host-access.ts';
+import { OWN_CONSTRAINT } from '../../../../shared/model/tasks/host-access.ts';
 
 type Placed = Verdict & Pick<Finding, 'hosts'>;
 

@@ -1,9 +1,9 @@
 /** What applies to all data of a stack: the one block that protects it, or the declaration that it may be lost. */
-import { skeinCommand } from '../../../../shared/client/diagnosis.ts';
-import { networkDriver } from '../../../../shared/model/networks.ts';
-import { policyOfStack } from '../../../../shared/model/stack-policy.ts';
-import { whyUnfenceable } from '../../../../shared/model/unfenceable.ts';
-import { writesLocalVolume } from '../../../../shared/model/volumes.ts';
+import { skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
+import { networkDriver } from '../../../../shared/model/networks/networks.ts';
+import { policyOfStack } from '../../../../shared/model/data/stack-policy.ts';
+import { whyUnfenceable } from '../../../../shared/model/data/unfenceable.ts';
+import { writesLocalVolume } from '../../../../shared/model/data/volumes.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
 import { CREATE_TARGET, DAILY, VolumeBackups } from './backups.ts';
 import type { Facts } from './facts.ts';

@@ -2,10 +2,10 @@
 import type { Control } from '../../../../shared/client/cluster.ts';
 import { isJob } from '../../../../shared/model/checks/service-checks.ts';
 import { COMPOSE_DEFAULTS, DEFAULTS_LABEL } from '../../../../shared/model/compose-defaults.ts';
-import { isNamedVolume } from '../../../../shared/model/data.ts';
+import { isNamedVolume } from '../../../../shared/model/data/data.ts';
 import { needsOf } from '../../../../shared/model/depends-on.ts';
-import { routedPorts } from '../../../../shared/model/routed-ports.ts';
-import { isServer } from '../../../../shared/model/servers.ts';
+import { routedPorts } from '../../../../shared/model/routes/routed-ports.ts';
+import { isServer } from '../../../../shared/model/services/servers.ts';
 import { BRIEF } from '../../../../shared/rpc/brief.ts';
 import { containerOf } from '../../../../shared/spec/edit.ts';
 import { DOCKER_LABEL } from '../../../../shared/stack/labels.ts';

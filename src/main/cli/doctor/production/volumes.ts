@@ -1,15 +1,15 @@
 /** What the loss of a host does to the named volumes on it. */
-import { skeinCommand } from '../../../../shared/client/diagnosis.ts';
-import { networkDriver } from '../../../../shared/model/networks.ts';
+import { skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
+import { networkDriver } from '../../../../shared/model/networks/networks.ts';
 import { durationMs, durationOf, durationText, millisOf } from '../../../../shared/model/time.ts';
-import { unfenceableText, whyUnfenceable } from '../../../../shared/model/unfenceable.ts';
+import { unfenceableText, whyUnfenceable } from '../../../../shared/model/data/unfenceable.ts';
 import {
   checkText,
   failedChecksOf,
   isFailoverReady,
-} from '../../../../shared/model/volume-failover.ts';
-import { completeCopiesOf } from '../../../../shared/model/volume-moves.ts';
-import { isSticky } from '../../../../shared/model/volumes.ts';
+} from '../../../../shared/model/data/volume-failover.ts';
+import { completeCopiesOf } from '../../../../shared/model/data/volume-moves.ts';
+import { isSticky } from '../../../../shared/model/data/volumes.ts';
 import { DEFAULT_FAILOVER } from '../../../../shared/spec/volume-settings.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
@@ -27,9 +27,9 @@ import { ofCaptures } from './captures.ts';
 import type { Facts } from './facts.ts';
 import type { Finding, Fix, Verdict } from './finding.ts';
 import { secondHostFix } from './services.ts';
-import { ANONYMOUS } from '../../../../shared/model/node-data.ts';
-import { referenceOf } from '../../../../shared/model/volume-reference.ts';
-import { restoreAdvice } from '../../../../shared/model/restore-advice.ts';
+import { ANONYMOUS } from '../../../../shared/model/data/node-data.ts';
+import { referenceOf } from '../../../../shared/model/data/volume-reference.ts';
+import { restoreAdvice } from '../../../../shared/model/data/restore-advice.ts';
 
 type Volume = NamedVolume & {
   readonly record: VolumeRecord;

@@ -1,10 +1,10 @@
 /** What a takeover does to the services of a swarm. */
-import { parseConstraints } from '../../../../shared/model/constraints.ts';
+import { parseConstraints } from '../../../../shared/model/placement/constraints.ts';
 import {
   isSocketPath,
   labelledSocketMode,
   SOCKET_LABEL,
-} from '../../../../shared/model/docker-socket.ts';
+} from '../../../../shared/model/tasks/docker-socket.ts';
 
 export type ServiceFacts = {
   readonly name: string;

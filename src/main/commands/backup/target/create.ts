@@ -1,9 +1,9 @@
 /** `skein backup target create`. */
 import { Flags } from '@oclif/core';
 import { requireFeature } from '../../../../shared/client/features.ts';
-import { argument } from '../../../cli/arguments.ts';
+import { argument } from '../../../cli/flags/arguments.ts';
 import { credentialsFlag, credentialsOf, targetPassphraseOf } from '../../../cli/backup/secrets.ts';
-import { ClientCommand } from '../../../cli/client-command.ts';
+import { ClientCommand } from '../../../cli/base-commands/client-command.ts';
 import { withCluster } from '../../../cli/connection.ts';
 
 export class BackupTargetCreateCommand extends ClientCommand {

@@ -2,7 +2,7 @@
 import { Flags } from '@oclif/core';
 import { requireFeature } from '../../../../shared/client/features.ts';
 import { timeText } from '../../../../shared/spec/message-json.ts';
-import { ClientCommand, listFlags } from '../../../cli/client-command.ts';
+import { ClientCommand, listFlags } from '../../../cli/base-commands/client-command.ts';
 import { withCluster } from '../../../cli/connection.ts';
 
 export class BackupTargetLsCommand extends ClientCommand {

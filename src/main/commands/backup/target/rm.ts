@@ -2,7 +2,7 @@
 import { Flags } from '@oclif/core';
 import type { Cluster } from '../../../../shared/client/cluster.ts';
 import { requireFeature } from '../../../../shared/client/features.ts';
-import { RemovalCommand } from '../../../cli/removal-command.ts';
+import { RemovalCommand } from '../../../cli/base-commands/removal-command.ts';
 
 export class BackupTargetRmCommand extends RemovalCommand {
   static override summary = 'Remove backup targets from the cluster';

@@ -1,13 +1,17 @@
 /** `skein dns provider create`. */
 import { Args, Flags } from '@oclif/core';
-import { DNS_LIMITS, DNS_PROVIDER_TYPES, TSIG_ALGORITHMS } from '../../../../shared/model/dns.ts';
+import {
+  DNS_LIMITS,
+  DNS_PROVIDER_TYPES,
+  TSIG_ALGORITHMS,
+} from '../../../../shared/model/routes/dns.ts';
 import { durationMsOf } from '../../../../shared/spec/syntax/quantities.ts';
-import { ClientCommand } from '../../../cli/client-command.ts';
+import { ClientCommand } from '../../../cli/base-commands/client-command.ts';
 import { CommandError, ExitCode } from '../../../cli/command-error.ts';
 import { withDns } from '../../../cli/dns/connection.ts';
 import { parseKeyFile } from '../../../cli/dns/key-file.ts';
-import { forFlag } from '../../../cli/flag-map.ts';
-import { secretFile } from '../../../cli/secret-file.ts';
+import { forFlag } from '../../../cli/flags/flag-map.ts';
+import { secretFile } from '../../../cli/keys/secret-file.ts';
 
 /** The flags of each type, and whether they are required. */
 const FLAGS_OF: Readonly<Record<string, Readonly<Record<string, boolean>>>> = {

@@ -1,7 +1,7 @@
 /** `skein dns provider ls`. */
 import { Flags } from '@oclif/core';
 import type { DnsProvider } from '../../../../shared/wire/gen/dns.ts';
-import { ClientCommand, listFlags } from '../../../cli/client-command.ts';
+import { ClientCommand, listFlags } from '../../../cli/base-commands/client-command.ts';
 import { withDns } from '../../../cli/dns/connection.ts';
 import type { Column } from '../../../cli/present/table.ts';
 

@@ -2,8 +2,8 @@
 import { Flags } from '@oclif/core';
 import { bytesOf } from '../../../../shared/spec/syntax/quantities.ts';
 import type { CreatePool } from '../../../../shared/wire/gen/volumes.ts';
-import { ClientCommand } from '../../../cli/client-command.ts';
-import { forFlag } from '../../../cli/flag-map.ts';
+import { ClientCommand } from '../../../cli/base-commands/client-command.ts';
+import { forFlag } from '../../../cli/flags/flag-map.ts';
 import { confirm, yesFlag } from '../../../cli/confirm.ts';
 import { withCluster } from '../../../cli/connection.ts';
 import { warningsOf } from '../../../cli/present/plan.ts';

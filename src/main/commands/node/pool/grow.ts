@@ -1,8 +1,8 @@
 /** `skein node pool grow`. */
 import { Flags } from '@oclif/core';
 import { bytesOf } from '../../../../shared/spec/syntax/quantities.ts';
-import { ClientCommand } from '../../../cli/client-command.ts';
-import { forFlag } from '../../../cli/flag-map.ts';
+import { ClientCommand } from '../../../cli/base-commands/client-command.ts';
+import { forFlag } from '../../../cli/flags/flag-map.ts';
 import { withCluster } from '../../../cli/connection.ts';
 import { poolArgs, poolNode, poolSummary } from '../../../cli/volume/pool.ts';
 

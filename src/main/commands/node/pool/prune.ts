@@ -1,6 +1,6 @@
 /** `skein node pool prune`. */
 import { printable } from '../../../../shared/restic/output.ts';
-import { ClientCommand } from '../../../cli/client-command.ts';
+import { ClientCommand } from '../../../cli/base-commands/client-command.ts';
 import { confirm, yesFlag } from '../../../cli/confirm.ts';
 import { withCluster } from '../../../cli/connection.ts';
 import { poolArgs, poolNode, poolSummary } from '../../../cli/volume/pool.ts';

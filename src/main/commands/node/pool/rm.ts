@@ -1,6 +1,6 @@
 /** `skein node pool rm`. */
 import { printable } from '../../../../shared/restic/output.ts';
-import { ClientCommand } from '../../../cli/client-command.ts';
+import { ClientCommand } from '../../../cli/base-commands/client-command.ts';
 import { withCluster } from '../../../cli/connection.ts';
 import { poolArgs, poolNode } from '../../../cli/volume/pool.ts';
 

@@ -1,8 +1,8 @@
 /** Which addresses the records of a managed host should have (DNS2, DNS4, DNS5). */
 import { backoffMs } from '../../../../shared/kit/backoff.ts';
-import { DNS_LIMITS } from '../../../../shared/model/dns.ts';
-import { NODE_MESSAGE } from '../../../../shared/model/node-status.ts';
-import { publicAddresses } from '../../../../shared/model/public-addresses.ts';
+import { DNS_LIMITS } from '../../../../shared/model/routes/dns.ts';
+import { NODE_MESSAGE } from '../../../../shared/model/nodes/node-status.ts';
+import { publicAddresses } from '../../../../shared/model/networks/public-addresses.ts';
 import type { DnsNodeFailures } from '../../../../shared/wire/gen/dns.ts';
 import type { EntryNode } from '../../../../shared/wire/gen/edge.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';

@@ -3,14 +3,22 @@
  * services that have changed, so the cost does not grow with the number of tasks (FEED10). Pure.
  */
 import { EditionMap, Editions } from '../../../../shared/kit/editions.ts';
-import { companionAddress, engineAddress, meshAddress } from '../../../../shared/model/engines.ts';
-import { isGivenUp } from '../../../../shared/model/node-status.ts';
+import {
+  companionAddress,
+  engineAddress,
+  meshAddress,
+} from '../../../../shared/model/nodes/engines.ts';
+import { isGivenUp } from '../../../../shared/model/nodes/node-status.ts';
 import {
   hasServingTask,
   type TrafficClass,
   trafficClass,
-} from '../../../../shared/model/task-condition.ts';
-import { addCount, CountTable, type NodeCounts } from '../../../../shared/model/task-counts.ts';
+} from '../../../../shared/model/tasks/task-condition.ts';
+import {
+  addCount,
+  CountTable,
+  type NodeCounts,
+} from '../../../../shared/model/networks/task-counts.ts';
 import {
   type EdgeBackendChanges,
   type EdgeNode,

@@ -1,6 +1,6 @@
 /** Which certificate serves a host (CRT1). */
-import { coversHost, isLocalHost } from '../../../../shared/model/http-routes.ts';
-import { TLS_MODES } from '../../../../shared/model/route-syntax.ts';
+import { coversHost, isLocalHost } from '../../../../shared/model/routes/http-routes.ts';
+import { TLS_MODES } from '../../../../shared/model/routes/route-syntax.ts';
 import type { StoredCertificate } from '../../../../shared/wire/gen/certificates.ts';
 
 export type Choice = {

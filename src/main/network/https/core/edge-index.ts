@@ -1,13 +1,13 @@
 /** The services that routes lead to, as the nodes' proxies receive them. Pure. */
-import { ANY_ROUTE } from '../../../../shared/model/http-routes.ts';
-import { routedPorts } from '../../../../shared/model/routed-ports.ts';
+import { ANY_ROUTE } from '../../../../shared/model/routes/http-routes.ts';
+import { routedPorts } from '../../../../shared/model/routes/routed-ports.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
 import type { EdgeService } from '../../../../shared/wire/gen/edge.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import { PortConfigProtocol } from '../../../../shared/wire/gen/types.ts';
 import type { View } from '../../../cluster/store/view.ts';
-import { routePorts } from '../../../../shared/model/port-options.ts';
-import { routeAuthTargets } from '../../../../shared/model/route-access.ts';
+import { routePorts } from '../../../../shared/model/networks/port-options.ts';
+import { routeAuthTargets } from '../../../../shared/model/routes/route-access.ts';
 
 /** In a fixed order, so that the same state makes the same message. */
 export const routedServices = (view: View): readonly Service[] =>

@@ -1,7 +1,7 @@
 /** The ports on which a service's old tasks serve its routes until an update replaces them (EDG62). Pure. */
 import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
-import { dirtyTest, replacesRunningTasks } from '../../../../shared/model/dirty.ts';
-import { routesOf } from '../../../../shared/model/http-routes.ts';
+import { dirtyTest, replacesRunningTasks } from '../../../../shared/model/services/dirty.ts';
+import { routesOf } from '../../../../shared/model/routes/http-routes.ts';
 import type { EdgeOldPort } from '../../../../shared/wire/gen/edge.ts';
 import type { ServiceSpec } from '../../../../shared/wire/gen/specs.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';

@@ -1,10 +1,10 @@
 /** The routes as entry nodes receive them, with the secrets and services that their options name. Pure. */
-import { usersInSecret } from '../../../../shared/model/htpasswd.ts';
-import { coversHost, routeName, routesOf } from '../../../../shared/model/http-routes.ts';
-import { maintenanceHosts } from '../../../../shared/model/maintenance.ts';
-import { isDeadEnd, unreadableRoutes } from '../../../../shared/model/route-fallbacks.ts';
-import { authTarget, isProtected } from '../../../../shared/model/route-options.ts';
-import type { Route } from '../../../../shared/model/route-syntax.ts';
+import { usersInSecret } from '../../../../shared/model/routes/htpasswd.ts';
+import { coversHost, routeName, routesOf } from '../../../../shared/model/routes/http-routes.ts';
+import { maintenanceHosts } from '../../../../shared/model/routes/maintenance.ts';
+import { isDeadEnd, unreadableRoutes } from '../../../../shared/model/routes/route-fallbacks.ts';
+import { authTarget, isProtected } from '../../../../shared/model/routes/route-options.ts';
+import type { Route } from '../../../../shared/model/routes/route-syntax.ts';
 import { EdgeAccess, EdgeRoute, type EdgeTable } from '../../../../shared/wire/gen/edge.ts';
 import type { Secret, Service } from '../../../../shared/wire/gen/objects.ts';
 import type { View } from '../../../cluster/store/view.ts';

@@ -3,7 +3,7 @@
  * address, so other hosts must route to it as they do to a task. Pure.
  */
 import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
-import { addressesIn } from '../../../../shared/model/named-places.ts';
+import { addressesIn } from '../../../../shared/model/networks/named-places.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 
 type Attachment = { readonly networkId: string; readonly host: string; readonly address: string };

@@ -1,7 +1,11 @@
 /** What the network index keeps of a node and of a task, and how it reads that from the store. Pure. */
 import { WeakCache } from '../../../../shared/kit/weak-cache.ts';
-import { engineOutageOf } from '../../../../shared/model/engine-outage.ts';
-import { servesVirtualIps, tunnelAddress, wireGuardKey } from '../../../../shared/model/engines.ts';
+import { engineOutageOf } from '../../../../shared/model/nodes/engine-outage.ts';
+import {
+  servesVirtualIps,
+  tunnelAddress,
+  wireGuardKey,
+} from '../../../../shared/model/nodes/engines.ts';
 import {
   addressesIn,
   commonHostname,
@@ -9,11 +13,11 @@ import {
   composePrefix,
   reportedIdentity,
   usableAttachments,
-} from '../../../../shared/model/named-places.ts';
+} from '../../../../shared/model/networks/named-places.ts';
 import { taskName } from '../../../../shared/model/names.ts';
-import { isEncrypted } from '../../../../shared/model/networks.ts';
-import { isUnresponsive } from '../../../../shared/model/node-status.ts';
-import { HOST_PLUGIN } from '../../../../shared/model/plugins.ts';
+import { isEncrypted } from '../../../../shared/model/networks/networks.ts';
+import { isUnresponsive } from '../../../../shared/model/nodes/node-status.ts';
+import { HOST_PLUGIN } from '../../../../shared/model/nodes/plugins.ts';
 import type { NetworkAttachment, Node } from '../../../../shared/wire/gen/objects.ts';
 import { JournalTemplate, type NeighbourTask } from '../../../../shared/wire/gen/routes.ts';
 import type { TaskRow, TaskShared } from '../../../cluster/store/view.ts';

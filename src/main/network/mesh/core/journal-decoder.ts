@@ -2,7 +2,7 @@
  * A node's end of one `WatchNetworks` stream: turns messages in the journal format into the `NetworkChanges` that
  * its tables merge, at a cost that follows the change (JRN1, JRN6). Pure.
  */
-import { ATTACHMENT_ID } from '../../../../shared/model/host-tasks.ts';
+import { ATTACHMENT_ID } from '../../../../shared/model/networks/host-tasks.ts';
 import {
   type JournalEntry,
   type JournalHeader,

@@ -1,6 +1,6 @@
 /** Expands the records of a journal: on a node, and on the leader for older nodes. Pure. */
-import { taskNamesOf } from '../../../../shared/model/named-places.ts';
-import { attachmentTask } from '../../../../shared/model/virtual-ip-table.ts';
+import { taskNamesOf } from '../../../../shared/model/networks/named-places.ts';
+import { attachmentTask } from '../../../../shared/model/networks/virtual-ip-table.ts';
 import type {
   JournalHost,
   JournalTask,

@@ -3,15 +3,15 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fc } from '../../../../../test/support/fast-check.ts';
 import { RUNS_LONG } from '../../../../../test/support/long.ts';
-import { withEngineOutage } from '../../../../shared/model/engine-outage.ts';
+import { withEngineOutage } from '../../../../shared/model/nodes/engine-outage.ts';
 import {
   TUNNEL_PLUGIN,
   VIRTUAL_IP_PLUGIN,
   WIREGUARD_KEY_PLUGIN,
-} from '../../../../shared/model/engines.ts';
-import { MachineTable } from '../../../../shared/model/machine-table.ts';
-import { NODE_MESSAGE } from '../../../../shared/model/node-status.ts';
-import { HOST_PLUGIN } from '../../../../shared/model/plugins.ts';
+} from '../../../../shared/model/nodes/engines.ts';
+import { MachineTable } from '../../../../shared/model/networks/machine-table.ts';
+import { NODE_MESSAGE } from '../../../../shared/model/nodes/node-status.ts';
+import { HOST_PLUGIN } from '../../../../shared/model/nodes/plugins.ts';
 import { Network, Node, Service, Task } from '../../../../shared/wire/gen/objects.ts';
 import { NodeStatusState, TaskState, TaskStatus } from '../../../../shared/wire/gen/types.ts';
 import { realEnv } from '../../../env.ts';

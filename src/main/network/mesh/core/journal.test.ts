@@ -1,8 +1,8 @@
 /** What journals cost, and how a node treats invalid messages. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { TUNNEL_PLUGIN, VIRTUAL_IP_PLUGIN } from '../../../../shared/model/engines.ts';
-import { HOST_PLUGIN } from '../../../../shared/model/plugins.ts';
+import { TUNNEL_PLUGIN, VIRTUAL_IP_PLUGIN } from '../../../../shared/model/nodes/engines.ts';
+import { HOST_PLUGIN } from '../../../../shared/model/nodes/plugins.ts';
 import { Node, Service, Task } from '../../../../shared/wire/gen/objects.ts';
 import { JournalEntry, type NetworkChanges } from '../../../../shared/wire/gen/routes.ts';
 import { NodeStatusState, TaskState, TaskStatus } from '../../../../shared/wire/gen/types.ts';

@@ -3,9 +3,9 @@
  * host from a silent daemon, whose containers and proxies still answer. Ports, routes, names and virtual IPs all follow
  * this list. While no node has timed out, the cost is one check per change. Pure.
  */
-import { isTimedOut } from '../../../../shared/model/node-status.ts';
-import { isServingBackend, trafficClass } from '../../../../shared/model/task-condition.ts';
-import { addCount, type NodeCounts } from '../../../../shared/model/task-counts.ts';
+import { isTimedOut } from '../../../../shared/model/nodes/node-status.ts';
+import { isServingBackend, trafficClass } from '../../../../shared/model/tasks/task-condition.ts';
+import { addCount, type NodeCounts } from '../../../../shared/model/networks/task-counts.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { Change } from '../../../cluster/store/transaction.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';

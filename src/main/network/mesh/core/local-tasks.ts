@@ -3,7 +3,7 @@
  * because the host may have no tunnel or key, and then does not get the network's. Pure.
  */
 import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
-import { ATTACHMENT_ID } from '../../../../shared/model/host-tasks.ts';
+import { ATTACHMENT_ID } from '../../../../shared/model/networks/host-tasks.ts';
 import {
   NeighbourPlace,
   type NeighbourTask,

@@ -2,13 +2,13 @@
  * Workers that share a Docker Engine also share its bridges and their DNS names, so each receives the others'
  * tasks. A node with an engine of its own costs nothing. Pure.
  */
-import { HOST_PLUGIN } from '../../../../shared/model/plugins.ts';
+import { HOST_PLUGIN } from '../../../../shared/model/nodes/plugins.ts';
 import {
   namedAttachments,
   reportedIdentity,
   resolvesToTasks,
-} from '../../../../shared/model/named-places.ts';
-import { getsTraffic } from '../../../../shared/model/task-condition.ts';
+} from '../../../../shared/model/networks/named-places.ts';
+import { getsTraffic } from '../../../../shared/model/tasks/task-condition.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import { type NeighbourTask, Neighbours } from '../../../../shared/wire/gen/routes.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';

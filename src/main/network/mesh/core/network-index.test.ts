@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fc } from '../../../../../test/support/fast-check.ts';
-import { HOST_PLUGIN } from '../../../../shared/model/plugins.ts';
-import { TUNNEL_PLUGIN, WIREGUARD_KEY_PLUGIN } from '../../../../shared/model/engines.ts';
-import { withEngineOutage } from '../../../../shared/model/engine-outage.ts';
-import { MachineTable } from '../../../../shared/model/machine-table.ts';
-import { NODE_MESSAGE } from '../../../../shared/model/node-status.ts';
+import { HOST_PLUGIN } from '../../../../shared/model/nodes/plugins.ts';
+import { TUNNEL_PLUGIN, WIREGUARD_KEY_PLUGIN } from '../../../../shared/model/nodes/engines.ts';
+import { withEngineOutage } from '../../../../shared/model/nodes/engine-outage.ts';
+import { MachineTable } from '../../../../shared/model/networks/machine-table.ts';
+import { NODE_MESSAGE } from '../../../../shared/model/nodes/node-status.ts';
 import { Network, NetworkAttachment, Node, Task } from '../../../../shared/wire/gen/objects.ts';
 import { NetworkChanges } from '../../../../shared/wire/gen/routes.ts';
 import { Annotations, NodeStatusState, TaskState } from '../../../../shared/wire/gen/types.ts';

@@ -4,8 +4,8 @@
  * the cost is one check per change. Pure.
  */
 import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
-import { shortContainerId } from '../../../../shared/model/named-places.ts';
-import { getsTraffic } from '../../../../shared/model/task-condition.ts';
+import { shortContainerId } from '../../../../shared/model/networks/named-places.ts';
+import { getsTraffic } from '../../../../shared/model/tasks/task-condition.ts';
 import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
 import { WireGuardPeer } from '../../../../shared/wire/gen/routes.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';

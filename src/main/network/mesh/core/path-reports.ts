@@ -1,5 +1,5 @@
 /** What the nodes have reported about their paths to each other, on the leader. Pure. */
-import { HOST_PLUGIN } from '../../../../shared/model/plugins.ts';
+import { HOST_PLUGIN } from '../../../../shared/model/nodes/plugins.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import type { BrokenPath, SilentPath } from '../../../../shared/wire/gen/routes.ts';
 import { NodeStatusState } from '../../../../shared/wire/gen/types.ts';

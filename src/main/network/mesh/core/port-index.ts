@@ -5,11 +5,19 @@
  * Each entry has the edition of its last change, so that nodes receive incremental updates (FEED10). Pure.
  */
 import { EditionMap, Editions } from '../../../../shared/kit/editions.ts';
-import { companionAddress, engineAddress, meshAddress } from '../../../../shared/model/engines.ts';
-import { isGivenUp } from '../../../../shared/model/node-status.ts';
-import { routePorts } from '../../../../shared/model/port-options.ts';
-import { isBackend } from '../../../../shared/model/task-condition.ts';
-import { addCount, CountTable, type NodeCounts } from '../../../../shared/model/task-counts.ts';
+import {
+  companionAddress,
+  engineAddress,
+  meshAddress,
+} from '../../../../shared/model/nodes/engines.ts';
+import { isGivenUp } from '../../../../shared/model/nodes/node-status.ts';
+import { routePorts } from '../../../../shared/model/networks/port-options.ts';
+import { isBackend } from '../../../../shared/model/tasks/task-condition.ts';
+import {
+  addCount,
+  CountTable,
+  type NodeCounts,
+} from '../../../../shared/model/networks/task-counts.ts';
 import type { Cluster, Node } from '../../../../shared/wire/gen/objects.ts';
 import {
   RouteChanges,

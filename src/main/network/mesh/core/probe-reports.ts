@@ -1,5 +1,5 @@
 /** The leader's record of the ports on which tasks listen, as their nodes report them. Pure. */
-import { isServing } from '../../../../shared/model/task-condition.ts';
+import { isServing } from '../../../../shared/model/tasks/task-condition.ts';
 import type { ProbedTasks, ProbeSummary } from '../../../../shared/wire/gen/routes.ts';
 import { NodeStatusState } from '../../../../shared/wire/gen/types.ts';
 import type { View } from '../../../cluster/store/view.ts';

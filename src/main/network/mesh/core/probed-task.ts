@@ -1,7 +1,7 @@
 /** What the port probe knows about one running task: which of its ports are closed, and since when. Pure. */
 import type { Listener } from '../../../../shared/host/listening.ts';
 import type { TaskAddress } from '../../../../shared/lanes/edge.ts';
-import { isLoopback } from '../../../../shared/model/engines.ts';
+import { isLoopback } from '../../../../shared/model/nodes/engines.ts';
 import { startTimeoutMsOf } from '../../../../shared/model/readiness.ts';
 import type { EdgeService } from '../../../../shared/wire/gen/edge.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';

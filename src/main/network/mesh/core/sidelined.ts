@@ -2,8 +2,8 @@
  * Tracks the paused tasks that get no traffic because another task of their service serves. While no task is paused,
  * the cost is one check per change. Pure.
  */
-import { routeLabels } from '../../../../shared/model/http-routes.ts';
-import { getsTraffic, trafficClass } from '../../../../shared/model/task-condition.ts';
+import { routeLabels } from '../../../../shared/model/routes/http-routes.ts';
+import { getsTraffic, trafficClass } from '../../../../shared/model/tasks/task-condition.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import type { Change } from '../../../cluster/store/transaction.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';

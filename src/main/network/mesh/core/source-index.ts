@@ -1,5 +1,9 @@
 /** The sources that the cluster's setting and its nodes allow together (MSH32). Pure. */
-import { ANY_SOURCE, clusterSources, nodeSources } from '../../../../shared/model/mesh-sources.ts';
+import {
+  ANY_SOURCE,
+  clusterSources,
+  nodeSources,
+} from '../../../../shared/model/networks/mesh-sources.ts';
 import type { Cluster } from '../../../../shared/wire/gen/objects.ts';
 import type { View } from '../../../cluster/store/view.ts';
 

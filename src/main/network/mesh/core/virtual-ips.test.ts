@@ -1,8 +1,8 @@
 /** What nodes receive about virtual IPs and attachments, over a store in memory. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { HOST_PLUGIN } from '../../../../shared/model/plugins.ts';
-import { TUNNEL_PLUGIN, VIRTUAL_IP_PLUGIN } from '../../../../shared/model/engines.ts';
+import { HOST_PLUGIN } from '../../../../shared/model/nodes/plugins.ts';
+import { TUNNEL_PLUGIN, VIRTUAL_IP_PLUGIN } from '../../../../shared/model/nodes/engines.ts';
 import { Node, Service, Task } from '../../../../shared/wire/gen/objects.ts';
 import type { NeighbourTask } from '../../../../shared/wire/gen/routes.ts';
 import { NodeStatusState, TaskState } from '../../../../shared/wire/gen/types.ts';

@@ -21,7 +21,7 @@ const PRELUDE = `
   import { execSync } from 'node:child_process';
   import { until } from '../../../../../test/support/until.ts';
   import { REAL_TURNS } from '../../../base/kit/turns.ts';
-  import { firewallCommand } from '../../../status/problems/firewall-commands.ts';
+  import { firewallCommand } from '../../../status/problems/network/firewall-commands.ts';
   import { readLegacyIptables, readNftables } from './read.ts';
   import { blockedBy } from './rules.ts';
   import { FirewallWatch } from './watch.ts';
@@ -143,7 +143,7 @@ const RESOLVER = `
   import { Nftables } from '../../../../shared/host/nftables.ts';
   import { run } from '../../../../shared/host/run.ts';
   import { DnsRedirects, RESOLVER_PORT } from '../../../../workers/mesh/dns-redirects.ts';
-  import { DnsFirewall } from '../../../../workers/tasks/executors/docker/dns-firewall.ts';
+  import { DnsFirewall } from '../../../../workers/tasks/executors/docker/networks/dns-firewall.ts';
   import { mock } from 'node:test';
   sh('ip netns add task; ip link add br-1 up type veth peer eth0 netns task; ip address add 10.0.1.1/24 dev br-1');
   sh('ip -n task link set eth0 up; ip -n task address add 10.0.1.2/24 dev eth0');

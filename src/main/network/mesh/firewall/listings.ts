@@ -1,5 +1,5 @@
 /** Parses the output of `iptables-save` and `nft list table`. What is not understood may let a client in (FWL1). Pure. */
-import { isDockerBridge } from '../../../../shared/model/tunnels.ts';
+import { isDockerBridge } from '../../../../shared/model/networks/tunnels.ts';
 import { PortConfigProtocol } from '../../../../shared/wire/gen/types.ts';
 import type { Filter, Rule } from './rules.ts';
 

@@ -1,7 +1,7 @@
 /** A leader's feeds of ports and routes, and a node that follows both, without a transport between them. */
 import assert from 'node:assert/strict';
-import { edgeRequest, mergeBackends } from '../../../../shared/model/edge-backends.ts';
-import { RouteTable } from '../../../../shared/model/route-table.ts';
+import { edgeRequest, mergeBackends } from '../../../../shared/model/routes/edge-backends.ts';
+import { RouteTable } from '../../../../shared/model/routes/route-table.ts';
 import { Code, hasCode } from '../../../../shared/rpc/errors.ts';
 import type { Encoded } from '../../../../shared/rpc/service.ts';
 import { EdgeBackends, EdgeUpdate } from '../../../../shared/wire/gen/edge.ts';

@@ -1,12 +1,19 @@
 /** What a node's network table must contain, computed from the whole store without an index or a journal. */
-import { engineOutageOf } from '../../../../shared/model/engine-outage.ts';
-import { servesVirtualIps, tunnelAddress, wireGuardKey } from '../../../../shared/model/engines.ts';
-import type { MachineTable } from '../../../../shared/model/machine-table.ts';
-import { namedAttachments, reportedIdentity } from '../../../../shared/model/named-places.ts';
-import { isEncrypted } from '../../../../shared/model/networks.ts';
-import { isUnresponsive } from '../../../../shared/model/node-status.ts';
-import { HOST_PLUGIN } from '../../../../shared/model/plugins.ts';
-import { attachmentTask } from '../../../../shared/model/virtual-ip-table.ts';
+import { engineOutageOf } from '../../../../shared/model/nodes/engine-outage.ts';
+import {
+  servesVirtualIps,
+  tunnelAddress,
+  wireGuardKey,
+} from '../../../../shared/model/nodes/engines.ts';
+import type { MachineTable } from '../../../../shared/model/networks/machine-table.ts';
+import {
+  namedAttachments,
+  reportedIdentity,
+} from '../../../../shared/model/networks/named-places.ts';
+import { isEncrypted } from '../../../../shared/model/networks/networks.ts';
+import { isUnresponsive } from '../../../../shared/model/nodes/node-status.ts';
+import { HOST_PLUGIN } from '../../../../shared/model/nodes/plugins.ts';
+import { attachmentTask } from '../../../../shared/model/networks/virtual-ip-table.ts';
 import type { Node, Task } from '../../../../shared/wire/gen/objects.ts';
 import {
   NeighbourPlace,

@@ -1,5 +1,5 @@
 /** The leader's network index over a store, and nodes that read it without a transport. */
-import { MachineTable } from '../../../../shared/model/machine-table.ts';
+import { MachineTable } from '../../../../shared/model/networks/machine-table.ts';
 import { NetworkChanges, WatchNetworksRequest } from '../../../../shared/wire/gen/routes.ts';
 import type { Store } from '../../../cluster/store/transaction.ts';
 import { JournalDecoder } from '../core/journal-decoder.ts';

@@ -1,8 +1,12 @@
 /** A store with the service `s`, which has a port, a route and a network, and whose task `old` runs on `entry`. */
 import assert from 'node:assert/strict';
-import { MESH_PLUGIN, TUNNEL_PLUGIN, VIRTUAL_IP_PLUGIN } from '../../../../shared/model/engines.ts';
-import { NODE_MESSAGE } from '../../../../shared/model/node-status.ts';
-import { HOST_PLUGIN, RUNTIME_PLUGIN } from '../../../../shared/model/plugins.ts';
+import {
+  MESH_PLUGIN,
+  TUNNEL_PLUGIN,
+  VIRTUAL_IP_PLUGIN,
+} from '../../../../shared/model/nodes/engines.ts';
+import { NODE_MESSAGE } from '../../../../shared/model/nodes/node-status.ts';
+import { HOST_PLUGIN, RUNTIME_PLUGIN } from '../../../../shared/model/nodes/plugins.ts';
 import { Node, Service, Task } from '../../../../shared/wire/gen/objects.ts';
 import { MountType, NodeStatusState, TaskState } from '../../../../shared/wire/gen/types.ts';
 import { VolumeMode, VolumeRecord } from '../../../../shared/wire/gen/volume_records.ts';

@@ -1,7 +1,7 @@
 /** What a node learns from the leader's `Routes` service, without a transport between them. */
 import assert from 'node:assert/strict';
-import { MachineTable } from '../../../../shared/model/machine-table.ts';
-import { RouteTable } from '../../../../shared/model/route-table.ts';
+import { MachineTable } from '../../../../shared/model/networks/machine-table.ts';
+import { RouteTable } from '../../../../shared/model/routes/route-table.ts';
 import type { Encoded } from '../../../../shared/rpc/service.ts';
 import {
   Neighbours,

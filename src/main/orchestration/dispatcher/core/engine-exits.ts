@@ -2,9 +2,9 @@
  * A Docker Engine or an older worker reports exit code 0 as success even if the container was stopped: at a restart, or
  * because of a health check. A server without `restart` would then stay down (MNG12).
  */
-import { hasDefaultRestart } from '../../../../shared/model/default-restart.ts';
-import { supervisesPartly } from '../../../../shared/model/container-supervision.ts';
-import { isUp } from '../../../../shared/model/task-condition.ts';
+import { hasDefaultRestart } from '../../../../shared/model/services/default-restart.ts';
+import { supervisesPartly } from '../../../../shared/model/services/container-supervision.ts';
+import { isUp } from '../../../../shared/model/tasks/task-condition.ts';
 import { containerOf } from '../../../../shared/spec/edit.ts';
 import { TaskState, type TaskStatus } from '../../../../shared/wire/gen/types.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';

@@ -2,16 +2,20 @@
 import { isJob } from '../../../../shared/model/checks/service-checks.ts';
 import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
 import { needsOf } from '../../../../shared/model/depends-on.ts';
-import { runsContainers } from '../../../../shared/model/host-paths.ts';
+import { runsContainers } from '../../../../shared/model/data/host-paths.ts';
 import {
   awaitedPorts,
   hasHealthCheck,
   START_TIMEOUT_LABEL,
   startTimeoutMsOf,
 } from '../../../../shared/model/readiness.ts';
-import { successionOf } from '../../../../shared/model/succession.ts';
-import { firstAwaited, hasExitError, taskCause } from '../../../../shared/model/task-cause.ts';
-import { isServing, taskCondition } from '../../../../shared/model/task-condition.ts';
+import { successionOf } from '../../../../shared/model/services/succession.ts';
+import {
+  firstAwaited,
+  hasExitError,
+  taskCause,
+} from '../../../../shared/model/tasks/task-cause.ts';
+import { isServing, taskCondition } from '../../../../shared/model/tasks/task-condition.ts';
 import { millisOf } from '../../../../shared/model/time.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { dirname, join } from 'node:path';
 import type Docker from 'dockerode';
-import { COMPANION } from '../../../../shared/model/companion.ts';
+import { COMPANION } from '../../../../shared/model/nodes/companion.ts';
 import { engineInfo } from './engine.ts';
 
 /** Set to 1 in the container, where the companion can remove itself. */

@@ -1,6 +1,6 @@
 /** Applies the leader's list of the engine's tasks to the records and to the mesh. */
 import type { PublishedTask } from '../../../../shared/lanes/companion.ts';
-import { isBackend } from '../../../../shared/model/task-condition.ts';
+import { isBackend } from '../../../../shared/model/tasks/task-condition.ts';
 import type { CompanionUpdate } from '../../../../shared/wire/gen/companions.ts';
 import { Task } from '../../../../shared/wire/gen/objects.ts';
 import { PortConfigPublishMode } from '../../../../shared/wire/gen/types.ts';

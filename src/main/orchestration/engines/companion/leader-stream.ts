@@ -3,7 +3,7 @@
  * the engine's certificate would end the engine's own session.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { COMPANION } from '../../../../shared/model/companion.ts';
+import { COMPANION } from '../../../../shared/model/nodes/companion.ts';
 import { Code, hasCode, RpcError } from '../../../../shared/rpc/errors.ts';
 import type {
   CompanionUpdate,

@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import manifest from '../../../../../package.json' with { type: 'json' };
 import type { CompanionThreadData } from '../../../../shared/lanes/companion.ts';
-import { IMAGE_STORE } from '../../../../shared/model/stored-images.ts';
+import { IMAGE_STORE } from '../../../../shared/model/images/stored-images.ts';
 import { nodeAccess } from '../../../workloads/exec/node.ts';
 import type { NodeIdentity } from '../../../cluster/ca/security-context.ts';
 import { EnginePulls } from '../../../workloads/images/pulled/engine-pulls.ts';

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Env } from '../../../../shared/kit/env.ts';
-import { HOST_NETWORK_PLUGIN } from '../../../../shared/model/host-networks.ts';
+import { HOST_NETWORK_PLUGIN } from '../../../../shared/model/networks/host-networks.ts';
 import { hostSubnets } from './host-subnets.ts';
-import { initialNetworkSpecs } from '../../../../shared/model/networks.ts';
+import { initialNetworkSpecs } from '../../../../shared/model/networks/networks.ts';
 import type { Init } from '../../../../shared/wire/runtime.ts';
 import {
   Cluster,

@@ -1,6 +1,6 @@
 /** Reserves addresses for drafts. The thread allocates them like new tasks, and cannot tell the difference. */
-import { networkRefs } from '../../../../shared/model/allocation.ts';
-import { networkDriver } from '../../../../shared/model/networks.ts';
+import { networkRefs } from '../../../../shared/model/networks/allocation.ts';
+import { networkDriver } from '../../../../shared/model/networks/networks.ts';
 import type { FromAllocator } from '../../../../shared/lanes/allocation.ts';
 import type { NetworkAttachment, Service } from '../../../../shared/wire/gen/objects.ts';
 import type { View } from '../../../cluster/store/view.ts';

@@ -4,12 +4,12 @@
  * nodes and tasks.
  */
 import { parseSubnet } from '../../../../shared/model/addresses.ts';
-import { chooseMtu, CHOSEN_MTU_OPTION } from '../../../../shared/model/network-mtu.ts';
+import { chooseMtu, CHOSEN_MTU_OPTION } from '../../../../shared/model/networks/network-mtu.ts';
 import {
   isNodeLocal,
   networkDriver,
   VXLAN_LIST_OPTION,
-} from '../../../../shared/model/networks.ts';
+} from '../../../../shared/model/networks/networks.ts';
 import type {
   NetworkGrant,
   PublishedPort,

@@ -1,7 +1,7 @@
 /** The subnets that nodes' hosts are on, which automatic subnets avoid (rule AL32). */
-import { NEW_CLUSTER_POOL } from '../../../../shared/model/address-pools.ts';
+import { NEW_CLUSTER_POOL } from '../../../../shared/model/networks/address-pools.ts';
 import { formatSubnet, parseSubnet } from '../../../../shared/model/addresses.ts';
-import { HOST_NETWORK_PLUGIN } from '../../../../shared/model/host-networks.ts';
+import { HOST_NETWORK_PLUGIN } from '../../../../shared/model/networks/host-networks.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 
 /** A cloud host has no routes to the other subnets of its VPC, which is usually a /16. */

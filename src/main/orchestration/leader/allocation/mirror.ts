@@ -10,10 +10,10 @@ import {
   networkRefs,
   plainEndpointOf,
   publishesIngress,
-} from '../../../../shared/model/allocation.ts';
+} from '../../../../shared/model/networks/allocation.ts';
 import { grownUint8 } from '../../../../shared/kit/columns.ts';
-import { fixedAddressesOf, reservedIn } from '../../../../shared/model/fixed-addresses.ts';
-import { isIngressNetwork } from '../../../../shared/model/networks.ts';
+import { fixedAddressesOf, reservedIn } from '../../../../shared/model/networks/fixed-addresses.ts';
+import { isIngressNetwork } from '../../../../shared/model/networks/networks.ts';
 import { millisOf } from '../../../../shared/model/time.ts';
 import type { ToAllocator } from '../../../../shared/lanes/allocation.ts';
 import type { Network, Node, Service } from '../../../../shared/wire/gen/objects.ts';

@@ -13,7 +13,7 @@ import {
   networkRefs,
   PENDING_MESSAGE,
   type Vip,
-} from '../../../../shared/model/allocation.ts';
+} from '../../../../shared/model/networks/allocation.ts';
 import { timestampOf } from '../../../../shared/model/time.ts';
 import type { NetworkGrant } from '../../../../shared/lanes/allocation.ts';
 import type { NetworkAttachment } from '../../../../shared/wire/gen/objects.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { asFormerManager } from '../../../../shared/model/engine-managers.ts';
+import { asFormerManager } from '../../../../shared/model/nodes/engine-managers.ts';
 import { Node, Service, Task } from '../../../../shared/wire/gen/objects.ts';
 import {
   type GenericResource,

@@ -1,8 +1,8 @@
 /** Rejects tasks that no longer fit their node after the node or its labels changed. */
-import { isSticky } from '../../../../shared/model/volumes.ts';
-import { constraintTest } from '../../../../shared/model/constraints.ts';
+import { isSticky } from '../../../../shared/model/data/volumes.ts';
+import { constraintTest } from '../../../../shared/model/placement/constraints.ts';
 import { timestampOf } from '../../../../shared/model/time.ts';
-import { UNFIT_ERR, UNFIT_MESSAGE } from '../../../../shared/model/unfit.ts';
+import { UNFIT_ERR, UNFIT_MESSAGE } from '../../../../shared/model/tasks/unfit.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../../shared/wire/gen/specs.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';

@@ -1,13 +1,13 @@
 /** The steps of one drill: restore, start, `after_restore`, check (DRL1). */
 import { whyOf } from '../../../../shared/kit/why.ts';
-import { DEFAULT_DRILL_TIMEOUT_MS } from '../../../../shared/model/backups.ts';
+import { DEFAULT_DRILL_TIMEOUT_MS } from '../../../../shared/model/backups/backups.ts';
 import {
   durationMs,
   durationOf,
   durationText,
   timestampOf,
 } from '../../../../shared/model/time.ts';
-import { directoryVolumeName } from '../../../../shared/model/volumes.ts';
+import { directoryVolumeName } from '../../../../shared/model/data/volumes.ts';
 import type { DrillScratch } from '../../../../shared/wire/gen/backups.ts';
 import { Service } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';

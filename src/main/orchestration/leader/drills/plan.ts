@@ -1,12 +1,12 @@
 /** Chooses the service, the backups and the node of a drill (DRL1, DRL3). */
-import { skeinCommand } from '../../../../shared/client/diagnosis.ts';
-import { hasHooks } from '../../../../shared/model/backup-hooks.ts';
-import { isS3 } from '../../../../shared/model/backups.ts';
-import { constraintTest } from '../../../../shared/model/constraints.ts';
-import { claimantOfSlot } from '../../../../shared/model/data.ts';
-import { isAvailable } from '../../../../shared/model/node-status.ts';
-import { reportedVersion, restoresHoles } from '../../../../shared/model/programs.ts';
-import { restorePoints } from '../../../../shared/model/restore-points.ts';
+import { skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
+import { hasHooks } from '../../../../shared/model/backups/backup-hooks.ts';
+import { isS3 } from '../../../../shared/model/backups/backups.ts';
+import { constraintTest } from '../../../../shared/model/placement/constraints.ts';
+import { claimantOfSlot } from '../../../../shared/model/data/data.ts';
+import { isAvailable } from '../../../../shared/model/nodes/node-status.ts';
+import { reportedVersion, restoresHoles } from '../../../../shared/model/nodes/programs.ts';
+import { restorePoints } from '../../../../shared/model/backups/restore-points.ts';
 import type { VolumeBackup } from '../../../../shared/wire/gen/backups.ts';
 import { failedPrecondition, found } from '../../../../shared/rpc/refusals.ts';
 import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';

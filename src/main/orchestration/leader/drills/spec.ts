@@ -1,15 +1,15 @@
 /** Derives the run of a drill from a service, without its ways to live data (DRL2). */
-import { claimantOfSlot, dataKindOf, isVolume } from '../../../../shared/model/data.ts';
-import { mountsOf, SOCKET_LABEL } from '../../../../shared/model/docker-socket.ts';
+import { claimantOfSlot, dataKindOf, isVolume } from '../../../../shared/model/data/data.ts';
+import { mountsOf, SOCKET_LABEL } from '../../../../shared/model/tasks/docker-socket.ts';
 import {
   HOST_ACCESS_CONSTRAINT,
   HOST_LABEL_PREFIX,
   isHostLabel,
-} from '../../../../shared/model/host-access.ts';
-import { EXEC_LABEL } from '../../../../shared/model/task-access.ts';
-import { GUARD_OPTION } from '../../../../shared/model/volume-guard.ts';
-import { volumeNameOf } from '../../../../shared/model/volume-names.ts';
-import { directoryVolumeName } from '../../../../shared/model/volumes.ts';
+} from '../../../../shared/model/tasks/host-access.ts';
+import { EXEC_LABEL } from '../../../../shared/model/tasks/task-access.ts';
+import { GUARD_OPTION } from '../../../../shared/model/data/volume-guard.ts';
+import { volumeNameOf } from '../../../../shared/model/data/volume-names.ts';
+import { directoryVolumeName } from '../../../../shared/model/data/volumes.ts';
 import { containerOf } from '../../../../shared/spec/edit.ts';
 import type { DrillScratch } from '../../../../shared/wire/gen/backups.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';

@@ -1,5 +1,5 @@
 /** Deletes removed tasks once they have ended, and task history beyond the retention limit. */
-import { writesSharableData } from '../../../../shared/model/data.ts';
+import { writesSharableData } from '../../../../shared/model/data/data.ts';
 import type { Cluster, Service } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { Change, TaskChange } from '../../../cluster/store/transaction.ts';

@@ -1,7 +1,7 @@
 /** Nodes that return to a new leader. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { NODE_MESSAGE } from '../../../../shared/model/node-status.ts';
+import { NODE_MESSAGE } from '../../../../shared/model/nodes/node-status.ts';
 import { NodeStatusState } from '../../../../shared/wire/gen/types.ts';
 import { Bench } from '../../dispatcher/testing/bench.ts';
 import { asLogged } from '../../../cluster/store/awaited-nodes.ts';

@@ -1,11 +1,11 @@
 /** Nodes that report an outage of their Docker Engine, through the dispatcher. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { withEngineOutage } from '../../../../shared/model/engine-outage.ts';
-import { isUnresponsive, NODE_MESSAGE } from '../../../../shared/model/node-status.ts';
+import { withEngineOutage } from '../../../../shared/model/nodes/engine-outage.ts';
+import { isUnresponsive, NODE_MESSAGE } from '../../../../shared/model/nodes/node-status.ts';
 import { NodeDescription, NodeStatusState, TaskState } from '../../../../shared/wire/gen/types.ts';
 import { Bench } from '../../dispatcher/testing/bench.ts';
-import { downText } from '../../../status/problems/nodes.ts';
+import { downText } from '../../../status/problems/nodes/nodes.ts';
 import { isLost } from '../services/core/tasks.ts';
 
 const { READY, UNKNOWN, DOWN } = NodeStatusState;

@@ -1,7 +1,7 @@
 /** Restarts and outages, through the dispatcher. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { NODE_MESSAGE } from '../../../../shared/model/node-status.ts';
+import { NODE_MESSAGE } from '../../../../shared/model/nodes/node-status.ts';
 import { NodeSpecAvailability } from '../../../../shared/wire/gen/specs.ts';
 import {
   NodeDescription,

@@ -8,9 +8,9 @@ import {
   isRestarting,
   NODE_MESSAGE,
   type StopReason,
-} from '../../../../shared/model/node-status.ts';
-import { engineOutageOf } from '../../../../shared/model/engine-outage.ts';
-import { isEngineNode } from '../../../../shared/model/engines.ts';
+} from '../../../../shared/model/nodes/node-status.ts';
+import { engineOutageOf } from '../../../../shared/model/nodes/engine-outage.ts';
+import { isEngineNode } from '../../../../shared/model/nodes/engines.ts';
 import { durationMs } from '../../../../shared/model/time.ts';
 import type { Cluster, Node } from '../../../../shared/wire/gen/objects.ts';
 import {

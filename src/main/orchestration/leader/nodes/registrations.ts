@@ -1,5 +1,5 @@
 /** Writes node registrations and descriptions to the store. */
-import { engineOutageOf } from '../../../../shared/model/engine-outage.ts';
+import { engineOutageOf } from '../../../../shared/model/nodes/engine-outage.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import { NodeDescription } from '../../../../shared/wire/gen/types.ts';
 import type { Cancel, Turns } from '../../../base/kit/turns.ts';

@@ -2,7 +2,7 @@
  * Nodes that reconnect after most nodes were down. They take no new tasks until the others are back too, or for
  * `HOLDS.gatherMs`; otherwise placement would put every waiting task on the first one.
  */
-import { awaitsOthers, isAbsent } from '../../../../shared/model/node-status.ts';
+import { awaitsOthers, isAbsent } from '../../../../shared/model/nodes/node-status.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import type { Store } from '../../../cluster/store/transaction.ts';
 import { HOLDS, isMost } from './core/holds.ts';

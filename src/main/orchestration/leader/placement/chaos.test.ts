@@ -9,7 +9,7 @@ import { Random } from '../../../../shared/kit/random.ts';
 import { NodeSpecAvailability } from '../../../../shared/wire/gen/specs.ts';
 import { NodeStatusState, TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
-import { isAvailable } from '../../../../shared/model/node-status.ts';
+import { isAvailable } from '../../../../shared/model/nodes/node-status.ts';
 import { PlacementCluster } from './testing/cluster.ts';
 
 const NODES = 5;

@@ -13,7 +13,7 @@ import {
   type Mount,
 } from '../../../../shared/wire/gen/types.ts';
 import { claimsOf, genericResources, nodeFacts, profileOf } from './facts.ts';
-import { isAvailable } from '../../../../shared/model/node-status.ts';
+import { isAvailable } from '../../../../shared/model/nodes/node-status.ts';
 
 const named = (kind: string, value: string): GenericResource => ({
   resource: { case: 'namedResourceSpec', value: { kind, value } },

@@ -7,12 +7,16 @@ import {
   type NodeFacts,
   type Profile,
 } from '../../../../shared/lanes/placement.ts';
-import { RUNTIME_LABEL, RUNTIME_NONE, RUNTIME_PLUGIN } from '../../../../shared/model/plugins.ts';
-import { constraintSubject } from '../../../../shared/model/constraints.ts';
-import { networkNodeOf } from '../../../../shared/model/network-limits.ts';
-import { isAvailable, isOnlyDrained } from '../../../../shared/model/node-status.ts';
-import { hostNeedsOf } from '../../../../shared/model/host-needs.ts';
-import { pluginsNeededBy } from '../../../../shared/model/plugins.ts';
+import {
+  RUNTIME_LABEL,
+  RUNTIME_NONE,
+  RUNTIME_PLUGIN,
+} from '../../../../shared/model/nodes/plugins.ts';
+import { constraintSubject } from '../../../../shared/model/placement/constraints.ts';
+import { networkNodeOf } from '../../../../shared/model/placement/network-limits.ts';
+import { isAvailable, isOnlyDrained } from '../../../../shared/model/nodes/node-status.ts';
+import { hostNeedsOf } from '../../../../shared/model/placement/host-needs.ts';
+import { pluginsNeededBy } from '../../../../shared/model/nodes/plugins.ts';
 import type { Node, Task } from '../../../../shared/wire/gen/objects.ts';
 import { PortConfigPublishMode, type GenericResource } from '../../../../shared/wire/gen/types.ts';
 

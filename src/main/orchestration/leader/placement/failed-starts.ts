@@ -1,5 +1,5 @@
 /** Finds the nodes that could not start a slot's task (PL18). It reads the task history, so every leader agrees. */
-import { hasExitError, taskCause } from '../../../../shared/model/task-cause.ts';
+import { hasExitError, taskCause } from '../../../../shared/model/tasks/task-cause.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
 import { endedByItself, hasEnded, neverRan, newestFirst } from '../services/core/tasks.ts';
 

@@ -20,7 +20,7 @@ import { MirroredTasks, NOBODY } from '../mirror/tasks.ts';
 import { NO_PIN, type Pin } from '../volumes/pin.ts';
 import { PlacementShapes } from './shapes.ts';
 import { type NetworkRules, NO_RULES } from './task-networks.ts';
-import { wasInterrupted } from '../../../../shared/model/task-cause.ts';
+import { wasInterrupted } from '../../../../shared/model/tasks/task-cause.ts';
 
 /** The thread placed the task, so after a refusal it requeues the task itself. */
 const DECIDED = 1;

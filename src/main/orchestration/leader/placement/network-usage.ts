@@ -1,11 +1,14 @@
 /** Which nodes have tasks on each overlay network, and the limits that follow for further tasks (PL77 to PL79). */
 import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
-import type { NetworkLimit, NetworkNode } from '../../../../shared/model/network-limits.ts';
+import type {
+  NetworkLimit,
+  NetworkNode,
+} from '../../../../shared/model/placement/network-limits.ts';
 import {
   encryptionLimit,
   kindLimit,
   networkNodeOf,
-} from '../../../../shared/model/network-limits.ts';
+} from '../../../../shared/model/placement/network-limits.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import { NodeStatusState } from '../../../../shared/wire/gen/types.ts';
 

@@ -11,7 +11,7 @@ import {
 } from '../../../../shared/wire/gen/types.ts';
 import { turn } from '../../../cluster/store/testing/store-kit.ts';
 import { PlacementCluster } from './testing/cluster.ts';
-import { CAUSE_WORDS } from '../../../../shared/model/task-cause.ts';
+import { CAUSE_WORDS } from '../../../../shared/model/tasks/task-cause.ts';
 
 const reserving = (nanoCpus: number) => ({ task: { resources: { reservations: { nanoCpus } } } });
 

@@ -13,7 +13,7 @@ import type {
   GenericClaim,
   ToPlacement,
 } from '../../../../shared/lanes/placement.ts';
-import { ASSIGNED_MESSAGE } from '../../../../shared/model/allocation.ts';
+import { ASSIGNED_MESSAGE } from '../../../../shared/model/networks/allocation.ts';
 import { timestampOf } from '../../../../shared/model/time.ts';
 import { TaskState, TaskStatus } from '../../../../shared/wire/gen/types.ts';
 import type { Change, TaskPatch, Transaction } from '../../../cluster/store/transaction.ts';
@@ -41,7 +41,7 @@ import { WaitingTasks } from '../volumes/waiting-tasks.ts';
 import type { NodeReservation, TaskModel } from '../mirror/drafts.ts';
 import { PlacementDrafts } from './drafts.ts';
 import { genericResources, isOffered } from './facts.ts';
-import { isAvailable, isOnlyDrained } from '../../../../shared/model/node-status.ts';
+import { isAvailable, isOnlyDrained } from '../../../../shared/model/nodes/node-status.ts';
 import { LeavingTasks } from './leaving-tasks.ts';
 import { isObsolete } from './meaning.ts';
 import { PlacementMirror, type Proposal } from './mirror.ts';

@@ -3,17 +3,17 @@
  * yet, and keeps the network rules of those that wait for one up to date.
  */
 import { WeakCache } from '../../../../shared/kit/weak-cache.ts';
-import type { NetworkLimit } from '../../../../shared/model/network-limits.ts';
-import { isRefusedBy } from '../../../../shared/model/network-limits.ts';
+import type { NetworkLimit } from '../../../../shared/model/placement/network-limits.ts';
+import { isRefusedBy } from '../../../../shared/model/placement/network-limits.ts';
 import {
   DEFAULT_NETWORK_DRIVER,
   isEncrypted,
   isIngressNetwork,
   networkDriver,
-} from '../../../../shared/model/networks.ts';
+} from '../../../../shared/model/networks/networks.ts';
 import type { Change } from '../../../cluster/store/transaction.ts';
 import type { TaskRow, TaskShared } from '../../../cluster/store/view.ts';
-import { RUNTIME_LABEL } from '../../../../shared/model/plugins.ts';
+import { RUNTIME_LABEL } from '../../../../shared/model/nodes/plugins.ts';
 import { AS, meaning } from './meaning.ts';
 import { NetworkUsage, type Use, type UsedNetwork } from './network-usage.ts';
 

@@ -4,7 +4,7 @@
  */
 import { grownInt32 } from '../../../../shared/kit/columns.ts';
 import type { View } from '../../../cluster/store/view.ts';
-import { isAvailable } from '../../../../shared/model/node-status.ts';
+import { isAvailable } from '../../../../shared/model/nodes/node-status.ts';
 
 export class PlacementVerdicts {
   /** The edition of the node table that the results are valid for. */

@@ -1,6 +1,6 @@
 /** Rebalances the services that have `rebalance: auto`, one move at a time in the whole cluster. */
-import { isAvailable } from '../../../../shared/model/node-status.ts';
-import { rebalanceModeOf } from '../../../../shared/model/rebalance.ts';
+import { isAvailable } from '../../../../shared/model/nodes/node-status.ts';
+import { rebalanceModeOf } from '../../../../shared/model/placement/rebalance.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import type { TaskMove } from '../../../../shared/wire/gen/operator.ts';
 import type { Change } from '../../../cluster/store/transaction.ts';

@@ -1,6 +1,6 @@
 /** Begins a move by creating its new task. The services controller does the rest (`services/core/move.ts`). */
 import type { Env } from '../../../../shared/kit/env.ts';
-import { MOVED_FROM_LABEL } from '../../../../shared/model/rebalance.ts';
+import { MOVED_FROM_LABEL } from '../../../../shared/model/placement/rebalance.ts';
 import { timestampOf } from '../../../../shared/model/time.ts';
 import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
 import { NodeStatusState, TaskState } from '../../../../shared/wire/gen/types.ts';

@@ -4,8 +4,8 @@ import {
   isEncrypted,
   isIngressNetwork,
   networkDriver,
-} from '../../../../shared/model/networks.ts';
-import { HOST_PLUGIN } from '../../../../shared/model/plugins.ts';
+} from '../../../../shared/model/networks/networks.ts';
+import { HOST_PLUGIN } from '../../../../shared/model/nodes/plugins.ts';
 import type { Node, Service, Task } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { DATA_LABEL, SHARED } from '../../../../shared/model/data-sharing.ts';
-import { RUN_LABEL, SHARES_VOLUMES_LABEL } from '../../../../shared/model/runs.ts';
+import { DATA_LABEL, SHARED } from '../../../../shared/model/data/data-sharing.ts';
+import { RUN_LABEL, SHARES_VOLUMES_LABEL } from '../../../../shared/model/services/runs.ts';
 import { Node, Service } from '../../../../shared/wire/gen/objects.ts';
 import { CreateRunRequest } from '../../../../shared/wire/gen/runs.ts';
 import { MountType } from '../../../../shared/wire/gen/types.ts';

@@ -8,14 +8,14 @@ import {
   isSameData,
   specDataUses,
   writesSharableData,
-} from '../../../../shared/model/data.ts';
+} from '../../../../shared/model/data/data.ts';
 import { isJob } from '../../../../shared/model/checks/service-checks.ts';
-import { mayOverlap, sharesData } from '../../../../shared/model/data-sharing.ts';
-import { mountsOf } from '../../../../shared/model/docker-socket.ts';
-import { routedPorts } from '../../../../shared/model/routed-ports.ts';
-import { isRun } from '../../../../shared/model/runs.ts';
-import { volumeNameOf } from '../../../../shared/model/volume-names.ts';
-import { isLocalVolume, isSticky, MODE_LABEL } from '../../../../shared/model/volumes.ts';
+import { mayOverlap, sharesData } from '../../../../shared/model/data/data-sharing.ts';
+import { mountsOf } from '../../../../shared/model/tasks/docker-socket.ts';
+import { routedPorts } from '../../../../shared/model/routes/routed-ports.ts';
+import { isRun } from '../../../../shared/model/services/runs.ts';
+import { volumeNameOf } from '../../../../shared/model/data/volume-names.ts';
+import { isLocalVolume, isSticky, MODE_LABEL } from '../../../../shared/model/data/volumes.ts';
 import { failedPrecondition } from '../../../../shared/rpc/refusals.ts';
 import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
 import { type Mount, MountVolumeOptions } from '../../../../shared/wire/gen/types.ts';

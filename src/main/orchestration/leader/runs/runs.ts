@@ -1,5 +1,5 @@
 /** Removes the one-off commands that have ended, or that have found no node (RUN4). */
-import { isRun } from '../../../../shared/model/runs.ts';
+import { isRun } from '../../../../shared/model/services/runs.ts';
 import { millisOf } from '../../../../shared/model/time.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { Controller, Leading, Reconciliation } from '../../../cluster/store/controller.ts';

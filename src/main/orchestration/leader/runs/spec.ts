@@ -1,25 +1,25 @@
 /** Derives the job of a one-off command from a service (RUN1). */
-import { constraintTest } from '../../../../shared/model/constraints.ts';
-import { GROUP_CONSTRAINTS_LABEL, GROUP_LABEL } from '../../../../shared/model/data-groups.ts';
-import { DATA_LABEL } from '../../../../shared/model/data-sharing.ts';
-import { SOCKET_LABEL } from '../../../../shared/model/docker-socket.ts';
-import { isHostLabel } from '../../../../shared/model/host-access.ts';
-import { LOG_STORE_LABEL } from '../../../../shared/model/log-store.ts';
-import { PULL_LABEL } from '../../../../shared/model/pull-policy.ts';
+import { constraintTest } from '../../../../shared/model/placement/constraints.ts';
+import { GROUP_CONSTRAINTS_LABEL, GROUP_LABEL } from '../../../../shared/model/data/data-groups.ts';
+import { DATA_LABEL } from '../../../../shared/model/data/data-sharing.ts';
+import { SOCKET_LABEL } from '../../../../shared/model/tasks/docker-socket.ts';
+import { isHostLabel } from '../../../../shared/model/tasks/host-access.ts';
+import { LOG_STORE_LABEL } from '../../../../shared/model/monitoring/log-store.ts';
+import { PULL_LABEL } from '../../../../shared/model/images/pull-policy.ts';
 import {
   DETACHED_LABEL,
   isRun,
   RUN_LABEL,
   SHARES_VOLUMES_LABEL,
-} from '../../../../shared/model/runs.ts';
+} from '../../../../shared/model/services/runs.ts';
 import {
   keptFileAt,
   keptFileText,
   MOUNT_LABELS,
   mountLabelKey,
   OWNED,
-} from '../../../../shared/model/mount-labels.ts';
-import { allowsAccess } from '../../../../shared/model/task-access.ts';
+} from '../../../../shared/model/data/mount-labels.ts';
+import { allowsAccess } from '../../../../shared/model/tasks/task-access.ts';
 import { failedPrecondition, found, invalidArgument } from '../../../../shared/rpc/refusals.ts';
 import { containerOf } from '../../../../shared/spec/edit.ts';
 import { CLUSTER_LABEL } from '../../../../shared/stack/labels.ts';

@@ -1,5 +1,5 @@
 /** Decides what happens when a scheduled job's next run is due. */
-import { awaitsFirstRun } from '../../../../shared/model/schedule.ts';
+import { awaitsFirstRun } from '../../../../shared/model/services/schedule.ts';
 import { millisOf, timestampOf } from '../../../../shared/model/time.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import { JobStatus, UpdateStatus } from '../../../../shared/wire/gen/types.ts';

@@ -1,7 +1,7 @@
 /** Starts the runs of scheduled jobs. */
 import { isJob } from '../../../../shared/model/checks/service-checks.ts';
-import { dirtyTest } from '../../../../shared/model/dirty.ts';
-import { awaitsFirstRun, scheduleOf } from '../../../../shared/model/schedule.ts';
+import { dirtyTest } from '../../../../shared/model/services/dirty.ts';
+import { awaitsFirstRun, scheduleOf } from '../../../../shared/model/services/schedule.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import { ScheduleError, type Times, timesOf } from '../../../../shared/spec/cron.ts';
 import type { Controller, Leading, Reconciliation } from '../../../cluster/store/controller.ts';

@@ -1,10 +1,10 @@
 /** Collects the steps for slots of one service into one write. */
-import { MOVED_FROM_LABEL } from '../../../../shared/model/rebalance.ts';
+import { MOVED_FROM_LABEL } from '../../../../shared/model/placement/rebalance.ts';
 import {
   type Succession,
   successionLabels,
   successionOf,
-} from '../../../../shared/model/succession.ts';
+} from '../../../../shared/model/services/succession.ts';
 import { timestampOf } from '../../../../shared/model/time.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import { ServiceSpec } from '../../../../shared/wire/gen/specs.ts';

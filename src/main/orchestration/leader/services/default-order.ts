@@ -1,8 +1,11 @@
 /** The rules that a service's spec does not show: exceptions to the default order (SVC70, SVC91), and its image's volumes (ANON8). */
-import { mayOverlap } from '../../../../shared/model/data-sharing.ts';
-import { claimantOfSlot, type DataUse } from '../../../../shared/model/data.ts';
-import { isSameContainer } from '../../../../shared/model/node-data.ts';
-import { isRoutedDefault, overlapsIfServer } from '../../../../shared/model/routed-updates.ts';
+import { mayOverlap } from '../../../../shared/model/data/data-sharing.ts';
+import { claimantOfSlot, type DataUse } from '../../../../shared/model/data/data.ts';
+import { isSameContainer } from '../../../../shared/model/data/node-data.ts';
+import {
+  isRoutedDefault,
+  overlapsIfServer,
+} from '../../../../shared/model/services/routed-updates.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
 import { knownDataUses, policyOf } from '../../../workloads/volumes/locate.ts';

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { TEST_SEED } from '../../../../../test/support/seed.ts';
 import { Random } from '../../../../shared/kit/random.ts';
 import { COMPOSE_DEFAULTS, DEFAULTS_LABEL } from '../../../../shared/model/compose-defaults.ts';
-import { RESTART_DEFAULT_LABEL } from '../../../../shared/model/default-restart.ts';
+import { RESTART_DEFAULT_LABEL } from '../../../../shared/model/services/default-restart.ts';
 import { NodeSpecAvailability, type ServiceSpec } from '../../../../shared/wire/gen/specs.ts';
 import {
   NodeStatusState,

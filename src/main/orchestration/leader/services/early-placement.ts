@@ -10,7 +10,7 @@ import {
   ASSIGNED_MESSAGE,
   plainEndpointOf,
   wantsNothing,
-} from '../../../../shared/model/allocation.ts';
+} from '../../../../shared/model/networks/allocation.ts';
 import { timestampOf } from '../../../../shared/model/time.ts';
 import { type Service, Task } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { taskCause } from '../../../../shared/model/task-cause.ts';
-import { stallOf } from '../../../../shared/model/update-stall.ts';
+import { taskCause } from '../../../../shared/model/tasks/task-cause.ts';
+import { stallOf } from '../../../../shared/model/services/update-stall.ts';
 import { TaskState, UpdateStatusUpdateState } from '../../../../shared/wire/gen/types.ts';
 import { Fleet, imageOf } from './testing/fleet.ts';
 import { global, replicated } from './testing/words.ts';

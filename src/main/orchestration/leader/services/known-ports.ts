@@ -1,8 +1,8 @@
 /** Learns in the background which ports a service listens on, so that creating a task never waits for a node (SVC93). */
 import { whyOf } from '../../../../shared/kit/why.ts';
 import { startTimeoutMsOf } from '../../../../shared/model/readiness.ts';
-import { successionLabels } from '../../../../shared/model/succession.ts';
-import { isServing } from '../../../../shared/model/task-condition.ts';
+import { successionLabels } from '../../../../shared/model/services/succession.ts';
+import { isServing } from '../../../../shared/model/tasks/task-condition.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import type { InspectPortsResponse } from '../../../../shared/wire/gen/routes.ts';
 import { type Enqueue, type Leading, resultOf } from '../../../cluster/store/controller.ts';

@@ -1,6 +1,6 @@
 /** Finds the task of a slot that a drain may replace before it stops it (SVC95). */
 import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
-import { isServing } from '../../../../shared/model/task-condition.ts';
+import { isServing } from '../../../../shared/model/tasks/task-condition.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
 import { hostGroupOf } from '../../../workloads/volumes/host-groups.ts';

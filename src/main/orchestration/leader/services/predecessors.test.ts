@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { successionOf } from '../../../../shared/model/succession.ts';
-import { VIRTUAL_IP_PLUGIN } from '../../../../shared/model/engines.ts';
+import { successionOf } from '../../../../shared/model/services/succession.ts';
+import { VIRTUAL_IP_PLUGIN } from '../../../../shared/model/nodes/engines.ts';
 import type { InspectPortsResponse } from '../../../../shared/wire/gen/routes.ts';
 import {
   type ContainerSpec,

@@ -1,14 +1,14 @@
 /** Asks nodes what the tasks that an update or a drain replaces serve, and derives what their successors wait for (SVC91). */
 import { whyOf } from '../../../../shared/kit/why.ts';
-import { servesVirtualIps } from '../../../../shared/model/engines.ts';
+import { servesVirtualIps } from '../../../../shared/model/nodes/engines.ts';
 import { startTimeoutMsOf } from '../../../../shared/model/readiness.ts';
-import { isUnroutedCompose } from '../../../../shared/model/routed-updates.ts';
+import { isUnroutedCompose } from '../../../../shared/model/services/routed-updates.ts';
 import {
   type Succession,
   SUCCESSION_PORTS_MAX,
   successionOf,
-} from '../../../../shared/model/succession.ts';
-import { isServing } from '../../../../shared/model/task-condition.ts';
+} from '../../../../shared/model/services/succession.ts';
+import { isServing } from '../../../../shared/model/tasks/task-condition.ts';
 import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
 import {
   type InspectPortsRequest,

@@ -1,7 +1,7 @@
 /** The jobs of releases, and the services that wait for them. The job is `web`, unless a test has a `migrate`. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { RELEASES } from '../../../../shared/model/releases.ts';
+import { RELEASES } from '../../../../shared/model/services/releases.ts';
 import { stoppedSpec } from '../../../../shared/model/stopped.ts';
 import { durationOf } from '../../../../shared/model/time.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';

@@ -1,9 +1,12 @@
 /** Drives an update through a service's slots, and a job through its completions. */
 import { REPLICAS_MAX } from '../../../../shared/model/limits.ts';
-import { isUnroutedCompose, rollsBackByDefault } from '../../../../shared/model/routed-updates.ts';
-import { missingReferences } from '../../../../shared/model/spec-references.ts';
+import {
+  isUnroutedCompose,
+  rollsBackByDefault,
+} from '../../../../shared/model/services/routed-updates.ts';
+import { missingReferences } from '../../../../shared/model/services/spec-references.ts';
 import { timestampOf } from '../../../../shared/model/time.ts';
-import { stallOf } from '../../../../shared/model/update-stall.ts';
+import { stallOf } from '../../../../shared/model/services/update-stall.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import type { ReplicatedJob } from '../../../../shared/wire/gen/specs.ts';
 import { TaskState, UpdateStatusUpdateState } from '../../../../shared/wire/gen/types.ts';

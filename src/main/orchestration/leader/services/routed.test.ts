@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { withRoutedDefaults } from '../../../../shared/model/routed-updates.ts';
+import { withRoutedDefaults } from '../../../../shared/model/services/routed-updates.ts';
 import { Network } from '../../../../shared/wire/gen/objects.ts';
 import { type ContainerSpec, ServiceSpec } from '../../../../shared/wire/gen/specs.ts';
 import {

@@ -2,10 +2,10 @@
  * The services controller. It keeps the number and version of tasks in line with the specs of
  * services and jobs. It creates and stops their tasks; only a rebalancing move begins elsewhere.
  */
-import { mountsOf } from '../../../../shared/model/docker-socket.ts';
-import { isUnresponsive } from '../../../../shared/model/node-status.ts';
-import { awaitsFirstRun } from '../../../../shared/model/schedule.ts';
-import { isHalted } from '../../../../shared/model/volume-moves.ts';
+import { mountsOf } from '../../../../shared/model/tasks/docker-socket.ts';
+import { isUnresponsive } from '../../../../shared/model/nodes/node-status.ts';
+import { awaitsFirstRun } from '../../../../shared/model/services/schedule.ts';
+import { isHalted } from '../../../../shared/model/data/volume-moves.ts';
 import { type Service, Task } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { Change } from '../../../cluster/store/transaction.ts';
@@ -43,7 +43,7 @@ import type { Part } from '../rows.ts';
 import { isUpdating, type NodeCalls, Slots } from './slots.ts';
 import { surveyService } from './survey.ts';
 import { Waits } from './waits.ts';
-import { writesSharableData } from '../../../../shared/model/data.ts';
+import { writesSharableData } from '../../../../shared/model/data/data.ts';
 import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
 import { isHeldByRestore } from '../../../workloads/volumes/restore-hold.ts';
 import { backupStateOf } from '../../../workloads/volumes/backup-state.ts';

@@ -1,6 +1,6 @@
 /** Reconciles the slots of a service: plans each one and writes the steps. */
 import { WeakCache } from '../../../../shared/kit/weak-cache.ts';
-import { routedPorts } from '../../../../shared/model/routed-ports.ts';
+import { routedPorts } from '../../../../shared/model/routes/routed-ports.ts';
 import { millisOf } from '../../../../shared/model/time.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState, UpdateStatusUpdateState } from '../../../../shared/wire/gen/types.ts';
@@ -33,10 +33,10 @@ import { type Part, rowsOf } from '../rows.ts';
 import { isAwaited, type Waits } from './waits.ts';
 import { type Puller, SlotPulls } from './slot-pulls.ts';
 import { type InspectPorts, Predecessors } from './predecessors.ts';
-import type { Succession } from '../../../../shared/model/succession.ts';
+import type { Succession } from '../../../../shared/model/services/succession.ts';
 import { rulesOfSlot } from './default-order.ts';
-import { hasDefaultRestart } from '../../../../shared/model/default-restart.ts';
-import { isServer } from '../../../../shared/model/servers.ts';
+import { hasDefaultRestart } from '../../../../shared/model/services/default-restart.ts';
+import { isServer } from '../../../../shared/model/services/servers.ts';
 
 /** Two attempts within this time are no server's. */
 const RETRY_MS = 60_000;

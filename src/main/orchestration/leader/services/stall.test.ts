@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { stallOf } from '../../../../shared/model/update-stall.ts';
+import { stallOf } from '../../../../shared/model/services/update-stall.ts';
 import { Node } from '../../../../shared/wire/gen/objects.ts';
 import type { ServiceSpec } from '../../../../shared/wire/gen/specs.ts';
 import {

@@ -1,6 +1,6 @@
 /** Reports in a service's update status that the update is stalled, and withdraws the report (SVC40). */
 import { millisOf } from '../../../../shared/model/time.ts';
-import { stallOf, withStall } from '../../../../shared/model/update-stall.ts';
+import { stallOf, withStall } from '../../../../shared/model/services/update-stall.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import { UpdateStatusUpdateState } from '../../../../shared/wire/gen/types.ts';
 import type { Ledger } from './core/ledger.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { outageMessage } from '../../../../shared/model/engine-outage.ts';
-import { NODE_MESSAGE } from '../../../../shared/model/node-status.ts';
+import { outageMessage } from '../../../../shared/model/nodes/engine-outage.ts';
+import { NODE_MESSAGE } from '../../../../shared/model/nodes/node-status.ts';
 import { NodeSpecAvailability } from '../../../../shared/wire/gen/specs.ts';
 import { NodeStatusState, TaskState } from '../../../../shared/wire/gen/types.ts';
 import { global, replicated, world } from './testing/words.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { COMPOSE_DEFAULTS, DEFAULTS_LABEL } from '../../../../shared/model/compose-defaults.ts';
-import { CAUSE_WORDS, EXITED_WAITING_LABEL } from '../../../../shared/model/task-cause.ts';
+import { CAUSE_WORDS, EXITED_WAITING_LABEL } from '../../../../shared/model/tasks/task-cause.ts';
 import {
   RestartPolicyRestartCondition,
   TaskState,

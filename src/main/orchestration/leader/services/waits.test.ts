@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DEFAULTS_LABEL } from '../../../../shared/model/compose-defaults.ts';
-import { JOIN_LABEL } from '../../../../shared/model/host-access.ts';
+import { JOIN_LABEL } from '../../../../shared/model/tasks/host-access.ts';
 import { durationOf } from '../../../../shared/model/time.ts';
 import { Node } from '../../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability, type ServiceSpec } from '../../../../shared/wire/gen/specs.ts';

@@ -4,11 +4,11 @@
  */
 import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
 import { circleOf, circleText, type Need, needsOf } from '../../../../shared/model/depends-on.ts';
-import { staysOnWatchedHost } from '../../../../shared/model/host-watchers.ts';
-import { isUndone } from '../../../../shared/model/job-runs.ts';
-import { isAvailable } from '../../../../shared/model/node-status.ts';
-import { runsToEnd } from '../../../../shared/model/run-outcome.ts';
-import { isServing } from '../../../../shared/model/task-condition.ts';
+import { staysOnWatchedHost } from '../../../../shared/model/data/host-watchers.ts';
+import { isUndone } from '../../../../shared/model/services/job-runs.ts';
+import { isAvailable } from '../../../../shared/model/nodes/node-status.ts';
+import { runsToEnd } from '../../../../shared/model/services/run-outcome.ts';
+import { isServing } from '../../../../shared/model/tasks/task-condition.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { Change } from '../../../cluster/store/transaction.ts';
@@ -23,7 +23,7 @@ import { isOf } from './records.ts';
 import type { Part } from '../rows.ts';
 import { volumeHolderIn } from '../volumes/anonymous.ts';
 import type { ServiceSpec, TaskSpec } from '../../../../shared/wire/gen/specs.ts';
-import { hasCompletedFor } from '../../../../shared/client/deploy/completed-for.ts';
+import { hasCompletedFor } from '../../../../shared/client/deploy/plan/completed-for.ts';
 
 type Labels = Service['spec']['annotations']['labels'];
 

@@ -1,6 +1,6 @@
 /** Keeps the lease of a volume with automatic failover, and begins the failover or stores why it cannot (LEASE4 to LEASE7). */
 import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
-import { isHeld, NODE_MESSAGE } from '../../../../shared/model/node-status.ts';
+import { isHeld, NODE_MESSAGE } from '../../../../shared/model/nodes/node-status.ts';
 import {
   durationMs,
   durationOf,
@@ -8,8 +8,8 @@ import {
   millisOf,
   timestampOf,
 } from '../../../../shared/model/time.ts';
-import { leaseOf, secondText } from '../../../../shared/model/volume-failover.ts';
-import { CANCELED, operationTitle } from '../../../../shared/model/volume-moves.ts';
+import { leaseOf, secondText } from '../../../../shared/model/data/volume-failover.ts';
+import { CANCELED, operationTitle } from '../../../../shared/model/data/volume-moves.ts';
 import { printable } from '../../../../shared/restic/output.ts';
 import {
   type VolumeFailoverSettings,

@@ -1,9 +1,9 @@
 /** Keeps checking that a volume's tasks could start on its standbys, and looks for a node that passes if one fails (VMOV20, VMOV21). */
 import { backoffMs } from '../../../../shared/kit/backoff.ts';
 import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
-import { isAvailable } from '../../../../shared/model/node-status.ts';
+import { isAvailable } from '../../../../shared/model/nodes/node-status.ts';
 import { durationMs, timestampOf } from '../../../../shared/model/time.ts';
-import { isFailing } from '../../../../shared/model/volume-failover.ts';
+import { isFailing } from '../../../../shared/model/data/volume-failover.ts';
 import { printable } from '../../../../shared/restic/output.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import { VolumeJobStatusState } from '../../../../shared/wire/gen/volume_jobs.ts';

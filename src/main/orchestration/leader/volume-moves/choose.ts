@@ -1,7 +1,7 @@
 /** Starts an operation: chooses its source and target, and when it may begin (VMOV5, VMOV6). */
-import { reportedVersion, restoresHoles } from '../../../../shared/model/programs.ts';
+import { reportedVersion, restoresHoles } from '../../../../shared/model/nodes/programs.ts';
 import { millisOf, timestampOf } from '../../../../shared/model/time.ts';
-import { isWithinNode, MOVE_ATTEMPTS } from '../../../../shared/model/volume-moves.ts';
+import { isWithinNode, MOVE_ATTEMPTS } from '../../../../shared/model/data/volume-moves.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import {
   StartCheckState,

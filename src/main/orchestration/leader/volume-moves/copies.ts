@@ -1,8 +1,8 @@
 /** Standby copies: their nodes, their schedule, and what counts as a copy (VMOV7, VMOV8). */
-import { constraintTest } from '../../../../shared/model/constraints.ts';
+import { constraintTest } from '../../../../shared/model/placement/constraints.ts';
 import { durationMs, timestampOf } from '../../../../shared/model/time.ts';
-import { completeCopiesOf } from '../../../../shared/model/volume-moves.ts';
-import { isSticky } from '../../../../shared/model/volumes.ts';
+import { completeCopiesOf } from '../../../../shared/model/data/volume-moves.ts';
+import { isSticky } from '../../../../shared/model/data/volumes.ts';
 import { VolumeJobStatusState } from '../../../../shared/wire/gen/volume_jobs.ts';
 import {
   type PreviousCopy,

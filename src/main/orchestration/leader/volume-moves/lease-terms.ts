@@ -1,7 +1,7 @@
 /** The lease that a volume with automatic failover should have, or why it can have none (LEASE5). */
-import { isEngineNode } from '../../../../shared/model/engines.ts';
-import { leaseOf } from '../../../../shared/model/volume-failover.ts';
-import { completeCopiesOf } from '../../../../shared/model/volume-moves.ts';
+import { isEngineNode } from '../../../../shared/model/nodes/engines.ts';
+import { leaseOf } from '../../../../shared/model/data/volume-failover.ts';
+import { completeCopiesOf } from '../../../../shared/model/data/volume-moves.ts';
 import type {
   LeaseStandby,
   VolumeFailoverSettings,

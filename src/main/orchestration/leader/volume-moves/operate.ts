@@ -1,6 +1,6 @@
 /** Gathers the facts about an operation, and writes the step that follows from them. */
 import { timestampOf } from '../../../../shared/model/time.ts';
-import { isWithinNode, operationVerb } from '../../../../shared/model/volume-moves.ts';
+import { isWithinNode, operationVerb } from '../../../../shared/model/data/volume-moves.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import { VolumeJobStatusState } from '../../../../shared/wire/gen/volume_jobs.ts';
 import {

@@ -1,13 +1,16 @@
 /** Chooses the source and target nodes for a volume's data, or explains a refusal (VMOV6). */
 import { isIPv6 } from 'node:net';
 import { sizeText } from '../../../../shared/kit/size-text.ts';
-import { hasFullDisk } from '../../../../shared/model/disk-space.ts';
-import { isEngineNode, advertisedAddress } from '../../../../shared/model/engines.ts';
-import { HOST_FILTERS, HOST_SUPPORT_FILTER } from '../../../../shared/model/host-filters.ts';
-import { isAvailable } from '../../../../shared/model/node-status.ts';
-import { reportedProblem } from '../../../../shared/model/programs.ts';
+import { hasFullDisk } from '../../../../shared/model/nodes/disk-space.ts';
+import { isEngineNode, advertisedAddress } from '../../../../shared/model/nodes/engines.ts';
+import {
+  HOST_FILTERS,
+  HOST_SUPPORT_FILTER,
+} from '../../../../shared/model/placement/host-filters.ts';
+import { isAvailable } from '../../../../shared/model/nodes/node-status.ts';
+import { reportedProblem } from '../../../../shared/model/nodes/programs.ts';
 import { printable } from '../../../../shared/restic/output.ts';
-import { CANNOT_VERIFY } from '../../../../shared/model/volume-moves.ts';
+import { CANNOT_VERIFY } from '../../../../shared/model/data/volume-moves.ts';
 import { type Node, Task } from '../../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../../shared/wire/gen/specs.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';

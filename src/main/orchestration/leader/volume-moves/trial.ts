@@ -24,8 +24,8 @@ import { volumeRecords } from '../../../workloads/volumes/stored.ts';
 import { hasEnded, isWanted, lastReportMs, newestFirst } from '../services/core/tasks.ts';
 import { POLL_MS } from './choose.ts';
 import { type Action, after, type Context, NOTHING } from './context.ts';
-import { missingVolumeOf, wasInterrupted } from '../../../../shared/model/task-cause.ts';
-import { isServing, taskCondition } from '../../../../shared/model/task-condition.ts';
+import { missingVolumeOf, wasInterrupted } from '../../../../shared/model/tasks/task-cause.ts';
+import { isServing, taskCondition } from '../../../../shared/model/tasks/task-condition.ts';
 
 const { MOVE } = VolumeOperationKind;
 

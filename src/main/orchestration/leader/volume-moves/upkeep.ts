@@ -1,7 +1,7 @@
 /** Data that operations leave behind: setting it aside, and deleting only what may be deleted (VMOV10). */
 import { backoffMs } from '../../../../shared/kit/backoff.ts';
 import { millisOf } from '../../../../shared/model/time.ts';
-import { MOVED_KEEP_MS } from '../../../../shared/model/volume-moves.ts';
+import { MOVED_KEEP_MS } from '../../../../shared/model/data/volume-moves.ts';
 import { VolumeJobStatusState } from '../../../../shared/wire/gen/volume_jobs.ts';
 import {
   type SetAsideData,

@@ -1,5 +1,5 @@
 /** The controller for moves, failovers, restores and standby copies. A key is the id of a record or a discard. */
-import { mayHaveVolumes } from '../../../../shared/model/volumes.ts';
+import { mayHaveVolumes } from '../../../../shared/model/data/volumes.ts';
 import { VolumeOperationStep } from '../../../../shared/wire/gen/volume_records.ts';
 import type { Change } from '../../../cluster/store/transaction.ts';
 import type { View } from '../../../cluster/store/view.ts';

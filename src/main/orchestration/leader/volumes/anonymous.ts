@@ -1,12 +1,12 @@
 /** Which earlier task has the anonymous volumes that a task continues with (ANON1 to ANON3, ANON7, ANON8). */
-import { asksForOverlap } from '../../../../shared/model/data-sharing.ts';
-import { isEngineNode } from '../../../../shared/model/engines.ts';
-import { staysOnWatchedHost } from '../../../../shared/model/host-watchers.ts';
+import { asksForOverlap } from '../../../../shared/model/data/data-sharing.ts';
+import { isEngineNode } from '../../../../shared/model/nodes/engines.ts';
+import { staysOnWatchedHost } from '../../../../shared/model/data/host-watchers.ts';
 import {
   isSameContainer,
   VOLUMES_FROM_LABEL,
   DATA_FROM_LABEL,
-} from '../../../../shared/model/node-data.ts';
+} from '../../../../shared/model/data/node-data.ts';
 import type { Service, Task } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState, UpdateStatusUpdateState } from '../../../../shared/wire/gen/types.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
@@ -24,15 +24,15 @@ import {
   lastReportMs,
 } from '../services/core/tasks.ts';
 import { hasStarted } from './evidence.ts';
-import { isRoutedDefault } from '../../../../shared/model/routed-updates.ts';
+import { isRoutedDefault } from '../../../../shared/model/services/routed-updates.ts';
 import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
-import { successionOf } from '../../../../shared/model/succession.ts';
-import { keepsWrites } from '../../../../shared/model/sent-masks.ts';
+import { successionOf } from '../../../../shared/model/services/succession.ts';
+import { keepsWrites } from '../../../../shared/model/data/sent-masks.ts';
 import { isWatched } from '../../../workloads/volumes/node-data/kept-volumes.ts';
 import { awaitedUntilMs } from './lost-anonymous.ts';
 import { bindingsOf, claimantOf } from '../../../workloads/volumes/bindings.ts';
-import { NODE_MESSAGE } from '../../../../shared/model/node-status.ts';
-import { CAUSE_WORDS } from '../../../../shared/model/task-cause.ts';
+import { NODE_MESSAGE } from '../../../../shared/model/nodes/node-status.ts';
+import { CAUSE_WORDS } from '../../../../shared/model/tasks/task-cause.ts';
 import { placeOf } from '../../../workloads/volumes/stored.ts';
 import { UNLESS_BACK } from './pin.ts';
 

@@ -1,7 +1,7 @@
 /** Keeps the records of bind mounts in step with the tasks that use them. Placement creates most records. */
 import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
-import { concurrencyOf, sharesData } from '../../../../shared/model/data-sharing.ts';
-import { dataBindsOf } from '../../../../shared/model/node-data.ts';
+import { concurrencyOf, sharesData } from '../../../../shared/model/data/data-sharing.ts';
+import { dataBindsOf } from '../../../../shared/model/data/node-data.ts';
 import { type BindRecord, ServiceMountsRecord } from '../../../../shared/wire/gen/mounts.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';

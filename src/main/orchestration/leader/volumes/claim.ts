@@ -1,13 +1,13 @@
 /** Writes the records of a task's volumes in the transaction that assigns it to a node (VOL1, VOL5). */
 import type { Env } from '../../../../shared/kit/env.ts';
-import { constraintTest } from '../../../../shared/model/constraints.ts';
-import { GROUP_LABEL } from '../../../../shared/model/data-groups.ts';
-import type { Claimant } from '../../../../shared/model/data.ts';
-import { originOf } from '../../../../shared/model/sent-archives.ts';
+import { constraintTest } from '../../../../shared/model/placement/constraints.ts';
+import { GROUP_LABEL } from '../../../../shared/model/data/data-groups.ts';
+import type { Claimant } from '../../../../shared/model/data/data.ts';
+import { originOf } from '../../../../shared/model/data/sent-archives.ts';
 import { timestampOf } from '../../../../shared/model/time.ts';
-import { isHalted } from '../../../../shared/model/volume-moves.ts';
-import { isSticky } from '../../../../shared/model/volumes.ts';
-import { isEngineNode } from '../../../../shared/model/engines.ts';
+import { isHalted } from '../../../../shared/model/data/volume-moves.ts';
+import { isSticky } from '../../../../shared/model/data/volumes.ts';
+import { isEngineNode } from '../../../../shared/model/nodes/engines.ts';
 import { declaringStackOf } from '../../../../shared/stack/labels.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import {

@@ -1,9 +1,9 @@
 /** Sends a task that is new to its data to the node on which Docker Compose has that data (FOR2). */
-import { concurrencyOf, replicasShare } from '../../../../shared/model/data-sharing.ts';
-import { dataText } from '../../../../shared/model/data.ts';
+import { concurrencyOf, replicasShare } from '../../../../shared/model/data/data-sharing.ts';
+import { dataText } from '../../../../shared/model/data/data.ts';
 import { composeWaitText, isOfSameProject } from '../../../../shared/stack/foreign-data.ts';
-import { isAvailable } from '../../../../shared/model/node-status.ts';
-import { CAUSE_WORDS } from '../../../../shared/model/task-cause.ts';
+import { isAvailable } from '../../../../shared/model/nodes/node-status.ts';
+import { CAUSE_WORDS } from '../../../../shared/model/tasks/task-cause.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
 import { claimantOf } from '../../../workloads/volumes/bindings.ts';
 import { firstUsesOf } from './first-use.ts';
@@ -16,7 +16,7 @@ import type { VolumeInventory } from '../../../workloads/volumes/inventory.ts';
 import { locatorOf, policyOf } from '../../../workloads/volumes/locate.ts';
 import { nodesOfMachine } from '../../../workloads/volumes/machines.ts';
 import { narrow, nowhere, type Pin } from './pin.ts';
-import { groupNameOf } from '../../../../shared/model/data-groups.ts';
+import { groupNameOf } from '../../../../shared/model/data/data-groups.ts';
 
 /** @param pin what the records of the task's data allow */
 export function withComposeData(

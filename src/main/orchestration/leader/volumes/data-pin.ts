@@ -1,10 +1,10 @@
 /** Where a task's volumes, directories and changed files let it run, and why it waits if they let it run nowhere (BIND4, ANON2). */
 import type { Env } from '../../../../shared/kit/env.ts';
-import { constraintTest } from '../../../../shared/model/constraints.ts';
-import type { Claimant } from '../../../../shared/model/data.ts';
-import { staysOnWatchedHost, watchedPathOf } from '../../../../shared/model/host-watchers.ts';
-import { BIND_LABEL } from '../../../../shared/model/node-data.ts';
-import { isAvailable, isOnlyDrained } from '../../../../shared/model/node-status.ts';
+import { constraintTest } from '../../../../shared/model/placement/constraints.ts';
+import type { Claimant } from '../../../../shared/model/data/data.ts';
+import { staysOnWatchedHost, watchedPathOf } from '../../../../shared/model/data/host-watchers.ts';
+import { BIND_LABEL } from '../../../../shared/model/data/node-data.ts';
+import { isAvailable, isOnlyDrained } from '../../../../shared/model/nodes/node-status.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../../shared/wire/gen/specs.ts';
 import { NodeStatusState } from '../../../../shared/wire/gen/types.ts';
@@ -24,7 +24,7 @@ import {
 import { staysWithBinds } from '../../../workloads/volumes/node-data/stored.ts';
 import { placeOf } from '../../../workloads/volumes/stored.ts';
 import { gatheringText, type Pin, pinOf } from './pin.ts';
-import { CAUSE_WORDS } from '../../../../shared/model/task-cause.ts';
+import { CAUSE_WORDS } from '../../../../shared/model/tasks/task-cause.ts';
 import { volumeHolderIn } from './anonymous.ts';
 import { withFileTies } from './file-pin.ts';
 

@@ -1,8 +1,8 @@
 /** Keeps a task on the node that has what was written to its sent files (BIND12). */
-import { constraintTest } from '../../../../shared/model/constraints.ts';
-import { type KeptVersion, keptVersionsOf } from '../../../../shared/model/mount-labels.ts';
-import { isAvailable } from '../../../../shared/model/node-status.ts';
-import { CAUSE_WORDS } from '../../../../shared/model/task-cause.ts';
+import { constraintTest } from '../../../../shared/model/placement/constraints.ts';
+import { type KeptVersion, keptVersionsOf } from '../../../../shared/model/data/mount-labels.ts';
+import { isAvailable } from '../../../../shared/model/nodes/node-status.ts';
+import { CAUSE_WORDS } from '../../../../shared/model/tasks/task-cause.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
 import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
@@ -15,7 +15,7 @@ import {
 import { nodesText } from '../../../workloads/volumes/node-data/find-sources.ts';
 import { couldNotPrepare, hasEnded, isWanted, newestFirst } from '../services/core/tasks.ts';
 import { narrow, nowhere, type Pin } from './pin.ts';
-import type { Claimant } from '../../../../shared/model/data.ts';
+import type { Claimant } from '../../../../shared/model/data/data.ts';
 
 /** Of the tasks that mount the file, and so may be about to write to it. */
 const nodesUsing = (view: View, service: Service, { secretId }: KeptVersion): readonly Node[] =>

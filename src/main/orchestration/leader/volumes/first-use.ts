@@ -1,5 +1,5 @@
 /** The data on which a task would be the first to start (FOR1). */
-import { type DataUse, dataUses, writesSharableData } from '../../../../shared/model/data.ts';
+import { type DataUse, dataUses, writesSharableData } from '../../../../shared/model/data/data.ts';
 import { hasStarted } from './evidence.ts';
 import { rowsOf } from '../rows.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';

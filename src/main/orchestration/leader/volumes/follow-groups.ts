@@ -1,15 +1,15 @@
 /** Replaces the tasks that their group has left behind, as after a move of its volumes (HOST3). */
-import { needsOneHost } from '../../../../shared/model/data-groups.ts';
-import { claimantOfSlot } from '../../../../shared/model/data.ts';
-import { isAvailable } from '../../../../shared/model/node-status.ts';
+import { needsOneHost } from '../../../../shared/model/data/data-groups.ts';
+import { claimantOfSlot } from '../../../../shared/model/data/data.ts';
+import { isAvailable } from '../../../../shared/model/nodes/node-status.ts';
 import { timestampOf } from '../../../../shared/model/time.ts';
-import { UNFIT_MESSAGE } from '../../../../shared/model/unfit.ts';
+import { UNFIT_MESSAGE } from '../../../../shared/model/tasks/unfit.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { Controller, Leading } from '../../../cluster/store/controller.ts';
 import type { View } from '../../../cluster/store/view.ts';
 import { homesOf } from './data-pin.ts';
 import { canFollow, hostPinOf, joinPinOf, placedTasksOf } from './host-pin.ts';
-import { CAUSE_WORDS } from '../../../../shared/model/task-cause.ts';
+import { CAUSE_WORDS } from '../../../../shared/model/tasks/task-cause.ts';
 
 const VERDICT = {
   state: TaskState.REJECTED,

@@ -1,15 +1,15 @@
 /** Keeps data that has no node yet with the other data of its group (DATA4). */
-import { constraintTest } from '../../../../shared/model/constraints.ts';
-import { groupNameOf, nodesOfGroup } from '../../../../shared/model/data-groups.ts';
+import { constraintTest } from '../../../../shared/model/placement/constraints.ts';
+import { groupNameOf, nodesOfGroup } from '../../../../shared/model/data/data-groups.ts';
 import {
   type Claimant,
   claimantOfSlot,
   isOnNode,
   isSameData,
-} from '../../../../shared/model/data.ts';
-import { replicasShare } from '../../../../shared/model/data-sharing.ts';
-import { isAvailable } from '../../../../shared/model/node-status.ts';
-import { CAUSE_WORDS } from '../../../../shared/model/task-cause.ts';
+} from '../../../../shared/model/data/data.ts';
+import { replicasShare } from '../../../../shared/model/data/data-sharing.ts';
+import { isAvailable } from '../../../../shared/model/nodes/node-status.ts';
+import { CAUSE_WORDS } from '../../../../shared/model/tasks/task-cause.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import type { View } from '../../../cluster/store/view.ts';
 import { groupMembersOf } from '../../../workloads/volumes/host-groups.ts';

@@ -1,10 +1,10 @@
 /** Keeps the tasks of a group that needs one host together (HOST1, HOST2). */
-import { constraintTest } from '../../../../shared/model/constraints.ts';
-import { needsOneHost, nodesOfGroup } from '../../../../shared/model/data-groups.ts';
-import { claimantOfSlot } from '../../../../shared/model/data.ts';
-import { containerLabelsOf, joinsOf } from '../../../../shared/model/host-access.ts';
-import { isAvailable } from '../../../../shared/model/node-status.ts';
-import { CAUSE_WORDS } from '../../../../shared/model/task-cause.ts';
+import { constraintTest } from '../../../../shared/model/placement/constraints.ts';
+import { needsOneHost, nodesOfGroup } from '../../../../shared/model/data/data-groups.ts';
+import { claimantOfSlot } from '../../../../shared/model/data/data.ts';
+import { containerLabelsOf, joinsOf } from '../../../../shared/model/tasks/host-access.ts';
+import { isAvailable } from '../../../../shared/model/nodes/node-status.ts';
+import { CAUSE_WORDS } from '../../../../shared/model/tasks/task-cause.ts';
 import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability, type TaskSpec } from '../../../../shared/wire/gen/specs.ts';
 import { RestartPolicyRestartCondition, TaskState } from '../../../../shared/wire/gen/types.ts';

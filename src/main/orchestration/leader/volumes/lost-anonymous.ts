@@ -1,10 +1,14 @@
 /** Lets a slot start without its anonymous volumes when their node does not come back (ANON9). */
-import { constraintTest } from '../../../../shared/model/constraints.ts';
-import { type Claimant, claimantOfSlot } from '../../../../shared/model/data.ts';
-import { isAvailable, isGivenUp, NODE_MESSAGE } from '../../../../shared/model/node-status.ts';
+import { constraintTest } from '../../../../shared/model/placement/constraints.ts';
+import { type Claimant, claimantOfSlot } from '../../../../shared/model/data/data.ts';
+import {
+  isAvailable,
+  isGivenUp,
+  NODE_MESSAGE,
+} from '../../../../shared/model/nodes/node-status.ts';
 import { millisOf } from '../../../../shared/model/time.ts';
-import { canBeRefilled } from '../../../../shared/model/volume-place.ts';
-import { isSticky } from '../../../../shared/model/volumes.ts';
+import { canBeRefilled } from '../../../../shared/model/data/volume-place.ts';
+import { isSticky } from '../../../../shared/model/data/volumes.ts';
 import type { AnonymousRecord } from '../../../../shared/wire/gen/mounts.ts';
 import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
 import type { VolumeRecord } from '../../../../shared/wire/gen/volume_records.ts';

@@ -1,8 +1,8 @@
 /** Updates a volume's record from the states of one slot's tasks (VOL2, VOL5, VOL8). */
-import { sharesData } from '../../../../shared/model/data-sharing.ts';
-import { claimantOfSlot } from '../../../../shared/model/data.ts';
+import { sharesData } from '../../../../shared/model/data/data-sharing.ts';
+import { claimantOfSlot } from '../../../../shared/model/data/data.ts';
 import { millisOf, timestampOf } from '../../../../shared/model/time.ts';
-import { isSticky } from '../../../../shared/model/volumes.ts';
+import { isSticky } from '../../../../shared/model/data/volumes.ts';
 import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import {
@@ -23,7 +23,7 @@ import { placeOf, rehomed } from '../../../workloads/volumes/stored.ts';
 import { hasEnded, isWanted, lastReportMs, newestFirst } from '../services/core/tasks.ts';
 import { inUseOn, newRecord, withUser } from './claim.ts';
 import { hasPrepared, hasStarted } from './evidence.ts';
-import { missingVolumeOf } from '../../../../shared/model/task-cause.ts';
+import { missingVolumeOf } from '../../../../shared/model/tasks/task-cause.ts';
 
 const { NEW, BOUND, MISSING } = VolumeRecordState;
 

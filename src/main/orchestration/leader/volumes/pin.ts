@@ -1,19 +1,19 @@
 /** Where a task's volumes let it run, and why it waits if they let it run nowhere (VOL1, VOL4). */
-import { constraintTest } from '../../../../shared/model/constraints.ts';
-import type { Claimant } from '../../../../shared/model/data.ts';
+import { constraintTest } from '../../../../shared/model/placement/constraints.ts';
+import type { Claimant } from '../../../../shared/model/data/data.ts';
 import {
   fallbacksOf,
   isHalted,
   operationText,
   undoWarning,
-} from '../../../../shared/model/volume-moves.ts';
+} from '../../../../shared/model/data/volume-moves.ts';
 import {
   afterReset,
   canBeRefilled,
   doubtText,
   unconfirmedDoubt,
-} from '../../../../shared/model/volume-place.ts';
-import { isSticky } from '../../../../shared/model/volumes.ts';
+} from '../../../../shared/model/data/volume-place.ts';
+import { isSticky } from '../../../../shared/model/data/volumes.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../../shared/wire/gen/specs.ts';
 import { NodeStatusState } from '../../../../shared/wire/gen/types.ts';
@@ -32,13 +32,13 @@ import {
   outlastsDrain,
 } from '../../../workloads/volumes/moves/wishes.ts';
 import { settingsOf } from '../../../workloads/volumes/stored.ts';
-import { isAvailable, isOnlyDrained } from '../../../../shared/model/node-status.ts';
-import { CAUSE_WORDS } from '../../../../shared/model/task-cause.ts';
+import { isAvailable, isOnlyDrained } from '../../../../shared/model/nodes/node-status.ts';
+import { CAUSE_WORDS } from '../../../../shared/model/tasks/task-cause.ts';
 import { durationText } from '../../../../shared/model/time.ts';
-import { isFailoverReady, secondText } from '../../../../shared/model/volume-failover.ts';
+import { isFailoverReady, secondText } from '../../../../shared/model/data/volume-failover.ts';
 import { isExpendable } from '../../../workloads/volumes/node-data/kept-volumes.ts';
-import { skeinCommand } from '../../../../shared/client/diagnosis.ts';
-import { restoreAdvice } from '../../../../shared/model/restore-advice.ts';
+import { skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
+import { restoreAdvice } from '../../../../shared/model/data/restore-advice.ts';
 import { knownVolumes } from '../../../workloads/volumes/known-volumes.ts';
 
 export type Pin = {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { MOUNTS_PLUGIN } from '../../../../shared/model/mount-labels.ts';
-import { divergedDoubt } from '../../../../shared/model/volume-place.ts';
+import { MOUNTS_PLUGIN } from '../../../../shared/model/data/mount-labels.ts';
+import { divergedDoubt } from '../../../../shared/model/data/volume-place.ts';
 import { SentChanges } from '../../../../shared/wire/gen/consequences.ts';
 import { Node, Service, Task } from '../../../../shared/wire/gen/objects.ts';
 import { MountType, NodeStatusState, TaskState } from '../../../../shared/wire/gen/types.ts';

@@ -1,9 +1,9 @@
 /** Finds the volumes that hold only sent files, and lets their tasks start on another node when theirs is lost (VAPI22). */
 import { posix } from 'node:path';
 import { EMPTY_DIRECTORY, packArchive } from '../../../../shared/host/file-archive.ts';
-import { hasMountAbility } from '../../../../shared/model/mount-labels.ts';
+import { hasMountAbility } from '../../../../shared/model/data/mount-labels.ts';
 import { millisOf, timestampOf } from '../../../../shared/model/time.ts';
-import { canBeRefilled } from '../../../../shared/model/volume-place.ts';
+import { canBeRefilled } from '../../../../shared/model/data/volume-place.ts';
 import type { SentChanges } from '../../../../shared/wire/gen/consequences.ts';
 import { NodeStatusState } from '../../../../shared/wire/gen/types.ts';
 import {

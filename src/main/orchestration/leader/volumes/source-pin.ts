@@ -1,14 +1,14 @@
 /** Sends a task to a node that has the sources of its bind mounts, or lets a node create them (BIND8 to BIND10). */
-import { runsContainers } from '../../../../shared/model/host-paths.ts';
-import { hasMountLabel } from '../../../../shared/model/mount-labels.ts';
-import { CAUSE_WORDS } from '../../../../shared/model/task-cause.ts';
+import { runsContainers } from '../../../../shared/model/data/host-paths.ts';
+import { hasMountLabel } from '../../../../shared/model/data/mount-labels.ts';
+import { CAUSE_WORDS } from '../../../../shared/model/tasks/task-cause.ts';
 import { SourceUse } from '../../../../shared/wire/gen/mounts.ts';
 import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
 import type { Write } from '../../../cluster/store/controller.ts';
 import type { Transaction } from '../../../cluster/store/transaction.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
 import { claimantOf } from '../../../workloads/volumes/bindings.ts';
-import { dataUses } from '../../../../shared/model/data.ts';
+import { dataUses } from '../../../../shared/model/data/data.ts';
 import {
   candidatesOf,
   createsOnOwnNode,

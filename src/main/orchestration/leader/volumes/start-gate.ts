@@ -2,20 +2,20 @@
  * Holds a task that writes to data at READY until it is safe to start (VOL3), and wakes
  * its slot when what it waits for has changed.
  */
-import { isPredecessor } from '../../../../shared/model/data-sharing.ts';
+import { isPredecessor } from '../../../../shared/model/data/data-sharing.ts';
 import {
   claimantOfSlot,
   type DataUse,
   isSameData,
   writesSharableData,
-} from '../../../../shared/model/data.ts';
-import { mountsOf } from '../../../../shared/model/docker-socket.ts';
-import { isEngineNode } from '../../../../shared/model/engines.ts';
-import { isGivenUp } from '../../../../shared/model/node-status.ts';
+} from '../../../../shared/model/data/data.ts';
+import { mountsOf } from '../../../../shared/model/tasks/docker-socket.ts';
+import { isEngineNode } from '../../../../shared/model/nodes/engines.ts';
+import { isGivenUp } from '../../../../shared/model/nodes/node-status.ts';
 import { durationMs, millisOf } from '../../../../shared/model/time.ts';
-import { FIRST_USE_LABEL, GATED_LABEL } from '../../../../shared/model/volume-guard.ts';
-import { isHalted } from '../../../../shared/model/volume-moves.ts';
-import { isSticky } from '../../../../shared/model/volumes.ts';
+import { FIRST_USE_LABEL, GATED_LABEL } from '../../../../shared/model/data/volume-guard.ts';
+import { isHalted } from '../../../../shared/model/data/volume-moves.ts';
+import { isSticky } from '../../../../shared/model/data/volumes.ts';
 import type { Service, Task } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import {
@@ -49,7 +49,7 @@ import {
   wantsSoleAccess,
   writtenBy,
 } from './stopping-writers.ts';
-import { missingVolumeOf, CAUSE_WORDS } from '../../../../shared/model/task-cause.ts';
+import { missingVolumeOf, CAUSE_WORDS } from '../../../../shared/model/tasks/task-cause.ts';
 import { firstUsesOf } from './first-use.ts';
 import { hostGroupOf } from '../../../workloads/volumes/host-groups.ts';
 import { mayKeepVolumes, waitForLastWrites } from './anonymous.ts';

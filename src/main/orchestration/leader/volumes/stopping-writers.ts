@@ -3,15 +3,15 @@ import {
   type DataUse,
   possibleDataUses,
   writesSharableData,
-} from '../../../../shared/model/data.ts';
-import { UNFIT_MESSAGE } from '../../../../shared/model/unfit.ts';
+} from '../../../../shared/model/data/data.ts';
+import { UNFIT_MESSAGE } from '../../../../shared/model/tasks/unfit.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { Change, Store } from '../../../cluster/store/transaction.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
 import { claimantOf } from '../../../workloads/volumes/bindings.ts';
 import { nodesOfMachine } from '../../../workloads/volumes/machines.ts';
 import { hasEnded, isWanted } from '../services/core/tasks.ts';
-import { isRun, SHARES_VOLUMES_LABEL } from '../../../../shared/model/runs.ts';
+import { isRun, SHARES_VOLUMES_LABEL } from '../../../../shared/model/services/runs.ts';
 
 /** Whether the leader wrote its end. Its node then never reports when the container has stopped. */
 export const isPresumedEnded = ({ state, message }: TaskRow): boolean =>

@@ -1,5 +1,5 @@
 /** Where a task may run, by one ordered list of rules. */
-import { sharesData } from '../../../../shared/model/data-sharing.ts';
+import { sharesData } from '../../../../shared/model/data/data-sharing.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
 import { claimantOf } from '../../../workloads/volumes/bindings.ts';

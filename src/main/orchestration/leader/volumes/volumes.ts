@@ -1,9 +1,9 @@
 /** Keeps the records of volumes in step with the tasks that use them. Placement creates most records. */
-import { groupNameOf } from '../../../../shared/model/data-groups.ts';
-import { type Claimant, claimantOfSlot } from '../../../../shared/model/data.ts';
+import { groupNameOf } from '../../../../shared/model/data/data-groups.ts';
+import { type Claimant, claimantOfSlot } from '../../../../shared/model/data/data.ts';
 import { millisOf } from '../../../../shared/model/time.ts';
-import { type VolumeName, volumeNameOf } from '../../../../shared/model/volume-names.ts';
-import { localVolumesOf } from '../../../../shared/model/volumes.ts';
+import { type VolumeName, volumeNameOf } from '../../../../shared/model/data/volume-names.ts';
+import { localVolumesOf } from '../../../../shared/model/data/volumes.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import {
   type VolumeRecord,

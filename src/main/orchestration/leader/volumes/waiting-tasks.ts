@@ -1,15 +1,15 @@
 /** The pins of the tasks that wait for a node, kept current with the committed state. */
 import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
-import { groupNameOf, needsOneHost } from '../../../../shared/model/data-groups.ts';
-import { staysOnWatchedHost } from '../../../../shared/model/host-watchers.ts';
-import { dataBindsOf } from '../../../../shared/model/node-data.ts';
-import { volumeNameOf } from '../../../../shared/model/volume-names.ts';
-import { localVolumesOf } from '../../../../shared/model/volumes.ts';
+import { groupNameOf, needsOneHost } from '../../../../shared/model/data/data-groups.ts';
+import { staysOnWatchedHost } from '../../../../shared/model/data/host-watchers.ts';
+import { dataBindsOf } from '../../../../shared/model/data/node-data.ts';
+import { volumeNameOf } from '../../../../shared/model/data/volume-names.ts';
+import { localVolumesOf } from '../../../../shared/model/data/volumes.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { Change, Store, TaskChange, Transaction } from '../../../cluster/store/transaction.ts';
 import type { TaskRow } from '../../../cluster/store/view.ts';
 import { claimantOf } from '../../../workloads/volumes/bindings.ts';
-import { keptVersionsOf } from '../../../../shared/model/mount-labels.ts';
+import { keptVersionsOf } from '../../../../shared/model/data/mount-labels.ts';
 import {
   bindRecords,
   serviceMountsRecords,
@@ -19,9 +19,9 @@ import { volumePolicies, volumeRecords } from '../../../workloads/volumes/stored
 import { hasAnonymousVolumes } from './anonymous.ts';
 import { taskPinOf } from './task-pin.ts';
 import { NO_PIN, type Pin } from './pin.ts';
-import { writesSharableData } from '../../../../shared/model/data.ts';
+import { writesSharableData } from '../../../../shared/model/data/data.ts';
 import type { VolumeInventory } from '../../../workloads/volumes/inventory.ts';
-import { containerLabelsOf, joinsOf } from '../../../../shared/model/host-access.ts';
+import { containerLabelsOf, joinsOf } from '../../../../shared/model/tasks/host-access.ts';
 import { claimSources } from './source-pin.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import { anonymousRecords } from '../../../workloads/volumes/node-data/kept-volumes.ts';

@@ -6,7 +6,7 @@ import {
   type ApiSocketMode,
   socketFile,
   type SocketOffer,
-} from '../../../../shared/model/docker-socket.ts';
+} from '../../../../shared/model/tasks/docker-socket.ts';
 import type { Log } from '../../../log.ts';
 import { engineInfo } from '../../../base/kit/engine-info.ts';
 import {

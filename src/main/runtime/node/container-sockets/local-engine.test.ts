@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type LocalManager, localManagerOf } from '../../../../shared/model/local-manager.ts';
+import { type LocalManager, localManagerOf } from '../../../../shared/model/nodes/local-manager.ts';
 import { Node } from '../../../../shared/wire/gen/objects.ts';
 import { NodeRole } from '../../../../shared/wire/gen/types.ts';
 import { realEnv } from '../../../env.ts';

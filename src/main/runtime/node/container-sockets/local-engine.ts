@@ -1,12 +1,12 @@
 /** Labels the Docker Engine on this manager's host, if that engine is a node of the cluster (SOCK5). */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
-import { isEngineNode } from '../../../../shared/model/engines.ts';
+import { isEngineNode } from '../../../../shared/model/nodes/engines.ts';
 import {
   type LocalManager,
   localManagerOf,
   withLocalManager,
-} from '../../../../shared/model/local-manager.ts';
+} from '../../../../shared/model/nodes/local-manager.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import type { NodeSpec } from '../../../../shared/wire/gen/specs.ts';
 import { NodeRole } from '../../../../shared/wire/gen/types.ts';

@@ -4,7 +4,7 @@ import {
   type ApiSocketMode,
   NO_MANAGER,
   type SocketOffer,
-} from '../../../../shared/model/docker-socket.ts';
+} from '../../../../shared/model/tasks/docker-socket.ts';
 import type { Component } from '../../../base/kit/components.ts';
 import type { Log } from '../../../log.ts';
 import type { Manager } from '../../manager/manager.ts';

@@ -12,7 +12,7 @@ import { chmod, chown, link, mkdir, readdir, realpath, rm, stat } from 'node:fs/
 import { createServer } from 'node:net';
 import { basename, dirname, join } from 'node:path';
 import { run } from '../../../../shared/host/run.ts';
-import { type ApiSocketMode, socketFile } from '../../../../shared/model/docker-socket.ts';
+import { type ApiSocketMode, socketFile } from '../../../../shared/model/tasks/docker-socket.ts';
 import { allMounts, ownMounts } from './mount-table.ts';
 
 export const API_SOCKET_MODES: readonly ApiSocketMode[] = ['cluster', 'read-only'];

@@ -7,7 +7,7 @@ import { type TestContext, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { until } from '../../../../../test/support/until.ts';
 import { errorWithCode } from '../../../../shared/kit/why.ts';
-import { engineOutageOf } from '../../../../shared/model/engine-outage.ts';
+import { engineOutageOf } from '../../../../shared/model/nodes/engine-outage.ts';
 import { Node } from '../../../../shared/wire/gen/objects.ts';
 import {
   NodeDescription,

@@ -1,12 +1,12 @@
 /** Watches a node's Docker Engine and its disk, and puts an outage into the node's description. */
 import { availableParallelism, hostname, machine, totalmem } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { RUNTIME_PLUGIN } from '../../../../shared/model/plugins.ts';
+import { RUNTIME_PLUGIN } from '../../../../shared/model/nodes/plugins.ts';
 import {
   type EngineOutage,
   engineOutageOf,
   withEngineOutage,
-} from '../../../../shared/model/engine-outage.ts';
+} from '../../../../shared/model/nodes/engine-outage.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import { NodeDescription, NodeStatusState, TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { AgentControllers } from '../../../orchestration/agent/agent.ts';

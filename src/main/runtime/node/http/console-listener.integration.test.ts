@@ -7,7 +7,7 @@ import { HttpApi, startWithConsole } from '../../../../../test/support/http-api.
 import { Nodes } from '../../../../../test/support/nodes.ts';
 import { connect, createToken } from '../../../api.ts';
 import { KeyFiles } from '../../../cluster/ca/key-files.ts';
-import { consoleSettingsOf } from '../../../cli/console-flags.ts';
+import { consoleSettingsOf } from '../../../cli/flags/console-flags.ts';
 import { silentLog } from '../../../log.ts';
 
 const CALL = 'Tokens/Identify';

@@ -1,6 +1,6 @@
 /** What the groups of a worker's components share. */
 import type { RunningContainer } from '../../../../shared/lanes/telemetry.ts';
-import type { ApiSocketMode, SocketOffer } from '../../../../shared/model/docker-socket.ts';
+import type { ApiSocketMode, SocketOffer } from '../../../../shared/model/tasks/docker-socket.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import type { Peer, PluginDescription } from '../../../../shared/wire/gen/types.ts';
 import type { Agent } from '../../../orchestration/agent/agent.ts';

@@ -2,8 +2,8 @@
 import { join } from 'node:path';
 import type { OpenTask } from '../../../../shared/lanes/mesh.ts';
 import type { RunningContainer } from '../../../../shared/lanes/telemetry.ts';
-import type { Bridge, NamedTask } from '../../../../shared/model/named-tasks.ts';
-import { IMAGE_STORE } from '../../../../shared/model/stored-images.ts';
+import type { Bridge, NamedTask } from '../../../../shared/model/networks/named-tasks.ts';
+import { IMAGE_STORE } from '../../../../shared/model/images/stored-images.ts';
 import type { ExecutorChoice } from '../../../../shared/lanes/tasks.ts';
 import { nodeAccess } from '../../../workloads/exec/node.ts';
 import type { AgentControllers } from '../../../orchestration/agent/agent.ts';

@@ -1,5 +1,5 @@
 /** Starts the components that record a worker's logs, resource usage, disks and killed processes. */
-import { LOG_STORE } from '../../../../shared/model/log-store.ts';
+import { LOG_STORE } from '../../../../shared/model/monitoring/log-store.ts';
 import type { ExecutorChoice } from '../../../../shared/lanes/tasks.ts';
 import type { TaskDatabase } from '../../../orchestration/agent/task-database.ts';
 import {

@@ -5,7 +5,7 @@ import { type PluginDescription, TaskState } from '../../../../shared/wire/gen/t
 import type { TaskDatabase } from '../../../orchestration/agent/task-database.ts';
 import { transferSocketIn } from '../../../workloads/volumes/worker/volume-work.ts';
 import { endTrafficProcesses, TrafficSupervisor } from '../../../network/traffic/supervisor.ts';
-import { TRAFFIC_PLUGIN } from '../../../../shared/model/node-faults.ts';
+import { TRAFFIC_PLUGIN } from '../../../../shared/model/nodes/node-faults.ts';
 import { CacheFile } from '../../../orchestration/agent/cache-file.ts';
 import { NodeEdge } from '../../../network/https/node.ts';
 import { MeshFile } from '../../../network/mesh/mesh-file.ts';

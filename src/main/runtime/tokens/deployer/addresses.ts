@@ -1,8 +1,12 @@
 /** The routes and published ports that a deployer may use. */
-import { coversHost, labelledRoutes } from '../../../../shared/model/http-routes.ts';
-import { addressesOf, portOptionsOf, protocolWord } from '../../../../shared/model/port-options.ts';
-import { authTarget } from '../../../../shared/model/route-options.ts';
-import { parseRoute, type Route } from '../../../../shared/model/route-syntax.ts';
+import { coversHost, labelledRoutes } from '../../../../shared/model/routes/http-routes.ts';
+import {
+  addressesOf,
+  portOptionsOf,
+  protocolWord,
+} from '../../../../shared/model/networks/port-options.ts';
+import { authTarget } from '../../../../shared/model/routes/route-options.ts';
+import { parseRoute, type Route } from '../../../../shared/model/routes/route-syntax.ts';
 import { ofStack } from '../../../../shared/stack/labels.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import type { ServiceSpec } from '../../../../shared/wire/gen/specs.ts';

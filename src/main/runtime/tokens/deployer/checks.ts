@@ -1,10 +1,10 @@
 /** Refuses the specs that would take a deployer out of its stack. */
 import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
-import { mountsOf, withSocketGuard } from '../../../../shared/model/docker-socket.ts';
-import { MOUNT_LABELS } from '../../../../shared/model/mount-labels.ts';
-import { MTU_OPTION } from '../../../../shared/model/network-mtu.ts';
-import { hasRuntime } from '../../../../shared/model/node-fit.ts';
-import { RUNTIME_LABEL } from '../../../../shared/model/plugins.ts';
+import { mountsOf, withSocketGuard } from '../../../../shared/model/tasks/docker-socket.ts';
+import { MOUNT_LABELS } from '../../../../shared/model/data/mount-labels.ts';
+import { MTU_OPTION } from '../../../../shared/model/networks/network-mtu.ts';
+import { hasRuntime } from '../../../../shared/model/nodes/node-fit.ts';
+import { RUNTIME_LABEL } from '../../../../shared/model/nodes/plugins.ts';
 import { Code, RpcError } from '../../../../shared/rpc/errors.ts';
 import { secretPrefixOf } from '../../../../shared/stack/labels.ts';
 import {

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { Config } from '@oclif/core';
 import { Nodes, STEADY_LEADER } from '../../../../../test/support/nodes.ts';
-import { archivesOf } from '../../../../shared/model/sent-archives.ts';
+import { archivesOf } from '../../../../shared/model/data/sent-archives.ts';
 import { containerOf, withContainer } from '../../../../shared/spec/edit.ts';
 import { Node } from '../../../../shared/wire/gen/objects.ts';
 import { NodeRole } from '../../../../shared/wire/gen/types.ts';

@@ -1,7 +1,11 @@
 /** The labels that a deployer may set. Skein and Docker act on their own, so those are refused unless listed here. */
-import { HOST_LABEL_PREFIX } from '../../../../shared/model/host-access.ts';
-import { ROUTE_LABEL_PREFIX } from '../../../../shared/model/http-routes.ts';
-import { IGNORED_LABEL, MOUNT_LABELS, OWNER_LABEL } from '../../../../shared/model/mount-labels.ts';
+import { HOST_LABEL_PREFIX } from '../../../../shared/model/tasks/host-access.ts';
+import { ROUTE_LABEL_PREFIX } from '../../../../shared/model/routes/http-routes.ts';
+import {
+  IGNORED_LABEL,
+  MOUNT_LABELS,
+  OWNER_LABEL,
+} from '../../../../shared/model/data/mount-labels.ts';
 import { routeFindings } from './addresses.ts';
 import { type Checking, type Finding, hostAccess, unlessAllowed } from './finding.ts';
 

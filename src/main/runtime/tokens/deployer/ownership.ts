@@ -1,10 +1,10 @@
 /** Which names, objects, volumes and images belong to a token's stack. */
-import { mountsOf } from '../../../../shared/model/docker-socket.ts';
-import { parseImageReference } from '../../../../shared/model/image-reference.ts';
-import { registryOfImage } from '../../../../shared/model/registries.ts';
-import type { ReferenceKind } from '../../../../shared/model/spec-references.ts';
-import { IMAGE_STORE } from '../../../../shared/model/stored-images.ts';
-import { isLocalVolume } from '../../../../shared/model/volumes.ts';
+import { mountsOf } from '../../../../shared/model/tasks/docker-socket.ts';
+import { parseImageReference } from '../../../../shared/model/images/image-reference.ts';
+import { registryOfImage } from '../../../../shared/model/images/registries.ts';
+import type { ReferenceKind } from '../../../../shared/model/services/spec-references.ts';
+import { IMAGE_STORE } from '../../../../shared/model/images/stored-images.ts';
+import { isLocalVolume } from '../../../../shared/model/data/volumes.ts';
 import { imageComponent } from '../../../../shared/spec/image-names.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';

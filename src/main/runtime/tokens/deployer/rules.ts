@@ -1,8 +1,11 @@
 /** The calls of a deploy. For the role deployer, these rules come before those of other tokens with a stack. */
 import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
-import { mountsOf } from '../../../../shared/model/docker-socket.ts';
-import { PREDEFINED_LABEL } from '../../../../shared/model/networks.ts';
-import { type ReferenceKind, specReferences } from '../../../../shared/model/spec-references.ts';
+import { mountsOf } from '../../../../shared/model/tasks/docker-socket.ts';
+import { PREDEFINED_LABEL } from '../../../../shared/model/networks/networks.ts';
+import {
+  type ReferenceKind,
+  specReferences,
+} from '../../../../shared/model/services/spec-references.ts';
 import { found, invalidArgument, required } from '../../../../shared/rpc/refusals.ts';
 import { withContainer } from '../../../../shared/spec/edit.ts';
 import { imageComponent } from '../../../../shared/spec/image-names.ts';
@@ -26,7 +29,7 @@ import {
 } from './checks.ts';
 import { unlessAllowed } from './finding.ts';
 import { type Ownership, repositoryOf } from './ownership.ts';
-import { isStackPolicyName, stackPolicyName } from '../../../../shared/model/stack-policy.ts';
+import { isStackPolicyName, stackPolicyName } from '../../../../shared/model/data/stack-policy.ts';
 import { changesBackups, endsInheritedBackups } from '../../../workloads/volumes/stack-policies.ts';
 
 /** A rule that only looks at the request. */

@@ -2,9 +2,9 @@
  * What a deployer may put into a service's spec. Every field is classified: a table that lacks one does not compile,
  * and a test fails for any new field of the schema, also inside a message that is allowed as a whole.
  */
-import { isSocketMount, labelledSocketMode } from '../../../../shared/model/docker-socket.ts';
-import type { ReferenceKind } from '../../../../shared/model/spec-references.ts';
-import { isLocalVolume } from '../../../../shared/model/volumes.ts';
+import { isSocketMount, labelledSocketMode } from '../../../../shared/model/tasks/docker-socket.ts';
+import type { ReferenceKind } from '../../../../shared/model/services/spec-references.ts';
+import { isLocalVolume } from '../../../../shared/model/data/volumes.ts';
 import type { ContainerSpec, ServiceSpec, TaskSpec } from '../../../../shared/wire/gen/specs.ts';
 import {
   type Mount,

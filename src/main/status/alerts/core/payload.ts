@@ -1,5 +1,5 @@
 /** The HTTP headers and body of a message, for each type of webhook. */
-import type { AlertType } from '../../../../shared/model/alerts.ts';
+import type { AlertType } from '../../../../shared/model/monitoring/alerts.ts';
 import { timestampOf } from '../../../../shared/model/time.ts';
 import { timeText } from '../../../../shared/spec/message-json.ts';
 import type { AlertItem, AlertMessage } from '../../../../shared/wire/gen/alerts.ts';

@@ -3,7 +3,7 @@
  * planner with the same state continues where the last one stopped.
  */
 import { backoffMs } from '../../../../shared/kit/backoff.ts';
-import { isMuted } from '../../../../shared/model/alerts.ts';
+import { isMuted } from '../../../../shared/model/monitoring/alerts.ts';
 import { durationMs, millisOf } from '../../../../shared/model/time.ts';
 import {
   type Alert,

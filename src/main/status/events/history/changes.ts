@@ -7,7 +7,7 @@ import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { Commit, ObjectChange, TaskChange } from '../../../cluster/store/transaction.ts';
 import type { TaskRow } from '../../../cluster/store/view.ts';
 import { describe } from '../describe.ts';
-import { secondText } from '../../../../shared/model/volume-failover.ts';
+import { secondText } from '../../../../shared/model/data/volume-failover.ts';
 import { volumeRecords } from '../../../workloads/volumes/stored.ts';
 import { hasLostVolumes } from '../../../workloads/volumes/node-data/reports.ts';
 

@@ -1,7 +1,10 @@
 /** Counts a service's tasks by their condition, and decides whether it is meant to run now. Pure. */
-import { scheduleOf } from '../../../../shared/model/schedule.ts';
-import { isServer } from '../../../../shared/model/servers.ts';
-import { type TaskCondition, taskCondition } from '../../../../shared/model/task-condition.ts';
+import { scheduleOf } from '../../../../shared/model/services/schedule.ts';
+import { isServer } from '../../../../shared/model/services/servers.ts';
+import {
+  type TaskCondition,
+  taskCondition,
+} from '../../../../shared/model/tasks/task-condition.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import { desiredAndCompleted } from '../../../orchestration/leader/services/core/counts.ts';

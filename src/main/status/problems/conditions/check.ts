@@ -1,5 +1,5 @@
 /** What is known about an endpoint, or about one step on the way to it. */
-import type { EndpointState } from '../../../../shared/model/service-condition.ts';
+import type { EndpointState } from '../../../../shared/model/services/service-condition.ts';
 
 export type Check = {
   readonly state: EndpointState;

@@ -1,8 +1,11 @@
 /** The one definition of whether a service serves. Pure. */
-import { skeinCommand } from '../../../../shared/client/diagnosis.ts';
-import { diagnosePorts, type PortMesh } from '../../../../shared/client/published-ports.ts';
-import { coversHost, routeName, routesOf } from '../../../../shared/model/http-routes.ts';
-import type { ServiceState } from '../../../../shared/model/service-condition.ts';
+import { skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
+import {
+  diagnosePorts,
+  type PortMesh,
+} from '../../../../shared/client/diagnosis/published-ports.ts';
+import { coversHost, routeName, routesOf } from '../../../../shared/model/routes/http-routes.ts';
+import type { ServiceState } from '../../../../shared/model/services/service-condition.ts';
 import { timestampOf } from '../../../../shared/model/time.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
@@ -10,7 +13,7 @@ import { ServiceCondition } from '../../../../shared/wire/gen/problems.ts';
 import type { ProbeSummary } from '../../../../shared/wire/gen/routes.ts';
 import { UpdateStatusUpdateState } from '../../../../shared/wire/gen/types.ts';
 import type { View } from '../../../cluster/store/view.ts';
-import type { Firewalls } from '../blocked-ports.ts';
+import type { Firewalls } from '../network/blocked-ports.ts';
 import { closedPortsOf, tcpPortsOf } from '../closed-ports.ts';
 import type { Found } from '../source.ts';
 import { type Census, censusOf } from './census.ts';

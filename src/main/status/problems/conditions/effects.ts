@@ -1,5 +1,5 @@
 /** What each cause means for the condition of its service. This is the only place that maps problems to states. */
-import type { ProblemCode } from '../../../../shared/model/problems.ts';
+import type { ProblemCode } from '../../../../shared/model/monitoring/problems.ts';
 import type { Found } from '../source.ts';
 
 /** A problem, or what becomes one if it lasts. */

@@ -1,11 +1,11 @@
 /** Whether each route and published TCP port of a service answers. Without current evidence, it is unchecked. Pure. */
-import { type PortMesh, portTexts } from '../../../../shared/client/published-ports.ts';
-import { routeName, routesOf } from '../../../../shared/model/http-routes.ts';
-import type { Route } from '../../../../shared/model/route-syntax.ts';
+import { type PortMesh, portTexts } from '../../../../shared/client/diagnosis/published-ports.ts';
+import { routeName, routesOf } from '../../../../shared/model/routes/http-routes.ts';
+import type { Route } from '../../../../shared/model/routes/route-syntax.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import type { ClosedPorts, ProbeSummary } from '../../../../shared/wire/gen/routes.ts';
 import type { PortConfig } from '../../../../shared/wire/gen/types.ts';
-import type { Firewalls } from '../blocked-ports.ts';
+import type { Firewalls } from '../network/blocked-ports.ts';
 import { closedText, tcpPortsOf } from '../closed-ports.ts';
 import { ANSWERS, type Check, fails, unchecked } from './check.ts';
 import { type Cause, effectOf } from './effects.ts';

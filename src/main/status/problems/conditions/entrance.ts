@@ -1,11 +1,11 @@
 /** Whether any entry node accepts the requests for a route. Pure. */
-import { isEngineNode } from '../../../../shared/model/engines.ts';
-import { entryNodeTest } from '../../../../shared/model/https-settings.ts';
-import type { Route } from '../../../../shared/model/route-syntax.ts';
+import { isEngineNode } from '../../../../shared/model/nodes/engines.ts';
+import { entryNodeTest } from '../../../../shared/model/routes/https-settings.ts';
+import type { Route } from '../../../../shared/model/routes/route-syntax.ts';
 import type { EntryNode } from '../../../../shared/wire/gen/edge.ts';
 import { NodeStatusState } from '../../../../shared/wire/gen/types.ts';
 import type { View } from '../../../cluster/store/view.ts';
-import { listenerText } from '../entry-nodes.ts';
+import { listenerText } from '../network/entry-nodes.ts';
 import { ANSWERS, type Check, fails, unchecked } from './check.ts';
 
 export type Entrance = (route: Pick<Route, 'tls'>) => Check;

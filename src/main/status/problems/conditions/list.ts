@@ -1,7 +1,7 @@
 /** Collects what the conditions of some services depend on. It asks the leader only for the reports that they need. */
 import { byAlphabet } from '../../../../shared/kit/alphabet.ts';
 import { whyOf } from '../../../../shared/kit/why.ts';
-import { labelledRoutes } from '../../../../shared/model/http-routes.ts';
+import { labelledRoutes } from '../../../../shared/model/routes/http-routes.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import type {
@@ -9,13 +9,13 @@ import type {
   ServiceConditionList,
 } from '../../../../shared/wire/gen/problems.ts';
 import type { View } from '../../../cluster/store/view.ts';
-import { Firewalls } from '../blocked-ports.ts';
+import { Firewalls } from '../network/blocked-ports.ts';
 import { reportedProbes, tcpPortsOf } from '../closed-ports.ts';
 import type { ProblemsContext } from '../context.ts';
-import { reportedEntryNodes } from '../entry-nodes.ts';
+import { reportedEntryNodes } from '../network/entry-nodes.ts';
 import type { ConditionsRequest } from '../feed.ts';
 import { eachInTurns } from '../in-turns.ts';
-import { hasMeshPort, meshOf, reportedPorts } from '../ports.ts';
+import { hasMeshPort, meshOf, reportedPorts } from '../network/ports.ts';
 import type { SourceReport } from '../source.ts';
 import { type Reports, serviceCondition } from './condition.ts';
 import { entranceOf } from './entrance.ts';

@@ -3,14 +3,28 @@ import { reopenedWarnings } from '../../../../shared/client/consequences/unprote
 import {
   diagnoseEmptyGlobal,
   placementCause,
-} from '../../../../shared/client/diagnose-placement.ts';
-import { diagnoseTask, isUnplaced, unplaced } from '../../../../shared/client/diagnose-task.ts';
-import { dataAfterRollback, diagnoseUpdate } from '../../../../shared/client/diagnose-update.ts';
-import { nodeName, nodeNames, skeinCommand } from '../../../../shared/client/diagnosis.ts';
-import { hasDefaultRestart, NOT_RESTARTED } from '../../../../shared/model/default-restart.ts';
-import type { ProblemCode } from '../../../../shared/model/problems.ts';
-import { rollbackCauseOf } from '../../../../shared/model/rollback-cause.ts';
-import { isServer } from '../../../../shared/model/servers.ts';
+} from '../../../../shared/client/diagnosis/diagnose-placement.ts';
+import {
+  diagnoseTask,
+  isUnplaced,
+  unplaced,
+} from '../../../../shared/client/diagnosis/diagnose-task.ts';
+import {
+  dataAfterRollback,
+  diagnoseUpdate,
+} from '../../../../shared/client/diagnosis/diagnose-update.ts';
+import {
+  nodeName,
+  nodeNames,
+  skeinCommand,
+} from '../../../../shared/client/diagnosis/diagnosis.ts';
+import {
+  hasDefaultRestart,
+  NOT_RESTARTED,
+} from '../../../../shared/model/services/default-restart.ts';
+import type { ProblemCode } from '../../../../shared/model/monitoring/problems.ts';
+import { rollbackCauseOf } from '../../../../shared/model/services/rollback-cause.ts';
+import { isServer } from '../../../../shared/model/services/servers.ts';
 import { millisOf } from '../../../../shared/model/time.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
 import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
@@ -25,10 +39,10 @@ import {
 } from '../../../orchestration/leader/services/core/tasks.ts';
 import { releasesOf } from '../../../workloads/releases/stored.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
-import { downText, isDown, isDownProblem } from '../nodes.ts';
+import { downText, isDown, isDownProblem } from '../nodes/nodes.ts';
 import type { Found } from '../source.ts';
 import type { Finding } from './slot.ts';
-import { wasInterrupted } from '../../../../shared/model/task-cause.ts';
+import { wasInterrupted } from '../../../../shared/model/tasks/task-cause.ts';
 
 /** How long an automatic rollback is reported, unless the service changes or its stack is deployed again. */
 const ROLLED_BACK_MS = 3_600_000;

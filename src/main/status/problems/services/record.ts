@@ -1,9 +1,9 @@
 /** What is known about one service: the slots that have a problem or may get one, and the problems in words. */
-import { hasDefaultRestart } from '../../../../shared/model/default-restart.ts';
-import { isUndone } from '../../../../shared/model/job-runs.ts';
+import { hasDefaultRestart } from '../../../../shared/model/services/default-restart.ts';
+import { isUndone } from '../../../../shared/model/services/job-runs.ts';
 import { hasHealthCheck } from '../../../../shared/model/readiness.ts';
-import { isServer } from '../../../../shared/model/servers.ts';
-import { scheduleOf } from '../../../../shared/model/schedule.ts';
+import { isServer } from '../../../../shared/model/services/servers.ts';
+import { scheduleOf } from '../../../../shared/model/services/schedule.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import type { SlotKey } from '../../../orchestration/leader/services/core/ledger.ts';
 import { failureOf } from '../../../orchestration/leader/services/core/progress.ts';

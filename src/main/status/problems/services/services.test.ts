@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { TEST_SEED } from '../../../../../test/support/seed.ts';
-import { RESTART_DEFAULT_LABEL } from '../../../../shared/model/default-restart.ts';
-import { NODE_MESSAGE } from '../../../../shared/model/node-status.ts';
-import { withCause } from '../../../../shared/model/rollback-cause.ts';
-import { SCHEDULE_LABEL } from '../../../../shared/model/schedule.ts';
+import { RESTART_DEFAULT_LABEL } from '../../../../shared/model/services/default-restart.ts';
+import { NODE_MESSAGE } from '../../../../shared/model/nodes/node-status.ts';
+import { withCause } from '../../../../shared/model/services/rollback-cause.ts';
+import { SCHEDULE_LABEL } from '../../../../shared/model/services/schedule.ts';
 import { stoppedSpec } from '../../../../shared/model/stopped.ts';
 import { durationOf, millisOf, timestampOf } from '../../../../shared/model/time.ts';
 import { DOCKER_LABEL } from '../../../../shared/stack/labels.ts';
@@ -25,12 +25,12 @@ import {
 import type { Init } from '../../../../shared/wire/runtime.ts';
 import { desiredAndCompleted } from '../../../orchestration/leader/services/core/counts.ts';
 import { Fleet } from '../../../orchestration/leader/services/testing/fleet.ts';
-import { DownNodes } from '../nodes.ts';
+import { DownNodes } from '../nodes/nodes.ts';
 import { labContext } from '../testing/context.ts';
 import { ProblemTracker } from '../tracker.ts';
 import { ServiceProblems } from './source.ts';
-import { CAUSE_WORDS } from '../../../../shared/model/task-cause.ts';
-import { withServiceLabel } from '../../../../shared/model/job-runs.ts';
+import { CAUSE_WORDS } from '../../../../shared/model/tasks/task-cause.ts';
+import { withServiceLabel } from '../../../../shared/model/services/job-runs.ts';
 
 const { ANY, NONE, ON_FAILURE } = RestartPolicyRestartCondition;
 const { ACTIVE, DRAIN } = NodeSpecAvailability;

@@ -1,6 +1,6 @@
 /** Decides whether one slot of a service has a problem. Pure: it reads the slot's tasks, their nodes and the time. */
-import { serverRunMs } from '../../../../shared/model/default-restart.ts';
-import type { ProblemCode } from '../../../../shared/model/problems.ts';
+import { serverRunMs } from '../../../../shared/model/services/default-restart.ts';
+import type { ProblemCode } from '../../../../shared/model/monitoring/problems.ts';
 import { durationMs } from '../../../../shared/model/time.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
@@ -17,9 +17,9 @@ import {
   wasPlaced,
 } from '../../../orchestration/leader/services/core/tasks.ts';
 import type { TaskRow } from '../../../cluster/store/view.ts';
-import { isDown } from '../nodes.ts';
-import { taskCause, wasInterrupted } from '../../../../shared/model/task-cause.ts';
-import { isServing } from '../../../../shared/model/task-condition.ts';
+import { isDown } from '../nodes/nodes.ts';
+import { taskCause, wasInterrupted } from '../../../../shared/model/tasks/task-cause.ts';
+import { isServing } from '../../../../shared/model/tasks/task-condition.ts';
 
 /** How long a task may wait before that is a problem. */
 const GRACE_MS = {

@@ -11,12 +11,12 @@ import type { Change } from '../../../cluster/store/transaction.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
 import type { StoreContext } from '../context.ts';
 import { eachInTurns, inTurns } from '../in-turns.ts';
-import { isDown } from '../nodes.ts';
+import { isDown } from '../nodes/nodes.ts';
 import type { ProblemSource, SourceReport } from '../source.ts';
 import { ServiceRecord } from './record.ts';
 import { isSuspect } from './slot.ts';
-import { awaitedJobs } from '../../../../shared/model/releases.ts';
-import { isRun } from '../../../../shared/model/runs.ts';
+import { awaitedJobs } from '../../../../shared/model/services/releases.ts';
+import { isRun } from '../../../../shared/model/services/runs.ts';
 
 const TASKS_PER_STEP = 200;
 

@@ -28,7 +28,7 @@ import { PassThrough, type Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import tar, { type Header } from 'tar-stream';
 import { ifExists } from '../../../../shared/host/files.ts';
-import { linkRefusal } from '../../../../shared/model/task-access.ts';
+import { linkRefusal } from '../../../../shared/model/tasks/task-access.ts';
 
 /** tar-stream keeps extended headers in memory, whatever size they claim. */
 const HEADER_BYTES_MAX = 4 << 20;

@@ -1,5 +1,9 @@
 /** Has nodes pull an image before a task needs it, and remembers that they will need it (REG9). */
-import { PULL_LABEL, type PullPolicy, pullPolicyOf } from '../../../../shared/model/pull-policy.ts';
+import {
+  PULL_LABEL,
+  type PullPolicy,
+  pullPolicyOf,
+} from '../../../../shared/model/images/pull-policy.ts';
 import { type Service, Task } from '../../../../shared/wire/gen/objects.ts';
 import type { RegistriesContext } from './context.ts';
 import { withLoginOfImage } from './stored.ts';

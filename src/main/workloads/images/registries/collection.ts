@@ -1,6 +1,6 @@
 /** The leader's part in removing unused images: it tells each node which of its pulled images no service needs. */
-import { imageUnusedMs } from '../../../../shared/model/registries.ts';
-import { engineTagOf, parseStoredImage } from '../../../../shared/model/stored-images.ts';
+import { imageUnusedMs } from '../../../../shared/model/images/registries.ts';
+import { engineTagOf, parseStoredImage } from '../../../../shared/model/images/stored-images.ts';
 import { durationOf } from '../../../../shared/model/time.ts';
 import type { ServiceClient } from '../../../../shared/rpc/service.ts';
 import { pulledName } from '../../../../shared/spec/image-names.ts';

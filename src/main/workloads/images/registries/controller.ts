@@ -1,7 +1,7 @@
 /** The leader's jobs for registries: renewing the logins that have a helper, and removing unused images on nodes. */
 import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
 import { whyOf } from '../../../../shared/kit/why.ts';
-import type { Credentials } from '../../../../shared/model/registries.ts';
+import type { Credentials } from '../../../../shared/model/images/registries.ts';
 import { millisOf, timestampOf } from '../../../../shared/model/time.ts';
 import type { RegistryLogin } from '../../../../shared/wire/gen/registries.ts';
 import { type Job, type JobTerm, resultOf } from '../../../cluster/store/controller.ts';

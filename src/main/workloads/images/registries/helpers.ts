@@ -1,7 +1,7 @@
 /** Docker's credential helpers, which the leader runs for registries whose passwords expire. */
 import * as v from 'valibot';
 import { run, RunError } from '../../../../shared/host/run.ts';
-import { type Credentials, serverAddressOf } from '../../../../shared/model/registries.ts';
+import { type Credentials, serverAddressOf } from '../../../../shared/model/images/registries.ts';
 import type { RegistryLogin } from '../../../../shared/wire/gen/registries.ts';
 import type { RegistriesContext } from './context.ts';
 

@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { MockEngine } from '../../../../../test/support/mock-engine.ts';
 import { mixedImageText } from '../../../../shared/client/registries.ts';
 import { withLabel } from '../../../../shared/model/cluster-labels.ts';
-import { IMAGE_UNUSED_LABEL } from '../../../../shared/model/registries.ts';
+import { IMAGE_UNUSED_LABEL } from '../../../../shared/model/images/registries.ts';
 import { Cluster, Node, Service, Task } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import { addToLedger, markUsed, readLedger } from '../pulled/ledger.ts';

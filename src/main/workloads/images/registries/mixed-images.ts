@@ -1,5 +1,5 @@
 /** Finds services whose running tasks have different images under one tag. Only the nodes' engines know that. */
-import { nodeName } from '../../../../shared/client/diagnosis.ts';
+import { nodeName } from '../../../../shared/client/diagnosis/diagnosis.ts';
 import { containerOf } from '../../../../shared/spec/edit.ts';
 import { isImmutable } from '../../../../shared/spec/image-names.ts';
 import type { MixedImage, RunningImage } from '../../../../shared/wire/gen/registries.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Cluster } from '../../../../shared/client/cluster.ts';
-import { pullImages } from '../../../../shared/client/deploy/pull-images.ts';
+import { pullImages } from '../../../../shared/client/deploy/apply/pull-images.ts';
 import { encodeSpec } from '../../../../shared/client/deploy/steps.ts';
 import { containerOf } from '../../../../shared/spec/edit.ts';
 import { Node, Service, Task } from '../../../../shared/wire/gen/objects.ts';

@@ -1,11 +1,14 @@
 /** The first phase of a deploy: gets a service's next image to the nodes that will need it (REG10). */
 import { CALL_POOLS } from '../../../../shared/model/call-pools.ts';
-import { constraintSubject, constraintTest } from '../../../../shared/model/constraints.ts';
-import { type Claimant, claimantOfSlot } from '../../../../shared/model/data.ts';
-import { concurrencyOf } from '../../../../shared/model/data-sharing.ts';
-import { hasPlatform, hasRuntime } from '../../../../shared/model/node-fit.ts';
-import { isAvailable } from '../../../../shared/model/node-status.ts';
-import { RUNTIME_LABEL } from '../../../../shared/model/plugins.ts';
+import {
+  constraintSubject,
+  constraintTest,
+} from '../../../../shared/model/placement/constraints.ts';
+import { type Claimant, claimantOfSlot } from '../../../../shared/model/data/data.ts';
+import { concurrencyOf } from '../../../../shared/model/data/data-sharing.ts';
+import { hasPlatform, hasRuntime } from '../../../../shared/model/nodes/node-fit.ts';
+import { isAvailable } from '../../../../shared/model/nodes/node-status.ts';
+import { RUNTIME_LABEL } from '../../../../shared/model/nodes/plugins.ts';
 import { isStopped } from '../../../../shared/model/stopped.ts';
 import { Code, RpcError } from '../../../../shared/rpc/errors.ts';
 import { required } from '../../../../shared/rpc/refusals.ts';

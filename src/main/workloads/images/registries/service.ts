@@ -1,14 +1,14 @@
 /** The calls of the `Registries` service that write, or that ask a registry. */
 import * as v from 'valibot';
 import { whyOf } from '../../../../shared/kit/why.ts';
-import { parseImageReference } from '../../../../shared/model/image-reference.ts';
-import { hostPullPolicy } from '../../../../shared/model/pull-policy.ts';
+import { parseImageReference } from '../../../../shared/model/images/image-reference.ts';
+import { hostPullPolicy } from '../../../../shared/model/images/pull-policy.ts';
 import {
   type Credentials,
   registryHostOf,
   TOKEN_USER,
-} from '../../../../shared/model/registries.ts';
-import { IMAGE_STORE } from '../../../../shared/model/stored-images.ts';
+} from '../../../../shared/model/images/registries.ts';
+import { IMAGE_STORE } from '../../../../shared/model/images/stored-images.ts';
 import { timestampOf } from '../../../../shared/model/time.ts';
 import { Code, RpcError } from '../../../../shared/rpc/errors.ts';
 import { invalidArgument } from '../../../../shared/rpc/refusals.ts';

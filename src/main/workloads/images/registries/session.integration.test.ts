@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { TestRegistry } from '../../../../../test/support/registry.ts';
-import { registryHostOf } from '../../../../shared/model/registries.ts';
+import { registryHostOf } from '../../../../shared/model/images/registries.ts';
 import { resolveTag } from './manifests.ts';
 import { AccessDenied, RegistrySession, type SessionOptions } from './session.ts';
 

@@ -5,7 +5,11 @@
 import * as v from 'valibot';
 import { type HttpRequest, type HttpResponse, isLoopback } from '../../../../shared/host/http.ts';
 import { whyOf } from '../../../../shared/kit/why.ts';
-import { type Credentials, DOCKER_HUB, TOKEN_USER } from '../../../../shared/model/registries.ts';
+import {
+  type Credentials,
+  DOCKER_HUB,
+  TOKEN_USER,
+} from '../../../../shared/model/images/registries.ts';
 import { type HttpOptions, send } from './http.ts';
 
 const TIMEOUT_MS = 5000;

@@ -1,5 +1,5 @@
 /** Each registry login is an internal secret, named after its host. */
-import { encodeAuth, registryOfImage } from '../../../../shared/model/registries.ts';
+import { encodeAuth, registryOfImage } from '../../../../shared/model/images/registries.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import { StoredRegistryLogin } from '../../../../shared/wire/gen/registries.ts';
 import type { ContainerSpec } from '../../../../shared/wire/gen/specs.ts';

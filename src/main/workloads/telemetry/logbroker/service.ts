@@ -22,7 +22,7 @@ import { CallEnded } from '../../../cluster/rpc/live-calls.ts';
 import { implement, type Implementation, type Sink } from '../../../cluster/rpc/service.ts';
 import type { Commit, Store } from '../../../cluster/store/transaction.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
-import { ReceivedLines } from '../../../../shared/model/received-lines.ts';
+import { ReceivedLines } from '../../../../shared/model/monitoring/received-lines.ts';
 import { Subscription } from './core/subscription.ts';
 
 type Reader = {

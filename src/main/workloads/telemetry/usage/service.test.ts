@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { isValidWindow, USAGE, usageWindow } from '../../../../shared/model/usage.ts';
+import { isValidWindow, USAGE, usageWindow } from '../../../../shared/model/monitoring/usage.ts';
 import { Code, RpcError } from '../../../../shared/rpc/errors.ts';
 import { Node, Service, Task } from '../../../../shared/wire/gen/objects.ts';
 import { NodeStatusState, TaskState } from '../../../../shared/wire/gen/types.ts';

@@ -4,7 +4,7 @@ import {
   USAGE,
   usageWindow,
   type UsageWindow,
-} from '../../../../shared/model/usage.ts';
+} from '../../../../shared/model/monitoring/usage.ts';
 import { Code, RpcError } from '../../../../shared/rpc/errors.ts';
 import type { CallOptions, ServiceClient } from '../../../../shared/rpc/service.ts';
 import { NodeStatusState } from '../../../../shared/wire/gen/types.ts';

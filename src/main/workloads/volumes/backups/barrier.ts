@@ -1,5 +1,5 @@
 /** The leader's side of a common pause: it takes the nodes' backups through their steps together (BAK31). */
-import { STEP_POLL_MS, STEP_WAIT_MS } from '../../../../shared/model/backup-steps.ts';
+import { STEP_POLL_MS, STEP_WAIT_MS } from '../../../../shared/model/backups/backup-steps.ts';
 import { Code, unless } from '../../../../shared/rpc/errors.ts';
 import type { ServiceClient } from '../../../../shared/rpc/service.ts';
 import {

@@ -23,7 +23,7 @@ import { listRepositories } from './listing.ts';
 import { openRepository } from './local-restic.ts';
 import { allTargets, clusterAccess, existingTarget, type Target, volumeAccess } from './stored.ts';
 import type { Term } from './term.ts';
-import { pointIdOf } from '../../../../shared/model/restore-points.ts';
+import { pointIdOf } from '../../../../shared/model/backups/restore-points.ts';
 
 type Found = Pick<VolumeBackup, 'target' | 'recordId' | 'name'> & {
   readonly access: BackupRepository;

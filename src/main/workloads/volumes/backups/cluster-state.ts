@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { PassThrough } from 'node:stream';
 import { whyOf } from '../../../../shared/kit/why.ts';
-import { CLUSTER_FILE, DEFAULT_RETENTION } from '../../../../shared/model/backups.ts';
+import { CLUSTER_FILE, DEFAULT_RETENTION } from '../../../../shared/model/backups/backups.ts';
 import { hasFailure } from '../../../../shared/restic/output.ts';
 import { BackupPart } from '../../../../shared/wire/gen/operations.ts';
 import { SERVICES } from '../../../../shared/wire/gen/services.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { restorePoints } from '../../../../shared/model/restore-points.ts';
+import { restorePoints } from '../../../../shared/model/backups/restore-points.ts';
 import { timestampOf } from '../../../../shared/model/time.ts';
 import { VolumeBackup } from '../../../../shared/wire/gen/backups.ts';
 import { VolumeRetention } from '../../../../shared/wire/gen/volume_records.ts';

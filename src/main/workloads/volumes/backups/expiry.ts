@@ -1,5 +1,5 @@
 /** Which restore points the retention removes (BAK34). */
-import type { RestorePoint } from '../../../../shared/model/restore-points.ts';
+import type { RestorePoint } from '../../../../shared/model/backups/restore-points.ts';
 import type { VolumeRetention } from '../../../../shared/wire/gen/volume_records.ts';
 
 const HOUR_MS = 3_600_000;

@@ -20,7 +20,7 @@ import {
 } from '../../../../shared/wire/gen/volume_records.ts';
 import type { Init } from '../../../../shared/wire/runtime.ts';
 import { LeaderLab } from '../../../orchestration/leader/testing/lab.ts';
-import { protectionProblems } from '../../../status/problems/protections.ts';
+import { protectionProblems } from '../../../status/problems/data/protections.ts';
 import { changeBackupState } from '../backup-state.ts';
 import { listVolumes } from '../listing.ts';
 import { updateMountsRecord } from '../node-data/stored.ts';

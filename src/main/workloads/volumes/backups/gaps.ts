@@ -1,13 +1,13 @@
 /** Where the backups and copies of a volume fall short of its settings (BAK15). Commands warn of these, and they are problems. */
-import { skeinCommand } from '../../../../shared/client/diagnosis.ts';
-import { hasHooks, shellWordOf } from '../../../../shared/model/backup-hooks.ts';
-import { EMPTY_BACKUP, SKIPPED_HOOKS } from '../../../../shared/model/backups.ts';
-import { equipHint } from '../../../../shared/model/companion.ts';
-import { isEngineNode } from '../../../../shared/model/engines.ts';
-import type { ProblemCode } from '../../../../shared/model/problems.ts';
+import { skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
+import { hasHooks, shellWordOf } from '../../../../shared/model/backups/backup-hooks.ts';
+import { EMPTY_BACKUP, SKIPPED_HOOKS } from '../../../../shared/model/backups/backups.ts';
+import { equipHint } from '../../../../shared/model/nodes/companion.ts';
+import { isEngineNode } from '../../../../shared/model/nodes/engines.ts';
+import type { ProblemCode } from '../../../../shared/model/monitoring/problems.ts';
 import { millisOf } from '../../../../shared/model/time.ts';
-import { leaseOf } from '../../../../shared/model/volume-failover.ts';
-import { isSticky } from '../../../../shared/model/volumes.ts';
+import { leaseOf } from '../../../../shared/model/data/volume-failover.ts';
+import { isSticky } from '../../../../shared/model/data/volumes.ts';
 import { VolumeBackupState } from '../../../../shared/wire/gen/backups.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';

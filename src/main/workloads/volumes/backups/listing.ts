@@ -1,6 +1,10 @@
 /** Finds the repositories of volumes in a target. Restic cannot list anything but one repository. */
 import { run, RunError } from '../../../../shared/host/run.ts';
-import { isS3, volumeOfRepository, VOLUMES_DIRECTORY } from '../../../../shared/model/backups.ts';
+import {
+  isS3,
+  volumeOfRepository,
+  VOLUMES_DIRECTORY,
+} from '../../../../shared/model/backups/backups.ts';
 import { printable } from '../../../../shared/restic/output.ts';
 import type { StoredBackupTarget } from '../../../../shared/wire/gen/backups.ts';
 import { listS3Directories } from './s3.ts';

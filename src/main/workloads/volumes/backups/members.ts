@@ -1,5 +1,5 @@
 /** Which volumes belong to one application, and so to one restore point (BAK30). */
-import { skeinCommand } from '../../../../shared/client/diagnosis.ts';
+import { skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
 import {
   VolumeBackupSettings,

@@ -1,7 +1,7 @@
 /** Makes one restore point: has the nodes capture its volumes, together if they can (BAK30 to BAK33). */
 import { whyOf } from '../../../../shared/kit/why.ts';
-import { captureRank } from '../../../../shared/model/capture-order.ts';
-import { restorePoints } from '../../../../shared/model/restore-points.ts';
+import { captureRank } from '../../../../shared/model/backups/capture-order.ts';
+import { restorePoints } from '../../../../shared/model/backups/restore-points.ts';
 import { timestampOf } from '../../../../shared/model/time.ts';
 import { printable } from '../../../../shared/restic/output.ts';
 import {

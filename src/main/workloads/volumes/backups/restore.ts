@@ -1,8 +1,8 @@
 /** Begins restores. The volumes controller carries them out. */
 import { whyOf } from '../../../../shared/kit/why.ts';
-import { volumeOfRepository } from '../../../../shared/model/backups.ts';
-import { volumeNameProblem } from '../../../../shared/model/volume-names.ts';
-import { shareTask, tiedGroups } from '../../../../shared/model/volume-siblings.ts';
+import { volumeOfRepository } from '../../../../shared/model/backups/backups.ts';
+import { volumeNameProblem } from '../../../../shared/model/data/volume-names.ts';
+import { shareTask, tiedGroups } from '../../../../shared/model/data/volume-siblings.ts';
 import { failedPrecondition, invalidArgument } from '../../../../shared/rpc/refusals.ts';
 import type {
   RestoreBackupRequest,
@@ -19,7 +19,7 @@ import { expectHook } from '../expected-hook.ts';
 import { openRepository } from './local-restic.ts';
 import { existingTarget, volumeAccess } from './stored.ts';
 import type { Term } from './term.ts';
-import { dataTimeOf } from '../../../../shared/model/restore-points.ts';
+import { dataTimeOf } from '../../../../shared/model/backups/restore-points.ts';
 
 /** Reads the backup's size, which also shows that it exists. */
 async function snapshotOf(

@@ -1,6 +1,6 @@
 /** Removes expired restore points from the repositories of all their volumes (BAK34). */
-import { DEFAULT_RETENTION } from '../../../../shared/model/backups.ts';
-import { pointIdOf, restorePoints } from '../../../../shared/model/restore-points.ts';
+import { DEFAULT_RETENTION } from '../../../../shared/model/backups/backups.ts';
+import { pointIdOf, restorePoints } from '../../../../shared/model/backups/restore-points.ts';
 import type { VolumeBackup } from '../../../../shared/wire/gen/backups.ts';
 import { backupStateOf, snapshotsInUse } from '../backup-state.ts';
 import { expiredPoints } from './expiry.ts';

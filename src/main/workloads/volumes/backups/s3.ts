@@ -2,7 +2,7 @@
 import { createHash, createHmac } from 'node:crypto';
 import { getCACertificates } from 'node:tls';
 import { httpRequest, isLoopback } from '../../../../shared/host/http.ts';
-import type { Credentials } from '../../../../shared/model/backups.ts';
+import type { Credentials } from '../../../../shared/model/backups/backups.ts';
 import { printable } from '../../../../shared/restic/output.ts';
 
 /** A page has up to 1,000 entries. */

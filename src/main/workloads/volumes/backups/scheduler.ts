@@ -1,5 +1,5 @@
 /** Starts the backups, the maintenance and the `after_restore` commands that are due. */
-import { hasHooks } from '../../../../shared/model/backup-hooks.ts';
+import { hasHooks } from '../../../../shared/model/backups/backup-hooks.ts';
 import { timestampOf } from '../../../../shared/model/time.ts';
 import type { VolumeBackupState } from '../../../../shared/wire/gen/backups.ts';
 import {

@@ -1,6 +1,6 @@
 /** How backup targets are stored: each in an internal secret, with its passphrase and credentials. */
 import { createHmac } from 'node:crypto';
-import { CLUSTER_REPOSITORY, volumeRepository } from '../../../../shared/model/backups.ts';
+import { CLUSTER_REPOSITORY, volumeRepository } from '../../../../shared/model/backups/backups.ts';
 import { Code, RpcError } from '../../../../shared/rpc/errors.ts';
 import {
   type BackupRepository,

@@ -4,7 +4,7 @@ import {
   NODE_TAG,
   PAUSE_TAG,
   volumeOfRepository,
-} from '../../../../shared/model/backups.ts';
+} from '../../../../shared/model/backups/backups.ts';
 import { millisOf, timestampOf } from '../../../../shared/model/time.ts';
 import { printable } from '../../../../shared/restic/output.ts';
 import type { Snapshot } from '../../../../shared/restic/repository.ts';

@@ -1,7 +1,7 @@
 /** Tries in a target what backups do there: writing and deleting locks and snapshots (BAK13). */
 import { run } from '../../../../shared/host/run.ts';
 import { whyOf } from '../../../../shared/kit/why.ts';
-import { CLUSTER_REPOSITORY, isS3 } from '../../../../shared/model/backups.ts';
+import { CLUSTER_REPOSITORY, isS3 } from '../../../../shared/model/backups/backups.ts';
 import { printable } from '../../../../shared/restic/output.ts';
 import type { StoredBackupTarget } from '../../../../shared/wire/gen/backups.ts';
 import { listRepositories } from './listing.ts';

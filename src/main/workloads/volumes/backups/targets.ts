@@ -12,7 +12,7 @@ import {
   TARGET_ID_FILE,
   targetNameProblem,
   withoutTrailingSlash,
-} from '../../../../shared/model/backups.ts';
+} from '../../../../shared/model/backups/backups.ts';
 import { timestampOf } from '../../../../shared/model/time.ts';
 import { Code, RpcError } from '../../../../shared/rpc/errors.ts';
 import { failedPrecondition, invalidArgument } from '../../../../shared/rpc/refusals.ts';

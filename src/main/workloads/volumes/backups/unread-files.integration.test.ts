@@ -32,7 +32,7 @@ import {
 import { ready, run, useCluster } from '../../../commands/testing/typed.ts';
 import { realEnv } from '../../../env.ts';
 import { REAL_TURNS } from '../../../base/kit/turns.ts';
-import { VolumeProblems } from '../../../status/problems/volumes.ts';
+import { VolumeProblems } from '../../../status/problems/data/volumes.ts';
 import { implement } from '../../../cluster/rpc/service.ts';
 import { updatePolicy, volumeRecords } from '../stored.ts';
 import { listBackups } from './catalog.ts';

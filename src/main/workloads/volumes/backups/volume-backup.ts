@@ -1,8 +1,8 @@
 /** Has a volume's node back it up or maintain its repository, and stores the outcome. */
 import { whyOf } from '../../../../shared/kit/why.ts';
-import { EMPTY_BACKUP, SKIPPED_HOOKS } from '../../../../shared/model/backups.ts';
+import { EMPTY_BACKUP, SKIPPED_HOOKS } from '../../../../shared/model/backups/backups.ts';
 import { durationMs, millisOf, timestampOf } from '../../../../shared/model/time.ts';
-import { whyNotBackedUp } from '../../../../shared/model/volume-place.ts';
+import { whyNotBackedUp } from '../../../../shared/model/data/volume-place.ts';
 import { printable } from '../../../../shared/restic/output.ts';
 import { Code, unless } from '../../../../shared/rpc/errors.ts';
 import {

@@ -10,8 +10,8 @@ import {
   versionOf,
 } from '../../../../shared/client/consequences/facts.ts';
 import { shellQuote } from '../../../../shared/kit/shell-quote.ts';
-import { claimantOfSlot, type DataUse } from '../../../../shared/model/data.ts';
-import { cleanPath, mountsOf } from '../../../../shared/model/docker-socket.ts';
+import { claimantOfSlot, type DataUse } from '../../../../shared/model/data/data.ts';
+import { cleanPath, mountsOf } from '../../../../shared/model/tasks/docker-socket.ts';
 import { printable } from '../../../../shared/restic/output.ts';
 import {
   foreignWriterText,

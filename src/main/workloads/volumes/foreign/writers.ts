@@ -1,6 +1,6 @@
 /** Matches the data of services with the containers that nodes have reported (FOR2, FOR3). */
-import { constraintTest } from '../../../../shared/model/constraints.ts';
-import { type Claimant, type DataUse, specDataUses } from '../../../../shared/model/data.ts';
+import { constraintTest } from '../../../../shared/model/placement/constraints.ts';
+import { type Claimant, type DataUse, specDataUses } from '../../../../shared/model/data/data.ts';
 import {
   foreignWriterText,
   sharesWrites,

@@ -2,7 +2,7 @@
 import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
 import { whyOf } from '../../../../shared/kit/why.ts';
 import { durationMs } from '../../../../shared/model/time.ts';
-import type { LeaseRequest } from '../../../../shared/model/volume-failover.ts';
+import type { LeaseRequest } from '../../../../shared/model/data/volume-failover.ts';
 import { failedPrecondition } from '../../../../shared/rpc/refusals.ts';
 import {
   HeldLease,

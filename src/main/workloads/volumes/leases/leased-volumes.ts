@@ -1,5 +1,5 @@
 /** What the stored records say about a node's leases. */
-import { leaseOf } from '../../../../shared/model/volume-failover.ts';
+import { leaseOf } from '../../../../shared/model/data/volume-failover.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { SyncLeasesRequest } from '../../../../shared/wire/gen/volume_leases.ts';
 import type { VolumeRecord } from '../../../../shared/wire/gen/volume_records.ts';

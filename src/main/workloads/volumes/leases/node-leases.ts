@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ifExists, writeFileAtomic } from '../../../../shared/host/files.ts';
 import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
-import { LEASE_CALL_MS, type LeaseRequest } from '../../../../shared/model/volume-failover.ts';
+import { LEASE_CALL_MS, type LeaseRequest } from '../../../../shared/model/data/volume-failover.ts';
 import type { ServiceClient } from '../../../../shared/rpc/service.ts';
 import { NodeLeases } from '../../../../shared/wire/gen/volume_leases.ts';
 import { REAL_TURNS } from '../../../base/kit/turns.ts';

@@ -1,9 +1,9 @@
 /** What automatic failover cannot be combined with (LEASE8). */
-import { networkDriver } from '../../../../shared/model/networks.ts';
+import { networkDriver } from '../../../../shared/model/networks/networks.ts';
 import { durationText } from '../../../../shared/model/time.ts';
-import { unfenceableText, whyUnfenceable } from '../../../../shared/model/unfenceable.ts';
-import { volumeNameOf } from '../../../../shared/model/volume-names.ts';
-import { isSticky, localVolumesOf, modeName } from '../../../../shared/model/volumes.ts';
+import { unfenceableText, whyUnfenceable } from '../../../../shared/model/data/unfenceable.ts';
+import { volumeNameOf } from '../../../../shared/model/data/volume-names.ts';
+import { isSticky, localVolumesOf, modeName } from '../../../../shared/model/data/volumes.ts';
 import { failedPrecondition } from '../../../../shared/rpc/refusals.ts';
 import type { ServiceSpec } from '../../../../shared/wire/gen/specs.ts';
 import { NodeRole } from '../../../../shared/wire/gen/types.ts';
@@ -12,7 +12,7 @@ import { mountsOf } from '../mounts.ts';
 import { whyTiedDown } from '../moves/bind-ties.ts';
 import type { Volume } from '../moves/groups.ts';
 import { failoverOf, volumeNamed } from '../stored.ts';
-import { isStackPolicyName } from '../../../../shared/model/stack-policy.ts';
+import { isStackPolicyName } from '../../../../shared/model/data/stack-policy.ts';
 
 const MANAGERS_MIN = 3;
 

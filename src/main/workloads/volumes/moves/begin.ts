@@ -3,13 +3,17 @@
  * refused. The leader's controller chooses or checks the target, and does the rest.
  */
 import type { Env } from '../../../../shared/kit/env.ts';
-import { volumeNameProblem } from '../../../../shared/model/volume-names.ts';
+import { volumeNameProblem } from '../../../../shared/model/data/volume-names.ts';
 import { Code, RpcError } from '../../../../shared/rpc/errors.ts';
 import { failedPrecondition, found } from '../../../../shared/rpc/refusals.ts';
 import { timestampOf } from '../../../../shared/model/time.ts';
-import { CANCELED, operationTitle, operationVerb } from '../../../../shared/model/volume-moves.ts';
-import { shareTask, tiedGroups } from '../../../../shared/model/volume-siblings.ts';
-import { isSticky, modeName } from '../../../../shared/model/volumes.ts';
+import {
+  CANCELED,
+  operationTitle,
+  operationVerb,
+} from '../../../../shared/model/data/volume-moves.ts';
+import { shareTask, tiedGroups } from '../../../../shared/model/data/volume-siblings.ts';
+import { isSticky, modeName } from '../../../../shared/model/data/volumes.ts';
 import { NodeSpecAvailability } from '../../../../shared/wire/gen/specs.ts';
 import { RestartPolicyRestartCondition, TaskState } from '../../../../shared/wire/gen/types.ts';
 import {
@@ -36,7 +40,7 @@ import { owningStackOf } from './stack-halt.ts';
 import { calledOff } from './transitions.ts';
 import { homeNodesOf, isHomeDrained, isLost } from './wishes.ts';
 import { writeTransition } from './write.ts';
-import { isRun } from '../../../../shared/model/runs.ts';
+import { isRun } from '../../../../shared/model/services/runs.ts';
 import { isInFailedPool } from '../failed-pool.ts';
 
 const { MOVE, RESTORE } = VolumeOperationKind;

@@ -1,5 +1,5 @@
 /** A volume does not move away from a directory or a state file that its tasks stay with (BIND6, BIND15). */
-import { claimantOfSlot } from '../../../../shared/model/data.ts';
+import { claimantOfSlot } from '../../../../shared/model/data/data.ts';
 import type { View } from '../../../cluster/store/view.ts';
 import { isSameMachine } from '../machines.ts';
 import { slotsMovingWith, type Volume } from './groups.ts';

@@ -1,8 +1,8 @@
 /** Replaces a lost volume with its newest copy, when a user asks for it (VMOV9). */
 import type { Env } from '../../../../shared/kit/env.ts';
-import { isAvailable } from '../../../../shared/model/node-status.ts';
+import { isAvailable } from '../../../../shared/model/nodes/node-status.ts';
 import { millisOf, timestampOf } from '../../../../shared/model/time.ts';
-import { type Fallback, fallbacksOf } from '../../../../shared/model/volume-moves.ts';
+import { type Fallback, fallbacksOf } from '../../../../shared/model/data/volume-moves.ts';
 import { failedPrecondition } from '../../../../shared/rpc/refusals.ts';
 import {
   StartCheckState,
@@ -18,7 +18,7 @@ import { makeWay, refuseBusy, startOperation, targetOf, volumeOf } from './begin
 import { failoverGroupOf, type Volume } from './groups.ts';
 import { checkOn, currentChecks, whyNotPassed } from './start-checks.ts';
 import { isLost, isUp } from './wishes.ts';
-import { restoreAdvice } from '../../../../shared/model/restore-advice.ts';
+import { restoreAdvice } from '../../../../shared/model/data/restore-advice.ts';
 import { knownVolumes } from '../known-volumes.ts';
 
 const { FAILOVER } = VolumeOperationKind;

@@ -1,7 +1,7 @@
 /** Which volumes and tasks have to be on one node (VMOV6). */
-import { claimantOfSlot } from '../../../../shared/model/data.ts';
-import { volumeNameOf } from '../../../../shared/model/volume-names.ts';
-import { isSticky } from '../../../../shared/model/volumes.ts';
+import { claimantOfSlot } from '../../../../shared/model/data/data.ts';
+import { volumeNameOf } from '../../../../shared/model/data/volume-names.ts';
+import { isSticky } from '../../../../shared/model/data/volumes.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { VolumeRecord } from '../../../../shared/wire/gen/volume_records.ts';
@@ -11,7 +11,7 @@ import { bindingsOf, claimantOf, writtenNamesOf } from '../bindings.ts';
 import { isSameMachine, nodesOfMachine } from '../machines.ts';
 import { volumeRecords } from '../stored.ts';
 import { isOperated, type Operated, partIdOf } from './transitions.ts';
-import { constraintTest } from '../../../../shared/model/constraints.ts';
+import { constraintTest } from '../../../../shared/model/placement/constraints.ts';
 import { hostGroupOf } from '../host-groups.ts';
 import { tiesOf } from '../node-data/binds.ts';
 import { isExpendable } from '../node-data/kept-volumes.ts';

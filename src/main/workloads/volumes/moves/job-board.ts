@@ -5,7 +5,7 @@
 import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
 import type { Env } from '../../../../shared/kit/env.ts';
 import { REPORTED_VOLUMES_MAX } from '../../../../shared/lanes/volumes.ts';
-import { mayHaveVolumes } from '../../../../shared/model/volumes.ts';
+import { mayHaveVolumes } from '../../../../shared/model/data/volumes.ts';
 import { millisOf } from '../../../../shared/model/time.ts';
 import { Code, RpcError } from '../../../../shared/rpc/errors.ts';
 import {

@@ -1,9 +1,9 @@
 /** The jobs that the stored records give to nodes. They depend on nothing else, so every leader lists the same. */
 import { durationMs, durationOf } from '../../../../shared/model/time.ts';
-import { PULL_LABEL } from '../../../../shared/model/pull-policy.ts';
-import { leaseOf } from '../../../../shared/model/volume-failover.ts';
-import { isWithinNode } from '../../../../shared/model/volume-moves.ts';
-import { DEFAULT_MAX_PAUSE_MS } from '../../../../shared/model/volumes.ts';
+import { PULL_LABEL } from '../../../../shared/model/images/pull-policy.ts';
+import { leaseOf } from '../../../../shared/model/data/volume-failover.ts';
+import { isWithinNode } from '../../../../shared/model/data/volume-moves.ts';
+import { DEFAULT_MAX_PAUSE_MS } from '../../../../shared/model/data/volumes.ts';
 import type { DrillScratch } from '../../../../shared/wire/gen/backups.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';

@@ -1,7 +1,7 @@
 /** The leader's side of the copies that a node asks for before it stops (LEASE16). */
 import { millisOf } from '../../../../shared/model/time.ts';
-import { newestCopyOf, longStopText } from '../../../../shared/model/volume-moves.ts';
-import { isSticky } from '../../../../shared/model/volumes.ts';
+import { newestCopyOf, longStopText } from '../../../../shared/model/data/volume-moves.ts';
+import { isSticky } from '../../../../shared/model/data/volumes.ts';
 import type { LastCopy } from '../../../../shared/wire/gen/volume_jobs.ts';
 import { VolumeRecordState } from '../../../../shared/wire/gen/volume_records.ts';
 import type { Transaction } from '../../../cluster/store/transaction.ts';

@@ -5,7 +5,7 @@ import {
   taskCount,
   warning,
 } from '../../../../shared/client/consequences/facts.ts';
-import { skeinCommand } from '../../../../shared/client/diagnosis.ts';
+import { skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
 import { printable } from '../../../../shared/restic/output.ts';
 import type { PlannedChange } from '../../../../shared/wire/gen/consequences.ts';
 import type { View } from '../../../cluster/store/view.ts';

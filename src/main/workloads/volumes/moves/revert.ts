@@ -1,8 +1,8 @@
 /** Returns to data that was set aside, when a user asks for it (VMOV13). */
 import type { Env } from '../../../../shared/kit/env.ts';
-import { operationTitle } from '../../../../shared/model/volume-moves.ts';
-import { shareTask, tiedGroups } from '../../../../shared/model/volume-siblings.ts';
-import { directoryVolumeName } from '../../../../shared/model/volumes.ts';
+import { operationTitle } from '../../../../shared/model/data/volume-moves.ts';
+import { shareTask, tiedGroups } from '../../../../shared/model/data/volume-siblings.ts';
+import { directoryVolumeName } from '../../../../shared/model/data/volumes.ts';
 import { failedPrecondition, found } from '../../../../shared/rpc/refusals.ts';
 import {
   type SetAsideData,

@@ -3,7 +3,7 @@
  * finish a request on the new data that it began on the old.
  */
 import { withDependencies } from '../../../../shared/model/depends-on.ts';
-import { isNodeDown, isUp } from '../../../../shared/model/task-condition.ts';
+import { isNodeDown, isUp } from '../../../../shared/model/tasks/task-condition.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import { RestartPolicyRestartCondition, TaskState } from '../../../../shared/wire/gen/types.ts';

@@ -1,8 +1,8 @@
 /** What a record's start checks say: whether the volume's tasks could start on another node (VMOV20). */
 import { hash } from 'node:crypto';
-import { hostPathOf } from '../../../../shared/model/data.ts';
-import { isRun } from '../../../../shared/model/runs.ts';
-import { checkCause, isFailoverReady } from '../../../../shared/model/volume-failover.ts';
+import { hostPathOf } from '../../../../shared/model/data/data.ts';
+import { isRun } from '../../../../shared/model/services/runs.ts';
+import { checkCause, isFailoverReady } from '../../../../shared/model/data/volume-failover.ts';
 import { Task } from '../../../../shared/wire/gen/objects.ts';
 import {
   type StartCheck,

@@ -5,8 +5,8 @@ import {
   MOVE_ATTEMPTS,
   newestCopyOf,
   poolDirection,
-} from '../../../../shared/model/volume-moves.ts';
-import { rewindsAfter } from '../../../../shared/model/volume-rewinds.ts';
+} from '../../../../shared/model/data/volume-moves.ts';
+import { rewindsAfter } from '../../../../shared/model/backups/volume-rewinds.ts';
 import {
   SetAsideData,
   SetAsideDataReason,

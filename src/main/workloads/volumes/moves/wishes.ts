@@ -1,9 +1,9 @@
 /** When the leader moves a volume by itself, and what that means for its tasks meanwhile (VMOV5). */
-import { constraintTest } from '../../../../shared/model/constraints.ts';
-import { concurrencyOf, sharesData } from '../../../../shared/model/data-sharing.ts';
-import { claimantOfSlot } from '../../../../shared/model/data.ts';
-import { isHalted } from '../../../../shared/model/volume-moves.ts';
-import { isSticky } from '../../../../shared/model/volumes.ts';
+import { constraintTest } from '../../../../shared/model/placement/constraints.ts';
+import { concurrencyOf, sharesData } from '../../../../shared/model/data/data-sharing.ts';
+import { claimantOfSlot } from '../../../../shared/model/data/data.ts';
+import { isHalted } from '../../../../shared/model/data/volume-moves.ts';
+import { isSticky } from '../../../../shared/model/data/volumes.ts';
 import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../../shared/wire/gen/specs.ts';
 import { NodeStatusState } from '../../../../shared/wire/gen/types.ts';

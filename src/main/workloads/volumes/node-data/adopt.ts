@@ -1,7 +1,7 @@
 /** Gives the directory of a bind mount another node (BIND5). */
-import { isWithin } from '../../../../shared/model/data.ts';
-import { cleanPath } from '../../../../shared/model/docker-socket.ts';
-import { dataBindsOf } from '../../../../shared/model/node-data.ts';
+import { isWithin } from '../../../../shared/model/data/data.ts';
+import { cleanPath } from '../../../../shared/model/tasks/docker-socket.ts';
+import { dataBindsOf } from '../../../../shared/model/data/node-data.ts';
 import { timestampOf } from '../../../../shared/model/time.ts';
 import { Code, RpcError } from '../../../../shared/rpc/errors.ts';
 import { failedPrecondition, found } from '../../../../shared/rpc/refusals.ts';

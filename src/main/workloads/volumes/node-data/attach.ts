@@ -1,6 +1,6 @@
 /** Decides which of the anonymous volumes with data a slot uses (ANON6, ANON10, ANON11). */
 import type { Env } from '../../../../shared/kit/env.ts';
-import { anonymousTargetsOf } from '../../../../shared/model/node-data.ts';
+import { anonymousTargetsOf } from '../../../../shared/model/data/node-data.ts';
 import { timestampOf } from '../../../../shared/model/time.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
 import type { AnonymousRecord, WrittenVolume } from '../../../../shared/wire/gen/mounts.ts';

@@ -1,8 +1,8 @@
 /** Finds bind mounts by path. Placement does that for every mount of a waiting task's group, after most commits. */
 import { WeakCache } from '../../../../shared/kit/weak-cache.ts';
-import { enclosingPaths } from '../../../../shared/model/data.ts';
-import { cleanPath } from '../../../../shared/model/docker-socket.ts';
-import { dataBindsOf } from '../../../../shared/model/node-data.ts';
+import { enclosingPaths } from '../../../../shared/model/data/data.ts';
+import { cleanPath } from '../../../../shared/model/tasks/docker-socket.ts';
+import { dataBindsOf } from '../../../../shared/model/data/node-data.ts';
 import type { BindRecord } from '../../../../shared/wire/gen/mounts.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import type { View } from '../../../cluster/store/view.ts';

@@ -1,17 +1,17 @@
 /** Which node has the directories of a task's bind mounts (BIND1 to BIND3). */
-import { constraintTest } from '../../../../shared/model/constraints.ts';
-import { replicasShare } from '../../../../shared/model/data-sharing.ts';
+import { constraintTest } from '../../../../shared/model/placement/constraints.ts';
+import { replicasShare } from '../../../../shared/model/data/data-sharing.ts';
 import {
   type Claimant,
   claimantOfSlot,
   dataUses,
   isWithin,
-} from '../../../../shared/model/data.ts';
-import { cleanPath } from '../../../../shared/model/docker-socket.ts';
-import { bindModeOf, dataBindsOf } from '../../../../shared/model/node-data.ts';
-import { isAvailable } from '../../../../shared/model/node-status.ts';
+} from '../../../../shared/model/data/data.ts';
+import { cleanPath } from '../../../../shared/model/tasks/docker-socket.ts';
+import { bindModeOf, dataBindsOf } from '../../../../shared/model/data/node-data.ts';
+import { isAvailable } from '../../../../shared/model/nodes/node-status.ts';
 import { millisOf, timestampOf } from '../../../../shared/model/time.ts';
-import { volumeNameOf } from '../../../../shared/model/volume-names.ts';
+import { volumeNameOf } from '../../../../shared/model/data/volume-names.ts';
 import { BindRecord } from '../../../../shared/wire/gen/mounts.ts';
 import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
 import { type Mount, TaskState } from '../../../../shared/wire/gen/types.ts';
@@ -24,7 +24,7 @@ import { isSameMachine } from '../machines.ts';
 import { placeOf } from '../stored.ts';
 import { recordsAtOrAbove, recordsBelow, writersAbove } from './bind-index.ts';
 import { bindRecords, mountsRecordOf, staysWithBinds } from './stored.ts';
-import { isRun } from '../../../../shared/model/runs.ts';
+import { isRun } from '../../../../shared/model/services/runs.ts';
 
 /** A bind mount that has a record, or should get one. */
 export type Bind = {

@@ -3,16 +3,16 @@ import {
   IGNORED_LABEL,
   type KeptVersion,
   keptVersionsOf,
-} from '../../../../shared/model/mount-labels.ts';
+} from '../../../../shared/model/data/mount-labels.ts';
 import { printable } from '../../../../shared/restic/output.ts';
 import type { FileCopy } from '../../../../shared/wire/gen/mounts.ts';
 import type { ServiceSpec } from '../../../../shared/wire/gen/specs.ts';
 import { millisOf } from '../../../../shared/model/time.ts';
 import type { View } from '../../../cluster/store/view.ts';
 import { serviceMountsRecords } from './stored.ts';
-import { constraintTest } from '../../../../shared/model/constraints.ts';
-import { canStayWithFiles, concurrencyOf } from '../../../../shared/model/data-sharing.ts';
-import { BIND_LABEL } from '../../../../shared/model/node-data.ts';
+import { constraintTest } from '../../../../shared/model/placement/constraints.ts';
+import { canStayWithFiles, concurrencyOf } from '../../../../shared/model/data/data-sharing.ts';
+import { BIND_LABEL } from '../../../../shared/model/data/node-data.ts';
 
 /** On nodes that still exist, the oldest first. */
 export const changedCopiesOf = (view: View, { secretId }: KeptVersion): readonly FileCopy[] =>

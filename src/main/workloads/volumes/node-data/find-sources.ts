@@ -1,13 +1,13 @@
 /** Decides from the nodes' answers where a task finds its bind sources, and which of them are created (BIND8 to BIND10). */
 import { shellQuote } from '../../../../shared/kit/shell-quote.ts';
-import { constraintTest } from '../../../../shared/model/constraints.ts';
-import { concurrencyOf } from '../../../../shared/model/data-sharing.ts';
-import { type PathState, runsContainers } from '../../../../shared/model/host-paths.ts';
-import { hasMountAbility } from '../../../../shared/model/mount-labels.ts';
-import { bindModeOf } from '../../../../shared/model/node-data.ts';
-import { hasRuntime } from '../../../../shared/model/node-fit.ts';
-import { RUNTIME_LABEL } from '../../../../shared/model/plugins.ts';
-import { isAvailable } from '../../../../shared/model/node-status.ts';
+import { constraintTest } from '../../../../shared/model/placement/constraints.ts';
+import { concurrencyOf } from '../../../../shared/model/data/data-sharing.ts';
+import { type PathState, runsContainers } from '../../../../shared/model/data/host-paths.ts';
+import { hasMountAbility } from '../../../../shared/model/data/mount-labels.ts';
+import { bindModeOf } from '../../../../shared/model/data/node-data.ts';
+import { hasRuntime } from '../../../../shared/model/nodes/node-fit.ts';
+import { RUNTIME_LABEL } from '../../../../shared/model/nodes/plugins.ts';
+import { isAvailable } from '../../../../shared/model/nodes/node-status.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability, type ServiceSpec } from '../../../../shared/wire/gen/specs.ts';
 import { NodeStatusState } from '../../../../shared/wire/gen/types.ts';

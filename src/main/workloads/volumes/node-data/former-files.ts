@@ -1,6 +1,6 @@
 /** The single files that removed services have written to, which stay on their nodes (CHG16). */
 import { type Finding, warning } from '../../../../shared/client/consequences/facts.ts';
-import { claimantOfSlot, possibleDataUses } from '../../../../shared/model/data.ts';
+import { claimantOfSlot, possibleDataUses } from '../../../../shared/model/data/data.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
 import type { PlannedChange } from '../../../../shared/wire/gen/consequences.ts';
 import type { Transaction } from '../../../cluster/store/transaction.ts';

@@ -1,5 +1,5 @@
 /** The files that containers had written, and that a node has set aside for those of a sent archive (SENT3). */
-import { archivesOf, KEPT_FILES_LABEL } from '../../../../shared/model/sent-archives.ts';
+import { archivesOf, KEPT_FILES_LABEL } from '../../../../shared/model/data/sent-archives.ts';
 import type { TaskMounts } from '../../../../shared/wire/gen/mounts.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';

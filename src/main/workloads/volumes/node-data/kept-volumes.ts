@@ -1,10 +1,10 @@
 /** The anonymous volumes that a slot keeps. Its tasks mount them by name, so the rules of named volumes apply (ANON6). */
 import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
-import { type Claimant, dataKindOf } from '../../../../shared/model/data.ts';
-import { cleanPath, mountsOf } from '../../../../shared/model/docker-socket.ts';
-import { isEngineNode } from '../../../../shared/model/engines.ts';
-import { ANONYMOUS } from '../../../../shared/model/node-data.ts';
-import { localVolumesOf } from '../../../../shared/model/volumes.ts';
+import { type Claimant, dataKindOf } from '../../../../shared/model/data/data.ts';
+import { cleanPath, mountsOf } from '../../../../shared/model/tasks/docker-socket.ts';
+import { isEngineNode } from '../../../../shared/model/nodes/engines.ts';
+import { ANONYMOUS } from '../../../../shared/model/data/node-data.ts';
+import { localVolumesOf } from '../../../../shared/model/data/volumes.ts';
 import { AnonymousRecord } from '../../../../shared/wire/gen/mounts.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import { Mount, MountType } from '../../../../shared/wire/gen/types.ts';

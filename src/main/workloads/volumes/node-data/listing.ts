@@ -1,6 +1,6 @@
 /** The data that services keep outside named volumes, for the warnings of commands. */
-import { claimantOfSlot, dataUses, isWithin } from '../../../../shared/model/data.ts';
-import { bindModeOf, protectionText } from '../../../../shared/model/node-data.ts';
+import { claimantOfSlot, dataUses, isWithin } from '../../../../shared/model/data/data.ts';
+import { bindModeOf, protectionText } from '../../../../shared/model/data/node-data.ts';
 import {
   type AnonymousVolume,
   type BoundDirectory,
@@ -14,15 +14,15 @@ import { isSameMachine, nodesOfMachine } from '../machines.ts';
 import { bindsOf, hostnameOf, tiesOf } from './binds.ts';
 import { keptFilesOf } from './kept-files.ts';
 import { anonymousDataOf, bindRecords, staysWithBinds, writtenTargetsOf } from './stored.ts';
-import { isRun } from '../../../../shared/model/runs.ts';
+import { isRun } from '../../../../shared/model/services/runs.ts';
 import { printable } from '../../../../shared/restic/output.ts';
 import { fileTiesOf } from './file-copies.ts';
 import { reportedDataOf } from '../locate.ts';
-import { keepsWrites } from '../../../../shared/model/sent-masks.ts';
+import { keepsWrites } from '../../../../shared/model/data/sent-masks.ts';
 import { isWatched, keptMountsOf, keptSlotsOf } from './kept-volumes.ts';
-import { cleanPath } from '../../../../shared/model/docker-socket.ts';
+import { cleanPath } from '../../../../shared/model/tasks/docker-socket.ts';
 import { settingsOf, volumeNamed, volumePolicies } from '../stored.ts';
-import { stackPolicyName } from '../../../../shared/model/stack-policy.ts';
+import { stackPolicyName } from '../../../../shared/model/data/stack-policy.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
 import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
 

@@ -1,5 +1,5 @@
 /** What the nodes have at the sources of bind mounts. The leader asks when it needs to know, and stores nothing. */
-import type { PathState } from '../../../../shared/model/host-paths.ts';
+import type { PathState } from '../../../../shared/model/data/host-paths.ts';
 
 /** By path, then by node ID. A node that has not answered is absent. */
 export type PathFindings = ReadonlyMap<string, ReadonlyMap<string, PathState>>;

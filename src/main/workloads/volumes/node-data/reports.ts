@@ -1,15 +1,15 @@
 /** Stores what nodes have found in the containers of their tasks (BIND2, ANON4). */
 import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
 import type { Env } from '../../../../shared/kit/env.ts';
-import { possibleDataUses } from '../../../../shared/model/data.ts';
-import { cleanPath } from '../../../../shared/model/docker-socket.ts';
+import { possibleDataUses } from '../../../../shared/model/data/data.ts';
+import { cleanPath } from '../../../../shared/model/tasks/docker-socket.ts';
 import {
   anonymousTargetsOf,
   dataBindsOf,
   MOUNT_REPORT_LIMITS,
   VOLUMES_LOST_LABEL,
   ANONYMOUS,
-} from '../../../../shared/model/node-data.ts';
+} from '../../../../shared/model/data/node-data.ts';
 import { invalidArgument } from '../../../../shared/rpc/refusals.ts';
 import { containerOf } from '../../../../shared/spec/edit.ts';
 import {
@@ -25,10 +25,10 @@ import { claimantOf } from '../bindings.ts';
 import { afterStart, bindsOf, pathOf, writeBindRecord } from './binds.ts';
 import { forgetFormerCopies } from './former-files.ts';
 import { noteKeptFiles } from './kept-files.ts';
-import { keptVersionsOf } from '../../../../shared/model/mount-labels.ts';
+import { keptVersionsOf } from '../../../../shared/model/data/mount-labels.ts';
 import { timestampOf } from '../../../../shared/model/time.ts';
 import { mountsRecordOf, updateMountsRecord, writtenTargetsOf } from './stored.ts';
-import { keepsWrites } from '../../../../shared/model/sent-masks.ts';
+import { keepsWrites } from '../../../../shared/model/data/sent-masks.ts';
 import { recordWritten } from './attach.ts';
 import { isJob } from '../../../../shared/model/checks/service-checks.ts';
 

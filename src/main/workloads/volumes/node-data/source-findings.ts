@@ -6,10 +6,10 @@ import {
   taskCount,
   versionOf,
 } from '../../../../shared/client/consequences/facts.ts';
-import { concurrencyOf } from '../../../../shared/model/data-sharing.ts';
-import { claimantOfSlot, hostPathOf, isWithin } from '../../../../shared/model/data.ts';
-import { cleanPath, mountsOf } from '../../../../shared/model/docker-socket.ts';
-import { type PathState, runsContainers } from '../../../../shared/model/host-paths.ts';
+import { concurrencyOf } from '../../../../shared/model/data/data-sharing.ts';
+import { claimantOfSlot, hostPathOf, isWithin } from '../../../../shared/model/data/data.ts';
+import { cleanPath, mountsOf } from '../../../../shared/model/tasks/docker-socket.ts';
+import { type PathState, runsContainers } from '../../../../shared/model/data/host-paths.ts';
 import { isOfHost } from '../../../../shared/stack/foreign-data.ts';
 import type { PlannedChange } from '../../../../shared/wire/gen/consequences.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';

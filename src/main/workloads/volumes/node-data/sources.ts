@@ -1,14 +1,14 @@
 /** The sources of a task's bind mounts that no record locates, and what the leader remembers about them (BIND8 to BIND10). */
 import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
-import { groupNameOf } from '../../../../shared/model/data-groups.ts';
+import { groupNameOf } from '../../../../shared/model/data/data-groups.ts';
 import {
   concurrencyOf,
   keepsReplicasApart,
   replicasShare,
-} from '../../../../shared/model/data-sharing.ts';
-import { claimantOfSlot, type Claimant, dataUses } from '../../../../shared/model/data.ts';
-import { hasMountLabel, mountLabel } from '../../../../shared/model/mount-labels.ts';
-import { bindModeOf } from '../../../../shared/model/node-data.ts';
+} from '../../../../shared/model/data/data-sharing.ts';
+import { claimantOfSlot, type Claimant, dataUses } from '../../../../shared/model/data/data.ts';
+import { hasMountLabel, mountLabel } from '../../../../shared/model/data/mount-labels.ts';
+import { bindModeOf } from '../../../../shared/model/data/node-data.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
 import type { BindRecord, SourceUse } from '../../../../shared/wire/gen/mounts.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';

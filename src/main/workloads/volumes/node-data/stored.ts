@@ -1,12 +1,12 @@
 /** The stored records of bind mounts and anonymous volumes. */
-import { sharesData } from '../../../../shared/model/data-sharing.ts';
-import { cleanPath, mountsOf } from '../../../../shared/model/docker-socket.ts';
+import { sharesData } from '../../../../shared/model/data/data-sharing.ts';
+import { cleanPath, mountsOf } from '../../../../shared/model/tasks/docker-socket.ts';
 import {
   anonymousTargetsOf,
   bindModeOf,
   dataBindsOf,
   writesDataBind,
-} from '../../../../shared/model/node-data.ts';
+} from '../../../../shared/model/data/node-data.ts';
 import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
 import { BindRecord, ServiceMountsRecord } from '../../../../shared/wire/gen/mounts.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
@@ -14,7 +14,7 @@ import type { ServiceSpec } from '../../../../shared/wire/gen/specs.ts';
 import { RecordKind } from '../../../cluster/store/record-kind.ts';
 import type { Transaction } from '../../../cluster/store/transaction.ts';
 import type { View } from '../../../cluster/store/view.ts';
-import { followsImage, keepsWrites } from '../../../../shared/model/sent-masks.ts';
+import { followsImage, keepsWrites } from '../../../../shared/model/data/sent-masks.ts';
 
 /** By the name of the service, so that a service that is created again finds its directories. */
 export const bindRecords = new RecordKind('bind', BindRecord, ({ service }) => service);

@@ -14,7 +14,7 @@ import {
 } from '../../../../shared/host/pool/setup.ts';
 import { poolStatus } from '../../../../shared/host/pool/status.ts';
 import { whyOf } from '../../../../shared/kit/why.ts';
-import { type InspectedVolume, localDataOf } from '../../../../shared/model/pool.ts';
+import { type InspectedVolume, localDataOf } from '../../../../shared/model/data/pool.ts';
 import type { VolumePool } from '../../../../shared/wire/gen/volume_jobs.ts';
 import type { ChangePoolRequest, CreatePool } from '../../../../shared/wire/gen/volumes.ts';
 import type { Log } from '../../../log.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { StopReason } from '../../../../shared/model/node-status.ts';
+import type { StopReason } from '../../../../shared/model/nodes/node-status.ts';
 import { LastCopy } from '../../../../shared/wire/gen/volume_jobs.ts';
 import { type Log, silentLog } from '../../../log.ts';
 import { makeLastCopies } from './last-copies.ts';

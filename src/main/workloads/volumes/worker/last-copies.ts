@@ -1,6 +1,6 @@
 /** Has a node's volumes copied before it stops, and logs what the stop may lose (LEASE16). */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { StopReason } from '../../../../shared/model/node-status.ts';
+import type { StopReason } from '../../../../shared/model/nodes/node-status.ts';
 import { timestampOf } from '../../../../shared/model/time.ts';
 import type { ServiceClient } from '../../../../shared/rpc/service.ts';
 import type { LastCopy } from '../../../../shared/wire/gen/volume_jobs.ts';

@@ -1,6 +1,6 @@
 /** A node's `NodeBackups` service, which passes each call to the volumes thread. */
 import { whyOf } from '../../../../shared/kit/why.ts';
-import { notInstalled } from '../../../../shared/model/programs.ts';
+import { notInstalled } from '../../../../shared/model/nodes/programs.ts';
 import { failedPrecondition } from '../../../../shared/rpc/refusals.ts';
 import { SERVICES } from '../../../../shared/wire/gen/services.ts';
 import type { Codec } from '../../../../shared/wire/runtime.ts';

@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { hasPool } from '../../../../shared/host/pool/has-pool.ts';
 import { whyOf } from '../../../../shared/kit/why.ts';
-import { poolPathOf, unfinishedFileOf } from '../../../../shared/model/pool.ts';
+import { poolPathOf, unfinishedFileOf } from '../../../../shared/model/data/pool.ts';
 import { failedPrecondition } from '../../../../shared/rpc/refusals.ts';
 import { VolumePool } from '../../../../shared/wire/gen/volume_jobs.ts';
 import type { ChangePoolRequest, ChangePoolResponse } from '../../../../shared/wire/gen/volumes.ts';

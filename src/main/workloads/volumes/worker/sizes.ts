@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { run, RunError } from '../../../../shared/host/run.ts';
 import { hasPool } from '../../../../shared/host/pool/has-pool.ts';
-import { pooledDataPath } from '../../../../shared/model/pool.ts';
+import { pooledDataPath } from '../../../../shared/model/data/pool.ts';
 import type { MeasuredVolume } from '../../../../shared/wire/gen/volume_jobs.ts';
 
 const EVERY_MS = 10 * 60_000;

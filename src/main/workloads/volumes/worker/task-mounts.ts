@@ -1,5 +1,5 @@
 /** What this node has found in its tasks' containers, and the reports of it to each leader (BIND2, ANON4). */
-import { MOUNT_REPORT_LIMITS, type MountFacts } from '../../../../shared/model/node-data.ts';
+import { MOUNT_REPORT_LIMITS, type MountFacts } from '../../../../shared/model/data/node-data.ts';
 import { TaskMounts } from '../../../../shared/wire/gen/mounts.ts';
 
 export class TaskMountReports {

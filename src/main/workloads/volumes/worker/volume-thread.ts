@@ -22,7 +22,7 @@ import {
 import type { Log } from '../../../log.ts';
 import { workerEntry } from '../../../base/threads/entry.ts';
 import { ThreadPool } from '../../../base/threads/thread-pool.ts';
-import type { LeaseRequest } from '../../../../shared/model/volume-failover.ts';
+import type { LeaseRequest } from '../../../../shared/model/data/volume-failover.ts';
 
 /** Time to stop programs and unpause containers. */
 const STOP_MS = 12_000;

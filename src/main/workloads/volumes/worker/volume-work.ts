@@ -2,7 +2,7 @@
 import { constants, openSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ThreadCredentials } from '../../../../shared/lanes/common.ts';
-import type { StopReason } from '../../../../shared/model/node-status.ts';
+import type { StopReason } from '../../../../shared/model/nodes/node-status.ts';
 import type { ServiceClient } from '../../../../shared/rpc/service.ts';
 import type {
   ReportVolumeJobsRequest,
@@ -20,7 +20,7 @@ import { nodeBackups } from './node-backups.ts';
 import { NodePool } from './node-pool.ts';
 import { VolumeSizes } from './sizes.ts';
 import { VolumeThread } from './volume-thread.ts';
-import type { LeaseRequest } from '../../../../shared/model/volume-failover.ts';
+import type { LeaseRequest } from '../../../../shared/model/data/volume-failover.ts';
 
 const ABILITIES_EVERY_MS = 20_000;
 /** A smaller change of the free space is not reported by itself. */

@@ -4,8 +4,8 @@ import { readStack } from '../../../stack/in-memory.ts';
 import { ManagerFeatures } from '../../../wire/gen/operations.ts';
 import type { ServiceSpec } from '../../../wire/gen/specs.ts';
 import type { Cluster } from '../../cluster.ts';
-import { apply } from '../apply.ts';
-import { plan } from '../plan.ts';
+import { apply } from '../apply/apply.ts';
+import { plan } from '../plan/plan.ts';
 import { readState } from '../state.ts';
 import type { Plan } from '../steps.ts';
 

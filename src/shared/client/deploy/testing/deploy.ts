@@ -1,7 +1,7 @@
 /** Plans and applies in one call. */
 import type { Cluster } from '../../cluster.ts';
-import { type Applied, apply } from '../apply.ts';
-import { planDeploy } from '../plan.ts';
+import { type Applied, apply } from '../apply/apply.ts';
+import { planDeploy } from '../plan/plan.ts';
 import type { DesiredStack } from '../steps.ts';
 
 export const deployStack = async (

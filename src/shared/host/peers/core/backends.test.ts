@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { PortSource } from '../../../lanes/mesh.ts';
-import { portOptionsOf, portOptionsText } from '../../../model/port-options.ts';
+import { portOptionsOf, portOptionsText } from '../../../model/networks/port-options.ts';
 import { RouteChanges } from '../../../wire/gen/routes.ts';
 import { Backends } from './backends.ts';
 

@@ -3,8 +3,8 @@
  * counts them (MSH1 and MSH4). Pure.
  */
 import type { OpenTask, PortSource, ReturnPath } from '../../../lanes/mesh.ts';
-import { addressesOf } from '../../../model/port-options.ts';
-import { RouteTable } from '../../../model/route-table.ts';
+import { addressesOf } from '../../../model/networks/port-options.ts';
+import { RouteTable } from '../../../model/routes/route-table.ts';
 import type { RoutePort } from '../../../wire/gen/routes.ts';
 
 export type Backend =

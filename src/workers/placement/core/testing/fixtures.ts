@@ -1,6 +1,6 @@
 /** Nodes and profiles for tests: plain ones, of which a test names only what matters to it. */
 import type { NodeFacts, Profile } from '../../../../shared/lanes/placement.ts';
-import type { ConstraintSubject } from '../../../../shared/model/constraints.ts';
+import type { ConstraintSubject } from '../../../../shared/model/placement/constraints.ts';
 
 type SubjectInit = Partial<Omit<ConstraintSubject, 'labels' | 'engineLabels'>> & {
   readonly labels?: Record<string, string>;

@@ -4,7 +4,10 @@
  */
 import type { GenericClaim, NodeFacts, Profile } from '../../../../shared/lanes/placement.ts';
 import type { FILTERS } from '../filters.ts';
-import { matchesConstraints, parseConstraints } from '../../../../shared/model/constraints.ts';
+import {
+  matchesConstraints,
+  parseConstraints,
+} from '../../../../shared/model/placement/constraints.ts';
 
 type FilterName = (typeof FILTERS)[number]['name'];
 

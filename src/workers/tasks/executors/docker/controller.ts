@@ -1,10 +1,10 @@
 /** Takes a task's container through its life: start, health, exit and removal. */
 import type { TaskAddress } from '../../../../shared/lanes/edge.ts';
 import type { LocalPort } from '../../../../shared/lanes/mesh.ts';
-import { isSocketMount } from '../../../../shared/model/docker-socket.ts';
-import { reportedContainerId } from '../../../../shared/model/named-places.ts';
-import type { AccessCall, AccessOutput } from '../../../../shared/model/task-access.ts';
-import { expandTemplate, type PayloadSources } from '../../../../shared/model/templates.ts';
+import { isSocketMount } from '../../../../shared/model/tasks/docker-socket.ts';
+import { reportedContainerId } from '../../../../shared/model/networks/named-places.ts';
+import type { AccessCall, AccessOutput } from '../../../../shared/model/tasks/task-access.ts';
+import { expandTemplate, type PayloadSources } from '../../../../shared/model/tasks/templates.ts';
 import { durationMs, durationOf, durationText } from '../../../../shared/model/time.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import type { ContainerSpec } from '../../../../shared/wire/gen/specs.ts';
@@ -32,12 +32,12 @@ import {
   requireSoleUser,
   keepableAmong,
   missedVolumes,
-} from './anonymous-volumes.ts';
+} from './volumes/anonymous-volumes.ts';
 import { call, EngineError, ignoring } from '../../../../shared/host/docker/calls.ts';
 import { confirmingEnd } from './confirm-end.ts';
 import { jsonLogOf } from '../../../../shared/host/docker/logs.ts';
 import { ChangeWatch, keptFilesIn } from './file-mounts.ts';
-import { mountFactsOf } from './mount-facts.ts';
+import { mountFactsOf } from './volumes/mount-facts.ts';
 import { withBindHint } from './mounts.ts';
 import { ContainerHealth } from './container-health.ts';
 import { tryEnter } from '../../../../shared/host/docker/pause-gate.ts';
@@ -50,18 +50,18 @@ import {
 import { socketLinks } from './socket-mounts.ts';
 import { Unchanged, type Watched } from './unchanged.ts';
 import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
-import { CAUSE_WORDS } from '../../../../shared/model/task-cause.ts';
+import { CAUSE_WORDS } from '../../../../shared/model/tasks/task-cause.ts';
 import { Interruption, NEVER } from './interruption.ts';
 import { Creation, isNotFound } from './creation.ts';
 import { hasSelinux, labelFiles } from './selinux.ts';
 import { type Inspected, NamedContainer } from './named-container.ts';
 import type { DockerParts } from './parts.ts';
-import { volumesOf } from './volumes.ts';
+import { volumesOf } from './volumes/volumes.ts';
 import { outcomeOf } from '../outcome.ts';
 import { TaskArchives } from './sent/task-archives.ts';
 import { Readiness } from './readiness.ts';
 import { SuccessionWait } from './succession-wait.ts';
-import { successionOf } from '../../../../shared/model/succession.ts';
+import { successionOf } from '../../../../shared/model/services/succession.ts';
 import { awaitedPorts, checkTimeoutMsOf } from '../../../../shared/model/readiness.ts';
 import type { Watch } from './events.ts';
 import { Joins } from './joins.ts';
@@ -70,8 +70,8 @@ import {
   type MountFacts,
   VOLUMES_LOST_LABEL,
   DATA_FROM_LABEL,
-} from '../../../../shared/model/node-data.ts';
-import { WriteWatch } from './write-watch.ts';
+} from '../../../../shared/model/data/node-data.ts';
+import { WriteWatch } from './volumes/write-watch.ts';
 
 const UNHEALTHY = `${CAUSE_WORDS.unhealthyContainer} container`;
 const PAUSED = `${CAUSE_WORDS.paused}; run "docker unpause" on its node`;

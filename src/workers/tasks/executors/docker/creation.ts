@@ -2,7 +2,7 @@
 import { IncomingMessage } from 'node:http';
 import { join } from 'node:path';
 import type Docker from 'dockerode';
-import type { PayloadSources } from '../../../../shared/model/templates.ts';
+import type { PayloadSources } from '../../../../shared/model/tasks/templates.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import type { ContainerSpec } from '../../../../shared/wire/gen/specs.ts';
 import { MountType } from '../../../../shared/wire/gen/types.ts';
@@ -11,10 +11,10 @@ import type { Cancellation } from '../../../../shared/host/tasks/cancellation.ts
 import { FatalError } from '../../../../shared/host/tasks/errors.ts';
 import { filesOf, type TaskFile } from '../task-files.ts';
 import type { ContainerMount } from '../../../../shared/host/docker/written-volumes.ts';
-import { withInheritedVolumes, withVolumes } from './anonymous-volumes.ts';
+import { withInheritedVolumes, withVolumes } from './volumes/anonymous-volumes.ts';
 import { call, EngineError, ignoring } from '../../../../shared/host/docker/calls.ts';
 import { createContainer } from '../../../../shared/host/docker/client.ts';
-import { withDns } from './dns-settings.ts';
+import { withDns } from './networks/dns-settings.ts';
 import { targetOf, withOwners, writeFileMounts } from './file-mounts.ts';
 import { type FileMount, makesSource } from './mounts.ts';
 import { requireCpuset } from './host-settings.ts';
@@ -25,7 +25,7 @@ import { withManagerSocket } from './socket-mounts.ts';
 import { tar } from '../../../../shared/host/docker/tar.ts';
 import type { DockerParts } from './parts.ts';
 import { Joins, withJoinedModes } from './joins.ts';
-import { withBridgeNames } from './proxy-networks.ts';
+import { withBridgeNames } from './networks/proxy-networks.ts';
 
 export class Creation {
   /** False if the container is from before this worker started. */

@@ -10,7 +10,7 @@ import { Config, Secret, Task } from '../../../../shared/wire/gen/objects.ts';
 import type { ContainerSpec, TaskSpec } from '../../../../shared/wire/gen/specs.ts';
 import { MountType, PortConfigPublishMode } from '../../../../shared/wire/gen/types.ts';
 import type { Init } from '../../../../shared/wire/runtime.ts';
-import { hostOfferOf, refuses } from '../../../../shared/model/host-offer.ts';
+import { hostOfferOf, refuses } from '../../../../shared/model/placement/host-offer.ts';
 import { containerOf } from '../../../../shared/spec/edit.ts';
 import { one, readCompose, withFiles } from '../../../../shared/stack/testing/compose.ts';
 import type { Dependencies } from '../../core/dependencies.ts';

@@ -2,20 +2,23 @@
 import { Agent } from 'node:http';
 import { hostname, machine } from 'node:os';
 import type Docker from 'dockerode';
-import { HOST_PLUGIN, RUNTIME_PLUGIN } from '../../../../shared/model/plugins.ts';
+import { HOST_PLUGIN, RUNTIME_PLUGIN } from '../../../../shared/model/nodes/plugins.ts';
 import {
   expandContainerSpec,
   templateContext,
   type TemplateNode,
-} from '../../../../shared/model/templates.ts';
+} from '../../../../shared/model/tasks/templates.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import { NodeDescription } from '../../../../shared/wire/gen/types.ts';
-import { LOST_DOCKER_RULES_PLUGIN } from '../../../../shared/model/engines.ts';
-import { HOST_ACCESS_LABEL, JOIN_LABEL } from '../../../../shared/model/host-access.ts';
-import { hostOfferPlugins } from '../../../../shared/model/host-offer.ts';
-import { MOUNTS_PLUGIN, type MountAbility } from '../../../../shared/model/mount-labels.ts';
-import { HOST_NETWORK_PLUGIN, misroutedPlugin } from '../../../../shared/model/host-networks.ts';
-import { IMAGE_ENDPOINT_PLUGIN } from '../../../../shared/model/stored-images.ts';
+import { LOST_DOCKER_RULES_PLUGIN } from '../../../../shared/model/nodes/engines.ts';
+import { HOST_ACCESS_LABEL, JOIN_LABEL } from '../../../../shared/model/tasks/host-access.ts';
+import { hostOfferPlugins } from '../../../../shared/model/placement/host-offer.ts';
+import { MOUNTS_PLUGIN, type MountAbility } from '../../../../shared/model/data/mount-labels.ts';
+import {
+  HOST_NETWORK_PLUGIN,
+  misroutedPlugin,
+} from '../../../../shared/model/networks/host-networks.ts';
+import { IMAGE_ENDPOINT_PLUGIN } from '../../../../shared/model/images/stored-images.ts';
 import { type Names, NO_NAMES } from '../../names.ts';
 import type { Dependencies } from '../../core/dependencies.ts';
 import { FatalError } from '../../../../shared/host/tasks/errors.ts';
@@ -24,7 +27,7 @@ import type { ExecutorLog } from '../../../../shared/host/tasks/output.ts';
 import type { AskForSocket, EndingAmong, Controller, Executor, ExecutorNode } from '../executor.ts';
 import { machineId } from '../machine.ts';
 import { TaskFiles } from '../task-files.ts';
-import { removeContainer } from './anonymous-volumes.ts';
+import { removeContainer } from './volumes/anonymous-volumes.ts';
 import { call } from '../../../../shared/host/docker/calls.ts';
 import { engineClient } from '../../../../shared/host/docker/client.ts';
 import { DockerController } from './controller.ts';
@@ -34,22 +37,22 @@ import { EngineImages } from '../../../../shared/host/docker/images.ts';
 import { KeptFiles } from './kept-files.ts';
 import { enforcesSelinux } from './selinux.ts';
 import { LogLimit } from './log-limit.ts';
-import { EngineNetworks } from './networks.ts';
+import { EngineNetworks } from './networks/networks.ts';
 import { PulledImages } from '../../../../shared/host/docker/pulled-images.ts';
 import { hasBridgesHere } from '../../../../shared/host/docker/reach.ts';
 import { TASK_ID_LABEL } from '../../../../shared/model/names.ts';
 import { NODE_ID_LABEL } from './settings.ts';
-import { tunnelPlugins } from './tunnel.ts';
-import { VolumeController } from './volume-controller.ts';
-import { VolumeMarkers } from './volume-markers.ts';
-import { VolumeChecks, volumesOf } from './volumes.ts';
+import { tunnelPlugins } from './networks/tunnel.ts';
+import { VolumeController } from './volumes/volume-controller.ts';
+import { VolumeMarkers } from './volumes/volume-markers.ts';
+import { VolumeChecks, volumesOf } from './volumes/volumes.ts';
 import type { DockerParts } from './parts.ts';
-import { isRun, RUN_LABEL } from '../../../../shared/model/runs.ts';
+import { isRun, RUN_LABEL } from '../../../../shared/model/services/runs.ts';
 import type { PullImageRequest } from '../../../../shared/wire/gen/registries.ts';
-import { ARCHIVES_LABEL } from '../../../../shared/model/sent-archives.ts';
+import { ARCHIVES_LABEL } from '../../../../shared/model/data/sent-archives.ts';
 import { canUnpack } from './sent/task-archives.ts';
 import { RunController } from './run-controller.ts';
-import { usesOfMounts } from './foreign-containers.ts';
+import { usesOfMounts } from './volumes/foreign-containers.ts';
 
 export type DockerOptions = {
   readonly socketPath: string | undefined;

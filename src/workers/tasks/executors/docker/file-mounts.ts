@@ -9,7 +9,7 @@ import {
   type KeptFile,
   keptFileAt,
   mountLabel,
-} from '../../../../shared/model/mount-labels.ts';
+} from '../../../../shared/model/data/mount-labels.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
 import type { ChangedFile } from '../../../../shared/wire/gen/mounts.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';

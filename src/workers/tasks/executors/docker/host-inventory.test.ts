@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempDisposableSync, symlinkSync, writeFileSync } from 'no
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
-import { hostOfferOf, hostOfferPlugins } from '../../../../shared/model/host-offer.ts';
+import { hostOfferOf, hostOfferPlugins } from '../../../../shared/model/placement/host-offer.ts';
 import { type HostInfo, hostInventory } from './host-inventory.ts';
 
 const INFO: HostInfo = { ServerVersion: '28.5.0', NCPU: 2, CPUSet: true, DockerRootDir: '/data' };

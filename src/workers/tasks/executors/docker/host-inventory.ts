@@ -5,7 +5,7 @@ import {
   type HostOffer,
   isListedDevice,
   type Listing,
-} from '../../../../shared/model/host-offer.ts';
+} from '../../../../shared/model/placement/host-offer.ts';
 
 /** The part of the engine's description that is used. Older engines lack some fields. */
 export type HostInfo = {

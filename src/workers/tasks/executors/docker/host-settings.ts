@@ -5,7 +5,7 @@ import {
   hostLabelProblems,
   hostSetting,
   isCdiName,
-} from '../../../../shared/model/host-access.ts';
+} from '../../../../shared/model/tasks/host-access.ts';
 import type { ContainerSpec } from '../../../../shared/wire/gen/specs.ts';
 import type { Cancellation } from '../../../../shared/host/tasks/cancellation.ts';
 import { FatalError } from '../../../../shared/host/tasks/errors.ts';

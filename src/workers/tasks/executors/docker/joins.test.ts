@@ -4,7 +4,7 @@ import { networkSettings } from '../../../../shared/host/docker/network-settings
 import { Task } from '../../../../shared/wire/gen/objects.ts';
 import { ContainerSpec } from '../../../../shared/wire/gen/specs.ts';
 import { withJoinedModes } from './joins.ts';
-import { withBridgeNames } from './proxy-networks.ts';
+import { withBridgeNames } from './networks/proxy-networks.ts';
 import { containerSettings } from './settings.ts';
 
 const networks = [{ network: { id: 'n1', spec: { annotations: { name: 'shop_web' } } } }];

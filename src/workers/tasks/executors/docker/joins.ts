@@ -9,8 +9,8 @@ import {
   type Join,
   joinsOf,
   type Namespace,
-} from '../../../../shared/model/host-access.ts';
-import { CAUSE_WORDS } from '../../../../shared/model/task-cause.ts';
+} from '../../../../shared/model/tasks/host-access.ts';
+import { CAUSE_WORDS } from '../../../../shared/model/tasks/task-cause.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import type { Watch } from './events.ts';
 import type { DockerParts } from './parts.ts';

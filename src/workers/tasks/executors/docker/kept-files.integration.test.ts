@@ -7,7 +7,7 @@ import { until } from '../../../../../test/support/until.ts';
 import { tar } from '../../../../shared/host/docker/tar.ts';
 import { PathExaminer } from '../../../../shared/host/host-paths.ts';
 import { Cancellation } from '../../../../shared/host/tasks/cancellation.ts';
-import type { MountFacts } from '../../../../shared/model/node-data.ts';
+import type { MountFacts } from '../../../../shared/model/data/node-data.ts';
 import { Secret, Task } from '../../../../shared/wire/gen/objects.ts';
 import { MountType } from '../../../../shared/wire/gen/types.ts';
 import { dockerExecutor } from './executor.ts';

@@ -16,7 +16,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, join } from 'node:path';
-import type { KeptFile } from '../../../../shared/model/mount-labels.ts';
+import type { KeptFile } from '../../../../shared/model/data/mount-labels.ts';
 import type { TaskFile } from '../task-files.ts';
 
 /** Only this entry is mounted, so a container can neither replace it nor reach the others. */

@@ -1,8 +1,8 @@
 /** Converts mounts to the engine's API (SPEC.md, rules DOC2, DOC4, DOC11, DOC152, DOC153). */
 import { existsSync } from 'node:fs';
 import type Docker from 'dockerode';
-import { looksLikeFile } from '../../../../shared/model/host-paths.ts';
-import { isTmpfsOption, mountLabel } from '../../../../shared/model/mount-labels.ts';
+import { looksLikeFile } from '../../../../shared/model/data/host-paths.ts';
+import { isTmpfsOption, mountLabel } from '../../../../shared/model/data/mount-labels.ts';
 import type { ContainerSpec } from '../../../../shared/wire/gen/specs.ts';
 import { MountType, type Mount } from '../../../../shared/wire/gen/types.ts';
 import { FatalError } from '../../../../shared/host/tasks/errors.ts';

@@ -4,8 +4,8 @@
  */
 import type Docker from 'dockerode';
 import { taskName, TASK_ID_LABEL } from '../../../../shared/model/names.ts';
-import { OOM_KILLS } from '../../../../shared/model/oom-kills.ts';
-import type { AccessCall, AccessOutput } from '../../../../shared/model/task-access.ts';
+import { OOM_KILLS } from '../../../../shared/model/nodes/oom-kills.ts';
+import type { AccessCall, AccessOutput } from '../../../../shared/model/tasks/task-access.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import type { Cancellation } from '../../../../shared/host/tasks/cancellation.ts';
 import type { LogOptions, LogRecord } from '../../../../shared/host/tasks/output.ts';

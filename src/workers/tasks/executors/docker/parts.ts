@@ -1,16 +1,16 @@
 /** The dependencies of the Docker executor's controllers. */
 import type { RunningContainer } from '../../../../shared/lanes/telemetry.ts';
-import type { MountFacts } from '../../../../shared/model/node-data.ts';
+import type { MountFacts } from '../../../../shared/model/data/node-data.ts';
 import type { ExecutorLog } from '../../../../shared/host/tasks/output.ts';
 import type { AskForSocket } from '../executor.ts';
 import type { TaskFiles } from '../task-files.ts';
 import type { EngineClient } from '../../../../shared/host/docker/client.ts';
 import type { EngineEvents } from './events.ts';
 import type { EngineImages } from '../../../../shared/host/docker/images.ts';
-import type { Fences } from './fences.ts';
+import type { Fences } from './volumes/fences.ts';
 import type { KeptFiles } from './kept-files.ts';
 import type { LogLimit } from './log-limit.ts';
-import type { EngineNetworks } from './networks.ts';
+import type { EngineNetworks } from './networks/networks.ts';
 
 /** What all containers of one engine share. */
 export type DockerParts = {

@@ -6,7 +6,7 @@ import { listenersOf } from '../../../../shared/host/listening.ts';
 import { FatalError, TemporaryError } from '../../../../shared/host/tasks/errors.ts';
 import { type Target, targetsOf } from '../../../../shared/lanes/edge.ts';
 import { awaitedPorts, startTimeoutMsOf } from '../../../../shared/model/readiness.ts';
-import { CAUSE_WORDS } from '../../../../shared/model/task-cause.ts';
+import { CAUSE_WORDS } from '../../../../shared/model/tasks/task-cause.ts';
 import { durationOf, durationText } from '../../../../shared/model/time.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import type { Inspected } from './named-container.ts';

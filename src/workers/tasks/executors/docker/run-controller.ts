@@ -9,12 +9,12 @@ import {
   InterruptedError,
 } from '../../../../shared/host/tasks/errors.ts';
 import { abortable } from '../../../../shared/kit/abortable.ts';
-import { DETACHED_LABEL } from '../../../../shared/model/runs.ts';
-import type { AccessCall, AccessOutput } from '../../../../shared/model/task-access.ts';
+import { DETACHED_LABEL } from '../../../../shared/model/services/runs.ts';
+import type { AccessCall, AccessOutput } from '../../../../shared/model/tasks/task-access.ts';
 import { outcomeOf } from '../outcome.ts';
 import { NEVER } from './interruption.ts';
 import type { DockerParts } from './parts.ts';
-import { VolumeController } from './volume-controller.ts';
+import { VolumeController } from './volumes/volume-controller.ts';
 
 const CLIENT_WAIT_MS = 60_000;
 const STOPPED =

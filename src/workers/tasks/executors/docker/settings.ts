@@ -4,9 +4,13 @@
  */
 import type Docker from 'dockerode';
 import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
-import { DOMAIN_NAME_LABEL, EXPOSE_LABEL } from '../../../../shared/model/named-places.ts';
+import { DOMAIN_NAME_LABEL, EXPOSE_LABEL } from '../../../../shared/model/networks/named-places.ts';
 import { taskName, TASK_ID_LABEL } from '../../../../shared/model/names.ts';
-import { addressesOf, isWildcard, portOptionsOf } from '../../../../shared/model/port-options.ts';
+import {
+  addressesOf,
+  isWildcard,
+  portOptionsOf,
+} from '../../../../shared/model/networks/port-options.ts';
 import { isStubResolverPort, separateAddresses } from '../../../../shared/host/stub-resolver.ts';
 import { serviceKey, STACK_LABEL } from '../../../../shared/model/stack-names.ts';
 import { durationMs } from '../../../../shared/model/time.ts';
@@ -33,7 +37,7 @@ import {
   networkingConfig,
   networkSettings,
 } from '../../../../shared/host/docker/network-settings.ts';
-import { isRun } from '../../../../shared/model/runs.ts';
+import { isRun } from '../../../../shared/model/services/runs.ts';
 
 const LABEL = 'com.docker.swarm';
 export const NODE_ID_LABEL = `${LABEL}.node.id`;

@@ -6,7 +6,7 @@ import {
   NO_MANAGER,
   propagatingMount,
   socketModeOf,
-} from '../../../../shared/model/docker-socket.ts';
+} from '../../../../shared/model/tasks/docker-socket.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import type { ContainerSpec } from '../../../../shared/wire/gen/specs.ts';
 import { Mount, MountType } from '../../../../shared/wire/gen/types.ts';

@@ -7,7 +7,7 @@ import { setImmediate } from 'node:timers/promises';
 import { MockEngine } from '../../../../../test/support/mock-engine.ts';
 import { COMPOSE_DEFAULTS, DEFAULTS_LABEL } from '../../../../shared/model/compose-defaults.ts';
 import { taskName, TASK_ID_LABEL } from '../../../../shared/model/names.ts';
-import { RUN_LABEL } from '../../../../shared/model/runs.ts';
+import { RUN_LABEL } from '../../../../shared/model/services/runs.ts';
 import { AccessStart } from '../../../../shared/wire/gen/access.ts';
 import { Task } from '../../../../shared/wire/gen/objects.ts';
 import { RestartPolicyRestartCondition } from '../../../../shared/wire/gen/types.ts';
@@ -15,7 +15,7 @@ import { closeGate } from '../../../../shared/host/docker/pause-gate.ts';
 import { Cancellation } from '../../../../shared/host/tasks/cancellation.ts';
 import { TemporaryError } from '../../../../shared/host/tasks/errors.ts';
 import { dockerExecutor } from './executor.ts';
-import { CAUSE_WORDS } from '../../../../shared/model/task-cause.ts';
+import { CAUSE_WORDS } from '../../../../shared/model/tasks/task-cause.ts';
 
 const NEVER = '0001-01-01T00:00:00Z';
 const STARTED = '2020-01-01T00:00:00Z';

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { test } from 'node:test';
 import { TemporaryError } from '../../../../shared/host/tasks/errors.ts';
-import type { Succession } from '../../../../shared/model/succession.ts';
+import type { Succession } from '../../../../shared/model/services/succession.ts';
 import { SuccessionWait } from './succession-wait.ts';
 
 /** The simulated second in which the wait ends. */

@@ -5,8 +5,8 @@ import { namespaceOf, reachablePorts, readListeners } from '../../../../shared/h
 import { answersRequests } from '../../../../shared/host/answers-requests.ts';
 import { FatalError, TemporaryError } from '../../../../shared/host/tasks/errors.ts';
 import { START_TIMEOUT_LABEL, startTimeoutMsOf } from '../../../../shared/model/readiness.ts';
-import type { Succession } from '../../../../shared/model/succession.ts';
-import { CAUSE_WORDS } from '../../../../shared/model/task-cause.ts';
+import type { Succession } from '../../../../shared/model/services/succession.ts';
+import { CAUSE_WORDS } from '../../../../shared/model/tasks/task-cause.ts';
 import { durationOf, durationText } from '../../../../shared/model/time.ts';
 import type { Inspected } from './named-container.ts';
 import type { RunClock } from './run-clock.ts';

@@ -14,7 +14,7 @@ import {
   type AccessCall,
   type AccessOutput,
   linkRefusal,
-} from '../../../../shared/model/task-access.ts';
+} from '../../../../shared/model/tasks/task-access.ts';
 import { feed, forward } from '../../../../shared/host/tasks/access-streams.ts';
 import { type Launch, spawnArguments, workingDirectory } from './launch.ts';
 import { signal } from './signals.ts';

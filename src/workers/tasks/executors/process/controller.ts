@@ -10,9 +10,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { after } from '../../../../shared/kit/after.ts';
 import type { TaskAddress } from '../../../../shared/lanes/edge.ts';
 import type { LocalPort } from '../../../../shared/lanes/mesh.ts';
-import { portOptionsOf } from '../../../../shared/model/port-options.ts';
-import type { AccessCall, AccessOutput } from '../../../../shared/model/task-access.ts';
-import type { PayloadSources } from '../../../../shared/model/templates.ts';
+import { portOptionsOf } from '../../../../shared/model/networks/port-options.ts';
+import type { AccessCall, AccessOutput } from '../../../../shared/model/tasks/task-access.ts';
+import type { PayloadSources } from '../../../../shared/model/tasks/templates.ts';
 import { durationMs } from '../../../../shared/model/time.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import type { ContainerSpec } from '../../../../shared/wire/gen/specs.ts';
@@ -53,7 +53,7 @@ import { readRecord, writeRecord } from '../../../../shared/host/tasks/process-r
 import { signal, stopSignal } from './signals.ts';
 import { resolveUser } from './users.ts';
 import type { Ending, ProcessWatcher } from './watcher.ts';
-import { CAUSE_WORDS } from '../../../../shared/model/task-cause.ts';
+import { CAUSE_WORDS } from '../../../../shared/model/tasks/task-cause.ts';
 
 /** What all processes of one executor share. */
 export type ProcessParts = {

@@ -2,8 +2,8 @@
 import { mkdirSync, readdirSync } from 'node:fs';
 import { availableParallelism, hostname, machine, platform, totalmem } from 'node:os';
 import { join } from 'node:path';
-import { HOST_PLUGIN, RUNTIME_PLUGIN } from '../../../../shared/model/plugins.ts';
-import { expandContainerSpec, templateContext } from '../../../../shared/model/templates.ts';
+import { HOST_PLUGIN, RUNTIME_PLUGIN } from '../../../../shared/model/nodes/plugins.ts';
+import { expandContainerSpec, templateContext } from '../../../../shared/model/tasks/templates.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import { NodeDescription } from '../../../../shared/wire/gen/types.ts';
 import type { Dependencies } from '../../core/dependencies.ts';

@@ -5,8 +5,8 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer, type ListenOptions, type Server } from 'node:net';
 import { join } from 'node:path';
-import { portOptionsOf } from '../../../../shared/model/port-options.ts';
-import { routedPorts } from '../../../../shared/model/routed-ports.ts';
+import { portOptionsOf } from '../../../../shared/model/networks/port-options.ts';
+import { routedPorts } from '../../../../shared/model/routes/routed-ports.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import {
   PortConfigProtocol,

@@ -27,7 +27,7 @@ import {
   stateOf,
 } from '../../../../shared/host/tasks/process-identity.ts';
 import { writeRecord } from '../../../../shared/host/tasks/process-record.ts';
-import { CAUSE_WORDS } from '../../../../shared/model/task-cause.ts';
+import { CAUSE_WORDS } from '../../../../shared/model/tasks/task-cause.ts';
 
 const LOG = { info: () => undefined, warn: () => undefined };
 const NODE = { nodeId: `test${process.pid}`, hostname: 'host1' };

@@ -1,6 +1,6 @@
 /** Rejects the settings that the process runtime does not support, instead of silently ignoring them. */
 import { networkKind } from './network-kind.ts';
-import { usesHostAccess } from '../../../../shared/model/host-access.ts';
+import { usesHostAccess } from '../../../../shared/model/tasks/host-access.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import type { ContainerSpec } from '../../../../shared/wire/gen/specs.ts';
 import { FatalError } from '../../../../shared/host/tasks/errors.ts';

@@ -5,10 +5,10 @@
  * A task's random values depend only on the seed, its ID and the kind of draw, not on timing or the thread.
  */
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
-import { RUNTIME_PLUGIN } from '../../../../shared/model/plugins.ts';
-import { ARCHIVES_LABEL } from '../../../../shared/model/sent-archives.ts';
-import { HOST_ACCESS_LABEL, JOIN_LABEL } from '../../../../shared/model/host-access.ts';
-import { hostOfferPlugins } from '../../../../shared/model/host-offer.ts';
+import { RUNTIME_PLUGIN } from '../../../../shared/model/nodes/plugins.ts';
+import { ARCHIVES_LABEL } from '../../../../shared/model/data/sent-archives.ts';
+import { HOST_ACCESS_LABEL, JOIN_LABEL } from '../../../../shared/model/tasks/host-access.ts';
+import { hostOfferPlugins } from '../../../../shared/model/placement/host-offer.ts';
 import { millisOf } from '../../../../shared/model/time.ts';
 import { NodeDescription, TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { Agenda, Appointment } from '../../../../shared/kit/agenda.ts';

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { RecordedTask } from '../../../../shared/lanes/telemetry.ts';
-import { unpackLines } from '../../../../shared/model/stored-lines.ts';
+import { unpackLines } from '../../../../shared/model/monitoring/stored-lines.ts';
 import { timestampOf } from '../../../../shared/model/time.ts';
 import { SearchLogsRequest } from '../../../../shared/wire/gen/log_store.ts';
 import type { Init } from '../../../../shared/wire/runtime.ts';

@@ -1,7 +1,7 @@
 /** Decides when a gossip seed is needed, and which engines it connects a caller to. Pure. */
 import type { Node } from '../../../../../shared/wire/gen/objects.ts';
 import { NodeStatusState } from '../../../../../shared/wire/gen/types.ts';
-import { engineAddress } from '../../../../../shared/model/engines.ts';
+import { engineAddress } from '../../../../../shared/model/nodes/engines.ts';
 
 /** A Docker Engine node and its gossip address. */
 export type Engine = { readonly addr: string; readonly isReady: boolean };

@@ -1,5 +1,5 @@
 /** Decides which tasks to delete. */
-import { UNFIT_MESSAGE } from '../../../../../shared/model/unfit.ts';
+import { UNFIT_MESSAGE } from '../../../../../shared/model/tasks/unfit.ts';
 import { TaskState } from '../../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../../cluster/store/view.ts';
 

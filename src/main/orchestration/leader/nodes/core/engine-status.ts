@@ -4,8 +4,8 @@ import {
   isDiskFailurePlugin,
   isOutagePlugin,
   outageMessage,
-} from '../../../../../shared/model/engine-outage.ts';
-import { isGivenUp } from '../../../../../shared/model/node-status.ts';
+} from '../../../../../shared/model/nodes/engine-outage.ts';
+import { isGivenUp } from '../../../../../shared/model/nodes/node-status.ts';
 import type { Node } from '../../../../../shared/wire/gen/objects.ts';
 import { type NodeDescription, NodeStatusState } from '../../../../../shared/wire/gen/types.ts';
 

@@ -6,7 +6,7 @@
  */
 import type { Census } from './registry.ts';
 
-/** The messages of `shared/model/node-status.ts` name these times. */
+/** The messages of `shared/model/nodes/node-status.ts` name these times. */
 export const HOLDS = {
   /** How long tasks are kept while no node of the outage returns. */
   outageMs: 300_000,

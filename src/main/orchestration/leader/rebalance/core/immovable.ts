@@ -1,15 +1,18 @@
 /** Which services are never moved, by their spec and update status alone. */
-import { mayOverlap } from '../../../../../shared/model/data-sharing.ts';
+import { mayOverlap } from '../../../../../shared/model/data/data-sharing.ts';
 import {
   type DataUse,
   hostPathOf,
   isNamedVolume,
   specDataUses,
-} from '../../../../../shared/model/data.ts';
-import { mountsOf } from '../../../../../shared/model/docker-socket.ts';
-import { hostNeedsOf } from '../../../../../shared/model/host-needs.ts';
-import { preferenceOf } from '../../../../../shared/model/preferences.ts';
-import { REBALANCE_LABEL, rebalanceModeOf } from '../../../../../shared/model/rebalance.ts';
+} from '../../../../../shared/model/data/data.ts';
+import { mountsOf } from '../../../../../shared/model/tasks/docker-socket.ts';
+import { hostNeedsOf } from '../../../../../shared/model/placement/host-needs.ts';
+import { preferenceOf } from '../../../../../shared/model/placement/preferences.ts';
+import {
+  REBALANCE_LABEL,
+  rebalanceModeOf,
+} from '../../../../../shared/model/placement/rebalance.ts';
 import { isStopped } from '../../../../../shared/model/stopped.ts';
 import type { Service } from '../../../../../shared/wire/gen/objects.ts';
 import type { ServiceSpec } from '../../../../../shared/wire/gen/specs.ts';
@@ -17,7 +20,7 @@ import {
   RestartPolicyRestartCondition,
   UpdateStatusUpdateState,
 } from '../../../../../shared/wire/gen/types.ts';
-import { needsOneHost } from '../../../../../shared/model/data-groups.ts';
+import { needsOneHost } from '../../../../../shared/model/data/data-groups.ts';
 
 /** Why a service's tasks stay where they are. The codes are part of the API. */
 export type Hindrance = { readonly code: string; readonly reason: string };

@@ -12,14 +12,17 @@ import {
   matchesConstraints,
   parseConstraints,
   subjectLabel,
-} from '../../../../../shared/model/constraints.ts';
-import { refuses } from '../../../../../shared/model/host-offer.ts';
-import { hasPlatform, hasRuntime } from '../../../../../shared/model/node-fit.ts';
-import { canGetStoredImages } from '../../../../../shared/model/stored-images.ts';
-import { hasPlugin } from '../../../../../shared/model/plugins.ts';
-import { type Preference, preferenceOf } from '../../../../../shared/model/preferences.ts';
+} from '../../../../../shared/model/placement/constraints.ts';
+import { refuses } from '../../../../../shared/model/placement/host-offer.ts';
+import { hasPlatform, hasRuntime } from '../../../../../shared/model/nodes/node-fit.ts';
+import { canGetStoredImages } from '../../../../../shared/model/images/stored-images.ts';
+import { hasPlugin } from '../../../../../shared/model/nodes/plugins.ts';
+import {
+  type Preference,
+  preferenceOf,
+} from '../../../../../shared/model/placement/preferences.ts';
 import { add, type Host } from './host.ts';
-import { hasFullDisk } from '../../../../../shared/model/disk-space.ts';
+import { hasFullDisk } from '../../../../../shared/model/nodes/disk-space.ts';
 
 export type PlacedTask = { readonly id: string; readonly slot: number; readonly host: Host };
 

@@ -1,6 +1,6 @@
 /** How many tasks a service should have, and how many of a job's have completed. */
-import { RunSlots } from '../../../../../shared/model/run-outcome.ts';
-import { wasInterrupted } from '../../../../../shared/model/task-cause.ts';
+import { RunSlots } from '../../../../../shared/model/services/run-outcome.ts';
+import { wasInterrupted } from '../../../../../shared/model/tasks/task-cause.ts';
 import type { Service } from '../../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../../shared/wire/gen/types.ts';
 import type { TaskRow, View } from '../../../../cluster/store/view.ts';

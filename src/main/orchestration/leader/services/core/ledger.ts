@@ -2,7 +2,7 @@
  * An update's state for each slot that it affects. It is a cache that reconciling the slots
  * rebuilds, except for how long each ended task had run.
  */
-import { EXITED_WAITING_LABEL } from '../../../../../shared/model/task-cause.ts';
+import { EXITED_WAITING_LABEL } from '../../../../../shared/model/tasks/task-cause.ts';
 import { TaskState } from '../../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../../cluster/store/view.ts';
 import { endedByItself, hasFinished, isWanted, lastReportMs, neverRan } from './tasks.ts';

@@ -4,8 +4,8 @@
  * the monitor period. In every other case the new one is withdrawn, and the slot is as it was before.
  * A rebalance chooses the node, and a drain leaves that to the scheduler (SVC95).
  */
-import { MOVED_FROM_LABEL } from '../../../../../shared/model/rebalance.ts';
-import type { Succession } from '../../../../../shared/model/succession.ts';
+import { MOVED_FROM_LABEL } from '../../../../../shared/model/placement/rebalance.ts';
+import type { Succession } from '../../../../../shared/model/services/succession.ts';
 import type { Node } from '../../../../../shared/wire/gen/objects.ts';
 import { NodeStatusState, TaskState } from '../../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../../cluster/store/view.ts';

@@ -1,7 +1,7 @@
 /** Describes why a service's tasks must wait for a service that it depends on. */
 import type { Condition, Need } from '../../../../../shared/model/depends-on.ts';
 import type { Outcome } from './progress.ts';
-import { CAUSE_WORDS } from '../../../../../shared/model/task-cause.ts';
+import { CAUSE_WORDS } from '../../../../../shared/model/tasks/task-cause.ts';
 
 /** The state of the service that is depended on. */
 export type DependencyState =

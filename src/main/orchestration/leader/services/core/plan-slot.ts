@@ -3,8 +3,8 @@
  * from the slot's tasks, with no remembered state. Restarts, updates, rollbacks, drains and jobs
  * therefore share this code, and a new leader makes the same plan.
  */
-import { MOVE_FAILED } from '../../../../../shared/model/rebalance.ts';
-import type { Succession } from '../../../../../shared/model/succession.ts';
+import { MOVE_FAILED } from '../../../../../shared/model/placement/rebalance.ts';
+import type { Succession } from '../../../../../shared/model/services/succession.ts';
 import { durationOf, durationText, millisOf } from '../../../../../shared/model/time.ts';
 import type { Node } from '../../../../../shared/wire/gen/objects.ts';
 import { RestartPolicyRestartCondition, TaskState } from '../../../../../shared/wire/gen/types.ts';
@@ -26,9 +26,9 @@ import {
 } from './tasks.ts';
 import { isKeptUntilReplaced, isNeedlessReplacement } from './unreachable.ts';
 import { type SlotVolumes } from './volume-wait.ts';
-import { missingVolumeOf, taskCause } from '../../../../../shared/model/task-cause.ts';
-import { hasFullDisk } from '../../../../../shared/model/disk-space.ts';
-import { UNFIT_MESSAGE } from '../../../../../shared/model/unfit.ts';
+import { missingVolumeOf, taskCause } from '../../../../../shared/model/tasks/task-cause.ts';
+import { hasFullDisk } from '../../../../../shared/model/nodes/disk-space.ts';
+import { UNFIT_MESSAGE } from '../../../../../shared/model/tasks/unfit.ts';
 
 /** How long a task that could start waits for its predecessor to stop. */
 const TIMEOUT_MS = 60_000;

@@ -1,10 +1,10 @@
 /** The progress of a service's tasks, for its dependents. Accumulated over many turns. */
 import { hasComposeDefaults } from '../../../../../shared/model/compose-defaults.ts';
-import { supervisesFully } from '../../../../../shared/model/container-supervision.ts';
+import { supervisesFully } from '../../../../../shared/model/services/container-supervision.ts';
 import { hasHealthCheck } from '../../../../../shared/model/readiness.ts';
-import { runOutcome, RunSlots } from '../../../../../shared/model/run-outcome.ts';
-import { taskCause } from '../../../../../shared/model/task-cause.ts';
-import { isServing } from '../../../../../shared/model/task-condition.ts';
+import { runOutcome, RunSlots } from '../../../../../shared/model/services/run-outcome.ts';
+import { taskCause } from '../../../../../shared/model/tasks/task-cause.ts';
+import { isServing } from '../../../../../shared/model/tasks/task-condition.ts';
 import type { Node, Service } from '../../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../../cluster/store/view.ts';

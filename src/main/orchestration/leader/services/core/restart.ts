@@ -4,8 +4,8 @@ import { RestartPolicyRestartCondition, TaskState } from '../../../../../shared/
 import type { TaskRow } from '../../../../cluster/store/view.ts';
 import type { Rules } from './rules.ts';
 import { couldNotPrepare, endedByItself, lastReportMs, mayHaveStarted, neverRan } from './tasks.ts';
-import { wasInterrupted } from '../../../../../shared/model/task-cause.ts';
-import { isRun } from '../../../../../shared/model/runs.ts';
+import { wasInterrupted } from '../../../../../shared/model/tasks/task-cause.ts';
+import { isRun } from '../../../../../shared/model/services/runs.ts';
 
 export const RESTART = {
   /** Default delay between the end of a task and the start of the next. */

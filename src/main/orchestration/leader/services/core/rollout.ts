@@ -1,5 +1,5 @@
 /** Plans an update or rollback across a service's slots: which may begin, and when it ends. */
-import { rollbackCauseOf, withCause } from '../../../../../shared/model/rollback-cause.ts';
+import { rollbackCauseOf, withCause } from '../../../../../shared/model/services/rollback-cause.ts';
 import { durationMs } from '../../../../../shared/model/time.ts';
 import type { Service } from '../../../../../shared/wire/gen/objects.ts';
 import {

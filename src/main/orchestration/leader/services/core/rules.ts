@@ -1,8 +1,8 @@
 /** The rules for a service's slots, derived from its current spec. */
 import { hasComposeDefaults } from '../../../../../shared/model/compose-defaults.ts';
-import { constraintTest } from '../../../../../shared/model/constraints.ts';
-import { writesSharableData } from '../../../../../shared/model/data.ts';
-import { dirtyTest } from '../../../../../shared/model/dirty.ts';
+import { constraintTest } from '../../../../../shared/model/placement/constraints.ts';
+import { writesSharableData } from '../../../../../shared/model/data/data.ts';
+import { dirtyTest } from '../../../../../shared/model/services/dirty.ts';
 import { isStopped } from '../../../../../shared/model/stopped.ts';
 import { durationMs, millisOf } from '../../../../../shared/model/time.ts';
 import type { Node, Service } from '../../../../../shared/wire/gen/objects.ts';
@@ -13,8 +13,8 @@ import {
   UpdateStatusUpdateState,
 } from '../../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../../cluster/store/view.ts';
-import { MONITOR_MS, updateConfigOf } from '../../../../../shared/model/routed-updates.ts';
-import { isAbandoned } from '../../../../../shared/model/job-runs.ts';
+import { MONITOR_MS, updateConfigOf } from '../../../../../shared/model/services/routed-updates.ts';
+import { isAbandoned } from '../../../../../shared/model/services/job-runs.ts';
 
 const { UPDATING, PAUSED, ROLLBACK_STARTED, ROLLBACK_PAUSED } = UpdateStatusUpdateState;
 

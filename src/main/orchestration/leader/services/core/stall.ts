@@ -3,7 +3,7 @@ import type { Node } from '../../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../../cluster/store/view.ts';
 import { hasEnded, isDead, isWanted, lastReportMs, newestFirst, wasPlaced } from './tasks.ts';
-import { type TaskCause, taskCause } from '../../../../../shared/model/task-cause.ts';
+import { type TaskCause, taskCause } from '../../../../../shared/model/tasks/task-cause.ts';
 
 /** How long an update may be blocked before it is reported as stalled. */
 export const PROGRESS_DEADLINE_MS = 60_000;

@@ -1,6 +1,12 @@
 /** Chooses the slots to remove when a service is scaled down. */
-import { constraintSubject, matchesConstraints } from '../../../../../shared/model/constraints.ts';
-import { type Preference, preferenceOf } from '../../../../../shared/model/preferences.ts';
+import {
+  constraintSubject,
+  matchesConstraints,
+} from '../../../../../shared/model/placement/constraints.ts';
+import {
+  type Preference,
+  preferenceOf,
+} from '../../../../../shared/model/placement/preferences.ts';
 import type { Node, Service } from '../../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../../cluster/store/view.ts';

@@ -2,7 +2,7 @@
  * Finds a service's slots, and those that need reconciling. Tasks are visited over many turns; a
  * slot that changes meanwhile is reconciled separately.
  */
-import { isHeld } from '../../../../../shared/model/node-status.ts';
+import { isHeld } from '../../../../../shared/model/nodes/node-status.ts';
 import type { Node } from '../../../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../../../shared/wire/gen/specs.ts';
 import { TaskState } from '../../../../../shared/wire/gen/types.ts';

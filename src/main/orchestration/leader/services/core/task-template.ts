@@ -3,7 +3,7 @@ import {
   PENDING_MESSAGE,
   plainEndpointOf,
   wantsNothing,
-} from '../../../../../shared/model/allocation.ts';
+} from '../../../../../shared/model/networks/allocation.ts';
 import type { Cluster, Service, Task } from '../../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../../shared/wire/gen/types.ts';
 import type { Timestamp } from '../../../../../shared/wire/gen/well-known.ts';

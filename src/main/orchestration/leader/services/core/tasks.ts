@@ -1,6 +1,6 @@
 /** Predicates and accessors for stored tasks. */
-import { isGivenUp } from '../../../../../shared/model/node-status.ts';
-import { UNFIT_MESSAGE } from '../../../../../shared/model/unfit.ts';
+import { isGivenUp } from '../../../../../shared/model/nodes/node-status.ts';
+import { UNFIT_MESSAGE } from '../../../../../shared/model/tasks/unfit.ts';
 import type { Node } from '../../../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../../../shared/wire/gen/specs.ts';
 import {
@@ -9,7 +9,7 @@ import {
   TaskState,
 } from '../../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../../cluster/store/view.ts';
-import { wasInterrupted } from '../../../../../shared/model/task-cause.ts';
+import { wasInterrupted } from '../../../../../shared/model/tasks/task-cause.ts';
 
 /** Whether a task is meant to run, now or after a wait. */
 export const isWanted = (row: TaskRow): boolean => row.desiredState <= TaskState.COMPLETE;

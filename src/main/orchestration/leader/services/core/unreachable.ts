@@ -3,7 +3,7 @@
  * cannot be taken back, so the task is told to stop only once its replacement has a node. Until then the replacement
  * is desired READY, and it is withdrawn if the node returns first.
  */
-import { isUnresponsive } from '../../../../../shared/model/node-status.ts';
+import { isUnresponsive } from '../../../../../shared/model/nodes/node-status.ts';
 import type { Node } from '../../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../../cluster/store/view.ts';

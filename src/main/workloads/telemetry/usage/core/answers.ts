@@ -1,6 +1,6 @@
 /** Validates a node's usage reports. Each function throws for an implausible response. */
-import { OOM_KILLS } from '../../../../../shared/model/oom-kills.ts';
-import { STEP_BYTES } from '../../../../../shared/model/usage.ts';
+import { OOM_KILLS } from '../../../../../shared/model/nodes/oom-kills.ts';
+import { STEP_BYTES } from '../../../../../shared/model/monitoring/usage.ts';
 import type {
   CpuAndMemory,
   DiskUsage,

@@ -1,5 +1,9 @@
 /** Which series a history request selects, and which of them each node is asked for. */
-import { HOST_SERIES, latencySeries, requestSeries } from '../../../../../shared/model/usage.ts';
+import {
+  HOST_SERIES,
+  latencySeries,
+  requestSeries,
+} from '../../../../../shared/model/monitoring/usage.ts';
 import type { View } from '../../../../cluster/store/view.ts';
 import { selectNodes, type Selector, selectServices } from './selection.ts';
 

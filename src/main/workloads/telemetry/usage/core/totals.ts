@@ -3,7 +3,7 @@ import {
   latencySeries,
   requestSeries,
   type UsageWindow,
-} from '../../../../../shared/model/usage.ts';
+} from '../../../../../shared/model/monitoring/usage.ts';
 import type {
   RequestPoint,
   ServiceUsage,

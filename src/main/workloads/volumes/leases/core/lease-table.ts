@@ -1,6 +1,6 @@
 /** One node's leases: those that it holds as a volume's home, and those that it grants as a standby (LEASE1 to LEASE3). */
 import { durationMs } from '../../../../../shared/model/time.ts';
-import { leaseMsOf, type LeaseRequest } from '../../../../../shared/model/volume-failover.ts';
+import { leaseMsOf, type LeaseRequest } from '../../../../../shared/model/data/volume-failover.ts';
 import type {
   NodeLease,
   NodeLeases,

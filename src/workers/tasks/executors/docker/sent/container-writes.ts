@@ -9,7 +9,7 @@ import {
   parentOf,
 } from '../../../../../shared/host/file-archive.ts';
 import { ifExists } from '../../../../../shared/host/files.ts';
-import { ARCHIVE_LIMITS, STATE_DIRECTORY } from '../../../../../shared/model/sent-archives.ts';
+import { ARCHIVE_LIMITS, STATE_DIRECTORY } from '../../../../../shared/model/data/sent-archives.ts';
 import {
   ABSENT,
   addedAfter,

@@ -5,7 +5,7 @@ import { join, posix } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { type ArchiveEntry, parentOf } from '../../../../../shared/host/file-archive.ts';
 import { ifExists } from '../../../../../shared/host/files.ts';
-import type { Owner } from '../../../../../shared/model/sent-archives.ts';
+import type { Owner } from '../../../../../shared/model/data/sent-archives.ts';
 import { childrenOf } from './container-writes.ts';
 import { KEPT } from './manifest.ts';
 import { moveIn } from './move-in.ts';

@@ -9,7 +9,7 @@ import { join, posix } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { LIST_BYTES_MAX, type Outline } from '../../../../../shared/host/file-archive.ts';
 import { ifExists } from '../../../../../shared/host/files.ts';
-import { STATE_DIRECTORY } from '../../../../../shared/model/sent-archives.ts';
+import { STATE_DIRECTORY } from '../../../../../shared/model/data/sent-archives.ts';
 import { childrenOf } from './container-writes.ts';
 import {
   digestOf,

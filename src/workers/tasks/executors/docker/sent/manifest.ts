@@ -8,7 +8,7 @@ import {
   type Outline,
   packedMsOf,
 } from '../../../../../shared/host/file-archive.ts';
-import { type Owner, STATE_DIRECTORY } from '../../../../../shared/model/sent-archives.ts';
+import { type Owner, STATE_DIRECTORY } from '../../../../../shared/model/data/sent-archives.ts';
 
 /** The archive that a service's tasks last started with. */
 export type Sender = {

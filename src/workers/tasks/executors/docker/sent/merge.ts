@@ -14,7 +14,7 @@ import {
   parentOf,
 } from '../../../../../shared/host/file-archive.ts';
 import { ifExists } from '../../../../../shared/host/files.ts';
-import { DEFAULT_ORIGIN } from '../../../../../shared/model/sent-archives.ts';
+import { DEFAULT_ORIGIN } from '../../../../../shared/model/data/sent-archives.ts';
 import { childrenOf, contentAt } from './container-writes.ts';
 import type { FileWriter } from './file-writer.ts';
 import {

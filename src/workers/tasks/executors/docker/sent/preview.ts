@@ -2,8 +2,8 @@
 import type Docker from 'dockerode';
 import { call, ignoring } from '../../../../../shared/host/docker/calls.ts';
 import { isArchivePath, unpackArchive } from '../../../../../shared/host/file-archive.ts';
-import { localDataOf } from '../../../../../shared/model/pool.ts';
-import { DEFAULT_ORIGIN } from '../../../../../shared/model/sent-archives.ts';
+import { localDataOf } from '../../../../../shared/model/data/pool.ts';
+import { DEFAULT_ORIGIN } from '../../../../../shared/model/data/sent-archives.ts';
 import { type PlannedArchive, SentChanges } from '../../../../../shared/wire/gen/consequences.ts';
 import { SentVolume } from './sent-volume.ts';
 

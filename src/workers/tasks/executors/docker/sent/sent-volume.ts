@@ -10,7 +10,7 @@ import {
 } from '../../../../../shared/host/file-archive.ts';
 import { ifExists } from '../../../../../shared/host/files.ts';
 import { run } from '../../../../../shared/host/run.ts';
-import { DEFAULT_ORIGIN, type Owner } from '../../../../../shared/model/sent-archives.ts';
+import { DEFAULT_ORIGIN, type Owner } from '../../../../../shared/model/data/sent-archives.ts';
 import type { SentChanges } from '../../../../../shared/wire/gen/consequences.ts';
 import { ContainerWrites, withKnownIgnores } from './container-writes.ts';
 import { changeOwner, FileWriter } from './file-writer.ts';

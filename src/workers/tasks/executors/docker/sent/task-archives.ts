@@ -17,11 +17,11 @@ import {
   TemporaryError,
 } from '../../../../../shared/host/tasks/errors.ts';
 import { whyOf } from '../../../../../shared/kit/why.ts';
-import { isVolume } from '../../../../../shared/model/data.ts';
-import { cleanPath, mountsOf } from '../../../../../shared/model/docker-socket.ts';
-import { MOUNT_REPORT_LIMITS } from '../../../../../shared/model/node-data.ts';
-import { localDataOf } from '../../../../../shared/model/pool.ts';
-import { isRun } from '../../../../../shared/model/runs.ts';
+import { isVolume } from '../../../../../shared/model/data/data.ts';
+import { cleanPath, mountsOf } from '../../../../../shared/model/tasks/docker-socket.ts';
+import { MOUNT_REPORT_LIMITS } from '../../../../../shared/model/data/node-data.ts';
+import { localDataOf } from '../../../../../shared/model/data/pool.ts';
+import { isRun } from '../../../../../shared/model/services/runs.ts';
 import {
   archivesOf,
   DEFAULT_ORIGIN,
@@ -30,8 +30,8 @@ import {
   originOf,
   type Owner,
   UNPACKED_VOLUME_PREFIX,
-} from '../../../../../shared/model/sent-archives.ts';
-import type { PayloadSources } from '../../../../../shared/model/templates.ts';
+} from '../../../../../shared/model/data/sent-archives.ts';
+import type { PayloadSources } from '../../../../../shared/model/tasks/templates.ts';
 import { millisOf } from '../../../../../shared/model/time.ts';
 import { stackOf } from '../../../../../shared/stack/labels.ts';
 import type { Task } from '../../../../../shared/wire/gen/objects.ts';

@@ -1,0 +1,225 @@
+/** What every command that speaks to a manager has: its socket, its output, its errors. */
+import { Command, Flags, type Interfaces } from '@oclif/core';
+import type { Codec } from '../../../shared/wire/runtime.ts';
+import { withCluster } from '../connection.ts';
+import { forFlag } from '../flags/flag-map.ts';
+import { Places } from '../places.ts';
+import { expanded, formatOf } from '../present/format.ts';
+import { rowFields, titleFields } from '../present/list-fields.ts';
+import { type Json, messageJson, withoutEmpty } from '../../../shared/spec/message-json.ts';
+import { type Column, tableOf } from '../present/table.ts';
+import {
+  clusterName,
+  contextFlag,
+  type Given,
+  givenIn,
+  isReading,
+  requireLocal,
+  select,
+  type Selection,
+} from '../remote/selection.ts';
+import { type NameForm, ShortNames, type Word } from '../short-names.ts';
+import { processTerminal, type Terminal } from '../terminal/terminal.ts';
+
+export const socketFlag = {
+  socket: Flags.string({
+    char: 's',
+    description: 'Control socket of the node to connect to: a path, or ssh://[USER@]HOST[:PORT]',
+    default: () => Promise.resolve(new Places().socketThere),
+    env: 'SKEIN_SOCKET',
+    helpGroup: 'GLOBAL',
+  }),
+};
+
+const formatFlag = Flags.string({
+  description:
+    'Output format: table, json (one object per line), or a Go template as in Docker, e.g. "{{.ID}}"',
+  default: 'table',
+});
+
+/** For commands that list. */
+export const listFlags = {
+  format: formatFlag,
+  quiet: Flags.boolean({ char: 'q', description: 'Print only IDs' }),
+  filter: Flags.string({
+    char: 'f',
+    description: 'Filter the list by KEY=VALUE; repeatable',
+    multiple: true,
+    multipleNonGreedy: true,
+    default: [],
+    defaultHelp: async () => undefined,
+  }),
+  'no-trunc': Flags.boolean({ description: 'Do not truncate IDs' }),
+};
+
+/** For commands that show one thing. */
+export const inspectFlags = {
+  format: formatFlag,
+  pretty: Flags.boolean({
+    description:
+      'Accepted for compatibility with Docker; the default output is already human-readable',
+  }),
+};
+
+/** For those that have a layout of Docker's. */
+export const prettyFlags = {
+  ...inspectFlags,
+  pretty: Flags.boolean({ description: "Print a human-readable summary in Docker's layout" }),
+};
+
+export type ListFlags = {
+  readonly format: string;
+  readonly quiet: boolean;
+  readonly 'no-trunc': boolean;
+};
+
+export type Listing<Row> = {
+  readonly rows: readonly Row[];
+  readonly id: (row: Row) => string;
+  /** `short` gives an id as this list shows it. */
+  readonly columns: (short: (id: string) => string) => readonly Column<Row>[];
+  /** With typed fields. */
+  readonly json: (row: Row) => Json;
+};
+
+const SHORT_ID = 12;
+
+export abstract class OutputCommand extends Command {
+  terminal: Terminal = processTerminal();
+
+  protected print(line: string): void {
+    this.terminal.out(`${line}\n`);
+  }
+
+  /** A list as the flags want it. */
+  protected list<Row>(flags: ListFlags, { rows, id, columns, json }: Listing<Row>): void {
+    const short = (text: string): string => (flags['no-trunc'] ? text : text.slice(0, SHORT_ID));
+    const format = forFlag('format', () => formatOf(flags.format));
+    if (flags.quiet) for (const row of rows) this.print(id(row));
+    else if (format.kind === 'template') {
+      const shape = columns(short);
+      const records = rows.map((row) => rowFields(shape, row, json(row)));
+      this.terminal.out(expanded(format, records, titleFields(shape, records)));
+    } else if (format.kind === 'json') {
+      for (const row of rows) this.print(JSON.stringify(json(row)));
+    } else this.terminal.out(tableOf(rows, columns(short), this.terminal.columns));
+  }
+
+  /** One object, whole: as JSON on one line, or everything that is not empty, for people. */
+  protected async show<T>(
+    flags: { readonly format: string },
+    codec: Codec<T>,
+    object: T,
+    more?: Readonly<Record<string, Json>>,
+  ): Promise<void> {
+    const format = forFlag('format', () => formatOf(flags.format));
+    if (format.kind === 'template') {
+      const { dockerFields } = await import('../present/docker-fields.ts');
+      this.print(format.template.expand(dockerFields(codec, object)));
+    } else await this.showJson(flags, Object.assign({}, messageJson(codec, object), more));
+  }
+
+  protected async showJson(flags: { readonly format: string }, json: Json): Promise<void> {
+    if (flags.format === 'json') {
+      this.print(JSON.stringify(json));
+      return;
+    }
+    const { stringify } = await import('yaml');
+    this.terminal.out(stringify(withoutEmpty(json) ?? {}, { lineWidth: 0 }));
+  }
+}
+
+type Parsed = {
+  readonly args: Record<string, unknown>;
+  readonly flags: Record<string, unknown>;
+  readonly argv: unknown[];
+};
+
+function namingWords(
+  { args, flags, argv }: Parsed,
+  names: typeof ClientCommand.names,
+): readonly (Word & { readonly replace: (text: string) => void })[] {
+  return Object.entries(names).flatMap(([key, form]) => {
+    const [holder, name] = key.startsWith('--') ? [flags, key.slice(2)] : [args, key];
+    const value = key === '...' ? argv : holder[name];
+    if (typeof value === 'string')
+      return { form, text: value, replace: (text: string) => void (holder[name] = text) };
+    const list: unknown[] = Array.isArray(value) ? value : [];
+    return list.map((each, at) => ({
+      form,
+      text: String(each),
+      replace: (text: string) => void (list[at] = text),
+    }));
+  });
+}
+
+export abstract class ClientCommand extends OutputCommand {
+  static override baseFlags = { ...socketFlag, ...contextFlag };
+
+  /**
+   * The words that name objects, and so may be short names of the project in the current directory. `parse` replaces
+   * those. A key is the name of an argument, `...` for a list of arguments, or `--FLAG`.
+   */
+  static names: Readonly<Record<string, NameForm>> = {};
+
+  /**
+   * `cluster`: `parse` puts the selected cluster into `flags.socket`. `host`: the same, but a remote cluster is
+   * refused. `later`: the command selects the cluster itself, e.g. with `selectCluster` after it has read its files.
+   */
+  protected readonly scope: 'cluster' | 'host' | 'later' = 'cluster';
+
+  #given: Given = {};
+
+  protected override async parse<
+    F extends Record<string, unknown>,
+    B extends Record<string, unknown>,
+    A extends Record<string, unknown>,
+  >(
+    options?: Interfaces.Input<F, B, A>,
+    argv?: string[],
+  ): Promise<Interfaces.ParserOutput<F, B, A>> {
+    const parsed = await super.parse(options, argv);
+    this.#given = givenIn(parsed.raw);
+    if (this.scope === 'later') return parsed;
+    const socket =
+      this.scope === 'host'
+        ? await requireLocal(this.id ?? '', this.#given)
+        : await this.#expandNames(parsed);
+    return { ...parsed, flags: { ...parsed.flags, socket } };
+  }
+
+  /** Replaces the short names in place. Returns the socket of the cluster, which they can select. */
+  async #expandNames(parsed: Parsed): Promise<string> {
+    const words = namingWords(parsed, this.#names);
+    const short = await ShortNames.among(words, {}, this.terminal);
+    const context = await short.context({}, (ofFile) => this.selection(ofFile));
+    const { socket } = await this.selectCluster(context);
+    if (short.isEmpty) return socket;
+    const full = await withCluster(socket, (cluster) => short.expand(cluster));
+    for (const word of words) word.replace(full.get(word) ?? word.text);
+    return socket;
+  }
+
+  get #names(): typeof ClientCommand.names {
+    const { names = {} }: { readonly name: string; readonly names?: typeof ClientCommand.names } =
+      this.ctor;
+    return names;
+  }
+
+  protected selection(ofFile?: string): Promise<Selection> {
+    return select({ ...this.#given, ofFile });
+  }
+
+  /** Names a remote cluster on standard error, unless the command only reads. @param ofFile `x-skein.context` */
+  protected async selectCluster(ofFile?: string): Promise<Selection> {
+    const selection = await this.selection(ofFile);
+    const { addresses, context, source } = selection;
+    if (addresses.length > 0 && !isReading(this.id ?? '')) {
+      this.terminal.err(`Cluster: ${clusterName(selection)}\n`);
+    }
+    if (ofFile !== undefined && ofFile !== context && !source.startsWith('--')) {
+      this.terminal.err(`Warning: ${source} overrides the file's x-skein.context (${ofFile})\n`);
+    }
+    return selection;
+  }
+}

@@ -1,0 +1,63 @@
+/** Commands that take their stack from the Compose files of the current directory, or have flags that name other files. */
+import { ClientCommand } from './client-command.ts';
+import { CommandError, ExitCode } from '../command-error.ts';
+import { type Clients, withCluster } from '../connection.ts';
+import type { ProjectFlags } from '../project.ts';
+import type { Selection } from '../remote/selection.ts';
+import { readProject, ShortNames, type Word } from '../short-names.ts';
+
+type StackSelection = { readonly stack: string; readonly socket: string };
+
+export abstract class ProjectCommand extends ClientCommand {
+  protected override readonly scope: 'cluster' | 'later' = 'later';
+
+  /** The named stack, or that of the Compose files. Their `x-skein.context` applies only to their own stack. */
+  protected async selectStack(
+    flags: ProjectFlags,
+    name: string | undefined,
+  ): Promise<StackSelection> {
+    const project = await readProject(flags, this.terminal, name === undefined);
+    const stack = name ?? project?.stack;
+    if (stack === undefined) {
+      throw new CommandError(
+        "cannot find compose.yaml in the current directory; give the stack's name",
+        ExitCode.USAGE,
+      );
+    }
+    const isOwn = stack === project?.stack || flags['compose-file'] !== undefined;
+    return {
+      stack,
+      socket: (await this.selectCluster(isOwn ? project?.context : undefined)).socket,
+    };
+  }
+
+  /** Like `selectStack`, but with a name alone the command means the same in every directory. */
+  protected async selectListedStack(
+    flags: ProjectFlags,
+    name: string | undefined,
+  ): Promise<StackSelection> {
+    return name === undefined || flags['compose-file'] !== undefined
+      ? this.selectStack(flags, name)
+      : { socket: (await this.selectCluster()).socket, stack: name };
+  }
+
+  /** Connects, and calls `use` with the full names of these services or tasks. */
+  protected async withTargets<T>(
+    flags: ProjectFlags,
+    targets: readonly string[],
+    use: (cluster: Clients, names: readonly string[], selection: Selection) => Promise<T>,
+  ): Promise<T> {
+    const words = targets.map((text): Word => ({ form: 'service', text }));
+    const short = await ShortNames.among(words, flags, this.terminal);
+    const context = await short.context(flags, (ofFile) => this.selection(ofFile));
+    const selection = await this.selectCluster(context);
+    return withCluster(selection.socket, async (cluster) => {
+      const full = await short.expand(cluster);
+      return use(
+        cluster,
+        words.map((word) => full.get(word) ?? word.text),
+        selection,
+      );
+    });
+  }
+}

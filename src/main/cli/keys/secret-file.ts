@@ -1,0 +1,46 @@
+/** The one reader of files with passphrases, keys, tokens and credentials. */
+import { createReadStream } from 'node:fs';
+import { looseTextOf } from '../../../shared/kit/text-encoding.ts';
+import { whyOf } from '../../../shared/kit/why.ts';
+import { CommandError } from '../command-error.ts';
+import { CERTIFICATE_LIMITS } from '../../../shared/model/routes/https-settings.ts';
+
+/** Reads a file, or standard input for `-`. @throws CommandError that names the flag */
+export async function secretBytes(
+  flag: string,
+  path: string,
+  maxBytes = Infinity,
+): Promise<Buffer> {
+  const chunks: Buffer[] = [];
+  try {
+    let bytes = 0;
+    const stream: AsyncIterable<Buffer> = path === '-' ? process.stdin : createReadStream(path);
+    for await (const chunk of stream) {
+      bytes += chunk.length;
+      if (bytes > maxBytes) throw new Error(`it is larger than ${maxBytes} bytes`);
+      chunks.push(chunk);
+    }
+  } catch (error) {
+    throw new CommandError(`cannot read --${flag} ${path}: ${whyOf(error)}`);
+  }
+  return Buffer.concat(chunks);
+}
+
+/**
+ * The text without what editors and shells add: UTF-16, a byte order mark, CRLF, and white space at the end of a line
+ * or of the file. The start is kept, so that an error can name a line by its number.
+ */
+export const secretText = (bytes: Uint8Array): string =>
+  looseTextOf(bytes)
+    .split('\n')
+    .map((line) => line.trimEnd())
+    .join('\n')
+    .trimEnd();
+
+/** The `secretText` of a file that is no larger than a certificate chain may be. */
+export const secretFile = async (flag: string, path: string): Promise<string> =>
+  secretText(await secretBytes(flag, path, CERTIFICATE_LIMITS.fileBytes));
+
+/** The same with the final newline, which PEM has. */
+export const pemFile = async (flag: string, path: string): Promise<string> =>
+  (await secretFile(flag, path)).replace(/.$/, '$&\n');

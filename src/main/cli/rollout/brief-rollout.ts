@@ -1,0 +1,144 @@
+/** A rollout in a few lines: the start of each changed service, and for a failure its log and the next step. */
+import type { Failure } from '../../../shared/client/deploy/failures.ts';
+import type { Cluster } from '../../../shared/client/cluster.ts';
+import type { Judgement } from '../../../shared/client/rollout/convergence.ts';
+import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
+import { excerptOf, type LastLines, lastLines } from '../../../shared/client/logs/last-lines.ts';
+import type { RolloutEvent, RolloutTarget } from '../../../shared/client/rollout/rollout.ts';
+import { slotName } from '../../../shared/client/task-order.ts';
+import { printedLines } from '../../../shared/kit/message-lines.ts';
+import { labelledRoutes } from '../../../shared/model/routes/http-routes.ts';
+import { taskCause } from '../../../shared/model/tasks/task-cause.ts';
+import type { Task } from '../../../shared/wire/gen/objects.ts';
+import type { BriefTerminal } from '../brief-terminal.ts';
+import { hintLine, lastLinesText } from '../present/diagnoses.ts';
+import { namesText } from '../present/plan.ts';
+
+const STARTS_MAX = 5;
+const WAITS_SHOWN = 3;
+const ERRORS_MAX = 3;
+/** The lines of a failed deploy: in all, and after the log, for the next steps, a rollback and the errors. */
+const FAILURE_LINES = { all: 30, afterLog: 5 + ERRORS_MAX } as const;
+const LOG_LINES = { min: 6, max: 15 } as const;
+
+type Log = { readonly task: string; readonly output: LastLines; readonly isRunning: boolean };
+
+/** Services that are not ready come first, and one with a problem before the others. */
+const rank = ({ problem, ready, wanted, waitsFor = [] }: Judgement): number =>
+  ready >= wanted ? 3 : waitsFor.length > 0 ? 2 : problem === '' ? 1 : 0;
+
+export class BriefRollout {
+  readonly #terminal: BriefTerminal;
+  /** These three are by service name. */
+  readonly #waiting = new Map<string, Judgement>();
+  readonly #firstTasks = new Map<string, Task>();
+  readonly #logs = new Map<string, Log>();
+  /** The services whose failing health check has been printed. */
+  readonly #failingChecks = new Set<string>();
+
+  constructor(terminal: BriefTerminal) {
+    this.#terminal = terminal;
+  }
+
+  take(event: RolloutEvent): void {
+    const { name } = event.service;
+    if (event.type === 'task-failed') {
+      const { task, output, isRunning = false } = event;
+      this.#logs.set(name, { task: task.name, output, isRunning });
+    }
+    if (event.type === 'progress') {
+      this.#noteStart(event.service, event.progress);
+      this.#noteCheck(name, event.progress);
+    }
+    if (event.type === 'progress' && event.progress.outcome === 'waiting')
+      this.#waiting.set(name, event.progress);
+    else if (event.type !== 'task-failed') this.#waiting.delete(name);
+    this.#terminal.status(this.#statusText());
+  }
+
+  /**
+   * Prints what explains the first failure. Without one, a task may still have failed on the way.
+   *
+   * @param failures with the causes before their consequences
+   * @param hint the failure whose command is the next step; otherwise that is to list the tasks
+   */
+  async conclude(cluster: Cluster, failures: readonly Failure[], hint?: Failure): Promise<void> {
+    const terminal = this.#terminal;
+    if (terminal.hasFailed) return;
+    const names = failures.length > 0 ? failures.map(({ service }) => service.name) : undefined;
+    const logs = [...(names ?? this.#logs.keys())].flatMap((name) => this.#logs.get(name) ?? []);
+    const log = logs[0] ?? (await this.#runningLog(cluster, names?.[0] ?? ''));
+    if (log !== undefined) terminal.err(this.#logText(log));
+    const name = hint?.service.name ?? names?.[0];
+    if (name === undefined) return;
+    const command = hint?.diagnosis?.command ?? skeinCommand('service', 'ps', '--no-trunc', name);
+    terminal.err(hintLine(name, { command }));
+  }
+
+  #noteStart(
+    { name, acceptsRollback }: RolloutTarget,
+    { startedTask, isTaskKept }: Judgement,
+  ): void {
+    const { started, hasFailed } = this.#terminal;
+    if (startedTask === undefined || acceptsRollback === true || hasFailed) return;
+    this.#firstTasks.getOrInsert(name, startedTask);
+    if (started.has(name) || isTaskKept === true || this.#terminal.isQuiet) return;
+    // The service with the site often starts last.
+    const isRouted = labelledRoutes(startedTask.serviceAnnotations.labels).length > 0;
+    const isSite = isRouted && !started.values().some((each) => each.isRouted);
+    started.set(name, { isRouted });
+    if (started.size > STARTS_MAX && !isSite) return;
+    const more = started.size === STARTS_MAX ? ' (later starts are not listed)' : '';
+    this.#terminal.err(printedLines([`${slotName(startedTask)}: starting${more}`]));
+  }
+
+  /** The start timeout may keep the deploy waiting for minutes. */
+  #noteCheck(name: string, { transitions }: Judgement): void {
+    const found = transitions.find(({ error }) => taskCause({ err: error }) === 'health-wait');
+    const printed = this.#failingChecks;
+    if (found === undefined || this.#terminal.isQuiet || this.#terminal.hasFailed) return;
+    if (printed.has(name) || printed.size >= ERRORS_MAX) return;
+    printed.add(name);
+    this.#terminal.err(printedLines([`${found.task}: ${found.error}`]));
+  }
+
+  #statusText(): string {
+    const waiting = [...this.#waiting].toSorted(([, a], [, b]) => rank(a) - rank(b));
+    const [first] = waiting;
+    if (first === undefined) return 'Checking the services';
+    const counts = waiting.map(([name, { ready, wanted }]) => `${name} (${ready}/${wanted} ready)`);
+    const { problem } = first[1];
+    return `Waiting for ${namesText(counts, WAITS_SHOWN)}${problem === '' ? '' : `: ${problem}`}`;
+  }
+
+  /** A release that answers with errors, or never becomes healthy, has no failed task. */
+  async #runningLog(cluster: Cluster, service: string): Promise<Log | undefined> {
+    const task = this.#firstTasks.get(service);
+    if (task === undefined) return undefined;
+    return { task: slotName(task), output: await lastLines(cluster, task.id), isRunning: true };
+  }
+
+  #logText({ task, output, isRunning }: Log): string {
+    const left = FAILURE_LINES.all - FAILURE_LINES.afterLog - this.#terminal.printed - 1;
+    const room = Math.min(LOG_LINES.max, Math.max(LOG_LINES.min, left));
+    // Two earlier lines that look like the cause, each with a gap after it.
+    const lines =
+      output.lines.length <= room
+        ? output.lines
+        : excerptOf(output.lines, { end: room - 4, causes: 1 });
+    return lastLinesText(task, { ...output, lines }, isRunning);
+  }
+}
+
+/** The error lines of these failures, of which only the first few are spelled out. */
+export function briefErrorLines(
+  lines: readonly string[],
+  services: readonly RolloutTarget[],
+): readonly string[] {
+  if (services.length <= ERRORS_MAX) return lines;
+  const others = services.slice(ERRORS_MAX - 1).map(({ name }) => name);
+  return [
+    ...lines.slice(0, ERRORS_MAX - 1),
+    `${others.length} more services are not up to date: ${namesText(others)}`,
+  ];
+}

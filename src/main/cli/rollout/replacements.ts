@@ -1,0 +1,79 @@
+/** Follows the tasks that replace the replicas of a drained node (SVC95). */
+import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
+import { firstAwaited, taskCause } from '../../../shared/model/tasks/task-cause.ts';
+import { isServing, isUp } from '../../../shared/model/tasks/task-condition.ts';
+import { millisOf } from '../../../shared/model/time.ts';
+import type { Task } from '../../../shared/wire/gen/objects.ts';
+import { TaskState } from '../../../shared/wire/gen/types.ts';
+
+/** How long the wait lasts after the last task was seen starting, and in all. */
+const WAIT_MS = { blocked: 3000, total: 600_000 } as const;
+const FAILURES_MAX = 3;
+
+type Unready = { readonly name: string; readonly cause: string; readonly isBlocked: boolean };
+
+const slotOf = ({ serviceId, slot }: Task): string => `${serviceId}.${slot}`;
+
+/** @param tasks of the old task's slot */
+function unreadyAfter(old: Task, tasks: readonly Task[]): Unready[] {
+  const { name } = old.serviceAnnotations;
+  const next = tasks.find(({ desiredState }) => desiredState <= TaskState.RUNNING);
+  if (next !== undefined && isServing(next, undefined)) return [];
+  const failed = tasks.filter(
+    ({ meta, status, specVersion }) =>
+      (status.state === TaskState.FAILED || status.state === TaskState.REJECTED) &&
+      specVersion?.index === (next ?? old).specVersion?.index &&
+      millisOf(meta.createdAt) > millisOf(old.meta.createdAt),
+  );
+  if (next === undefined || failed.length >= FAILURES_MAX)
+    return failed.slice(-1).map(({ status }) => ({ name, cause: status.err, isBlocked: true }));
+  const { status } = next;
+  const hasNoNode = status.state < TaskState.ASSIGNED && status.err !== '';
+  const code = taskCause(status);
+  // The drain reports data that stays behind separately.
+  if (hasNoNode && (code === 'volume-wait' || code === 'directory-wait')) return [];
+  const isBlocked =
+    hasNoNode || status.state > TaskState.RUNNING || firstAwaited(status) !== undefined;
+  return [{ name, cause: status.err || 'it is still starting', isBlocked }];
+}
+
+export class Replacements {
+  readonly serviceIds: readonly string[];
+  readonly #replicas: readonly Task[];
+  #unready: readonly Unready[] = [];
+  #sinceMs: number | undefined;
+  #startingAtMs: number | undefined;
+
+  /** @param tasks those of the node, before the drain */
+  constructor(tasks: readonly Task[]) {
+    this.#replicas = tasks.filter(
+      (task) => task.slot > 0 && task.jobIteration === undefined && isUp(task, undefined),
+    );
+    this.serviceIds = [...new Set(this.#replicas.map(({ serviceId }) => serviceId))];
+  }
+
+  /** Returns whether the wait is over. @param tasks of `serviceIds` */
+  observe(tasks: readonly Task[], nowMs: number): boolean {
+    const slots = Map.groupBy(tasks, slotOf);
+    this.#unready = this.#replicas.flatMap((old) =>
+      unreadyAfter(old, slots.get(slotOf(old)) ?? []),
+    );
+    this.#sinceMs ??= nowMs;
+    if (this.#unready.some(({ isBlocked }) => !isBlocked)) this.#startingAtMs = nowMs;
+    return (
+      this.#unready.length === 0 ||
+      nowMs - (this.#startingAtMs ?? this.#sinceMs) >= WAIT_MS.blocked ||
+      nowMs - this.#sinceMs >= WAIT_MS.total
+    );
+  }
+
+  get warnings(): string[] {
+    const causes = new Map(this.#unready.map(({ name, cause }) => [name, cause]));
+    return Array.from(
+      causes,
+      ([name, cause]) =>
+        `the drain has stopped a task of service ${name}, and its replacement is not ready: ${cause}. ` +
+        `To follow it: ${skeinCommand('service', 'ps', name)}`,
+    );
+  }
+}

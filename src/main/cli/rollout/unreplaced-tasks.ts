@@ -1,0 +1,24 @@
+/** Warnings about the tasks that a drain stops and that nothing replaces (SVC1). */
+import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
+import { isRun } from '../../../shared/model/services/runs.ts';
+import type { Task } from '../../../shared/wire/gen/objects.ts';
+import { RestartPolicyRestartCondition, TaskState } from '../../../shared/wire/gen/types.ts';
+
+function noteOf({ spec, status, desiredState, slot, serviceAnnotations }: Task): string[] {
+  if (spec.restart?.condition !== RestartPolicyRestartCondition.NONE) return [];
+  if (status.state < TaskState.ASSIGNED || status.state > TaskState.RUNNING) return [];
+  const { name } = serviceAnnotations;
+  const isJob = desiredState === TaskState.COMPLETE;
+  const isReplica = desiredState === TaskState.RUNNING && slot > 0;
+  if (!isJob && !isReplica) return [];
+  if (isRun(serviceAnnotations)) return [`the drain interrupts the one-off task ${name}`];
+  return [
+    `the drain stops a task of ${isJob ? 'job' : 'service'} ${name}, which is not replaced because its ` +
+      `restart condition is none. To run all of its tasks again: ${skeinCommand('service', 'restart', name)}`,
+  ];
+}
+
+/** @param tasks those of the node, before the drain */
+export const unreplacedNotes = (tasks: readonly Task[]): string[] => [
+  ...new Set(tasks.flatMap(noteOf)),
+];

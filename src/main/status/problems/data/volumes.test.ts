@@ -1,0 +1,231 @@
+/** The problems and the metrics of volumes, in virtual time. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { timestampOf } from '../../../../shared/model/time.ts';
+import { CANCELED } from '../../../../shared/model/data/volume-moves.ts';
+import { StoredBackupTarget } from '../../../../shared/wire/gen/backups.ts';
+import { Node, Service } from '../../../../shared/wire/gen/objects.ts';
+import { NodeSpecAvailability } from '../../../../shared/wire/gen/specs.ts';
+import { NodeStatusState } from '../../../../shared/wire/gen/types.ts';
+import {
+  VolumeMode,
+  VolumeOperationCause,
+  VolumeOperationKind,
+  VolumeOperationStep,
+  VolumeRecord,
+  VolumeRecordState,
+  VolumeSettings,
+} from '../../../../shared/wire/gen/volume_records.ts';
+import { NamedVolume } from '../../../../shared/wire/gen/volumes.ts';
+import type { Init } from '../../../../shared/wire/runtime.ts';
+import { putTarget } from '../../../workloads/volumes/backups/stored.ts';
+import { LeaderLab } from '../../../orchestration/leader/testing/lab.ts';
+import { Samples } from '../../metrics/families.ts';
+import { addVolumes } from '../../metrics/volume-series.ts';
+import { changeBackupState } from '../../../workloads/volumes/backup-state.ts';
+import { updatePolicy, volumeRecords } from '../../../workloads/volumes/stored.ts';
+import { VolumeProblems } from './volumes.ts';
+import { labContext } from '../testing/context.ts';
+import { silentLog } from '../../../log.ts';
+import { TrackedSource } from '../tracked-source.ts';
+
+const HOME = { nodeId: 'a', hostname: 'a' };
+
+class Lab extends LeaderLab {
+  readonly source = new VolumeProblems(labContext(this));
+  readonly #base = {
+    name: 'shop_db',
+    source: 'shop_db',
+    mode: VolumeMode.FOLLOW,
+    state: VolumeRecordState.BOUND,
+    home: HOME,
+    since: this.now,
+    users: [{ service: 'db' }],
+  };
+
+  get now() {
+    return timestampOf(this.env.nowMs());
+  }
+
+  async begin(): Promise<this> {
+    this.store.watch(({ changes }) => this.source.onChanges(changes));
+    const annotations = { name: 'db', labels: { 'com.docker.stack.namespace': 'shop' } };
+    await this.write((tx) => {
+      const status = { state: NodeStatusState.READY };
+      tx.nodes.create(Node.create({ id: 'a', status, description: { hostname: 'a' } }));
+      tx.services.create(Service.create({ id: 'db', spec: { annotations } }));
+      volumeRecords.create(tx, 'v', VolumeRecord.create(this.#base));
+    });
+    return this;
+  }
+
+  record(fields: Init<VolumeRecord>): Promise<void> {
+    const record = VolumeRecord.create({ ...this.#base, ...fields });
+    return this.write((tx) => volumeRecords.update(tx, 'v', record));
+  }
+
+  settings(init: Init<VolumeSettings>): Promise<void> {
+    const settings = VolumeSettings.create(init);
+    return this.write((tx) => updatePolicy(tx, 'shop_db', { settings }, this.env.newId));
+  }
+
+  backups(fields: ReturnType<Parameters<typeof changeBackupState>[2]>): Promise<void> {
+    return this.write((tx) =>
+      changeBackupState(tx, volumeRecords.get(tx, 'v') ?? assert.fail(), () => fields),
+    );
+  }
+
+  /** The problems after so many minutes, without their times of day. */
+  async after(minutes: number): Promise<string[]> {
+    await this.pass(minutes * 60_000);
+    return this.source
+      .read()
+      .found.map(({ code, reason }) => `${code}: ${reason.replace(/[\d-]+ [\d:]+ UTC/g, 'TIME')}`);
+  }
+
+  metrics(stack: string, listed: readonly NamedVolume[] = []): unknown[] {
+    const samples = new Samples();
+    this.store.view((view) => addVolumes(samples, view, stack, listed));
+    return samples.families().map(({ name, samples: own }) => [name, ...own]);
+  }
+}
+
+test('[VMOV9] the advice to fail over says that the copy is from before a restore', async () => {
+  const lab = await new Lab().begin();
+  await lab.record({
+    state: VolumeRecordState.MISSING,
+    epoch: 2,
+    standbys: [{ place: { nodeId: 'b' }, directory: 'c', epoch: 1 }],
+    outcome: { kind: VolumeOperationKind.RESTORE, at: timestampOf(1000) },
+    failoverObstacle: { error: 'no fence' },
+  });
+  assert.match((await lab.after(1)).join(), /no fence\. A failover undoes the restore of shop_db/);
+});
+
+test('[PRB14] a backup that has failed or is overdue', async () => {
+  const lab = await new Lab().begin();
+  const target = StoredBackupTarget.create({ target: { name: 's3' } });
+  await lab.write((tx) => putTarget(tx, { ...target, secretId: 's' }));
+  await lab.settings({ backup: { to: 's3', schedule: '@daily' } });
+  await lab.backups({ dueAt: lab.now });
+  assert.deepEqual(await lab.after(59), []);
+  const overdue = 'backup-overdue: a backup was due at TIME; there is no backup yet';
+  assert.deepEqual(await lab.after(2), [overdue]);
+  await lab.backups({ failure: { error: 'disk full', since: lab.now, at: lab.now, count: 2 } });
+  assert.deepEqual(await lab.after(0), ['backup-failed: disk full (2 failures in a row)', overdue]);
+  const { kind, name, stack, command } = lab.source.read().found[0] ?? assert.fail();
+  assert.deepEqual(
+    [kind, name, stack, command],
+    ['volume', 'shop_db', 'shop', 'skein backup create shop_db'],
+  );
+  assert.deepEqual(lab.metrics(''), []);
+
+  await lab.backups({ failure: undefined, dueAt: undefined, lastAt: timestampOf(5000) });
+  assert.deepEqual(await lab.after(0), []);
+  const sample = { labelValues: ['shop_db', 'shop', 'a'], value: 5 };
+  assert.deepEqual(lab.metrics('shop'), [['skein_volume_backup_timestamp_seconds', sample]]);
+  assert.deepEqual(lab.metrics('blog'), []);
+});
+
+test('[PRB14] a standby copy that has failed or is overdue', async () => {
+  const lab = await new Lab().begin();
+  assert.deepEqual(await lab.after(1000), []);
+  await lab.settings({ copies: { count: 1, every: { seconds: 600 } } });
+  assert.deepEqual(await lab.after(24), []);
+  assert.deepEqual(await lab.after(2), ['copy-overdue: there is no standby copy yet']);
+  const standbys = [{ directory: 'd', capturedAt: lab.now }];
+  await lab.record({ standbys, copyFailure: { error: 'no space', since: lab.now, count: 1 } });
+  assert.deepEqual(await lab.after(24), ['copy-failed: no space']);
+  assert.match(JSON.stringify(lab.metrics('')), /skein_volume_copy_timestamp_seconds/);
+  await lab.record({ standbys });
+  assert.deepEqual(await lab.after(2), ['copy-overdue: the last standby copy is from TIME']);
+  await lab.settings({});
+  assert.deepEqual(await lab.after(0), []);
+});
+
+test('[VND15] the metrics have the mirror, the pause and the bytes written a day', async () => {
+  const lab = await new Lab().begin();
+  const captures = { mirrorBytes: 7, copies: { pause: { seconds: 4 }, dailyBytes: 9 } };
+  const listed = NamedVolume.create({ id: 'v', settings: { copies: { count: 1 } }, captures });
+  const text = JSON.stringify(lab.metrics('', [listed]));
+  assert.match(text, /mirror_bytes[^[]*\[[^\]]*\][^\]]*"value":7/);
+  assert.match(text, /capture_pause_seconds.*"copy".*"value":4.*capture_daily_bytes.*"value":9/);
+});
+
+test('[PRB15] a move that is stuck or has failed', async () => {
+  const lab = await new Lab().begin();
+  const moving = (step: VolumeOperationStep) =>
+    lab.record({ operation: { step, stepAt: lab.now, from: HOME, target: { hostname: 'b' } } });
+  await moving(VolumeOperationStep.COPYING);
+  assert.deepEqual(await lab.after(600), []);
+  await moving(VolumeOperationStep.STOPPING);
+  assert.deepEqual(await lab.after(4), []);
+  assert.deepEqual(await lab.after(2), ['move-stuck: moving from a to b: stopping its tasks']);
+
+  await lab.record({ outcome: { at: lab.now, error: CANCELED } });
+  assert.deepEqual(await lab.after(0), []);
+  const failed = ['move-failed: cannot move the volume: no space'];
+  await lab.record({ outcome: { at: lab.now, error: 'no space' } });
+  assert.deepEqual(await lab.after(59), failed);
+  assert.deepEqual(await lab.after(2), []);
+
+  const becomes = (availability: NodeSpecAvailability) =>
+    lab.write((tx) => {
+      const node = tx.nodes.get('a') ?? assert.fail();
+      tx.nodes.update({ ...node, spec: { ...node.spec, availability } });
+    });
+  await becomes(NodeSpecAvailability.DRAIN);
+  const cause = VolumeOperationCause.DRAIN;
+  await lab.record({ outcome: { at: lab.now, error: 'no space', cause, gaveUp: true } });
+  assert.deepEqual(await lab.after(600), failed);
+  await becomes(NodeSpecAvailability.ACTIVE);
+  assert.deepEqual(await lab.after(0), []);
+});
+
+test('[VAPI19] [VAPI21] a volume whose node may not have the newest data is a problem that names the fix', async () => {
+  const lab = await new Lab().begin();
+  const other = { nodeId: 'b', hostname: 'b' };
+  const listed = async (fields: Init<VolumeRecord>): Promise<string> => {
+    await lab.record(fields);
+    await lab.pass(1000);
+    return lab.source
+      .read()
+      .found.map(({ code, command, reason }) => `${code} (${command}) ${reason}`)
+      .join();
+  };
+  assert.match(
+    await listed({ unconfirmed: { awaited: [other], holders: [{ nodeId: 'a', hostname: 'a' }] } }),
+    /^volume-unconfirmed \(skein volume confirm shop_db\) .*node b may have newer data/,
+  );
+  assert.match(
+    await listed({ home: other, unconfirmed: { awaited: [other] } }),
+    /^volume-unconfirmed \(skein backup restore --lost\)/,
+  );
+  assert.match(
+    await listed({ leftBehind: true, formerHomes: [other] }),
+    /^volume-diverged .*without the data, which is on node b/,
+  );
+  assert.match(
+    await listed({ superseded: other }),
+    /^volume-diverged .*node a has newer data than node b/,
+  );
+  assert.equal(await listed({}), '');
+});
+
+test('[LEASE9] each automatic failover is a problem with a key of its own, for a day', async () => {
+  const lab = await new Lab().begin();
+  const tracked = new TrackedSource(
+    lab.source,
+    { ...labContext(lab), log: silentLog },
+    () => undefined,
+  );
+  const keys = new Set<string>();
+  for (let failover = 0; failover < 2; failover += 1) {
+    await lab.record({ failedOver: { to: HOME, at: lab.now, dataAt: lab.now } });
+    assert.match((await lab.after(23 * 60)).join(), /^failed-over: /);
+    await tracked.refresh();
+    for (const { key } of tracked.problems) keys.add(key);
+  }
+  assert.equal(keys.size, 2);
+  assert.deepEqual(await lab.after(61), []);
+});

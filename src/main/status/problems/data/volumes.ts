@@ -1,0 +1,305 @@
+/** Backups and standby copies that have failed or are overdue, and moves that have failed or are stuck. */
+import { skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
+import { DEFAULT_DRILL_TIMEOUT_MS } from '../../../../shared/model/backups/backups.ts';
+import { engineOutageOf } from '../../../../shared/model/nodes/engine-outage.ts';
+import { failoverReport } from '../../../../shared/model/data/failover-mismatch.ts';
+import { isRestarting, NODE_MESSAGE } from '../../../../shared/model/nodes/node-status.ts';
+import { durationMs, millisOf } from '../../../../shared/model/time.ts';
+import {
+  CANCELED,
+  fallbacksOf,
+  longStopText,
+  newestCopyOf,
+  operationText,
+  operationVerb,
+  pendingFailoverText,
+  undoWarning,
+} from '../../../../shared/model/data/volume-moves.ts';
+import {
+  divergedDoubt,
+  doubtText,
+  unconfirmedDoubt,
+} from '../../../../shared/model/data/volume-place.ts';
+import {
+  type VolumeFailure,
+  VolumeOperationCause,
+  VolumeOperationStep,
+  type VolumeRecord,
+  VolumeRecordState,
+} from '../../../../shared/wire/gen/volume_records.ts';
+import { isReadOnly } from '../../../workloads/volumes/backups/hold.ts';
+import { backupCommand } from '../../../workloads/volumes/backups/members.ts';
+import { targetNamed } from '../../../workloads/volumes/backups/stored.ts';
+import { haltProgressOf } from '../../../workloads/volumes/moves/stack-halt.ts';
+import type { Stored } from '../../../cluster/store/record-kind.ts';
+import type { Change } from '../../../cluster/store/transaction.ts';
+import type { View } from '../../../cluster/store/view.ts';
+import {
+  awaitsAfterRestore,
+  backupHealthOf,
+  drillHealthOf,
+} from '../../../workloads/volumes/backup-state.ts';
+import { causeToMove, isLost } from '../../../workloads/volumes/moves/wishes.ts';
+import { settingsOf, volumeRecords } from '../../../workloads/volumes/stored.ts';
+import { configuredMs } from '../../../workloads/volumes/untracked.ts';
+import type { StoreContext } from '../context.ts';
+import { protectionProblems, stackOfServices } from './protections.ts';
+import type { Found, ProblemSource, SourceReport } from '../source.ts';
+import {
+  checkText,
+  isFailing,
+  openChecksOf,
+  recentFailoverOf,
+} from '../../../../shared/model/data/volume-failover.ts';
+import { knownVolumes } from '../../../workloads/volumes/known-volumes.ts';
+
+/** In addition to two intervals, for a copy that takes longer than a short interval. */
+const COPY_GRACE_MS = 5 * 60_000;
+/** In addition to its timeout, because scheduled drills run one at a time. */
+const DRILL_GRACE_MS = 6 * 3_600_000;
+/** A fence is usually confirmed within seconds of the first copy. */
+const UNREADY_MS = 60_000;
+const UNUSABLE_MS = 15_000;
+/** Longer than an upgrade, and shorter than the shortest lease. */
+const STOPPED_MS = 15_000;
+const STUCK_MS = 5 * 60_000;
+const FAILED_MOVE_MS = 3_600_000;
+/** For the problems that time alone opens or closes. */
+const REREAD_MS = 5000;
+
+type Volume = Stored<VolumeRecord>;
+type Finding = Pick<Found, 'code' | 'reason' | 'command' | 'occurrence'> & {
+  readonly sinceMs: number;
+};
+
+/** Not an age, which would change the problem at every read. */
+const minuteText = (ms: number): string =>
+  `${new Date(ms).toISOString().slice(0, 16).replace('T', ' ')} UTC`;
+
+const lastText = (what: string, ms: number | undefined): string =>
+  ms === undefined ? `there is no ${what} yet` : `the last ${what} is from ${minuteText(ms)}`;
+
+const failureText = ({ error, count }: VolumeFailure): string =>
+  count > 1 ? `${error} (${count} failures in a row)` : error;
+
+function* ofBackups(view: View, volume: Volume, nowMs: number): Iterable<Finding> {
+  const health = backupHealthOf(view, volume);
+  if (health === undefined) return;
+  const { failure, dueMs, overdueMs = Infinity, lastSuccessMs } = health;
+  const command = backupCommand(view, volume);
+  if (failure !== undefined) {
+    const sinceMs = millisOf(failure.since);
+    yield { code: 'backup-failed', sinceMs, reason: failureText(failure), command };
+  }
+  // These have problems of their own, which "backup create" would not solve.
+  const target = targetNamed(view, health.target);
+  if ((target && isReadOnly(view, target)) || awaitsAfterRestore(view, volume)) return;
+  if (dueMs !== undefined && nowMs >= overdueMs) {
+    const reason = `a backup was due at ${minuteText(dueMs)}; ${lastText('backup', lastSuccessMs)}`;
+    yield { code: 'backup-overdue', sinceMs: overdueMs, reason, command };
+  }
+}
+
+function* ofDrills(view: View, volume: Volume, nowMs: number): Iterable<Finding> {
+  const { proof, failure, dueAt } = drillHealthOf(view, volume);
+  const command = skeinCommand('backup', 'drill', volume.value.name);
+  const timeout = settingsOf(view, volume.value)?.backup?.drill?.timeout;
+  const overdueMs =
+    millisOf(dueAt) + durationMs(timeout, DEFAULT_DRILL_TIMEOUT_MS) + DRILL_GRACE_MS;
+  if (failure !== undefined) {
+    const reason = `its restore drill has failed: ${failureText(failure)}`;
+    yield { code: 'drill-failed', sinceMs: millisOf(failure.since), reason, command };
+  } else if (dueAt !== undefined && nowMs >= overdueMs) {
+    const last = lastText('proven restore', proof && millisOf(proof.at));
+    const reason = `a restore drill was due at ${minuteText(millisOf(dueAt))}; ${last}`;
+    yield { code: 'drill-overdue', sinceMs: overdueMs, reason, command };
+  }
+}
+
+function* ofCopies(view: View, { value: record }: Volume, nowMs: number): Iterable<Finding> {
+  const copies = settingsOf(view, record)?.copies;
+  if (copies === undefined || copies.count === 0 || record.state === VolumeRecordState.NEW) return;
+  const { name, copyFailure: failure } = record;
+  const command = skeinCommand('volume', 'inspect', name);
+  if (failure !== undefined) {
+    const sinceMs = millisOf(failure.since);
+    yield { code: 'copy-failed', sinceMs, reason: failureText(failure), command };
+  }
+  const capturedAt = newestCopyOf(record)?.capturedAt;
+  const lastMs = capturedAt && millisOf(capturedAt);
+  const fromMs = Math.max(millisOf(record.since), lastMs ?? configuredMs(view, record));
+  const sinceMs = fromMs + 2 * durationMs(copies.every) + COPY_GRACE_MS;
+  if (nowMs >= sinceMs) {
+    yield { code: 'copy-overdue', sinceMs, reason: lastText('standby copy', lastMs), command };
+  }
+}
+
+/** A service that is deployed again, or a restart of Docker, fails a check for a moment. */
+function* ofStandbys(_view: View, { value: record }: Volume, nowMs: number): Iterable<Finding> {
+  const failed = openChecksOf(record).filter((check) => isFailing(check, nowMs, UNUSABLE_MS));
+  if (failed.length === 0) return;
+  yield {
+    code: 'standby-unusable',
+    sinceMs: Math.min(...failed.map(({ since }) => millisOf(since))),
+    reason: `its tasks could not start on its standby: ${failed.map(checkText).join('; ')}`,
+    command: skeinCommand('volume', 'inspect', record.name),
+  };
+}
+
+/** After a deploy, a standby gets time to pull the new image. */
+const isPulling = (record: VolumeRecord, nowMs: number): boolean =>
+  openChecksOf(record).some((check) => !isFailing(check, nowMs));
+
+function* ofFailover(view: View, { value: record }: Volume, nowMs: number): Iterable<Finding> {
+  const { name, failoverObstacle: obstacle, operation } = record;
+  const done = recentFailoverOf(record, nowMs);
+  if (done !== undefined) {
+    const command = skeinCommand('volume', 'confirm', name);
+    yield {
+      code: 'failed-over',
+      occurrence: millisOf(done.at),
+      sinceMs: millisOf(done.at),
+      reason: failoverReport(record, done, knownVolumes(view)),
+      command,
+    };
+  }
+  if (obstacle === undefined || operation?.error === '') return;
+  const sinceMs = millisOf(obstacle.since);
+  if (isLost(view, record)) {
+    const warning = undoWarning(record);
+    const reason = `it does not fail over automatically: ${obstacle.error}${warning && `. ${warning}`}`;
+    yield {
+      code: 'failover-blocked',
+      sinceMs,
+      reason,
+      command: skeinCommand('volume', 'failover', name),
+    };
+  } else if (nowMs >= sinceMs + UNREADY_MS && !isPulling(record, nowMs)) {
+    const reason = `it would not fail over automatically: ${obstacle.error}`;
+    yield {
+      code: 'failover-unready',
+      sinceMs: sinceMs + UNREADY_MS,
+      reason,
+      command: skeinCommand('volume', 'inspect', name),
+    };
+  }
+}
+
+/** What becomes of a volume whose node's disk has failed, or whose node's Skein was stopped. */
+function* ofHome(view: View, { value: record }: Volume, nowMs: number): Iterable<Finding> {
+  const node = view.nodes.get(record.home?.nodeId ?? '');
+  if (node === undefined || record.state !== VolumeRecordState.BOUND) return;
+  const { name, home } = record;
+  const host = `node ${home?.hostname ?? ''}`;
+  const changedMs = millisOf(node.meta.updatedAt);
+  const pending = pendingFailoverText(record);
+  const inspect = skeinCommand('volume', 'inspect', name);
+  const outage = engineOutageOf(node.description);
+  if (outage?.isDisk === true) {
+    const isManual = pending === undefined && fallbacksOf(record).length > 0;
+    yield {
+      code: 'volume-unreadable',
+      sinceMs: changedMs,
+      reason: `the disk of ${host} has failed: ${outage.reason}${pending ? `. ${pending}` : ''}`,
+      command: isManual ? skeinCommand('volume', 'failover', name) : inspect,
+    };
+    return;
+  }
+  const isStopped =
+    (isRestarting(node) && nowMs >= changedMs + STOPPED_MS) ||
+    node.status.message === NODE_MESSAGE.notRestarted;
+  const effect = longStopText(record);
+  if (!isStopped || effect === undefined) return;
+  const reason = `Skein is stopped on ${host}, where its tasks may still accept writes. ${effect}. Start Skein there`;
+  yield { code: 'failover-pending', sinceMs: changedMs, reason, command: inspect };
+}
+
+function* ofMoves(view: View, volume: Volume, nowMs: number): Iterable<Finding> {
+  const { value: record } = volume;
+  const { name, operation, outcome } = record;
+  const command = skeinCommand('volume', 'inspect', name);
+  if (operation !== undefined) {
+    // Copying takes as long as the data needs, and the tasks run meanwhile.
+    const isCopying = operation.step === VolumeOperationStep.COPYING && operation.error === '';
+    const sinceMs = millisOf(operation.stepAt ?? operation.startedAt) + STUCK_MS;
+    if (isCopying || nowMs < sinceMs) return;
+    const reason = operationText(record, haltProgressOf(view, record));
+    yield { code: 'move-stuck', sinceMs, reason, command };
+  } else if (outcome !== undefined && outcome.error !== '' && outcome.error !== CANCELED) {
+    const sinceMs = millisOf(outcome.at);
+    const isListed =
+      outcome.cause === VolumeOperationCause.USER
+        ? nowMs - sinceMs < FAILED_MOVE_MS
+        : causeToMove(view, volume) !== undefined;
+    const reason = `cannot ${operationVerb(outcome)} the volume: ${outcome.error}`;
+    if (isListed) yield { code: 'move-failed', sinceMs, reason, command };
+  }
+}
+
+function* ofPlace(view: View, { value: record }: Volume): Iterable<Finding> {
+  // A restore or failover is about to settle it.
+  if (record.operation !== undefined) return;
+  const volumes = () => knownVolumes(view);
+  const doubts = [
+    [
+      'volume-unconfirmed',
+      unconfirmedDoubt(record, isLost(view, record), volumes),
+      record.unconfirmed,
+    ],
+    ['volume-diverged', divergedDoubt(record, volumes), record],
+  ] as const;
+  for (const [code, doubt, dated] of doubts) {
+    if (doubt === undefined) continue;
+    const { command } = doubt;
+    const reason = doubtText(doubt);
+    yield { code, sinceMs: millisOf(dated?.since), reason, command: skeinCommand(...command) };
+  }
+}
+
+/** The stack of the services that use the volume, if they are all in one. */
+export function stackOfVolume(view: View, { users }: VolumeRecord): string | undefined {
+  return stackOfServices(
+    view,
+    users.map(({ service }) => service),
+  );
+}
+
+const problemsOf = (view: View, volume: Volume, nowMs: number): Found[] =>
+  [ofPlace, ofBackups, ofDrills, ofCopies, ofStandbys, ofFailover, ofHome, ofMoves]
+    .flatMap((find) => [...find(view, volume, nowMs)])
+    .map((finding) => ({
+      ...finding,
+      kind: 'volume',
+      objectId: volume.id,
+      name: volume.value.name,
+      stack: stackOfVolume(view, volume.value),
+    }));
+
+export class VolumeProblems implements ProblemSource {
+  readonly subject = 'the volumes';
+  readonly ignoresTasks = true;
+  readonly hasStacks = true;
+  readonly notInConditions = true;
+  readonly #context: StoreContext;
+  #report: SourceReport = { found: [] };
+  #againMs = -Infinity;
+
+  constructor(context: StoreContext) {
+    this.#context = context;
+  }
+
+  onChanges(changes: readonly Change[]): void {
+    if (changes.some(({ kind }) => kind !== 'task')) this.#againMs = -Infinity;
+  }
+
+  read(): SourceReport {
+    const nowMs = this.#context.nowMs();
+    if (nowMs < this.#againMs) return this.#report;
+    const found = this.#context.store.view((view) => [
+      ...volumeRecords.all(view).flatMap((volume) => problemsOf(view, volume, nowMs)),
+      ...protectionProblems(view, nowMs),
+    ]);
+    this.#againMs = nowMs + REREAD_MS;
+    return (this.#report = { found });
+  }
+}

@@ -1,0 +1,119 @@
+/** Published ports that a host or every task fails to serve, that firewalls block, or that have reached a limit. The nodes report them to the leader. */
+import {
+  diagnosePorts,
+  PortMesh,
+  portsOfService,
+  diagnoseRefusals,
+} from '../../../../shared/client/diagnosis/published-ports.ts';
+import { isEngineNode } from '../../../../shared/model/nodes/engines.ts';
+import { ANY_ROUTE } from '../../../../shared/model/routes/http-routes.ts';
+import { isBackend, trafficClass } from '../../../../shared/model/tasks/task-condition.ts';
+import { millisOf } from '../../../../shared/model/time.ts';
+import type { Service } from '../../../../shared/wire/gen/objects.ts';
+import type { NodePorts } from '../../../../shared/wire/gen/routes.ts';
+import { SERVICES } from '../../../../shared/wire/gen/services.ts';
+import { NodeStatusState, PortConfigPublishMode } from '../../../../shared/wire/gen/types.ts';
+import type { View } from '../../../cluster/store/view.ts';
+import { askForReports } from '../ask.ts';
+import { Firewalls } from './blocked-ports.ts';
+import type { ProblemsContext } from '../context.ts';
+import { reportedEntryNodes } from './entry-nodes.ts';
+import { eachInTurns } from '../in-turns.ts';
+import { isDown } from '../nodes/nodes.ts';
+import { aboutService } from '../services/describe.ts';
+import type { Found, ProblemSource, SourceReport } from '../source.ts';
+
+/** How long nodes may take to report a port after the service or a node has changed. */
+const REPORT_MS = 30_000;
+
+const CODES = ['port-not-served', 'port-at-limit'] as const;
+
+export const hasMeshPort = (service: Service): boolean =>
+  portsOfService(service).some(({ publishMode }) => publishMode === PortConfigPublishMode.INGRESS);
+
+export function meshOf(view: View, reported: readonly NodePorts[]): PortMesh {
+  const nodes = [...view.nodes.all()];
+  if (!reported.some(({ ports }) => ports.some(({ error }) => error !== ''))) {
+    return new PortMesh(nodes, reported);
+  }
+  const onEngines = nodes
+    .filter((node) => isEngineNode(node) && !isDown(node))
+    .flatMap(({ id }) => view.tasks.byNode(id).map(({ serviceId }) => serviceId));
+  return new PortMesh(nodes, reported, new Set(onEngines));
+}
+
+type Context = Pick<ProblemsContext, 'store' | 'turns' | 'nowMs' | 'call'>;
+
+export const reportedPorts = async (
+  context: Pick<Context, 'call'>,
+): Promise<readonly NodePorts[]> =>
+  (await askForReports(context, SERVICES.Routes.ListPorts, {}))?.nodes ?? [];
+
+export class Ports implements ProblemSource {
+  readonly subject = 'the published ports';
+  readonly hasStacks = true;
+  readonly needsLeader = true;
+  readonly pollMs = 2000;
+  readonly #context: Context;
+  #byService = new Map<string, readonly Found[]>();
+
+  constructor(context: Context) {
+    this.#context = context;
+  }
+
+  async read(): Promise<SourceReport> {
+    const { store, nowMs } = this.#context;
+    const services = store.view(
+      (view) =>
+        new Set([
+          ...[...view.services.all()].filter(hasMeshPort),
+          ...view.services.find('route', ANY_ROUTE),
+        ]),
+    );
+    const byService = new Map<string, readonly Found[]>();
+    if (services.size > 0) {
+      const reported = await reportedPorts(this.#context);
+      const mesh = store.view((view) => meshOf(view, reported));
+      const isAnyBlocked = reported.some(({ blocked }) => blocked.length > 0);
+      const entryNodes = isAnyBlocked ? await reportedEntryNodes(this.#context) : [];
+      const firewalls = store.view((view) => new Firewalls(view, reported, entryNodes));
+      const nodesChangedMs = store
+        .view((view) => [...view.nodes.all()])
+        .filter(({ status }) => status.state !== NodeStatusState.DOWN)
+        .reduce((last, { meta }) => Math.max(last, millisOf(meta.updatedAt)), 0);
+      await eachInTurns(this.#context, services, (service, view) => {
+        const changedMs = Math.max(nodesChangedMs, millisOf(service.meta.updatedAt));
+        const isUnknown =
+          nowMs() - changedMs < REPORT_MS &&
+          portsOfService(service).some((port) => mesh.problemOf(service, port) === '');
+        const found = isUnknown
+          ? this.#byService.get(service.id)
+          : [...problemsOf(service, mesh, view), ...blocksOf(service, firewalls, view)];
+        if (found !== undefined) byService.set(service.id, found);
+      });
+    }
+    this.#byService = byService;
+    return { found: [...byService.values()].flat() };
+  }
+}
+
+/** A service without a running task has no use for its ports. */
+function problemsOf(service: Service, mesh: PortMesh, view: View): readonly Found[] {
+  const running = (): number => view.tasks.byService(service.id).filter(isBackend).length;
+  const diagnoses = [...diagnosePorts(service, mesh), ...diagnoseRefusals(service, mesh, running)];
+  if (diagnoses.length === 0) return [];
+  const tasks = view.tasks.byService(service.id).filter((row) => trafficClass(row) !== 'none');
+  return CODES.flatMap((code): Found[] => {
+    const own = diagnoses.filter((each) => each.code === code);
+    if (own[0] === undefined || tasks.length === 0) return [];
+    const reason = own.map(({ message }) => message).join('; ');
+    const { command } = own[0];
+    return [{ ...aboutService(service), code, tasks: tasks.length, reason, command }];
+  });
+}
+
+function blocksOf(service: Service, firewalls: Firewalls, view: View): readonly Found[] {
+  const finding = firewalls.findingOf(service);
+  if (finding === undefined || !view.tasks.byService(service.id).some(isBackend)) return [];
+  return [{ ...aboutService(service), ...finding }];
+}

@@ -1,0 +1,151 @@
+/** The ways in which a service will not run as under Docker Compose, for the plan (MNG3). */
+import { DEFAULTS_LABEL } from '../../../model/compose-defaults.ts';
+import { constraintTest } from '../../../model/placement/constraints.ts';
+import { supervisesPartly } from '../../../model/services/container-supervision.ts';
+import { fixedAddressesOf } from '../../../model/networks/fixed-addresses.ts';
+import { watchedPathOf } from '../../../model/data/host-watchers.ts';
+import { hasHealthCheck } from '../../../model/readiness.ts';
+import { containerOf } from '../../../spec/edit.ts';
+import { DOCKER_LABEL, secretPrefixOf } from '../../../stack/labels.ts';
+import type { ServiceSpec } from '../../../wire/gen/specs.ts';
+import { PortConfigPublishMode } from '../../../wire/gen/types.ts';
+import { expectsBridgeSubnet, hasVirtualIp } from './expected-addresses.ts';
+import { remembersTaskAddresses } from './sentinel.ts';
+import { RESTART_DIFFERENCES } from './default-restart.ts';
+import { losesClientAddress, losesIpv6Address } from './client-address.ts';
+import { mayIgnore, needsDeviceOrSession, splitsFile } from './compose-mounts.ts';
+import { type Draft, nameOf } from '../draft.ts';
+import type { Transition } from '../order.ts';
+import type { ComposeDifference } from '../steps.ts';
+import { volumeSourcesOf } from '../../../model/data/data-groups.ts';
+import { mayBeMissed, missesContainers } from './host-links.ts';
+
+export type Difference = {
+  /** What happens, and how to avoid it. It is the same for every service. */
+  readonly text: string;
+  readonly applies: (spec: ServiceSpec, draft: Draft) => boolean;
+  /** It is true of most stacks, so it shares one line with others of its kind, and a stack gets it only once. */
+  readonly isGeneral?: true;
+};
+
+const hasReplicas = ({ mode }: ServiceSpec): boolean =>
+  mode?.case === 'global' || (mode?.case === 'replicated' && mode.value.replicas > 1n);
+
+/** By code. */
+export const DIFFERENCES = {
+  ...RESTART_DIFFERENCES,
+  'client-address': {
+    text: 'visitors of published ports can appear with a private address; use "mode: host", or fix the cause that "skein doctor --production" names',
+    applies: losesClientAddress,
+  },
+  'ipv6-address': {
+    text: 'visitors over IPv6 appear with a stand-in address in 240.0.0.0/5; to accept only IPv4, publish ports as "0.0.0.0:80:80"',
+    applies: losesIpv6Address,
+  },
+  subnet: {
+    text: "its settings name a subnet in 172.16.0.0/12, but containers get addresses from the cluster's pool, by default 10.80.0.0/13; allow that too",
+    applies: expectsBridgeSubnet,
+  },
+  'swarm-defaults': {
+    text: "Swarm's defaults apply, because a manager is a Docker Engine or runs an older version",
+    applies: ({ annotations }) => !(DEFAULTS_LABEL in annotations.labels),
+  },
+  'unhealthy-replaced': {
+    text: 'a task that keeps failing its health check is replaced; for a slow start, raise x-skein.start_timeout (5m)',
+    applies: hasHealthCheck,
+  },
+  'waits-for-health': {
+    text: 'published ports answer only once the health check has passed; use mode: host to reach a starting task',
+    applies: (spec) =>
+      hasHealthCheck(spec) &&
+      (spec.endpoint?.ports ?? []).some(
+        ({ publishMode }) => publishMode === PortConfigPublishMode.INGRESS,
+      ),
+  },
+  'engine-checks': {
+    text: "on a Docker Engine node or an older one, a task has no start_timeout, and its service's name leads to it only once it is healthy",
+    applies: (spec, { current }) => hasHealthCheck(spec) && current.nodes.some(supervisesPartly),
+  },
+  'files-copied': {
+    text: 'mounted project files are copies; an edit arrives with the next deploy, which replaces the containers',
+    applies: (spec, { desired }) =>
+      containerOf(spec).secrets.some(({ secretName }) =>
+        secretName.startsWith(secretPrefixOf(desired.owner.value)),
+      ),
+  },
+  'socket-one-node': {
+    text: 'the Docker socket shows the containers of one node; give the services that must be seen the same constraint, such as node.hostname == NAME',
+    applies: missesContainers,
+  },
+  'reader-elsewhere': {
+    text: 'the proxy or tool that its labels address misses it on another node; give both the same constraint, such as node.hostname == NAME',
+    applies: mayBeMissed,
+  },
+  'watches-one-node': {
+    text: 'it watches one of the nodes, and leaves it only with its volumes or its group; to watch every node, set deploy.mode: global',
+    applies: (spec, { current }) =>
+      watchedPathOf(spec) !== undefined &&
+      current.nodes.filter(constraintTest(spec.task.placement?.constraints ?? [])).length > 1,
+  },
+  'source-not-created': {
+    text: 'a task does not start where a mounted path below /dev or /run/user is missing; to get an empty directory instead, set bind.create_host_path: true',
+    applies: needsDeviceOrSession,
+  },
+  'shared-address': {
+    text: "replicas share one address under the service's name; a client that must find each replica, as Prometheus does, needs the name tasks.SERVICE",
+    applies: (spec) => hasReplicas(spec) && hasVirtualIp(spec),
+  },
+  'sentinel-addresses': {
+    text: 'Sentinel gets the addresses of containers, which change at each restart, so it can lose servers that restart together; to use names, start each server with --replica-announce-ip SERVICE, monitor the master by that name, and give Sentinel "resolve-hostnames yes" and "announce-hostnames yes"',
+    applies: remembersTaskAddresses,
+  },
+  'fixed-address': {
+    text: 'ipv4_address is a virtual IP that others can connect to; the containers listen on, and connect from, other addresses',
+    applies: (spec) => fixedAddressesOf(spec).length > 0,
+  },
+  'image-volumes': {
+    text: 'volumes_from leaves out volumes that only an image declares; list those under "volumes" of the other service',
+    applies: (spec) => volumeSourcesOf(spec).length > 0,
+  },
+  'file-writes': {
+    text: 'tasks on different nodes do not see what each other writes to a mounted file; add ":ro", or use a volume',
+    applies: splitsFile,
+  },
+  'files-read-only': {
+    text: "a mounted file is read-only and not the user's own, except on a node of this version that runs as root on its Docker host",
+    applies: (spec, draft) => mayIgnore(spec, draft, 'file'),
+  },
+  'tmpfs-options': {
+    text: 'a Docker Engine node or an older one ignores the options of a tmpfs besides size and mode',
+    applies: (spec, draft) => mayIgnore(spec, draft, 'tmpfs'),
+  },
+} as const satisfies Readonly<Record<string, Difference>>;
+
+/** Those that the deploy brings about. One that was already true is not repeated. */
+export function composeDifferences(
+  draft: Draft,
+  transitions: readonly Transition[],
+): readonly ComposeDifference[] {
+  if (draft.desired.owner.label !== DOCKER_LABEL) return [];
+  const changing = transitions.filter(({ role }) => role === 'created' || role === 'updated');
+  return Object.entries<Difference>(DIFFERENCES).flatMap(([code, difference]) => {
+    const { text, applies, isGeneral } = difference;
+    if (isGeneral && draft.owned(draft.current.services).some(({ spec }) => applies(spec, draft)))
+      return [];
+    const services = changing
+      .filter(
+        ({ before, after }) =>
+          applies(after.spec, draft) && (before === undefined || !applies(before.spec, draft)),
+      )
+      .map(({ after }) => nameOf(after));
+    return services.length === 0 ? [] : { code, services, text, ...(isGeneral && { isGeneral }) };
+  });
+}
+
+export function differenceLines(differences: readonly ComposeDifference[]): readonly string[] {
+  const general = differences.flatMap(({ isGeneral, text }) => (isGeneral ? text : []));
+  const others = differences.flatMap(({ isGeneral, services, text }) =>
+    isGeneral ? [] : `unlike Compose (${services.join(', ')}): ${text}`,
+  );
+  return general.length === 0 ? others : [`unlike Compose: ${general.join('; ')}`, ...others];
+}

@@ -1,0 +1,107 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { withCluster } from '../../../../main/cli/connection.ts';
+import { openControlSocket } from '../../../../main/cli/testing/control-socket.ts';
+import { readStack } from '../../../stack/in-memory.ts';
+import type { Cluster } from '../../cluster.ts';
+import { apply } from '../apply/apply.ts';
+import { plan } from '../plan/plan.ts';
+import { readState } from '../state.ts';
+
+type Services = Record<string, object>;
+
+/** Resolves with the plan's lines about each service. */
+async function deploy(cluster: Cluster, services: Services, { isOlder = false } = {}) {
+  const file = JSON.stringify({ services, volumes: { rows: {}, files: {} } });
+  const desired = readStack({ name: 's', files: { 'compose.yaml': file } });
+  const state = await readState(cluster, desired);
+  const managers = state.managers.map((each) => (isOlder ? { ...each, features: [] } : each));
+  const planned = plan(desired, { ...state, managers });
+  await apply(cluster, planned);
+  return Object.fromEntries(
+    planned.changes.map(({ name, action, details = [] }) => [
+      name,
+      [action, ...details].join('; '),
+    ]),
+  );
+}
+
+async function labels({ control }: Cluster, key: string) {
+  const { services } = await control.ListServices({});
+  return Object.fromEntries(
+    services.flatMap(({ spec: { annotations } }) =>
+      key in annotations.labels ? [[annotations.name, annotations.labels[key]]] : [],
+    ),
+  );
+}
+
+async function inCluster(run: (cluster: Cluster) => Promise<void>): Promise<void> {
+  await using socket = await openControlSocket();
+  await withCluster(socket.path, run);
+}
+
+const using = (volumes: string[], settings = {}, image = 'a') => ({
+  image,
+  volumes,
+  deploy: settings,
+});
+
+test('[DATA6] the plan says once that replicas share their data, or that they do not', () =>
+  inCluster(async (cluster) => {
+    const apart = using(['rows:/d'], { replicas: 2, placement: { max_replicas_per_node: 1 } });
+    const first = await deploy(cluster, { web: using(['files:/d'], { replicas: 2 }), apart });
+    assert.equal(
+      first['s_web'],
+      'created; its replicas share volume s_files, so they run on one node',
+    );
+    assert.match(first['s_apart'] ?? '', /do not share volume s_rows across nodes/);
+    const next = await deploy(cluster, { web: using(['files:/d'], { replicas: 3 }), apart });
+    assert.doesNotMatch(next['s_web'] ?? '', /share/);
+    assert.equal(next['s_apart'], 'unchanged');
+  }));
+
+test('[DATA6] an older service gets the label only with a change, and only if its data is in one place', () =>
+  inCluster(async (cluster) => {
+    const services = { one: using(['files:/d']), many: using(['rows:/d'], { replicas: 2 }) };
+    const older = await deploy(cluster, services, { isOlder: true });
+    assert.match(older['s_many'] ?? '', /each node has its own/);
+    const again = await deploy(cluster, services);
+    assert.deepEqual([again['s_one'], again['s_many']], ['unchanged', 'unchanged']);
+    const three = { replicas: 3 };
+    await deploy(cluster, { one: using(['files:/d'], three), many: using(['rows:/d'], three) });
+    assert.deepEqual(await labels(cluster, 'com.skein.data'), { s_one: 'shared' });
+  }));
+
+test('[DATA6] services form a group through data that one of them writes to', () =>
+  inCluster(async (cluster) => {
+    const db = using(['rows:/d']);
+    await deploy(cluster, { db });
+    const lines = await deploy(cluster, {
+      db,
+      web: using(['/srv/app/files:/d', '/etc/app:/e:ro']),
+      backup: using(['rows:/r:ro', '/srv/app:/f:ro']),
+      settings: using(['/etc/app:/e:ro', '/:/host:ro', '/srv/application:/d']),
+      agent: using(['rows:/r:ro'], { mode: 'global' }),
+    });
+    assert.equal(lines['s_db'], 'unchanged');
+    assert.match(lines['s_agent'] ?? '', /do not share volume s_rows/);
+    assert.equal(
+      Object.values(lines)
+        .join()
+        .match(/connected by their data, so they run on one node/g)?.length,
+      1,
+    );
+    assert.deepEqual(await labels(cluster, 'com.skein.data-group'), {
+      s_web: 's_db',
+      s_backup: 's_db',
+    });
+  }));
+
+test('[DATA6] the plan says when constraints keep a group apart', () =>
+  inCluster(async (cluster) => {
+    const [a = {}, b = {}] = ['a', 'b'].map((name) =>
+      using(['rows:/d'], { placement: { constraints: [`node.hostname==${name}`] } }),
+    );
+    const lines = await deploy(cluster, { a, b });
+    assert.match(lines['s_a'] ?? '', /no node meets all their constraints/);
+  }));

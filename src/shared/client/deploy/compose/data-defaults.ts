@@ -1,0 +1,241 @@
+/** Gives the local data of a Compose file Compose's meaning, and says what that means for placement (DATA6). */
+import { deepEqual } from '../../../kit/deep-equal.ts';
+import {
+  connectedGroups,
+  GROUP_CONSTRAINTS_LABEL,
+  GROUP_LABEL,
+  needsOneHost,
+  nodesOfGroup,
+  ONE_HOST_LABEL,
+} from '../../../model/data/data-groups.ts';
+import {
+  concurrencyOf,
+  DATA_LABEL,
+  replicasShare,
+  SHARED,
+  sharesData,
+} from '../../../model/data/data-sharing.ts';
+import {
+  dataText,
+  type DataUse,
+  isOnNode,
+  specDataUses,
+  writesSharableData,
+} from '../../../model/data/data.ts';
+import { featureRefusal } from '../../../model/features.ts';
+import { startedSpec } from '../../../model/stopped.ts';
+import { DOCKER_LABEL } from '../../../stack/labels.ts';
+import type { ServiceSpec } from '../../../wire/gen/specs.ts';
+import type { VolumeMode } from '../../../wire/gen/volume_records.ts';
+import { type Draft, nameOf } from '../draft.ts';
+import { groupable, type HostLink, hostLinks, mergedSets, whyApart } from './host-links.ts';
+
+type Labels = Readonly<Record<string, string>>;
+
+const LABELS: ReadonlySet<string> = new Set([DATA_LABEL, GROUP_LABEL, GROUP_CONSTRAINTS_LABEL]);
+const NAMES_SHOWN = 5;
+
+/** A label that the file sets wins. */
+const withLabels = (spec: ServiceSpec, labels: Labels): ServiceSpec => ({
+  ...spec,
+  annotations: { ...spec.annotations, labels: { ...labels, ...spec.annotations.labels } },
+});
+
+/** The spec with the stored service's labels about data, to find out whether anything else differs. */
+export function withStoredDataLabels(spec: ServiceSpec, stored: ServiceSpec): ServiceSpec {
+  const labels = Object.entries(stored.annotations.labels).filter(([key]) => LABELS.has(key));
+  return sharesData(stored) ? withLabels(spec, Object.fromEntries(labels)) : spec;
+}
+
+const writesOnNode = (use: DataUse): boolean => use.writes && isOnNode(use);
+
+function namesText(specs: readonly ServiceSpec[]): string {
+  const names = specs.slice(0, NAMES_SHOWN).map(({ annotations }) => annotations.name);
+  const more = specs.length - names.length;
+  return names.join(', ') + (more > 0 ? ` and ${more} more` : '');
+}
+
+export class DataDefaults {
+  readonly #draft: Draft;
+  readonly #stored: ReadonlyMap<string, ServiceSpec>;
+  readonly #modes: ReadonlyMap<string, VolumeMode>;
+  /** The keys of the local data that a service of the files writes to. */
+  readonly #written: ReadonlySet<string>;
+  /** By the name of the service. */
+  readonly #labels = new Map<string, Labels>();
+  readonly #groups = new Map<string, readonly ServiceSpec[]>();
+  /** The members of groups that need one host share the lines that are not printed yet. */
+  readonly #hostLines = new Map<string, string[]>();
+
+  constructor(draft: Draft) {
+    const { desired, current } = draft;
+    this.#draft = draft;
+    this.#stored = new Map(current.services.map((service) => [nameOf(service), service.spec]));
+    this.#modes = new Map([
+      ...(current.writtenModes ?? []),
+      ...desired.volumes.map(({ name, mode }) => [name, mode] as const),
+    ]);
+    // A limited deploy must keep its services in the groups that they share with the others, also with later ones.
+    const { others = [], pending = [] } = desired.selection ?? {};
+    const services = [...desired.services, ...others, ...pending];
+    const uses = services.flatMap((spec) => specDataUses(spec));
+    this.#written = new Set(uses.filter(writesOnNode).map(({ key }) => key));
+    if (desired.owner.label !== DOCKER_LABEL) return;
+    const sharing = services.filter((spec) => this.#mayShare(spec));
+    for (const spec of sharing) {
+      if (writesSharableData(spec.task))
+        this.#labels.set(spec.annotations.name, { [DATA_LABEL]: SHARED });
+    }
+    const usesOf = (spec: ServiceSpec): readonly DataUse[] =>
+      this.#sharedBy(withLabels(spec, { [DATA_LABEL]: SHARED, [GROUP_LABEL]: '' }));
+    const groups = connectedGroups(sharing, usesOf);
+    for (const group of groups) this.#addGroup(group);
+    const links = hostLinks(draft);
+    if (links.length === 0) return;
+    const movable = new Set(groupable(draft));
+    for (const group of mergedSets([...groups, ...links.map(({ members }) => members)])) {
+      const own = links.filter(({ members }) => members.some((each) => group.includes(each)));
+      if (own.length > 0) this.#addHostGroup(group, own, movable);
+    }
+  }
+
+  /** It keeps its name, so that a new member changes no other service (MNG63). */
+  #addHostGroup(
+    group: readonly ServiceSpec[],
+    links: readonly HostLink[],
+    movable: ReadonlySet<ServiceSpec>,
+  ): void {
+    const members = group.toSorted((a, b) => (a.annotations.name < b.annotations.name ? -1 : 1));
+    const names = members.map(({ annotations }) => annotations.name);
+    const former = names.map((name) => this.#stored.get(name)?.annotations.labels[GROUP_LABEL]);
+    const labels = this.#groupLabels(
+      members,
+      names.find((name) => former.includes(name)),
+    );
+    const reasons = [...new Set(links.map(({ reason }) => reason))]
+      .slice(0, NAMES_SHOWN)
+      .join('; ');
+    const isSingle = members.length === 1;
+    const subject = isSingle ? 'its replicas' : namesText(members);
+    const apart = whyApart(members, this.#draft);
+    const hasTasks = members.reduce((sum, spec) => sum + concurrencyOf(spec), 0) > 1;
+    const lines = apart === undefined && hasTasks ? [`${subject} run on one node: ${reasons}`] : [];
+    for (const spec of members) {
+      const { name } = spec.annotations;
+      const flag = movable.has(spec) && { [ONE_HOST_LABEL]: 'true' };
+      this.#labels.set(name, { ...this.#labels.get(name), ...labels, ...flag });
+      this.#groups.delete(name);
+      this.#hostLines.set(name, lines);
+    }
+    if (apart === undefined) return;
+    const strict = mergedSets(links.flatMap((link) => (link.isStrict ? [link.members] : [])));
+    const refused = strict.filter((joined) => whyApart(joined, this.#draft) !== undefined);
+    for (const joined of refused) {
+      const text = `${namesText(joined)} share a namespace, but ${whyApart(joined, this.#draft)}`;
+      const name = joined[0]?.annotations.name ?? '';
+      this.#draft.refusals.push({ code: 'conflict', kind: 'service', name, text });
+    }
+    this.#draft.warnings.push(`${namesText(members)} need one node (${reasons}), but ${apart}`);
+  }
+
+  /** Whether the service enters, stays in or leaves a group that needs one host. Its labels are then a reason for an update. */
+  isRegrouped({ annotations: { name } }: ServiceSpec): boolean {
+    const stored = this.#stored.get(name);
+    return (
+      ONE_HOST_LABEL in (this.#labels.get(name) ?? {}) ||
+      (stored !== undefined && needsOneHost(stored))
+    );
+  }
+
+  #mayShare(spec: ServiceSpec): boolean {
+    const stored = this.#stored.get(spec.annotations.name);
+    if (DATA_LABEL in spec.annotations.labels) return sharesData(spec);
+    const tasks = concurrencyOf(spec);
+    // Replicas on the host's network would need the same ports.
+    const isOnHost = spec.task.networks.some(({ target }) => target === 'host');
+    if (tasks === Infinity || (isOnHost && tasks > 1)) return false;
+    if (stored !== undefined && sharesData(stored)) return true;
+    const mayBeSplit =
+      stored !== undefined &&
+      concurrencyOf(startedSpec(stored)) > 1 &&
+      specDataUses(stored).some(writesOnNode);
+    const { managers } = this.#draft.current;
+    return (
+      !mayBeSplit &&
+      featureRefusal([{ feature: 'shared-data', of: 'managers' }], managers) === undefined
+    );
+  }
+
+  #sharedBy(spec: ServiceSpec): readonly DataUse[] {
+    return specDataUses(spec).filter(
+      (use) => isOnNode(use) && replicasShare(spec, use, this.#modes.get(use.key)),
+    );
+  }
+
+  /** A stored service names the group, because its data has a node already. */
+  #groupLabels(group: readonly ServiceSpec[], name?: string): Labels {
+    const names = group.map(({ annotations }) => annotations.name).toSorted();
+    const constraints = new Set(group.flatMap(({ task }) => task.placement?.constraints ?? []));
+    return {
+      [GROUP_LABEL]: name ?? names.find((each) => this.#stored.has(each)) ?? names[0] ?? '',
+      ...(constraints.size > 0 && {
+        [GROUP_CONSTRAINTS_LABEL]: [...constraints].toSorted().join(','),
+      }),
+    };
+  }
+
+  #addGroup(group: readonly ServiceSpec[]): void {
+    const labels = { [DATA_LABEL]: SHARED, ...this.#groupLabels(group) };
+    for (const { name } of group.map(({ annotations }) => annotations)) {
+      this.#labels.set(name, labels);
+      this.#groups.set(name, group);
+    }
+  }
+
+  labelled(spec: ServiceSpec): ServiceSpec {
+    return withLabels(spec, this.#labels.get(spec.annotations.name) ?? {});
+  }
+
+  /** The plan's lines for a service that is created or changed, unless they were true before. */
+  details(spec: ServiceSpec): readonly string[] {
+    const stored = this.#stored.get(spec.annotations.name);
+    const before = stored === undefined ? [] : this.#replicaLines(startedSpec(stored));
+    const lines = this.#replicaLines(spec).filter((line) => !before.includes(line));
+    const was = stored !== undefined && needsOneHost(stored);
+    const ofHost = this.#hostLines.get(spec.annotations.name);
+    if (ofHost !== undefined) {
+      const isNew = !was || (concurrencyOf(stored) <= 1 && concurrencyOf(spec) > 1);
+      return isNew ? [...lines, ...ofHost.splice(0)] : lines;
+    }
+    if (was) lines.push('it no longer needs one node with other tasks');
+    const group = this.#groups.get(spec.annotations.name);
+    if (group === undefined || (stored !== undefined && deepEqual(keysOf(stored), keysOf(spec))))
+      return lines;
+    // One line describes the whole group.
+    for (const { annotations } of group) this.#groups.delete(annotations.name);
+    const isApart =
+      GROUP_CONSTRAINTS_LABEL in spec.annotations.labels &&
+      nodesOfGroup(spec, this.#draft.current.nodes).length === 0;
+    return [
+      ...lines,
+      isApart
+        ? `${namesText(group)} mount the same data, but no node meets all their constraints, so they cannot all see the same files`
+        : `${namesText(group)} are connected by their data, so they run on one node`,
+    ];
+  }
+
+  #replicaLines(spec: ServiceSpec): readonly string[] {
+    if (concurrencyOf(spec) <= 1 || this.#draft.desired.owner.label !== DOCKER_LABEL) return [];
+    const shared = new Set(this.#sharedBy(spec).map(({ key }) => key));
+    const lines = specDataUses(spec).flatMap((use) => {
+      const isFile = use.kind === 'file';
+      if (!(isFile || this.#written.has(use.key)) || use.scope !== 'service') return [];
+      return (isFile ? replicasShare(spec, use) : shared.has(use.key))
+        ? `its replicas share ${dataText(use)}, so they run on one node`
+        : `its tasks do not share ${dataText(use)} across nodes: each node has its own`;
+    });
+    return [...new Set(lines)];
+  }
+}
+
+const keysOf = (spec: ServiceSpec): readonly string[] => specDataUses(spec).map(({ key }) => key);

@@ -1,0 +1,156 @@
+/** What an update changes in a service, for people: `image: nginx:1.26 -> nginx:1.27`. */
+import { deepEqual } from '../../../kit/deep-equal.ts';
+import { RESTART_DEFAULT_LABEL } from '../../../model/services/default-restart.ts';
+import {
+  GROUP_CONSTRAINTS_LABEL,
+  GROUP_LABEL,
+  ONE_HOST_LABEL,
+} from '../../../model/data/data-groups.ts';
+import { ServiceSpec } from '../../../wire/gen/specs.ts';
+import { type Json, messageJson } from '../../../spec/message-json.ts';
+import { BUILD_LABEL } from '../../build-origin.ts';
+import { isFallbackLabel } from '../../../model/routes/http-routes.ts';
+import { PARTS_DIRECTORY } from '../../../model/data/sent-archives.ts';
+import { parseStoredImage } from '../../../model/images/stored-images.ts';
+import { VARIABLES_LABEL } from '../../variables-label.ts';
+
+/** Of a spec's parts, those that say nothing to a reader. */
+const ABOVE = /^(?:task\.runtime\.container|task|mode\.\w+|annotations|endpoint)\./;
+/** They follow from others. */
+const FOLLOWING = new Set([
+  'secretId',
+  'configId',
+  'com.docker.stack.image',
+  BUILD_LABEL,
+  VARIABLES_LABEL,
+  GROUP_LABEL,
+  GROUP_CONSTRAINTS_LABEL,
+  RESTART_DEFAULT_LABEL,
+  ONE_HOST_LABEL,
+]);
+const SHOWN_MAX = 120;
+/** Lists that are read as a whole, by what files call them. */
+const WORDS: ReadonlyMap<string, string> = new Map([
+  ['args', 'command'],
+  ['command', 'entrypoint'],
+  ['healthcheck.test', 'healthcheck.test'],
+]);
+
+/** @param before and `after` with the names of networks in the place of their ids */
+export const differencesOf = (before: ServiceSpec, after: ServiceSpec): readonly string[] => [
+  ...new Set(differences('', messageJson(ServiceSpec, before), messageJson(ServiceSpec, after))),
+];
+
+type Fields = { readonly [key: string]: Json };
+
+const isFields = (value: Json): value is Fields =>
+  typeof value === 'object' && value !== null && !Array.isArray(value);
+const isList = (value: Json): value is readonly Json[] => Array.isArray(value);
+
+const DEFAULTS: readonly Json[] = [null, '', false, [], {}];
+
+const withoutDefaults = (fields: Fields): Fields =>
+  Object.fromEntries(
+    Object.entries(fields).filter(([, item]) => !DEFAULTS.some((each) => deepEqual(item, each))),
+  );
+
+/** A group of settings that is added or removed is listed one by one, like a changed one. */
+const hasSettings = (value: Json): value is Fields =>
+  isFields(value) && Object.keys(withoutDefaults(value)).length > 0;
+
+function* differences(path: string, before: Json, after: Json): Generator<string, void> {
+  if (deepEqual(before, after)) return;
+  const name = path.replace(ABOVE, '');
+  const words = WORDS.get(name);
+  if (name === 'env') yield* variablesBetween(before, after);
+  else if (isFields(before) && isFields(after)) {
+    for (const key of new Set([...Object.keys(before), ...Object.keys(after)])) {
+      if (FOLLOWING.has(key) || isFallbackLabel(key)) continue;
+      const below = path === '' ? key : `${path}.${key}`;
+      yield* differences(below, before[key] ?? null, after[key] ?? null);
+    }
+  } else if (before === null && hasSettings(after))
+    yield* differences(path, {}, withoutDefaults(after));
+  else if (after === null && hasSettings(before))
+    yield* differences(path, withoutDefaults(before), {});
+  else if (words !== undefined) yield `${words}: ${lineOf(before)} -> ${lineOf(after)}`;
+  else if (name === 'secrets' && isList(before) && isList(after))
+    yield* secretsBetween(before, after);
+  else if (isList(before) && isList(after)) yield* itemsBetween(name, before, after);
+  else yield `${name}: ${shown(before)} -> ${shown(after)}`;
+}
+
+const lineOf = (words: Json): string => shown(isList(words) ? words.map(shown).join(' ') : words);
+
+function* itemsBetween(
+  name: string,
+  before: readonly Json[],
+  after: readonly Json[],
+): Generator<string, void> {
+  const gone = before.filter((item) => !after.some((other) => deepEqual(item, other)));
+  const come = after.filter((item) => !before.some((other) => deepEqual(item, other)));
+  if (gone.length > 0 && gone.length === come.length && gone.every(isFields)) {
+    for (const [at, item] of gone.entries()) yield* differences(name, item, come[at] ?? null);
+    return;
+  }
+  for (const item of gone) yield `${name}: remove ${shown(item)}`;
+  for (const item of come) yield `${name}: add ${shown(item)}`;
+  if (gone.length + come.length === 0) yield `${name}: order changed`;
+}
+
+const isArchivePart = (item: Json): boolean =>
+  JSON.stringify(item).includes(`"${PARTS_DIRECTORY}/`);
+
+/** One archive can have dozens of parts, whose names say nothing. */
+function* secretsBetween(before: readonly Json[], after: readonly Json[]): Generator<string, void> {
+  if (!deepEqual(before.filter(isArchivePart), after.filter(isArchivePart)))
+    yield 'sent files: changed';
+  const [old = [], now = []] = [before, after].map((all) =>
+    all.filter((one) => !isArchivePart(one)),
+  );
+  if (!deepEqual(old, now)) yield* itemsBetween('secrets', old, now);
+}
+
+/** Their values may be secret. */
+function* variablesBetween(before: Json, after: Json): Generator<string, void> {
+  const [old, now] = [variablesOf(before), variablesOf(after)];
+  for (const [name, value] of now) {
+    if (old.has(name) && old.get(name) === value) continue;
+    if (value === undefined) yield `env: ${old.has(name) ? 'remove' : 'unset'} ${name}`;
+    else yield `env: ${old.get(name) === undefined ? 'add' : 'change'} ${name}`;
+  }
+  for (const name of old.keys()) if (!now.has(name)) yield `env: remove ${name}`;
+}
+
+const variablesOf = (env: Json): ReadonlyMap<string, string | undefined> =>
+  new Map(
+    (isList(env) ? env : []).flatMap((item) => {
+      if (typeof item !== 'string') return [];
+      const [name = '', ...value] = item.split('=');
+      return [[name, value.length === 0 ? undefined : value.join('=')]];
+    }),
+  );
+
+/** A built image is known only by the digest at its end. */
+const cut = (text: string): string =>
+  text.length > SHOWN_MAX && parseStoredImage(text) === undefined
+    ? `${text.slice(0, SHOWN_MAX)}...`
+    : text;
+
+function shown(value: Json): string {
+  if (value === null || value === '') return 'nothing';
+  if (typeof value === 'string') return cut(value);
+  // Only the texts in it are cut, so that no setting is hidden.
+  return JSON.stringify(withoutNothing(value), (_, item: Json) =>
+    typeof item === 'string' ? cut(item) : item,
+  );
+}
+
+const withoutNothing = (value: Json): Json =>
+  isFields(value)
+    ? Object.fromEntries(
+        Object.entries(withoutDefaults(value))
+          .filter(([key]) => !FOLLOWING.has(key))
+          .map(([key, item]) => [key, withoutNothing(item)]),
+      )
+    : value;

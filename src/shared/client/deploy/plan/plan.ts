@@ -1,0 +1,125 @@
+/**
+ * Decides what a deploy does. Objects carry the stack's name as a label: what is as the files say is left alone,
+ * and what carries the label and is no longer in the files can be pruned.
+ */
+import type { Cluster } from '../../cluster.ts';
+import { Draft, nameOf } from '../draft.ts';
+import { fileDangers } from '../warnings/file-dangers.ts';
+import { lostAddressWarnings } from '../compose/fixed-addresses.ts';
+import { networkWarnings } from '../warnings/network-warnings.ts';
+import { planNetworks } from './networks.ts';
+import { newVolumeWarnings } from '../warnings/new-volumes.ts';
+import { planConfigs, planSecrets } from './payloads.ts';
+import { platformWarnings } from '../warnings/platform-warnings.ts';
+import { planPruning } from './pruning.ts';
+import { readReruns } from '../warnings/reruns.ts';
+import { planServices } from './services.ts';
+import { type ClusterState, readState } from '../state.ts';
+import type { DesiredStack, Plan } from '../steps.ts';
+import { planVolumes } from './volumes.ts';
+import { checkChange, warningsAmong, warningText } from '../../consequences/check.ts';
+import { consequences } from '../../consequences/compare.ts';
+import { specFacts } from '../../consequences/facts.ts';
+import { startedWarning } from '../../consequences/started.ts';
+import { type Consequence, PlannedDeploy } from '../../../wire/gen/consequences.ts';
+import { SharedParts } from '../compose/shared-parts.ts';
+import { planStackPolicy } from './stack-policy.ts';
+
+export type PlanOptions = {
+  /** Whether to remove what the stack has and the files do not, or only such services. */
+  readonly prune?: boolean | 'services';
+  /** The names of services that stay as they are, although they are not desired. */
+  readonly keep?: ReadonlySet<string>;
+  /** The desired stack is an earlier release, so its older images are intended. */
+  readonly isRollback?: boolean;
+};
+
+type Drafted = {
+  readonly draft: Draft;
+  readonly planned: Plan['services'];
+  readonly ofFiles: readonly Consequence[];
+};
+
+function draftOf(
+  desired: DesiredStack,
+  current: ClusterState,
+  { prune = false, keep, isRollback = false }: PlanOptions = {},
+): Drafted {
+  const shared = isRollback ? undefined : new SharedParts(desired, current);
+  const draft = new Draft(shared?.desired ?? desired, current, prune !== false, keep);
+  draft.refusals.push(...(shared?.refusals ?? []));
+  draft.warnings.push(...(shared?.warnings ?? []));
+  // A service's first task must find the mode of its volume in place.
+  planVolumes(draft);
+  const ofPolicy = isRollback ? [] : planStackPolicy(draft);
+  draft.warnings.push(...newVolumeWarnings(draft));
+  const objects = {
+    networks: planNetworks(draft),
+    secrets: planSecrets(draft),
+    configs: planConfigs(draft),
+  };
+  const { planned, remaining } = planServices(draft, objects, isRollback);
+  draft.warnings.push(
+    ...networkWarnings(draft, objects.networks, remaining),
+    ...lostAddressWarnings(draft, objects.networks, remaining),
+    ...platformWarnings(draft),
+  );
+  const retired = current.services.filter((each) => draft.runs.retired?.includes(nameOf(each)));
+  if (prune !== 'services') planPruning(draft, objects, [...remaining, ...retired]);
+  const deploy = { ...(draft.change.deploy ?? PlannedDeploy.create()), rollback: isRollback };
+  draft.change = { ...draft.change, deploy };
+  const started = (current.scaledToZero ?? []).map((name) =>
+    startedWarning(name, 'was scaled to 0', !isRollback),
+  );
+  return {
+    draft,
+    planned,
+    ofFiles: [...started, ...ofPolicy, ...(isRollback ? [] : fileDangers(draft, objects))],
+  };
+}
+
+function finished({ draft, planned, ofFiles }: Drafted, checked: readonly Consequence[]): Plan {
+  const found = [...checked, ...ofFiles];
+  const { refusals, changes, steps, warnings, differences } = draft;
+  for (const { severity, service: name, text } of found)
+    if (severity === 'refusal') refusals.push({ code: 'conflict', kind: 'service', name, text });
+  const notes = found.filter(({ code, severity }) => code === 'bind-source' && severity === 'note');
+  warnings.push(...warningsAmong(found.filter((each) => !notes.includes(each))).map(warningText));
+  const dangers = found.flatMap(({ dangerous, code, service, text }) =>
+    dangerous ? { code, service, text } : [],
+  );
+  return refusals.length > 0
+    ? { refusals, changes: [], steps: [], services: [] }
+    : {
+        refusals,
+        changes,
+        steps,
+        services: planned,
+        ...draft.runs,
+        ...(warnings.length > 0 && { warnings }),
+        ...(notes.length > 0 && { notes: notes.map(({ text }) => text) }),
+        ...(differences.length > 0 && { differences }),
+        ...(dangers.length > 0 && { dangers }),
+      };
+}
+
+/** Pure: the same arguments give the same plan. About data, it knows only what the specs show. */
+export function plan(desired: DesiredStack, current: ClusterState, options?: PlanOptions): Plan {
+  const drafted = draftOf(desired, current, options);
+  return finished(drafted, consequences(specFacts(current.services), drafted.draft.change));
+}
+
+/** Reads the cluster, plans, and asks the leader about the consequences. */
+export async function planDeploy(
+  cluster: Cluster,
+  desired: DesiredStack,
+  options?: PlanOptions,
+): Promise<Plan> {
+  const drafted = draftOf(desired, await readState(cluster, desired), options);
+  const { change, current } = drafted.draft;
+  const isEmpty = change.specs.length + change.actions.length === 0;
+  const checked = isEmpty ? [] : await checkChange(cluster, change);
+  const restored = options?.isRollback === true ? change.specs : [];
+  const reruns = await readReruns(cluster.control, current.services, restored);
+  return finished(drafted, [...checked, ...reruns]);
+}

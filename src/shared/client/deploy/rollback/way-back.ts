@@ -1,0 +1,86 @@
+/** Prints the way back from a migration: a restore point, and the release that belongs to it (BAK54). */
+import { millisOf } from '../../../model/time.ts';
+import { secondText } from '../../../model/data/volume-failover.ts';
+import { Code, RpcError, unless } from '../../../rpc/errors.ts';
+import type { Release, WayBack } from '../../../wire/gen/releases.ts';
+import type { Cluster } from '../../cluster.ts';
+import { skeinCommand } from '../../diagnosis/diagnosis.ts';
+
+/** How long the backup targets may take. A rollback may be urgent, so it hardly waits. */
+export const TARGET_WAIT_MS = { beforeRollback: 4000, afterFailure: 15_000, unhurried: 60_000 };
+const CALL_MS = 2000;
+
+/** Ends a sentence with one command line, which stops at its first failure. */
+export function stepsText(
+  stack: string,
+  { stop, release, isKept }: WayBack,
+  restore: readonly string[],
+): string {
+  const commands = [
+    ...(stop.length > 0 ? [skeinCommand('service', 'stop', ...stop)] : []),
+    skeinCommand('backup', 'restore', ...restore),
+    ...(isKept ? [skeinCommand('stack', 'rollback', stack, String(release))] : []),
+  ].join(' && ');
+  return isKept
+    ? `run: ${commands}`
+    : `you need that version's files, because no rollback can return to it any more. Deploy them after you have run: ${commands}`;
+}
+
+/** Undefined if no job has changed the data since the release. */
+export function wayBackText(stack: string, way: WayBack): string | undefined {
+  const { jobs, pointId, release } = way;
+  if (jobs.length === 0) return undefined;
+  const before = `before ${jobs.join(', ')} ran`;
+  if (way.isUnread) {
+    const again = skeinCommand('stack', 'rollback', '--dry-run', stack, String(release));
+    return `cannot find the last restore point ${before}: a backup target is slow or cannot be read. "${again}" waits longer, and "skein backup ls" shows the cause`;
+  }
+  if (pointId === '') return `stack ${stack} has no complete restore point from ${before}`;
+  const lacking = way.lacking.length > 0 ? `, which lacks ${way.lacking.join(', ')}` : '';
+  return (
+    `the last restore point ${before} is ${pointId} of ${secondText(millisOf(way.pointAt))}${lacking}. To give up all later ` +
+    `writes and return to it with ${release === 0 ? 'its release' : `release ${release}`}, ` +
+    stepsText(stack, way, [...way.restore, '--id', pointId])
+  );
+}
+
+type Asked = {
+  readonly stack: string;
+  readonly number: number;
+  readonly isFailed?: boolean;
+  readonly waitMs: number;
+};
+
+/** A failure to ask is only a warning. An older leader gives no advice. */
+async function readWayBack(
+  { releases }: Cluster,
+  asked: Asked,
+): Promise<{ readonly warnings: readonly string[]; readonly hasPoint: boolean }> {
+  try {
+    const call = releases.GetWayBack(asked, { timeoutMs: asked.waitMs + CALL_MS });
+    const way = await unless(Code.UNIMPLEMENTED, call);
+    const text = way && wayBackText(asked.stack, way);
+    return { warnings: text === undefined ? [] : [text], hasPoint: Boolean(way?.pointId) };
+  } catch (error) {
+    if (!(error instanceof RpcError)) throw error;
+    const text = `cannot find the last restore point: ${error.message}; see "skein backup ls"`;
+    return { warnings: [text], hasPoint: false };
+  }
+}
+
+/** Call after the automatic rollback, which must not wait for it. */
+export async function afterFailedRelease(
+  cluster: Cluster,
+  release: Release | undefined,
+): Promise<readonly string[]> {
+  if (release?.outcome !== 'failed' || release.jobs.length === 0) return [];
+  const { stack, number } = release;
+  const asked = { stack, number, isFailed: true, waitMs: TARGET_WAIT_MS.afterFailure };
+  return (await readWayBack(cluster, asked)).warnings;
+}
+
+export const beforeRollback = (
+  cluster: Cluster,
+  { stack, number }: Release,
+  waitMs = TARGET_WAIT_MS.beforeRollback,
+): ReturnType<typeof readWayBack> => readWayBack(cluster, { stack, number, waitMs });

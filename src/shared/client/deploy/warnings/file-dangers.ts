@@ -1,0 +1,70 @@
+/** The dangers of a deploy that only a client with the files can see. The leader finds the others (CHG1). */
+import { changedDirectories } from '../../../model/data/sent-directories.ts';
+import { emptied, type Payload } from '../../consequences/emptied.ts';
+import type { Finding } from '../../consequences/facts.ts';
+import { lostVariables } from '../../consequences/lost-variables.ts';
+import { olderBuild } from '../../consequences/older-build.ts';
+import { ownTags, tagMoved } from '../../consequences/tag-moved.ts';
+import { type Draft, nameOf, type Stored } from '../draft.ts';
+import type { PlannedObjects } from '../resolving.ts';
+import { recordOf, variablesOf } from '../../variables-label.ts';
+import { fileName } from '../versions.ts';
+
+const byName = (all: readonly Stored[]) => new Map(all.map((each) => [nameOf(each), each]));
+
+function payloadFinder({ current }: Draft, objects: PlannedObjects) {
+  const versions = {
+    secret: byName([...current.secrets, ...objects.secrets.values()]),
+    config: byName([...current.configs, ...objects.configs.values()]),
+  };
+  return (kind: 'secret' | 'config', version: string): Payload | undefined => {
+    const payload = versions[kind].get(version);
+    if (payload === undefined) return undefined;
+    const data = kind === 'config' && 'data' in payload.spec ? payload.spec.data : undefined;
+    return {
+      name: fileName(payload),
+      get text() {
+        return data instanceof Uint8Array ? Buffer.from(data).toString() : undefined;
+      },
+    };
+  };
+}
+
+export function* fileDangers(draft: Draft, objects: PlannedObjects): Iterable<Finding> {
+  const { desired, current, change } = draft;
+  const { services, builtImages = [], unsetValues = [], selection } = desired;
+  const stored = new Map(current.services.map((service) => [nameOf(service), service.spec]));
+  const changed = new Map(change.specs.map((spec) => [spec.annotations.name, spec]));
+  const own = ownTags([...services, ...(selection?.others ?? [])], builtImages);
+  const payloadOf = payloadFinder(draft, objects);
+  const unsetOf = Map.groupBy(unsetValues, ({ kind, object }) =>
+    kind === 'secret' || kind === 'config' ? '' : object,
+  );
+  const directories = change.specs.flatMap((spec) =>
+    changedDirectories(stored.get(spec.annotations.name), spec),
+  );
+  for (const danger of desired.sentFileDangers ?? [])
+    if (danger.data === '' || directories.some(({ source }) => source === danger.data))
+      yield danger;
+  const variables = variablesOf(desired);
+  const ofStack = recordOf(draft.owned(current.services).map(({ spec }) => spec));
+  for (const spec of services) {
+    const { name } = spec.annotations;
+    const [before, after] = [stored.get(name), changed.get(name)];
+    const unset = [name, ''].flatMap((key) => unsetOf.get(key) ?? []);
+    const reported = before && after ? yield* emptied(before, after, unset, payloadOf) : [];
+    const specs = { before, after: after ?? before ?? spec, desired: spec };
+    yield* lostVariables({
+      ...specs,
+      variables: variables.get(name),
+      ofStack,
+      payloadOf,
+      reported,
+    });
+    if (before === undefined) continue;
+    yield* olderBuild(before, spec, desired.aheadOfCheckout?.includes(name) === true);
+    if (after === undefined) continue;
+    // Naming a service asks for its newest image.
+    if (selection?.named.includes(name) !== true) yield* tagMoved(before, after, own);
+  }
+}

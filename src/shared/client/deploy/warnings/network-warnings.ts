@@ -1,0 +1,81 @@
+/** Networks that separate services less than the files suggest. */
+import { stackOf } from '../../../stack/labels.ts';
+import type { Network, Service } from '../../../wire/gen/objects.ts';
+import { type Draft, nameOf } from '../draft.ts';
+
+type Attachment = { readonly network: Network; readonly aliases: readonly string[] };
+type Holder = { readonly service: Service; readonly alias: string };
+
+/** The order in which a container's networks answer a name. */
+const byPrecedence = ({ network: a }: Attachment, { network: b }: Attachment): number =>
+  Number(a.spec.internal) - Number(b.spec.internal) || (nameOf(a) < nameOf(b) ? -1 : 1);
+
+/** @param services all of the cluster, as they are after the deploy */
+export function networkWarnings(
+  draft: Draft,
+  networks: readonly Network[],
+  services: readonly Service[],
+): string[] {
+  const byId = new Map(networks.map((network) => [network.id, network]));
+  const attachmentsOf = ({ spec }: Service): Attachment[] =>
+    spec.task.networks
+      .flatMap(({ target, aliases }) => {
+        const network = byId.get(target);
+        return network === undefined ? [] : { network, aliases };
+      })
+      .toSorted(byPrecedence);
+  const attached = new Map(services.map((service) => [service, attachmentsOf(service)]));
+  const published = draft.owned(services).filter((service) => {
+    const own = attached.get(service) ?? [];
+    const hasPorts = (service.spec.endpoint?.ports.length ?? 0) > 0;
+    return hasPorts && own.length > 0 && own.every(({ network }) => network.spec.internal);
+  });
+  return [
+    ...published.map(
+      (service) =>
+        `service ${nameOf(service)} is only on internal networks, but still publishes its ports; remove them to keep it private`,
+    ),
+    ...takenNames(draft, attached),
+  ];
+}
+
+/** The aliases that services of several stacks have, by network. */
+function contestedAliases(
+  attached: ReadonlyMap<Service, readonly Attachment[]>,
+): Map<Network, Holder[]> {
+  const all = [...attached].flatMap(([service, attachments]) =>
+    attachments.flatMap(({ network, aliases }) =>
+      aliases.map((alias) => ({ service, network, alias })),
+    ),
+  );
+  const contested = [...Map.groupBy(all, ({ alias }) => alias).values()].filter(
+    (holders) => new Set(holders.map(({ service }) => stackOf(service))).size > 1,
+  );
+  return Map.groupBy(contested.flat(), ({ network }) => network);
+}
+
+/** Short names by which a service means one of its own stack, and reaches another stack's. */
+function* takenNames(
+  draft: Draft,
+  attached: ReadonlyMap<Service, readonly Attachment[]>,
+): Iterable<string> {
+  const contested = contestedAliases(attached);
+  const reported = new Set<Service>();
+  for (const [client, attachments] of attached) {
+    const isMeant = ({ service }: Holder): boolean => stackOf(service) === stackOf(client);
+    const visible = attachments.map(({ network }) => contested.get(network) ?? []);
+    for (const { service: meant, alias } of visible.flat().filter(isMeant)) {
+      if (meant === client || reported.has(meant)) continue;
+      const other = visible
+        .map((holders) => holders.filter((each) => each.alias === alias))
+        .find((holders) => holders.length > 0)
+        ?.find((each) => !isMeant(each) && (draft.owns(client) || draft.owns(each.service)));
+      if (other === undefined) continue;
+      reported.add(meant);
+      yield (
+        `in service ${nameOf(client)}, the name ${alias} resolves to ${nameOf(other.service)} of another stack; ` +
+        `use the name ${nameOf(meant)} there, or take ${nameOf(other.service)} off the shared network`
+      );
+    }
+  }
+}

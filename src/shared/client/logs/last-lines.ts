@@ -1,0 +1,59 @@
+/** The last lines that a task wrote. For a failed task they usually contain the reason. */
+import { RpcError } from '../../rpc/errors.ts';
+import type { Cluster } from '../cluster.ts';
+import { LogLines } from './log-lines.ts';
+
+const LINES = 500;
+/** Of a longer log: its end, and before that the first and last lines that look like a cause. */
+const SHOWN = { end: 30, causes: 5 } as const;
+const CAUSE = /error|exception|fatal|panic|emerg|crit|caused by|cannot|denied|not found|failed/i;
+const STACK_FRAME = /^\s+(?:at|from|File) /;
+/** A node that is down does not answer. */
+const TIMEOUT_MS = 5000;
+
+export type LastLines = {
+  /** Each with its line end. */
+  readonly lines: readonly string[];
+  /** Why the log could not be read, or not all of it. */
+  readonly error: string | undefined;
+};
+
+/** A stack trace or shutdown notices can follow the cause by many lines. */
+export function excerptOf(
+  lines: readonly string[],
+  shown: Readonly<Record<keyof typeof SHOWN, number>> = SHOWN,
+): readonly string[] {
+  if (lines.length <= shown.end + 2 * shown.causes) return lines;
+  const endAt = lines.length - shown.end;
+  const causes = lines
+    .slice(0, endAt)
+    .flatMap((line, at) => (CAUSE.test(line) && !STACK_FRAME.test(line) ? at : []));
+  const kept = new Set([...causes.slice(0, shown.causes), ...causes.slice(-shown.causes)]);
+  return lines.flatMap((line, at) => {
+    if (at >= endAt || kept.has(at)) return line;
+    return kept.has(at - 1) ? '[...]\n' : [];
+  });
+}
+
+export async function lastLines(
+  { logs }: Pick<Cluster, 'logs'>,
+  taskId: string,
+  signal?: AbortSignal,
+): Promise<LastLines> {
+  // The log broker counts from the end with -(n + 1).
+  const request = { selector: { taskIds: [taskId] }, options: { tail: -(LINES + 1) } };
+  const options = { timeoutMs: TIMEOUT_MS, ...(signal && { signal }) };
+  const assembler = new LogLines();
+  const found = [];
+  let error: string | undefined;
+  try {
+    for await (const { messages } of logs.SubscribeLogs(request, options)) {
+      found.push(...messages.flatMap((message) => assembler.take(message) ?? []));
+    }
+  } catch (thrown) {
+    if (!(thrown instanceof RpcError)) throw thrown;
+    error = thrown.message;
+  }
+  const lines = [...found, ...assembler.rest()].slice(-LINES).map(({ bytes }) => bytes.toString());
+  return { lines: excerptOf(lines), error };
+}

@@ -1,0 +1,124 @@
+/** A rollout's last check: a service whose tasks have converged must also serve, as the managers judge it. */
+import { isJob } from '../../model/checks/service-checks.ts';
+import { startTimeoutMsOf } from '../../model/readiness.ts';
+import type { Service } from '../../wire/gen/objects.ts';
+import type { Cluster } from '../cluster.ts';
+import { isOneOff, type Judgement } from './convergence.ts';
+import { type Diagnosis, serviceObject, skeinCommand } from '../diagnosis/diagnosis.ts';
+import { type Condition, serviceConditions } from '../service-conditions.ts';
+
+/** The nodes' reports about the previous tasks, or about a listener that is opening, are replaced within this time. */
+const SETTLE_MS = 10_000;
+/** If the new tasks' first requests fail too, a high share of 5xx stays a cause for a minute after the last of them. */
+const ERRORS_SETTLE_MS = 90_000;
+const CHECK_EVERY_MS = 500;
+
+export type Candidate = { readonly service: Service; readonly judgement: Judgement };
+
+/** A job's condition is about its earlier runs. */
+const isToServe = ({ service, judgement }: Candidate): boolean =>
+  judgement.outcome === 'converged' && judgement.ready > 0 && !isJob(service.spec);
+
+const FAILURES: ReadonlySet<string> = new Set(['crashing', 'unhealthy', 'out-of-memory']);
+
+const isOfVisitors = ({ code }: Condition['causes'][number]): boolean => code === 'route-errors';
+
+function failureOf(service: Service, condition: Condition): Diagnosis | undefined {
+  const { state, ready, endpoints, causes } = condition;
+  // Its tasks have completed, unless one that ran has failed since.
+  if (ready === 0 && isOneOff(service) && !causes.some(({ code }) => FAILURES.has(code)))
+    return undefined;
+  // The nodes' own settings turn routes off, which no release can change. The CLI warns about that.
+  if (ready > 0 && causes.some(({ cause }) => cause === 'listeners-off')) return undefined;
+  // The user has turned off the wait for the routes' ports.
+  const skipsWait = startTimeoutMsOf(service.spec.annotations.labels) === 0;
+  if (ready > 0 && skipsWait && causes.some(({ code }) => code === 'port-closed')) return undefined;
+  const failing = endpoints.filter((endpoint) => endpoint.state === 'fails');
+  const route = failing.find(({ kind }) => kind === 'route');
+  if (route === undefined && state !== 'down') return undefined;
+  const object = serviceObject(service);
+  const endpoint = ready === 0 ? undefined : (route ?? failing[0]);
+  const [cause] = causes;
+  return {
+    code: endpoint && causes.some(isOfVisitors) ? 'requests-failing' : 'not-serving',
+    object,
+    message: endpoint
+      ? `${endpoint.kind} ${endpoint.name} fails: ${endpoint.reason}`
+      : (cause?.reason ?? 'no task serves'),
+    command: cause?.command || skeinCommand('service', 'ps', '--no-trunc', object.name),
+  };
+}
+
+/**
+ * A published port may be optional, tasks need not reach each other, a route may fail only in part, and a long task
+ * may have done its work, so these alone are no failure.
+ */
+const WARNED = [
+  'port-closed',
+  'network-split',
+  'route-errors',
+  'stopped',
+  'port-not-served',
+  'port-blocked',
+] as const;
+
+function warningOf(service: Service, { causes, endpoints }: Condition): Diagnosis | undefined {
+  // A port that no host serves has been reported before the rollout.
+  const isReported = endpoints.some(({ kind, state }) => kind === 'port' && state === 'fails');
+  const [warning] = WARNED.flatMap((code) =>
+    causes
+      .filter((cause) => cause.code === code && !(isReported && code === 'port-not-served'))
+      .map(({ reason: message, command }) => ({
+        code: code === 'stopped' ? ('task-stopped' as const) : code,
+        object: serviceObject(service),
+        message,
+        command,
+      })),
+  );
+  return warning;
+}
+
+export class LastCheck {
+  /** By service ID. */
+  readonly warnings = new Map<string, Diagnosis | undefined>();
+  readonly #cluster: Pick<Cluster, 'problems' | 'clock'>;
+  readonly #signal: AbortSignal | undefined;
+  readonly #failingSinceMs = new Map<string, number>();
+
+  constructor(cluster: Pick<Cluster, 'problems' | 'clock'>, signal: AbortSignal | undefined) {
+    this.#cluster = cluster;
+    this.#signal = signal;
+  }
+
+  /**
+   * By service ID, the judgements that replace `converged`. A manager without conditions changes none.
+   *
+   * @param candidates all services of this round
+   */
+  async judge(candidates: readonly Candidate[]): Promise<ReadonlyMap<string, Judgement>> {
+    const checked = candidates.filter(isToServe);
+    const serviceIds = checked.map(({ service }) => service.id);
+    const conditions = await serviceConditions(this.#cluster, { serviceIds, signal: this.#signal });
+    const nowMs = this.#cluster.clock.nowMs();
+    const changed = new Map<string, Judgement>();
+    for (const { service, judgement } of checked) {
+      const condition = conditions?.get(service.id);
+      this.warnings.set(service.id, condition && warningOf(service, condition));
+      const diagnosis = condition && failureOf(service, condition);
+      if (diagnosis === undefined) continue;
+      const sinceMs = this.#failingSinceMs.getOrInsert(service.id, nowMs);
+      const hasErrors = condition?.causes.some(isOfVisitors) === true;
+      changed.set(service.id, {
+        ...judgement,
+        outcome:
+          nowMs - sinceMs < (hasErrors ? ERRORS_SETTLE_MS : SETTLE_MS) ? 'waiting' : 'failed',
+        problem: diagnosis.message,
+        diagnosis,
+        recheckAtMs: nowMs + CHECK_EVERY_MS,
+      });
+    }
+    for (const { service } of candidates)
+      if (!changed.has(service.id)) this.#failingSinceMs.delete(service.id);
+    return changed;
+  }
+}

@@ -1,0 +1,101 @@
+/** Which routes answer before a change. Only on those does a later 5xx fail the change (EDG64). */
+import { awaitedPorts } from '../../model/readiness.ts';
+import { millisOf } from '../../model/time.ts';
+import { RpcError } from '../../rpc/errors.ts';
+import type { Service } from '../../wire/gen/objects.ts';
+import type { AnsweredRoute, Release } from '../../wire/gen/releases.ts';
+import { UpdateStatusUpdateState } from '../../wire/gen/types.ts';
+import type { Cluster } from '../cluster.ts';
+import { isGone } from '../outage.ts';
+
+/** For how long a repeated command may roll back what an earlier one has changed. */
+const REPEAT_MS = 3_600_000;
+
+export type RouteBaseline = {
+  readonly answered: readonly AnsweredRoute[];
+  /** The change is a rollback that the user asked for, so it is never undone. */
+  readonly isRollback: boolean;
+  /** When it was taken. Visitors' requests that failed before do not count. */
+  readonly sinceMs?: number;
+};
+
+export type BaselineOptions = {
+  readonly isRollback?: boolean;
+  /** The stack's releases, the newest first. */
+  readonly releases?: readonly Release[];
+};
+
+/** Whether this is the version that a rollback of the service would restore. */
+export const isPrevious = (service: Service, { specVersion }: AnsweredRoute): boolean =>
+  service.previousSpec !== undefined && (service.previousSpecVersion?.index ?? 0) === specVersion;
+
+/** The routes that answered under the last successful release, so that one broken release does not excuse the next. */
+function inherited(
+  service: Service,
+  [newest]: readonly Release[],
+  now: readonly AnsweredRoute[],
+  nowMs: number,
+): AnsweredRoute[] {
+  if (newest === undefined || newest.outcome === 'succeeded') return [];
+  const isRecent = nowMs - millisOf(newest.time) <= REPEAT_MS;
+  const isReturning = service.updateStatus?.state === UpdateStatusUpdateState.ROLLBACK_STARTED;
+  const mayReturnTo = (route: AnsweredRoute): boolean =>
+    isReturning
+      ? route.specVersion === (service.specVersion?.index ?? 0)
+      : isPrevious(service, route);
+  return newest.answered.flatMap((each) => {
+    if (each.serviceId !== service.id) return [];
+    if (isRecent && mayReturnTo(each)) return { ...each, earlier: true };
+    const answersNow = now.some(({ route }) => route === each.route);
+    return answersNow ? [] : { ...each, earlier: true, specVersion: 0 };
+  });
+}
+
+async function answeredNow({ edge }: Cluster, service: Service): Promise<AnsweredRoute[]> {
+  const { id: serviceId, specVersion } = service;
+  try {
+    const { checks } = await edge.ListRouteChecks({ serviceId });
+    return checks
+      .filter(({ status }) => status < 500)
+      .map(({ route }) => ({
+        serviceId,
+        specVersion: specVersion?.index ?? 0,
+        route,
+        earlier: false,
+      }));
+  } catch (error) {
+    if (isGone(error) || !(error instanceof RpcError)) throw error;
+    // The check after the change warns if it cannot be made either.
+    return [];
+  }
+}
+
+/** Call this before the change is stored, and pass the result on to `followRollout`. */
+export async function withRouteBaselines<T extends { readonly id: string }>(
+  cluster: Cluster,
+  targets: readonly T[],
+  { isRollback = false, releases = [] }: BaselineOptions = {},
+): Promise<(T & { readonly baseline?: RouteBaseline })[]> {
+  const { control, clock } = cluster;
+  const ids = new Set(targets.map(({ id }) => id));
+  const routed = (await control.ListServices({})).services.filter(
+    ({ id, spec }) => ids.has(id) && awaitedPorts(spec.annotations.labels).length > 0,
+  );
+  if (routed.length === 0) return [...targets];
+  // A check of a service without tasks would wait for one.
+  const { statuses } = await control.ListServiceStatuses({ services: routed.map(({ id }) => id) });
+  const running = new Set(
+    statuses.flatMap((each) => (each.runningTasks > 0 ? each.serviceId : [])),
+  );
+  const found = routed.map(async (service) => {
+    const now = running.has(service.id) ? await answeredNow(cluster, service) : [];
+    return [...now, ...inherited(service, releases, now, clock.nowMs())];
+  });
+  const byService = Map.groupBy((await Promise.all(found)).flat(), ({ serviceId }) => serviceId);
+  return targets.map((target) => {
+    const answered = byService.get(target.id);
+    return answered === undefined
+      ? target
+      : { ...target, baseline: { answered, isRollback, sinceMs: clock.nowMs() } };
+  });
+}

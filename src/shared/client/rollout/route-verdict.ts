@@ -1,0 +1,209 @@
+/** Decides from repeated checks of a service's routes whether its rollout has failed (EDG61, EDG64). */
+import { isUp } from '../../model/tasks/task-condition.ts';
+import { RpcError } from '../../rpc/errors.ts';
+import { DOCKER_LABEL } from '../../stack/labels.ts';
+import type { BrokenRequest } from '../../wire/gen/edge.ts';
+import type { AnsweredRoute } from '../../wire/gen/releases.ts';
+import { UpdateStatusUpdateState } from '../../wire/gen/types.ts';
+import type { Cluster } from '../cluster.ts';
+import type { Judgement, Observation } from './convergence.ts';
+import { diagnoseRoutes, type RouteFinding } from '../diagnosis/diagnose-routes.ts';
+import { dataAfterRollback } from '../diagnosis/diagnose-update.ts';
+import { type Diagnosis, serviceObject, skeinCommand } from '../diagnosis/diagnosis.ts';
+import { isGone } from '../outage.ts';
+import { isPrevious, type RouteBaseline } from './route-baseline.ts';
+import { RouteDoubts } from './route-doubts.ts';
+import { hasMovedPort, rollBack, wantsRollback } from './route-rollback.ts';
+import { RouteVisitors } from './route-visitors.ts';
+
+const { ROLLBACK_STARTED, ROLLBACK_COMPLETED } = UpdateStatusUpdateState;
+
+const CHECK_EVERY_MS = 1000;
+/** How long errors must last. An application that is still starting usually answers 502, 503 or 504. */
+const CONFIRM = { checks: 3, ms: 5000, startingMs: 30_000 } as const;
+/** A check can miss a task on another node, so one good result does not end a run of errors. */
+const GOOD_CHECKS = 2;
+
+export type RouteVerdictOptions = {
+  readonly baseline: RouteBaseline | undefined;
+  /** Whether the service may be changed at all. */
+  readonly rollsBack: boolean;
+  readonly acceptsRollback: boolean;
+  readonly signal: AbortSignal | undefined;
+};
+
+export type Moment = {
+  /** The service's wait ends now, unless its routes say otherwise. */
+  readonly isLast: boolean;
+  /** Another service is being replaced, such as a database, which may cause this one's errors. */
+  readonly othersChange: boolean;
+};
+
+type Errors = { sinceMs: number; checks: number; goodChecks: number; diagnosis: Diagnosis };
+
+export class RouteVerdict {
+  /** What is doubtful about the routes, after a check that did not fail the service. */
+  warning: Diagnosis | undefined;
+  /** Why the service is being rolled back. */
+  undone: Diagnosis | undefined;
+  readonly #cluster: Cluster;
+  readonly #options: RouteVerdictOptions;
+  readonly #doubts = new RouteDoubts();
+  readonly #visitors: RouteVisitors;
+  #broken: { readonly requests: readonly BrokenRequest[]; readonly atMs: number } | undefined;
+  #errors: Errors | undefined;
+  #nextCheckMs = 0;
+  #ready = 0;
+
+  constructor(cluster: Cluster, options: RouteVerdictOptions) {
+    this.#cluster = cluster;
+    this.#options = options;
+    this.#visitors = new RouteVisitors(options.baseline, cluster.clock.nowMs());
+  }
+
+  async judge(seen: Observation, judgement: Judgement, moment: Moment): Promise<Judgement> {
+    if (this.undone !== undefined) return this.#afterRollback(seen, judgement, this.undone);
+    const { outcome, ready } = judgement;
+    // Each new task gets the whole time to warm up.
+    if (this.#errors !== undefined && (ready > this.#ready || moment.othersChange))
+      Object.assign(this.#errors, { sinceMs: this.#cluster.clock.nowMs(), checks: 0 });
+    if (moment.othersChange) this.#doubts.noteCheck(false, this.#cluster.clock.nowMs());
+    this.#ready = ready;
+    if (ready === 0 || (outcome !== 'converged' && outcome !== 'waiting')) return judgement;
+    const isLast = outcome === 'converged' && moment.isLast;
+    const isWatched =
+      this.#options.baseline !== undefined &&
+      !moment.othersChange &&
+      seen.service.updateStatus?.state !== ROLLBACK_STARTED;
+    if (!isLast && !isWatched) return judgement;
+    const isDue = this.#cluster.clock.nowMs() >= this.#nextCheckMs;
+    const failure =
+      isDue || (isLast && this.#errors === undefined) ? await this.#check(seen, isLast) : undefined;
+    if (failure !== undefined) return this.#fail(seen, judgement, failure);
+    const recheckAtMs = Math.min(
+      this.#nextCheckMs,
+      (outcome === 'waiting' ? judgement.recheckAtMs : undefined) ?? Infinity,
+    );
+    if (this.#errors === undefined)
+      return { ...judgement, ...(isLast && this.#ofVisitors(seen)), recheckAtMs };
+    const { diagnosis } = this.#errors;
+    return { ...judgement, outcome: 'waiting', problem: diagnosis.message, diagnosis, recheckAtMs };
+  }
+
+  /** Their requests can fail a rollout, but never roll it back. */
+  #ofVisitors({ service }: Observation): Partial<Judgement> | undefined {
+    const verdict = this.#broken && this.#visitors.judge(this.#broken.requests, this.#broken.atMs);
+    if (verdict === undefined) return undefined;
+    const { outcome, message, changedServices } = verdict;
+    const object = serviceObject(service);
+    const logged = changedServices.length > 0 ? changedServices : [object.name];
+    const command = skeinCommand('logs', ...logged);
+    const diagnosis: Diagnosis = { code: 'requests-failing', object, message, command };
+    if (outcome !== 'converged') return { outcome, problem: message, diagnosis };
+    this.warning ??= diagnosis;
+    return undefined;
+  }
+
+  #answered({ check }: RouteFinding): AnsweredRoute[] {
+    return (this.#options.baseline?.answered ?? []).filter(({ route }) => route === check?.route);
+  }
+
+  #doubt({ service }: Observation): Diagnosis | undefined {
+    const { message } = this.#doubts;
+    if (message === '') return undefined;
+    const object = serviceObject(service);
+    return {
+      code: 'route-unconfirmed',
+      object,
+      message,
+      command: skeinCommand('logs', object.name),
+    };
+  }
+
+  /** Returns the finding that fails the service, if there is one. */
+  async #check(seen: Observation, isLast: boolean): Promise<RouteFinding | undefined> {
+    // A task that hangs has been failing since the request was sent.
+    const sentMs = this.#cluster.clock.nowMs();
+    const { findings, brokenRequests } = await diagnoseRoutes(
+      this.#cluster,
+      seen.service,
+      this.#options.signal,
+    );
+    const nowMs = this.#cluster.clock.nowMs();
+    this.#nextCheckMs = nowMs + CHECK_EVERY_MS;
+    const [first] = findings;
+    const worse = findings.find((each) => this.#answered(each).length > 0);
+    const isNew = worse && this.#answered(worse).some((each) => isPrevious(seen.service, each));
+    this.#doubts.noteCheck(isNew === true, nowMs);
+    this.#broken = { requests: brokenRequests, atMs: nowMs };
+    this.warning = first?.diagnosis ?? this.#doubt(seen);
+    if (isLast && first?.diagnosis.code === 'route-unreachable') return first;
+    if (worse === undefined) {
+      if (this.#errors !== undefined && (this.#errors.goodChecks += 1) >= GOOD_CHECKS)
+        this.#errors = undefined;
+      return undefined;
+    }
+    const { diagnosis, check } = worse;
+    const { sinceMs = sentMs, checks = 0 } = this.#errors ?? {};
+    this.#errors = { sinceMs, checks: checks + 1, goodChecks: 0, diagnosis };
+    const limitMs = check?.status === 500 ? CONFIRM.ms : CONFIRM.startingMs;
+    if (checks + 1 < CONFIRM.checks || nowMs - sinceMs < limitMs) return undefined;
+    if (diagnosis.code === 'route-unreachable') return worse;
+    const isOld = this.#answered(worse).every(({ earlier }) => earlier) && !isNew;
+    const when = isOld ? 'in an earlier release' : 'before this change';
+    const message = `${diagnosis.message}, repeatedly; it had no such error ${when}`;
+    return { ...worse, diagnosis: { ...diagnosis, code: 'route-errors', message } };
+  }
+
+  async #fail(seen: Observation, judgement: Judgement, finding: RouteFinding): Promise<Judgement> {
+    const { service, tasks, upToDate } = seen;
+    const { baseline, rollsBack, acceptsRollback } = this.#options;
+    const { diagnosis } = finding;
+    const failed: Judgement = {
+      ...judgement,
+      outcome: 'failed',
+      problem: diagnosis.message,
+      diagnosis,
+      failedTask: tasks.find((task) => upToDate.has(task.id) && isUp(task, undefined)),
+    };
+    const hadAnswered =
+      baseline?.isRollback === false &&
+      this.#answered(finding).some((each) => isPrevious(service, each));
+    if (!hadAnswered && (acceptsRollback || !hasMovedPort(service))) return failed;
+    if (!rollsBack || !wantsRollback(service)) {
+      // A stack's deploy names the release to return to.
+      if (DOCKER_LABEL in service.spec.annotations.labels) return failed;
+      const command = skeinCommand('service', 'rollback', diagnosis.object.name);
+      return { ...failed, diagnosis: { ...diagnosis, command } };
+    }
+    try {
+      await rollBack(this.#cluster, service, diagnosis.message);
+    } catch (error) {
+      if (isGone(error) || !(error instanceof RpcError)) throw error;
+      return { ...failed, problem: `${failed.problem}; cannot roll it back: ${error.message}` };
+    }
+    // No task changes, so the old port applies at once.
+    if (hasMovedPort(service)) return { ...failed, outcome: 'rolled-back' };
+    this.undone = diagnosis;
+    return { ...failed, outcome: 'waiting', recheckAtMs: 0 };
+  }
+
+  /** The wait ends when the previous version runs again. */
+  async #afterRollback(seen: Observation, now: Judgement, cause: Diagnosis): Promise<Judgement> {
+    const { service } = seen;
+    const isBack = service.updateStatus?.state === ROLLBACK_COMPLETED;
+    if (now.outcome === 'converged' || (now.outcome === 'rolled-back' && isBack)) {
+      const { findings } = await diagnoseRoutes(this.#cluster, service, this.#options.signal);
+      const [still] = findings;
+      const rest = still
+        ? `; after the rollback, ${still.diagnosis.message}, so the cause may be in another service`
+        : '';
+      const data = dataAfterRollback(service);
+      const problem = cause.message + rest + (data && `; ${data}`);
+      return { ...now, outcome: 'rolled-back', problem, diagnosis: cause, failedTask: undefined };
+    }
+    const state = now.outcome === 'waiting' ? 'rolling back' : 'the rollback has failed';
+    const rest = now.problem === '' ? '' : `: ${now.problem}`;
+    return { ...now, problem: `${cause.message}; ${state}${rest}` };
+  }
+}

@@ -1,0 +1,51 @@
+/** A failover takes some volumes back to a copy, while the others of their stack keep all writes (BAK57). */
+import { shellQuote } from '../../kit/shell-quote.ts';
+import type { AutomaticFailover, VolumeRecord } from '../../wire/gen/volume_records.ts';
+import { type KnownVolume, restoreAdvice } from './restore-advice.ts';
+import { millisOf } from '../time.ts';
+import { failedOverText } from './volume-failover.ts';
+import { referenceOf } from './volume-reference.ts';
+
+/**
+ * Names the volumes that are ahead, and the ways to data that matches. Empty if none is ahead.
+ * @param goesBack whether a volume loses the same writes
+ */
+export function mismatchSentences(
+  record: VolumeRecord,
+  all: readonly KnownVolume[],
+  goesBack: (other: VolumeRecord) => boolean,
+): readonly string[] {
+  const { name, stack } = record;
+  const ahead = all.filter(
+    ({ record: other, usedBy }) =>
+      other?.stack === stack && !other.hasOnlySentFiles && usedBy.length > 0 && !goesBack(other),
+  );
+  if (stack === '' || ahead.length === 0) return [];
+  const names = ahead.map((each) => referenceOf(each, all));
+  const { command } = restoreAdvice(record, all, true);
+  const left = names.filter((each) => !command.includes(each));
+  const except = left.length === 0 ? '' : `, except ${left.join(', ')},`;
+  const restore =
+    `Or take the stack${except} back to a restore point from before the failover, losing all later writes: ` +
+    `find its ID with "skein backup ls ${shellQuote(stack)}", and run "skein ${command.map(shellQuote).join(' ')} --id ID"`;
+  return [
+    `The failover leaves ${names.join(', ')} of stack ${stack} ahead, with data that may refer to what ${name} lacks`,
+    'If the old node returns with its data, copy what is missing from there (see "skein volume ls --all"); ' +
+      '"skein volume revert" returns to that data, but drops the writes since the failover',
+    ...(left.length < names.length ? [restore] : []),
+  ];
+}
+
+/** What an automatic failover has done to the volume and its stack. */
+export function failoverReport(
+  record: VolumeRecord,
+  done: AutomaticFailover,
+  all: readonly KnownVolume[],
+): string {
+  const [copyMs, doneMs] = [millisOf(done.dataAt), millisOf(done.at)];
+  const wentBack = ({ failedOver, rewinds }: VolumeRecord): boolean =>
+    (millisOf(failedOver?.at) >= copyMs && millisOf(failedOver?.dataAt) <= copyMs) ||
+    rewinds.some(({ at, to }) => millisOf(at) > doneMs && millisOf(to) < doneMs);
+  const sentences = mismatchSentences(record, all, (other) => other === record || wentBack(other));
+  return [failedOverText(done), ...sentences].join('. ');
+}

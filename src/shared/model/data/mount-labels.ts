@@ -1,0 +1,102 @@
+/** Settings of mounts for which SwarmKit's spec has no field. Each label's key ends with the mount's target. */
+import type { Node } from '../../wire/gen/objects.ts';
+import type { TaskSpec } from '../../wire/gen/specs.ts';
+import { cleanPath } from '../tasks/docker-socket.ts';
+
+type Labels = Readonly<Record<string, string>>;
+
+export const MOUNT_LABELS = {
+  /** On a service, `true`: the leader may have the bind mount's source created (BIND8). */
+  createPath: 'com.skein.create-path.',
+  /** On a container: the options of a tmpfs, as `mount` takes them. */
+  tmpfs: 'com.skein.tmpfs.',
+  /** On a container: `z` or `Z`. */
+  relabel: 'com.skein.relabel.',
+  /** On a container: `OWNED`, or a `KeptFile`. */
+  file: 'com.skein.file.',
+} as const;
+
+export type MountLabel = keyof typeof MOUNT_LABELS;
+
+export const mountLabelKey = (kind: MountLabel, target: string): string =>
+  MOUNT_LABELS[kind] + cleanPath(target);
+
+export const mountLabel = (labels: Labels, kind: MountLabel, target: string): string | undefined =>
+  labels[mountLabelKey(kind, target)];
+
+export const hasMountLabel = (labels: Labels, kind: MountLabel): boolean =>
+  Object.keys(labels).some((key) => key.startsWith(MOUNT_LABELS[kind]));
+
+/** An engine also takes options such as `bind` and `shared`, which reach beyond the container. */
+export const isTmpfsOption = (option: string): boolean =>
+  /^(?:(?:uid|gid|mode)=\d+|(?:size|nr_inodes|nr_blocks)=\d+[kmgt%]?|(?:no)?(?:exec|suid|dev|(?:dir|rel|strict)?atime)|r[ow]|a?sync|dirsync|defaults)$/i.test(
+    option,
+  );
+
+/** The secret or config belongs to the user that the container runs as. */
+export const OWNED = 'owned';
+
+/** On the secret of a writable file, `true`: Git ignores the file, so what a container writes to it is data. */
+export const IGNORED_LABEL = 'com.skein.sent-file.ignored';
+
+/** On the secret of a file: its owner in a container that starts as root, as `UID:GID` or `ANY_OWNER`. */
+export const OWNER_LABEL = 'com.skein.sent-file.owner';
+
+/** The file is from a machine on which Docker Desktop lets every user of a container use it. */
+export const ANY_OWNER = 'any';
+
+/** A sent file that some service can write to. Its node keeps one copy for all tasks of the stack. */
+export type KeptFile = {
+  /** As in the Compose file, such as `./acme.json`. */
+  readonly name: string;
+  /** Whether this mount is writable. */
+  readonly writes: boolean;
+  /** The file exists to be written, so its tasks stay on the node that has it. */
+  readonly isState: boolean;
+};
+
+export const keptFileText = ({ name, writes, isState }: KeptFile): string =>
+  `${writes ? 'rw' : 'ro'}${isState ? ',state' : ''}:${name}`;
+
+export function keptFileAt(labels: Labels, target: string): KeptFile | undefined {
+  const [, access, state, name] =
+    /^(rw|ro)(,state)?:(.+)$/s.exec(mountLabel(labels, 'file', target) ?? '') ?? [];
+  return name === undefined
+    ? undefined
+    : { name, writes: access === 'rw', isState: state !== undefined };
+}
+
+/** A secret is one version of a sent file, for all services of its stack. */
+export type KeptVersion = KeptFile & { readonly secretId: string; readonly target: string };
+
+const NONE: readonly KeptVersion[] = [];
+
+export function keptVersionsOf(spec: TaskSpec): readonly KeptVersion[] {
+  if (spec.runtime?.case !== 'container' || spec.runtime.value.secrets.length === 0) return NONE;
+  const { secrets, labels } = spec.runtime.value;
+  return secrets.flatMap(({ secretId, target: reference }) => {
+    const target = reference?.value.name ?? '';
+    const kept = keptFileAt(labels, target);
+    return kept === undefined ? [] : { ...kept, secretId, target };
+  });
+}
+
+/** The type of the plugins with which a worker describes what it does with mounts. */
+export const MOUNTS_PLUGIN = 'Mounts';
+
+/**
+ * - `options`: it applies the labels `tmpfs` and `relabel`.
+ * - `paths`: it sees its engine's file system, so it can examine paths.
+ * - `files`: it also runs as root, so it applies the label `file` in full.
+ * - `previews`: it can say what a sent archive would change in a volume.
+ * - `selinux`: its host enforces SELinux on containers.
+ */
+export type MountAbility = 'options' | 'paths' | 'files' | 'previews' | 'selinux';
+
+export const hasMountAbility = (
+  { description }: Pick<Node, 'description'>,
+  ability: MountAbility,
+): boolean =>
+  description?.engine?.plugins.some(
+    ({ type, name }) => type === MOUNTS_PLUGIN && name === ability,
+  ) === true;

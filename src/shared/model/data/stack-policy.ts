@@ -1,0 +1,45 @@
+/** The backups and copies that a stack sets for all its volumes, and which volumes inherit them (VAPI40). */
+import type { VolumePolicy, VolumeSettings } from '../../wire/gen/volume_records.ts';
+
+/** No volume's name has a colon. */
+const PREFIX = 'stack:';
+
+export const stackPolicyName = (stack: string): string => PREFIX + stack;
+
+export const isStackPolicyName = (name: string): boolean => name.startsWith(PREFIX);
+
+export const policyOfStack = (
+  policies: readonly VolumePolicy[],
+  stack: string,
+): VolumePolicy | undefined => policies.find(({ name }) => name === stackPolicyName(stack));
+
+export type StackPolicy = Pick<VolumePolicy, 'settings' | 'coverage'>;
+
+type Named = { readonly name: string; readonly source: string };
+
+/** Whether the stack decides about this part of the volume's settings. */
+export function inherits(
+  policy: StackPolicy | undefined,
+  { name, source }: Named,
+  part: 'backup' | 'copies',
+): boolean {
+  if (policy?.coverage === undefined) return false;
+  const { expendable, ownBackup, ownCopies } = policy.coverage;
+  const own = part === 'backup' ? ownBackup : ownCopies;
+  if (own.includes(name) || own.includes(source)) return false;
+  return expendable || policy.settings?.[part] !== undefined;
+}
+
+/** The settings that apply to a volume of the stack. */
+export function withInherited(
+  policy: StackPolicy | undefined,
+  volume: Named,
+  own: VolumeSettings | undefined,
+): VolumeSettings | undefined {
+  if (policy === undefined) return own;
+  const { settings } = policy;
+  const backup = (inherits(policy, volume, 'backup') ? settings : own)?.backup;
+  const copies = (inherits(policy, volume, 'copies') ? settings : own)?.copies;
+  if ((own ?? backup ?? copies) === undefined) return undefined;
+  return { backup, copies, maxPause: own?.maxPause ?? settings?.maxPause };
+}

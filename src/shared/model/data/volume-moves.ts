@@ -1,0 +1,227 @@
+/** What a volume's record says about its operation and its copies. */
+import { sizeText } from '../../kit/size-text.ts';
+import type { VolumeProgress } from '../../wire/gen/volume_jobs.ts';
+import {
+  SetAsideDataReason,
+  type VolumeOperation,
+  VolumeOperationKind,
+  VolumeOperationStep,
+  type VolumePlace,
+  type VolumeRecord,
+  VolumeRecordState,
+  type VolumeStandby,
+  VolumeStorage,
+} from '../../wire/gen/volume_records.ts';
+import { durationMs, durationText, millisOf } from '../time.ts';
+import { isFailoverReady, leaseOf, secondText } from './volume-failover.ts';
+
+const { CHOOSING, COPYING, STOPPING, FINAL, SWAPPING } = VolumeOperationStep;
+
+/** Automatic moves that may fail in a row before the leader gives up. */
+export const MOVE_ATTEMPTS = 3;
+
+/** The error of an operation that a user has canceled. */
+export const CANCELED = 'it was canceled';
+
+/** Follows the name of a node. */
+export const CANNOT_VERIFY =
+  'runs an older version of Skein, which cannot verify a copy; upgrade it';
+
+/** In the error of a copy or backup whose pause was too long. */
+export const PAUSE_EXCEEDED = '(max_pause)';
+
+/** How long the source of a move is kept. */
+export const MOVED_KEEP_MS = 7 * 86_400_000;
+
+/** Whether the volume's tasks must not run now. */
+export const isHalted = ({ operation, unswapped, home }: VolumeRecord): boolean =>
+  unswapped !== undefined ||
+  (operation !== undefined && (operation.step >= STOPPING || home === undefined));
+
+/** Whether a move only takes its volumes into or out of the pool of their node. */
+export const isWithinNode = ({
+  kind,
+  from,
+  target,
+}: Pick<VolumeOperation, 'kind' | 'from' | 'target'>): boolean =>
+  kind === VolumeOperationKind.MOVE && target !== undefined && from?.nodeId === target.nodeId;
+
+/** The standbys that have a complete copy, the newest first. */
+export const completeCopiesOf = ({ standbys }: VolumeRecord): readonly VolumeStandby[] =>
+  standbys
+    .filter(({ directory }) => directory !== '')
+    .toSorted((a, b) => millisOf(b.capturedAt) - millisOf(a.capturedAt));
+
+export const newestCopyOf = (record: VolumeRecord): VolumeStandby | undefined =>
+  completeCopiesOf(record)[0];
+
+/** Complete data of one instant, from which a failover can go on. */
+export type Fallback = {
+  readonly place: VolumePlace;
+  readonly directory: string;
+  readonly atMs: number;
+  readonly bytes: number;
+  readonly epoch: number;
+  /** A standby copy that an older version of Skein made. */
+  readonly isUnverified: boolean;
+};
+
+/** The standby copies and the sources of moves, the newest first. */
+export function fallbacksOf(record: VolumeRecord): readonly Fallback[] {
+  const copies = completeCopiesOf(record).map((copy) => ({
+    ...copy,
+    at: copy.capturedAt,
+    isUnverified: !copy.verified,
+  }));
+  // What a move has left on the home helps only if the home is up without the volume.
+  const moved = record.setAside.filter(
+    ({ reason, place }) =>
+      reason === SetAsideDataReason.MOVED &&
+      (place?.nodeId !== record.home?.nodeId || record.state === VolumeRecordState.MISSING),
+  );
+  return [...copies, ...moved.map((data) => ({ ...data, isUnverified: false }))]
+    .flatMap(({ place, directory, at, bytes, epoch, isUnverified }) =>
+      place === undefined
+        ? []
+        : [{ place, directory, atMs: millisOf(at), bytes, epoch, isUnverified }],
+    )
+    .toSorted((a, b) => b.atMs - a.atMs);
+}
+
+type Replacement = { readonly verb: 'restore' | 'revert'; readonly atMs: number };
+
+/** The last restore or revert, if the copy has the data from before it. */
+export function replacementAfter(
+  { epoch, setAside, outcome, jointRestore }: VolumeRecord,
+  copy: Pick<Fallback, 'epoch' | 'atMs'>,
+): Replacement | undefined {
+  if (copy.epoch >= epoch) return undefined;
+  const { RESTORE, REVERT } = SetAsideDataReason;
+  const events = setAside
+    .filter(({ reason }) => reason === RESTORE || reason === REVERT)
+    .map(({ reason, at }) => ({ isRevert: reason === REVERT, at }));
+  // The replaced data may have been lost or deleted.
+  if (outcome?.error === '' && (outcome.isRevert || outcome.kind === VolumeOperationKind.RESTORE))
+    events.push({ isRevert: outcome.isRevert, at: outcome.at });
+  if (jointRestore !== undefined) events.push(jointRestore);
+  return events
+    .map(({ isRevert, at }): Replacement => ({
+      verb: isRevert ? 'revert' : 'restore',
+      atMs: millisOf(at),
+    }))
+    .toSorted((a, b) => b.atMs - a.atMs)
+    .find(({ atMs }) => atMs > copy.atMs);
+}
+
+/** Empty unless a failover to the newest copy, or the newest on that node, would undo a restore or revert. */
+export function undoWarning(record: VolumeRecord, nodeId?: string): string {
+  const copy = fallbacksOf(record).find(
+    ({ place }) => nodeId === undefined || place.nodeId === nodeId,
+  );
+  const undone = copy && replacementAfter(record, copy);
+  if (undone === undefined) return '';
+  const { name, jointRestore } = record;
+  const mixture = jointRestore
+    ? `, and its data will not match ${jointRestore.otherNames.join(', ')}`
+    : '';
+  const text = `A failover undoes the ${undone.verb} of ${name} at ${secondText(undone.atMs)}, because the copy is older${mixture}`;
+  const names = [name, ...(jointRestore?.otherNames ?? [])].join(' ');
+  return undone.verb === 'restore'
+    ? `${text}; to repeat the restore instead, run "skein backup restore ${names} --id ID"`
+    : text;
+}
+
+const VERBS = {
+  [VolumeOperationKind.MOVE]: 'move',
+  [VolumeOperationKind.FAILOVER]: 'fail over',
+  [VolumeOperationKind.RESTORE]: 'restore',
+} as const;
+
+export const operationVerb = (of: {
+  readonly kind: VolumeOperationKind;
+  readonly isRevert?: boolean;
+}): string => (of.isRevert === true ? 'revert' : VERBS[of.kind]);
+
+export const poolDirection = ({ storage }: Pick<VolumeOperation, 'storage'>): string =>
+  storage === VolumeStorage.POOL ? 'into the pool' : 'out of the pool';
+
+/** Such as `moving from a to b`. */
+export function operationTitle(operation: VolumeOperation): string {
+  const { kind, from, target, isRevert, undoes } = operation;
+  const to = (word: string): string => (target === undefined ? '' : ` ${word} ${target.hostname}`);
+  if (kind === VolumeOperationKind.RESTORE) return `being restored${to('on')}`;
+  if (isRevert) return `being reverted${to('on')}`;
+  if (kind === VolumeOperationKind.FAILOVER) return `failing over${to('to')}`;
+  const moving = undoes === undefined ? 'moving' : 'moving back';
+  if (!isWithinNode(operation)) return `${moving} from ${from?.hostname ?? ''}${to('to')}`;
+  return `${moving} ${poolDirection(operation)}${to('on')}`;
+}
+
+const STEPS = {
+  [CHOOSING]: 'waiting to begin',
+  [COPYING]: 'copying',
+  [STOPPING]: 'stopping its tasks',
+  [FINAL]: 'sending the last changes',
+  [SWAPPING]: 'putting the data in place',
+} as const;
+
+const NAMED_TASKS_MAX = 3;
+
+function progressText({ kind, step }: VolumeOperation, progress: VolumeProgress): string {
+  const { pass, bytes, totalBytes, lastPass, awaitedTasks } = progress;
+  if (step === STOPPING && awaitedTasks.length > 0) {
+    const more = awaitedTasks.length - NAMED_TASKS_MAX;
+    const names = awaitedTasks.slice(0, NAMED_TASKS_MAX).join(', ');
+    return `waiting for ${names}${more > 0 ? ` and ${more} more` : ''} to exit`;
+  }
+  const isLive = kind === VolumeOperationKind.MOVE && step === COPYING;
+  return [
+    ...(isLive && pass > 1 ? [`pass ${pass}`] : []),
+    totalBytes > 0 ? `${sizeText(bytes)} of ${sizeText(totalBytes)}` : sizeText(bytes),
+    // The first pass sends everything, and so says little about the final one.
+    ...(isLive && pass > 2 && lastPass !== undefined
+      ? [`estimated downtime ${Math.ceil(durationMs(lastPass) / 1000)}s plus a restart`]
+      : []),
+  ].join(', ');
+}
+
+/** How to continue without the node for whose swap a whole stack waits. */
+function wayOutText(name: string, { step, error, stack, snapshot }: VolumeOperation): string {
+  if (step !== SWAPPING || error === '' || stack === '') return '';
+  const restore = (what: string): string =>
+    `"skein backup restore ${what}${snapshot ? ` --id ${snapshot.id}` : ''}"`;
+  return (
+    `. Stack ${stack} stays stopped until that is done. If the node is lost, run ${restore(stack)}, ` +
+    `after which no volume of the restore point has later writes. Or restore each waiting volume, this one with ${restore(name)}`
+  );
+}
+
+/** Such as `moving from a to b: copying, 1.2GiB of 3.4GiB`; empty without an operation. */
+export function operationText(
+  { name, operation }: VolumeRecord,
+  progress?: VolumeProgress,
+): string {
+  if (operation === undefined) return '';
+  const { step, error } = operation;
+  const detail = error === '' && progress !== undefined ? progressText(operation, progress) : error;
+  return `${operationTitle(operation)}: ${STEPS[step]}${detail === '' ? '' : `, ${detail}`}${wayOutText(name, operation)}`;
+}
+
+/** What a volume loses if its node stays away; undefined unless it would fail over automatically. */
+export function pendingFailoverText(record: VolumeRecord): string | undefined {
+  const [after, capturedAt] = [leaseOf(record)?.after, newestCopyOf(record)?.capturedAt];
+  if (!isFailoverReady(record) || after === undefined || capturedAt === undefined) return undefined;
+  return (
+    `If that lasts longer than ${durationText(after)}, the volume fails over to its copy of ` +
+    `${secondText(millisOf(capturedAt))} and loses all later writes`
+  );
+}
+
+/** What happens to a volume with a lease if its node stays away. The fence closes even if no standby can take over. */
+export function longStopText(record: VolumeRecord): string | undefined {
+  const after = leaseOf(record)?.after;
+  const cause = record.failoverObstacle?.error;
+  return after === undefined || cause === undefined
+    ? pendingFailoverText(record)
+    : `Its tasks are fenced shortly before ${durationText(after)} have passed, although the volume cannot fail over: ${cause}`;
+}

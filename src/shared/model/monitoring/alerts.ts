@@ -1,0 +1,15 @@
+/** What managers and clients both know about alerts. */
+import type { Alert } from '../../wire/gen/alerts.ts';
+import { millisOf } from '../time.ts';
+
+export const ALERT_TYPES = ['json', 'slack', 'discord', 'ntfy'] as const;
+
+export type AlertType = (typeof ALERT_TYPES)[number];
+
+export const isAlertType = (text: string): text is AlertType =>
+  ALERT_TYPES.some((type) => type === text);
+
+export const ALERT_URL_LENGTH_MAX = 2048;
+
+export const isMuted = ({ mutedUntil }: Alert, nowMs: number): boolean =>
+  mutedUntil !== undefined && millisOf(mutedUntil) > nowMs;

@@ -1,0 +1,20 @@
+/** Whether the tasks of a service see the address of a client of its published ports (MNG30, MNG31). */
+import { hasComposeDefaults } from '../compose-defaults.ts';
+
+/** A service label: `keep` or `hide`. */
+export const CLIENT_ADDRESS_LABEL = 'com.skein.client-address';
+export const CLIENT_ADDRESS_MODES = ['keep', 'hide'] as const;
+
+/** Type of the plugin of a node that passes a client's address on to other nodes. */
+export const CLIENT_ADDRESS_PLUGIN = 'ClientAddress';
+/** The name of that plugin on a node that publishes ports only on loopback, or not at all. */
+export const NO_VISITORS = 'local';
+/** Type of the plugin of a node whose own tasks cannot see that address; it names the cause. */
+export const CLIENT_ADDRESS_ERROR_PLUGIN = 'ClientAddressError';
+
+type Annotations = { readonly labels: Readonly<Record<string, string>> };
+
+export function keepsClientAddress(annotations: Annotations): boolean {
+  const mode = annotations.labels[CLIENT_ADDRESS_LABEL];
+  return mode === undefined ? hasComposeDefaults(annotations) : mode === 'keep';
+}

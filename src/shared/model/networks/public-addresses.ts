@@ -1,0 +1,47 @@
+/** The addresses at which a node's clients reach it. */
+import type { Node } from '../../wire/gen/objects.ts';
+import { formatAddress, parseAddress } from '../addresses.ts';
+import { advertisedAddress } from '../nodes/engines.ts';
+import { HOST_ADDRESS_PLUGIN } from './mesh-sources.ts';
+import { isPublicIpv4 } from './network-encryption.ts';
+import { isWildcard } from './port-options.ts';
+
+/** The node label that replaces what the node reports: addresses separated by commas, or `none`. */
+export const PUBLIC_ADDRESS_LABEL = 'com.skein.public-addr';
+/** Type of the plugins by which a node reports its host's public addresses. */
+export const PUBLIC_ADDRESS_PLUGIN = 'PublicAddress';
+
+export type PublicAddresses = Readonly<Record<'ipv4' | 'ipv6', readonly string[]>>;
+
+/** Global unicast addresses are in 2000::/3. */
+export function isPublicIpv6(text: string): boolean {
+  const address = parseAddress(text);
+  return address?.family === 6 && address.value >> 125n === 1n;
+}
+
+/** In canonical form, without duplicates and without text that is no address. */
+function byFamily(texts: readonly (string | undefined)[]): PublicAddresses {
+  const all = texts.flatMap((text = '') => parseAddress(text.trim()) ?? []);
+  const of = (wanted: number): string[] => [
+    ...new Set(all.filter(({ family }) => family === wanted).map(formatAddress)),
+  ];
+  return { ipv4: of(4), ipv6: of(6) };
+}
+
+/** The label's addresses, which may be private. Without a label, at most one public address of each family. */
+export function publicAddresses(node: Node): PublicAddresses {
+  const label = node.spec.annotations.labels[PUBLIC_ADDRESS_LABEL];
+  if (label !== undefined) return byFamily(label.split(','));
+  const named = (wanted: string): string[] =>
+    (node.description?.engine?.plugins ?? []).flatMap(({ type, name }) =>
+      type === wanted ? name : [],
+    );
+  const reported = named(PUBLIC_ADDRESS_PLUGIN);
+  // The advertised address of a host behind 1:1 NAT is on none of its interfaces.
+  const ipv4 = [...reported, advertisedAddress(node), ...named(HOST_ADDRESS_PLUGIN)];
+  return byFamily([ipv4.find(isPublicIpv4), reported.find(isPublicIpv6)]);
+}
+
+/** Whether a port on this address is offered to IPv4 clients everywhere. */
+export const isPublicListener = (address: string): boolean =>
+  isWildcard(address) || isPublicIpv4(address);

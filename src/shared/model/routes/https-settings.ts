@@ -1,0 +1,66 @@
+/** The cluster's settings for the HTTPS proxy and for ACME. They are labels of the cluster spec. */
+import type { Node } from '../../wire/gen/objects.ts';
+import type { ClusterSpec } from '../../wire/gen/specs.ts';
+import { formatSubnet, parseAddress, parseSubnet } from '../addresses.ts';
+import { constraintTest, NODE_LABEL_PREFIX, parseConstraints } from '../placement/constraints.ts';
+
+export const HTTPS_LABEL_PREFIX = 'com.skein.https.';
+
+export const HTTPS_LABELS = {
+  acmeEmail: `${HTTPS_LABEL_PREFIX}acme-email`,
+  acmeDirectory: `${HTTPS_LABEL_PREFIX}acme-directory`,
+  /** PEM: the roots that the ACME server's own certificate is verified with. */
+  acmeCa: `${HTTPS_LABEL_PREFIX}acme-ca`,
+  /** Comma-separated subnets. */
+  trustedProxies: `${HTTPS_LABEL_PREFIX}trusted-proxies`,
+  /** Comma-separated constraints. */
+  entryNodes: `${HTTPS_LABEL_PREFIX}entry-nodes`,
+  /** `on` or `off`. */
+  requestLog: `${HTTPS_LABEL_PREFIX}request-log`,
+} as const;
+
+export type HttpsSetting = keyof typeof HTTPS_LABELS;
+
+export const TRUSTED_PROXIES_MAX = 200;
+export const CERTIFICATE_LIMITS = { fileBytes: 32 << 10, added: 100 } as const;
+
+export const itemsOf = (text = ''): string[] =>
+  text
+    .split(',')
+    .map((item) => item.trim())
+    .filter((item) => item !== '');
+
+/** A subnet or a single address, in CIDR notation. */
+export function proxySubnet(text: string): string | undefined {
+  const family = parseAddress(text)?.family;
+  const subnet = parseSubnet(family === undefined ? text : `${text}/${family === 4 ? 32 : 128}`);
+  return subnet && formatSubnet(subnet);
+}
+
+/** The subnets whose `X-Forwarded-*` headers are kept, in CIDR notation. */
+export const trustedProxiesOf = ({ annotations }: ClusterSpec): string[] =>
+  itemsOf(annotations.labels[HTTPS_LABELS.trustedProxies]).flatMap(
+    (text) => proxySubnet(text) ?? [],
+  );
+
+/** Entry nodes receive private keys, so only facts that a node cannot set for itself may select them. */
+export function entryNodesProblem(text: string): string | undefined {
+  const parsed = parseConstraints(itemsOf(text));
+  if (!parsed.ok) return parsed.error;
+  const unsafe = parsed.constraints.find(
+    ({ key }) =>
+      !/^node\.(id|role)$/i.test(key) && !key.toLowerCase().startsWith(NODE_LABEL_PREFIX),
+  );
+  return (
+    unsafe && `${unsafe.key} cannot select entry nodes; use node.labels.NAME, node.role or node.id`
+  );
+}
+
+/** Whether a node serves routes and may receive their keys. By default every node does. */
+export function entryNodeTest({ annotations }: ClusterSpec): (node: Node) => boolean {
+  const text = annotations.labels[HTTPS_LABELS.entryNodes] ?? '';
+  return entryNodesProblem(text) === undefined ? constraintTest(itemsOf(text)) : () => false;
+}
+
+export const logsRequests = ({ annotations }: ClusterSpec): boolean =>
+  annotations.labels[HTTPS_LABELS.requestLog] !== 'off';

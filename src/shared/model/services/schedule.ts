@@ -1,0 +1,15 @@
+/** Jobs that run at certain times: a label of the service says when. */
+import type { Service } from '../../wire/gen/objects.ts';
+import type { ServiceSpec } from '../../wire/gen/specs.ts';
+
+export const SCHEDULE_LABEL = 'com.skein.schedule';
+
+/** When the job runs, in cron's syntax; undefined for one that runs when it is created or updated. */
+export const scheduleOf = ({ annotations }: Pick<ServiceSpec, 'annotations'>): string | undefined =>
+  annotations.labels[SCHEDULE_LABEL];
+
+/** Whether a job with a schedule waits for its first run. */
+export const awaitsFirstRun = ({ spec, jobStatus }: Pick<Service, 'spec' | 'jobStatus'>): boolean =>
+  jobStatus !== undefined &&
+  jobStatus.lastExecution === undefined &&
+  scheduleOf(spec) !== undefined;

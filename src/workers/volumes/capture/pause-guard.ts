@@ -1,0 +1,65 @@
+/** A process that unpauses containers if the node is killed, or hangs, while it has them paused. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { isSea } from 'node:sea';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { callEngine } from '../../../shared/host/engine-call.ts';
+
+/** The first argument with which the single binary runs `unpauseAfterCrash`; see tools/binary/boot.ts. */
+const GUARD_ARGUMENT = '--unpause-containers';
+
+const CALL_TIMEOUT_MS = 60_000;
+/** The engine may still be working on the request to pause. */
+const RETRY = { attempts: 20, pauseMs: 250 } as const;
+
+/** Only a shell waits. Node starts if the shell's input ends or times out without a line. */
+const WAIT = '[ "$(timeout "$1" head -n 1)" = done ] || { shift; exec "$@"; }';
+const IMPORT =
+  'import(process.argv[1]).then((guard) => guard.unpauseAfterCrash(process.argv.slice(2)))';
+
+/** False if the container is gone or not in the state for it. @throws if the engine fails or does not respond */
+export async function setPaused(
+  socketPath: string,
+  id: string,
+  action: 'pause' | 'unpause',
+): Promise<boolean> {
+  const path = `/containers/${id}/${action}`;
+  const { status, body } = await callEngine(socketPath, path, {
+    method: 'POST',
+    timeoutMs: CALL_TIMEOUT_MS,
+  });
+  if (status === 204) return true;
+  if (status === 404 || status === 409 || body.includes('is not paused')) return false;
+  throw new Error(`cannot ${action} container ${id.slice(0, 12)}: ${body.trim()}`);
+}
+
+/** Runs in the guard, which has nowhere to report an error. The node's next start tries again. */
+export async function unpauseAfterCrash([socketPath = '', ...ids]: string[]): Promise<void> {
+  const unpause = async (id: string): Promise<void> => {
+    for (let attempt = 0; attempt < RETRY.attempts; attempt += 1) {
+      if (await setPaused(socketPath, id, 'unpause').catch(() => false)) return;
+      await sleep(RETRY.pauseMs);
+    }
+  };
+  await Promise.all(ids.map(unpause));
+}
+
+/** Call `dismiss` when the containers run again, or `trigger` if they cannot be unpaused. */
+export async function startGuard(
+  socketPath: string,
+  ids: readonly string[],
+  afterMs: number,
+): Promise<{ dismiss(): void; trigger(): void }> {
+  const program = isSea() ? [GUARD_ARGUMENT] : ['-e', IMPORT, import.meta.url];
+  const command = [process.execPath, ...program, socketPath, ...ids];
+  const guard = spawn('sh', ['-c', WAIT, 'skein-pause-guard', String(afterMs / 1000), ...command], {
+    env: { PATH: process.env['PATH'] },
+    stdio: ['pipe', 'ignore', 'ignore'],
+    detached: true,
+  });
+  await once(guard, 'spawn');
+  guard.unref();
+  // It no longer reads once its time is up.
+  guard.stdin.on('error', () => undefined);
+  return { dismiss: () => void guard.stdin.end('done\n'), trigger: () => void guard.stdin.end() };
+}
