@@ -4,7 +4,7 @@
  * channel and changes nothing. A manager of another checkout gets this probe too, so that both pay the same for it.
  */
 import assert from 'node:assert/strict';
-import { writeFileSync } from 'node:fs';
+import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { isMainThread } from 'node:worker_threads';
@@ -174,7 +174,9 @@ function replace<K extends string, F>(
 function urlInManager(path: string): string {
   const checkout = process.env['SKEIN_BENCH_CHECKOUT'];
   assert(checkout !== undefined, 'SKEIN_BENCH_CHECKOUT is not set');
-  return pathToFileURL(join(checkout, path)).href;
+  // In older checkouts, the folders of this layer are directly in src/main.
+  const hasLayers = existsSync(join(checkout, 'src/main/cluster'));
+  return pathToFileURL(join(checkout, hasLayers ? path : path.replace('/cluster/', '/'))).href;
 }
 
 async function install(): Promise<void> {
