@@ -59,7 +59,7 @@ test('headings and links are found in prose, and not in code', () => {
 test('relative links and their anchors resolve in all Markdown files', () => {
   const pages = filesMatching(
     '*.md',
-    '{bench,docs,examples,packaging,proto,src,test,tools}/**/*.md',
+    '{.ci,.github,bench,bin,docs,examples,packaging,proto,src,test,tools}/**/*.md',
   );
   assert.ok(pages.includes('docs/install.md'));
   const broken = pages.flatMap((path) =>
@@ -70,9 +70,17 @@ test('relative links and their anchors resolve in all Markdown files', () => {
   assert.deepEqual(broken, []);
 });
 
-test('pages that the sources and packages mention exist', () => {
-  const mentions = filesMatching('{bin,examples,packaging,src,tools}/**').flatMap((path) =>
-    [...read(path).matchAll(/\bdocs\/[\w/-]+\.md(?:#[\w-]+)?/g)].map(([page]) => ({ path, page })),
+test('pages and pictures that any file mentions exist', () => {
+  const files = filesMatching(
+    '{*.md,.gitattributes}',
+    '{.ci,.github,bench,bin,docs,examples,packaging,proto,src,tools}/**',
+    'test/**/*.{ts,md}',
+  );
+  const mentions = files.flatMap((path) =>
+    [...read(path).matchAll(/\bdocs\/[\w/-]+\.(?:md|png|svg)(?:#[\w-]+)?/g)].map(([page]) => ({
+      path,
+      page,
+    })),
   );
   assert.ok(mentions.length > 0);
   assert.deepEqual(
