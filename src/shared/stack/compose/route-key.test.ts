@@ -36,6 +36,7 @@ test('a wrong route is reported with its line', () => {
   for (const [routes, message, more] of [
     ['{ path: /a }', /:2:.*"host" is missing/],
     ['{ host: a.test, strip: true }', /:2:.*unknown key "strip"/],
+    ['{ host: a.test, websocket: true }', /:2:.*"websocket"; valid keys: host, path, .*, dns/],
     ['{ host: "a.test,tls=off" }', /:2:.*invalid host/],
     ['a.test, A.test/', /:2:.*given twice/],
     ['{ host: a.example, tls: local }', /:2:.*local CA certifies only/],

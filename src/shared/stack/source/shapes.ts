@@ -186,8 +186,10 @@ export type Keyed<P extends Parts> = Shape<{
   readonly [K in keyof P]?: Output<P[K]> | undefined;
 }> & { readonly parts: P };
 
-/** So many known keys are told with an unknown one; for more there is the manual. */
-const LISTED_MAX = 8;
+/** An error lists up to this many valid keys. Only a cluster file's service has more. */
+const LISTED_MAX = 30;
+
+const EXAMPLE_KEYS = 8;
 
 /** Keys that the shape chooses. Those that begin with `x-` are the file's own, and nobody reads them. */
 export function keys<P extends Parts>(
@@ -196,7 +198,7 @@ export function keys<P extends Parts>(
 ): Keyed<P> {
   const read = (tree: Tree, spot: Spot): Output<Keyed<P>> | undefined => {
     if (tree.kind !== 'entries' && tree.kind !== 'nothing') {
-      const some = Object.keys(parts).slice(0, LISTED_MAX).join(', ');
+      const some = Object.keys(parts).slice(0, EXAMPLE_KEYS).join(', ');
       return refuseEntries(spot, `keys such as ${some}, with their values`, tree);
     }
     const values: { [K in keyof P]?: Output<P[K]> } = {};
