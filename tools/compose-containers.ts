@@ -1,6 +1,6 @@
 /**
  * `npm run compose-containers -- DIRECTORY...` deploys each project under Docker Compose and on Skein, and prints the
- * differences between their containers that the manual does not list. See docs/contributing/testing.md.
+ * differences between their containers that the manual does not list. See docs/contributing/compose-comparison.md.
  */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';

@@ -1,6 +1,6 @@
 /**
  * `npm run compose-runs -- --count 200` runs generated projects under Docker Compose and on three Skein nodes, and
- * prints each difference that the deploy did not announce. See docs/contributing/testing.md.
+ * prints each difference that the deploy did not announce. See docs/contributing/compose-comparison.md.
  */
 import { parseArgs } from 'node:util';
 import { compareRuns, type Outcome, reportOf, whyNoRuns } from '../test/compose/running/seeds.ts';
