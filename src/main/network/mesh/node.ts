@@ -17,7 +17,6 @@ import {
   gatesOf,
   namedAttachments,
   reportedIdentity,
-  resolvesToTasks,
 } from '../../../shared/model/networks/named-places.ts';
 import { hasComposeDefaults } from '../../../shared/model/compose-defaults.ts';
 import { RESOLVER_PLUGIN } from '../../../shared/model/nodes/node-faults.ts';
@@ -181,7 +180,6 @@ export class NodeMesh {
           places,
           isHealthy: isBackend(task),
           ...(hasComposeDefaults(task.serviceAnnotations) && { hasComposeDefaults: true }),
-          ...(resolvesToTasks(task.spec) && { resolvesToTasks: true }),
         };
       },
     );

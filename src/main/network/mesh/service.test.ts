@@ -165,15 +165,7 @@ test('workers of one engine hear of each other’s tasks, and of no others', asy
     }),
   ];
   assert.deepEqual(reported('n2'), [
-    {
-      id: '1',
-      healthy: true,
-      lastResort: false,
-      abandoned: false,
-      starting: false,
-      resolvesToTasks: false,
-      places,
-    },
+    { id: '1', healthy: true, lastResort: false, abandoned: false, starting: false, places },
   ]);
   assert.deepEqual(
     reported('n1').map(({ id, healthy }) => [id, healthy]),

@@ -20,12 +20,6 @@ export const SEARCH_DOMAIN = 'skein.internal';
 export const DOMAIN_NAME_LABEL = 'com.skein.domainname';
 /** A container label: the TCP ports that the engine lists as exposed, separated by commas. */
 export const EXPOSE_LABEL = 'com.skein.expose';
-/** A container label: what service names resolve to in this container (NAM17). */
-export const RESOLVE_LABEL = 'com.skein.resolve';
-export const RESOLVE_TASKS = 'tasks';
-
-export const resolvesToTasks = ({ runtime }: Task['spec']): boolean =>
-  runtime?.case === 'container' && runtime.value.labels[RESOLVE_LABEL] === RESOLVE_TASKS;
 
 const MAX_NAME_LENGTH = 253;
 const SHORT_ID_LENGTH = 12;

@@ -27,21 +27,12 @@ export type NamedTask = {
   readonly isStarting?: boolean;
   /** Known only for this node's tasks. */
   readonly hasComposeDefaults?: boolean;
-  /** Its queries get task addresses in place of virtual IPs (NAM17). Known only for this engine's tasks. */
-  readonly resolvesToTasks?: boolean;
 };
 
-export const namedTask = ({
-  id,
-  healthy,
-  starting,
-  resolvesToTasks,
-  places,
-}: NeighbourTask): NamedTask => ({
+export const namedTask = ({ id, healthy, starting, places }: NeighbourTask): NamedTask => ({
   taskId: id,
   isHealthy: healthy,
   ...(starting && { isStarting: true }),
-  ...(resolvesToTasks && { resolvesToTasks }),
   places,
 });
 

@@ -3254,7 +3254,6 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['last_resort', 'lastResort', 4, 'bool', 'optional'],
     ['abandoned', 'abandoned', 65, 'bool', 'optional'],
     ['starting', 'starting', 110, 'bool', 'optional'],
-    ['resolves_to_tasks', 'resolvesToTasks', 111, 'bool', 'optional'],
   ],
   'skein.v1.NeighbourPlace': [
     ['network_id', 'networkId', 1, 'string', 'optional'],

@@ -1758,10 +1758,9 @@ export type NeighbourTask = {
   readonly lastResort: boolean;
   readonly abandoned: boolean;
   readonly starting: boolean;
-  readonly resolvesToTasks: boolean;
 };
 
-const KNOWN_NeighbourTask: ReadonlySet<number> = new Set([1, 2, 3, 4, 65, 110, 111]);
+const KNOWN_NeighbourTask: ReadonlySet<number> = new Set([1, 2, 3, 4, 65, 110]);
 export const NeighbourTask: Codec<NeighbourTask> = {
   name: 'skein.v1.NeighbourTask',
   create(init: Init<NeighbourTask> = {}): NeighbourTask {
@@ -1772,17 +1771,12 @@ export const NeighbourTask: Codec<NeighbourTask> = {
       lastResort: init.lastResort ?? false,
       abandoned: init.abandoned ?? false,
       starting: init.starting ?? false,
-      resolvesToTasks: init.resolvesToTasks ?? false,
     };
   },
   encode: (message) => encodeWith(NeighbourTask.write, message),
   decode: (bytes) => decodeWith('skein.v1.NeighbourTask', NeighbourTask.read, bytes),
   write(w: Writer, m: NeighbourTask): void {
     let mark = 0;
-    if (m.resolvesToTasks !== false) {
-      w.bool(m.resolvesToTasks);
-      w.varint(888);
-    }
     if (m.starting !== false) {
       w.bool(m.starting);
       w.varint(880);
@@ -1818,7 +1812,6 @@ export const NeighbourTask: Codec<NeighbourTask> = {
     let _lastResort: boolean = false;
     let _abandoned: boolean = false;
     let _starting: boolean = false;
-    let _resolvesToTasks: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1841,9 +1834,6 @@ export const NeighbourTask: Codec<NeighbourTask> = {
         case 880:
           _starting = r.bool();
           break;
-        case 888:
-          _resolvesToTasks = r.bool();
-          break;
         default:
           r.skip(tag, KNOWN_NeighbourTask);
       }
@@ -1855,7 +1845,6 @@ export const NeighbourTask: Codec<NeighbourTask> = {
       lastResort: _lastResort,
       abandoned: _abandoned,
       starting: _starting,
-      resolvesToTasks: _resolvesToTasks,
     };
   },
 };

@@ -237,29 +237,3 @@ test('[NAM8] a virtual IP resolves in reverse to its service', () => {
   assert.equal(table.nameOf(client, '10.0.1.200'), 'web.back');
   assert.equal(table.nameOf(client, '10.0.1.201'), undefined);
 });
-
-test('[NAM17] a client that resolves to tasks gets no virtual IP, and keeps its last answer', () => {
-  const { table, find } = setUp();
-  const sentinel = { ...task(50, 'sentinel', { alias: 's' }), resolvesToTasks: true };
-  const ask = (name: string, nowMs = 0) =>
-    table.find({ networkId: 'back-id', from: '10.0.1.50' }, name, nowMs);
-  table.setVirtualIps(() => '10.0.1.200');
-  table.update(sentinel);
-  table.update(task(1, 'db', { isHealthy: false }));
-  assert.deepEqual(ask('db'), [], 'the first query waits for a task');
-  table.update(task(1, 'db'));
-  const names = ['db', 'alias', 'db.back', 'host-1'];
-  for (const name of names) assert.deepEqual(ask(name), ['10.0.1.1'], name);
-  assert.deepEqual(find('db'), ['10.0.1.200']);
-  table.gone('t1', 0);
-  table.update(sentinel);
-  assert.deepEqual(ask('DB'), ['10.0.1.1']);
-  for (const name of names) assert.deepEqual(ask(name, REMEMBER_MS), ['10.0.1.1'], name);
-  assert.equal(find('db', REMEMBER_MS), undefined);
-  assert.equal(ask('example.test'), undefined);
-  table.update(task(2, 'db'));
-  assert.deepEqual(ask('db'), ['10.0.1.2']);
-  table.gone('t2', 0);
-  table.update({ ...task(2, 'other'), taskId: 'later' });
-  assert.equal(ask('db', REMEMBER_MS), undefined, 'another task has the address');
-});

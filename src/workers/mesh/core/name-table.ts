@@ -31,13 +31,7 @@ type Endpoint = { readonly place: NamedAttachment; task: NamedTask };
 type ClientNetwork = Pick<NamedAttachment, 'networkId' | 'networkName' | 'isInternal'>;
 
 /** `asker` is the ID of the client's task. */
-type Lookup = {
-  readonly nowMs: number;
-  readonly asker: string | undefined;
-  readonly virtualIps: VirtualIps;
-};
-
-const NO_VIRTUAL_IPS: VirtualIps = () => undefined;
+type Lookup = { readonly nowMs: number; readonly asker: string | undefined };
 
 /** What one network knows of a name. */
 type Match = {
@@ -46,9 +40,6 @@ type Match = {
   /** The name is that of a service without a healthy task on this network. */
   readonly isDown?: boolean;
 };
-
-/** The addresses of a name, each with the ID of its task. */
-type Answer = readonly { readonly address: string; readonly taskId: string | undefined }[];
 
 /** Endpoints by network and key. Keys are case-insensitive. */
 class Index {
@@ -97,9 +88,7 @@ export class NameTable {
   readonly #byAddress = new Index(({ addresses }) => addresses);
   /** Service names of tasks that are gone, by `network/name`, in order of expiry. */
   readonly #remembered = new Map<string, { serviceId: string; untilMs: number }>();
-  /** By task ID and name, for the clients that resolve to tasks. */
-  readonly #lastAnswers = new Map<string, Map<string, Answer>>();
-  #virtualIps = NO_VIRTUAL_IPS;
+  #virtualIps: VirtualIps = () => undefined;
   #listVirtualIps: ListVirtualIps | undefined;
 
   setVirtualIps(virtualIps: VirtualIps, list?: ListVirtualIps): void {
@@ -123,7 +112,6 @@ export class NameTable {
     this.#retire(this.#own.get(taskId) ?? [], nowMs);
     this.#setOwn(taskId, undefined);
     this.#draining.delete(taskId);
-    this.#lastAnswers.delete(taskId);
   }
 
   /** Adds or removes a task of another host. */
@@ -149,10 +137,6 @@ export class NameTable {
       }
     }
     this.#retire(before.values(), nowMs);
-    for (const id of this.#lastAnswers.keys()) {
-      if (!this.#own.has(id) && tasks.every(({ taskId }) => taskId !== id))
-        this.#lastAnswers.delete(id);
-    }
   }
 
   /** The networks on which this node has tasks. */
@@ -179,39 +163,9 @@ export class NameTable {
 
   /** The addresses of a name: empty while it has no usable task, undefined for an unknown name. */
   find(client: DnsClient, name: string, nowMs: number): readonly string[] | undefined {
-    const task = this.#endpointOf(client)?.task;
-    const lower = name.toLowerCase();
-    const virtualIps = task?.resolvesToTasks === true ? NO_VIRTUAL_IPS : this.#virtualIps;
-    const found = this.#find(client, name, { nowMs, asker: task?.taskId, virtualIps });
-    return task?.resolvesToTasks === true ? this.#orLastAnswer(task, lower, found) : found;
-  }
-
-  /** Redis Sentinel looks up a server that is down, and suspends failovers if the query is held or forwarded for long. */
-  #orLastAnswer(
-    asker: NamedTask,
-    name: string,
-    found: readonly string[] | undefined,
-  ): readonly string[] | undefined {
-    const answers = this.#lastAnswers.getOrInsertComputed(asker.taskId, () => new Map());
-    const holderOf = (from: string): string | undefined =>
-      asker.places.flatMap(({ networkId }) => this.#endpointOf({ networkId, from }) ?? [])[0]?.task
-        .taskId;
-    if (found !== undefined && found.length > 0) {
-      answers.set(
-        name,
-        found.map((address) => ({ address, taskId: holderOf(address) })),
-      );
-      return found;
-    }
-    const last = (answers.get(name) ?? []).filter(
-      ({ address, taskId }) => (holderOf(address) ?? taskId) === taskId,
-    );
-    return last.length > 0 ? last.map(({ address }) => address) : found;
-  }
-
-  #find(client: DnsClient, name: string, lookup: Lookup): readonly string[] | undefined {
-    const lower = name.toLowerCase();
     const networks = this.#networksOf(client);
+    const lower = name.toLowerCase();
+    const lookup = { nowMs, asker: this.#endpointOf(client)?.task.taskId };
     const plain = networks.flatMap(({ networkId }) => this.#match(networkId, lower, lookup) ?? []);
     const qualified = ({ networkId, networkName }: ClientNetwork): Match | [] => {
       const host = withoutNetwork(name, networkName);
@@ -244,7 +198,7 @@ export class NameTable {
   }
 
   #match(networkId: string, name: string, lookup: Lookup): Match | undefined {
-    const service = this.#service(networkId, name, lookup, lookup.virtualIps);
+    const service = this.#service(networkId, name, lookup, this.#virtualIps);
     if (service !== undefined) return service;
     if (name.startsWith(TASKS_PREFIX)) {
       const tasks = this.#service(networkId, name.slice(TASKS_PREFIX.length), lookup);

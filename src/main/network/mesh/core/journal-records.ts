@@ -30,7 +30,7 @@ export function neighbourOf(
   const places = [
     { networkId, addresses, names, serviceId, networkName, isInternal, taskNames, usesHostDns },
   ];
-  return { id, healthy, places, lastResort, abandoned, starting, resolvesToTasks: false };
+  return { id, healthy, places, lastResort, abandoned, starting };
 }
 
 export const attachmentTasks = (

@@ -28,7 +28,7 @@ function unnamed({
   const { healthy, lastResort, abandoned, starting } = local;
   const { networkId, fields } = template;
   const places = [{ ...NO_PLACE, networkId, addresses, serviceId: fields.serviceId }];
-  return { id, healthy, places, lastResort, abandoned, starting, resolvesToTasks: false };
+  return { id, healthy, places, lastResort, abandoned, starting };
 }
 
 export class LocalTasks implements JournalTable<string> {

@@ -6,7 +6,6 @@ import { HOST_PLUGIN } from '../../../../shared/model/nodes/plugins.ts';
 import {
   namedAttachments,
   reportedIdentity,
-  resolvesToTasks,
 } from '../../../../shared/model/networks/named-places.ts';
 import { getsTraffic } from '../../../../shared/model/tasks/task-condition.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
@@ -84,7 +83,6 @@ function reported(row: TaskRow, view: View): NeighbourTask {
     lastResort: false,
     abandoned: false,
     starting: servesWhileStarting(row),
-    resolvesToTasks: resolvesToTasks(task.spec),
     places: namedAttachments(task, reportedIdentity(task, view.nodes.get(row.nodeId))),
   };
 }

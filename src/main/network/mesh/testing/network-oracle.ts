@@ -116,7 +116,6 @@ function remoteTask(placed: Placed, withdrawn: ReadonlySet<string>): NeighbourTa
     starting: starting && !lastResort && !withdrawn.has(id),
     lastResort,
     abandoned: isLost && placed.task.desiredState > TaskState.RUNNING,
-    resolvesToTasks: false,
     places: [placed.place],
   };
 }

@@ -51,7 +51,6 @@ const ALLOWED = {
     'com.skein.host.ipc=none',
     'com.skein.host.ipc=private',
     'com.skein.host.network=none',
-    'com.skein.resolve',
   ],
   volume: ['com.skein.directory', 'com.skein.directory.whole', 'com.skein.volume.mode'],
   network: [],

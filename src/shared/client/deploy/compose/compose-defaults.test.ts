@@ -78,26 +78,22 @@ test('[MNG3] the plan says once that replicas share an address', () =>
     assert.equal(await named(3), undefined);
   }));
 
-test('[MNG3] the plan says once that a Sentinel remembers addresses', () =>
+test('[MNG3] the plan says once that a Sentinel monitors a virtual IP', () =>
   inCluster(async (cluster) => {
     const named = async (image: string) => {
       const command = 'redis-server /s.conf --sentinel';
       const services = {
         db: { image },
-        direct: {
-          image,
-          command: '--replica-announce-ip direct',
-          deploy: { endpoint_mode: 'dnsrr' },
-        },
+        direct: { image, deploy: { endpoint_mode: 'dnsrr' } },
         flag: { image, command: `${command} monitor m db 6379 2` },
-        other: { image, command: `${command} monitor m direct 6379 2` },
+        safe: { image, command: `${command} monitor m direct 6379 2` },
         names: { image, command: `${command} announce-hostnames yes` },
         client: { image, command: 'app --sentinel-host flag', environment: ['SENTINEL=flag'] },
       };
       const { differences = [] } = await deployFile(cluster, { services });
       return differences.find(({ text }) => text.includes('Sentinel'))?.services;
     };
-    assert.deepEqual(await named('a'), ['s_flag', 's_other']);
+    assert.deepEqual(await named('a'), ['s_flag']);
     assert.equal(await named('b'), undefined);
   }));
 

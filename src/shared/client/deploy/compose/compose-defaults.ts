@@ -19,7 +19,6 @@ import { withProxyDefaults, withProxyNetwork } from './socket-readers.ts';
 import { withFixedAddresses } from './fixed-addresses.ts';
 import { withLiteralBraces } from './own-templates.ts';
 import { withUnsetVariables } from './unset-variables.ts';
-import { withSentinelDefault } from './sentinel.ts';
 
 /** Keeps what the file sets. It must not depend on the cluster's state, or an unchanged deploy would restart tasks. */
 type Default = (spec: ServiceSpec, draft: Draft) => ServiceSpec;
@@ -43,7 +42,6 @@ const DEFAULTS: readonly Default[] = [
   withUnsetVariables,
   withLinkedNeeds,
   withFixedAddresses,
-  withSentinelDefault,
   withProxyNetwork,
   withProxyDefaults,
   withIpv4Ports,

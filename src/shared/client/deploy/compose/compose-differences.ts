@@ -7,10 +7,9 @@ import { watchedPathOf } from '../../../model/data/host-watchers.ts';
 import { hasHealthCheck } from '../../../model/readiness.ts';
 import { containerOf } from '../../../spec/edit.ts';
 import { DOCKER_LABEL, secretPrefixOf } from '../../../stack/labels.ts';
-import type { ServiceSpec } from '../../../wire/gen/specs.ts';
+import { EndpointSpecResolutionMode, type ServiceSpec } from '../../../wire/gen/specs.ts';
 import { PortConfigPublishMode } from '../../../wire/gen/types.ts';
-import { expectsBridgeSubnet, hasVirtualIp } from './expected-addresses.ts';
-import { remembersTaskAddresses } from './sentinel.ts';
+import { expectsBridgeSubnet, monitoredByAddress } from './expected-addresses.ts';
 import { RESTART_DIFFERENCES } from './default-restart.ts';
 import { losesClientAddress, losesIpv6Address } from './client-address.ts';
 import { mayIgnore, needsDeviceOrSession, splitsFile } from './compose-mounts.ts';
@@ -30,6 +29,11 @@ export type Difference = {
 
 const hasReplicas = ({ mode }: ServiceSpec): boolean =>
   mode?.case === 'global' || (mode?.case === 'replicated' && mode.value.replicas > 1n);
+
+const hasVirtualIp = ({ endpoint, task }: ServiceSpec): boolean =>
+  endpoint?.mode !== EndpointSpecResolutionMode.DNSRR &&
+  // The host's network has no aliases, and no virtual IP.
+  task.networks.some(({ aliases }) => aliases.length > 0);
 
 /** By code. */
 export const DIFFERENCES = {
@@ -95,9 +99,9 @@ export const DIFFERENCES = {
     text: "replicas share one address under the service's name; a client that must find each replica, as Prometheus does, needs the name tasks.SERVICE",
     applies: (spec) => hasReplicas(spec) && hasVirtualIp(spec),
   },
-  'sentinel-addresses': {
-    text: 'Sentinel gets the addresses of containers, which change at each restart, so it can lose servers that restart together; to use names, start each server with --replica-announce-ip SERVICE, monitor the master by that name, and give Sentinel "resolve-hostnames yes" and "announce-hostnames yes"',
-    applies: remembersTaskAddresses,
+  'two-addresses': {
+    text: 'Sentinel counts a server and its virtual IP as two, which can break a second failover; set deploy.endpoint_mode: dnsrr on the servers that it monitors',
+    applies: (spec, draft) => monitoredByAddress(spec, draft).some(hasVirtualIp),
   },
   'fixed-address': {
     text: 'ipv4_address is a virtual IP that others can connect to; the containers listen on, and connect from, other addresses',

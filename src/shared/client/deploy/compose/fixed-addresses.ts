@@ -15,13 +15,11 @@ import {
 import type { IPAMConfig } from '../../../wire/gen/types.ts';
 import { type Draft, nameOf } from '../draft.ts';
 
-export const writtenAddresses = (
-  { annotations }: ServiceSpec,
-  { desired }: Draft,
-): readonly string[] => desired.composeOnly?.[annotations.name]?.addresses ?? [];
+const writtenFor = ({ annotations }: ServiceSpec, { desired }: Draft): readonly string[] =>
+  desired.composeOnly?.[annotations.name]?.addresses ?? [];
 
 export function withFixedAddresses(spec: ServiceSpec, draft: Draft): ServiceSpec {
-  const addresses = writtenAddresses(spec, draft);
+  const addresses = writtenFor(spec, draft);
   if (addresses.length === 0) return spec;
   const labels = { [FIXED_ADDRESSES_LABEL]: addresses.join(), ...spec.annotations.labels };
   return { ...spec, annotations: { ...spec.annotations, labels } };
@@ -82,7 +80,7 @@ export function lostAddressWarnings(
       : 'its network was created without that address; to create one with it, give the network a new name and subnet';
   };
   const lost = own.flatMap((service) =>
-    writtenAddresses(service.spec, draft).flatMap((address) => {
+    writtenFor(service.spec, draft).flatMap((address) => {
       const cause = causeOf(service.spec, address);
       return cause === undefined ? [] : { cause, name: nameOf(service) };
     }),

@@ -23,7 +23,6 @@ import { type Move, orderOf, type Transition } from '../order.ts';
 import { portsAfter, withoutPorts } from './ports.ts';
 import { type PlannedObjects, resolverOf } from '../resolving.ts';
 import { checkServices } from './service-refusals.ts';
-import { sentinelWarnings, withStoredResolution } from '../compose/sentinel.ts';
 import { encodeSpec, type PlannedService } from '../steps.ts';
 import { keepStoredForm } from './stored-form.ts';
 import {
@@ -68,12 +67,10 @@ export function planServices(
   draft.change = changeOf(draft, transitions);
   checkMovedRoutes(draft, transitions);
   if (draft.refusals.length > 0) return { planned: [], remaining: [] };
-  for (const { role, before, after } of transitions) {
+  for (const { before, after } of transitions) {
     if (before !== undefined && before !== after)
       draft.warnings.push(...olderDefaultsWarnings(after.spec));
     draft.warnings.push(...ignoredMountOptions(after.spec, draft));
-    if (!isRollback && role !== 'other' && role !== 'removed')
-      draft.warnings.push(...sentinelWarnings(after.spec, draft));
   }
   if (!isRollback) draft.differences.push(...composeDifferences(draft, transitions));
   const writer = new ServiceSteps(draft, objects, data, jobs);
@@ -144,8 +141,7 @@ function transitionsOf(
     } else if (draft.claim(subject, holder)) {
       const asStored = withStoredDefaults(withStoredDataLabels(spec, holder.spec), holder.spec);
       const asRunning = withStoredEntrypoint(asStored, holder.spec, draft);
-      const asOlder = withStoredVariables(asRunning, holder.spec, draft);
-      const kept = updateOf(holder, withStoredResolution(asOlder, holder.spec, draft));
+      const kept = updateOf(holder, withStoredVariables(asRunning, holder.spec, draft));
       const isKept = kept.role === 'unchanged' && !data.isRegrouped(spec);
       draft.warnings.push(...entrypointWarnings(isKept ? holder.spec : spec, draft));
       if (isKept) draft.warnings.push(...variableWarnings(spec, holder.spec, draft));

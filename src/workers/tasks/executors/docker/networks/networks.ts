@@ -9,7 +9,6 @@ import { hasComposeDefaults } from '../../../../../shared/model/compose-defaults
 import {
   type ContainerIdentity,
   namedAttachments,
-  resolvesToTasks,
 } from '../../../../../shared/model/networks/named-places.ts';
 import { ipv6OnlyProblem } from '../../../../../shared/model/checks/network-checks.ts';
 import type { NetworkAttachment, Task } from '../../../../../shared/wire/gen/objects.ts';
@@ -217,7 +216,6 @@ export class EngineNetworks {
       isHealthy: phase === 'healthy',
       ...(isStarting && { isStarting }),
       ...(isCompose && { hasComposeDefaults: true }),
-      ...(resolvesToTasks(task.spec) && { resolvesToTasks: true }),
     });
   }
 
