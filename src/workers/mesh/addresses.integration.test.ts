@@ -93,6 +93,33 @@ test(
   },
 );
 
+test('[VIP17] a peer sees a single peer of any host under its virtual IP', { skip }, () => {
+  const lines = onHost(`
+    import { kernel } from ${from('./bridge-device.ts')};
+    import { VirtualIpPlan } from ${from('./core/virtual-ip-plan.ts')};
+    import { tableChanges, tableContent } from ${from('./core/virtual-ip-rules.ts')};
+    await once(spawn('ip', inside('near', ${JSON.stringify(SERVER)})).stdout, 'data');
+    const ask = (name, host) => run('ip', ...inside(name,
+      \`require('node:net').connect(80, '\${host}').end('?').pipe(process.stdout)\`));
+    await kernel.filterBridge('${BRIDGE}');
+    const plan = new VirtualIpPlan();
+    const earlier = plan.virtualIps.watch();
+    const rules = { source: '10.0.0.2', attachments: ['10.0.0.2'], virtualIps: plan.virtualIps.values, starting: plan.starting, keepsSource: true };
+    await run('nft', 'table ip test {' + tableContent('${BRIDGE}', rules) + '; }');
+    for (const id of ['10', '11', '12'])
+      plan.setMember(id, { taskId: id, serviceId: id, names: [], address: '10.0.0.' + id, isHealthy: true, isLocal: id !== '12' });
+    for (const { scaled, other } of [{}, { scaled: '12' }, { other: '11' }]) {
+      for (const id of ['10', '11', '12'])
+        plan.setService({ serviceId: id, name: id, address: '10.0.0.1' + id, peer: id !== other, singlePeer: id !== other && id !== scaled });
+      plan.commit();
+      await run('nft', tableChanges('ip test', rules, earlier));
+      earlier.clear();
+      // The other host has already chosen the task.
+      console.log(await ask('client', '10.0.0.111'), await ask('far', '10.0.0.11'));
+    }`);
+  assert.deepEqual(lines, ['10.0.0.110 10.0.0.112', '10.0.0.110 10.0.0.12', '10.0.0.10 10.0.0.12']);
+});
+
 /** Prints the answer over UDP once TCP has connected too. */
 const LOOK_UP = `
   const resolver = new (require('node:dns/promises').Resolver)();

@@ -13,8 +13,8 @@ import { VirtualIps } from './virtual-ips.ts';
 const TABLE = 'ip skein_vip_br_1';
 const BRIDGE = { networkId: 'net', gateway: '', subnet: '', tunnel: 'skvxnet', device: 'br-1' };
 const SERVICES = [
-  { serviceId: 'web', name: 'web', address: '10.0.0.2' },
-  { serviceId: 'db', name: 'db', address: '10.0.0.3' },
+  { serviceId: 'web', name: 'web', address: '10.0.0.2', peer: false, singlePeer: false },
+  { serviceId: 'db', name: 'db', address: '10.0.0.3', peer: false, singlePeer: false },
 ];
 
 const task = (number: number, healthy = true, serviceId = 'web'): NeighbourTask =>

@@ -12,6 +12,7 @@ import { invalid, notNegative, type Path, type Problems } from './problem.ts';
 import { socketProblems } from './socket-checks.ts';
 import { taskProblems } from './task-checks.ts';
 import { changesRouting, routeProblems } from './route-checks.ts';
+import { PEER_LABEL, PEER_VALUES } from '../networks/peer-services.ts';
 import { DEFAULTS_LABEL, DEFAULTS_VALUES } from '../compose-defaults.ts';
 import { CLIENT_ADDRESS_LABEL, CLIENT_ADDRESS_MODES } from '../networks/client-address.ts';
 import { BIND_LABEL, BIND_MODES } from '../data/node-data.ts';
@@ -29,6 +30,7 @@ const LABEL_VALUES = new Map<string, readonly string[]>([
   [BIND_LABEL, BIND_MODES],
   [CLIENT_ADDRESS_LABEL, CLIENT_ADDRESS_MODES],
   [DEFAULTS_LABEL, DEFAULTS_VALUES],
+  [PEER_LABEL, PEER_VALUES],
 ]);
 
 /**

@@ -3348,6 +3348,8 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['service_id', 'serviceId', 1, 'string', 'optional'],
     ['name', 'name', 2, 'string', 'optional'],
     ['address', 'address', 3, 'string', 'optional'],
+    ['peer', 'peer', 4, 'bool', 'optional'],
+    ['single_peer', 'singlePeer', 5, 'bool', 'optional'],
   ],
   'skein.v1.SyncNetworksRequest': [
     ['network_ids', 'networkIds', 1, 'string', 'repeated'],

@@ -2949,9 +2949,11 @@ export type VirtualIp = {
   readonly serviceId: string;
   readonly name: string;
   readonly address: string;
+  readonly peer: boolean;
+  readonly singlePeer: boolean;
 };
 
-const KNOWN_VirtualIp: ReadonlySet<number> = new Set([1, 2, 3]);
+const KNOWN_VirtualIp: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
 export const VirtualIp: Codec<VirtualIp> = {
   name: 'skein.v1.VirtualIp',
   create(init: Init<VirtualIp> = {}): VirtualIp {
@@ -2959,11 +2961,21 @@ export const VirtualIp: Codec<VirtualIp> = {
       serviceId: init.serviceId ?? '',
       name: init.name ?? '',
       address: init.address ?? '',
+      peer: init.peer ?? false,
+      singlePeer: init.singlePeer ?? false,
     };
   },
   encode: (message) => encodeWith(VirtualIp.write, message),
   decode: (bytes) => decodeWith('skein.v1.VirtualIp', VirtualIp.read, bytes),
   write(w: Writer, m: VirtualIp): void {
+    if (m.singlePeer !== false) {
+      w.bool(m.singlePeer);
+      w.varint(40);
+    }
+    if (m.peer !== false) {
+      w.bool(m.peer);
+      w.varint(32);
+    }
     if (m.address !== '') {
       w.string(m.address);
       w.varint(26);
@@ -2981,6 +2993,8 @@ export const VirtualIp: Codec<VirtualIp> = {
     let _serviceId: string = '';
     let _name: string = '';
     let _address: string = '';
+    let _peer: boolean = false;
+    let _singlePeer: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -2993,6 +3007,12 @@ export const VirtualIp: Codec<VirtualIp> = {
         case 26:
           _address = r.string();
           break;
+        case 32:
+          _peer = r.bool();
+          break;
+        case 40:
+          _singlePeer = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_VirtualIp);
       }
@@ -3001,6 +3021,8 @@ export const VirtualIp: Codec<VirtualIp> = {
       serviceId: _serviceId,
       name: _name,
       address: _address,
+      peer: _peer,
+      singlePeer: _singlePeer,
     };
   },
 };

@@ -27,7 +27,17 @@ export type Targets = {
   readonly groups: Groups;
   /** Without healthy tasks, the targets are the starting ones, if there are any. */
   readonly kind: 'healthy' | 'starting' | 'none';
+  /** Only for a peer (VIP17). */
+  readonly peer?: {
+    /** The addresses that other peers see as this virtual IP. */
+    readonly senders: readonly string[];
+    /** The addresses of its tasks on this host. */
+    readonly receivers: readonly string[];
+  };
 };
+
+const addressesOf = (members: readonly Member[]): readonly string[] =>
+  [...new Set(members.flatMap(({ address }) => address || []))].toSorted();
 
 class Service {
   readonly id: string;
@@ -56,6 +66,14 @@ class Service {
   }
 
   targets(): Targets {
+    if (this.listed?.peer !== true) return this.#backends();
+    const members = [...this.members];
+    const senders = this.listed.singlePeer ? addressesOf(members) : [];
+    const receivers = addressesOf(members.filter(({ isLocal }) => isLocal === true));
+    return { ...this.#backends(), peer: { senders, receivers } };
+  }
+
+  #backends(): Targets {
     const healthy = this.healthy.size > 0 ? this.healthy : this.lastResorts;
     if (healthy.size > 0) return { kind: 'healthy', groups: healthy.groups() };
     return { kind: this.starting.size > 0 ? 'starting' : 'none', groups: this.starting.groups() };

@@ -1,4 +1,4 @@
-/** The nftables rules for the virtual IPs of one bridge (SPEC.md, rules VIP1, VIP4, VIP15, VIP16 and VIP30). Pure. */
+/** The nftables rules for the virtual IPs of one bridge (SPEC.md, rules VIP1, VIP4, VIP15 to VIP17 and VIP30). Pure. */
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
 import type { Groups } from './backend-pool.ts';
 import type { Targets } from './virtual-ip-plan.ts';
@@ -74,6 +74,33 @@ function waitingRules({ starting }: Rules): readonly string[] {
   ];
 }
 
+/** After the source NAT of `replyRules`, which wins. */
+const PEERS_HOOK = 'type nat hook postrouting priority 91;';
+
+/** The receiver's host changes the source, because each host takes the packets to a virtual IP for itself. */
+function peerRules({ virtualIps }: Rules): readonly string[] {
+  const peers = [...virtualIps].flatMap(([address, { peer }]) =>
+    peer ? { address, ...peer } : [],
+  );
+  const receivers = [...new Set(peers.flatMap((peer) => peer.receivers))].toSorted();
+  if (peers.length < 2 || receivers.length === 0) return [];
+  const toPeer = `ip daddr { ${receivers.join(', ')} }`;
+  return peers
+    .filter(({ senders }) => senders.length > 0)
+    .map(
+      ({ address, senders }) => `ip saddr { ${senders.join(', ')} } ${toPeer} snat to ${address}`,
+    );
+}
+
+const baseChain = (name: string, hook: string, rules: readonly string[]): string[] =>
+  rules.length === 0 ? [] : [`chain ${name} { ${hook} ${rules.join('; ')}; }`];
+
+const replacingBaseChain = (chain: string, hook: string, rules: readonly string[]): string[] => [
+  `add chain ${chain} { ${hook} }`,
+  `flush chain ${chain}`,
+  ...rules.map((rule) => `add rule ${chain} ${rule}`),
+];
+
 const elements = (items: readonly string[]): string =>
   items.length === 0 ? '' : `elements = { ${items.join(', ')} };`;
 
@@ -100,7 +127,6 @@ function replyRules(device: string, { source, keepsSource = false }: Rules): rea
 /** The NAT chains run before Docker's. The input chain keeps the host's own ports from being reached at these addresses. */
 export function tableContent(device: string, rules: Rules): string {
   const { source, attachments } = rules;
-  const waiting = waitingRules(rules);
   const virtualIps = [...rules.virtualIps.keys()];
   const verdicts = virtualIps.map((address) => `${address} : goto ${chainOf(address)}`);
   return [
@@ -115,7 +141,8 @@ export function tableContent(device: string, rules: Rules): string {
     'chain prerouting { type nat hook prerouting priority -110;',
     `  iifname "${device}" meta l4proto != icmp ip daddr vmap @services; }`,
     ...replyRules(device, rules),
-    ...(waiting.length === 0 ? [] : [`chain waiting { ${WAITING_HOOK} ${waiting.join('; ')}; }`]),
+    ...baseChain('waiting', WAITING_HOOK, waitingRules(rules)),
+    ...baseChain('peers', PEERS_HOOK, peerRules(rules)),
     'chain input { type filter hook input priority -10;',
     `  iifname "${device}" ip daddr @addresses icmp type echo-request accept;`,
     // Replies to the host's own connections, such as those of `skein doctor`.
@@ -146,11 +173,14 @@ export function tableChanges(
 ): string {
   const lines: string[] = [];
   if (earlier.entries().some(([address, old]) => isStarting(old) !== rules.starting.has(address))) {
-    lines.push(
-      `add chain ${table} waiting { ${WAITING_HOOK} }`,
-      `flush chain ${table} waiting`,
-      ...waitingRules(rules).map((rule) => `add rule ${table} waiting ${rule}`),
-    );
+    lines.push(...replacingBaseChain(`${table} waiting`, WAITING_HOOK, waitingRules(rules)));
+  }
+  if (
+    earlier
+      .entries()
+      .some(([address, old]) => !deepEqual(old?.peer, rules.virtualIps.get(address)?.peer))
+  ) {
+    lines.push(...replacingBaseChain(`${table} peers`, PEERS_HOOK, peerRules(rules)));
   }
   for (const [address, old] of earlier) {
     const targets = rules.virtualIps.get(address);

@@ -1,7 +1,8 @@
 /** The virtual IPs of one network, and their journal. Pure. */
 import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
+import { isPeer, isSinglePeer } from '../../../../shared/model/networks/peer-services.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
-import { type VirtualIp, VirtualIpChanges } from '../../../../shared/wire/gen/routes.ts';
+import { VirtualIp, VirtualIpChanges } from '../../../../shared/wire/gen/routes.ts';
 import { Journal, type JournalTable } from './journal.ts';
 
 const NO_CHANGES = VirtualIpChanges.create();
@@ -30,7 +31,7 @@ export class VirtualIpList implements JournalTable<string> {
   encodeChanges(serviceIds: ReadonlySet<string>): Uint8Array {
     const services = Array.from(
       serviceIds,
-      (serviceId) => this.#services.get(serviceId) ?? { serviceId, name: '', address: '' },
+      (serviceId) => this.#services.get(serviceId) ?? VirtualIp.create({ serviceId }),
     );
     return this.#encode(services, false);
   }
@@ -48,12 +49,10 @@ export class VirtualIpList implements JournalTable<string> {
 /** By network. IPv4 only. */
 export function virtualIpsOf({ id, spec, endpoint }: Service): ReadonlyMap<string, VirtualIp> {
   const { name } = spec.annotations;
+  const service = { serviceId: id, name, peer: isPeer(spec), singlePeer: isSinglePeer(spec) };
   return new Map(
     (endpoint?.virtualIps ?? [])
       .filter(({ addr }) => addr.includes('.'))
-      .map(({ networkId, addr }) => [
-        networkId,
-        { serviceId: id, name, address: addr.split('/')[0] ?? '' },
-      ]),
+      .map(({ networkId, addr }) => [networkId, { ...service, address: addr.split('/')[0] ?? '' }]),
   );
 }

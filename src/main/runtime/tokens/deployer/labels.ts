@@ -31,6 +31,7 @@ const ALLOWED = {
     'com.skein.logs.store',
     'com.skein.metrics.path',
     'com.skein.metrics.port',
+    'com.skein.peer',
     'com.skein.pull',
     'com.skein.rebalance',
     'com.skein.restart-default',

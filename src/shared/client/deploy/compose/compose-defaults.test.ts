@@ -78,23 +78,36 @@ test('[MNG3] the plan says once that replicas share an address', () =>
     assert.equal(await named(3), undefined);
   }));
 
-test('[MNG3] the plan says once that a Sentinel monitors a virtual IP', () =>
+test('[MNG3] [VIP17] the plan names the servers that a Sentinel may count twice, once', () =>
   inCluster(async (cluster) => {
     const named = async (image: string) => {
-      const command = 'redis-server /s.conf --sentinel';
+      const command = '--replicaof db 6379';
+      const mode = 'REDIS_REPLICATION_MODE=slave';
       const services = {
+        sentinel: { image, command: 'redis-server /s.conf --sentinel monitor m db 6379 2' },
+        client: { image, command: 'app --sentinel-host sentinel' },
         db: { image },
-        direct: { image, deploy: { endpoint_mode: 'dnsrr' } },
-        flag: { image, command: `${command} monitor m db 6379 2` },
-        safe: { image, command: `${command} monitor m direct 6379 2` },
-        names: { image, command: `${command} announce-hostnames yes` },
-        client: { image, command: 'app --sentinel-host flag', environment: ['SENTINEL=flag'] },
+        direct: { image, command, deploy: { endpoint_mode: 'dnsrr' } },
+        labelled: { image, command, deploy: { labels: ['com.skein.peer=true'] } },
+        'by-image': { image: 'valkey/valkey', command },
+        'by-command': { image, command: `redis-server ${command}` },
+        'by-port': { image, command, ports: ['6380:6379'] },
+        'redis-by-name': { image, command },
+        scaled: { image: 'redis', command, scale: 2 },
+        bitnami: { image: 'bitnami/redis', environment: [mode] },
+        announced: { image: 'bitnami/redis', environment: [mode, 'REDIS_REPLICA_IP=announced'] },
       };
       const { differences = [] } = await deployFile(cluster, { services });
-      return differences.find(({ text }) => text.includes('Sentinel'))?.services;
+      return differences
+        .filter(({ text }) => text.includes('Sentinel'))
+        .map((one) => `${one.code} ${one.services.join()}`);
     };
-    assert.deepEqual(await named('a'), ['s_flag']);
-    assert.equal(await named('b'), undefined);
+    assert.deepEqual(await named('a'), [
+      'two-addresses s_db',
+      'announced-address s_bitnami',
+      'monitored-replicas s_scaled',
+    ]);
+    assert.deepEqual(await named('b'), []);
   }));
 
 test("[MNG65] a proxy's site exposes its ports", () =>

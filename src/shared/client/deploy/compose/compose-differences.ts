@@ -3,13 +3,14 @@ import { DEFAULTS_LABEL } from '../../../model/compose-defaults.ts';
 import { constraintTest } from '../../../model/placement/constraints.ts';
 import { supervisesPartly } from '../../../model/services/container-supervision.ts';
 import { fixedAddressesOf } from '../../../model/networks/fixed-addresses.ts';
+import { isPeer, PEER_LABEL } from '../../../model/networks/peer-services.ts';
 import { watchedPathOf } from '../../../model/data/host-watchers.ts';
 import { hasHealthCheck } from '../../../model/readiness.ts';
 import { containerOf } from '../../../spec/edit.ts';
 import { DOCKER_LABEL, secretPrefixOf } from '../../../stack/labels.ts';
 import { EndpointSpecResolutionMode, type ServiceSpec } from '../../../wire/gen/specs.ts';
 import { PortConfigPublishMode } from '../../../wire/gen/types.ts';
-import { expectsBridgeSubnet, monitoredByAddress } from './expected-addresses.ts';
+import { announcesOwnAddress, expectsBridgeSubnet, isMonitored } from './expected-addresses.ts';
 import { RESTART_DIFFERENCES } from './default-restart.ts';
 import { losesClientAddress, losesIpv6Address } from './client-address.ts';
 import { mayIgnore, needsDeviceOrSession, splitsFile } from './compose-mounts.ts';
@@ -100,8 +101,20 @@ export const DIFFERENCES = {
     applies: (spec) => hasReplicas(spec) && hasVirtualIp(spec),
   },
   'two-addresses': {
-    text: 'Sentinel counts a server and its virtual IP as two, which can break a second failover; set deploy.endpoint_mode: dnsrr on the servers that it monitors',
-    applies: (spec, draft) => monitoredByAddress(spec, draft).some(hasVirtualIp),
+    text: `Sentinel counts a server and its virtual IP as two, which can break a second failover; add ${PEER_LABEL}=true to deploy.labels of each server`,
+    applies: (spec, draft) => hasVirtualIp(spec) && !isPeer(spec) && isMonitored(spec, draft),
+  },
+  'announced-address': {
+    text: "its image announces the container's address, so Sentinel counts it twice, which can break a second failover; set REDIS_REPLICA_IP (or VALKEY_REPLICA_IP) to the service's name",
+    applies: (spec, draft) =>
+      hasVirtualIp(spec) &&
+      !hasReplicas(spec) &&
+      announcesOwnAddress(spec) &&
+      isMonitored(spec, draft),
+  },
+  'monitored-replicas': {
+    text: 'Sentinel knows the replicas of one service by addresses that change; give each server its own service, or run SENTINEL RESET after scaling or updating it',
+    applies: (spec, draft) => hasReplicas(spec) && isMonitored(spec, draft),
   },
   'fixed-address': {
     text: 'ipv4_address is a virtual IP that others can connect to; the containers listen on, and connect from, other addresses',

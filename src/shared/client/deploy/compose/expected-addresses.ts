@@ -6,9 +6,14 @@ import type { Draft } from '../draft.ts';
 const BRIDGE_SUBNET = /\b172\.(?:1[6-9]|2\d|3[01])\.0\.0\/\d/;
 /** It contains the default pool. */
 const ALL_OF_TEN = /\b10\.0\.0\.0\/8\b/;
-/** The flag, the directive, or the variable that sets up a Sentinel. Its clients have none of them. */
-const SENTINEL = /--sentinel(?![\w-])|\bsentinel monitor\b|SENTINEL_QUORUM=|-sentinel \S+\.conf\b/;
+/** The image, flag, directive or variable that sets up a Sentinel. Its clients have none of them. */
+const SENTINEL =
+  /^\S*(?:redis|valkey)-sentinel(?![\w-])|--sentinel(?![\w-])|\bsentinel monitor\b|SENTINEL_QUORUM=|-sentinel \S+\.conf\b/;
 const ANNOUNCES_NAMES = /announce[-_]hostnames\W+yes/i;
+/** With this variable, Bitnami's images announce the container's own address, unless the next one is set. */
+const ANNOUNCES_ITSELF = /^(?:REDIS|VALKEY)_REPLICATION_MODE=/;
+const ANNOUNCED_ADDRESS = /^(?:REDIS|VALKEY)_REPLICA_IP=./;
+const REPLICATES = /\b(?:replicaof|slaveof)\b|_REPLICATION_MODE=/i;
 const COMMENTS = /^#.*/gm;
 
 /** Reads the variables, the command and the files, except those that travel as an archive. */
@@ -31,18 +36,34 @@ export function expectsBridgeSubnet(spec: ServiceSpec, draft: Draft): boolean {
   return settingsOf(spec, draft).some((text) => BRIDGE_SUBNET.test(text) && !ALL_OF_TEN.test(text));
 }
 
-const isSentinel = (spec: ServiceSpec, draft: Draft): boolean =>
-  settingsOf(spec, draft).some((text) => SENTINEL.test(text));
+const textOf = (spec: ServiceSpec, draft: Draft): string =>
+  settingsOf(spec, draft).join('\n').replaceAll(COMMENTS, '');
 
-/** The services that a Sentinel identifies by address: those that its settings name, or else possibly any. */
-export function monitoredByAddress(spec: ServiceSpec, draft: Draft): readonly ServiceSpec[] {
-  if (!isSentinel(spec, draft)) return [];
-  const settings = settingsOf(spec, draft).join('\n').replaceAll(COMMENTS, '');
-  if (ANNOUNCES_NAMES.test(settings)) return [];
-  const words = new Set(settings.split(/[^\w.-]+/));
-  const servers = draft.desired.services.filter((each) => !isSentinel(each, draft));
-  const named = servers.filter(({ task }) =>
-    task.networks.flatMap(({ aliases }) => aliases).some((alias) => words.has(alias)),
+/** The settings of the Sentinels that identify servers by address. */
+const SENTINELS = new WeakMap<Draft, readonly string[]>();
+
+function sentinelsOf(draft: Draft): readonly string[] {
+  return SENTINELS.getOrInsertComputed(draft, () =>
+    draft.desired.services
+      .map((spec) => `${containerOf(spec).image}\n${textOf(spec, draft)}`)
+      .filter((text) => SENTINEL.test(text) && !ANNOUNCES_NAMES.test(text)),
   );
-  return named.length > 0 ? named : servers;
+}
+
+/** Whether a Sentinel identifies the service by address: it is a replica, or a Sentinel's settings name it. */
+export function isMonitored(spec: ServiceSpec, draft: Draft): boolean {
+  const sentinels = sentinelsOf(draft);
+  if (sentinels.length === 0) return false;
+  const text = textOf(spec, draft);
+  if (SENTINEL.test(`${containerOf(spec).image}\n${text}`)) return false;
+  const words = new Set(sentinels.join('\n').split(/[^\w.-]+/));
+  const aliases = spec.task.networks.flatMap((network) => network.aliases);
+  return REPLICATES.test(text) || aliases.some((alias) => words.has(alias));
+}
+
+export function announcesOwnAddress(spec: ServiceSpec): boolean {
+  const { env } = containerOf(spec);
+  return (
+    env.some((one) => ANNOUNCES_ITSELF.test(one)) && !env.some((one) => ANNOUNCED_ADDRESS.test(one))
+  );
 }
