@@ -208,7 +208,7 @@ test(
       async () => (await client.companions.ListCompanions({})).companions.length > 0,
     );
     const { host, password } = registry;
-    const image = `${host}/private:1@${registry.push('private', '1', 'one', '/bin/busybox')}`;
+    const image = `${host}/private:1@${await registry.push('private', '1', 'one', '/bin/busybox')}`;
     await loginRegistry(client, { host, username: 'ana', password });
     const created = await lab.skein(
       'service',

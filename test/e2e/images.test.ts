@@ -22,7 +22,7 @@ const TIMEOUT_MS = 120_000;
 const CONTAINERD = ['--feature=containerd-snapshotter', '--storage-driver=overlayfs'];
 const OWN = architectureName(process.arch === 'x64' ? 'x86_64' : process.arch);
 
-const layerWith = (path: string, data: Uint8Array): Buffer =>
+const layerWith = (path: string, data: Uint8Array): Promise<Buffer> =>
   tar([{ kind: 'file', path, mode: 0o755, data }]);
 
 test(
@@ -39,14 +39,14 @@ test(
     assert.match(await containerd.engine.docker('info', '-f', '{{.DriverStatus}}'), /containerd/);
     using channel = new Channel({ to: 'socket', path: lab.controlSocket });
     const { control } = lab.swarm;
-    const base = layerWith('busybox', readFileSync('/bin/busybox'));
+    const base = await layerWith('busybox', readFileSync('/bin/busybox'));
 
     /** Each image has a layer of its own, and a second platform whose layer cannot run. */
     const push = async (isMultiPlatform = false): Promise<{ reference: string; text: string }> => {
       const text = randomBytes(8).toString('hex');
       const [top, foreign] = [
-        layerWith('text', Buffer.from(text)),
-        layerWith('foreign', Buffer.from(text)),
+        await layerWith('text', Buffer.from(text)),
+        await layerWith('foreign', Buffer.from(text)),
       ];
       const configs = [
         configOf([base, top], OWN),

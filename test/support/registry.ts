@@ -51,12 +51,12 @@ export class TestRegistry implements AsyncDisposable {
    *
    * @param busybox the path of a static busybox, for an image that can run
    */
-  push(name: string, tag: string, version: string, busybox?: string): string {
+  async push(name: string, tag: string, version: string, busybox?: string): Promise<string> {
     const files = {
       version: Buffer.from(version),
       ...(busybox !== undefined && { busybox: readFileSync(busybox) }),
     };
-    const layer = tar(
+    const layer = await tar(
       Object.entries(files).map(([path, data]) => ({ kind: 'file', path, mode: 0o755, data })),
     );
     const config = JSON.stringify({

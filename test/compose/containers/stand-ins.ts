@@ -35,7 +35,7 @@ export function overrideOf(model: Model): string {
 }
 
 /** The image has only the users and groups that the project names. */
-function imageArchive(services: readonly Service[]): Buffer {
+function imageArchive(services: readonly Service[]): Promise<Buffer> {
   const named = services
     .flatMap(({ user = '', group_add = [] }) => user.split(':').concat(group_add))
     .filter((name) => /\D/.test(name));
@@ -52,7 +52,7 @@ export async function addStandIns(sandbox: Sandbox, model: Model): Promise<void>
   const { docker } = sandbox;
   const services = Object.values(model.services);
   const image = imageOf({}, model);
-  const archive = Readable.from([imageArchive(services)]);
+  const archive = Readable.from([await imageArchive(services)]);
   await buffer(
     await docker.importImage(archive, { repo: image, changes: INSTRUCTIONS.join('\n') }),
   );

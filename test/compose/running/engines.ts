@@ -40,7 +40,7 @@ function imageArchive(): NodeJS.ReadableStream {
     pack.entry(header);
   };
   const file = (name: string, mode: number, content: string | Buffer): void =>
-    pack.entry({ name, type: 'file', mode }, content);
+    void pack.entry({ name, type: 'file', mode }, content);
   for (const name of ['bin', 'etc', 'www', 'www/cgi-bin']) directory(name);
   directory('tmp', 0o1777);
   directory(TARGETS.volume.slice(1), 0o755, USER_ID);

@@ -2,17 +2,15 @@
  * Reads the output of `docker save`. Its layers are `ID/layer.tar` (before Docker 25), blobs named by diff ID
  * (the classic image store) or compressed blobs (containerd's). All three have a `manifest.json`, which comes last.
  */
-// oxlint-disable-next-line typescript/triple-slash-reference -- the package has no types
-/// <reference path="../../workloads/exec/client/tar-stream.d.ts" />
 import { type FileHandle, mkdtemp, open, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, posix } from 'node:path';
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
-import { pipeline } from 'node:stream/promises';
 import { createGunzip, createZstdDecompress } from 'node:zlib';
-import tar, { type Header } from 'tar-stream';
+import type { Header } from 'tar-stream';
 import * as v from 'valibot';
+import { readTar } from '../../../shared/host/docker/tar.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
 import { IMAGE_STORE } from '../../../shared/model/images/stored-images.ts';
 import { DockerError } from './docker-cli.ts';
@@ -77,13 +75,8 @@ export class SavedArchive implements AsyncDisposable {
 
   /** @param needless diff IDs of layers that will not be read */
   async load(archive: Readable, needless: ReadonlySet<string>): Promise<SavedImage> {
-    const extract = tar.extract();
-    extract.on('entry', (header, content, next) => {
-      // oxlint-disable-next-line promise/no-callback-in-promise -- tar-stream takes callbacks
-      this.#add(header, content, needless).then(() => next(), next);
-    });
     try {
-      await pipeline(archive, extract);
+      await readTar(archive, (header, content) => this.#add(header, content, needless));
     } catch (error) {
       throw error instanceof DockerError ? error : invalid(whyOf(error));
     }
@@ -100,18 +93,21 @@ export class SavedArchive implements AsyncDisposable {
     return { config, platform, layers: new Map(layers) };
   }
 
-  async #add(header: Header, content: Readable, needless: ReadonlySet<string>): Promise<void> {
+  async #add(
+    header: Header,
+    content: AsyncIterable<Buffer>,
+    needless: ReadonlySet<string>,
+  ): Promise<void> {
     const name = posix.normalize(header.name);
     const target = header.linkname ?? '';
     if (header.type === 'symlink') this.#links.set(name, posix.join(posix.dirname(name), target));
     if (header.type === 'link') this.#links.set(name, posix.normalize(target));
     const isKept =
       header.type === 'file' && !needless.has(name.replace('blobs/sha256/', 'sha256:'));
+    if (!isKept) return;
     const start = this.#length;
-    for await (const chunk of content) {
-      if (isKept) await this.#append(chunk);
-    }
-    if (isKept) this.#extents.set(name, { start, size: this.#length - start });
+    for await (const chunk of content) await this.#append(chunk);
+    this.#extents.set(name, { start, size: this.#length - start });
   }
 
   async #append(chunk: Buffer): Promise<void> {

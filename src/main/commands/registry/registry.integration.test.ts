@@ -57,7 +57,7 @@ test('a private registry', { skip: (await whyNoEngine()) ?? false }, async (t) =
   const login = (password: string) =>
     run(RegistryLoginCommand, `${host} -u ana --password-stdin`, password);
   const busybox = execFileSync('which', ['busybox'], { encoding: 'utf8' }).trim();
-  const push = (version: string): string => registry.push('web', '1', version, busybox);
+  const push = (version: string): Promise<string> => registry.push('web', '1', version, busybox);
   const image = `${host}/web:1`;
   const services = async () => (await cluster.control.ListServices({})).services;
   const untilRunning = (count: number) =>
@@ -65,7 +65,7 @@ test('a private registry', { skip: (await whyNoEngine()) ?? false }, async (t) =
       const { tasks } = await cluster.control.ListTasks({});
       return tasks.filter(({ status }) => status.state === TaskState.RUNNING).length === count;
     });
-  const first = push('one');
+  const first = await push('one');
 
   await t.test('[REG1] a wrong password is refused, and a right one is never shown', async () => {
     await assert.rejects(login('wrong'), /cannot log in to .*: the registry rejected/);
@@ -104,10 +104,10 @@ test('a private registry', { skip: (await whyNoEngine()) ?? false }, async (t) =
   });
 
   await t.test('[REG8] service ps shows that a tag moved between two tasks', async () => {
-    push('two');
+    await push('two');
     await run(ServiceCreateCommand, `-d --name=tagged --resolve-image=never ${image}`);
     await untilRunning(2);
-    push('three');
+    await push('three');
     await run(ServiceUpdateCommand, '-d --replicas=2 tagged');
     await untilRunning(3);
     await until('service ps says so', TIMEOUT_MS, async () =>

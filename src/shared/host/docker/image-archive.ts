@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { get, type IncomingMessage } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { architectureName } from '../../model/nodes/node-fit.ts';
-import { tar, tarFileHeader } from './tar.ts';
+import { streamTar, type TarEntry } from './tar.ts';
 
 type Descriptor = {
   readonly digest: string;
@@ -58,20 +58,28 @@ export class ImageReader {
       return;
     }
     const blobs = new Map([top.config, ...top.layers].map((each) => [each.digest, each]));
-    for (const blob of blobs.values()) {
+    const files = [...blobs.values()].map((blob): TarEntry => {
       if (blob.size > FILE_BYTES_MAX) throw new Error('a layer of 8 GiB or more cannot be loaded');
-      const content: AsyncIterable<Uint8Array> = await this.#get(`blobs/${blob.digest}`);
-      yield tarFileHeader(pathOf(blob), blob.size);
-      try {
-        yield* content;
-      } catch (cause) {
-        throw new Error(`blob ${blob.digest} arrived incomplete or corrupt`, { cause });
-      }
-      yield Buffer.alloc((512 - (blob.size % 512)) % 512);
-    }
+      return {
+        kind: 'stream',
+        path: pathOf(blob),
+        mode: 0o644,
+        size: blob.size,
+        data: this.#blob(blob),
+      };
+    });
     const image = { Config: pathOf(top.config), RepoTags: [tag], Layers: top.layers.map(pathOf) };
     const data = Buffer.from(JSON.stringify([image]));
-    yield tar([{ kind: 'file', path: 'manifest.json', mode: 0o644, data }]);
+    yield* streamTar([...files, { kind: 'file', path: 'manifest.json', mode: 0o644, data }]);
+  }
+
+  async *#blob({ digest }: Descriptor): AsyncGenerator<Uint8Array> {
+    const content: AsyncIterable<Uint8Array> = await this.#get(`blobs/${digest}`);
+    try {
+      yield* content;
+    } catch (cause) {
+      throw new Error(`blob ${digest} arrived incomplete or corrupt`, { cause });
+    }
   }
 
   async #get(path: string): Promise<IncomingMessage> {

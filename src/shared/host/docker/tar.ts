@@ -1,87 +1,106 @@
-/** Writes small tar archives (ustar) for the engine: images, and files for containers. Reads single files. */
-import assert from 'node:assert/strict';
+/** Writes and reads the tar archives that the engine exchanges: images, and files of containers. */
+// oxlint-disable-next-line typescript/triple-slash-reference -- the build includes only what is imported
+/// <reference path="./tar-stream.d.ts" />
+import { constants } from 'node:fs';
+import { Readable } from 'node:stream';
+import { buffer } from 'node:stream/consumers';
+import { pipeline } from 'node:stream/promises';
+import tarStream, { type Header, type Pack } from 'tar-stream';
 
 export type TarEntry = {
-  /** Without a leading slash; at most 100 bytes, or 255 where it can be split at a slash. */
+  /** Without a leading slash. */
   readonly path: string;
   readonly mode: number;
   readonly uid?: number;
   readonly gid?: number;
 } & (
   | { readonly kind: 'file'; readonly data: Uint8Array }
+  | { readonly kind: 'stream'; readonly size: number; readonly data: AsyncIterable<Uint8Array> }
   | { readonly kind: 'directory' }
   | { readonly kind: 'link'; readonly target: string }
 );
 
-const BLOCK = 512;
+/** tar-stream writes this in place of any larger user or group ID. */
+const HEADER_ID_MAX = 0o777_777;
 
-export function tar(entries: readonly TarEntry[]): Buffer {
-  const parts: Uint8Array[] = [];
-  for (const entry of entries) {
-    const data = entry.kind === 'file' ? entry.data : new Uint8Array(0);
-    parts.push(header(entry, data.length), data, Buffer.alloc(-data.length & (BLOCK - 1)));
-  }
-  parts.push(Buffer.alloc(2 * BLOCK));
-  return Buffer.concat(parts);
-}
-
-/** For a file that is streamed. Its content and the padding to a whole block must follow. */
-export const tarFileHeader = (path: string, sizeBytes: number): Buffer =>
-  header({ kind: 'file', path, mode: 0o644, data: new Uint8Array(0) }, sizeBytes);
-
-const TYPES = { file: '0', link: '2', directory: '5' } as const;
-
-function header(entry: TarEntry, sizeBytes: number): Buffer {
-  const block = Buffer.alloc(BLOCK);
-  const [prefix, name] = splitPath(entry.path);
-  const octal = (value: number, at: number, width: number): void => {
-    block.write(value.toString(8).padStart(width - 1, '0'), at, 'latin1');
+function headerOf(entry: TarEntry): Header {
+  const { path, mode, uid = 0, gid = 0 } = entry;
+  const common = {
+    name: path,
+    // tar-stream replaces a mode of 0 with 0644. The type bit prevents that, and is not written.
+    mode: mode | constants.S_IFREG,
+    uid,
+    gid,
+    mtime: new Date(0),
+    ...(Math.max(uid, gid) > HEADER_ID_MAX && { pax: { uid: String(uid), gid: String(gid) } }),
   };
-  block.write(name, 0);
-  octal(entry.mode, 100, 8);
-  octal(entry.uid ?? 0, 108, 8);
-  octal(entry.gid ?? 0, 116, 8);
-  octal(sizeBytes, 124, 12);
-  octal(0, 136, 12);
-  block.fill(' ', 148, 156);
-  block.write(TYPES[entry.kind], 156);
-  if (entry.kind === 'link') block.write(entry.target, 157);
-  block.write('ustar\u000000', 257);
-  block.write(prefix, 345);
-  let sum = 0;
-  for (const byte of block) sum += byte;
-  block.write(`${sum.toString(8).padStart(6, '0')}\0 `, 148);
-  return block;
+  if (entry.kind === 'directory') return { ...common, type: 'directory' };
+  if (entry.kind === 'link') return { ...common, type: 'symlink', linkname: entry.target };
+  return { ...common, type: 'file', size: entry.kind === 'file' ? entry.data.length : entry.size };
 }
 
-function splitPath(path: string): [prefix: string, name: string] {
-  const bytes = Buffer.byteLength(path);
-  if (bytes <= 100) return ['', path];
-  const slash = path.indexOf('/', path.length - 100);
-  assert(slash > 0 && slash <= 155 && bytes <= 255, `path too long for an archive: ${path}`);
-  return [path.slice(0, slash), path.slice(slash + 1)];
+async function addEntries(pack: Pack, entries: readonly TarEntry[]): Promise<void> {
+  for (const entry of entries) {
+    const sink = pack.entry(headerOf(entry));
+    if (entry.kind === 'stream')
+      await pipeline(Readable.from(entry.data, { objectMode: false }), sink);
+    else await pipeline(Readable.from(entry.kind === 'file' ? [entry.data] : []), sink);
+  }
+  pack.finalize();
 }
+
+/** Reads streamed entries one after another, as fast as the archive is consumed. */
+export async function* streamTar(entries: readonly TarEntry[]): AsyncGenerator<Uint8Array> {
+  const pack = tarStream.pack();
+  addEntries(pack, entries).catch((error: Error) => pack.destroy(error));
+  yield* pack;
+}
+
+export const tar = (entries: readonly TarEntry[]): Promise<Buffer> => buffer(streamTar(entries));
+
+/** Leaving a loop over an entry would destroy the extraction, and so hide the error that ended the loop. */
+const keptOpen = (content: Readable): AsyncIterable<Buffer> => ({
+  [Symbol.asyncIterator]() {
+    const chunks = content[Symbol.asyncIterator]();
+    return { next: () => chunks.next() };
+  },
+});
+
+/** Visits the entries in turn, and skips content that is not read. It settles only after the last visit has ended. */
+export async function readTar(
+  archive: AsyncIterable<Uint8Array>,
+  visit: (header: Header, content: AsyncIterable<Buffer>) => Promise<void>,
+): Promise<void> {
+  const extract = tarStream.extract();
+  let visiting = Promise.resolve();
+  extract.on('entry', (header: Header, content: Readable, proceed: () => void) => {
+    visiting = (async () => {
+      await visit(header, keptOpen(content));
+      content.resume();
+      proceed();
+    })();
+    visiting.catch((error: Error) => extract.destroy(error));
+  });
+  try {
+    await pipeline(archive, extract);
+  } catch (error) {
+    await Promise.allSettled([visiting]);
+    const isOversized = error instanceof Error && error.message === 'Header exceeds max size';
+    throw isOversized ? new Error('the archive has an oversized header') : error;
+  }
+  await visiting;
+}
+
+type FileOrLink =
+  | { readonly kind: 'file'; readonly data: Buffer }
+  | { readonly kind: 'link'; readonly target: string };
 
 /** The first entry of an archive from the engine; undefined if it is neither a file nor a symbolic link. */
-export function firstTarEntry(
-  archive: Buffer,
-):
-  | { readonly kind: 'file'; readonly data: Buffer }
-  | { readonly kind: 'link'; readonly target: string }
-  | undefined {
-  let longTarget: string | undefined;
-  for (let at = 0; at + BLOCK <= archive.length;) {
-    const field = (from: number, width: number): string =>
-      archive.toString('utf8', at + from, at + from + width).split('\0')[0] ?? '';
-    const size = Number.parseInt(field(124, 12), 8);
-    const data = archive.subarray(at + BLOCK, at + BLOCK + size);
-    const type = field(156, 1);
-    if (type === TYPES.file) return { kind: 'file', data };
-    if (type === TYPES.link) return { kind: 'link', target: longTarget ?? field(157, 100) };
-    // A PAX header describes the next entry.
-    if (type !== 'x') break;
-    longTarget = /^\d+ linkpath=(.*)$/m.exec(data.toString())?.[1];
-    at += BLOCK + Math.ceil(size / BLOCK) * BLOCK;
-  }
-  return undefined;
+export async function firstTarEntry(archive: Buffer): Promise<FileOrLink | undefined> {
+  const entries: (FileOrLink | undefined)[] = [];
+  await readTar(Readable.from([archive]), async ({ type, linkname }, content) => {
+    if (type === 'file') entries.push({ kind: 'file', data: await buffer(content) });
+    else entries.push(type === 'symlink' ? { kind: 'link', target: linkname ?? '' } : undefined);
+  });
+  return entries[0];
 }

@@ -4,7 +4,7 @@ import { createReadStream } from 'node:fs';
 import { lstat, readdir, readlink, realpath, stat } from 'node:fs/promises';
 import { basename, join, posix, resolve } from 'node:path';
 import { PassThrough } from 'node:stream';
-import { pipeline } from 'node:stream/promises';
+import { finished, pipeline } from 'node:stream/promises';
 import type { Pack } from 'tar-stream';
 import { TaskStream, type WithAccess } from '../../../../shared/client/access.ts';
 import { ClientError } from '../../../../shared/client/errors.ts';
@@ -17,9 +17,6 @@ export type CopyOptions = {
   readonly localPath: string;
   readonly signal?: AbortSignal;
 };
-
-/** The size field of a tar header has 11 octal digits. tar-stream would cut a larger file off. */
-const TAR_SIZE_MAX = 8 ** 11 - 1;
 
 /** A source that ends in `/.` means the directory's content. So does one without a name of its own. */
 const meansContent = (path: string): boolean => ['', '.', '..'].includes(posix.basename(path));
@@ -122,18 +119,15 @@ async function addTree(pack: Pack, path: string, name: string, copied: Copied): 
   const stats = await lstat(path);
   const common = { name, mode: stats.mode & 0o777, mtime: stats.mtime };
   if (stats.isFile()) {
-    const large = stats.size > TAR_SIZE_MAX && { pax: { size: String(stats.size) } };
-    const entry = pack.entry({ ...common, ...large, type: 'file', size: stats.size });
+    const entry = pack.entry({ ...common, type: 'file', size: stats.size });
     await pipeline(createReadStream(path), entry);
     copied.bytes += stats.size;
   } else if (stats.isSymbolicLink()) {
-    pack.entry(
-      { ...common, type: 'symlink', linkname: textOf(await readlink(path, 'buffer'), path) },
-      '',
-    );
+    const linkname = textOf(await readlink(path, 'buffer'), path);
+    await finished(pack.entry({ ...common, type: 'symlink', linkname }, ''));
   } else if (stats.isDirectory()) {
     // An entry for "." would change the owner and mode of the destination.
-    if (name !== '.') pack.entry({ ...common, type: 'directory' }, '');
+    if (name !== '.') await finished(pack.entry({ ...common, type: 'directory' }, ''));
     for (const bytes of await readdir(path, 'buffer')) {
       const child = textOf(bytes, `${path}/${bytes.toString()}`);
       await addTree(pack, `${path}/${child}`, posix.join(name, child), copied);

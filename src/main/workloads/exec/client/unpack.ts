@@ -6,8 +6,6 @@
  * symbolic link, whether it came with the archive or was there before. A link at `target` itself is refused
  * and not followed, because an earlier copy from the same task may have created it.
  */
-// oxlint-disable-next-line typescript/triple-slash-reference -- the build includes only what is imported
-/// <reference path="./tar-stream.d.ts" />
 import { randomUUID } from 'node:crypto';
 import type { BigIntStats } from 'node:fs';
 import {
@@ -24,14 +22,10 @@ import {
   utimes,
 } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { PassThrough, type Readable } from 'node:stream';
-import { pipeline } from 'node:stream/promises';
-import tar, { type Header } from 'tar-stream';
+import type { Header } from 'tar-stream';
+import { readTar } from '../../../../shared/host/docker/tar.ts';
 import { ifExists } from '../../../../shared/host/files.ts';
 import { linkRefusal } from '../../../../shared/model/tasks/task-access.ts';
-
-/** tar-stream keeps extended headers in memory, whatever size they claim. */
-const HEADER_BYTES_MAX = 4 << 20;
 
 export type Copied = {
   /** Files, directories and links. */
@@ -53,23 +47,18 @@ const modeOf = ({ mode = 0o644 }: Header): number => mode & 0o777;
 
 class Extraction {
   readonly copied: Copied = { entries: 0, bytes: 0, skipped: 0 };
-  /** Read from the archive since the last entry or file content. */
-  headerBytes = 0;
   readonly #target: Target;
-  readonly #signal: AbortSignal;
   #root: { readonly parts: readonly string[]; readonly isAbsolute: boolean } | undefined;
   /** With its header if this run created it. */
   readonly #directories = new Map<string, Header | undefined>();
   /** The inodes of the files and links that this run has created. */
   readonly #created = new Set<bigint>();
 
-  constructor(target: Target, signal: AbortSignal) {
+  constructor(target: Target) {
     this.#target = target;
-    this.#signal = signal;
   }
 
-  async add(header: Header, content: Readable): Promise<void> {
-    this.headerBytes = 0;
+  async add(header: Header, content: AsyncIterable<Buffer>): Promise<void> {
     const target = this.#target;
     const chunks = this.#counted(content);
     if (typeof target === 'string') await this.#create(target, header, chunks);
@@ -79,7 +68,6 @@ class Extraction {
     } else if (header.type === 'symlink') {
       throw new Error(linkRefusal(header.name, header.linkname ?? ''));
     } else throw new Error('it is not a regular file; copy it to "-" for a tar archive');
-    content.resume();
   }
 
   async #create(target: string, header: Header, chunks: AsyncIterable<Buffer>): Promise<void> {
@@ -165,14 +153,8 @@ class Extraction {
     if (!this.#directories.has(path)) this.#directories.set(path, existing ? undefined : header);
   }
 
-  async *#counted(content: Readable): AsyncGenerator<Buffer> {
-    // The package's old streams destroy the whole extraction when an iterator ends.
-    const own = content.pipe(new PassThrough({ signal: this.#signal }));
-    const fail = (): void =>
-      void (own.writableEnded || own.destroy(new Error('the archive is incomplete')));
-    content.once('close', fail);
-    for await (const chunk of own) {
-      this.headerBytes = 0;
+  async *#counted(content: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+    for await (const chunk of content) {
       this.copied.bytes += chunk.length;
       yield chunk;
     }
@@ -210,33 +192,8 @@ async function replaceFile(
 }
 
 export async function unpack(archive: AsyncIterable<Uint8Array>, target: Target): Promise<Copied> {
-  const failed = new AbortController();
-  const extraction = new Extraction(target, failed.signal);
-  const extract = tar.extract();
-  let adding = Promise.resolve();
-  extract.on('entry', (header: Header, content: Readable, next: (error?: unknown) => void) => {
-    adding = extraction.add(header, content).then(
-      // oxlint-disable-next-line promise/no-callback-in-promise -- tar-stream takes callbacks
-      () => next(),
-      (error: Error) => void extract.destroy(error),
-    );
-  });
-  async function* bounded(): AsyncGenerator<Buffer> {
-    for await (const bytes of archive) {
-      if (extraction.headerBytes > HEADER_BYTES_MAX)
-        throw new Error('the archive has an oversized header');
-      extraction.headerBytes += bytes.length;
-      yield Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
-    }
-  }
-  try {
-    await pipeline(bounded, extract);
-  } catch (error) {
-    failed.abort();
-    throw error;
-  } finally {
-    await adding;
-  }
+  const extraction = new Extraction(target);
+  await readTar(archive, (header, content) => extraction.add(header, content));
   await extraction.finish();
   return extraction.copied;
 }

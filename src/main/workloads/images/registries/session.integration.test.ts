@@ -18,7 +18,7 @@ const sessionOf = ({ host, password }: TestRegistry, more: Partial<SessionOption
 
 test('[REG4] a tag is resolved with a token, a refresh token or a password', async () => {
   await using registry = await TestRegistry.start();
-  const digest = registry.push('shop/web', '1', 'one');
+  const digest = await registry.push('shop/web', '1', 'one');
   const resolve = (more: Partial<SessionOptions> = {}, tag = '1') =>
     resolveTag(sessionOf(registry, more), tag, false);
   assert.deepEqual(await resolve(), { digest, platforms: [] });
@@ -40,7 +40,7 @@ test('[REG4] a tag is resolved with a token, a refresh token or a password', asy
 
 test('the platforms of an image and of an index', async () => {
   await using registry = await TestRegistry.start();
-  registry.push('shop/web', 'single', 'one');
+  await registry.push('shop/web', 'single', 'one');
   const manifests = ['linux/arm64', 'linux/arm', 'unknown/unknown'].map((each) => ({
     platform: { os: each.split('/')[0], architecture: each.split('/')[1] },
   }));
@@ -62,7 +62,7 @@ test('the platforms of an image and of an index', async () => {
 test('[REG4] credentials do not follow a redirect', async () => {
   await using registry = await TestRegistry.start();
   await using storage = await TestRegistry.start();
-  registry.push('shop/web', '1', 'one');
+  await registry.push('shop/web', '1', 'one');
   registry.intercept = ({ url = '' }, response) =>
     url.includes('/blobs/') &&
     Boolean(response.writeHead(307, { location: `http://${storage.host}/blob` }).end());

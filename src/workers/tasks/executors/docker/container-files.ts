@@ -37,7 +37,7 @@ export async function readContainerFile(
       }
       return Buffer.concat(chunks);
     }, cancellation);
-    const entry = firstTarEntry(archive);
+    const entry = await firstTarEntry(archive);
     if (entry?.kind !== 'link') return entry?.data;
     current = posix.resolve(posix.dirname(current), entry.target);
   }

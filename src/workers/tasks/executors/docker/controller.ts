@@ -174,7 +174,7 @@ export class DockerController implements Controller {
     try {
       const found = await this.#existing(cancellation);
       this.#containerId = found.Id;
-      await this.#launch(socketLinks(this.#spec, found), cancellation);
+      await this.#launch(await socketLinks(this.#spec, found), cancellation);
     } catch (error) {
       if (
         !(error instanceof FatalError) ||
@@ -281,7 +281,7 @@ export class DockerController implements Controller {
         { ...found, Labels: found.Config.Labels },
         cancellation,
       );
-      await this.#launch(socketLinks(this.#spec, found), cancellation);
+      await this.#launch(await socketLinks(this.#spec, found), cancellation);
     } else if (found.State.Running) {
       // Started before this worker restarted: it may need DNS and tunnels to become healthy.
       await this.#parts.networks.ensure(this.#task, cancellation);

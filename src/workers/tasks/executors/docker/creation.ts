@@ -128,7 +128,7 @@ export class Creation {
         "the Docker Engine cannot access this worker's files; copying them into the container",
       );
       const container = await create(false);
-      const archive = archiveOf(
+      const archive = await archiveOf(
         await withOwners(files, this.#spec, { docker, container }, cancellation),
       );
       await call(() => container.putArchive(archive, { path: '/' }), cancellation);
@@ -178,7 +178,7 @@ function withoutCovers(spec: ContainerSpec, files: readonly TaskFile[]): Contain
   return { ...spec, mounts };
 }
 
-function archiveOf(files: readonly TaskFile[]): Buffer {
+function archiveOf(files: readonly TaskFile[]): Promise<Buffer> {
   return tar(
     files.map((file) => ({
       kind: 'file',

@@ -67,19 +67,32 @@ test('[DOC3] a digest decides alone', () => {
   }
 });
 
-test('archives are what tar reads', () => {
+test('archives are what tar reads', async () => {
   const long = `${'d'.repeat(90)}/${'f'.repeat(60)}`;
-  const archive = tar([
+  const archive = await tar([
     { kind: 'directory', path: 'dir', mode: 0o755 },
     { kind: 'file', path: 'dir/a', mode: 0o640, uid: 5, gid: 6, data: Buffer.from('hello') },
     { kind: 'link', path: 'dir/b', mode: 0o777, target: 'a' },
     { kind: 'file', path: long, mode: 0o600, data: Buffer.alloc(0) },
+    {
+      kind: 'file',
+      path: 'closed',
+      mode: 0,
+      uid: 300_000,
+      gid: 1_000_660_000,
+      data: new Uint8Array(1),
+    },
+    { kind: 'link', path: '日本語'.repeat(20), mode: 0o777, target: 't'.repeat(200) },
   ]);
-  const list = execFileSync('tar', ['--numeric-owner', '-tvf', '-'], { input: archive }).toString();
+  const list = execFileSync('tar', ['--numeric-owner', '--quoting-style=literal', '-tvf', '-'], {
+    input: archive,
+  }).toString();
   assert.match(list, /drwxr-xr-x 0\/0 .* dir/);
   assert.match(list, /-rw-r----- 5\/6 +5 .* dir\/a/);
   assert.match(list, /lrwxrwxrwx .* dir\/b -> a/);
   assert.ok(list.includes(long));
+  assert.match(list, /-{10} 300000\/1000660000 +1 .* closed/);
+  assert.ok(list.includes(`${'日本語'.repeat(20)} -> ${'t'.repeat(200)}`));
   const text = execFileSync('tar', ['-xOf', '-', 'dir/a'], { input: archive }).toString();
   assert.equal(text, 'hello');
 });

@@ -26,7 +26,7 @@ test(
     const created = join(engine.directory, 'created');
     const base = await engine.docker.createContainer({ Image: IMAGE, Cmd: ['true'] });
     const data = Buffer.from('app:x:1234:77::/:/bin/sh\n');
-    await base.putArchive(tar([{ kind: 'file', path: 'etc/passwd', mode: 0o644, data }]), {
+    await base.putArchive(await tar([{ kind: 'file', path: 'etc/passwd', mode: 0o644, data }]), {
       path: '/',
     });
     await base.commit({ repo: 'with-user', tag: 'latest', changes: 'USER app' });
@@ -123,7 +123,7 @@ longTest(
     })) {
       const base = await engine.docker.createContainer({ Image: IMAGE, Cmd: ['true'] });
       const data = Buffer.from(passwd);
-      await base.putArchive(tar([{ kind: 'file', path: 'etc/passwd', mode: 0o644, data }]), {
+      await base.putArchive(await tar([{ kind: 'file', path: 'etc/passwd', mode: 0o644, data }]), {
         path: '/',
       });
       await base.commit({ repo, tag: 'latest' });

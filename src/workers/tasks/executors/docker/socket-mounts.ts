@@ -53,10 +53,10 @@ export async function withManagerSocket(
 }
 
 /** The archive to extract into a container before its first start; undefined if it needs no links. */
-export function socketLinks(
+export async function socketLinks(
   spec: ContainerSpec,
   { Mounts }: Pick<Docker.ContainerInspectInfo, 'Mounts'>,
-): Buffer | undefined {
+): Promise<Buffer | undefined> {
   const paths = spec.mounts.filter(isSocketMount).map(({ target }) => join('.', target));
   if (paths.length === 0) return undefined;
   if (Mounts.every(({ Destination }) => Destination !== dirname(LINKED_SOCKET))) return undefined;

@@ -119,7 +119,7 @@ export class OwnEngine implements AsyncDisposable {
   }
 
   async #importBusybox(): Promise<void> {
-    const archive = tar(await busyboxFiles());
+    const archive = await tar(await busyboxFiles());
     await new Promise<void>((resolve, reject) => {
       this.docker.modem.dial(
         {

@@ -1,4 +1,4 @@
-/** The part of tar-stream that Skein uses. The package has no types. */
+/** The part of tar-stream that Skein uses. The package's own types do not fit Node's stream functions, and omit nulls. */
 declare module 'tar-stream' {
   import type { Readable, Writable } from 'node:stream';
 
@@ -9,13 +9,15 @@ declare module 'tar-stream' {
     readonly linkname?: string | null;
     readonly size?: number;
     readonly mode?: number;
+    readonly uid?: number;
+    readonly gid?: number;
     readonly mtime?: Date;
     readonly pax?: Readonly<Record<string, string>>;
   };
 
   export type Pack = Readable & {
     entry(header: Header): Writable;
-    entry(header: Header, content: string | Buffer, done?: (error?: Error | null) => void): void;
+    entry(header: Header, content: string | Buffer): Writable;
     finalize(): void;
   };
 
