@@ -19,7 +19,7 @@ test('the workflow passes actionlint', { skip }, () => {
 });
 
 test("the project's own workflows pass actionlint", { skip }, () => {
-  for (const name of ['nightly', 'release']) {
+  for (const name of ['ci', 'linux', 'nightly', 'release']) {
     const { status, stdout, stderr } = lint(read(`.github/workflows/${name}.yml`));
     assert.equal(status, 0, stdout + stderr);
   }

@@ -9,6 +9,9 @@ permissions:
   contents: read
 
 jobs:
+  test:
+    uses: ./.github/workflows/ci.yml
+
   build:
     runs-on: ubuntu-24.04
     steps:
@@ -17,7 +20,6 @@ jobs:
           fetch-depth: 0
           persist-credentials: false
       - run: sudo apt-get update && sudo apt-get install -y binutils-aarch64-linux-gnu
-      - run: npm test
       - run: npm run release -- --tag "$GITHUB_REF_NAME"
       - run: SKEIN_PREFIX="$RUNNER_TEMP/skein" sh out/release/install.sh
       - uses: actions/upload-artifact@v7
@@ -48,7 +50,7 @@ jobs:
 
   # Only this job may write, and it runs none of the dependencies' code.
   publish:
-    needs: [build, arm64]
+    needs: [test, build, arm64]
     runs-on: ubuntu-24.04
     permissions:
       contents: write
