@@ -64,7 +64,7 @@ export class ReplicatedStore implements Store, LogFollower {
   #restoring = false;
 
   constructor(options: StoreOptions) {
-    const { env, log, defer = (run) => void setImmediate(run) } = options;
+    const { env, log, defer = (run: () => void) => void setImmediate(run) } = options;
     const freeze = options.freeze === true ? deepFreeze : <T>(object: T): T => object;
     this.#env = env;
     this.#nextTurn = () => new Promise<void>((resolve) => defer(resolve));
