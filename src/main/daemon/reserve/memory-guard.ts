@@ -13,14 +13,14 @@ const KIB = 1024;
 const SHORT = { bytes: 96 << 20, share: 0.01 } as const;
 /**
  * Below both, the code of Docker and the tasks no longer fits. Waiting for the thrashing would be too late, because it
- * can block this thread too.
+ * can block this thread too. A starting program may borrow the reserve for a moment.
  */
-const RESERVE = { availableBytes: 32 << 20, cacheBytes: 64 << 20 } as const;
+const RESERVE = { availableBytes: 32 << 20, cacheBytes: 64 << 20, borrowedMaxMs: 3000 } as const;
 /**
- * Waiting for memory during a part of the time is tolerated forever. Any more adds up, and less pays it back, so
- * that a program can start on a full host.
+ * A host is stalled while all its busy processes wait for memory. A part of the time is tolerated forever. Any more
+ * adds up, and less pays it back, so that a full host can start a program or read a large file.
  */
-const STALL = { toleratedShare: 0.25, excessMaxMs: 2000 } as const;
+const STALL = { toleratedShare: 0.4, excessMaxMs: 5000 } as const;
 /** A late check, as after a pause of the virtual machine, must not decide alone. */
 const INTERVAL_MAX_MS = 2000;
 /** The victim's memory is freed, and the others read their code again. */
@@ -46,6 +46,7 @@ export class MemoryGuard {
   readonly #proc: string;
   #last: Sample | undefined;
   #excessMs = 0;
+  #borrowedMs = 0;
   #killedAtMs = -Infinity;
 
   constructor(log: Pick<Log, 'error'>, proc: string) {
@@ -60,15 +61,19 @@ export class MemoryGuard {
     const sample = (this.#last = isRecovering ? undefined : this.#sample(nowMs));
     // While the kernel's own victim exits, it would choose a second one.
     if (last === undefined || sample === undefined || sample.kills !== last.kills) {
-      this.#excessMs = 0;
+      this.#excessMs = this.#borrowedMs = 0;
       return;
     }
     this.#excessMs = Math.max(0, this.#excessMs + excessMs(last, sample));
-    const takesReserve = sample.isInReserve && sample.hostScans > last.hostScans;
+    const stepMs = Math.min(sample.atMs - last.atMs, INTERVAL_MAX_MS);
+    const borrowedMs = this.#borrowedMs + (sample.isInReserve ? stepMs : -stepMs);
+    this.#borrowedMs = Math.max(0, Math.min(borrowedMs, RESERVE.borrowedMaxMs));
+    const takesReserve = borrowedMs >= RESERVE.borrowedMaxMs && sample.hostScans > last.hostScans;
     if (!takesReserve && this.#excessMs < STALL.excessMaxMs) return;
     this.#killedAtMs = nowMs;
     writeFileSync(join(this.#proc, 'sysrq-trigger'), 'f');
-    this.#log.error({}, "this host is out of memory; started the kernel's OOM killer");
+    const cause = takesReserve ? 'the reserve is in use' : 'all processes wait for memory';
+    this.#log.error({ cause }, "this host is out of memory; started the kernel's OOM killer");
   }
 
   /** ZFS gives this back on demand, but the kernel counts it as used. */
@@ -89,7 +94,7 @@ export class MemoryGuard {
       atMs,
       isInReserve: availableBytes < RESERVE.availableBytes && cacheBytes < RESERVE.cacheBytes,
       kills: field(counters, 'oom_kill'),
-      stalledMs: field(this.#readOptional('pressure/memory'), 'some') / 1000,
+      stalledMs: field(this.#readOptional('pressure/memory'), 'full') / 1000,
       hostScans: field(counters, 'pgscan_kswapd') + field(counters, 'pgscan_direct'),
       majorFaults: field(counters, 'pgmajfault'),
     };
