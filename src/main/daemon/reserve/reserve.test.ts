@@ -32,14 +32,14 @@ const THRASHING = {
 };
 type Second = Partial<typeof THRASHING>;
 
-/** The seconds, of the first 20, in which the guard starts the OOM killer. */
+/** The seconds, of the first 35, in which the guard starts the OOM killer. */
 function killsOn(t: TestContext, hostAt: (second: number) => Second): number[] {
   const { proc, write } = fakeProc(t);
   const guard = new MemoryGuard(silentLog, proc);
   const trigger = join(proc, 'sysrq-trigger');
   const total = { stalledMs: 0, scans: 0, faults: 0 };
   const kills: number[] = [];
-  for (let second = 0; second < 20; second += 1) {
+  for (let second = 0; second < 35; second += 1) {
     const host = { ...THRASHING, ...hostAt(second) };
     for (const name of ['stalledMs', 'scans', 'faults'] as const) total[name] += host[name];
     write(
@@ -56,7 +56,7 @@ function killsOn(t: TestContext, hostAt: (second: number) => Second): number[] {
       `pgmajfault ${total.faults}`,
       `pgscan_kswapd ${total.scans}`,
     );
-    write('pressure/memory', `some avg10=0.00 avg60=0.00 total=${total.stalledMs * 1000}`);
+    write('pressure/memory', `full avg10=0.00 avg60=0.00 total=${total.stalledMs * 1000}`);
     guard.check(second * 1000);
     if (!existsSync(trigger)) continue;
     assert.equal(readFileSync(trigger, 'utf8'), 'f');
@@ -69,24 +69,30 @@ function killsOn(t: TestContext, hostAt: (second: number) => Second): number[] {
 test('[OOM7] a host that thrashes gets one kill, and time to recover before the next', (t) => {
   assert.deepEqual(
     killsOn(t, () => ({})),
-    [4, 18],
+    [10, 30],
   );
 });
 
 test('[OOM7] short breaks in the thrashing do not prevent the kill', (t) => {
   const kills = killsOn(t, (second) => (second % 3 === 0 ? { stalledMs: 0 } : {}));
-  assert.deepEqual(kills, [5]);
+  assert.deepEqual(kills, [23]);
 });
 
 test('[OOM7] a leak is killed when it reaches the reserve, before anything waits', (t) => {
-  const kills = killsOn(t, (second) => ({ availableMib: 46 - second, stalledMs: 0, faults: 0 }));
-  assert.deepEqual(kills, [15]);
+  const kills = killsOn(t, (second) => ({ availableMib: 56 - second, stalledMs: 0, faults: 0 }));
+  assert.deepEqual(kills, [27]);
 });
 
 const HEALTHY: Readonly<Record<string, (second: number) => Second>> = {
   'is nearly full': () => ({ stalledMs: 100 }),
   'is nearly full, and starts a program now and then': (second) =>
     second % 10 < 2 ? {} : { stalledMs: 0 },
+  'is nearly full, and reads a large mapped file': (second) =>
+    second < 6 ? {} : { stalledMs: 300 },
+  'lends its reserve to a starting program': (second) => ({
+    availableMib: second % 10 < 2 ? 20 : 60,
+    stalledMs: 0,
+  }),
   'is nearly full, and copies a large file': () => ({ faults: 0 }),
   'is nearly full, and has a task at its own limit': () => ({ scans: 0 }),
   'reads more than fits into its large page cache': () => ({ availableMib: 400 }),
