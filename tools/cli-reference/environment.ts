@@ -30,7 +30,7 @@ export const VARIABLES: Readonly<Record<string, string>> = {
   SKEIN_DEFAULT_ACME:
     "Set to `0` on managers so that they order no certificates from Let's Encrypt. See [HTTPS](../networking/https.md)",
   SKEIN_DNS_PROGRAMS:
-    "A manager's directory of programs for DNS providers (default: `/etc/skein/dns`). See [DNS](../networking/https.md#a-command)",
+    "A manager's directory of programs for DNS providers (default: `/etc/skein/dns`). See [DNS](../networking/dns-records.md#a-command)",
   SKEIN_CONTAINER_SOCKETS:
     'Directory for the Docker API sockets that a manager gives to containers (default: `/var/lib/skein-sockets`). See [Docker tools](../operate/docker-tools.md#when-the-manager-restarts)',
   SKEIN_COMPANION_CONTAINER:

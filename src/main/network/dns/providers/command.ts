@@ -1,4 +1,4 @@
-/** A program on the managers. docs/networking/https.md#a-command describes its arguments. */
+/** A program on the managers. docs/networking/dns-records.md#a-command describes its arguments. */
 import { run } from '../../../../shared/host/run.ts';
 import { whyOf } from '../../../../shared/kit/why.ts';
 import type { StoredDnsProvider } from '../../../../shared/wire/gen/dns.ts';
