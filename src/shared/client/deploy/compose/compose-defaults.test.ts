@@ -110,6 +110,19 @@ test('[MNG3] [VIP17] the plan names the servers that a Sentinel may count twice,
     assert.deepEqual(await named('b'), []);
   }));
 
+test('[MNG3] the plan names a node of a Redis Cluster that announces no lasting address', () =>
+  inCluster(async (cluster) => {
+    const command = 'redis-server --cluster-enabled yes';
+    const services = {
+      plain: { image: 'redis', command },
+      named: { image: 'redis', command: `${command} --cluster-announce-hostname named` },
+    };
+    const { differences = [] } = await deployFile(cluster, { services });
+    assert.deepEqual(differences.find(({ code }) => code === 'stored-address')?.services, [
+      's_plain',
+    ]);
+  }));
+
 test("[MNG65] a proxy's site exposes its ports", () =>
   inCluster(async (cluster) => {
     const plain = { image: 'a', expose: [3000, '53/udp', '4000-4010'], ports: [9000] };

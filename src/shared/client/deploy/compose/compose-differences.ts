@@ -10,7 +10,12 @@ import { containerOf } from '../../../spec/edit.ts';
 import { DOCKER_LABEL, secretPrefixOf } from '../../../stack/labels.ts';
 import { EndpointSpecResolutionMode, type ServiceSpec } from '../../../wire/gen/specs.ts';
 import { PortConfigPublishMode } from '../../../wire/gen/types.ts';
-import { announcesOwnAddress, expectsBridgeSubnet, isMonitored } from './expected-addresses.ts';
+import {
+  announcesOwnAddress,
+  expectsBridgeSubnet,
+  isMonitored,
+  storesOwnAddress,
+} from './expected-addresses.ts';
 import { RESTART_DIFFERENCES } from './default-restart.ts';
 import { losesClientAddress, losesIpv6Address } from './client-address.ts';
 import { mayIgnore, needsDeviceOrSession, splitsFile } from './compose-mounts.ts';
@@ -115,6 +120,10 @@ export const DIFFERENCES = {
   'monitored-replicas': {
     text: 'Sentinel knows the replicas of one service by addresses that change; give each server its own service, or run SENTINEL RESET after scaling or updating it',
     applies: (spec, draft) => hasReplicas(spec) && isMonitored(spec, draft),
+  },
+  'stored-address': {
+    text: 'a restarted container has a new address, but Redis Cluster keeps sending clients to the old one; add --cluster-announce-hostname SERVICE --cluster-preferred-endpoint-type hostname',
+    applies: (spec, draft) => hasVirtualIp(spec) && storesOwnAddress(spec, draft),
   },
   'fixed-address': {
     text: 'ipv4_address is a virtual IP that others can connect to; the containers listen on, and connect from, other addresses',

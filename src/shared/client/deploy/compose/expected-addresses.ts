@@ -14,6 +14,8 @@ const ANNOUNCES_NAMES = /announce[-_]hostnames\W+yes/i;
 const ANNOUNCES_ITSELF = /^(?:REDIS|VALKEY)_REPLICATION_MODE=/;
 const ANNOUNCED_ADDRESS = /^(?:REDIS|VALKEY)_REPLICA_IP=./;
 const REPLICATES = /\b(?:replicaof|slaveof)\b|_REPLICATION_MODE=/i;
+const REDIS_CLUSTER = /cluster-enabled\W+yes/i;
+const CLUSTER_ANNOUNCES = /cluster-announce-(?:ip|hostname)/i;
 const COMMENTS = /^#.*/gm;
 
 /** Reads the variables, the command and the files, except those that travel as an archive. */
@@ -59,6 +61,12 @@ export function isMonitored(spec: ServiceSpec, draft: Draft): boolean {
   const words = new Set(sentinels.join('\n').split(/[^\w.-]+/));
   const aliases = spec.task.networks.flatMap((network) => network.aliases);
   return REPLICATES.test(text) || aliases.some((alias) => words.has(alias));
+}
+
+/** A node of a Redis Cluster stores the first address of its container, and sends it to clients. */
+export function storesOwnAddress(spec: ServiceSpec, draft: Draft): boolean {
+  const text = textOf(spec, draft);
+  return REDIS_CLUSTER.test(text) && !CLUSTER_ANNOUNCES.test(text);
 }
 
 export function announcesOwnAddress(spec: ServiceSpec): boolean {
