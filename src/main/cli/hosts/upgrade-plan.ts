@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { hostname } from 'node:os';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { nodeName } from '../../../shared/client/diagnosis/diagnosis.ts';
-import { managerFeatures, requireFeature } from '../../../shared/client/features.ts';
+import { managerFeatures } from '../../../shared/client/features.ts';
 import { findNode } from '../../../shared/client/lookup.ts';
 import { nodesInOrder } from '../../../shared/client/text/node-text.ts';
 import { isEngineNode } from '../../../shared/model/nodes/engines.ts';

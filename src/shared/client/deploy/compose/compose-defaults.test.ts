@@ -85,6 +85,7 @@ test('[MNG3] [VIP17] the plan names the servers that a Sentinel may count twice,
       const mode = 'REDIS_REPLICATION_MODE=slave';
       const services = {
         sentinel: { image, command: 'redis-server /s.conf --sentinel monitor m db 6379 2' },
+        saving: { image, command: 'redis-sentinel /data/s.conf', volumes: ['/srv/s:/data'] },
         client: { image, command: 'app --sentinel-host sentinel' },
         db: { image },
         direct: { image, command, deploy: { endpoint_mode: 'dnsrr' } },
@@ -106,6 +107,7 @@ test('[MNG3] [VIP17] the plan names the servers that a Sentinel may count twice,
       'two-addresses s_db',
       'announced-address s_bitnami',
       'monitored-replicas s_scaled',
+      'saved-addresses s_saving',
     ]);
     assert.deepEqual(await named('b'), []);
   }));

@@ -14,6 +14,7 @@ import {
   announcesOwnAddress,
   expectsBridgeSubnet,
   isMonitored,
+  isSentinel,
   storesOwnAddress,
 } from './expected-addresses.ts';
 import { RESTART_DIFFERENCES } from './default-restart.ts';
@@ -120,6 +121,10 @@ export const DIFFERENCES = {
   'monitored-replicas': {
     text: 'Sentinel knows the replicas of one service by addresses that change; give each server its own service, or run SENTINEL RESET after scaling or updating it',
     applies: (spec, draft) => hasReplicas(spec) && isMonitored(spec, draft),
+  },
+  'saved-addresses': {
+    text: 'after "stack rm" the servers get new addresses, and a Sentinel that saves its configuration keeps the old ones; give the servers an ipv4_address, or use "stack stop" instead',
+    applies: (spec, draft) => containerOf(spec).mounts.length > 0 && isSentinel(spec, draft),
   },
   'stored-address': {
     text: 'a restarted container has a new address, but Redis Cluster keeps sending clients to the old one; add --cluster-announce-hostname SERVICE --cluster-preferred-endpoint-type hostname',

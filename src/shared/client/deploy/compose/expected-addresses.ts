@@ -41,26 +41,28 @@ export function expectsBridgeSubnet(spec: ServiceSpec, draft: Draft): boolean {
 const textOf = (spec: ServiceSpec, draft: Draft): string =>
   settingsOf(spec, draft).join('\n').replaceAll(COMMENTS, '');
 
-/** The settings of the Sentinels that identify servers by address. */
-const SENTINELS = new WeakMap<Draft, readonly string[]>();
+/** One that announces host names is left out, because it stores no address. */
+export function isSentinel(spec: ServiceSpec, draft: Draft): boolean {
+  const text = `${containerOf(spec).image}\n${textOf(spec, draft)}`;
+  return SENTINEL.test(text) && !ANNOUNCES_NAMES.test(text);
+}
 
-function sentinelsOf(draft: Draft): readonly string[] {
-  return SENTINELS.getOrInsertComputed(draft, () =>
-    draft.desired.services
-      .map((spec) => `${containerOf(spec).image}\n${textOf(spec, draft)}`)
-      .filter((text) => SENTINEL.test(text) && !ANNOUNCES_NAMES.test(text)),
-  );
+const SENTINEL_WORDS = new WeakMap<Draft, ReadonlySet<string>>();
+
+/** The words in the settings of all Sentinels. */
+function sentinelWords(draft: Draft): ReadonlySet<string> {
+  return SENTINEL_WORDS.getOrInsertComputed(draft, () => {
+    const sentinels = draft.desired.services.filter((spec) => isSentinel(spec, draft));
+    return new Set(sentinels.flatMap((spec) => textOf(spec, draft).split(/[^\w.-]+/)));
+  });
 }
 
 /** Whether a Sentinel identifies the service by address: it is a replica, or a Sentinel's settings name it. */
 export function isMonitored(spec: ServiceSpec, draft: Draft): boolean {
-  const sentinels = sentinelsOf(draft);
-  if (sentinels.length === 0) return false;
-  const text = textOf(spec, draft);
-  if (SENTINEL.test(`${containerOf(spec).image}\n${text}`)) return false;
-  const words = new Set(sentinels.join('\n').split(/[^\w.-]+/));
+  const words = sentinelWords(draft);
+  if (words.size === 0 || isSentinel(spec, draft)) return false;
   const aliases = spec.task.networks.flatMap((network) => network.aliases);
-  return REPLICATES.test(text) || aliases.some((alias) => words.has(alias));
+  return REPLICATES.test(textOf(spec, draft)) || aliases.some((alias) => words.has(alias));
 }
 
 /** A node of a Redis Cluster stores the first address of its container, and sends it to clients. */
