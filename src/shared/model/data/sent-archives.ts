@@ -1,6 +1,6 @@
 /**
  * How a spec carries a directory or a large file of a relative bind mount: as an archive that is split over secrets,
- * which the node unpacks instead of mounting them (docs/operate/contexts.md#relative-bind-mounts).
+ * which the node unpacks instead of mounting them (docs/data/relative-bind-mounts.md).
  */
 import type { ContainerSpec } from '../../wire/gen/specs.ts';
 import type { Mount, SecretReference } from '../../wire/gen/types.ts';

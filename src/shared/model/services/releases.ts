@@ -1,4 +1,4 @@
-/** What managers and clients both know about releases (docs/deploy/rolling-updates.md#releases). */
+/** What managers and clients both know about releases (docs/deploy/releases.md). */
 import type { Release, ReleaseCheck } from '../../wire/gen/releases.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { isJob } from '../checks/service-checks.ts';

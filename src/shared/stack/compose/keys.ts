@@ -171,7 +171,7 @@ export const SERVICE_KEYS: Readonly<Record<string, KeySupport>> = {
   ),
   volumes: rule(
     differs(
-      '[Named volumes](../data/volumes.md) and [bind mounts](../data/volumes.md#bind-mounts) are local to a node. An [anonymous volume](../data/volumes.md#anonymous-volumes) is kept once a container has written to it. A remote deploy [replaces relative paths](../operate/contexts.md#relative-bind-mounts). `z` and `Z` relabel a bind mount on nodes with SELinux',
+      '[Named volumes](../data/volumes.md) and [bind mounts](../data/bind-mounts.md) are local to a node. An [anonymous volume](../data/anonymous-volumes.md) is kept once a container has written to it. A remote deploy [replaces relative paths](../data/relative-bind-mounts.md). `z` and `Z` relabel a bind mount on nodes with SELinux',
     ),
   ),
   tmpfs: rule(
