@@ -123,7 +123,7 @@ export const DIFFERENCES = {
     applies: (spec, draft) => hasReplicas(spec) && isMonitored(spec, draft),
   },
   'saved-addresses': {
-    text: 'after "stack rm" the servers get new addresses, and a Sentinel that saves its configuration keeps the old ones; give the servers an ipv4_address, or use "stack stop" instead',
+    text: 'after "stack rm" the servers get new addresses, and a Sentinel that saves its configuration keeps the old ones; give the servers an ipv4_address',
     applies: (spec, draft) => containerOf(spec).mounts.length > 0 && isSentinel(spec, draft),
   },
   'stored-address': {
