@@ -175,15 +175,10 @@ export function tableChanges(
   if (earlier.entries().some(([address, old]) => isStarting(old) !== rules.starting.has(address))) {
     lines.push(...replacingBaseChain(`${table} waiting`, WAITING_HOOK, waitingRules(rules)));
   }
-  if (
-    earlier
-      .entries()
-      .some(([address, old]) => !deepEqual(old?.peer, rules.virtualIps.get(address)?.peer))
-  ) {
-    lines.push(...replacingBaseChain(`${table} peers`, PEERS_HOOK, peerRules(rules)));
-  }
+  let havePeersChanged = false;
   for (const [address, old] of earlier) {
     const targets = rules.virtualIps.get(address);
+    havePeersChanged ||= !deepEqual(old?.peer, targets?.peer);
     if (deepEqual(old?.groups, targets?.groups)) continue;
     const chain = `${table} ${chainOf(address)}`;
     const groupChain = (at: number): string => `${table} ${groupChainOf(address, at)}`;
@@ -212,5 +207,7 @@ export function tableChanges(
     for (let at = groups.length; at < oldGroups.length; at += 1)
       lines.push(...emptying(groupChain(at)), `delete chain ${groupChain(at)}`);
   }
+  if (havePeersChanged)
+    lines.push(...replacingBaseChain(`${table} peers`, PEERS_HOOK, peerRules(rules)));
   return lines.map((line) => `${line}\n`).join('');
 }
