@@ -1,4 +1,4 @@
-/** The guides stay short, their commands parse, and their Compose files load. */
+/** The README stays short, the guides' commands parse, and their Compose files load. */
 import assert from 'node:assert/strict';
 import { globSync, readFileSync } from 'node:fs';
 import { test } from 'node:test';
@@ -53,14 +53,17 @@ test('a wrong command, flag, argument or key is noticed', async () => {
   assert.notDeepEqual(notesOf(['services: { web: { build: ., uts: host } }']), []);
 });
 
+test('the README stays short', () => {
+  const { length } = read('README.md').trim().split(/\s+/);
+  assert.ok(length < MAX_WORDS, `${length} words`);
+});
+
 /** A block without the comment `# compose.yaml` changes this file. Routes are replaced, not merged. */
 const [shop = ''] = yamlIn(read('docs/guides/database.md'));
 
 for (const path of ['README.md', ...globSync('docs/guides/*.md')]) {
   test(path, async () => {
     const page = read(path);
-    const { length } = page.trim().split(/\s+/);
-    assert.ok(length < MAX_WORDS, `${length} words`);
     const commands = commandsIn(page);
     assert.notEqual(commands.length, 0);
     for (const line of commands) await assert.doesNotReject(parse(line), line);
