@@ -1,22 +1,27 @@
-/** The README stays short, the guides' commands parse, and their Compose files load. */
+/** The guides' commands parse, and their Compose blocks add up to one project. test/e2e/guides.test.ts runs them. */
 import assert from 'node:assert/strict';
 import { globSync, readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { type Command, Parser } from '@oclif/core';
+import { parseDocument } from 'yaml';
 import { splitCommand } from '../src/main/cli/exec/attach.ts';
 import { COMMANDS } from '../src/main/commands/index.ts';
 import { shellWords } from '../src/shared/spec/syntax/words.ts';
 import { problemLines } from '../src/shared/stack/problems.ts';
 import { readDesired } from '../src/shared/stack/read.ts';
+import { ComposeFiles } from './support/guides/compose-files.ts';
+import { GUIDES, stepsIn, stepsToRun } from './support/guides/pages.ts';
 
 const MAX_WORDS = 1200;
 const read = (path: string): string => readFileSync(path, 'utf8');
 
-/** The `skein` commands in blocks and code spans, without comments and redirections. */
+/** The `skein` commands in blocks and code spans, without sample outputs, comments and redirections. */
 const commandsIn = (page: string): readonly string[] =>
-  (page.match(/(?<=^ *(?:ssh \S+ )?|`)skein [a-z][^`\n]*/gm) ?? []).map((line) =>
-    line.replace(/ +[#<>] .*/, ''),
-  );
+  (
+    page
+      .replaceAll(/```text\n[^]*?```/g, '')
+      .match(/(?<=^ *(?:ssh \S+ |\w+=\$\(.*\) )?|`)skein [a-z][^`\n]*/gm) ?? []
+  ).map((line) => line.replace(/ +[#<>] .*/, '').replace('NUMBER', '1'));
 
 const yamlIn = (page: string): readonly string[] => page.match(/(?<=```yaml\n)[^`]+/g) ?? [];
 
@@ -58,19 +63,58 @@ test('the README stays short', () => {
   assert.ok(length < MAX_WORDS, `${length} words`);
 });
 
-/** A block without the comment `# compose.yaml` changes this file. Routes are replaced, not merged. */
-const [shop = ''] = yamlIn(read('docs/guides/database.md'));
-
 for (const path of ['README.md', ...globSync('docs/guides/*.md')]) {
   test(path, async () => {
     const page = read(path);
     const commands = commandsIn(page);
     assert.notEqual(commands.length, 0);
     for (const line of commands) await assert.doesNotReject(parse(line), line);
-    for (const yaml of yamlIn(page)) {
-      const isWhole = yaml.startsWith('# compose.yaml');
-      const files = isWhole ? [yaml] : [shop, yaml.replace(/routes:(?! !)/, 'routes: !override')];
-      assert.deepEqual(notesOf(files), [], yaml);
-    }
   });
 }
+
+test('the index has every guide, and each block is run or listed with a reason', () => {
+  const paths = GUIDES.map((name) => `docs/guides/${name}.md`);
+  assert.deepEqual(paths.toSorted(), globSync('docs/guides/*.md').toSorted());
+  for (const name of GUIDES) assert.doesNotThrow(() => stepsToRun(name), name);
+  for (const kind of ['', 'bash', 'text'])
+    assert.throws(() => stepsIn(['```' + kind, 'skein deploy', '```'].join('\n')), /neither/);
+});
+
+/** Applies the page's blocks. After each, compose.yaml must load alone, and with the project's other files. */
+function grow(files: ComposeFiles, blocks: readonly string[]): void {
+  for (const block of blocks) {
+    files.apply(block);
+    const texts = [...files.texts.values()];
+    assert.deepEqual([...notesOf(texts.slice(0, 1)), ...notesOf(texts)], [], block);
+  }
+}
+
+const blocksOf = (guide: string): readonly string[] =>
+  stepsToRun(guide).flatMap(({ kind, text }) => (kind === 'yaml' ? text : []));
+
+function routeOptions(file: string): object {
+  const [route] = parseDocument(file).toJS().services.web['x-skein'].routes;
+  return typeof route === 'string' ? {} : { ...route, host: undefined };
+}
+
+test('the files of the README and of the existing Compose project load', () => {
+  grow(new ComposeFiles(), yamlIn(read('README.md')));
+  grow(new ComposeFiles(), blocksOf('compose-project'));
+});
+
+test("the shop's files load at each step, and staging keeps the options of the route", () => {
+  const files = new ComposeFiles();
+  for (const name of GUIDES.filter((guide) => guide !== 'compose-project')) {
+    grow(files, blocksOf(name));
+    const [production, staging = production] = [...files.texts.values()].map(routeOptions);
+    assert.partialDeepStrictEqual(staging, production, name);
+  }
+});
+
+test('a whole file that drops the setting of an earlier guide is noticed', () => {
+  const files = new ComposeFiles();
+  const whole = '# compose.yaml\nservices: { web: { build: . } }';
+  files.apply(whole);
+  files.apply('services: { web: { deploy: { replicas: 2 } } }');
+  assert.throws(() => files.apply(whole), /replicas/);
+});

@@ -137,6 +137,11 @@ export class SshHost {
     await this.#start();
   }
 
+  /** Kills all the host's processes at once. */
+  kill(): void {
+    signalIfThere(this.#pid, 'SIGKILL');
+  }
+
   get address(): string {
     return this.namespace.address;
   }

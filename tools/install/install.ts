@@ -46,6 +46,7 @@ import { PEBBLE_DIRECTORY } from '../../test/support/pebble.ts';
 const PACKAGES = {
   'docker.io': 'dockerd',
   acl: 'getfacl',
+  'apache2-utils': 'htpasswd',
   attr: 'getfattr',
   'btrfs-progs': 'mkfs.btrfs',
   'busybox-static': 'busybox',

@@ -1,0 +1,59 @@
+/** The guides as steps: the commands and Compose blocks of each page, in the order of the manual's index. */
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+
+export type Step = { readonly kind: 'sh' | 'yaml'; readonly text: string };
+
+export const GUIDES: readonly string[] =
+  readFileSync('docs/README.md', 'utf8').match(/(?<=^\| \[[^\]]+\]\(guides\/)[\w-]+/gm) ?? [];
+
+export const readGuide = (name: string): string => readFileSync(`docs/guides/${name}.md`, 'utf8');
+
+const TWO_CLUSTERS = 'needs a second cluster';
+const SOPS = 'sops and age are not among the programs of the tests';
+const FAILOVER = 'follows an outage of ten minutes; see test/e2e/ordinary-failover.test.ts';
+const SWARM = 'starts from a Docker swarm; see test/e2e/takeover.test.ts';
+
+/** For each guide, the beginnings of the commands that are not run, and the reasons. */
+const NOT_RUN: Readonly<Record<string, Readonly<Record<string, string>>>> = {
+  'first-deploy': { 'curl --cacert': 'an alternative to the route that the later guides use' },
+  ci: { 'skein stack deploy --context': TWO_CLUSTERS },
+  variables: {
+    'age-keygen': SOPS,
+    "echo 'creation_rules": SOPS,
+    sops: SOPS,
+    'op run': 'needs an account at 1Password',
+  },
+  production: { 'skein volume confirm': FAILOVER },
+  upgrades: {
+    "ssh -t root@203.0.113.2 'apt-get": 'the servers have no package source, and no disk to boot',
+    'skein build --pull': 'needs a registry',
+  },
+  'from-swarm': {
+    'cat > /etc/default/skein-manager': SWARM,
+    'systemctl enable': SWARM,
+    'skein ': SWARM,
+  },
+};
+
+/** A block of `text` is a sample output. Each line of `sh` is a step, but a block with a here-document is one. */
+export function stepsIn(page: string): readonly Step[] {
+  const blocks = [...page.matchAll(/^( *)```(.*)\n([^]*?)^ *```$/gm)];
+  return blocks.flatMap(([, indent = '', kind, body = ''], at): readonly Step[] => {
+    const text = body.replaceAll(new RegExp(`^${indent}`, 'gm'), '');
+    if (kind === 'text' && blocks[at - 1]?.[2] === 'sh') return [];
+    if (kind === 'yaml') return [{ kind, text }];
+    if (kind !== 'sh') return assert.fail(`neither commands, their output nor YAML:\n${text}`);
+    const commands = text.includes('<<') ? [text] : text.trim().split(/\n+/);
+    return commands.map((command) => ({ kind, text: command }));
+  });
+}
+
+/** The guide's steps without those of `NOT_RUN`. */
+export function stepsToRun(name: string): readonly Step[] {
+  const steps = stepsIn(readGuide(name));
+  const listed = Object.keys(NOT_RUN[name] ?? {});
+  const stale = listed.filter((start) => !steps.some(({ text }) => text.startsWith(start)));
+  assert.deepEqual(stale, [], `NOT_RUN lists commands that ${name}.md does not have`);
+  return steps.filter(({ text }) => !listed.some((start) => text.startsWith(start)));
+}
