@@ -71,7 +71,7 @@ async function database(reader: Reader): Promise<void> {
   await reader.run('backup target create');
   await reader.type('rm s3.env passphrase.txt');
   await reader.run('select * from orders', { prints: /tea/ });
-  await reader.run('volume ls', { prints: /shop_pgdata.* ago.* ago/, waits: true });
+  await reader.run('volume ls', { prints: /shop_db +\d+ \w+ ago/, waits: true });
 }
 
 async function uploads(reader: Reader): Promise<void> {
@@ -105,11 +105,11 @@ async function staging(reader: Reader): Promise<void> {
   await assertData(reader, 'shop-staging');
 }
 
-/** Commits, and runs the two deploys of the CI guide, with the flags that the staging guide adds. */
+/** Commits new code, and runs the two deploys of the CI guide, with the flags that the staging guide adds. */
 async function push(reader: Reader): Promise<void> {
   const [first, second] = stepsToRun('ci').filter(({ text }) => text.includes('--atomic'));
   assert.ok(first !== undefined && second !== undefined);
-  await reader.type(COMMIT);
+  await reader.type(`echo '// A change' >> server.js; ${COMMIT}`);
   await reader.type(`${first.text} -c compose.yaml -c staging.yaml`, JOBS.staging);
   await reader.type(second.text, JOBS.production);
 }
