@@ -117,12 +117,17 @@ test('[MNG3] the plan names a node of a Redis Cluster that announces no lasting 
     const command = 'redis-server --cluster-enabled yes';
     const services = {
       plain: { image: 'redis', command },
-      named: { image: 'redis', command: `${command} --cluster-announce-hostname named` },
+      named: { image: 'redis', command: `${command} --cluster-preferred-endpoint-type hostname` },
+      cache: { image: 'redis' },
+      ...Object.fromEntries(
+        ['a', 'b', 'c'].map((name) => [name, { image: 'redis', command: '/r.conf' }]),
+      ),
     };
     const { differences = [] } = await deployFile(cluster, { services });
-    assert.deepEqual(differences.find(({ code }) => code === 'stored-address')?.services, [
-      's_plain',
-    ]);
+    assert.deepEqual(
+      differences.find(({ code }) => code === 'stored-address')?.services.toSorted(),
+      ['s_a', 's_b', 's_c', 's_plain'],
+    );
   }));
 
 test("[MNG65] a proxy's site exposes its ports", () =>

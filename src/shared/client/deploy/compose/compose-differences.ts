@@ -15,6 +15,7 @@ import {
   expectsBridgeSubnet,
   isMonitored,
   isSentinel,
+  setsAddresses,
   storesOwnAddress,
 } from './expected-addresses.ts';
 import { RESTART_DIFFERENCES } from './default-restart.ts';
@@ -124,10 +125,11 @@ export const DIFFERENCES = {
   },
   'saved-addresses': {
     text: 'after "stack rm" the servers get new addresses, and a Sentinel that saves its configuration keeps the old ones; give the servers an ipv4_address',
-    applies: (spec, draft) => containerOf(spec).mounts.length > 0 && isSentinel(spec, draft),
+    applies: (spec, draft) =>
+      containerOf(spec).mounts.length > 0 && isSentinel(spec, draft) && !setsAddresses(draft),
   },
   'stored-address': {
-    text: 'a restarted container has a new address, but Redis Cluster keeps sending clients to the old one; add --cluster-announce-hostname SERVICE --cluster-preferred-endpoint-type hostname',
+    text: 'a restarted container has a new address, but Redis Cluster keeps sending clients to the old one; in a cluster, add --cluster-announce-hostname SERVICE --cluster-preferred-endpoint-type hostname',
     applies: (spec, draft) => hasVirtualIp(spec) && storesOwnAddress(spec, draft),
   },
   'fixed-address': {

@@ -1,4 +1,5 @@
 /** Finds services whose settings expect the addresses of Compose's networks (MNG3). */
+import { isPeer } from '../../../model/networks/peer-services.ts';
 import { containerOf } from '../../../spec/edit.ts';
 import type { ServiceSpec } from '../../../wire/gen/specs.ts';
 import type { Draft } from '../draft.ts';
@@ -14,8 +15,9 @@ const ANNOUNCES_NAMES = /announce[-_]hostnames\W+yes/i;
 const ANNOUNCES_ITSELF = /^(?:REDIS|VALKEY)_REPLICATION_MODE=/;
 const ANNOUNCED_ADDRESS = /^(?:REDIS|VALKEY)_REPLICA_IP=./;
 const REPLICATES = /\b(?:replicaof|slaveof)\b|_REPLICATION_MODE=/i;
-const REDIS_CLUSTER = /cluster-enabled\W+yes/i;
-const CLUSTER_ANNOUNCES = /cluster-announce-(?:ip|hostname)/i;
+const REDIS_CLUSTER = /cluster-enabled\W+yes|^(?:REDIS|VALKEY)_NODES=/im;
+const CLUSTER_NODES_MIN = 3;
+const CLUSTER_ANNOUNCES = /cluster[-_](?:announce[-_]ip|preferred[-_]endpoint[-_]type\W+hostname)/i;
 const COMMENTS = /^#.*/gm;
 
 /** Reads the variables, the command and the files, except those that travel as an archive. */
@@ -65,11 +67,27 @@ export function isMonitored(spec: ServiceSpec, draft: Draft): boolean {
   return REPLICATES.test(textOf(spec, draft)) || aliases.some((alias) => words.has(alias));
 }
 
+/** Its configuration is on a host, in an archive or in its image. */
+function hasUnreadConfiguration(spec: ServiceSpec): boolean {
+  const { command, args, secrets, configs } = containerOf(spec);
+  const isNamed = [...command, ...args].some((word) => /\.conf\b/.test(word));
+  return isNamed && secrets.length + configs.length === 0 && isPeer(spec);
+}
+
+const mayBeCluster = (draft: Draft): boolean =>
+  sentinelWords(draft).size === 0 &&
+  draft.desired.services.values().filter(hasUnreadConfiguration).take(CLUSTER_NODES_MIN).toArray()
+    .length === CLUSTER_NODES_MIN;
+
 /** A node of a Redis Cluster stores the first address of its container, and sends it to clients. */
 export function storesOwnAddress(spec: ServiceSpec, draft: Draft): boolean {
   const text = textOf(spec, draft);
-  return REDIS_CLUSTER.test(text) && !CLUSTER_ANNOUNCES.test(text);
+  if (!isPeer(spec) || CLUSTER_ANNOUNCES.test(text)) return false;
+  return REDIS_CLUSTER.test(text) || (hasUnreadConfiguration(spec) && mayBeCluster(draft));
 }
+
+export const setsAddresses = ({ desired }: Draft): boolean =>
+  Object.values(desired.composeOnly ?? {}).some(({ addresses = [] }) => addresses.length > 0);
 
 export function announcesOwnAddress(spec: ServiceSpec): boolean {
   const { env } = containerOf(spec);
