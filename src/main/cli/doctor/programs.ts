@@ -21,7 +21,7 @@ export const thisHost = (): Host => ({
 
 const WITHOUT_TUNNELS = 'containers on different hosts cannot reach each other';
 const WITHOUT_NFT =
-  'there are no virtual IPs, names resolve to task addresses, containers can reach the tunnel ports of all nodes, any host can reach those of this node, and ports refuse connections while Skein restarts';
+  'there are no virtual IPs, names resolve to task addresses, containers can reach the tunnel ports of all nodes, and any host can reach those of this node';
 const WITHOUT_WIREGUARD = 'an encrypted network cannot span this host and another';
 
 /** The Debian package of each program, and what happens without it. */

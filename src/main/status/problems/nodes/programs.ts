@@ -45,7 +45,7 @@ function nftablesProblems(view: View): readonly Found[] {
     if (!isUsed || (error === NFT_NEEDS_ROOT && nodes.length === 1)) return [];
     const reason = servesVirtualIps(node)
       ? `cannot write some of its nftables rules: ${error}`
-      : `cannot write its nftables rules: ${error}; it has no virtual IPs, its containers and any host can reach the tunnel ports, and its ports refuse connections while Skein restarts`;
+      : `cannot write its nftables rules: ${error}; it has no virtual IPs, and its containers and any host can reach the tunnel ports`;
     return { ...about(node), code: 'nftables', reason };
   });
 }
