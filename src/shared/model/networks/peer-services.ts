@@ -14,7 +14,7 @@ const REDIS = /redis|valkey/i;
 const REDIS_SERVER = /(?:redis|valkey)-server/;
 const REDIS_PORT = 6379;
 
-function isRedis({ annotations, task, endpoint }: ServiceSpec): boolean {
+export function isRedis({ annotations, task, endpoint }: ServiceSpec): boolean {
   if (task.runtime?.case !== 'container') return false;
   const { image, command, args } = task.runtime.value;
   return (

@@ -1,5 +1,5 @@
 /** Finds services whose settings expect the addresses of Compose's networks (MNG3). */
-import { isPeer } from '../../../model/networks/peer-services.ts';
+import { isRedis } from '../../../model/networks/peer-services.ts';
 import { containerOf } from '../../../spec/edit.ts';
 import type { ServiceSpec } from '../../../wire/gen/specs.ts';
 import type { Draft } from '../draft.ts';
@@ -71,7 +71,7 @@ export function isMonitored(spec: ServiceSpec, draft: Draft): boolean {
 function hasUnreadConfiguration(spec: ServiceSpec): boolean {
   const { command, args, secrets, configs } = containerOf(spec);
   const isNamed = [...command, ...args].some((word) => /\.conf\b/.test(word));
-  return isNamed && secrets.length + configs.length === 0 && isPeer(spec);
+  return isNamed && secrets.length + configs.length === 0 && isRedis(spec);
 }
 
 const mayBeCluster = (draft: Draft): boolean =>
@@ -82,7 +82,7 @@ const mayBeCluster = (draft: Draft): boolean =>
 /** A node of a Redis Cluster stores the first address of its container, and sends it to clients. */
 export function storesOwnAddress(spec: ServiceSpec, draft: Draft): boolean {
   const text = textOf(spec, draft);
-  if (!isPeer(spec) || CLUSTER_ANNOUNCES.test(text)) return false;
+  if (!isRedis(spec) || CLUSTER_ANNOUNCES.test(text)) return false;
   return REDIS_CLUSTER.test(text) || (hasUnreadConfiguration(spec) && mayBeCluster(draft));
 }
 
