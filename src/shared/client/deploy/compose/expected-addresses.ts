@@ -87,7 +87,7 @@ export function storesOwnAddress(spec: ServiceSpec, draft: Draft): boolean {
 }
 
 export const setsAddresses = ({ desired }: Draft): boolean =>
-  Object.values(desired.composeOnly ?? {}).some(({ addresses = [] }) => addresses.length > 0);
+  Object.values(desired.composeOnly ?? {}).some(({ addresses }) => addresses.length > 0);
 
 export function announcesOwnAddress(spec: ServiceSpec): boolean {
   const { env } = containerOf(spec);
