@@ -185,7 +185,9 @@ test('[NAM13] no query is redirected to another program on port 253', { skip }, 
     import { Nftables } from ${from('../../shared/host/nftables.ts')};
     import { DnsRedirects } from ${from('./dns-redirects.ts')};
     const earlier = new Nftables();
-    console.log(await new DnsRedirects(earlier, console.log).add({ networkId: 'n', gateway: '10.0.0.1', device: '${BRIDGE}' }));
+    const redirects = new DnsRedirects(earlier, console.log);
+    console.log(await redirects.add({ networkId: 'n', gateway: '10.0.0.1', device: '${BRIDGE}' }));
+    redirects.close();
     await earlier.close();
     await once(createSocket('udp4').bind(253), 'listening');
     ${SERVE}`);

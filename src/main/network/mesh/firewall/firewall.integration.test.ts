@@ -172,7 +172,8 @@ test(
       sh('cat | nft -f -', 'flush ruleset; ' + rules + '\\n');
       await until('an answer', 30_000, () => answers('0.2'));
     }
-    await until('the rules', 30_000, () => /tcp.*skein/.test(sh('iptables -S INPUT')));
+    // The second flush can fall between the two rules of the first repair.
+    await until('both rules', 30_000, () => [/udp.*skein/, /tcp.*skein/].every((rule) => rule.test(sh('iptables -S INPUT'))));
     firewall.close();
     redirects.close();
     for (const command of ['ufw --force enable', 'ufw reload']) {
