@@ -4,6 +4,7 @@ import { wireGuardKeyPlugins } from '../../src/main/network/mesh/wireguard-keys.
 import { BUILD_VERSION } from '../../src/main/version.ts';
 import { CLIENT_ADDRESS_PLUGIN } from '../../src/shared/model/networks/client-address.ts';
 import {
+  KEEPS_SOURCE,
   MESH_PLUGIN,
   TUNNEL_PLUGIN,
   VIRTUAL_IP_PLUGIN,
@@ -36,6 +37,7 @@ export function skeinPlugins(number: number, identity: NodeIdentity): readonly P
     { type: MESH_PLUGIN, name: `${address}:${MESH_PORT}` },
     { type: HOST_ADDRESS_PLUGIN, name: address },
     { type: VIRTUAL_IP_PLUGIN, name: 'nftables' },
+    KEEPS_SOURCE,
     { type: CLIENT_ADDRESS_PLUGIN, name: 'public' },
     { type: VERSION_PLUGIN, name: BUILD_VERSION },
   ];

@@ -8,6 +8,7 @@ import { deepEqual } from '../kit/deep-equal.ts';
 import type { ManagerFeatures } from '../wire/gen/operations.ts';
 import type { ClusterSpec, NodeSpec, ServiceSpec } from '../wire/gen/specs.ts';
 import { CLIENT_ADDRESS_LABEL } from './networks/client-address.ts';
+import { PEER_LABEL } from './networks/peer-services.ts';
 import { ENCRYPT_NETWORKS_LABEL, MESH_ALLOW_LABEL, ROTATE_NETWORK_KEYS } from './cluster-labels.ts';
 import { DEFAULTS_LABEL, hasComposeDefaults } from './compose-defaults.ts';
 import { DATA_LABEL, sharesData } from './data/data-sharing.ts';
@@ -250,6 +251,11 @@ const TABLE = {
   'release-checks': {
     title: 'the check of a release by the leader',
     without: 'only a waiting command checks a release, and only --atomic rolls it back as a whole',
+  },
+  peers: {
+    title: 'peers',
+    without: 'such services do not see each other under their virtual IPs',
+    inService: ({ annotations }) => (annotations.labels[PEER_LABEL] === 'true' ? [PEER_LABEL] : []),
   },
   'unlock-key': {
     title: 'unlock keys that the client generates',

@@ -1,7 +1,7 @@
 /** What virtual IPs need from the kernel besides nftables: addresses on the bridge, hairpin ports, conntrack and sockets. */
 import { readFile, writeFile } from 'node:fs/promises';
 import { crc32 } from 'node:zlib';
-import { translated } from '../../shared/host/conntrack.ts';
+import { type Translated, translated } from '../../shared/host/conntrack.ts';
 import { delegateRun } from '../../shared/host/delegated-run.ts';
 import { namespacesWithIds, type TcpSocket, resetSockets } from '../../shared/host/tcp-sockets.ts';
 import { whyOf } from '../../shared/kit/why.ts';
@@ -161,13 +161,13 @@ export const kernel = {
       throw new Error("the containers' network namespaces are not mounted where Skein runs");
   },
 
-  /** Where this host's NAT sends a container's connection; undefined if conntrack has no entry for it. */
-  translatedDestination: (socket: TcpSocket): string | undefined =>
+  /** A container's connection after this host's NAT; undefined if conntrack has no entry for it. */
+  translated: (socket: TcpSocket): Translated | undefined =>
     translated({
       protocol: 'tcp',
       from: { address: socket.localAddress, port: socket.localPort },
       to: { address: socket.remoteAddress, port: socket.remotePort },
-    })?.to,
+    }),
 
   /** The next packet of each connection is then balanced like a new one, and the task that gets it answers with a reset. */
   forgetConnections: (task: string): Promise<void> =>

@@ -64,7 +64,7 @@ const HOST = `
   await Promise.all([once(proxy, 'connect'), ...children.map(({ stdout }) => once(stdout, 'data'))]);
   const failed = once(proxy, 'error');
   await kernel.resetSockets('br0', (socket) =>
-    socket.synRetryMs !== undefined || (socket.remoteAddress === '10.0.0.2' ? kernel.translatedDestination(socket) : socket.remoteAddress) === '10.0.0.20');
+    socket.synRetryMs !== undefined || (socket.remoteAddress === '10.0.0.2' ? kernel.translated(socket)?.to : socket.remoteAddress) === '10.0.0.20');
   for (const child of children) {
     child.stdin.end();
     process.stdout.write((await once(child.stdout, 'data'))[0]);

@@ -51,7 +51,7 @@ export class ConnectionResets {
     const kernel = this.#kernel;
     try {
       await kernel.resetSockets(this.#device, (socket) =>
-        this.#gone.isStale(socket, departures, () => kernel.translatedDestination(socket)),
+        this.#gone.isStale(socket, departures, () => kernel.translated(socket)?.to),
       );
     } catch (error) {
       // Clients that send are still reset.

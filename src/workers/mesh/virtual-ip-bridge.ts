@@ -5,6 +5,7 @@ import { macOf } from '../../shared/model/networks/tunnels.ts';
 import type { Flow, Kernel } from './bridge-device.ts';
 import { ConnectionResets } from './connection-resets.ts';
 import { hasLost, includes } from './core/backend-pool.ts';
+import { sourceNatTest } from './core/peer-connections.ts';
 import { type PlannedTask, type Targets, VirtualIpPlan } from './core/virtual-ip-plan.ts';
 import { type Rules, tableChanges, tableContent } from './core/virtual-ip-rules.ts';
 import type { Earlier } from './core/watched-map.ts';
@@ -62,11 +63,20 @@ export class VirtualIpBridge {
   readonly #attachments = new Set<string>();
   #isAdopted = false;
   #isFiltered = false;
+  #peerReset: 'waiting' | 'due' | 'done' = 'waiting';
   #queue: Promise<void> = Promise.resolve();
   #isQueued = false;
   #retry: NodeJS.Timeout | undefined;
   #isClosed = false;
-  readonly #problems = { rules: '', bridge: '', flows: '', policies: '', resets: '', filter: '' };
+  readonly #problems = {
+    rules: '',
+    bridge: '',
+    flows: '',
+    policies: '',
+    resets: '',
+    filter: '',
+    peers: '',
+  };
 
   /**
    * @param target undefined leaves the kernel as it is
@@ -97,6 +107,25 @@ export class VirtualIpBridge {
       this.#queue = this.#queue.then(() => this.#update());
     }
     return this.#queue;
+  }
+
+  /**
+   * Call periodically. One period after source NAT has ended, when the other hosts have their rules too, this makes
+   * the peers that still use it connect again (VIP18).
+   */
+  async reconnectPeers(): Promise<void> {
+    const isReady = this.#wanted?.keepsSource === true && this.#applied?.isComplete === true;
+    if (!isReady || this.isFailing || this.#peerReset === 'done') return;
+    this.#peerReset = this.#peerReset === 'waiting' ? 'due' : 'done';
+    if (this.#peerReset === 'due') return;
+    const { kernel } = this.#parts;
+    const hasSourceNat = sourceNatTest(this.plan.virtualIps.values, kernel.translated);
+    try {
+      if (hasSourceNat !== undefined) await kernel.resetSockets(this.device, hasSourceNat);
+    } catch (error) {
+      this.#peerReset = 'due';
+      this.#report('peers', whyOf(error));
+    }
   }
 
   /** Leaves the kernel as it is. */
@@ -155,7 +184,9 @@ export class VirtualIpBridge {
     const { plan } = this;
     const { source, attachments, restored, isComplete } = target;
     plan.commit();
-    const keepsSource = this.#isFiltered;
+    const keepsSource = this.#isFiltered && plan.keepsSource;
+    if (keepsSource !== this.#wanted?.keepsSource && !this.#isAdopted) this.#written = undefined;
+    if (!keepsSource) this.#peerReset = 'waiting';
     const virtualIps = plan.virtualIps.values;
     this.#wanted = { source, attachments, virtualIps, starting: plan.starting, keepsSource };
     this.#table ??= await this.#openTable(target);
@@ -165,7 +196,7 @@ export class VirtualIpBridge {
     }
     const isFirst = this.#applied === undefined;
     const { hasNewLocalTask, hasLostTarget, hasLostTask } = effectsOf(plan, this.#unapplied);
-    if (isFirst || (hasNewLocalTask && !keepsSource)) await this.#filter(this.#wanted);
+    if (isFirst || (hasNewLocalTask && !this.#isFiltered)) await this.#filter(this.#wanted);
     const isWritten =
       this.#unwritten.size === 0 && deepEqual(this.#written, attachments) && !this.isFailing;
     if (isFirst || hasNewLocalTask) await this.#parts.kernel.enableHairpin(this.device);
@@ -193,7 +224,7 @@ export class VirtualIpBridge {
     }
     if (!this.#isFiltered && !this.#isAdopted) this.#written = undefined;
     this.#isFiltered = true;
-    this.#wanted = { ...rules, keepsSource: true };
+    this.#wanted = { ...rules, keepsSource: this.plan.keepsSource };
   }
 
   #sweep(): void {
@@ -340,6 +371,7 @@ const PROBLEM_TEXTS = {
   flows: 'cannot delete conntrack entries; flows to a virtual IP stay with a stopped task',
   resets:
     'cannot reset connections to a task that is gone; clients that wait for its reply need a timeout',
+  peers: "cannot reset the connections between peers that have this host's address; retrying",
   policies:
     "cannot set IPsec policies; after a firewall reload, virtual IPs briefly lead to this host's own ports",
 } as const;

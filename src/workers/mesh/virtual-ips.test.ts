@@ -15,7 +15,7 @@ const BRIDGE = { networkId: 'net', gateway: '', subnet: '', tunnel: 'skvxnet', d
 const SERVICES = [
   { serviceId: 'web', name: 'web', address: '10.0.0.2', peer: false, singlePeer: false },
   { serviceId: 'db', name: 'db', address: '10.0.0.3', peer: false, singlePeer: false },
-];
+].map((service) => ({ ...service, keepsSource: true }));
 
 const task = (number: number, healthy = true, serviceId = 'web'): NeighbourTask =>
   NeighbourTask.create({
@@ -54,7 +54,7 @@ function fromLeader(local: NeighbourTask[], remote: NeighbourTask[], services = 
   });
 }
 
-type Connection = TcpSocket & { readonly task: string | undefined };
+type Connection = TcpSocket & { readonly task: string | undefined; readonly source?: string };
 
 /** The numbers are the last bytes of addresses. `via` is the task in the conntrack entry. */
 const connection = (to: number, via?: number, synRetryMs?: number): Connection => ({
@@ -106,7 +106,11 @@ class FakeKernel implements Kernel {
     if (this.resetError !== '') throw new Error(this.resetError);
     this.sockets = this.sockets.filter((socket) => !select(socket));
   };
-  translatedDestination = (socket: TcpSocket) => this.sockets.find((one) => one === socket)?.task;
+  translated = (socket: TcpSocket) => {
+    const { task: to, source = socket.localAddress } =
+      this.sockets.find((one) => one === socket) ?? {};
+    return to === undefined ? undefined : { from: source, to, hasReply: true };
+  };
   forgotten: string[] = [];
   forgetConnections = async (address: string) => void this.forgotten.push(address);
   changeAddresses = async (_device: string, add: Iterable<string>, remove: Iterable<string>) => {
@@ -553,4 +557,37 @@ test('[VIP16] without br_netfilter all connections get source NAT, until a task 
   filter.mock.restore();
   await receive(fromLeader([task(10), task(11)], []));
   assert.match(kernel.batches.at(-1) ?? '', /@loops snat to/);
+});
+
+test('[VIP18] source NAT lasts until all nodes can do without, and peers that used it then connect again', async (t) => {
+  const { kernel, virtualIps, receive } = setUp(t);
+  const peers = (keepsSource: boolean) =>
+    fromLeader(
+      [task(50)],
+      [task(30, true, 'db')],
+      SERVICES.map((one) => ({ ...one, peer: true, singlePeer: true, keepsSource })),
+    );
+  const afterMinutes = async (minutes: number) => {
+    t.mock.timers.tick(minutes * 60_000);
+    await nextTurn();
+    return kernel.sockets;
+  };
+  await receive(peers(false));
+  await virtualIps.join(BRIDGE);
+  assert.match(kernel.batches.at(-1) ?? '', /@addresses snat to/);
+  const old = { ...connection(3, 30), source: '10.0.0.101' };
+  const others = [
+    connection(3, 30),
+    { ...old, source: '10.0.0.2' },
+    { ...old, localAddress: '10.0.0.51' },
+    { ...connection(2, 50), source: '10.0.0.101' },
+  ];
+  const all = (kernel.sockets = [old, ...others]);
+  assert.deepEqual(await afterMinutes(3), all);
+  await receive(peers(true));
+  assert.match(kernel.batches.at(-1) ?? '', /@loops snat to/);
+  assert.deepEqual(await afterMinutes(1), all);
+  assert.deepEqual(await afterMinutes(1), others);
+  await receive(peers(false));
+  assert.match(kernel.batches.at(-1) ?? '', /@addresses snat to/);
 });

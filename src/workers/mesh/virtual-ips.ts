@@ -58,7 +58,10 @@ export class VirtualIps {
   /** By network: the plans from the state directory, until their bridges are joined. */
   readonly #stored = new Map<string, VirtualIpPlan>();
   readonly #waiting = new Set<() => void>();
-  readonly #sweeping = setInterval(() => void this.#sweep(), SWEEP_PERIOD_MS).unref();
+  readonly #sweeping = setInterval(() => {
+    void this.#sweep();
+    for (const { bridge } of this.#networks.values()) void bridge.reconnectPeers();
+  }, SWEEP_PERIOD_MS).unref();
   /** By ID. */
   #neighbours: ReadonlyMap<string, NamedTask> = new Map();
   #silent: readonly SilentPath[] = [];

@@ -3,7 +3,6 @@ import { randomUUID } from 'node:crypto';
 import { hostname } from 'node:os';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { nodeName } from '../../../shared/client/diagnosis/diagnosis.ts';
-import { managerFeatures } from '../../../shared/client/features.ts';
 import { findNode } from '../../../shared/client/lookup.ts';
 import { nodesInOrder } from '../../../shared/client/text/node-text.ts';
 import { isEngineNode } from '../../../shared/model/nodes/engines.ts';
@@ -17,7 +16,6 @@ import { inspectHost } from '../setup/facts.ts';
 import type { Package } from '../setup/install.ts';
 import type { Locator } from './locate.ts';
 import { type Health, inRestartOrder, isUp, readHealth } from './readiness.ts';
-import { sentinelWarning } from './sentinel-upgrade.ts';
 import { whyQuorumNeeds } from '../restart-quorum.ts';
 import { type Installation, UpgradeHost } from './upgrade-host.ts';
 
@@ -38,8 +36,6 @@ export type UpgradePlan = {
   readonly skipped: readonly Node[];
   /** The hosts to claim. They include skipped managers, so that any two runs have one in common. */
   readonly hosts: readonly UpgradeHost[];
-  /** What the user has to do afterwards. */
-  readonly warning: string | undefined;
 };
 
 export type PlanOptions = {
@@ -107,13 +103,10 @@ export async function planUpgrade(cluster: Cluster, options: PlanOptions): Promi
     const { address } = await options.locator.find(node);
     if (address !== undefined) hosts.push(new UpgradeHost(address, owner));
   }
-  const { services } = await cluster.control.ListServices({});
-  const specs = services.map(({ spec }) => spec);
-  const warning = sentinelWarning(specs, await managerFeatures(cluster));
-  return { health, steps, skipped, hosts, warning };
+  return { health, steps, skipped, hosts };
 }
 
-function notesOf({ steps, skipped, health, warning }: UpgradePlan): readonly string[] {
+function notesOf({ steps, skipped, health }: UpgradePlan): readonly string[] {
   const pending = steps.filter((step) => !isCurrent(step));
   const notes = [...new Set(pending.map(({ upload }) => `Package: ${upload.path}`))];
   if (health.managers.members.length < 3 && pending.some(({ node }) => node.managerStatus))
@@ -126,7 +119,6 @@ function notesOf({ steps, skipped, health, warning }: UpgradePlan): readonly str
     );
   if (skipped.some(isEngineNode))
     notes.push('Upgrade the companions of Docker Engines afterwards, with "skein node equip".');
-  if (warning !== undefined) notes.push(`Warning: ${warning}.`);
   return notes;
 }
 

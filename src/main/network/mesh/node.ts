@@ -24,6 +24,7 @@ import { isPublicListener } from '../../../shared/model/networks/public-addresse
 import { printable } from '../../../shared/restic/output.ts';
 import {
   isLoopback,
+  KEEPS_SOURCE,
   MESH_PLUGIN,
   NFTABLES_ERROR_PLUGIN,
   TUNNEL_PLUGIN,
@@ -256,7 +257,7 @@ export class NodeMesh {
       // Used by the next description: the self-test must not delay the node's start.
       void programStatus('nft').then((status) => (this.#nftTrial = status.problem));
       if (hasBridges && canServeVirtualIps)
-        plugins.push({ type: VIRTUAL_IP_PLUGIN, name: 'nftables' });
+        plugins.push({ type: VIRTUAL_IP_PLUGIN, name: 'nftables' }, KEEPS_SOURCE);
       if (problem !== '') plugins.push({ type: NFTABLES_ERROR_PLUGIN, name: printable(problem) });
     }
     const { resolverProblem } = this.#thread;

@@ -1,5 +1,5 @@
 /** What a node says of how it is reached by others: a stock engine by its own means, Skein's by its mesh. */
-import { RUNTIME_PLUGIN } from './plugins.ts';
+import { hasPlugin, RUNTIME_PLUGIN } from './plugins.ts';
 import { parseAddress } from '../addresses.ts';
 import type { Node } from '../../wire/gen/objects.ts';
 
@@ -25,6 +25,12 @@ export const VIRTUAL_IP_PLUGIN = 'VirtualIP';
 
 export const servesVirtualIps = ({ description }: Pick<Node, 'description'>): boolean =>
   description?.engine?.plugins.some(({ type }) => type === VIRTUAL_IP_PLUGIN) === true;
+
+/** A second plugin of that type, from version 0.4 on: the worker can keep a connection's source address. */
+export const KEEPS_SOURCE = { type: VIRTUAL_IP_PLUGIN, name: 'source-addresses' } as const;
+
+export const needsSourceNat = (node: Pick<Node, 'description'>): boolean =>
+  servesVirtualIps(node) && !hasPlugin(node.description?.engine?.plugins, KEEPS_SOURCE);
 
 /** Type of the plugin of a Skein worker that cannot write some of its nftables rules; it names the cause. */
 export const NFTABLES_ERROR_PLUGIN = 'NftablesError';

@@ -3350,6 +3350,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['address', 'address', 3, 'string', 'optional'],
     ['peer', 'peer', 4, 'bool', 'optional'],
     ['single_peer', 'singlePeer', 5, 'bool', 'optional'],
+    ['keeps_source', 'keepsSource', 6, 'bool', 'optional'],
   ],
   'skein.v1.SyncNetworksRequest': [
     ['network_ids', 'networkIds', 1, 'string', 'repeated'],

@@ -2951,9 +2951,10 @@ export type VirtualIp = {
   readonly address: string;
   readonly peer: boolean;
   readonly singlePeer: boolean;
+  readonly keepsSource: boolean;
 };
 
-const KNOWN_VirtualIp: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
+const KNOWN_VirtualIp: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6]);
 export const VirtualIp: Codec<VirtualIp> = {
   name: 'skein.v1.VirtualIp',
   create(init: Init<VirtualIp> = {}): VirtualIp {
@@ -2963,11 +2964,16 @@ export const VirtualIp: Codec<VirtualIp> = {
       address: init.address ?? '',
       peer: init.peer ?? false,
       singlePeer: init.singlePeer ?? false,
+      keepsSource: init.keepsSource ?? false,
     };
   },
   encode: (message) => encodeWith(VirtualIp.write, message),
   decode: (bytes) => decodeWith('skein.v1.VirtualIp', VirtualIp.read, bytes),
   write(w: Writer, m: VirtualIp): void {
+    if (m.keepsSource !== false) {
+      w.bool(m.keepsSource);
+      w.varint(48);
+    }
     if (m.singlePeer !== false) {
       w.bool(m.singlePeer);
       w.varint(40);
@@ -2995,6 +3001,7 @@ export const VirtualIp: Codec<VirtualIp> = {
     let _address: string = '';
     let _peer: boolean = false;
     let _singlePeer: boolean = false;
+    let _keepsSource: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -3013,6 +3020,9 @@ export const VirtualIp: Codec<VirtualIp> = {
         case 40:
           _singlePeer = r.bool();
           break;
+        case 48:
+          _keepsSource = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_VirtualIp);
       }
@@ -3023,6 +3033,7 @@ export const VirtualIp: Codec<VirtualIp> = {
       address: _address,
       peer: _peer,
       singlePeer: _singlePeer,
+      keepsSource: _keepsSource,
     };
   },
 };

@@ -102,6 +102,8 @@ export class VirtualIpPlan {
   readonly tasks = new WatchedMap<PlannedTask>();
   /** The virtual IPs that lead to starting tasks, as of the last commit. */
   readonly starting = new Set<string>();
+  /** Whether the leader lets connections keep their source address (VIP18). */
+  keepsSource = false;
   /** By the caller's key. */
   readonly #entries = new Map<unknown, Entry>();
   /** The keys of the members whose service is found by name, as under an older leader. */
@@ -132,6 +134,7 @@ export class VirtualIpPlan {
     this.#list(service, false);
     service.listed = isIpv4(listed.address) ? listed : undefined;
     this.#list(service, true);
+    if (service.listed !== undefined) this.keepsSource = listed.keepsSource;
     this.#changedServices.add(service);
     this.#haveNamesChanged = true;
   }

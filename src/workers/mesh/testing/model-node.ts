@@ -61,7 +61,7 @@ export class ModelKernel implements Kernel {
   };
   setMac = async () => '';
   movableFlows = async () => [];
-  translatedDestination = () => undefined;
+  translated = () => undefined;
   blockInput = nothing;
   filterBridge = nothing;
   enableHairpin = nothing;

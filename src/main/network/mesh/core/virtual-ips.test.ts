@@ -2,7 +2,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { HOST_PLUGIN } from '../../../../shared/model/nodes/plugins.ts';
-import { TUNNEL_PLUGIN, VIRTUAL_IP_PLUGIN } from '../../../../shared/model/nodes/engines.ts';
+import {
+  KEEPS_SOURCE,
+  TUNNEL_PLUGIN,
+  VIRTUAL_IP_PLUGIN,
+} from '../../../../shared/model/nodes/engines.ts';
 import { Node, Service, Task } from '../../../../shared/wire/gen/objects.ts';
 import type { NeighbourTask } from '../../../../shared/wire/gen/routes.ts';
 import { NodeStatusState, TaskState } from '../../../../shared/wire/gen/types.ts';
@@ -146,4 +150,23 @@ test("[VIP15] only a task with Compose's defaults is reported as starting, and o
     const starting = table.local('net').flatMap((task) => (task.starting ? task.id : []));
     assert.deepEqual(starting, state === TaskState.STARTING ? ['new'] : []);
   }
+});
+
+test('[VIP18] connections keep their source while no node is of an older version', async () => {
+  const { store, table, receive } = await setUp();
+  const keepsSource = (): boolean | undefined => {
+    receive();
+    return table.services('net')[0]?.keepsSource;
+  };
+  assert.equal(keepsSource(), false);
+  await store.update((tx) => {
+    const node = tx.nodes.get('a') ?? assert.fail();
+    const plugins = [...(node.description?.engine?.plugins ?? []), KEEPS_SOURCE];
+    tx.nodes.update(Node.create({ ...node, description: { engine: { plugins } } }));
+  });
+  assert.equal(keepsSource(), true);
+  await store.update((tx) => tx.nodes.create(nodeOf('older', '192.0.2.2')));
+  assert.equal(keepsSource(), false);
+  await store.update((tx) => tx.nodes.remove('older'));
+  assert.equal(keepsSource(), true);
 });

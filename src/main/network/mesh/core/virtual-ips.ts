@@ -47,9 +47,18 @@ export class VirtualIpList implements JournalTable<string> {
 }
 
 /** By network. IPv4 only. */
-export function virtualIpsOf({ id, spec, endpoint }: Service): ReadonlyMap<string, VirtualIp> {
+export function virtualIpsOf(
+  { id, spec, endpoint }: Service,
+  keepsSource: boolean,
+): ReadonlyMap<string, VirtualIp> {
   const { name } = spec.annotations;
-  const service = { serviceId: id, name, peer: isPeer(spec), singlePeer: isSinglePeer(spec) };
+  const service = {
+    serviceId: id,
+    name,
+    peer: isPeer(spec),
+    singlePeer: isSinglePeer(spec),
+    keepsSource,
+  };
   return new Map(
     (endpoint?.virtualIps ?? [])
       .filter(({ addr }) => addr.includes('.'))
