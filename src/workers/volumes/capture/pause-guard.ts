@@ -12,6 +12,9 @@ const CALL_TIMEOUT_MS = 60_000;
 /** The engine may still be working on the request to pause. */
 const RETRY = { attempts: 20, pauseMs: 250 } as const;
 
+/** Both come with status 500. The second is containerd's, after a signal has resumed the container. */
+const NOT_PAUSED = /is not paused|cannot resume a \w+ process/;
+
 /** Only a shell waits. Node starts if the shell's input ends or times out without a line. */
 const WAIT = '[ "$(timeout "$1" head -n 1)" = done ] || { shift; exec "$@"; }';
 const IMPORT =
@@ -29,7 +32,7 @@ export async function setPaused(
     timeoutMs: CALL_TIMEOUT_MS,
   });
   if (status === 204) return true;
-  if (status === 404 || status === 409 || body.includes('is not paused')) return false;
+  if (status === 404 || status === 409 || NOT_PAUSED.test(body)) return false;
   throw new Error(`cannot ${action} container ${id.slice(0, 12)}: ${body.trim()}`);
 }
 

@@ -15,6 +15,7 @@ import { containerLogs } from '../../../../shared/host/docker/logs.ts';
 import { isKillIn, loggedKills } from '../../../../shared/host/oom-kills.ts';
 import { NEVER } from './interruption.ts';
 import type { DockerParts } from './parts.ts';
+import { enter } from '../../../../shared/host/docker/pause-gate.ts';
 
 export type Inspected = Docker.ContainerInspectInfo;
 
@@ -81,7 +82,11 @@ export class NamedContainer {
   }
 
   async stop(graceMs: number, cancellation?: Cancellation): Promise<void> {
-    if ((await this.inspect(cancellation))?.State.Running !== true) return;
+    const found = await this.inspect(cancellation);
+    if (found?.State.Running !== true) return;
+    // Docker resumes a paused container to stop it, which would fail the copy or backup (DOC81).
+    const entry = await call(() => enter(found.Id, cancellation?.signal), cancellation);
+    entry[Symbol.dispose]();
     const container = this.#container();
     const options = {
       t: Math.ceil(graceMs / 1000),

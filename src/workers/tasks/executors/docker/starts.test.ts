@@ -364,6 +364,21 @@ test("[DOC81] a capture's pause is no error, unless the container stays paused a
   assert.match(String(errors[0]), /the container is paused/);
 });
 
+test("[DOC81] a stop waits for the end of a capture's pause", async (t) => {
+  const { state, calls, controller } = await open(t);
+  await controller.prepare(go());
+  await controller.start(go());
+  const gate = await closeGate(['c1'], t.signal);
+  state.container = { ...running(), Paused: true };
+  const stopped = controller.shutdown(go());
+  for (let round = 0; round < 10; round += 1) await controller.containerStatus?.();
+  const wasStopped = calls.includes('stop');
+  gate[Symbol.dispose]();
+  state.container = { ...running(), Running: false };
+  await stopped;
+  assert.deepEqual([wasStopped, calls.includes('stop')], [false, true]);
+});
+
 test('[RUN3] a run whose output a restart of the engine has cut off does not succeed', async (t) => {
   for (const hasRestarted of [false, true]) {
     const task = Task.create({
