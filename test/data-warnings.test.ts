@@ -282,23 +282,21 @@ describe('the check of a change', () => {
       assert.doesNotMatch(stderr, /separate volume/);
   });
 
-  test("[CHG14] a stack's job gets that warning only if the volume cannot move to it", async () => {
+  test("[CHG14] [CHG19] a stack's job is refused, but only if the volume cannot move to it", async () => {
     const dump = db(['v:/v:ro'], {
       image: 'dump',
       deploy: { mode: 'replicated-job', ...on('w1') },
     });
-    for (const [stack, deploy, warns] of [
+    for (const [stack, deploy, isRefused] of [
       ['free', {}, false],
       ['tied', on('m1'), true],
     ] as const) {
       const services = { db: db(['v:/v'], { deploy }) };
       await deployFile({ services, volumes: { v: {} } }, stack);
       await runOn(`${stack}_db`, ['node1']);
-      const stderr = await deployFile(
-        { services: { ...services, dump }, volumes: { v: {} } },
-        stack,
-      );
-      assert.equal(/runs on a separate volume/.test(stderr), warns, stderr);
+      const adding = deployFile({ services: { ...services, dump }, volumes: { v: {} } }, stack);
+      if (isRefused) await assert.rejects(adding, /runs on a separate volume/);
+      else assert.doesNotMatch(await adding, /runs on a separate volume/);
     }
   });
 
