@@ -121,3 +121,25 @@ test('[CHG1] an external volume that no node has warns once', () => {
   assert.equal(check(both, both, facts), '');
   assert.equal(check(none, both, { ...facts, keysOfVolume: (name) => [name] }), '');
 });
+
+test("[CHG19] only a deploy with Compose's defaults refuses a missing external volume", () => {
+  const facts = {
+    ...specFacts([]),
+    abilities: () => [NodeVolumeAbilities.create()],
+    keysOfVolume: () => [],
+  };
+  for (const [defaults, change, expected] of [
+    ['compose', { deploy: {} }, 'refusal'],
+    ['compose', { deploy: { rollback: true } }, 'warning'],
+    ['compose', {}, 'warning'],
+    ['swarm', { deploy: {} }, 'warning'],
+  ] as const) {
+    const labels = { 'com.skein.defaults': defaults };
+    const specs = specsOf({ a: using(['old:/d'], undefined, { labels }) });
+    const found = consequences(facts, PlannedChange.create({ specs, ...change }));
+    assert.deepEqual(
+      found.map(({ severity }) => severity),
+      [expected],
+    );
+  }
+});

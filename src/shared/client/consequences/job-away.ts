@@ -6,7 +6,7 @@ import type { DataUse } from '../../model/data/data.ts';
 import { isSticky } from '../../model/data/volumes.ts';
 import { VolumeMode } from '../../wire/gen/volume_records.ts';
 import { type Finding, homeOf, type Version, warning } from './facts.ts';
-import { chosenMode, type Update } from './update.ts';
+import { chosenMode, refusesEmptyVolume, type Update } from './update.ts';
 
 function awayText({ facts, deploy }: Update, job: Version, use: DataUse): string | undefined {
   const { name, spec } = job;
@@ -35,11 +35,14 @@ function awayText({ facts, deploy }: Update, job: Version, use: DataUse): string
 }
 
 export function* jobAway(update: Update): Iterable<Finding> {
-  const { before, after } = update;
+  const { facts, before, after } = update;
   const known = before?.uses.map((use) => awayText(update, before, use)) ?? [];
   for (const use of after.uses) {
     const text = awayText(update, after, use);
-    if (text !== undefined && !known.includes(text))
-      yield warning('left-behind', after.name, use.name, text);
+    if (text === undefined || known.includes(text)) continue;
+    const isEmpty =
+      homeOf(facts, after, use) === undefined && !facts.keysOfVolume(use.name, after.spec)?.length;
+    const severity = isEmpty && refusesEmptyVolume(update) ? 'refusal' : 'warning';
+    yield { ...warning('left-behind', after.name, use.name, text), severity };
   }
 }

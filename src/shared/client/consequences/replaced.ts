@@ -7,7 +7,7 @@ import { isLocalVolume } from '../../model/data/volumes.ts';
 import { declaringStackOf, DOCKER_LABEL } from '../../stack/labels.ts';
 import type { Driver } from '../../wire/gen/types.ts';
 import { type Facts, type Finding, newAmong, type Version, warning } from './facts.ts';
-import type { Update } from './update.ts';
+import { refusesEmptyVolume, type Update } from './update.ts';
 
 const volumeOf = ({ mount }: DataUse): string | undefined =>
   mount && isNamedVolume(mount) ? mount.source : undefined;
@@ -91,8 +91,9 @@ export function* replacedFiles(
   }
 }
 
-/** Compose refuses an external volume that does not exist. Files for Swarm may rely on its creation. */
-export function* missingExternal({ facts, before, after }: Update): Iterable<Finding> {
+/** Compose refuses an external volume that does not exist. */
+export function* missingExternal(update: Update): Iterable<Finding> {
+  const { facts, before, after } = update;
   if (!(DOCKER_LABEL in after.spec.annotations.labels)) return;
   for (const { mount, name, scope } of newAmong(after.uses, before?.uses)) {
     const isExternal = mount && isLocalVolume(mount) && declaringStackOf(mount) === undefined;
@@ -106,7 +107,13 @@ export function* missingExternal({ facts, before, after }: Update): Iterable<Fin
     if (facts.abilities().length === 0 || facts.nodes().some(isEngineNode)) continue;
     if (facts.volumes().some((each) => each.name === name && each.record !== undefined)) continue;
     const isConstrained = (after.spec.task.placement?.constraints.length ?? 0) > 0;
-    const text = `no node${isConstrained ? ' that meets the constraints' : ''} has the external volume ${name}, so service ${after.name} starts on an empty one. Check its name`;
-    yield warning('replaced', after.name, name, text);
+    const cause = `no node${isConstrained ? ' that meets the constraints' : ''} has the external volume ${name}`;
+    if (refusesEmptyVolume(update)) {
+      const text = `${cause}. Check its name and that its node is up, or run "docker volume create ${name}" on a node`;
+      yield { ...warning('replaced', after.name, name, text), severity: 'refusal' };
+    } else {
+      const text = `${cause}, so service ${after.name} starts on an empty one. Check its name`;
+      yield warning('replaced', after.name, name, text);
+    }
   }
 }

@@ -1,4 +1,5 @@
 /** One service before and after a change. */
+import { hasComposeDefaults } from '../../model/compose-defaults.ts';
 import type { DataUse } from '../../model/data/data.ts';
 import { startedSpec } from '../../model/stopped.ts';
 import { MODE_LABEL, parseMode } from '../../model/data/volumes.ts';
@@ -54,3 +55,7 @@ export function displacesTask({ facts, stored, after: { spec } }: Update): boole
     return false;
   return facts.nodeIdsOf(stored).some((id) => excludes(facts, spec, [id]));
 }
+
+/** A start on an empty volume is refused in a deploy with Compose's defaults. Files for Swarm may rely on it (CHG19). */
+export const refusesEmptyVolume = ({ deploy, after }: Update): boolean =>
+  deploy?.rollback === false && hasComposeDefaults(after.spec.annotations);
