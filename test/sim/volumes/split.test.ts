@@ -1,7 +1,7 @@
 /** Data that replicas have split over several hosts, under a real leader. The tests follow the advice as it is printed. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { adopt, setMode } from '../../../src/main/workloads/volumes/operations.ts';
+import { adopt, remove, setMode } from '../../../src/main/workloads/volumes/operations.ts';
 import { volumeRecords } from '../../../src/main/workloads/volumes/stored.ts';
 import { RUNTIME_PLUGIN } from '../../../src/shared/model/nodes/plugins.ts';
 import { parseMode } from '../../../src/shared/model/data/volumes.ts';
@@ -152,4 +152,21 @@ test('[SPLIT1] a reader that stays apart after its constraint was removed is lis
   await deploy('web', { constraints: [] });
   await gather();
   assert.equal(cluster.runsOn('web')[0]?.id, 'n1');
+});
+
+test('[SPLIT5] writers that keep their own volumes after a constraint was removed are listed until one is removed', async () => {
+  const { cluster, deploy, problem, problems, hosts } = await open();
+  const serviceLabels = { ...STACK, 'com.skein.data': 'shared' };
+  for (const [name, node] of Object.entries({ web: 'n1', worker: 'n2' }))
+    await deploy(name, { serviceLabels, constraints: [`node.id==${node}`] });
+  assert.deepEqual(await problems(), []);
+  await deploy('worker', { constraints: [] });
+  assert.match((await problem()).reason, /separate volumes: .*worker on n2/);
+  const own = cluster.records().find(({ home }) => home?.nodeId === 'n2') ?? assert.fail();
+  await deploy('worker', { replicas: 0 });
+  await cluster.write((tx) => tx.services.remove(tx.services.byName('worker')?.id ?? ''));
+  await cluster.write((tx) => void remove(tx, own.id, () => 'discard'));
+  cluster.engines.find(({ id }) => id === 'n2')?.volumes.delete('data');
+  await deploy('worker', { replicas: 1 });
+  assert.deepEqual([await problems(), hosts(), cluster.runsOn('worker').length], [[], 1, 1]);
 });

@@ -1,6 +1,10 @@
-/** Volumes and directories of a stack whose replicas have written to them on several hosts (SPLIT2, SPLIT4). */
+/** Volumes and directories of a stack whose replicas have written to them on several hosts (SPLIT2, SPLIT4, SPLIT5). */
 import { nodeNames, skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
-import { concurrencyOf, keepsReplicasApart } from '../../../../shared/model/data/data-sharing.ts';
+import {
+  concurrencyOf,
+  keepsReplicasApart,
+  sharesData,
+} from '../../../../shared/model/data/data-sharing.ts';
 import { isEngineNode } from '../../../../shared/model/nodes/engines.ts';
 import { BIND_LABEL, bindModeOf, writesDataBind } from '../../../../shared/model/data/node-data.ts';
 import { writesLocalVolume } from '../../../../shared/model/data/volumes.ts';
@@ -8,6 +12,9 @@ import { stackOf } from '../../../../shared/stack/labels.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import { SERVICES } from '../../../../shared/wire/gen/services.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
+import type { NamedVolume } from '../../../../shared/wire/gen/volumes.ts';
+import { boundServices } from '../../../../shared/client/consequences/facts.ts';
+import { constraintTest } from '../../../../shared/model/placement/constraints.ts';
 import type { View } from '../../../cluster/store/view.ts';
 import { claimantOf } from '../../../workloads/volumes/bindings.ts';
 import { knownDataUses } from '../../../workloads/volumes/locate.ts';
@@ -48,6 +55,25 @@ function ofDirectories(view: View, service: Service): Found[] {
   return [{ code, kind: 'service', objectId: id, name, stack: stackOf(service), reason, command }];
 }
 
+/** @param volumes of one name, which services got while their constraints kept them apart */
+function ofNamesakes(view: View, volumes: readonly NamedVolume[]): Found[] {
+  const [first, second] = volumes;
+  if (first === undefined || second === undefined) return [];
+  const users = volumes.flatMap(boundServices);
+  const specs = users.flatMap((user) => view.services.byName(user)?.spec ?? []);
+  const stack = stackOfServices(view, users);
+  const suitsAll = constraintTest(specs.flatMap(({ task }) => task.placement?.constraints ?? []));
+  const shouldShare = specs.every((spec) => sharesData(spec) && !keepsReplicasApart(spec));
+  if (stack === undefined || !shouldShare || ![...view.nodes.all()].some(suitsAll)) return [];
+  const { id, name } = first;
+  const places = volumes.map((each) => `${boundServices(each).join(', ')} on ${each.hostname}`);
+  const reason =
+    `its services use separate volumes: ${places.join('; ')}. If each should have its own, constrain them to those nodes. ` +
+    `Otherwise copy the files that you need into one volume, remove the other's services, run "skein volume rm ${name}@NODE" for it, and deploy again`;
+  const command = skeinCommand('volume', 'ls');
+  return [{ code, kind: 'volume', objectId: id, name, stack, reason, command }];
+}
+
 export function splitData(context: Pick<ProblemsContext, 'store' | 'call'>): ProblemSource {
   const { store } = context;
   const read = async (): Promise<SourceReport> => {
@@ -66,6 +92,11 @@ export function splitData(context: Pick<ProblemsContext, 'store' | 'call'>): Pro
       const stack = store.view((view) => stackOfServices(view, usedBy));
       found.push({ code, kind: 'volume', objectId: id || name, name, stack, reason, command });
     }
+    const used = volumes.filter(
+      (each) => each.hostname !== '' && !each.split?.problem && boundServices(each).length > 0,
+    );
+    for (const namesakes of Map.groupBy(used, ({ name }) => name).values())
+      found.push(...store.view((view) => ofNamesakes(view, namesakes)));
     return { found };
   };
   return {
