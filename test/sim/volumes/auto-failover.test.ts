@@ -443,6 +443,19 @@ test('[VMOV20] [VMOV21] if the standby loses the image after the home has died, 
   assert.ok(cluster.home() !== standby && cluster.home().images.has('db'));
 });
 
+test('[VMOV20] a volume whose only standby has failed its check is not shown as ready, although another node passes', async () => {
+  const { cluster } = await armed();
+  const standby = cluster.runner(cluster.record().standbys[0]?.place?.nodeId);
+  standby.images.clear();
+  standby.pullError = () => 'connection refused';
+  await cluster.until(
+    'another node has passed',
+    () => cluster.record().startChecks.length > 1 && isFailoverReady(cluster.record()),
+  );
+  assert.equal(cluster.stage.store.view(isShownReady), false);
+  await cluster.until('it has replaced the standby', () => cluster.stage.store.view(isShownReady));
+});
+
 test('[VMOV22] a damaged copy gives way to the one before it, and otherwise the volume waits', async () => {
   for (const isOlderSound of [true, false]) {
     const { cluster, lab } = await armed();

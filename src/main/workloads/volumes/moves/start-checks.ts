@@ -2,7 +2,12 @@
 import { hash } from 'node:crypto';
 import { hostPathOf } from '../../../../shared/model/data/data.ts';
 import { isRun } from '../../../../shared/model/services/runs.ts';
-import { checkCause, isFailoverReady } from '../../../../shared/model/data/volume-failover.ts';
+import {
+  checkCause,
+  checkText,
+  isFailoverReady,
+} from '../../../../shared/model/data/volume-failover.ts';
+import { completeCopiesOf } from '../../../../shared/model/data/volume-moves.ts';
 import { Task } from '../../../../shared/wire/gen/objects.ts';
 import {
   type StartCheck,
@@ -12,8 +17,9 @@ import {
 } from '../../../../shared/wire/gen/volume_records.ts';
 import type { View } from '../../../cluster/store/view.ts';
 import { type BoundSlot, groupOf, slotsOfAll, type Volume } from './groups.ts';
+import { isLost } from './wishes.ts';
 
-const { PASSED } = StartCheckState;
+const { PASSED, FAILED } = StartCheckState;
 
 /** One task of each service. */
 export const samplesOf = (slots: readonly BoundSlot[]): readonly Task[] =>
@@ -63,12 +69,25 @@ export function whyNotPassed(check: StartCheck | undefined): string | undefined 
   return check.state === PASSED ? undefined : checkCause(check);
 }
 
-/** The record for clients. After an update of a service, the leader takes a moment to store the obstacle. */
+function whyNotShownReady(view: View, volume: Volume): string | undefined {
+  const { value: record } = volume;
+  // After an update of a service, the leader takes a moment to store the obstacle.
+  if (!hasPassedCheck(view, volume))
+    return 'no standby has been checked for the current version of its services';
+  if (isLost(view, record)) return undefined;
+  // A node that has passed is of no use if the standbys have failed because their copies are gone.
+  const checks = completeCopiesOf(record).map(({ place }) =>
+    checkOn(record.startChecks, place?.nodeId),
+  );
+  const [first] = checks;
+  return first && checks.every((check) => check?.state === FAILED) ? checkText(first) : undefined;
+}
+
+/** The record for clients. */
 export function withCurrentReadiness(view: View, volume: Volume): VolumeRecord {
   const { value: record } = volume;
   // An older leader stores no checks.
-  if (!isFailoverReady(record) || record.startChecks.length === 0 || hasPassedCheck(view, volume))
-    return record;
-  const error = 'no standby has been checked for the current version of its services';
-  return { ...record, failoverObstacle: VolumeFailure.create({ error }) };
+  if (!isFailoverReady(record) || record.startChecks.length === 0) return record;
+  const error = whyNotShownReady(view, volume);
+  return error ? { ...record, failoverObstacle: VolumeFailure.create({ error }) } : record;
 }
