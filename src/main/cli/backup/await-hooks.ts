@@ -9,6 +9,7 @@ import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
 import { CommandError } from '../command-error.ts';
 import type { VolumeWatch } from '../volume/follow.ts';
 import { listVolumes } from '../volume/lookup.ts';
+import { resuming } from '../../../shared/client/deploy/apply/resume.ts';
 
 type Hook = {
   readonly volume: NamedVolume;
@@ -89,7 +90,7 @@ export async function awaitHooks(
   volume: NamedVolume,
   output: Output,
 ): Promise<boolean> {
-  for (const hook of await openHooks(cluster, volume)) {
+  for (const hook of await resuming(cluster, () => openHooks(cluster, volume))) {
     if (hook.runners.every(({ spec }) => isStopped(spec))) {
       output.note(
         `Warning: ${titleOf(hook)} will run only when its stopped service starts. The other services of its stack start after that.`,

@@ -2,8 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { VolumeBackup } from '../../../shared/wire/gen/backups.ts';
 import { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
-import { explainLostAnswer, halfLoadedWarnings, hookWarnings } from './plan.ts';
-import { Code, RpcError } from '../../../shared/rpc/errors.ts';
+import { halfLoadedWarnings, hookWarnings } from './plan.ts';
 import { Service } from '../../../shared/wire/gen/objects.ts';
 
 const volumeOf = (name: string, service: string, afterRestore: string[] = []): NamedVolume =>
@@ -40,14 +39,4 @@ test('a restore that does not stop the stack names the services that run during 
   assert.match(textOf(dump), /half-loaded data: web, api\./);
   assert.equal(textOf(dump, live), textOf(dump));
   assert.deepEqual([textOf(live), textOf(dump, volumeOf('uploads', 'web'))], ['', '']);
-});
-
-test('a restore whose leader is lost says what to do next', () => {
-  const lost = new RpcError(Code.UNAVAILABLE, 'the leader has changed');
-  assert.throws(
-    () => explainLostAnswer(lost),
-    /has begun: the leader has changed.*skein volume ls/,
-  );
-  const refusal = new RpcError(Code.FAILED_PRECONDITION, 'busy');
-  assert.throws(() => explainLostAnswer(refusal), refusal);
 });

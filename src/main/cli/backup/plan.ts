@@ -12,8 +12,6 @@ import { backupAge, backupTime } from './present.ts';
 import { defaultsOf, isNamedBy } from './same-pause.ts';
 import { dataTimeOf } from '../../../shared/model/backups/restore-points.ts';
 import { isJob } from '../../../shared/model/checks/service-checks.ts';
-import { isGone } from '../../../shared/client/outage.ts';
-import { whyOf } from '../../../shared/kit/why.ts';
 import { isStopped } from '../../../shared/model/stopped.ts';
 import { shareTask, tiedGroups } from '../../../shared/model/data/volume-siblings.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';
@@ -162,13 +160,4 @@ export function halfLoadedWarnings(
       `half-loaded data: ${running.join(', ')}. Stop those that use the data first, with "skein service stop"`
     );
   });
-}
-
-/** A leader that is lost before it answers may have stored the restore. */
-export function explainLostAnswer(error: unknown): never {
-  if (!isGone(error)) throw error;
-  throw new CommandError(
-    `cannot tell whether the restore has begun: ${whyOf(error)}. If "skein volume ls" shows it, it continues in the cluster. ` +
-      'Otherwise run this command again',
-  );
 }

@@ -22,6 +22,7 @@ import { progressOn } from '../rollout/progress.ts';
 import type { Terminal } from '../terminal/terminal.ts';
 import { untilInterrupted, waitForServices } from '../rollout/wait.ts';
 import { boundServices } from '../../../shared/client/consequences/facts.ts';
+import { resuming } from '../../../shared/client/deploy/apply/resume.ts';
 
 /** Between two lines about the same step, where lines are not redrawn. */
 const LINE_MS = 10_000;
@@ -109,9 +110,9 @@ export class VolumeWatch {
     const names = new Set(volumes.flatMap(boundServices));
     if (names.size === 0) return;
     const isWholeStack = volumes.some((volume) => otherPartsOf(volume).length > 0);
-    const { services } = await this.#cluster.control.ListServices({
-      filters: { names: isWholeStack ? [] : [...names] },
-    });
+    const filters = { names: isWholeStack ? [] : [...names] };
+    const list = () => this.#cluster.control.ListServices({ filters });
+    const { services } = await resuming(this.#cluster, list);
     const users = services.filter(({ spec }) => names.has(spec.annotations.name));
     const stacks = new Set(users.flatMap((service) => stackOf(service) ?? []));
     const wasStopped = (service: Service): boolean =>

@@ -15,14 +15,7 @@ import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
 import { captureRank } from '../../../shared/model/backups/capture-order.ts';
 import { restorePoints } from '../../../shared/model/backups/restore-points.ts';
 import { stackVolumes } from '../../cli/backup/stack-volumes.ts';
-import { Code, DialError, hasCode, RpcError } from '../../../shared/rpc/errors.ts';
-
-/** A backup ends with its leader's term (BAK22). */
-function explainLostLeader(error: unknown): never {
-  if (error instanceof DialError || !hasCode(error, Code.UNAVAILABLE)) throw error;
-  const text = `the backup may be incomplete: ${error.message}. Run the command again, or check "skein backup ls"`;
-  throw new RpcError(error.code, text, { cause: error });
-}
+import { resuming } from '../../../shared/client/deploy/apply/resume.ts';
 
 export class BackupCreateCommand extends ClientCommand {
   static override summary = "Back up stacks or volumes, and the cluster's state, now";
@@ -75,9 +68,9 @@ export class BackupCreateCommand extends ClientCommand {
       for (const warning of partialBackupWarnings(volumes, await listVolumes(cluster)))
         this.terminal.err(`Warning: ${warning}\n`);
       const recordIds = volumes.map(({ id }) => id);
-      return cluster.backups
-        .CreateBackup({ recordIds, target: flags.target ?? '' })
-        .catch(explainLostLeader);
+      // A backup ends with its leader's term (BAK22), so the next leader makes another.
+      const create = () => cluster.backups.CreateBackup({ recordIds, target: flags.target ?? '' });
+      return resuming(cluster, create, { onNote: (text) => this.terminal.err(`${text}\n`) });
     });
     // An older leader makes no restore points.
     const points = restorePoints(backups.map(({ backup }) => backup).filter(({ point }) => point));

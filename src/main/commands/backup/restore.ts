@@ -11,7 +11,6 @@ import {
   type Choice,
   chooseBackup,
   consequenceOf,
-  explainLostAnswer,
   halfLoadedWarnings,
   hookWarnings,
   incompleteWarnings,
@@ -28,8 +27,8 @@ import { isLost, isUnavailable } from '../../cli/volume/notes.ts';
 import { volumeWaitFlags } from '../../cli/volume/wait-flags.ts';
 import { shareTask, tiedGroups } from '../../../shared/model/data/volume-siblings.ts';
 import { timeoutMsOf } from '../../cli/rollout/wait.ts';
-
-type Started = { readonly recordId: string; readonly operationId: string };
+import { beginRestores, type Started } from '../../cli/backup/begin-restores.ts';
+import { resuming } from '../../../shared/client/deploy/apply/resume.ts';
 
 async function planOf(
   cluster: Cluster,
@@ -156,12 +155,7 @@ export class BackupRestoreCommand extends ClientCommand {
       if (yes) this.terminal.err(`${text}\n`);
       await confirm({ yes }, text);
     }
-    const restores = planned.map(({ backup, volume, name }) => ({
-      backup,
-      nodeId,
-      ...(volume === undefined ? { newName: name } : { recordId: volume.id }),
-    }));
-    return (await cluster.backups.Restore({ restores }).catch(explainLostAnswer)).started;
+    return beginRestores(cluster, planned, nodeId, (text) => this.terminal.err(`${text}\n`));
   }
 
   async #follow(
@@ -172,7 +166,7 @@ export class BackupRestoreCommand extends ClientCommand {
     const watch = new VolumeWatch(cluster, this.terminal, wait);
     const followed = { volumeId, operationId, waitsForServices: false, ...wait };
     const volume = await followOperation(cluster, this.terminal, followed);
-    const lost = (await listVolumes(cluster)).find(
+    const lost = (await resuming(cluster, () => listVolumes(cluster))).find(
       (other) =>
         isUnavailable(other) &&
         other.record?.operation === undefined &&
