@@ -2,7 +2,7 @@
 import { whyOf } from '../../../../shared/kit/why.ts';
 import { captureRank } from '../../../../shared/model/backups/capture-order.ts';
 import { restorePoints } from '../../../../shared/model/backups/restore-points.ts';
-import { timestampOf } from '../../../../shared/model/time.ts';
+import { millisOf, timestampOf } from '../../../../shared/model/time.ts';
 import { printable } from '../../../../shared/restic/output.ts';
 import {
   BackupPoint,
@@ -10,6 +10,8 @@ import {
   NodeBackupResponse,
 } from '../../../../shared/wire/gen/backups.ts';
 import { VolumeRecordState } from '../../../../shared/wire/gen/volume_records.ts';
+import type { Release } from '../../../../shared/wire/gen/releases.ts';
+import { servicesOf } from '../../releases/snapshot.ts';
 import { checkOf, releasesOf } from '../../releases/stored.ts';
 import type { View } from '../../../cluster/store/view.ts';
 import { captureTogether, hasBarriers, Participant } from './barrier.ts';
@@ -37,9 +39,23 @@ export type PointOrder = {
   readonly isScheduled: boolean;
 };
 
+/** Whether the deploy has failed before it changed a service, as when a volume's settings are refused. */
+function hasChangedNothing(view: View, release: Release): boolean {
+  const { stack, outcome, restorable, undone, time, jobs } = release;
+  if (outcome !== 'failed' || restorable || undone) return false;
+  const services = servicesOf(view, stack);
+  return (
+    services.length > 0 &&
+    services.every(({ meta }) => millisOf(meta.updatedAt) < millisOf(time)) &&
+    jobs.every((name) => view.services.byName(name) !== undefined)
+  );
+}
+
 /** The stack's newest release, and whether its deploy, with any migrations, has ended well. */
 function releaseOf(view: View, stack: string): { number: number; isSettled: boolean } {
-  const release = releasesOf(view, stack)[0]?.release;
+  const release = releasesOf(view, stack)
+    .map((stored) => stored.release)
+    .find((each) => !hasChangedNothing(view, each));
   if (release === undefined) return { number: 0, isSettled: true };
   const hasEnded = ['succeeded', 'unverified'].includes(release.outcome);
   return { number: release.number, isSettled: hasEnded && checkOf(view, release) === undefined };

@@ -399,6 +399,33 @@ test('[BAK35] a point names a release only if its deploy has ended well', async 
   assert.deepEqual(named, ['0 2', '0 2', '2 0']);
 });
 
+test('[BAK35] a deploy that has failed before it changed a service does not count', async () => {
+  const world = await shop();
+  const annotations = { name: 'shop_api', labels: { 'com.docker.stack.namespace': 'shop' } };
+  await world.bench.write((tx) => {
+    tx.services.create(Service.create({ id: 'api', spec: { annotations } }));
+  });
+  const time = timestampOf(Date.UTC(2200, 0));
+  const named = [];
+  for (const fields of [
+    { number: 1, outcome: 'succeeded' },
+    { time },
+    { time: timestampOf(0) },
+    { time, jobs: ['removed'] },
+  ]) {
+    const stored = StoredRelease.create({
+      release: { stack: 'shop', number: 2, outcome: 'failed', ...fields },
+    });
+    await world.bench.write((tx) =>
+      RELEASE.put(tx, realEnv.newId, stored, releaseKey(stored.release)),
+    );
+    await world.create();
+    const { release, unfinishedRelease } = taggedPoint(world.tags);
+    named.push(`${release} ${unfinishedRelease}`);
+  }
+  assert.deepEqual(named, ['1 0', '1 0', '0 2', '0 2']);
+});
+
 test('[BAK9] maintenance follows a backup once a week', async () => {
   const world = await World.create();
   const days = [];
