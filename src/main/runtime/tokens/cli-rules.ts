@@ -1,5 +1,6 @@
 /** What the `skein` command reads besides a stack's own objects. It is open to deployers, and to tokens over SSH. */
 import { labelledRoutes } from '../../../shared/model/routes/http-routes.ts';
+import { VolumeBackupState } from '../../../shared/wire/gen/backups.ts';
 import { SERVICES } from '../../../shared/wire/gen/services.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import type { WatchMessageEvent } from '../../../shared/wire/gen/watch.ts';
@@ -20,6 +21,7 @@ function isVisible(wrapped: WatchMessageEvent['object'], { has, hasTask }: Stack
 }
 
 const {
+  Backups,
   Certificates,
   Companions,
   Control,
@@ -107,6 +109,17 @@ export const CLI_RULES: ReadonlyMap<string, StackRule> = new Map([
       withOwnership(scope, (own) => ({
         services: services.filter(({ service }) => own.hasService(service)),
         guardedPaths: [],
+      })),
+  }),
+  // Only what a deploy needs to wait for `after_restore` (BAK62).
+  rule(Backups.ListStates, {
+    response: ({ states }, scope) =>
+      withOwnership(scope, (own) => ({
+        states: states
+          .filter(({ name }) => own.hasVolume(name))
+          .map(({ recordId, hookOperationId, hookError }) =>
+            VolumeBackupState.create({ recordId, hookOperationId, hookError }),
+          ),
       })),
   }),
   rule(Volumes.ListNamedVolumes, {

@@ -11,6 +11,7 @@ import { isGone } from '../outage.ts';
 import { withoutPausedRollback } from '../rollout/rollout-failure.ts';
 import { followRollout, type RolloutOptions, type RolloutTarget } from '../rollout/rollout.ts';
 import { type Applied, apply, removeKeptNetworks, requireAccepted } from './apply/apply.ts';
+import { awaitAfterRestore } from './apply/after-restore.ts';
 import { requireApproved } from './apply/approval.ts';
 import { checkedTargets } from './apply/baseline.ts';
 import {
@@ -108,12 +109,15 @@ export class ReleaseDriver {
   /** Applies a deploy, or a rollback that is already planned. */
   async deploy(planned: PlannedRelease): Promise<Driven & { readonly removed: readonly Change[] }> {
     const recorder = new Recorder(this.#cluster, this.#lock);
+    const deadlineMs = this.#cluster.clock.nowMs() + (this.#options.timeoutMs || Infinity);
     const driven = await this.#release(planned, recorder).catch(async (error: unknown) => {
       if (planned.restores) throw error;
       const ending = await this.#afterFailure(recorder, error);
       this.#view.warn?.(await afterFailedRelease(this.#cluster, recorder.release));
       throw ending;
     });
+    if (!this.#options.isDetached)
+      await awaitAfterRestore(this.#cluster, this.#lock, planned.desired, deadlineMs);
     const prune = () => removeKeptNetworks(this.#cluster, planned.desired, driven.applied);
     return { ...driven, removed: this.#options.isDetached ? [] : await this.#resuming(prune) };
   }
