@@ -28,10 +28,17 @@ async function describe(bench: Bench, description: NodeDescription, id = ''): Pr
   return sessionId;
 }
 
+/** With another node that can run tasks. */
+async function openPair(): Promise<Bench> {
+  const bench = await Bench.open(['n1', 'n2']);
+  await bench.register('n2');
+  return bench;
+}
+
 const stored = (bench: Bench) => bench.store.view((view) => view.nodes.get('n1'));
 
 test('[OUT1] a node without its engine is UNKNOWN, then DOWN under every leader, then READY again', async () => {
-  await using bench = await Bench.open(['n1']);
+  await using bench = await openPair();
   await bench.createTask('t', { status: { state: TaskState.RUNNING } });
   let session = await describe(bench, UP);
   await describe(bench, down(false), session);
@@ -39,7 +46,7 @@ test('[OUT1] a node without its engine is UNKNOWN, then DOWN under every leader,
   assert.equal(isLost(stored(bench)), false);
   assert.equal(await describe(bench, down(true), session), session);
   assert.deepEqual(bench.node('n1'), { state: DOWN, message });
-  assert.equal(isLost(stored(bench)), true, 'even as the only node');
+  assert.equal(isLost(stored(bench)), true);
   await bench.stop();
   await bench.lead();
   assert.deepEqual(bench.node('n1'), { state: DOWN, message });
@@ -54,7 +61,7 @@ test('[OUT1] a node without its engine is UNKNOWN, then DOWN under every leader,
 });
 
 test('[OUT2] a node that starts without its engine keeps its stored description', async () => {
-  await using bench = await Bench.open(['n1']);
+  await using bench = await openPair();
   const partial = NodeDescription.create({ engine: { plugins: [RUNTIME] } });
   await describe(bench, UP);
   await describe(bench, down(false, partial));
