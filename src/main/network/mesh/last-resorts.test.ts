@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { outageMessage } from '../../../shared/model/nodes/engine-outage.ts';
 import { NODE_MESSAGE } from '../../../shared/model/nodes/node-status.ts';
 import type { TaskCount } from '../../../shared/model/networks/task-counts.ts';
 import { NodeStatusState, TaskState } from '../../../shared/wire/gen/types.ts';
@@ -68,6 +69,7 @@ test('[AWAY1] a task that is still wanted gets traffic whenever no other serves'
     ['the other fails', setNew(FAILED), true],
     ['its node is back', setStatus(READY, ''), true],
     ['its daemon was stopped', setStatus(DOWN, NODE_MESSAGE.notRestarted), true],
+    ['its engine hangs', setStatus(DOWN, outageMessage({ reason: 'slow', isLost: true })), true],
     ['it is scaled away', (tx) => tx.tasks.patch('old', { desiredState: REMOVE }), false],
   ]);
 });

@@ -1,9 +1,10 @@
 /**
  * Tracks the tasks that keep their traffic although their node has timed out (AWAY1). The leader cannot tell a dead
- * host from a silent daemon, whose containers and proxies still answer. Ports, routes, names and virtual IPs all follow
+ * host from a silent daemon or Docker Engine, whose containers and proxies still answer. Ports, routes, names and virtual IPs all follow
  * this list. While no node has timed out, the cost is one check per change. Pure.
  */
-import { isTimedOut } from '../../../../shared/model/nodes/node-status.ts';
+import { hasFailedDisk } from '../../../../shared/model/nodes/engine-outage.ts';
+import { isTimedOut, isUnresponsive } from '../../../../shared/model/nodes/node-status.ts';
 import { isServingBackend, trafficClass } from '../../../../shared/model/tasks/task-condition.ts';
 import { addCount, type NodeCounts } from '../../../../shared/model/networks/task-counts.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
@@ -79,7 +80,9 @@ export class LastResorts {
   }
 
   #setNode(nodeId: string, view: View): void {
-    if (!isTimedOut(view.nodes.get(nodeId))) return void this.#silentIds.delete(nodeId);
+    const node = view.nodes.get(nodeId);
+    const mayServe = isTimedOut(node) || (isUnresponsive(node) && !hasFailedDisk(node));
+    if (!mayServe) return void this.#silentIds.delete(nodeId);
     this.#silentIds.add(nodeId);
     for (const row of view.tasks.byNode(nodeId)) this.#addTask(row);
   }

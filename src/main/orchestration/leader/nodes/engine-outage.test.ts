@@ -85,3 +85,23 @@ test('[OUT1] [EXC9] a node whose disk has failed is DOWN with that cause, which 
   await describe(bench, down(true, NodeDescription.create({ engine: { plugins: [RUNTIME] } })));
   assert.deepEqual(bench.node('n1'), { state: DOWN, message });
 });
+
+test('[OUT3] a node without its engine is not given up until another node can run tasks', async () => {
+  await using bench = await Bench.open(['n1', 'n2']);
+  await bench.createTask('t', { status: { state: TaskState.STARTING } });
+  await describe(bench, down(true), await describe(bench, UP));
+  await bench.pass(2000);
+  assert.deepEqual(bench.node('n1'), { state: UNKNOWN, message });
+  await bench.pass(60_000);
+  assert.deepEqual(bench.node('n1'), { state: DOWN, message: NODE_MESSAGE.heldAlone });
+  await bench.stop();
+  await bench.lead();
+  const session = await describe(bench, down(true));
+  assert.deepEqual(bench.node('n1'), { state: UNKNOWN, message });
+  await bench.pass(1000);
+  await bench.register('n2');
+  await bench.beat(session);
+  for (let seconds = 0; seconds < 3; seconds += 1) await bench.pass(1000);
+  assert.deepEqual(bench.node('n2'), { state: READY, message: '' });
+  assert.deepEqual(bench.node('n1'), { state: DOWN, message });
+});

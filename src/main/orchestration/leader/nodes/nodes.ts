@@ -31,7 +31,7 @@ import type {
 } from '../../../cluster/store/controller.ts';
 import { canRunTasks } from '../placement/facts.ts';
 import { hasEnded, isWanted } from '../services/core/tasks.ts';
-import { isDownForEngine } from './core/engine-status.ts';
+import { describedNode, isDownForEngine, isKeptWithoutEngine } from './core/engine-status.ts';
 import { RESPONSIVE_TIME, ResponsiveTime } from './core/responsive-time.ts';
 import { Holds } from './core/holds.ts';
 import { type Evidence, NODES, Registry } from './core/registry.ts';
@@ -82,6 +82,7 @@ export class Nodes implements Controller {
   readonly #returns: Returns;
   /** The nodes that can be given tasks, as committed. */
   readonly #usable = new Set<string>();
+  readonly #keptWithoutEngine = new Set<string>();
   /** How many other nodes were sending heartbeats at the last tick. */
   #responsiveNodes = 0;
   #tickedMs: number;
@@ -114,6 +115,8 @@ export class Nodes implements Controller {
         this.#returns.note(id, node);
         if (node !== undefined && canRunTasks(node)) this.#usable.add(id);
         else this.#usable.delete(id);
+        if (node !== undefined && isKeptWithoutEngine(node)) this.#keptWithoutEngine.add(id);
+        else this.#keptWithoutEngine.delete(id);
         if (change.action === 'remove') this.#forget(id);
         if (change.action !== 'update') enqueue(id);
         else if (demotesEngine(change.old, change.object))
@@ -142,7 +145,8 @@ export class Nodes implements Controller {
     this.#responsiveNodes = census.responsive;
     this.#holds.observe(census, nowMs);
     for (const nodeId of this.#registry.due(nowMs)) enqueue(nodeId);
-    if (this.#hasUsableNode()) for (const nodeId of this.#holds.due(nowMs)) enqueue(nodeId);
+    if (this.#hasUsableNode())
+      for (const nodeId of [...this.#holds.due(nowMs), ...this.#keptWithoutEngine]) enqueue(nodeId);
     if (this.#returns.isDue(nowMs)) enqueue(RETURNS);
     if (nowMs >= (this.#awaitsSinceMs ?? Infinity) + this.#registry.timeoutMs) enqueue(LATE);
     const aloneMs = this.#registry.isAlone(ownId)
@@ -199,7 +203,9 @@ export class Nodes implements Controller {
     const verdict = this.#registry.judge(nodeId, this.#responsiveMs());
     switch (verdict) {
       case 'fine':
-        yield* this.#endHold(node);
+        if (isKeptWithoutEngine(node) && this.isHere(nodeId) && this.#hasUsableNode(nodeId))
+          yield (tx) => tx.nodes.update(describedNode(node, undefined, false));
+        else yield* this.#endHold(node);
         break;
       case 'new':
         yield* this.#adopt(node);
@@ -251,9 +257,10 @@ export class Nodes implements Controller {
   /** The message of the hold that a silent node gets, if any. */
   #holdFor(tx: Transaction, node: Node): string | undefined {
     const { id } = node;
-    // Its tasks are known to be affected, whatever the state of the network.
-    if (isGivenUp(node) || engineOutageOf(node.description) !== undefined) return undefined;
-    if (this.#holds.covers(id)) return NODE_MESSAGE.heldWithMost;
+    const outage = engineOutageOf(node.description);
+    if (isGivenUp(node) || outage?.isDisk === true) return undefined;
+    // With an outage, its tasks are affected whatever the state of the network.
+    if (outage === undefined && this.#holds.covers(id)) return NODE_MESSAGE.heldWithMost;
     if (this.#hasUsableNode(id)) return undefined;
     const hasTasks = tx.tasks.byNode(id).some((row) => isWanted(row) && !hasEnded(row));
     return hasTasks ? NODE_MESSAGE.heldAlone : undefined;
@@ -306,12 +313,13 @@ export class Nodes implements Controller {
     this.#holds.responsive(nodeId, nowMs);
     const mustWait = this.#returns.mustWait(nodeId, this.#responsiveNodes, nowMs);
     const message = mustWait ? NODE_MESSAGE.awaitsOthers : '';
-    return this.#registrations.add(nodeId, { addr, description, message });
+    const isAlone = !this.#hasUsableNode(nodeId);
+    return this.#registrations.add(nodeId, { addr, description, message, isAlone });
   }
 
   /** Stores a connected node's new description. */
   describe(nodeId: string, description: NodeDescription): Promise<void> {
-    return this.#registrations.describe(nodeId, description);
+    return this.#registrations.describe(nodeId, description, !this.#hasUsableNode(nodeId));
   }
 
   /** Checks that this is the node's current session. */

@@ -22,6 +22,8 @@ type NodeInfo = {
   readonly addr: string;
   readonly description: NodeDescription | undefined;
   readonly message: string;
+  /** No other node can run tasks. */
+  readonly isAlone: boolean;
 };
 
 type Registration = NodeInfo & {
@@ -30,8 +32,11 @@ type Registration = NodeInfo & {
 };
 
 /** The node with its address and description, READY unless its engine is down. Undefined if it is so already. */
-function registered(node: Node, { addr, message, description: given }: NodeInfo): Node | undefined {
-  const { status, description } = describedNode(node, given, message);
+function registered(
+  node: Node,
+  { addr, message, isAlone, description: given }: NodeInfo,
+): Node | undefined {
+  const { status, description } = describedNode(node, given, isAlone, message);
   const known = node.status.state === status.state && node.status.message === status.message;
   if (known && node.status.addr === addr && sameDescription(node.description, description)) {
     return undefined;
@@ -115,13 +120,13 @@ export class Registrations {
   }
 
   /** Stores a connected node's new description. */
-  describe(nodeId: string, description: NodeDescription): Promise<void> {
+  describe(nodeId: string, description: NodeDescription, isAlone: boolean): Promise<void> {
     return this.#store.update((tx) => {
       const node = tx.nodes.get(nodeId);
       if (node === undefined || sameDescription(node.description, description)) return;
       const outage = engineOutageOf(description) ?? engineOutageOf(node.description);
       tx.nodes.update(
-        outage === undefined ? { ...node, description } : describedNode(node, description),
+        outage === undefined ? { ...node, description } : describedNode(node, description, isAlone),
       );
     });
   }

@@ -96,3 +96,17 @@ test('[LIVE9] a task is kept although its slot has a newer task that was given u
   assert.deepEqual(w.running(), [kept]);
   assert.deepEqual(desired(w), [RUNNING, SHUTDOWN]);
 });
+
+test('[LIVE9] a task is kept if its replacement was placed beside it during a short return', async () => {
+  using w = await givenUp(NODE_MESSAGE.lost);
+  const [kept] = w.running();
+  const next = w.tasks().find((task) => task.id !== kept?.id) ?? assert.fail();
+  await w.store.update((tx) =>
+    tx.tasks.patch(next.id, { nodeId: 'node1', state: TaskState.ASSIGNED }),
+  );
+  await w.pass(1000);
+  assert.deepEqual(desired(w).slice(0, 2), [READY, RUNNING]);
+  await setStatus(w, NodeStatusState.READY, '');
+  await w.pass(1000);
+  assert.deepEqual(w.running(), [kept]);
+});

@@ -163,7 +163,10 @@ export class EngineMonitor {
     const { log, onChange } = this.#options;
     const graceTimer = setTimeout(() => {
       outage.isLost = true;
-      log.warn({ reason }, "the Docker Engine is still down; this node's tasks will be replaced");
+      log.warn(
+        { reason },
+        "the Docker Engine is still down; this node's tasks will be replaced if other nodes can run them",
+      );
       onChange();
     }, this.#timing.graceMs);
     const outage: Outage = { reason, isPartial, graceTimer, isLost: false };

@@ -15,16 +15,23 @@ const { READY, UNKNOWN, DOWN } = NodeStatusState;
  * The node as it is stored after it described itself. Without its engine it is UNKNOWN, which keeps its tasks
  * and gets no new ones, and after the grace period DOWN. A node that was given up already stays DOWN.
  *
+ * @param isAlone no other node can run tasks, so giving this one up would only stop containers that may be healthy
  * @param message the status message if the node is READY
  */
-export function describedNode(node: Node, given: NodeDescription | undefined, message = ''): Node {
+export function describedNode(
+  node: Node,
+  given: NodeDescription | undefined,
+  isAlone: boolean,
+  message = '',
+): Node {
   const description = completed(given ?? node.description, node.description);
   const outage = engineOutageOf(description);
   const { addr } = node.status;
   if (outage === undefined) {
     return { ...node, description, status: { state: READY, message, addr } };
   }
-  const state = outage.isLost || isGivenUp(node) ? DOWN : UNKNOWN;
+  const isLost = outage.isLost && (!isAlone || outage.isDisk === true);
+  const state = isLost || isGivenUp(node) ? DOWN : UNKNOWN;
   return { ...node, description, status: { state, message: outageMessage(outage), addr } };
 }
 
@@ -57,3 +64,7 @@ function completed(
 /** Whether a node is DOWN because of its engine, which remains true when the leader changes. */
 export const isDownForEngine = ({ status, description }: Node): boolean =>
   status.state === DOWN && engineOutageOf(description) !== undefined;
+
+/** Whether a node has lost its engine, and is DOWN as soon as another node can run tasks (OUT3). */
+export const isKeptWithoutEngine = ({ status, description }: Node): boolean =>
+  status.state === UNKNOWN && engineOutageOf(description)?.isLost === true;

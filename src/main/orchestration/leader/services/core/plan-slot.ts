@@ -294,13 +294,19 @@ function planUnreachable(sorted: Sorted): SlotPlan | undefined {
   const kept = over.find((row) => isKeptUntilReplaced(row, nodeOf(row), rules));
   if (kept === undefined || old !== undefined || sorted.volumes?.mustStop(kept) === true)
     return undefined;
-  if (over.length > 1 || surplus.length > 0) return undefined;
+  // The node was back just long enough to be given the replacement.
+  const stranded = over.filter(
+    (row) => row.nodeId === kept.nodeId && isNeedlessReplacement(row, kept),
+  );
+  if (over.length > 1 + stranded.length || surplus.length > 0) return undefined;
+  const steps = desire(stranded, TaskState.REMOVE);
   if (fresh !== undefined) {
-    return fresh.state < TaskState.ASSIGNED && fresh.desiredState < rules.goal ? STILL : undefined;
+    const waits = fresh.state < TaskState.ASSIGNED && fresh.desiredState < rules.goal;
+    return waits ? { ...STILL, steps } : undefined;
   }
   // Newer tasks that were stopped while this one ran, as by a rollback, do not decide its restart.
   if (!restartOf(rows.slice(rows.indexOf(kept)), rules).again) return undefined;
-  return { ...STILL, steps: [{ kind: 'create', desired: TaskState.READY }] };
+  return { ...STILL, steps: [...steps, { kind: 'create', desired: TaskState.READY }] };
 }
 
 /** Restarts the old version while the new task waits for a job (SVC74). Undefined if that is not needed or allowed. */
