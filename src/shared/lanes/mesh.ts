@@ -105,7 +105,11 @@ export type MeshCalls = GatewayCalls & {
   apply(): void;
 };
 
+/** Further tasks that the leader has fenced or replaced. A new thread or process gets them back (AWAY4). */
+type UnwantedMessage = { readonly t: 'unwanted'; readonly taskIds: readonly string[] };
+
 export type ToMesh =
+  | UnwantedMessage
   | ToHandover
   | ToGateway
   | CallMessage
@@ -145,6 +149,7 @@ export type ToMesh =
   | { readonly t: 'gone'; readonly taskIds: readonly string[] };
 
 export type FromMesh =
+  | UnwantedMessage
   | WithdrawnMessage
   /** The thread has applied these tables, which the leader has sent to it directly. */
   | { readonly t: 'pushed'; readonly tables: PushedTables }

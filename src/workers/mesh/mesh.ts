@@ -172,7 +172,7 @@ export class Mesh {
     for (const message of messages) {
       if (message.t === 'takeOver') this.#takeOver();
       else if (message.t === 'retire') this.#retire();
-      else if (message.t !== 'following') this.#take(message);
+      else if (message.t !== 'following' && message.t !== 'unwanted') this.#take(message);
     }
     this.#updatePorts();
     this.#health.update();
@@ -246,7 +246,7 @@ export class Mesh {
     this.#lane.send(logMessage('warn', text, { connections: requests }));
   }
 
-  #take(message: Exclude<ToMesh, ToHandover | { t: 'following' }>): void {
+  #take(message: Exclude<ToMesh, ToHandover | { t: 'following' | 'unwanted' }>): void {
     switch (message.t) {
       case 'identity':
         this.#identify(message);

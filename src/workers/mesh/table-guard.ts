@@ -53,6 +53,7 @@ export class TableGuard {
     if (message.t === 'names') for (const task of message.tasks) this.#named.set(task.taskId, task);
     if (message.t === 'open') for (const task of message.tasks) this.#add(task);
     if (message.t === 'gone') for (const id of message.taskIds) this.#forget(id);
+    if (message.t === 'unwanted') this.#withdraw(message.taskIds);
     return this.#corrected(message);
   }
 
@@ -93,7 +94,9 @@ export class TableGuard {
   #withdraw(taskIds: readonly string[]): void {
     const added = taskIds.filter((id) => !this.#unwanted.has(id));
     for (const id of added) this.#unwanted.add(id);
-    if (added.length > 0) this.#revise(added);
+    if (added.length === 0) return;
+    this.#options.send({ t: 'unwanted', taskIds: added });
+    this.#revise(added);
   }
 
   #revise(taskIds: readonly string[]): void {

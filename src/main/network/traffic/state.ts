@@ -81,6 +81,7 @@ export class TrafficState {
   readonly open = new Map<string, OpenTask>();
   readonly named = new Map<string, NamedTask>();
   readonly bridges = new Map<string, Bridge>();
+  readonly #unwanted = new Set<string>();
   /** The last change of each other kind, in the order in which the kinds first came. */
   readonly #latest = new Map<Kind, Change>();
   readonly #tables = {
@@ -95,6 +96,7 @@ export class TrafficState {
       for (const task of change.tasks) this.named.set(task.taskId, task);
     else if (change.t === 'bridge') this.bridges.set(change.bridge.networkId, change.bridge);
     else if (change.t === 'gone') this.#forget(change.taskIds);
+    else if (change.t === 'unwanted') for (const id of change.taskIds) this.#unwanted.add(id);
     else this.#latest.set(change.t, change);
     if (isTable(change)) this.#tables[change.t].add(change.message);
   }
@@ -127,6 +129,9 @@ export class TrafficState {
     const gates = restored.filter(({ networkId }) => used.has(networkId));
     return [
       ...kinds.flatMap((kind) => this.latest(kind) ?? []),
+      ...(this.#unwanted.size > 0
+        ? [{ t: 'unwanted', taskIds: [...this.#unwanted] } as const]
+        : []),
       { t: 'open', tasks: [...this.open.values()] },
       { t: 'names', tasks: [...this.named.values()] },
       ...(gates.length > 0 ? [{ t: 'restoredGates', gates } as const] : []),
@@ -138,6 +143,7 @@ export class TrafficState {
     for (const id of taskIds) {
       this.open.delete(id);
       this.named.delete(id);
+      this.#unwanted.delete(id);
     }
   }
 }

@@ -120,3 +120,18 @@ longTest('[TRF11] only two old processes keep their connections', async (t) => {
   }
   await eventually('one process is left', () => site.pids().length === 1);
 });
+
+test('[AWAY4] the state for a successor has the tasks that were fenced in the old process', async (t) => {
+  const site = await openSite(t);
+  const first = await site.start(['port', 'task']);
+  await site.serves();
+  first.send({ t: 'unwanted', taskIds: ['t'] });
+  await first.call('apply', undefined);
+  await first.stop('restart');
+
+  const daemon = await site.connect({ settings: 2 });
+  const unwanted = () => daemon.state.snapshot().filter((change) => change.t === 'unwanted');
+  assert.deepEqual(unwanted(), [{ t: 'unwanted', taskIds: ['t'] }]);
+  daemon.send({ t: 'gone', taskIds: ['t'] });
+  assert.deepEqual(unwanted(), []);
+});

@@ -175,6 +175,8 @@ export class TrafficSupervisor implements Traffic {
     if (hasPort && newest?.hello?.fingerprint === this.#fingerprint) this.#current = newest;
     this.#old = links.filter((link) => link !== this.#current);
     for (const change of this.#current?.hello?.snapshot ?? []) this.state.record(change);
+    for (const change of this.#old.flatMap(({ hello }) => hello?.snapshot ?? []))
+      if (change.t === 'unwanted') this.send(change);
     for (const link of links) link.hello &&= { ...link.hello, snapshot: [] };
     const known = links.flatMap(({ hello }) => hello?.needs.taskIds ?? []);
     this.send({ t: 'gone', taskIds: [...known, ...this.state.named.keys()].filter(hasEnded) });

@@ -240,6 +240,7 @@ export class TrafficThreads implements Traffic {
 
   #fromMesh(message: FromMesh): void {
     if (message.t === 'pushed') return this.#takePushed(message.tables);
+    if (message.t === 'unwanted') return this.state.record(message);
     if (message.t === 'withdrawn') {
       this.#withdrawnIds = message.taskIds;
       this.#edge?.lane(0)?.send(message);
