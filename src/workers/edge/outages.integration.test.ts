@@ -43,3 +43,12 @@ test('[EDG16] so are three closed connections, unless the task responds to a pro
   assert.equal((await client.fetch('/')).status, 200);
   await until('the outage ends', TIMEOUT_MS, () => outages()?.length === 0);
 });
+
+test('[EDG16] an outage that a visitor has met ends without another visitor', async () => {
+  await using edge = await TestEdge.start(await testCluster(), { limits: { holdMs: 100 } });
+  const outages = () => edge.received.findLast((message) => message.t === 'outages')?.outages;
+  assert.equal((await edge.client('HTTP/2').fetch('/')).status, 503);
+  await until('the outage begins', TIMEOUT_MS, () => outages()?.length === 1);
+  await edge.task((_, response) => response.end());
+  await until('the outage ends', TIMEOUT_MS, () => outages()?.length === 0);
+});

@@ -1,10 +1,12 @@
 /** The routed ports on which no task has answered a request lately, for `skein problems` (EDG16). */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { deepEqual } from '../../shared/kit/deep-equal.ts';
 import { LOSSES_REASON, TIMEOUTS_REASON } from '../../shared/model/routes/http-routes.ts';
 import type { EdgeBackends, EdgeOutage } from '../../shared/wire/gen/edge.ts';
 
 /** Without requests, nothing shows that an outage has ended. */
 const FORGET_MS = 300_000;
+const PROBE_MS = 5000;
 const MAX = { outages: 100, reason: 200 } as const;
 /** A single failed request is no outage. */
 const FAILURES_MIN = 3;
@@ -43,6 +45,17 @@ export class Outages {
     const timer = setTimeout(() => this.end(outage), FORGET_MS).unref();
     this.#entries.set(keyOf(outage), { outage, timer });
     this.#changed();
+    // A task can answer the probe while all other requests hang.
+    if (port !== 0 && reason !== TIMEOUTS_REASON) void this.#awaitRepair(outage);
+  }
+
+  /** The route may have no visitor whose request would end the outage. */
+  async #awaitRepair(outage: EdgeOutage): Promise<void> {
+    const lasts = (): boolean => this.#entries.get(keyOf(outage))?.outage === outage;
+    while (lasts()) {
+      await sleep(PROBE_MS, undefined, { ref: false });
+      if (lasts() && (await this.#responds(outage)) && lasts()) this.end(outage);
+    }
   }
 
   unanswered(destination: Destination, failure: keyof typeof REASONS): void {

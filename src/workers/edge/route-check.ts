@@ -2,7 +2,6 @@
  * Requests a route from its service's tasks after a deploy (EDG61). It skips what comes before them in the proxy, so a
  * password, an address list, maintenance or another service's weight cannot hide a broken release.
  */
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { Backend, Failure, TaskRequest } from '../../shared/host/peers/http/attempt.ts';
 import { routeName } from '../../shared/model/routes/http-routes.ts';
 import type { EdgeRoute, RouteCheck } from '../../shared/wire/gen/edge.ts';
@@ -97,20 +96,6 @@ export async function responds(
   return backend !== undefined && 'status' in (await headFrom(backend, request));
 }
 
-/** The route may have no visitor yet whose request would end the outage. */
-async function watchOutage(
-  { destinations, limits, outages }: ExchangeContext,
-  request: TaskRequest,
-): Promise<void> {
-  while (outages.has(request)) {
-    await sleep(limits.holdMs, undefined, { ref: false });
-    const backend = destinations.next(request);
-    if (backend === undefined || !outages.has(request)) continue;
-    const result = await headFrom(backend, request);
-    if ('status' in result || result.failure !== 'unsent') outages.end(request);
-  }
-}
-
 /** A 5xx status of any task other than the one that has answered. One that does not answer may just be stopping. */
 async function errorOfOthers(
   { destinations }: ExchangeContext,
@@ -159,11 +144,7 @@ export async function checkRoute(
     if (last.failure === 'unsent') destinations.failed(backend);
     else if (last.failure !== 'lost' || (losses += 1) >= limits.sends) break;
   } while (await destinations.wait(route.serviceId, untilMs, Infinity));
-  if (last.failure === 'unsent') {
-    const isNew = !outages.has(request);
-    outages.begin(request, last.reason);
-    if (isNew) void watchOutage(context, request);
-  }
+  if (last.failure === 'unsent') outages.begin(request, last.reason);
   return {
     route: routeName(route),
     status: ANSWERS[last.failure].status,
