@@ -93,3 +93,20 @@ test('[NFT5] a failed probe or write is a problem until it succeeds', async (t) 
   error = '';
   assert.deepEqual(await wait(), ['']);
 });
+
+test('[NFT2] a table that is deleted during a check is written again at once', async () => {
+  let isListed = true;
+  const batches: string[] = [];
+  const nftables = new Nftables(async ([command], input = '') => {
+    if (command !== 'list') batches.push(input);
+    if (command !== 'list' || !isListed) return '';
+    isListed = false;
+    nftables.repair();
+    return `table ${NAME}\n`;
+  });
+  await nftables.table(NAME, { content: () => 'content', onProblem: assert.fail }).write();
+  nftables.repair();
+  await nextTurn();
+  await nftables.close();
+  assert.deepEqual(batches, [WHOLE, WHOLE]);
+});

@@ -69,7 +69,7 @@ export class Nftables {
   readonly #failedProbes = new Set<FailedProbe>();
   readonly #onProblem: (problem: string) => void;
   #queue: Promise<unknown> = Promise.resolve();
-  #isChecking = false;
+  #isCheckQueued = false;
   #isProbing = false;
   #checks = 0;
   #checksSinceRun = 0;
@@ -230,9 +230,9 @@ export class Nftables {
         !isRunDue &&
         this.#kernel.has(table.name) &&
         !this.#isFlushed(table));
-    if (this.#isChecking || this.#tables.values().every(isFine)) return;
-    this.#isChecking = true;
-    void this.#enqueue(() => this.#check()).finally(() => (this.#isChecking = false));
+    if (this.#isCheckQueued || this.#tables.values().every(isFine)) return;
+    this.#isCheckQueued = true;
+    void this.#enqueue(() => this.#check());
   }
 
   #isFlushed({ hadRules, name }: Table): boolean {
@@ -240,6 +240,8 @@ export class Nftables {
   }
 
   async #check(): Promise<void> {
+    // A table that is deleted from now on needs another check.
+    this.#isCheckQueued = false;
     // If the list cannot be read, every table is written again, and that write reports the error.
     const present = new Set(await this.list().catch(() => []));
     for (const table of this.#tables) {
