@@ -41,7 +41,7 @@ function ofService(service: Service, all: readonly Kill[]): Found | [] {
   const last = secondText(Math.max(...kills.map(({ lastMs }) => lastMs)));
   const advice =
     limitBytes === 0
-      ? `it has no memory limit, and a host that runs out kills its largest process: set ${LIMIT_KEY} for the service that grows, or add memory`
+      ? `it has no memory limit, and a host that runs out kills its largest process (Skein may start that kill before the host stalls, and logs it): set ${LIMIT_KEY} for the service that grows, or add memory`
       : `raise its memory limit of ${sizeText(limitBytes, 'spaced')} if it reaches that, or else free memory on the host`;
   return {
     ...aboutService(service),

@@ -50,6 +50,7 @@ import {
 import { socketLinks } from './socket-mounts.ts';
 import { Unchanged, type Watched } from './unchanged.ts';
 import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
+import { OOM_KILLS } from '../../../../shared/model/nodes/oom-kills.ts';
 import { CAUSE_WORDS } from '../../../../shared/model/tasks/task-cause.ts';
 import { Interruption, NEVER } from './interruption.ts';
 import { Creation, isNotFound } from './creation.ts';
@@ -656,5 +657,7 @@ export class DockerController implements Controller {
 }
 
 function exitError({ ExitCode, OOMKilled, Error: reason }: Inspected['State']): ExitError {
-  return new ExitError(ExitCode, OOMKilled ? CAUSE_WORDS.outOfMemory : reason);
+  // Docker also keeps the flag for a kill that the container has survived.
+  const wasKilled = OOMKilled && ExitCode === OOM_KILLS.exitCode;
+  return new ExitError(ExitCode, wasKilled ? CAUSE_WORDS.outOfMemory : reason);
 }

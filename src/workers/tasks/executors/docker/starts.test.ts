@@ -420,3 +420,9 @@ test('[DOC80] a container that a power cut has damaged can be replaced, or stopp
   await controller.remove();
   assert.equal(calls.at(-1), 'containers/c1');
 });
+
+test('an exit after an out-of-memory kill that the container has survived is an ordinary one', async (t) => {
+  const { state, controller } = await open(t);
+  state.container = { ...exited(3), OOMKilled: true };
+  await assert.rejects(controller.wait(go()), { message: 'task: non-zero exit (3)' });
+});
