@@ -1,5 +1,7 @@
 /** Gives the cluster a new unlock key (CTL54). */
 import { randomBytes } from 'node:crypto';
+import { fstatSync, statSync } from 'node:fs';
+import { devNull } from 'node:os';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { managerFeatures } from '../../../shared/client/features.ts';
 import { theCluster } from '../../../shared/client/lookup.ts';
@@ -11,6 +13,12 @@ import { writeData } from '../terminal/terminal.ts';
 
 const UNCERTAIN =
   'Warning: the managers may or may not use the new key. Keep it and any earlier one until "skein cluster unlock-key" shows which applies\n';
+
+const DISCARDED =
+  'Warning: the new unlock key goes to /dev/null. Save it with "skein cluster unlock-key" before the managers restart, or they stay locked\n';
+
+const isDiscarded = (to: 'out' | 'err'): boolean =>
+  fstatSync(to === 'out' ? 1 : 2).rdev === statSync(devNull).rdev;
 
 /** Of this manager and the leader, through which the call passes. */
 const acceptsKey = async (cluster: Cluster): Promise<boolean> =>
@@ -29,6 +37,7 @@ export async function setNewUnlockKey(
 ): Promise<void> {
   const print = (key: Uint8Array): Promise<void> =>
     writeData(Buffer.from(textOf(unlockKeyText(key))), to);
+  if (isDiscarded(to)) await writeData(Buffer.from(DISCARDED), to === 'out' ? 'err' : 'out');
   if (!(await acceptsKey(cluster))) {
     const { id, meta, spec } = await theCluster(cluster.control);
     await cluster.control.UpdateCluster({
