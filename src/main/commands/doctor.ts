@@ -39,8 +39,10 @@ const COLUMNS: readonly Column<Finding>[] = [
 
 const MANAGER_TIMEOUT_MS = 5000;
 
-/** Where the other ready nodes take connections; undefined if no manager on this host can list them. */
-async function otherMeshes(socket: string): Promise<readonly Endpoint[] | undefined> {
+type Addresses = { readonly own: string; readonly meshes: readonly Endpoint[] };
+
+/** Where this host's manager and the other ready nodes take connections; undefined if no manager here can list them. */
+async function clusterAddresses(socket: string): Promise<Addresses | undefined> {
   const options = { timeoutMs: MANAGER_TIMEOUT_MS };
   try {
     return await withCluster(socket, async (cluster) => {
@@ -50,10 +52,12 @@ async function otherMeshes(socket: string): Promise<readonly Endpoint[] | undefi
         operations.Status({}, options),
       ]);
       const companions = await listCompanions(cluster, nodes, options);
-      return nodes
+      const meshes = nodes
         .filter(({ id, status }) => id !== manager.nodeId && status.state === NodeStatusState.READY)
         .flatMap((node) => meshAddress(node) ?? (companions.get(node.id)?.meshAddress || []))
         .map((address) => hostPort('listen-mesh', address, 0));
+      const own = nodes.find(({ id }) => id === manager.nodeId)?.managerStatus?.addr ?? '';
+      return { own, meshes };
     });
   } catch (error) {
     if (error instanceof CommandError || error instanceof RpcError) return undefined;
@@ -131,7 +135,8 @@ export class DoctorCommand extends Command {
       DEFAULT_PORT,
     );
     const machine = thisHost();
-    const [nodes, rsync, restic, nft] = await Promise.all([
+    const [addresses, nodes, rsync, restic, nft] = await Promise.all([
+      clusterAddresses(socket),
       volumeAbilities(socket),
       programStatus('rsync'),
       programStatus('restic'),
@@ -139,7 +144,7 @@ export class DoctorCommand extends Command {
     ]);
     const findings: readonly Finding[] = [
       { check: 'clock', ...clock(realEnv.nowMs()) },
-      { check: 'port', ...port(host, number) },
+      { check: 'port', ...port(host, number, addresses?.own) },
       { check: 'kernel', ...kernelModules() },
       { check: 'engine', ...(await engine(flags['engine-addr'])) },
       { check: 'state directory', ...stateDirectory(stateDir) },
@@ -151,7 +156,7 @@ export class DoctorCommand extends Command {
       { check: 'nftables', ...triedPrograms([nft], nodes) },
       { check: 'wireguard', ...wireGuard(machine) },
       { check: 'volume programs', ...triedPrograms([rsync, restic], nodes) },
-      { check: 'node ports', ...(await nodePorts(await otherMeshes(socket))) },
+      { check: 'node ports', ...(await nodePorts(addresses?.meshes)) },
     ];
     this.terminal.out(
       flags.format === 'json'

@@ -17,6 +17,7 @@ test('a port that is in use, or of another machine, is told', async () => {
   const address = server.address();
   assert.ok(typeof address === 'object' && address !== null);
   assert.equal(port('127.0.0.1', address.port).state, 'weak');
+  assert.equal(port('127.0.0.1', address.port, `10.0.0.1:${address.port}`).state, 'good');
   await new Promise((resolve) => void server.close(resolve));
   assert.equal(port('127.0.0.1', address.port).state, 'good');
   assert.equal(port('192.0.2.1', 2377).state, 'bad');

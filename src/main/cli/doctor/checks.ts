@@ -61,14 +61,16 @@ function isListened(number: number): boolean {
   );
 }
 
-/** Whether a manager could listen there. */
-export function port(host: string, number: number): Seen {
+/** Whether a manager could listen there. `managerAddress` is that of the manager on this host, if one answers. */
+export function port(host: string, number: number, managerAddress = ''): Seen {
   const own = Object.values(networkInterfaces()).flatMap((list) => list ?? []);
   const isOwn = ['0.0.0.0', '::'].includes(host) || own.some(({ address }) => address === host);
   if (isIP(host) !== 0 && !isOwn) {
     const advice = 'use an address of this host: --listen-remote-api HOST:PORT';
     return bad(`${host} is not an address of this host`, advice);
   }
+  if (managerAddress.endsWith(`:${number}`))
+    return good(`${number} is used by this host's manager`);
   return isListened(number)
     ? weak(
         `${number} is in use`,
