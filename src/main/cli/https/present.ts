@@ -4,17 +4,14 @@ import { routeName } from '../../../shared/model/routes/http-routes.ts';
 import { routeText } from '../../../shared/model/routes/route-syntax.ts';
 import type { Json } from '../../../shared/spec/message-json.ts';
 import type { CertificateStatus } from '../../../shared/wire/gen/certificates.ts';
-import { ageText } from '../present/age.ts';
+import { daysText } from '../present/age.ts';
 import type { Column } from '../present/table.ts';
-
-const DAY_MS = 86_400_000;
 
 const timeJson = (ms: number): Json => (ms === 0 ? null : new Date(ms).toISOString());
 
 function relative(ms: number, nowMs: number): string {
   if (ms === 0) return '';
-  const spanMs = Math.abs(ms - nowMs);
-  const span = spanMs >= 2 * DAY_MS ? `${Math.round(spanMs / DAY_MS)} days` : ageText(spanMs);
+  const span = daysText(Math.abs(ms - nowMs));
   return ms > nowMs ? `in ${span}` : `${span} ago`;
 }
 

@@ -18,3 +18,9 @@ export function ageText(ms: number): string {
   const count = Math.floor(seconds / size);
   return `${count} ${unit}${count === 1 ? '' : 's'}`;
 }
+
+const DAY_MS = 86_400_000;
+
+/** For expiry dates, for which whole weeks or months are too coarse. */
+export const daysText = (ms: number): string =>
+  ms >= 2 * DAY_MS ? `${Math.round(ms / DAY_MS)} days` : ageText(ms);

@@ -2,7 +2,7 @@
 import { millisOf } from '../../../shared/model/time.ts';
 import { type Json, timeText } from '../../../shared/spec/message-json.ts';
 import type { ApiToken } from '../../../shared/wire/gen/tokens.ts';
-import { ageText } from './age.ts';
+import { ageText, daysText } from './age.ts';
 import type { Column } from './table.ts';
 
 export const tokenJson = (token: ApiToken): Readonly<Record<string, Json>> => ({
@@ -20,7 +20,7 @@ export const tokenJson = (token: ApiToken): Readonly<Record<string, Json>> => ({
 function expiryText({ expiresAt }: ApiToken, nowMs: number): string {
   if (expiresAt === undefined) return 'never';
   const leftMs = millisOf(expiresAt) - nowMs;
-  return leftMs > 0 ? `in ${ageText(leftMs)}` : 'expired';
+  return leftMs > 0 ? `in ${daysText(leftMs)}` : 'expired';
 }
 
 export const tokenColumns = (nowMs: number): readonly Column<ApiToken>[] => [
