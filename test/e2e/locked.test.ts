@@ -98,7 +98,7 @@ test('[CTL54] a locked manager starts with its key alone, and its key can be ano
     return (await manager.skein(['service', 'ls'])).code === 0;
   });
 
-  const [program = '', ...args] = [...skeinCommand(), 'cluster', 'update', '--autolock', 'true'];
+  const [program, ...args] = [...skeinCommand(), 'cluster', 'update', '--autolock', 'true'];
   const env = { ...process.env, SKEIN_SOCKET: manager.socketPath };
   const { stdout } = spawnSync(program, args, { env, stdio: ['ignore', 'pipe', 'ignore'] });
   assert.match(String(stdout), /^Warning: the new unlock key goes to \/dev\/null/);
