@@ -120,6 +120,18 @@ test('[VIP17] a peer sees a single peer of any host under its virtual IP', { ski
   assert.deepEqual(lines, ['10.0.0.110 10.0.0.112', '10.0.0.110 10.0.0.12', '10.0.0.10 10.0.0.12']);
 });
 
+test("[VIP18] a connection to the host's own address on the network is refused", { skip }, () => {
+  const connect = `require('node:net').connect(80, '10.0.0.2').end().on('error', ({ code }) => console.log(code))`;
+  const lines = onHost(`
+    import { createServer } from 'node:net';
+    import { tableContent } from ${from('./core/virtual-ip-rules.ts')};
+    await once(createServer().listen(80), 'listening');
+    const rules = { source: '10.0.0.2', attachments: ['10.0.0.2'], virtualIps: new Map(), starting: new Set() };
+    await run('nft', 'table ip test {' + tableContent('${BRIDGE}', rules) + '; }');
+    for (const name of ['near', 'far']) console.log(await run('ip', ...inside(name, ${JSON.stringify(connect)})))`);
+  assert.deepEqual(lines, ['ECONNREFUSED', 'ECONNREFUSED']);
+});
+
 /** Prints the answer over UDP once TCP has connected too. */
 const LOOK_UP = `
   const resolver = new (require('node:dns/promises').Resolver)();

@@ -147,6 +147,8 @@ export function tableContent(device: string, rules: Rules): string {
     `  iifname "${device}" ip daddr @addresses icmp type echo-request accept;`,
     // Replies to the host's own connections, such as those of `skein doctor`.
     '  ip daddr @addresses ct direction reply accept;',
+    // A server may try to reach a client at the address that it saw. Redis Sentinel would wait for minutes.
+    `  iifname "${device}" ip daddr ${source} tcp flags & (syn | ack) == syn reject with tcp reset;`,
     '  ip daddr @addresses drop; }',
   ].join('\n');
 }
