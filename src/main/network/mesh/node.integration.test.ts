@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import type { MeshPort } from '../../../shared/lanes/mesh.ts';
 import { NO_PORT_OPTIONS } from '../../../shared/model/networks/port-options.ts';
+import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { RouteChanges } from '../../../shared/wire/gen/routes.ts';
 import { freePort } from '../../../../test/support/cluster.ts';
 import { until } from '../../../../test/support/until.ts';
@@ -35,6 +36,24 @@ async function answerOf(port: number, host = '127.0.0.1'): Promise<string> {
   socket.destroy();
   return String(data);
 }
+
+test("a mesh thread that does not answer does not leave a bridge to Docker's DNS", async (t) => {
+  const cluster = await testCluster();
+  const identity = readIdentity(await cluster.member('node', Role.WORKER), Date.now());
+  const thread = new MeshThread({
+    publish: [],
+    listen: { host: '127.0.0.1', port: 0 },
+    identity: () => identity,
+    log: silentLog,
+    onPorts: () => undefined,
+  });
+  t.mock.method(thread.traffic, 'call', () =>
+    Promise.reject(new RpcError(Code.DEADLINE_EXCEEDED, 'slow')),
+  );
+  const bridge = { networkId: 'net', gateway: '192.0.2.1', subnet: '', device: '', tunnel: '' };
+  assert.equal(await thread.bridge(bridge), '');
+  assert.deepEqual(thread.traffic.state.bridges.get('net'), bridge);
+});
 
 test('[MSH40] ports are served again by the successor of a thread that was killed, without sidelined tasks', async (t) => {
   const task = taskSaying('here');

@@ -200,7 +200,8 @@ export class MeshThread {
   async bridge(bridge: Bridge): Promise<string> {
     this.#send({ t: 'bridge', bridge });
     const problem = this.traffic.call('bridge', bridge, { timeoutMs: BRIDGE_ANSWER_MS });
-    return (await ifAnswered(problem)) ?? 'the routing mesh does not respond';
+    // A slow or restarted thread still gets the bridge, whereas a container would keep Docker's DNS for its whole life.
+    return (await ifAnswered(problem)) ?? '';
   }
 
   /** The tasks get no new connections. Waits at most `waitMs` for them to respond on their open ones. */
