@@ -1,11 +1,11 @@
 /** `--images-from`: gives a stack the images that a release of another stack has run. */
 import { scopedName, serviceKey } from '../../../shared/model/stack-names.ts';
 import { Flags } from '@oclif/core';
-import { withBuildLabel } from '../../../shared/client/build-origin.ts';
+import { originOf, withBuildLabel, withOrigin } from '../../../shared/client/build-origin.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { commitText, isSuccessful, listReleases } from '../../../shared/client/deploy/releases.ts';
 import { requireFeature } from '../../../shared/client/features.ts';
-import { parseStoredImage } from '../../../shared/model/images/stored-images.ts';
+import { parseStoredImage, storedImageOf } from '../../../shared/model/images/stored-images.ts';
 import { containerOf, withContainer, withPlacement } from '../../../shared/spec/edit.ts';
 import { canonicalImage } from '../../../shared/spec/image-names.ts';
 import type { DesiredCluster } from '../../../shared/stack/cluster-file.ts';
@@ -103,4 +103,20 @@ export function withImagesOf<T extends Files>(files: T, release: Release): T {
     return platforms.length === 0 ? pinned : withPlacement(pinned, { platforms });
   };
   return { ...files, builds: [], services: files.services.map(promoted) };
+}
+
+/** A stored image is named after the stack that built it. The same image under another name is no change (CHG11). */
+export async function withRunningImageNames(
+  { control }: Pick<Cluster, 'control'>,
+  specs: readonly ServiceSpec[],
+): Promise<readonly ServiceSpec[]> {
+  if (!specs.some(({ task }) => storedImageOf(task))) return specs;
+  const { services } = await control.ListServices({});
+  const stored = new Map(services.map(({ spec }) => [spec.annotations.name, spec]));
+  return specs.map((spec) => {
+    const running = stored.get(spec.annotations.name) ?? spec;
+    const [before, after] = [storedImageOf(running.task), storedImageOf(spec.task)];
+    if (before?.digest !== after?.digest || before?.name === after?.name) return spec;
+    return withOrigin(withContainer(spec, { image: containerOf(running).image }), originOf(spec));
+  });
 }

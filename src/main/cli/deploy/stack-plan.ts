@@ -7,6 +7,7 @@ import type { DesiredStack, Plan } from '../../../shared/client/deploy/steps.ts'
 import type { Build } from '../../../shared/stack/build.ts';
 import type { RelativeBinds } from '../../../shared/stack/outside.ts';
 import { printPlanWarnings } from './brief-plan.ts';
+import { withRunningImageNames } from './promotion.ts';
 import { servicesAhead } from '../git-state.ts';
 import type { BuildFlags } from '../images/flags.ts';
 import { withBuiltImages } from '../images/with-built-images.ts';
@@ -63,7 +64,7 @@ export async function preparedStack(
   );
   const desired = {
     ...written,
-    services,
+    services: await withRunningImageNames(cluster, services),
     building: flags['no-build'] ? [] : (files.builds ?? []).map(({ service }) => service),
     aheadOfCheckout: await servicesAhead(cluster, files.builds ?? []),
   };
