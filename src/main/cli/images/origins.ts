@@ -4,23 +4,19 @@
  */
 import { randomUUID } from 'node:crypto';
 import { mkdir } from 'node:fs/promises';
-import { homedir } from 'node:os';
-import { dirname, isAbsolute, join } from 'node:path';
+import { dirname, isAbsolute } from 'node:path';
 import { type BuildOrigin, originText, parseOrigin } from '../../../shared/client/build-origin.ts';
 import { valueDigest } from '../../../shared/client/spec-digest.ts';
 import { readText, writeFileAtomic } from '../../../shared/host/files.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
 import type { Build } from '../../../shared/stack/build.ts';
+import { cachePath } from '../cache-path.ts';
 import { commitTimeMs, gitState } from '../git-state.ts';
 import type { Terminal } from '../terminal/terminal.ts';
 import type { LocalImage } from './docker-cli.ts';
 
 /** One file for each image name, which the next build replaces. */
-function fileOf({ image }: Build): string {
-  const cache = process.env['XDG_CACHE_HOME'] ?? '';
-  const base = isAbsolute(cache) ? cache : join(homedir(), '.cache');
-  return join(base, 'skein', 'builds', valueDigest(image).slice(0, 32));
-}
+const fileOf = ({ image }: Build): string => cachePath('builds', valueDigest(image).slice(0, 32));
 
 const idsOf = (images: readonly LocalImage[]): string => images.map(({ id }) => id).join('+');
 

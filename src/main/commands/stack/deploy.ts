@@ -6,6 +6,7 @@ import { commitText } from '../../../shared/client/deploy/releases.ts';
 import { resuming } from '../../../shared/client/deploy/apply/resume.ts';
 import { limitedTo } from '../../../shared/client/deploy/plan/selection.ts';
 import { requireFeature } from '../../../shared/client/features.ts';
+import { whyOf } from '../../../shared/kit/why.ts';
 import type { Release } from '../../../shared/wire/gen/releases.ts';
 import { stackArgument } from '../../cli/flags/arguments.ts';
 import { releaseTerminal } from '../../cli/brief-terminal.ts';
@@ -15,6 +16,7 @@ import { reportDangers } from '../../cli/confirm.ts';
 import { type Clients, withCluster } from '../../cli/connection.ts';
 import { type GitState, gitState, runningCommit } from '../../cli/git-state.ts';
 import { buildFlags } from '../../cli/images/flags.ts';
+import { forgetFailedDeploy, rememberFailedDeploy } from '../../cli/deploy/failed-deploy.ts';
 import { withInterruptibleLock } from '../../cli/deploy/interruptible-lock.ts';
 import { planOf } from '../../cli/present/plan.ts';
 import { releaseText } from '../../cli/present/releases.ts';
@@ -61,14 +63,19 @@ export class StackDeployCommand extends ClientCommand {
 
   protected override readonly scope = 'later';
 
+  /** Empty until it is known. */
+  #stack = '';
+
   async run(): Promise<void> {
     const { args, flags } = await this.parse(StackDeployCommand);
+    this.#stack = args.name ?? '';
     this.terminal = releaseTerminal(this.terminal, flags);
     const { terminal } = this;
     const options = lockOptions(terminal, flags);
     const paths = composeFiles(flags);
     const written = await desiredStack(args.name, flags, terminal);
     const stack = written.owner.value;
+    this.#stack = stack;
     if (args.name === undefined || flags['compose-file'] === undefined) {
       terminal.err(`Stack: ${stack} (${paths.join(', ')})\n`);
     }
@@ -119,6 +126,16 @@ export class StackDeployCommand extends ClientCommand {
         },
       );
     });
+  }
+
+  protected override async finally(failure: Error | undefined): Promise<void> {
+    if (this.argv.includes('--dry-run')) return;
+    try {
+      if (failure === undefined) await forgetFailedDeploy(this.#stack);
+      else await rememberFailedDeploy(this.#stack);
+    } catch (error) {
+      this.terminal.err(`Note: cannot record this result for a later rollback: ${whyOf(error)}\n`);
+    }
   }
 
   async #source(

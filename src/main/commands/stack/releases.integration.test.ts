@@ -1,10 +1,11 @@
 /** Releases as users type them, on a manager with simulated tasks. Each test has a stack of its own. */
 import assert from 'node:assert/strict';
-import { execFileSync } from 'node:child_process';
+import { execFile, execFileSync } from 'node:child_process';
 import { mkdtempDisposable } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, describe, test } from 'node:test';
+import { promisify } from 'node:util';
 import { HttpApi, startWithConsole } from '../../../../test/support/http-api.ts';
 import { Nodes, TIMEOUT_MS } from '../../../../test/support/nodes.ts';
 import { until } from '../../../../test/support/until.ts';
@@ -151,6 +152,15 @@ describe('releases', { concurrency: 10 }, () => {
       /release 4 has no service mail/,
     );
 
+    await docker.prepare([Buffer.from('code 2')], process.arch === 'x64' ? 'amd64' : process.arch);
+    await project.deploy(shop(2), 'same');
+    const built = await both('same');
+    await project.deploy(shop(2), '--refuse-dangerous', '--images-from', 'shop:2', 'same');
+    assert.deepEqual(await both('same'), built, 'a promotion of the same image is no change');
+    const promoted = await both('live');
+    await project.deploy(slow, '--detach', 'live');
+    assert.deepEqual(await both('live'), promoted, 'nor is a build of the promoted image');
+
     const id = /sha256:(.{12})/.exec(deployed[2]?.[0]?.image ?? '')?.[1];
     await laptop.run('service:update', ['--detach', `--image=shop/web@${id}`, 'shop_web']);
     assert.equal((await containerNamed('shop_web')).image, deployed[2]?.[0]?.image);
@@ -177,6 +187,23 @@ describe('releases', { concurrency: 10 }, () => {
     await assert.rejects(project.run('stack:rollback', ['back', '9']), /has no release 9/);
   });
 
+  test('[RLS94] a rollback after a refused deploy leaves the good release alone', async () => {
+    await using project = await openProject(socket);
+    const skein = (...words: string[]) =>
+      promisify(execFile)(join(import.meta.dirname, '../../../../bin/skein'), words, {
+        cwd: project.path,
+        env: { ...process.env, SKEIN_SOCKET: socket, XDG_CACHE_HOME: project.path },
+      });
+    for (const version of [1, 2]) await project.deploy(plain(version), 'typo');
+    await project.write('compose.yaml', plain(3, 'restrat: always'));
+    await assert.rejects(skein('deploy'), /unknown key/);
+    await assert.rejects(skein('rollback', 'typo'), /release 2 runs.*skein stack rollback typo 1/);
+    await project.write('compose.yaml', plain(3));
+    await skein('deploy', '--resolve-image=never', 'typo');
+    await skein('rollback', 'typo');
+    assert.equal((await containerNamed('typo_web')).image, 'web:2');
+  });
+
   test('[RLS7] --atomic also returns the services that did not fail, and removes new ones', async () => {
     await using project = await openProject(socket);
     const broken = `services:
@@ -194,6 +221,12 @@ describe('releases', { concurrency: 10 }, () => {
     assert.equal((await containerNamed('atomic_web')).image, 'web:1');
     await assert.rejects(containerNamed('atomic_new'), /not found/);
     assert.deepEqual(await outcomes('atomic'), ['failed', 'succeeded', 'failed', 'succeeded']);
+    await project.deploy(plain(3), 'atomic');
+    await assert.rejects(project.deploy(broken, '--atomic', 'atomic'), { exitCode: 5 });
+    await assert.rejects(
+      project.run('stack:rollback', ['atomic']),
+      /release 6 failed.*already runs/,
+    );
   });
 
   test('[RLS13] [RLS16] the leader checks a detached release, undoes it, and reports that', async () => {

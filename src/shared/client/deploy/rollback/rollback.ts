@@ -44,7 +44,9 @@ const stoppedBeforeSwitch = (release: Release): boolean =>
  * none if that deploy is already undone.
  */
 function previousRelease(releases: readonly Release[]): Release | undefined {
-  const last = releases.find((release) => release.restores === 0 || !isUnfinished(release));
+  const last = releases.find(
+    (release) => release.restores === 0 || !(release.automatic || isUnfinished(release)),
+  );
   if (last !== undefined && stoppedBeforeSwitch(last)) return releases.find(isSuccessful);
   if (last?.undone === true && releases.find(isSuccessful)?.current === true) return undefined;
   let newest = Infinity;
@@ -60,7 +62,7 @@ function previousRelease(releases: readonly Release[]): Release | undefined {
 }
 
 function whyNoPrevious(releases: readonly Release[]): string {
-  const [last, good] = [releases[0], releases.find(isSuccessful)];
+  const [last, good] = [releases.find(({ automatic }) => !automatic), releases.find(isSuccessful)];
   return last?.outcome === 'failed' && good?.current === true
     ? `release ${last.number} failed, and the last successful release, ${good.number}, already runs`
     : 'no earlier successful release differs from what runs';

@@ -1,0 +1,45 @@
+/**
+ * Keeps `skein deploy || skein rollback` from undoing a good release (RLS94). The cluster never learns of an invalid
+ * file or a failed build, so the client remembers the failure.
+ */
+import { existsSync } from 'node:fs';
+import { mkdir, rm, stat, writeFile } from 'node:fs/promises';
+import { dirname } from 'node:path';
+import type { Cluster } from '../../../shared/client/cluster.ts';
+import { listReleases } from '../../../shared/client/deploy/releases.ts';
+import { planRollback } from '../../../shared/client/deploy/rollback/rollback.ts';
+import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
+import { valueDigest } from '../../../shared/client/spec-digest.ts';
+import { cachePath } from '../cache-path.ts';
+import { CommandError } from '../command-error.ts';
+
+const REMEMBERED_MS = 600_000;
+
+/** An empty file, whose time is that of the failure. @param stack empty if the files could not be read */
+const fileOf = (stack: string): string =>
+  cachePath('failed-deploys', valueDigest([process.cwd(), stack]).slice(0, 32));
+
+const filesOf = (stack: string): string[] => [stack, ''].map(fileOf).filter(existsSync);
+
+export async function rememberFailedDeploy(stack: string): Promise<void> {
+  const file = fileOf(stack);
+  await mkdir(dirname(file), { recursive: true });
+  await writeFile(file, '');
+}
+
+export async function forgetFailedDeploy(stack: string): Promise<void> {
+  for (const file of filesOf(stack)) await rm(file, { force: true });
+}
+
+/** For a rollback without a number. @throws CommandError if a deploy has just failed and left nothing to undo */
+export async function refuseNeedlessRollback(cluster: Cluster, stack: string): Promise<void> {
+  const failures = await Promise.all(filesOf(stack).map((file) => stat(file)));
+  if (!failures.some(({ mtimeMs }) => Date.now() - mtimeMs < REMEMBERED_MS)) return;
+  const [newest] = await listReleases(cluster, stack);
+  if (newest?.outcome !== 'succeeded' || !newest.current) return;
+  const { release } = await planRollback(cluster, stack);
+  throw new CommandError(
+    `cannot roll back stack ${stack}: a deploy from this directory has just failed, but the successful release ${newest.number} runs. ` +
+      `To undo that release too: ${skeinCommand('stack', 'rollback', stack, String(release.number))}`,
+  );
+}
