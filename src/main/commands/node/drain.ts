@@ -45,7 +45,8 @@ export class NodeDrainCommand extends ClientCommand {
         quiet,
         detach,
       });
-      this.print(nodeId);
+      const isScript = this.terminal.columns === undefined;
+      this.print(isScript || quiet || detach ? nodeId : `Node ${args.node} is drained`);
     });
   }
 }

@@ -4,9 +4,9 @@ import { isServing } from '../../../../shared/model/tasks/task-condition.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
 import { hostGroupOf } from '../../../workloads/volumes/host-groups.ts';
-import type { Leaving } from './core/move.ts';
+import type { Leaving, Order } from './core/move.ts';
 import type { Rules } from './core/rules.ts';
-import { isDrained, newestFirst } from './core/tasks.ts';
+import { findsNoNode, isDrained, isWanted, newestFirst } from './core/tasks.ts';
 import type { SlotVolumes } from './core/volume-wait.ts';
 import { mustStopFirst } from './default-order.ts';
 import type { Predecessors } from './predecessors.ts';
@@ -29,5 +29,25 @@ export function leavingIn(view: View, slot: Slot, predecessors: Predecessors): L
   if (volumes?.outlastsDrain(row) === true || volumes?.mustStop(row) === true) return undefined;
   if (hostGroupOf(view, service).length > 1 || mustStopFirst(view, service, [row]))
     return undefined;
-  return { row, order: () => predecessors.orderOf(view, slot, row, node) };
+  const order = (): Order | undefined => {
+    const asInUpdate = predecessors.orderOf(view, slot, row, node);
+    const waits =
+      asInUpdate?.startsFirst === false &&
+      predecessors.leavesLast(row, node) &&
+      awaitsOtherReplica(view, row);
+    return waits ? undefined : asInUpdate;
+  };
+  return { row, order };
+}
+
+/** Whether no other replica serves on an undrained node, but one may soon. */
+function awaitsOtherReplica(view: View, { serviceId, slot }: TaskRow): boolean {
+  const others = view.tasks
+    .byService(serviceId)
+    .filter((row) => row.slot !== slot && isWanted(row));
+  const servesElsewhere = (row: TaskRow): boolean => {
+    const node = view.nodes.get(row.nodeId);
+    return isServing(row, node) && !isDrained(node);
+  };
+  return !others.some(servesElsewhere) && !others.every(findsNoNode);
 }

@@ -289,3 +289,23 @@ test('[SVC95] a drain empties the node although the new task fails or has no nod
     assert.deepEqual([fleet.wanted.length, fleet.wanted.includes(old)], [1, false]);
   }
 });
+
+test('[SVC95] a drain does not stop all replicas together, and never runs more of them', async () => {
+  for (const hasElection of [false, true]) {
+    const { fleet } = await draining(CACHE, { mode: replicated(2n) });
+    if (hasElection) fleet.begin();
+    for (let second = 0; second < 80; second += 1) {
+      assert.ok(fleet.running() > 0 && fleet.wanted.length === 2, fleet.print());
+      await fleet.pass(1000);
+    }
+    const nodeIds = fleet.store.head((view) =>
+      fleet.wanted.map((id) => view.tasks.get(id)?.nodeId),
+    );
+    assert.deepEqual([nodeIds, fleet.running()], [['n2', 'n2'], 2]);
+  }
+});
+
+test('[SVC95] the last replica stops if the others have no node', async () => {
+  const { fleet } = await draining(CACHE, { mode: replicated(2n) }, false);
+  assert.equal(fleet.running(), 0, fleet.print());
+});

@@ -41,6 +41,15 @@ type Answers = Map<string, InspectPortsResponse | undefined>;
 
 /** How long a drain waits for a node's answer, or for the node to connect to a new leader. */
 const ANSWER_MS = 10_000;
+/** How long a drain keeps the last serving replica of a service that stops first. */
+const LAST_REPLICA_MS = 120_000;
+
+type Drain = {
+  readonly sinceMs: number;
+  readonly answers: Answers;
+  /** By service ID, the task that leaves last. */
+  readonly lastTasks: Map<string, string>;
+};
 
 export const isObserved = ({ spec }: Service): boolean =>
   isUnroutedCompose(spec) && startTimeoutMsOf(spec.annotations.labels) > 0;
@@ -74,7 +83,7 @@ export class Predecessors {
   /** Each update asks again. */
   readonly #answers = new WeakMap<Record, Answers>();
   /** Each drain gives its node a new spec. */
-  readonly #drains = new WeakMap<Node['spec'], { answers: Answers; untilMs: number }>();
+  readonly #drains = new WeakMap<Node['spec'], Drain>();
 
   constructor(leading: Leading, inspect: InspectPorts | undefined) {
     this.#leading = leading;
@@ -109,18 +118,30 @@ export class Predecessors {
     const triesHttp = servesVirtualIps(node) && mayOverlapAsServer(view, service, [row]);
     if (!isObserved(service) || !(triesHttp || startsFirst)) return { startsFirst };
     const nowMs = this.#leading.env.nowMs();
-    const { answers, untilMs } = this.#drains.getOrInsertComputed(node.spec, () => ({
-      answers: new Map(),
-      untilMs: nowMs + ANSWER_MS,
-    }));
+    const { answers, sinceMs } = this.#drainOf(node);
     if (!answers.has(row.id)) {
       const call = this.#inspect?.(node.id, { taskId: row.id, triesHttp });
       if (call !== undefined) void this.#receive(answers, row.id, call);
     }
     const answer = answers.get(row.id);
-    if (answer === undefined) return nowMs < untilMs ? undefined : { startsFirst };
+    if (answer === undefined) return nowMs < sinceMs + ANSWER_MS ? undefined : { startsFirst };
     const succession = successionAfter(answer, update);
     return { startsFirst: startsFirst || answer.isHttpServer, succession };
+  }
+
+  /** True for one task of each service on a drained node, for a limited time. */
+  leavesLast({ id, serviceId }: TaskRow, node: Node): boolean {
+    const { lastTasks, sinceMs } = this.#drainOf(node);
+    const isChosen = lastTasks.getOrInsert(serviceId, id) === id;
+    return isChosen && this.#leading.env.nowMs() < sinceMs + LAST_REPLICA_MS;
+  }
+
+  #drainOf({ spec }: Node): Drain {
+    return this.#drains.getOrInsertComputed(spec, () => ({
+      sinceMs: this.#leading.env.nowMs(),
+      answers: new Map(),
+      lastTasks: new Map(),
+    }));
   }
 
   async #receive(

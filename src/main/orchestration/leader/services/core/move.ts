@@ -22,7 +22,7 @@ const DRAIN_WAIT_MS = { node: 10_000, dependency: 60_000 } as const;
 /** A running task on a drained node that may stay until its replacement serves. */
 export type Leaving = {
   readonly row: TaskRow;
-  /** How an update would replace it. This may ask its node, and is undefined until that has answered. */
+  /** How an update would replace it. Undefined while it waits for its node's answer, or for another replica. */
   readonly order: () => Order | undefined;
 };
 
