@@ -77,7 +77,15 @@ function* differences(path: string, before: Json, after: Json): Generator<string
   else if (name === 'secrets' && isList(before) && isList(after))
     yield* secretsBetween(before, after);
   else if (isList(before) && isList(after)) yield* itemsBetween(name, before, after);
-  else yield `${name}: ${shown(before)} -> ${shown(after)}`;
+  else yield changeText(name, before, after);
+}
+
+function changeText(name: string, before: Json, after: Json): string {
+  const [, job] = /^labels\.com\.skein\.depends-on\.(.+)/.exec(name) ?? [];
+  if (job !== undefined && after === 'completed') return `wait for job ${job}`;
+  if (job !== undefined && before === 'completed' && after === null)
+    return `do not wait for job ${job}`;
+  return `${name}: ${shown(before)} -> ${shown(after)}`;
 }
 
 const lineOf = (words: Json): string => shown(isList(words) ? words.map(shown).join(' ') : words);
@@ -141,16 +149,16 @@ function shown(value: Json): string {
   if (value === null || value === '') return 'nothing';
   if (typeof value === 'string') return cut(value);
   // Only the texts in it are cut, so that no setting is hidden.
-  return JSON.stringify(withoutNothing(value), (_, item: Json) =>
-    typeof item === 'string' ? cut(item) : item,
-  );
+  if (isList(value)) return `[${value.map(shown).join('; ')}]`;
+  return isFields(value) ? settingsOf(value).join(', ') || 'defaults' : String(value);
 }
 
-const withoutNothing = (value: Json): Json =>
-  isFields(value)
-    ? Object.fromEntries(
-        Object.entries(withoutDefaults(value))
-          .filter(([key]) => !FOLLOWING.has(key))
-          .map(([key, item]) => [key, withoutNothing(item)]),
-      )
-    : value;
+/** Such as `target=/data` and `volumeOptions.nocopy=true`. */
+const settingsOf = (fields: Fields): string[] =>
+  Object.entries(withoutDefaults(fields))
+    .filter(([key]) => !FOLLOWING.has(key))
+    .flatMap(([key, item]) =>
+      hasSettings(item)
+        ? settingsOf(item).map((text) => `${key}.${text}`)
+        : `${key}=${shown(item)}`,
+    );
