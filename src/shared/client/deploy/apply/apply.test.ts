@@ -163,7 +163,7 @@ test('a plan says what would change, and changes nothing', async () => {
       '    env: add MORE',
       '    secrets.secretName: key -> key-x',
       '    replicas: 2 -> 3',
-      '    ports: add {"protocol":"tcp","targetPort":81,"publishedPort":8081,"publishMode":"ingress"}',
+      '    ports: add protocol=tcp, targetPort=81, publishedPort=8081, publishMode=ingress',
       'remove service worker',
       '',
     ];

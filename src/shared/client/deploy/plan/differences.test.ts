@@ -16,6 +16,18 @@ test('a plan shows all settings that are added, and none that are unset', () => 
     'mounts.bindOptions.createmountpoint: nothing -> true',
   ]);
   const [added = ''] = differencesOf(withMounts(), withMounts(created));
-  assert.partialDeepStrictEqual(JSON.parse(added.replace('mounts: add ', '')), created);
+  for (const setting of [
+    `source=${plain.source}`,
+    'target=/data',
+    'bindOptions.createmountpoint=true',
+  ])
+    assert.ok(added.split(', ').includes(setting), added);
   assert.doesNotMatch(added, /false|null/);
+});
+
+test('a plan says in words that a service begins or ceases to wait for a job', () => {
+  const labels = { 'com.skein.depends-on.migrate': 'completed' };
+  const [free, waiting] = [ServiceSpec.create(), ServiceSpec.create({ annotations: { labels } })];
+  assert.deepEqual(differencesOf(waiting, free), ['do not wait for job migrate']);
+  assert.deepEqual(differencesOf(free, waiting), ['wait for job migrate']);
 });
