@@ -1,5 +1,6 @@
 /** `skein stack config`. */
 import { Command, Flags } from '@oclif/core';
+import { CommandError } from '../../cli/command-error.ts';
 import { stackFileFlags, projectSources, whole } from '../../cli/stack-files.ts';
 import { processTerminal, type Terminal } from '../../cli/terminal/terminal.ts';
 import { wholeFile } from '../../../shared/stack/compose/whole-file.ts';
@@ -34,10 +35,11 @@ export class StackConfigCommand extends Command {
       keepsVariables: flags['skip-interpolation'],
     };
     const names = paths.join(', ');
-    const { text, warnings } = whole(names, () =>
+    const { text, warnings, isInvalid } = whole(names, () =>
       wholeFile(sources, projectContext(flags), options),
     );
     for (const line of problemLines(warnings)) this.terminal.err(`${line}\n`);
     this.terminal.out(text);
+    if (isInvalid === true) throw new CommandError(`${names} is invalid`);
   }
 }

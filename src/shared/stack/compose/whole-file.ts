@@ -3,8 +3,9 @@ import { dirname, resolve } from 'node:path';
 import type { FileContext } from '../outside.ts';
 import { ConfigError } from '../problems.ts';
 import { textOf as decoded } from '../source/encoding.ts';
-import type { Problem, Tree } from '../source/tree.ts';
+import { type Problem, type Tree, treeAt } from '../source/tree.ts';
 import { treeOf } from '../source/yaml.ts';
+import { placeKey } from '../unset.ts';
 import { loadComposeFiles, stackOf } from './compose-file.ts';
 import { composeFrom } from './from-cluster-file.ts';
 import { fileKind } from './kind.ts';
@@ -27,6 +28,8 @@ export type Printed = {
   readonly text: string;
   /** What `stack deploy` would report: its warnings, and the errors that do not affect the printed values. */
   readonly warnings: readonly Problem[];
+  /** One of these is an error in the files themselves. */
+  readonly isInvalid?: boolean;
 };
 
 /** @throws ConfigError if the files cannot be merged, or a value cannot be interpolated */
@@ -57,8 +60,23 @@ export function wholeFile(
     if (!(error instanceof ConfigError)) throw error;
     warnings = error.problems;
   }
-  return { text: yamlOf(withDollars(whole)), warnings };
+  const payloads = payloadPlaces(loaded.tree);
+  const isInvalid = [...new Set(warnings).difference(new Set(notes))].some(
+    (error) => !payloads.has(placeKey(error)),
+  );
+  return { text: yamlOf(withDollars(whole)), warnings, isInvalid };
 }
+
+/** Where secrets and configs name their content. As in Compose, only a deploy needs that to exist. */
+const payloadPlaces = (tree: Tree): ReadonlySet<string> =>
+  new Set(
+    ['secrets', 'configs']
+      .flatMap((kind) => [...entriesOf(treeAt(tree, [kind])).values()])
+      .flatMap(({ value }) =>
+        ['file', 'environment'].flatMap((key) => entriesOf(value).get(key) ?? []),
+      )
+      .map(({ place }) => placeKey(place)),
+  );
 
 /** A null `command` only clears that of an earlier file, and Docker's client refuses it. */
 const withoutNullCommands = (service: Tree): Tree =>

@@ -123,6 +123,22 @@ test('stack config reads env_file into the environment, and returns what a deplo
   );
 });
 
+test('stack config fails on an error in the file, but not on a warning or a missing secret', () => {
+  const withSecret = (source: string): string =>
+    `${service('secrets: [key]')}\nsecrets: { key: { ${source} } }`;
+  for (const [text, isInvalid] of [
+    [service('prots: []'), true],
+    [service('restart: sometimes'), true],
+    [service('user: $NO, cpu_shares: 2'), false],
+    [withSecret('file: missing'), false],
+    [withSecret('environment: NO'), false],
+    [withSecret('flie: missing'), true],
+  ] as const) {
+    const result = printed(text);
+    assert.equal(result.isInvalid, isInvalid, problemLines(result.warnings).join());
+  }
+});
+
 test('an env_file of a cluster file keeps its own rules', () => {
   const [spec] = readClusterFile(
     'services: { a: { image: a, env_file: vars.env, environment: [A] } }',
