@@ -2,6 +2,7 @@
 import { Flags } from '@oclif/core';
 import { argument } from '../../cli/flags/arguments.ts';
 import { attachableWarnings } from '../../../shared/client/attachable.ts';
+import { requireSubnet } from '../../../shared/client/network-subnet.ts';
 import { parseSubnet } from '../../../shared/model/addresses.ts';
 import { ipv6OnlyProblem } from '../../../shared/model/checks/network-checks.ts';
 import { NetworkSpec } from '../../../shared/wire/gen/specs.ts';
@@ -75,10 +76,13 @@ export class NetworkCreateCommand extends ClientCommand {
     });
     const ipv6Only = flags.driver === 'overlay' ? ipv6OnlyProblem(spec.ipam) : '';
     if (ipv6Only !== '') throw new CommandError(ipv6Only, ExitCode.USAGE);
-    await withCluster(flags.socket, async ({ control }) => {
+    await withCluster(flags.socket, async (cluster) => {
+      const { control } = cluster;
       for (const warning of await attachableWarnings(control, [spec]))
         this.terminal.err(`warning: ${warning}\n`);
       const { network } = await control.CreateNetwork({ spec });
+      if (network !== undefined && flags.driver === 'overlay' && subnet.length === 0)
+        await requireSubnet(cluster, network);
       this.print(network?.id ?? '');
     });
   }

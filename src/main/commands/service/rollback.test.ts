@@ -13,7 +13,7 @@ describe('rollbacks and stalled updates', () => {
   test('[CTL12] removing what a previous spec uses warns, and the rollback then says what is missing', async () => {
     await run('secret:create', ['key'], new FakeTerminal({ input: 'a' }));
     await run('config:create', ['site'], new FakeTerminal({ input: 'a' }));
-    await run('network:create', ['front']);
+    await run('network:create', ['--subnet=10.9.1.0/24', 'front']);
     const uses = ['--secret', 'key', '--config', 'site', '--network', 'front'];
     await run('service:create', ['-d', '--name', 'web', ...uses, 'nginx']);
     const drops = ['--secret-rm', 'key', '--config-rm', 'site', '--network-rm', 'front'];

@@ -155,7 +155,8 @@ describe('service update', () => {
 
   test('service update takes away what is named, and nothing else', async () => {
     await run('secret:create', ['cert'], new FakeTerminal({ input: 'abc' }));
-    for (const name of ['near', 'far']) await run('network:create', [name]);
+    await run('network:create', ['--subnet=10.9.1.0/24', 'near']);
+    await run('network:create', ['--subnet=10.9.2.0/24', 'far']);
     const words = ['--publish', '7011:80', '--publish', '7012:80', '--network', 'near'];
     const secrets = ['source=cert,target=front', 'source=cert,target=back'];
     const all = [...words, '--network', 'far', ...secrets.flatMap((text) => ['--secret', text])];
