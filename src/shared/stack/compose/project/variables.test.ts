@@ -123,9 +123,10 @@ test('stack config reads env_file into the environment, and returns what a deplo
   );
 });
 
+const withSecret = (source: string): string =>
+  `${service('secrets: [key]')}\nsecrets: { key: { ${source} } }`;
+
 test('stack config fails on an error in the file, but not on a warning or a missing secret', () => {
-  const withSecret = (source: string): string =>
-    `${service('secrets: [key]')}\nsecrets: { key: { ${source} } }`;
   for (const [text, isInvalid] of [
     [service('prots: []'), true],
     [service('restart: sometimes'), true],
