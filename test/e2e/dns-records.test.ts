@@ -154,10 +154,7 @@ test('managed records', { skip: knotMissing() }, async (t) => {
       );
       await skein(copy, 'node:rm', '--force', b.name);
       await managers.until('only the copy is listed', () => pointsTo(copy));
-      assert.match(
-        await skein(copy, 'node:drain', '--leave-volumes', 'copy'),
-        /Warning: .* still points to the node/,
-      );
+      assert.match(await skein(copy, 'node:drain', 'copy'), /Warning: .* still points to the node/);
       await skein(a, 'node:update', '--availability=drain', b.name);
       await managers.until('the original notices', async () =>
         /conflict/.test(await skein(a, 'dns:ls')),
@@ -183,10 +180,7 @@ test('managed records', { skip: knotMissing() }, async (t) => {
     await managers.until('the update fails', async () =>
       /failing/.test(await skein(copy, 'dns:ls')),
     );
-    await assert.rejects(
-      skein(copy, 'node:drain', '--leave-volumes', 'copy'),
-      /still points to the node/,
-    );
+    await assert.rejects(skein(copy, 'node:drain', 'copy'), /still points to the node/);
     await skein(copy, 'stack:rm', 'shop');
     await assert.rejects(skein(copy, 'dns:rm', HOST), /cannot reach 127\.0\.0\.1/);
     await skein(copy, 'dns:rm', '--keep-records', HOST);

@@ -24,19 +24,9 @@ test('[SVC95] a drain waits for replacements that start, and warns of those that
     [[task(STARTING)], 600_000, /still starting/],
   ];
   for (const [tasks, atMs, warning] of cases) {
-    const replacements = new Replacements([task(RUNNING, '', 1)], { acceptsOutage: true });
+    const replacements = new Replacements([task(RUNNING, '', 1)]);
     for (const ms of [0, 60_000]) assert.ok(!replacements.observe([task(STARTING)], ms));
     assert.ok(replacements.observe(tasks, atMs));
     assert.match(replacements.warnings.join(), warning);
   }
-});
-
-test('[SVC95] a drain fails only if a service stays without a serving task', () => {
-  const replacements = new Replacements([task(RUNNING, '', 1)], { acceptsOutage: false });
-  const stuck = task(PENDING, 'no suitable node');
-  for (const ms of [0, 10_000]) assert.ok(!replacements.observe([stuck], ms));
-  assert.ok(replacements.observe([stuck], 30_000));
-  assert.match(replacements.failures.join(), /last task of service api.*no suitable node/);
-  assert.ok(replacements.observe([stuck, { ...task(RUNNING), slot: 2 }], 31_000));
-  assert.deepEqual([replacements.failures.length, replacements.warnings.length], [0, 1]);
 });

@@ -6,8 +6,8 @@ import { millisOf } from '../../../shared/model/time.ts';
 import type { Task } from '../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
 
-/** How long the wait lasts after the last task was seen starting, the same if that would fail the drain, and in all. */
-const WAIT_MS = { blocked: 3000, down: 30_000, total: 600_000 } as const;
+/** How long the wait lasts after the last task was seen starting, and in all. */
+const WAIT_MS = { blocked: 3000, total: 600_000 } as const;
 const FAILURES_MAX = 3;
 
 type Unready = { readonly name: string; readonly cause: string; readonly isBlocked: boolean };
@@ -40,16 +40,12 @@ function unreadyAfter(old: Task, tasks: readonly Task[]): Unready[] {
 export class Replacements {
   readonly serviceIds: readonly string[];
   readonly #replicas: readonly Task[];
-  readonly #acceptsOutage: boolean;
-  /** The names of the services that have a serving task. */
-  #serving: ReadonlySet<string> = new Set();
   #unready: readonly Unready[] = [];
   #sinceMs: number | undefined;
   #startingAtMs: number | undefined;
 
   /** @param tasks those of the node, before the drain */
-  constructor(tasks: readonly Task[], { acceptsOutage }: { readonly acceptsOutage: boolean }) {
-    this.#acceptsOutage = acceptsOutage;
+  constructor(tasks: readonly Task[]) {
     this.#replicas = tasks.filter(
       (task) => task.slot > 0 && task.jobIteration === undefined && isUp(task, undefined),
     );
@@ -62,41 +58,22 @@ export class Replacements {
     this.#unready = this.#replicas.flatMap((old) =>
       unreadyAfter(old, slots.get(slotOf(old)) ?? []),
     );
-    const serving = tasks.filter((task) => isServing(task, undefined));
-    this.#serving = new Set(serving.map(({ serviceAnnotations }) => serviceAnnotations.name));
-    const blockedMs = this.failures.length > 0 ? WAIT_MS.down : WAIT_MS.blocked;
     this.#sinceMs ??= nowMs;
     if (this.#unready.some(({ isBlocked }) => !isBlocked)) this.#startingAtMs = nowMs;
     return (
       this.#unready.length === 0 ||
-      nowMs - (this.#startingAtMs ?? this.#sinceMs) >= blockedMs ||
+      nowMs - (this.#startingAtMs ?? this.#sinceMs) >= WAIT_MS.blocked ||
       nowMs - this.#sinceMs >= WAIT_MS.total
     );
   }
 
-  #isFailure({ name }: Unready): boolean {
-    return !this.#acceptsOutage && !this.#serving.has(name);
-  }
-
-  get failures(): string[] {
-    return textsOf(
-      this.#unready.filter((each) => this.#isFailure(each)),
-      'the last task',
-    );
-  }
-
   get warnings(): string[] {
-    return textsOf(
-      this.#unready.filter((each) => !this.#isFailure(each)),
-      'a task',
+    const causes = new Map(this.#unready.map(({ name, cause }) => [name, cause]));
+    return Array.from(
+      causes,
+      ([name, cause]) =>
+        `the drain has stopped a task of service ${name}, and its replacement is not ready: ${cause}. ` +
+        `To follow it: ${skeinCommand('service', 'ps', name)}`,
     );
   }
 }
-
-const textsOf = (unready: readonly Unready[], stopped: string): string[] =>
-  Array.from(
-    new Map(unready.map(({ name, cause }) => [name, cause])),
-    ([name, cause]) =>
-      `the drain has stopped ${stopped} of service ${name}, and its replacement is not ready: ${cause}. ` +
-      `To follow it: ${skeinCommand('service', 'ps', name)}`,
-  );

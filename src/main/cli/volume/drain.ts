@@ -70,10 +70,9 @@ export async function drain(
     ids.length === 0 ? [] : await watch.volumes(ids, (volume) => isPending(volume, nodeId));
   await watch.until(() => isEmpty(cluster, nodeId, name));
   if (!force) await watch.services(volumes.filter((volume) => !hasStayed(volume, nodeId)));
-  const replacements = new Replacements(tasks, { acceptsOutage: leaveVolumes });
-  if (!force) terminal.err(await awaitReplacements(cluster, watch, replacements));
+  if (!force) terminal.err(await awaitReplacements(cluster, watch, new Replacements(tasks)));
   const failures = volumes.filter((volume) => hasStayed(volume, nodeId)).map(failureOf);
-  failures.push(...[...stranded, ...replacements.failures].map((text) => new CommandError(text)));
+  failures.push(...stranded.map((text) => new CommandError(text)));
   failures.push(
     ...(await drainRecords(cluster, nodeId, { terminal, quiet: options.quiet }, watch)),
   );
