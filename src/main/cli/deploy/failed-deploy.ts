@@ -15,26 +15,34 @@ import { CommandError } from '../command-error.ts';
 
 const REMEMBERED_MS = 600_000;
 
-/** An empty file, whose time is that of the failure. @param stack empty if the files could not be read */
-const fileOf = (stack: string): string =>
-  cachePath('failed-deploys', valueDigest([process.cwd(), stack]).slice(0, 32));
+/** `socket` is the flag's value. `stack` is empty if the files could not be read. */
+export type DeployTarget = { readonly socket: string; readonly stack: string };
 
-const filesOf = (stack: string): string[] => [stack, ''].map(fileOf).filter(existsSync);
+/** An empty file, whose time is that of the failure. */
+const fileOf = ({ socket, stack }: DeployTarget): string =>
+  cachePath('failed-deploys', valueDigest([process.cwd(), socket, stack]).slice(0, 32));
 
-export async function rememberFailedDeploy(stack: string): Promise<void> {
-  const file = fileOf(stack);
+const filesOf = (target: DeployTarget): string[] =>
+  [target, { ...target, stack: '' }].map(fileOf).filter(existsSync);
+
+export async function rememberFailedDeploy(target: DeployTarget): Promise<void> {
+  const file = fileOf(target);
   await mkdir(dirname(file), { recursive: true });
   await writeFile(file, '');
 }
 
-export async function forgetFailedDeploy(stack: string): Promise<void> {
-  for (const file of filesOf(stack)) await rm(file, { force: true });
+export async function forgetFailedDeploy(target: DeployTarget): Promise<void> {
+  for (const file of filesOf(target)) await rm(file, { force: true });
 }
 
 /** For a rollback without a number. @throws CommandError if a deploy has just failed and left nothing to undo */
-export async function refuseNeedlessRollback(cluster: Cluster, stack: string): Promise<void> {
-  const failures = await Promise.all(filesOf(stack).map((file) => stat(file)));
+export async function refuseNeedlessRollback(
+  cluster: Cluster,
+  target: DeployTarget,
+): Promise<void> {
+  const failures = await Promise.all(filesOf(target).map((file) => stat(file)));
   if (!failures.some(({ mtimeMs }) => Date.now() - mtimeMs < REMEMBERED_MS)) return;
+  const { stack } = target;
   const [newest] = await listReleases(cluster, stack);
   if (newest?.outcome !== 'succeeded' || !newest.current) return;
   const { release } = await planRollback(cluster, stack);

@@ -16,7 +16,12 @@ import { reportDangers } from '../../cli/confirm.ts';
 import { type Clients, withCluster } from '../../cli/connection.ts';
 import { type GitState, gitState, runningCommit } from '../../cli/git-state.ts';
 import { buildFlags } from '../../cli/images/flags.ts';
-import { forgetFailedDeploy, rememberFailedDeploy } from '../../cli/deploy/failed-deploy.ts';
+import { Places } from '../../cli/places.ts';
+import {
+  type DeployTarget,
+  forgetFailedDeploy,
+  rememberFailedDeploy,
+} from '../../cli/deploy/failed-deploy.ts';
 import { withInterruptibleLock } from '../../cli/deploy/interruptible-lock.ts';
 import { planOf } from '../../cli/present/plan.ts';
 import { releaseText } from '../../cli/present/releases.ts';
@@ -63,19 +68,22 @@ export class StackDeployCommand extends ClientCommand {
 
   protected override readonly scope = 'later';
 
-  /** Empty until it is known. */
-  #stack = '';
+  /** As far as it is known. */
+  #target: DeployTarget = {
+    socket: process.env['SKEIN_SOCKET'] ?? new Places().socketThere,
+    stack: '',
+  };
 
   async run(): Promise<void> {
     const { args, flags } = await this.parse(StackDeployCommand);
-    this.#stack = args.name ?? '';
+    this.#target = { socket: flags.socket, stack: args.name ?? '' };
     this.terminal = releaseTerminal(this.terminal, flags);
     const { terminal } = this;
     const options = lockOptions(terminal, flags);
     const paths = composeFiles(flags);
     const written = await desiredStack(args.name, flags, terminal);
     const stack = written.owner.value;
-    this.#stack = stack;
+    this.#target = { ...this.#target, stack };
     if (args.name === undefined || flags['compose-file'] === undefined) {
       terminal.err(`Stack: ${stack} (${paths.join(', ')})\n`);
     }
@@ -131,8 +139,8 @@ export class StackDeployCommand extends ClientCommand {
   protected override async finally(failure: Error | undefined): Promise<void> {
     if (this.argv.includes('--dry-run')) return;
     try {
-      if (failure === undefined) await forgetFailedDeploy(this.#stack);
-      else await rememberFailedDeploy(this.#stack);
+      if (failure === undefined) await forgetFailedDeploy(this.#target);
+      else await rememberFailedDeploy(this.#target);
     } catch (error) {
       this.terminal.err(`Note: cannot record this result for a later rollback: ${whyOf(error)}\n`);
     }
