@@ -31,6 +31,12 @@ function addRecord(id: string, name: string, init: Init<VolumeRecord> = {}): Pro
   );
 }
 
+const setState = (nodeId: string, state: NodeStatusState) =>
+  socket.store.update((tx) => {
+    const node = tx.nodes.get(nodeId) ?? assert.fail();
+    tx.nodes.update({ ...node, status: { ...node.status, state } });
+  });
+
 const file = (volume: string, deploy = '{}'): FakeTerminal =>
   new FakeTerminal({
     input: `services: { db: { image: postgres, command: [x], volumes: ["data:/data"], deploy: ${deploy} } }\nvolumes: { data: ${volume} }`,
@@ -83,7 +89,9 @@ describe('volume commands', () => {
     await fails('volume:rm', ['twin@w1'], /Add --yes/);
     await fails('volume:adopt', ['twin@w1', 'm1'], /Add --yes/);
     await run('volume:reset', ['--yes', 'twin@w1']);
+    await setState(DOWN.nodeId, NodeStatusState.READY);
     await run('volume:adopt', ['--yes', 'r3', 'w1']);
+    await setState(DOWN.nodeId, NodeStatusState.DOWN);
     assert.deepEqual(await lines('volume:inspect', '--format', '{{.Node}} {{.Epoch}}', 'twin@w1'), [
       'w1 3',
     ]);
