@@ -29,6 +29,25 @@ async function isStandardOutput(path: string): Promise<boolean> {
   return named?.dev === own.dev && named.ino === own.ino;
 }
 
+const ENDING_SIGNALS = ['SIGINT', 'SIGTERM'] as const;
+
+/** A signal aborts the work, and ends the process only once that has deleted its partial file. */
+async function delayingSignals<T>(work: (signal: AbortSignal) => Promise<T>): Promise<T> {
+  const interrupted = new AbortController();
+  let received: NodeJS.Signals | undefined;
+  const onSignal = (name: NodeJS.Signals): void => {
+    received = name;
+    interrupted.abort();
+  };
+  for (const name of ENDING_SIGNALS) process.once(name, onSignal);
+  try {
+    return await work(interrupted.signal);
+  } finally {
+    for (const name of ENDING_SIGNALS) process.off(name, onSignal);
+    if (received !== undefined) process.kill(process.pid, received);
+  }
+}
+
 export class CpCommand extends ClientCommand {
   static override summary = 'Copy files between this host and a running task';
   static override description =
@@ -82,8 +101,10 @@ export class CpCommand extends ClientCommand {
         }
         if (isPrinted) return await readFileInTask(cluster, source, writeData);
         if (isArchive) return await writeArchive(cluster, source, process.stdin);
-        const copy = from === undefined ? copyToTask : copyFromTask;
-        const copied = await copy(cluster, { ...source, localPath });
+        const options = { ...source, localPath };
+        const copied = await (from === undefined
+          ? copyToTask(cluster, options)
+          : delayingSignals((signal) => copyFromTask(cluster, { ...options, signal })));
         if (flags.format === 'json') this.print(JSON.stringify({ taskId, ...copied }));
         else if (copied.skipped > 0) {
           this.terminal.err(`Warning: skipped ${copied.skipped} devices, sockets or named pipes\n`);

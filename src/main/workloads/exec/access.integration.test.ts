@@ -1,13 +1,26 @@
 /** From the client library to a process, through a manager, a link and a controller thread. */
 import assert from 'node:assert/strict';
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs';
 import { connect as connectTcp } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { Readable } from 'node:stream';
 import { after, before, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Nodes, STEADY_LEADER } from '../../../../test/support/nodes.ts';
 import { isAlive } from '../../../../test/support/run.ts';
+import { skeinCommand } from '../../../../test/support/skein-command.ts';
 import { until } from '../../../../test/support/until.ts';
 import type { WithAccess } from '../../../shared/client/access.ts';
 import { type AccessKind, EXEC_LABEL } from '../../../shared/model/tasks/task-access.ts';
@@ -28,10 +41,12 @@ import {
 } from '../../api.ts';
 import { joinCluster } from '../../cluster/ca/bootstrap.ts';
 import { KeyFiles } from '../../cluster/ca/key-files.ts';
+import { tar } from '../../../shared/host/docker/tar.ts';
 import { realEnv } from '../../env.ts';
 import { silentLog } from '../../log.ts';
 import { Channel } from '../../cluster/rpc/client.ts';
 import { clusterOver } from '../../cluster/rpc/cluster.ts';
+import { writeArchive } from './client/copy.ts';
 
 const WAIT_MS = 60_000;
 /** Far more than all buffers on the way together. */
@@ -204,6 +219,27 @@ test('access to a task', async (t) => {
       );
     },
   );
+
+  await t.test('[ACC4] Ctrl-C leaves no partial file', async () => {
+    mkdirSync(at('interrupted'));
+    writeFileSync(at('large'), '');
+    truncateSync(at('large'), 2 ** 31);
+    const [program, ...words] = skeinCommand();
+    const copy = ['cp', '--socket', nodes.socket('m'), `web:${at('large')}`, at('interrupted')];
+    using child = spawn(program, [...words, ...copy], { stdio: 'ignore' });
+    const exited = once(child, 'exit');
+    await until('the copy has begun', 3 * WAIT_MS, () => readdirSync(at('interrupted')).length > 0);
+    child.kill('SIGINT');
+    assert.deepEqual([await exited, readdirSync(at('interrupted'))], [[null, 'SIGINT'], []]);
+  });
+
+  await t.test('[ACC10] an archive on standard input needs its end marker', async () => {
+    const archive = await tar([{ kind: 'directory', path: 'piped', mode: 0o755 }]);
+    const send = (input: Buffer) =>
+      writeArchive(cluster, { taskId, path: directory }, Readable.from([input]));
+    await send(archive);
+    await assert.rejects(send(archive.subarray(0, 512)), /cut off/);
+  });
 
   await t.test(
     "[ACC6] a connection is half-closed, and only the task's own ports are reached",

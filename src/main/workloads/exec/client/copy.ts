@@ -9,6 +9,7 @@ import type { Pack } from 'tar-stream';
 import { TaskStream, type WithAccess } from '../../../../shared/client/access.ts';
 import { ClientError } from '../../../../shared/client/errors.ts';
 import type { Copied } from './unpack.ts';
+import { wholeArchive } from './whole-archive.ts';
 
 export type CopyOptions = {
   readonly taskId: string;
@@ -64,18 +65,8 @@ export async function writeArchive(
   for await (const { isDirectory } of stream.output()) {
     if (sending !== undefined) continue;
     if (!isDirectory) throw new ClientError('refused', `${path} is not a directory`);
-    sending = stream.send(notEmpty(archive));
+    sending = stream.send(wholeArchive(archive));
   }
-}
-
-/** Docker accepts an empty input, which is what a failed command before the pipe leaves. */
-async function* notEmpty(archive: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void> {
-  let bytes = 0;
-  for await (const chunk of archive) {
-    bytes += chunk.length;
-    yield chunk;
-  }
-  if (bytes === 0) throw new ClientError('refused', 'the archive is empty');
 }
 
 export async function copyToTask(cluster: WithAccess, options: CopyOptions): Promise<Copied> {
