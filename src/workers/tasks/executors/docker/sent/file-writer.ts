@@ -1,4 +1,5 @@
 /** The writes of a merge. */
+import { randomBytes } from 'node:crypto';
 import { chmodSync, lchownSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import * as fs from 'node:fs/promises';
 import { join, posix } from 'node:path';
@@ -17,12 +18,18 @@ const BUILT_PER_TURN = 32;
 
 type Children = ReadonlyMap<string, readonly string[]>;
 
+/** Its name cannot be guessed, because a web server may serve it without the rules that protect the original paths. */
+function newKeptDirectory(): string {
+  const time = new Date().toISOString().replaceAll(/[-:]/g, '');
+  return `${KEPT}/${time}-${randomBytes(12).toString('hex')}`;
+}
+
 export class FileWriter {
   readonly #root: OpenDirectory;
   readonly #entries: ReadonlyMap<string, ArchiveEntry>;
   readonly #staging: string;
   readonly #base: Owner;
-  readonly #time = new Date().toISOString().replaceAll(/[-:]/g, '');
+  readonly #keptIn = newKeptDirectory();
   #built = 0;
 
   /**
@@ -61,7 +68,7 @@ export class FileWriter {
 
   /** Moves a container's version out of the way, and returns its new path. */
   async keep(parent: OpenDirectory, path: string): Promise<string> {
-    const [kept, name] = [`${KEPT}/${this.#time}/${path}`, posix.basename(path)];
+    const [kept, name] = [`${this.#keptIn}/${path}`, posix.basename(path)];
     await using directory = await privateDirectory(this.#root, parentOf(kept));
     await fs.rename(parent.at(name), directory.at(name));
     return kept;

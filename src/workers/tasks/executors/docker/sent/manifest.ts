@@ -54,7 +54,7 @@ export const NO_MANIFEST: Manifest = {
 /** The signature of a path that was not sent. */
 export const ABSENT = '';
 
-/** The containers' versions of replaced files are at `KEPT/TIME/PATH`. */
+/** The containers' versions of replaced files are at `KEPT/TIME-RANDOM/PATH`. */
 export const KEPT = `${STATE_DIRECTORY}/kept`;
 
 /** Where a kept version came from. Undefined for any other path. */

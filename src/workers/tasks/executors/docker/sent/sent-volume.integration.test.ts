@@ -129,6 +129,7 @@ test("[SENT3] a conflict keeps the container's version, and is reported until th
   assert.deepEqual(await start(next), kept);
   assert.deepEqual(files(), next);
   assert.deepEqual(await start(next), kept);
+  assert.match(fs.readdirSync(at('.skein-sent/kept')).join(), /^[\dT.]+Z-[\da-f]{24}$/);
   fs.rmSync(at('.skein-sent/kept'), { recursive: true });
   assert.deepEqual(await start(next), []);
 });
