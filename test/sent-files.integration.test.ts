@@ -339,3 +339,21 @@ test('[REM19] a deploy stores only the parts around a change, also inside a larg
   }
   assert.ok(inserted.equals(fs.readFileSync(volume.at('large'))));
 });
+
+test("[CHG16] a new mount of a file that hides production's version is dangerous, once", async (t) => {
+  const { laptop, volume } = await openSentLab(t);
+  laptop.write({ '../.gitignore': 'data\n', 'data/users': 'test', 'data/settings': '1' });
+  laptop.commit();
+  await laptop.deploy();
+  volume.write({ 'data/users': 'real' });
+  const volumes =
+    '["./app:/app", "./app/data/users:/app/data/users", "./app/data/settings:/app/data/settings"]';
+  laptop.write({ '../compose.yaml': `services: { web: { image: a, volumes: ${volumes} } }` });
+  const { dangers } = await laptop.deploy();
+  assert.match(
+    dangers.join('\n'),
+    /^service shop_web gets \.\/app\/data\/users from this machine.*$/,
+  );
+  assert.deepEqual((await laptop.deploy()).dangers, []);
+  assert.equal(volume.files()['data/users'], 'real');
+});

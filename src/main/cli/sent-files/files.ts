@@ -18,6 +18,7 @@ import { type BindSource, bindSources, isWithin, isWriter, placeOf } from './bin
 import { withDirectoryCopies } from './directory-copies.ts';
 import { directoryVolume } from './directory-volumes.ts';
 import { GitIgnores } from './git-ignores.ts';
+import { hiddenFileDangers } from './hidden-files.ts';
 import { incompleteCheckout } from './incomplete-checkout.ts';
 import {
   archiveReplacement,
@@ -73,7 +74,7 @@ export async function planBinds<T extends DesiredStack & { readonly relativeBind
   const { services, relativeBinds } = withNestedMounts(written, named.filter(isReplaced), stored);
   const sources = bindSources(services, relativeBinds);
   const binds = new Binds(stored);
-  for (const source of sources.filter(isReplaced)) await binds.decide(source, isRemote);
+  for (const source of sources.filter(isReplaced)) await binds.decide(source, sources, isRemote);
   if (binds.refusals.length > 0) throw new CommandError(binds.refusals);
   const replaced = { ...written, services: services.map((spec) => binds.replaceIn(spec)) };
   const { settings, coverage } = written.stackPolicy ?? {};
@@ -137,7 +138,7 @@ class Binds {
     return Array.from(this.#asVolume, (source) => this.#stored.volumeOf(source));
   }
 
-  async decide(source: BindSource, isRemote: boolean): Promise<void> {
+  async decide(source: BindSource, all: readonly BindSource[], isRemote: boolean): Promise<void> {
     let single: SingleFile | undefined;
     try {
       const kind = kindOf(source.path, source.name);
@@ -146,7 +147,10 @@ class Binds {
           this.warnings.push(text),
         );
       if (single === undefined) await this.#decideDirectory(source, kind);
-      else if (isRemote && this.#keepsData(source)) this.#send(source, 'file', single);
+      else if (isRemote && this.#keepsData(source)) {
+        this.#send(source, 'file', single);
+        this.dangers.push(...(await hiddenFileDangers(source, all, this.#stored)));
+      }
     } catch (error) {
       if (!(error instanceof Unsendable)) throw error;
       this.refusals.push(
