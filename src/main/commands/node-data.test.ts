@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { containerOf } from '../../shared/spec/edit.ts';
-import { BindRecord, ReportMountsRequest } from '../../shared/wire/gen/mounts.ts';
-import { Task } from '../../shared/wire/gen/objects.ts';
+import { BindRecord, FileCopy, ReportMountsRequest } from '../../shared/wire/gen/mounts.ts';
+import { Service, Task } from '../../shared/wire/gen/objects.ts';
 import { NodeDescription, NodeStatusState, TaskState } from '../../shared/wire/gen/types.ts';
 import { FakeTerminal } from '../cli/testing/control-socket.ts';
 import { realEnv } from '../env.ts';
@@ -240,5 +240,32 @@ describe('kept anonymous volumes', () => {
     const { stderr } = await run('volume:adopt', ['--yes', first, 'w1']);
     assert.match(stderr, /meantime stays in volume b{64} on node m1/);
     assert.match((await run('volume:ls', [])).stdout, /b{64} .*\(was s_db\)/);
+  });
+});
+
+describe('a written state file', () => {
+  useCluster();
+
+  test('[VAPI7] removing its node takes --force, which warns', async () => {
+    const value = {
+      labels: { 'com.skein.file./f': 'rw,state:./acme.json' },
+      secrets: [{ secretId: 'f', target: { case: 'file', value: { name: '/f' } } }],
+    } as const;
+    const spec = {
+      annotations: { name: 'proxy' },
+      task: { runtime: { case: 'container', value } },
+      mode: { case: 'replicated', value: { replicas: 1n } },
+    } as const;
+    const changedFiles = [FileCopy.create({ secretId: 'f', nodeId: 'node2', path: '/state/f' })];
+    await socket.store.update((tx) => {
+      tx.services.create(Service.create({ id: 'proxy', spec }));
+      updateMountsRecord(tx, 'proxy', { changedFiles }, realEnv.newId);
+    });
+    await fails('node:rm', ['w1'], /only copy of what containers wrote to \.\/acme\.json/);
+    const { stderr } = await run('node:rm', ['--force', 'w1']);
+    assert.match(
+      stderr,
+      /service proxy continues without what it wrote to \.\/acme\.json on node w1/,
+    );
   });
 });

@@ -1,6 +1,7 @@
 /** Bind mounts and anonymous volumes under a real leader. The tests report for the nodes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { heldBy, heldText } from '../../../src/main/workloads/volumes/held.ts';
 import { beginMove } from '../../../src/main/workloads/volumes/moves/begin.ts';
 import { adoptDirectory } from '../../../src/main/workloads/volumes/node-data/adopt.ts';
 import { listServiceData } from '../../../src/main/workloads/volumes/node-data/listing.ts';
@@ -718,4 +719,17 @@ test('[BIND2] a task stays with a volume that binds a directory, but not with an
     await set(home, ACTIVE);
     assert.equal(where().includes(home), stays);
   }
+});
+
+test('[VAPI7] a changed state file keeps its node from being removed, unless the service is unpinned', async () => {
+  const options = { mounts: [], file: 'rw,state:./acme.json' };
+  const { cluster, deploy, home, other } = await withChangedFile(options);
+  const held = (nodeId: string) => cluster.stage.store.view((view) => heldBy(view, nodeId));
+  assert.match(
+    heldText(held(home)),
+    /^it has the only copy of what .* \.\/acme\.json \(at \/state\/f\)/,
+  );
+  assert.deepEqual(held(other), []);
+  await deploy('db', { ...options, labels: { [BIND_LABEL]: 'unpinned' } });
+  assert.deepEqual(held(home), []);
 });

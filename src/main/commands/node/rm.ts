@@ -9,8 +9,20 @@ import { accessWarnings } from '../../cli/hosts/key-access.ts';
 import { recordHosts } from '../../cli/remote/context-hosts.ts';
 import { withdrawBeforeRemoval } from '../../cli/dns/wait.ts';
 import { forgottenNotes } from '../../cli/volume/notes.ts';
-import { allVolumes } from '../../../shared/client/data-notes.ts';
+import { allVolumes, listServiceData } from '../../../shared/client/data-notes.ts';
+import { warningsOf } from '../../cli/present/plan.ts';
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
+
+async function lostFileWarnings(cluster: Cluster, nodeId: string, name: string): Promise<string[]> {
+  return (await listServiceData(cluster)).flatMap(({ service, stateFiles }) =>
+    stateFiles
+      .filter(({ nodeIds }) => nodeIds.includes(nodeId))
+      .map(
+        ({ path }) =>
+          `service ${service} continues without what it wrote to ${path} on node ${name}`,
+      ),
+  );
+}
 
 export class NodeRmCommand extends RemovalCommand {
   static override summary = 'Remove nodes that are down';
@@ -38,6 +50,7 @@ export class NodeRmCommand extends RemovalCommand {
       ? (await withdrawBeforeRemoval(cluster, id)) + (await accessWarnings(cluster, [node]))
       : '';
     const volumes = isRemovable ? await allVolumes(cluster) : [];
+    const lostFiles = isRemovable && force ? await lostFileWarnings(cluster, id, name) : [];
     await control.RemoveNode({ nodeId: id, force }).catch((error: unknown) => {
       if (!hasCode(error, Code.FAILED_PRECONDITION)) throw error;
       // These are SwarmKit's texts, which have only the ID and no next step.
@@ -54,6 +67,7 @@ export class NodeRmCommand extends RemovalCommand {
         );
       throw new RpcError(error.code, text);
     });
+    this.terminal.err(warningsOf(lostFiles));
     const { socket } = await this.selection();
     this.terminal.err(warnings + (await recordHosts(socket, [{ node, role: 'removed' }])));
     this.terminal.err(await forgottenNotes(cluster, volumes, { id, name }));

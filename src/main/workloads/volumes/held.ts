@@ -1,6 +1,7 @@
-/** The volumes whose data the cluster loses together with a node (VAPI7). */
+/** The volumes and changed files whose data the cluster loses together with a node (VAPI7). */
 import { completeCopiesOf } from '../../../shared/model/data/volume-moves.ts';
 import { isSticky } from '../../../shared/model/data/volumes.ts';
+import { printable } from '../../../shared/restic/output.ts';
 import {
   type SetAsideData,
   type VolumeRecord,
@@ -10,6 +11,7 @@ import type { Transaction } from '../../cluster/store/transaction.ts';
 import type { View } from '../../cluster/store/view.ts';
 import { nodesOfMachine } from './machines.ts';
 import { isUp } from './moves/wishes.ts';
+import { fileTiesOf } from './node-data/file-copies.ts';
 import { placeOf, volumeDiscards, volumeRecords } from './stored.ts';
 
 const hasCopyElsewhere = (view: View, record: VolumeRecord, nodeId: string): boolean =>
@@ -18,7 +20,7 @@ const hasCopyElsewhere = (view: View, record: VolumeRecord, nodeId: string): boo
   );
 
 /** The names of the follow and pinned volumes whose data no other node can reach. */
-export function heldBy(view: View, nodeId: string): readonly string[] {
+function heldVolumes(view: View, nodeId: string): readonly string[] {
   if (nodesOfMachine(view, nodeId).length > 1) return [];
   return (
     volumeRecords
@@ -35,13 +37,37 @@ export function heldBy(view: View, nodeId: string): readonly string[] {
   );
 }
 
+/** Without their node, the services would start with the files as they were sent. */
+function heldFiles(view: View, nodeId: string): readonly string[] {
+  const ties = [...view.services.all()]
+    .flatMap(({ spec }) => fileTiesOf(view, spec))
+    .filter(({ copy }) => copy.nodeId === nodeId);
+  return [...new Set(ties.map(({ file, copy }) => printable(`${file.name} (at ${copy.path})`)))];
+}
+
+/** Only the entry of a file has a slash. */
+export const heldBy = (view: View, nodeId: string): readonly string[] => [
+  ...heldVolumes(view, nodeId),
+  ...heldFiles(view, nodeId),
+];
+
+const volumesText = (names: readonly string[]): string =>
+  `it has the only copy of ${names.length === 1 ? 'volume' : 'volumes'} ${names.join(', ')}. ` +
+  'Move the data with "skein node drain", or copy it and run "skein volume adopt", ' +
+  'delete it with "skein volume rm", or use --force';
+
+const filesText = (names: readonly string[]): string =>
+  `it has the only copy of what containers wrote to ${names.join(', ')}. Copy each file into the project under a ` +
+  'new name, mount that, and deploy, or use --force to start with the file as it was sent';
+
 /** The cause and the fix, for the error of a command that would take the node out of the cluster. */
 export function heldText(names: readonly string[]): string {
-  const volumes = `${names.length === 1 ? 'volume' : 'volumes'} ${names.join(', ')}`;
-  return (
-    `it has the only copy of ${volumes}. Move the data with "skein node drain", or copy it and run "skein volume adopt", ` +
-    'delete it with "skein volume rm", or use --force'
+  const { volumes, files } = Object.groupBy(names, (name) =>
+    name.includes('/') ? 'files' : 'volumes',
   );
+  return [volumes && volumesText(volumes), files && filesText(files)]
+    .filter(Boolean)
+    .join('. Also, ');
 }
 
 /** Before a node is removed: its records go to another node on the same Docker Engine, if there is one. */
