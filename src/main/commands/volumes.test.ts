@@ -1,6 +1,7 @@
 /** `skein volume`, and what other commands report about volumes. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
+import { MOUNTS_PLUGIN } from '../../shared/model/data/mount-labels.ts';
 import { Node } from '../../shared/wire/gen/objects.ts';
 import { ManagerFeatures } from '../../shared/wire/gen/operations.ts';
 import { NodeStatusState } from '../../shared/wire/gen/types.ts';
@@ -99,6 +100,20 @@ describe('volume commands', () => {
     assert.deepEqual(await lines('complete', '--', 'volume', 'adopt', '--yes', 'twin@m1', 'w'), [
       'w1',
     ]);
+  });
+
+  test('[VAPI3] adopt refuses a node that is down, or that is not yet known to be', async () => {
+    const engine = { plugins: [{ type: MOUNTS_PLUGIN, name: 'paths' }] };
+    const description = { hostname: 'silent', engine };
+    await socket.store.update((tx) =>
+      tx.nodes.create(Node.create({ id: 'silent', description, status: ready })),
+    );
+    await addRecord('serving', 'serving');
+    for (const data of ['serving', '/srv/db']) {
+      await fails('volume:adopt', ['--yes', data, 'w1'], /on node w1: the node is down/);
+      await fails('volume:adopt', ['--yes', data, 'silent'], /the node is not connected/);
+    }
+    await socket.store.update((tx) => tx.nodes.remove('silent'));
   });
 
   test('[VAPI6] adopt takes the host name of a node that has joined again', async () => {

@@ -99,7 +99,7 @@ function volumeServices(
     nodes: inventory ?? nodes,
     reports: NO_REPORTS,
   });
-  return [volumes, consequences, nodes.implementation, mountsService(store, realEnv)];
+  return [volumes, consequences, nodes.implementation, mountsService(store, realEnv, nodes)];
 }
 
 export async function openControlSocket(

@@ -320,7 +320,10 @@ export class ManagerComponents {
       new StoredLogs({ store, links: this.links, clusterId, nowMs: env.nowMs, hasLostAccess, log }),
       { name: 'control API', services: this.#control() },
       this.usage,
-      { name: 'volumes API', services: [volumes, consequences, mountsService(store, env)] },
+      {
+        name: 'volumes API',
+        services: [volumes, consequences, mountsService(store, env, this.#nodeVolumes)],
+      },
       { name: 'task access', services: [taskAccess({ store, links: this.links, hasLostAccess })] },
       { name: 'tokens', services: [tokensService({ store, nowMs: env.nowMs })] },
       new SshKeys({ ...this.#context, nowMs: env.nowMs }),

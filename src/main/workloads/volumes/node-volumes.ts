@@ -27,7 +27,10 @@ import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import { VolumeStorage } from '../../../shared/wire/gen/volume_records.ts';
 import type { StorageOf, VolumeHolder, VolumeInventory } from './inventory.ts';
 import { believeMarkers, isGone } from './markers.ts';
-import { volumeRecords } from './stored.ts';
+import { failedPrecondition } from '../../../shared/rpc/refusals.ts';
+import { nodesOfMachine } from './machines.ts';
+import { isUp } from './moves/wishes.ts';
+import { placeOf, volumeRecords } from './stored.ts';
 import { noteReport } from './unconfirmed.ts';
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
 import { REPORTED_CONTAINERS_MAX } from '../../../shared/stack/foreign-data.ts';
@@ -184,6 +187,23 @@ export class NodeVolumes implements VolumeInventory {
     if (node?.status.state === NodeStatusState.DOWN) return 'the node is down';
     const { error, changes } = await this.#order(nodeId, { archive });
     return error || (changes ?? SentChanges.create());
+  }
+
+  /**
+   * A host that has just failed is not yet marked as down, so the node is asked.
+   * @throws RpcError unless a node on this host can take the tasks that an adoption stops elsewhere
+   */
+  async requireAdopter(nodeId: string, data: string): Promise<void> {
+    const machine = this.#store.view((view) => nodesOfMachine(view, nodeId));
+    const node = machine.find(isUp) ?? machine[0];
+    if (node === undefined) return;
+    const { hostname } = placeOf(node);
+    let cause = isUp(node) ? '' : 'the node is down';
+    if (cause === '' && isAsked(node)) cause = (await this.#order(node.id, { paths: ['/'] })).error;
+    if (cause === '') return;
+    throw failedPrecondition(
+      `cannot adopt ${data} on node ${hostname}: ${cause}. Run the command again when it is back`,
+    );
   }
 
   async #examine(paths: readonly string[]): Promise<PathFindings> {

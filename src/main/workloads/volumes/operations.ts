@@ -31,7 +31,7 @@ import type { TaskRow, View } from '../../cluster/store/view.ts';
 import { isSameMachine, nodesOfMachine } from './machines.ts';
 import { placedTasks, type ServiceMount, serviceMounts, taskMounts } from './mounts.ts';
 import { standbyDirectories, withLastCopyKept } from './moves/transitions.ts';
-import { isLost, isUp } from './moves/wishes.ts';
+import { isLost } from './moves/wishes.ts';
 import { discard } from './moves/write.ts';
 import {
   placeOf,
@@ -43,7 +43,7 @@ import {
   ownSettingsOf,
   volumeNamed,
 } from './stored.ts';
-import { attachAgain, detachedRecordOf } from './node-data/attach.ts';
+import { attachAgain } from './node-data/attach.ts';
 import { dropUnusedStackPolicy } from './stack-policies.ts';
 
 const refused = (text: string): RpcError => new RpcError(Code.FAILED_PRECONDITION, text);
@@ -210,12 +210,6 @@ export function adopt(tx: Transaction, recordId: string, nodeId: string, nowMs: 
     throw refused(
       `cannot adopt volume ${name} on node ${hostname}: the volume of that name there holds the data ` +
         `of ${usersOf(other.value).join(', ') || 'another service'}. Choose another node`,
-    );
-  }
-  // The slot would leave the volume again at once (ANON9).
-  if (detachedRecordOf(tx, name) !== undefined && !nodesOfMachine(tx, nodeId).some(isUp)) {
-    throw refused(
-      `cannot adopt volume ${name} on node ${hostnameOf(tx, nodeId)}: the node is down. Run the command again when it is back`,
     );
   }
   const moved = rehomed(givenUp(tx, record), placeOf(node), nowMs);

@@ -240,14 +240,15 @@ async function changeSettings(
   return { changed, previous };
 }
 
-function adoptOnNode(
+async function adoptOnNode(
   { store, env, nodes }: VolumesContext,
   request: AdoptVolumeRequest,
 ): Promise<void> {
   const id = required(request.id, 'the volume ID');
   const nodeId = required(request.nodeId, 'the node ID');
-  return store.update((tx) => {
-    const name = volumeRecords.get(tx, id)?.value.name;
+  const name = store.view((view) => volumeRecords.get(view, id))?.value.name;
+  if (name !== undefined) await nodes.requireAdopter(nodeId, `volume ${name}`);
+  await store.update((tx) => {
     const node = tx.nodes.get(nodeId);
     if (name !== undefined && node !== undefined && nodes.lacks(nodeId, name)) {
       throw failedPrecondition(

@@ -98,7 +98,7 @@ function firstRecord(view: View, row: TaskRow, name: string, nowMs: number): Vol
   });
 }
 
-export const detachedRecordOf = (view: View, volume: string): Stored<AnonymousRecord> | undefined =>
+const detachedRecordOf = (view: View, volume: string): Stored<AnonymousRecord> | undefined =>
   anonymousRecords.all(view).find(({ value }) => value.volume === volume && value.isDetached);
 
 /**
