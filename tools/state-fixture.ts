@@ -29,6 +29,15 @@ import { Undo } from '../test/support/undo.ts';
 import { until } from '../test/support/until.ts';
 import { WAIT_MS } from '../test/support/hosts.ts';
 import { startKnot } from '../test/support/knot.ts';
+import {
+  addCarriedArchive,
+  addDataToLose,
+  addImageVolume,
+  addRemovedFile,
+  recoverLostData,
+} from './state-fixture/data.ts';
+import { assertHasExpected } from './state-fixture/expected.ts';
+import { addOpenChecks, addServerAndClient } from './state-fixture/releases.ts';
 
 const ROOT = join(import.meta.dirname, '..');
 
@@ -312,6 +321,10 @@ async function writeHost(undo: Undo, entry: string): Promise<Written> {
   const a = await StoredHost.start(undo, network, 'a', { flags: ['manager'], entry });
   await restoreItself(a);
   await addSentFiles(a);
+  await addCarriedArchive(a);
+  await addRemovedFile(a);
+  await addImageVolume(a);
+  await addServerAndClient(a);
   const joins = [
     `--join-addr=${a.namespace.address}:2377`,
     `--join-token=${await a.sh('skein cluster token -q worker')}`,
@@ -319,7 +332,9 @@ async function writeHost(undo: Undo, entry: string): Promise<Written> {
   const b = await StoredHost.start(undo, network, 'b', { flags: ['worker', ...joins], entry });
   await a.until(`skein node ls | grep ' b .*ready'`);
   const c = await StoredHost.start(undo, network, 'c', { flags: ['worker', ...joins], entry });
+  const lostVolume = await addDataToLose(a);
   await turnOnFailover(a, c);
+  await recoverLostData(a, lostVolume);
   await addLeases(a);
   const token = await addSettings(a, undo);
   await using running = new AsyncDisposableStack();
@@ -339,6 +354,7 @@ async function writeHost(undo: Undo, entry: string): Promise<Written> {
   await addVolumes(a, b);
   await a.until('skein exec rescued -- test -e /data/row');
   await addUpdates(a);
+  await addOpenChecks(a);
   await a.until(`skein dns ls | grep '192.0.2.1.*ok'`);
   await a.sh(
     `curl -sS --noproxy '*' -H 'Host: shop.localhost' http://${a.namespace.address}/logged`,
@@ -347,6 +363,7 @@ async function writeHost(undo: Undo, entry: string): Promise<Written> {
   const ownRoot = readFileSync(join(HOME, 'own.pem'), 'utf8');
   const recorded: Recorded = { rows: await a.rows(), writtenAtMs: Date.now(), token, ownRoot };
   await a.sh(`skein cluster backup ${FILES.backup}`);
+  assertHasExpected(join(HOME, FILES.backup));
   assert.equal((await a.daemon.stop()).code, 0);
   await a.engine.stop();
   const stackFiles = ['compose.yaml', 'payload', 'staff', 'sent', 'created'];

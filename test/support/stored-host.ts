@@ -175,8 +175,8 @@ export class StoredHost {
     return stdout.trim();
   }
 
-  /** Deploys the project in `HOME/sent` as from a laptop, with a stand-in for ssh. Returns both outputs. */
-  deploySent(): Promise<string> {
+  /** Deploys the project in `HOME/STACK` as from a laptop, with a stand-in for ssh. Returns both outputs. */
+  deploySent(stack = 'sent'): Promise<string> {
     const scripts = {
       ssh: 'case $1 in -G|-O) exit;; esac; for last; do :; done; exec sh -c "$last"',
       skein: `exec env ${this.#command.map((word) => `'${word}'`).join(' ')} "$@"`,
@@ -186,7 +186,7 @@ export class StoredHost {
       writeFileSync(join(HOME, 'bin', name), `#!/bin/sh\n${line}\n`, { mode: 0o755 });
     return this.sh(`PATH=${HOME}/bin:$PATH
       skein stack deploy --socket ssh://root@a.invalid${HOME}/a/control.sock --resolve-image never \\
-        -c sent/compose.yaml sent >sent.log 2>&1 || { cat sent.log; exit 1; }
+        -c ${stack}/compose.yaml ${stack} >sent.log 2>&1 || { cat sent.log; exit 1; }
       cat sent.log`);
   }
 

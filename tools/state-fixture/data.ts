@@ -1,0 +1,114 @@
+/** What sent files and anonymous volumes store after a removal, a lost host, or a deploy from another checkout. */
+import assert from 'node:assert/strict';
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { serviceMountsRecords } from '../../src/main/workloads/volumes/node-data/stored.ts';
+import { volumeRecords } from '../../src/main/workloads/volumes/stored.ts';
+import { HOME, type StoredHost } from '../../test/support/stored-host.ts';
+import { expectStored, untilStored } from './expected.ts';
+
+const BUILT_STACK = `
+x-skein: { expendable: true }
+services:
+  web: { image: busybox, command: [sleep, '9999'], stop_grace_period: 1s, volumes: ['./app:/app'] }
+`;
+
+const REMOVED_STACK = `
+services:
+  web: { image: busybox, command: [sleep, '9999'], stop_grace_period: 1s, volumes: ['./acme.json:/acme.json'] }
+`;
+
+const DECLARED_STACK = `
+services:
+  db: { image: 'declares:1', command: [sh, -c, 'echo written >/declared/row; exec sleep 9999'], stop_grace_period: 1s }
+`;
+
+const LOST_STACK = `
+x-task: &task
+  image: busybox
+  command: [sh, -c, 'echo written >/anonymous/row; exec sleep 9999']
+  stop_grace_period: 1s
+  deploy: { placement: { constraints: ['node.hostname!=b'] } }
+services:
+  web: { <<: *task, command: [sleep, '9999'], volumes: ['./conf:/conf'] }
+  left: { <<: *task, volumes: [/anonymous] }
+  adopted: { <<: *task, volumes: [/anonymous] }
+`;
+
+function writeProject(stack: string, files: Readonly<Record<string, string>>): void {
+  for (const [name, text] of Object.entries(files)) {
+    const path = join(HOME, stack, name);
+    mkdirSync(dirname(path), { recursive: true });
+    writeFileSync(path, text);
+  }
+}
+
+/** The second deploy lacks the ignored build. `a` must be the only node. */
+export async function addCarriedArchive(a: StoredHost): Promise<void> {
+  writeProject('built', {
+    'compose.yaml': BUILT_STACK,
+    '.gitignore': 'dist\n',
+    'app/page': 'first\n',
+    'app/dist/bundle': 'built\n',
+  });
+  await a.sh('git init -q --template= built');
+  await a.deploySent('built');
+  await a.sh('rm -r built/app/dist; echo second >built/app/page');
+  await a.deploySent('built');
+  await expectStored(a, 'a carried archive', 'an expendable stack');
+}
+
+/** `a` must be the only node. */
+export async function addRemovedFile(a: StoredHost): Promise<void> {
+  writeProject('removed', { 'compose.yaml': REMOVED_STACK, 'acme.json': '{}' });
+  await a.deploySent('removed');
+  await a.sh(`skein exec removed_web -- sh -c 'echo written >/acme.json'`);
+  await untilStored(a, 'the write', ({ resources }) =>
+    serviceMountsRecords
+      .among(resources)
+      .some(({ changedFiles }) => changedFiles.some(({ key }) => key.startsWith('removed:'))),
+  );
+  await a.sh('skein stack rm removed');
+  await expectStored(a, "a removed service's file");
+}
+
+/** The service is stopped, because a fixture does not have the engine's images. `a` must be the only node. */
+export async function addImageVolume(a: StoredHost): Promise<void> {
+  await a.engine.docker('create', '--name=declares', 'busybox', 'true');
+  await a.engine.docker('commit', '--change=VOLUME /declared', 'declares', 'declares:1');
+  await a.engine.docker('rm', 'declares');
+  writeProject('declared', { 'compose.yaml': DECLARED_STACK });
+  await a.sh('skein stack deploy --resolve-image never -c declared/compose.yaml declared');
+  await expectStored(a, "an image's written volume");
+  await a.sh('skein service stop declared_db');
+}
+
+/** Gives `c` a directory with only sent files, and two anonymous volumes. Resolves with the name of the one to adopt. */
+export async function addDataToLose(a: StoredHost): Promise<string> {
+  writeProject('lost', { 'compose.yaml': LOST_STACK, 'conf/site': 'unchanged\n' });
+  await a.until(`skein node ls | grep ' c .*ready'`);
+  await a.sh('skein node update --availability pause a');
+  await a.deploySent('lost');
+  await a.sh('skein node update --availability active a');
+  const stored = await untilStored(a, 'three volumes on c', ({ resources }) => {
+    const records = volumeRecords.among(resources).filter(({ home }) => home?.hostname === 'c');
+    return records.length === 3 && records.some(({ hasOnlySentFiles }) => hasOnlySentFiles);
+  });
+  const records = volumeRecords.among(stored.resources);
+  return records.find(({ users }) => users[0]?.service === 'lost_adopted')?.name ?? assert.fail();
+}
+
+/** Once `c` is removed, its services start on `a`. One of them then adopts a volume that was created there by hand. */
+export async function recoverLostData(a: StoredHost, volume: string): Promise<void> {
+  for (const service of ['lost_web', 'lost_left', 'lost_adopted'])
+    await a.until(`skein exec ${service} -- true`);
+  await a.engine.docker('volume', 'create', volume);
+  await a.until(`skein volume adopt --yes ${volume} a`);
+  await a.until(`test -e a/data/volumes/${volume}/_data/row`);
+  await expectStored(
+    a,
+    'a refilled volume',
+    'an anonymous volume that was left',
+    'an interim task',
+  );
+}

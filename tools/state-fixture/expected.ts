@@ -1,0 +1,101 @@
+/** Stored data that no command prints, and how to find it in a cluster's backup. */
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import { BackupFile } from '../../src/main/cluster/backup/backup-file.ts';
+import { anonymousRecords } from '../../src/main/workloads/volumes/node-data/kept-volumes.ts';
+import { serviceMountsRecords } from '../../src/main/workloads/volumes/node-data/stored.ts';
+import { volumePolicies, volumeRecords } from '../../src/main/workloads/volumes/stored.ts';
+import { unpackArchive } from '../../src/shared/host/file-archive.ts';
+import { archivesOf } from '../../src/shared/model/data/sent-archives.ts';
+import { containerOf } from '../../src/shared/spec/edit.ts';
+import { StoredCheck, StoredRelease } from '../../src/shared/wire/gen/releases.ts';
+import { StoreSnapshot } from '../../src/shared/wire/gen/snapshot.ts';
+import type { Codec } from '../../src/shared/wire/runtime.ts';
+import { WAIT_MS } from '../../test/support/hosts.ts';
+import { HOME, type StoredHost } from '../../test/support/stored-host.ts';
+import { until } from '../../test/support/until.ts';
+
+type Test = (stored: StoreSnapshot) => boolean;
+
+function snapshotIn(backup: string): StoreSnapshot {
+  using file = new BackupFile(backup);
+  return StoreSnapshot.decode(
+    Buffer.concat(Array.from(file.pieces(), (piece) => Buffer.from(piece))),
+  );
+}
+
+const internalSecrets = <T>({ secrets }: StoreSnapshot, kind: string, codec: Codec<T>): T[] =>
+  secrets
+    .filter(({ spec }) => spec.annotations.name.startsWith(`com.skein.${kind}/`))
+    .map(({ spec }) => codec.decode(spec.data));
+
+const openChecks = (stored: StoreSnapshot) =>
+  internalSecrets(stored, 'release-check', StoredCheck).flatMap(({ check, hasPassed }) =>
+    hasPassed ? [] : check,
+  );
+
+const taskLabel =
+  (name: string): Test =>
+  ({ tasks }) =>
+    tasks.some(({ annotations }) => `com.skein.${name}` in annotations.labels);
+
+function hasCarriedArchive({ services, secrets }: StoreSnapshot): boolean {
+  const data = new Map(secrets.map(({ id, spec }) => [id, spec.data]));
+  return services
+    .flatMap(({ spec }) => Array.from(archivesOf(containerOf(spec)).values()))
+    .map((parts) => Buffer.concat(parts.map(({ secretId }) => data.get(secretId) ?? assert.fail())))
+    .some((archive) => (unpackArchive(archive)[0]?.about?.carried.length ?? 0) > 0);
+}
+
+const EXPECTED = {
+  'a refilled volume': ({ resources }) =>
+    volumeRecords
+      .among(resources)
+      .some(({ refilledAt, home }) => refilledAt !== undefined && home?.hostname === 'a'),
+  'an anonymous volume that was left': ({ resources }) =>
+    anonymousRecords.among(resources).some(({ leftAt }) => leftAt !== undefined),
+  "an image's written volume": ({ resources }) =>
+    serviceMountsRecords.among(resources).some((each) => each.writtenImageVolumes.length > 0),
+  "a removed service's file": ({ resources, services }) =>
+    serviceMountsRecords
+      .among(resources)
+      .filter(({ serviceId }) => services.every(({ id }) => id !== serviceId))
+      .some(({ changedFiles }) => changedFiles.some(({ key }) => key !== '')),
+  'an expendable stack': ({ resources }) =>
+    volumePolicies.among(resources).some(({ coverage }) => coverage?.expendable === true),
+  'a carried archive': hasCarriedArchive,
+  'a peer': ({ services }) =>
+    services.some(({ spec }) => 'com.skein.peer' in spec.annotations.labels),
+  'an interim task': taskLabel('interim'),
+  'an exit while waiting': taskLabel('exited-waiting'),
+  "a predecessor's ports": taskLabel('succession.ports'),
+  "a predecessor's protocol": taskLabel('succession.http'),
+  "a predecessor's clients": taskLabel('succession.required'),
+  'a retired service': (stored) => openChecks(stored).some(({ retired }) => retired.length > 0),
+  'a failing service': (stored) => openChecks(stored).some(({ failing }) => failing.length > 0),
+  'a continued check': (stored) => openChecks(stored).some(({ continues }) => continues),
+  'an unattended release': (stored) =>
+    internalSecrets(stored, 'release', StoredRelease).some(({ unattended }) => unattended),
+} satisfies Record<string, Test>;
+
+/** Resolves with the first state of the cluster that passes the test. */
+export const untilStored = (host: StoredHost, what: string, test: Test): Promise<StoreSnapshot> =>
+  until(`the cluster has stored ${what}`, WAIT_MS, async () => {
+    await host.sh('rm -f now.backup; skein cluster backup now.backup');
+    const stored = snapshotIn(join(HOME, 'now.backup'));
+    return test(stored) && stored;
+  });
+
+export async function expectStored(
+  host: StoredHost,
+  ...names: readonly (keyof typeof EXPECTED)[]
+): Promise<void> {
+  for (const name of names) await untilStored(host, name, EXPECTED[name]);
+}
+
+/** A later step may have ended what an earlier one had stored. */
+export function assertHasExpected(backup: string): void {
+  const stored = snapshotIn(backup);
+  const missing = Object.entries(EXPECTED).flatMap(([name, test]) => (test(stored) ? [] : name));
+  assert.deepEqual(missing, []);
+}

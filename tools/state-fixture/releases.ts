@@ -1,0 +1,79 @@
+/** What the leader stores while it judges releases and replaces tasks. */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { TaskState } from '../../src/shared/wire/gen/types.ts';
+import { HOME, type StoredHost } from '../../test/support/stored-host.ts';
+import { expectStored, untilStored } from './expected.ts';
+
+const DEPLOY = 'skein stack deploy --resolve-image never';
+
+const PEERS_STACK = `
+services:
+  server:
+    image: busybox
+    command: [sh, -c, 'echo $RELEASE >/tmp/index.html; exec httpd -f -h /tmp']
+    stop_grace_period: 1s
+    deploy: { labels: { com.skein.peer: 'true' }, placement: { constraints: [node.hostname==a] } }
+  client:
+    image: busybox
+    command: [sh, -c, 'exec 2>/dev/null; mkdir /data/once && exit 1; while sleep 1; do wget -qO /data/page http://server; done']
+    restart: always
+    stop_grace_period: 1s
+    depends_on: [server]
+    volumes: ['data:/data']
+volumes: { data: {} }
+`;
+
+const BEFORE_PRUNING = `
+services:
+  old: { image: busybox, deploy: { replicas: 0 } }
+  web: { image: busybox, depends_on: [old], deploy: { replicas: 0 } }
+  stuck: { image: busybox, deploy: { replicas: 0, placement: { constraints: [node.labels.absent==true] } } }
+`;
+
+const AFTER_PRUNING = `
+services:
+  web: { image: busybox, deploy: { replicas: 1, placement: { constraints: [node.labels.absent==true] } } }
+  stuck: { image: busybox, deploy: { replicas: 1, placement: { constraints: [node.labels.absent==true] } } }
+`;
+
+const WAITING_STACK = `
+services:
+  web: { image: busybox, deploy: { replicas: $REPLICAS, placement: { constraints: [node.labels.absent==true] } } }
+`;
+
+/** A client that exits once while its server starts, and an update of that server while it is in use. `a` must be the only node. */
+export async function addServerAndClient(a: StoredHost): Promise<void> {
+  writeFileSync(join(HOME, 'peers.yaml'), PEERS_STACK);
+  await a.sh(`export RELEASE=1; ${DEPLOY} -c peers.yaml peers`);
+  await expectStored(a, 'a peer', 'an exit while waiting');
+  await a.until('skein exec peers_client -- grep 1 /data/page');
+  await a.sh(`export RELEASE=2; ${DEPLOY} -c peers.yaml peers`);
+  await expectStored(
+    a,
+    "a predecessor's ports",
+    "a predecessor's protocol",
+    "a predecessor's clients",
+  );
+}
+
+/** Two checks that stay open, because their tasks have no node, and a release that the leader has ended. */
+export async function addOpenChecks(a: StoredHost): Promise<void> {
+  const files = { before: BEFORE_PRUNING, after: AFTER_PRUNING, waiting: WAITING_STACK };
+  for (const [name, text] of Object.entries(files)) writeFileSync(join(HOME, `${name}.yaml`), text);
+  const detached = `${DEPLOY} --detach --timeout 0`;
+  await a.sh(`${DEPLOY} -c before.yaml pruned; skein service scale --detach pruned_stuck=1`);
+  await untilStored(a, 'a task without a node', ({ tasks }) =>
+    tasks
+      .filter(({ serviceAnnotations }) => serviceAnnotations.name === 'pruned_stuck')
+      .some(({ status }) => status.state === TaskState.PENDING && status.err !== ''),
+  );
+  await a.sh(`${detached} --prune -c after.yaml pruned`);
+  await expectStored(a, 'a retired service', 'a failing service');
+  await a.sh(`export REPLICAS=0; ${detached} -c waiting.yaml continued`);
+  await expectStored(a, 'an unattended release');
+  await a.sh(
+    `export REPLICAS; for REPLICAS in 1 2; do ${detached} -c waiting.yaml continued; done`,
+  );
+  await expectStored(a, 'a continued check');
+}
