@@ -96,6 +96,9 @@ async function startShell(script: string, caller: WithAccess = cluster) {
 
 const at = (path: string): string => join(directory, path);
 
+const sendArchive = (input: Buffer): Promise<void> =>
+  writeArchive(cluster, { taskId, path: directory }, Readable.from([input]));
+
 const label = async (labels: Record<string, string>): Promise<void> => {
   const { id: serviceId, meta, spec } = await findService(cluster.control, 'web');
   const annotations = { ...spec.annotations, labels };
@@ -235,10 +238,8 @@ test('access to a task', async (t) => {
 
   await t.test('[ACC10] an archive on standard input needs its end marker', async () => {
     const archive = await tar([{ kind: 'directory', path: 'piped', mode: 0o755 }]);
-    const send = (input: Buffer) =>
-      writeArchive(cluster, { taskId, path: directory }, Readable.from([input]));
-    await send(archive);
-    await assert.rejects(send(archive.subarray(0, 512)), /cut off/);
+    await sendArchive(archive);
+    await assert.rejects(sendArchive(archive.subarray(0, 512)), /cut off/);
   });
 
   await t.test(
