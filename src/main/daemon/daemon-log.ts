@@ -1,14 +1,12 @@
 /** What a node says while it runs: JSON lines for programs, sentences on a terminal. */
 import { type DestinationStream, type Logger, pino } from 'pino';
+import { isRecord } from '../../shared/kit/is-record.ts';
 import { RpcError } from '../../shared/rpc/errors.ts';
 import { singleLine } from '../cli/terminal/terminal-text.ts';
 import { paint, type Terminal } from '../cli/terminal/terminal.ts';
 
 const COLORS = { warn: 'yellow', error: 'red', fatal: 'red' } as const;
 const isColored = (level: string): level is keyof typeof COLORS => Object.hasOwn(COLORS, level);
-
-const isRecord = (value: unknown): value is Readonly<Record<string, unknown>> =>
-  typeof value === 'object' && value !== null;
 
 /** `connect ECONNREFUSED` of an error, whatever else there is as it stands in JSON. */
 function textOf(value: unknown): string {

@@ -5,6 +5,7 @@
  */
 import { createHash } from 'node:crypto';
 import { constants, createZstdDecompress, zstdCompressSync, zstdDecompressSync } from 'node:zlib';
+import { isRecord } from '../kit/is-record.ts';
 import { ARCHIVE_LIMITS, type Owner, STATE_DIRECTORY } from '../model/data/sent-archives.ts';
 
 /** An earlier archive that follows this one, and supplies the entries of these ignored paths. */
@@ -106,14 +107,13 @@ const isKind = (value: unknown): value is ArchiveEntry['kind'] =>
 
 type Fields = Readonly<Record<string, unknown>>;
 
-const isFields = (value: unknown): value is Fields => typeof value === 'object' && value !== null;
 const listOf = (value: unknown): readonly unknown[] => (Array.isArray(value) ? value : []);
 const countOf = (value: unknown): number => (isCount(value) ? value : 0);
 
 const parseAbout = ({ spared, carried, bytes, lacksGit, packedMs }: Fields): About => ({
   spared: listOf(spared).filter(isArchivePath),
   carried: listOf(carried)
-    .filter(isFields)
+    .filter(isRecord)
     .slice(0, CARRIED_MAX)
     .map((each) => ({
       paths: listOf(each['paths']).filter(isArchivePath),
@@ -176,7 +176,7 @@ function parseList(line: string, bytesMax: number): readonly Listed[] {
       mode: mode & modeBitsOf(kind),
       ...(isCount(gid) && { owner: { ...(isCount(uid) && { uid }), gid } }),
       ...(isArchivePath(ignoredAs) && { ignoredAs }),
-      ...(isFields(about) && { about: parseAbout(about) }),
+      ...(isRecord(about) && { about: parseAbout(about) }),
     };
     return { entry, size };
   });

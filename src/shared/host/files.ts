@@ -1,4 +1,5 @@
 /** Reads of files that may be missing, and writes that survive a crash or a power failure. */
+import { readFileSync } from 'node:fs';
 import { type FileHandle, link, open, opendir, readFile, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { codeOf } from '../kit/why.ts';
@@ -12,6 +13,16 @@ export const ifExists = <T>(read: Promise<T>): Promise<T | undefined> =>
 
 export const readText = (path: string): Promise<string | undefined> =>
   ifExists(readFile(path, 'utf8'));
+
+/** For files of /proc and /sys. */
+export function readKernelFile(path: string): string | undefined {
+  try {
+    return readFileSync(path, 'utf8');
+  } catch {
+    // The process or group has ended, or is not visible to this user.
+    return undefined;
+  }
+}
 
 /** Also true if the directory does not exist. */
 export async function isEmpty(path: string): Promise<boolean> {

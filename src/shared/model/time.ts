@@ -56,3 +56,6 @@ export function durationText({ seconds, nanos }: Duration): string {
 /** Nanoseconds since 1970. */
 export const nanosOf = ({ seconds, nanos }: Timestamp): bigint =>
   BigInt(seconds) * 1_000_000_000n + BigInt(nanos);
+
+/** ISO 8601, to the second. Rounded down, so that a copy has everything before its stated time. */
+export const secondText = (ms: number): string => new Date(ms).toISOString().replace(/\.\d+/, '');

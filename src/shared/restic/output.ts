@@ -1,9 +1,7 @@
 /** Reads what restic prints. Versions differ: 0.14 exits with 1 for every failure, and newer ones write errors as JSON. */
+import { isRecord } from '../kit/is-record.ts';
 
 export type JsonObject = Readonly<Record<string, unknown>>;
-
-export const isObject = (value: unknown): value is JsonObject =>
-  typeof value === 'object' && value !== null;
 
 /** Undefined for a line that is not JSON, which restic also prints with --json. */
 export function jsonOf(line: string): unknown {
@@ -43,9 +41,9 @@ export type Message = {
 /** The messages in a line of standard error. */
 export function messagesOf(line: string): readonly Message[] {
   const json = line.startsWith('{') ? jsonOf(line) : undefined;
-  if (!isObject(json)) return line.trim() === '' ? [] : [{ text: line.trim() }];
+  if (!isRecord(json)) return line.trim() === '' ? [] : [{ text: line.trim() }];
   const { error } = json;
-  if (!isObject(error)) return textIn(json, 'message').split('\n').flatMap(messagesOf);
+  if (!isRecord(error)) return textIn(json, 'message').split('\n').flatMap(messagesOf);
   // The scan only estimates the backup's size.
   if (json['during'] === 'scan') return [];
   const errno = numberIn(error, 'Err');

@@ -1,5 +1,6 @@
 /** One restic repository, with restic 0.14 or newer. Secrets reach restic through its environment. */
 import { runByLines } from '../host/run.ts';
+import { isRecord } from '../kit/is-record.ts';
 import { whyOf } from '../kit/why.ts';
 import {
   EMPTY_VOLUME_HOST,
@@ -15,7 +16,6 @@ import type { VolumeRetention } from '../wire/gen/volume_records.ts';
 import {
   errorOf,
   hasFailure,
-  isObject,
   isUnreadSnapshot,
   jsonOf,
   type Message,
@@ -135,7 +135,7 @@ export class Repository {
   async id(): Promise<string | undefined> {
     try {
       const config = await this.#json(['cat', 'config', '--no-lock'], SHORT);
-      return isObject(config) ? textIn(config, 'id') : undefined;
+      return isRecord(config) ? textIn(config, 'id') : undefined;
     } catch (error) {
       if (hasFailure(error, 'no-repository')) return undefined;
       throw error;
@@ -162,7 +162,7 @@ export class Repository {
       onUnread(error);
     }
     const all = (Array.isArray(list) ? list : [])
-      .filter(isObject)
+      .filter(isRecord)
       .map((each) => ({
         id: shortBackupId(textIn(each, 'id')),
         timeMs: Date.parse(textIn(each, 'time')),
@@ -179,7 +179,7 @@ export class Repository {
   async #size(id: string, mode = 'restore-size'): Promise<number> {
     const stats = await this.#json(['stats', '--json', '--no-lock', `--mode=${mode}`, id], LONG);
     // Restic only warns of an unknown snapshot.
-    if (isObject(stats) && numberIn(stats, 'total_file_count') > 0)
+    if (isRecord(stats) && numberIn(stats, 'total_file_count') > 0)
       return numberIn(stats, 'total_size');
     throw new ResticError('other', `the repository has no backup ${id}`);
   }
@@ -209,7 +209,7 @@ export class Repository {
     let done = 0;
     const onOutput = (line: string, progressed: () => void): void => {
       const json = jsonOf(line);
-      if (!isObject(json)) return;
+      if (!isRecord(json)) return;
       if (json['message_type'] === 'summary') {
         summary.id = shortBackupId(textIn(json, 'snapshot_id'));
         summary.bytes = numberIn(json, 'total_bytes_processed');
@@ -259,7 +259,7 @@ export class Repository {
     // A full target refuses the marker, but allows the removal.
     const [marker] = await Promise.allSettled([marking]);
     await this.remove(id);
-    if (marker.status === 'fulfilled' && isObject(marker.value))
+    if (marker.status === 'fulfilled' && isRecord(marker.value))
       await this.remove(textIn(marker.value, 'snapshot_id'));
   }
 
@@ -315,7 +315,7 @@ export class Repository {
     let printsProgress = false;
     const onOutput = (line: string): void => {
       const json = jsonOf(line);
-      if (!isObject(json)) return;
+      if (!isRecord(json)) return;
       printsProgress = true;
       onBytes?.(numberIn(json, 'bytes_restored'));
     };

@@ -2,6 +2,7 @@
  * Messages of the wire as plain JSON values, by their descriptor: enums as lower-case words, times as
  * ISO 8601, spans as `1m30s`, bytes as their text or as base64, counts as numbers.
  */
+import { isRecord } from '../kit/is-record.ts';
 import { ENUMS, type FieldRow, MESSAGES } from '../wire/gen/descriptor.ts';
 import { millisOf } from '../model/time.ts';
 import type { Codec } from '../wire/runtime.ts';
@@ -15,9 +16,6 @@ export type Json =
   | string
   | readonly Json[]
   | { readonly [key: string]: Json };
-
-const isRecord = (value: unknown): value is Readonly<Record<string, unknown>> =>
-  typeof value === 'object' && value !== null;
 
 /** `ON_FAILURE` as `on-failure`. */
 export const enumWord = (name: string): string => name.toLowerCase().replaceAll('_', '-');

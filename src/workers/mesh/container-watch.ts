@@ -1,5 +1,6 @@
 /** Notices without the daemon or Docker that a task's container has ended, so that its address is free (AWAY5). */
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
+import { readKernelFile } from '../../shared/host/files.ts';
 import type { TaskAddress } from '../../shared/lanes/edge.ts';
 
 /** Docker has to remove one container's network and start another before the address answers again. */
@@ -14,13 +15,7 @@ type Watched = {
 };
 
 /** Empty if the process or cgroup is gone. */
-function read(path: string): string {
-  try {
-    return readFileSync(path, 'utf8');
-  } catch {
-    return '';
-  }
-}
+const read = (path: string): string => readKernelFile(path) ?? '';
 
 export class ContainerWatch {
   readonly #onChange: (taskId: string, hasEnded: boolean) => void;

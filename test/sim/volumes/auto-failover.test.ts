@@ -18,8 +18,8 @@ import { hurryCopies } from '../../../src/main/workloads/volumes/moves/last-copi
 import { settingsOf, updatePolicy } from '../../../src/main/workloads/volumes/stored.ts';
 import { confirmPlace, markUnconfirmed } from '../../../src/main/workloads/volumes/unconfirmed.ts';
 import { NODE_MESSAGE } from '../../../src/shared/model/nodes/node-status.ts';
-import { millisOf } from '../../../src/shared/model/time.ts';
-import { isFailoverReady, secondText } from '../../../src/shared/model/data/volume-failover.ts';
+import { millisOf, secondText } from '../../../src/shared/model/time.ts';
+import { isFailoverReady } from '../../../src/shared/model/data/volume-failover.ts';
 import { containerOf } from '../../../src/shared/spec/edit.ts';
 import { Network } from '../../../src/shared/wire/gen/objects.ts';
 import { NodeSpecAvailability, ServiceSpec } from '../../../src/shared/wire/gen/specs.ts';

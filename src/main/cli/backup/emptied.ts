@@ -1,7 +1,7 @@
 /** A volume that has become empty may be a spool, or may have lost its data. Only the user knows which (BAK58). */
 import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { pointIdOf, type RestorePoint } from '../../../shared/model/backups/restore-points.ts';
-import { secondText } from '../../../shared/model/data/volume-failover.ts';
+import { secondText } from '../../../shared/model/time.ts';
 import type { VolumeBackup } from '../../../shared/wire/gen/backups.ts';
 import { CommandError } from '../command-error.ts';
 import { backupTime } from './present.ts';

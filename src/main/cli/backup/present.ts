@@ -5,14 +5,13 @@ import {
   type RestorePoint,
   dataTimeOf,
 } from '../../../shared/model/backups/restore-points.ts';
-import { millisOf } from '../../../shared/model/time.ts';
+import { millisOf, secondText } from '../../../shared/model/time.ts';
 import type { VolumeBackup } from '../../../shared/wire/gen/backups.ts';
 import { ageText } from '../present/age.ts';
 import type { Column } from '../present/table.ts';
 
-const timeText = (ms: number): string => new Date(ms).toISOString().replace(/\.\d+Z$/, 'Z');
-
-export const backupTime = (backup: VolumeBackup): string => timeText(millisOf(dataTimeOf(backup)));
+export const backupTime = (backup: VolumeBackup): string =>
+  secondText(millisOf(dataTimeOf(backup)));
 
 export const backupAge = (backup: VolumeBackup, nowMs: number): string =>
   `${ageText(nowMs - millisOf(dataTimeOf(backup)))} ago`;
@@ -72,7 +71,7 @@ export const pointColumns = (
   runningIds: readonly string[],
 ): readonly Column<RestorePoint>[] => [
   { title: 'id', cell: ({ id }) => id },
-  { title: 'time', cell: ({ timeMs }) => timeText(timeMs) },
+  { title: 'time', cell: ({ timeMs }) => secondText(timeMs) },
   { title: 'created', cell: ({ timeMs }) => `${ageText(nowMs - timeMs)} ago` },
   { title: 'release', cell: releaseText },
   {
@@ -91,7 +90,7 @@ export function pointLine(point: RestorePoint): string {
 export const pointJson = (point: RestorePoint) => ({
   id: point.id,
   stack: point.stack,
-  time: timeText(point.timeMs),
+  time: secondText(point.timeMs),
   release: point.release || null,
   unfinishedRelease: point.unfinishedRelease || null,
   apartMs: point.apartMs,

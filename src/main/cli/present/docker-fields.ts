@@ -4,6 +4,7 @@
  */
 import { dockerName } from '../../../shared/docker-api/names.ts';
 import { allocatedSpec } from '../../../shared/docker-api/to-docker.ts';
+import { isRecord } from '../../../shared/kit/is-record.ts';
 import { ENUMS, type FieldRow, MESSAGES } from '../../../shared/wire/gen/descriptor.ts';
 import { Network } from '../../../shared/wire/gen/objects.ts';
 import type { Codec } from '../../../shared/wire/runtime.ts';
@@ -25,9 +26,6 @@ const nameOf = (message: string, key: string): string =>
 
 /** Messages whose fields appear in the message that contains them. */
 const MERGED: ReadonlySet<string> = new Set(['Meta', 'Annotations']);
-
-const isRecord = (value: unknown): value is Readonly<Record<string, unknown>> =>
-  typeof value === 'object' && value !== null;
 
 function valueOf(type: string, value: unknown): TemplateValue {
   const short = type.replace(PREFIX, '');

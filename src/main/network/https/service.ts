@@ -6,6 +6,7 @@ import {
   hostNameOf,
   TLS_MODES,
 } from '../../../shared/model/routes/route-syntax.ts';
+import { secondText } from '../../../shared/model/time.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { failedPrecondition, invalidArgument } from '../../../shared/rpc/refusals.ts';
 import {
@@ -30,8 +31,6 @@ import { certificateStatuses } from './status.ts';
 import { acmeAccount, managedCertificates, userCertificates } from './stored.ts';
 
 const EXTERNAL_ACCOUNT_BYTES_MAX = 1024;
-
-const timeText = (ms: number): string => new Date(ms).toISOString().replace(/\.\d+Z$/, 'Z');
 
 const notFound = (name: string): RpcError =>
   new RpcError(
@@ -67,9 +66,9 @@ function checkedPair(
   }
   try {
     const issued = readKeyPair(chainPem, keyPem);
-    if (issued.notAfterMs <= nowMs) throw refusal(`it expired at ${timeText(issued.notAfterMs)}`);
+    if (issued.notAfterMs <= nowMs) throw refusal(`it expired at ${secondText(issued.notAfterMs)}`);
     if (issued.notBeforeMs > nowMs)
-      throw refusal(`it is not valid before ${timeText(issued.notBeforeMs)}`);
+      throw refusal(`it is not valid before ${secondText(issued.notBeforeMs)}`);
     return issued;
   } catch (error) {
     throw error instanceof CertificateError ? refusal(error.message) : error;
@@ -147,7 +146,7 @@ export function renew({ store, env }: CertificatesContext, name: string): Promis
     const untilMs = blockedUntilMs(withPlausibleTimes(stored, env.nowMs()), acmeSettingsIn(tx));
     if (untilMs > env.nowMs()) {
       throw refusal(
-        `the authority accepts no order before ${timeText(untilMs)}; Skein retries then`,
+        `the authority accepts no order before ${secondText(untilMs)}; Skein retries then`,
       );
     }
     managedCertificates.put(tx, env.newId, { ...stored, renewalRequested: true }, host);

@@ -1,5 +1,6 @@
 /** Identifies a process. PIDs are reused, but the combination of PID, start time and boot ID is unique. */
 import { readdirSync, readFileSync } from 'node:fs';
+import { readKernelFile } from '../files.ts';
 
 export type ProcessIdentity = {
   readonly pid: number;
@@ -36,7 +37,7 @@ export function processesWith(entry: string): number[] {
   return readdirSync('/proc')
     .filter((name) => /^\d+$/.test(name))
     .map(Number)
-    .filter((pid) => readOptional(`/proc/${pid}/environ`)?.split('\0').includes(entry) === true);
+    .filter((pid) => readKernelFile(`/proc/${pid}/environ`)?.split('\0').includes(entry) === true);
 }
 
 /** Positions among the fields of `/proc/PID/stat` that follow the name. */
@@ -46,7 +47,7 @@ const EXIT_CODE = 49;
 
 function stat(pid: number): string[] | undefined {
   // The name is in parentheses, and may itself contain parentheses.
-  const text = readOptional(`/proc/${pid}/stat`);
+  const text = readKernelFile(`/proc/${pid}/stat`);
   return text
     ?.slice(text.lastIndexOf(')') + 2)
     .trim()
@@ -56,13 +57,4 @@ function stat(pid: number): string[] | undefined {
 function exitCodeOf(waitStatus: number): number {
   const signal = waitStatus & 0x7f;
   return signal === 0 ? waitStatus >> 8 : 128 + signal;
-}
-
-function readOptional(path: string): string | undefined {
-  try {
-    return readFileSync(path, 'utf8');
-  } catch {
-    // The process has exited, or access is denied.
-    return undefined;
-  }
 }

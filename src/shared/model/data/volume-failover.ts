@@ -6,7 +6,7 @@ import {
   type VolumeLease,
   type VolumeRecord,
 } from '../../wire/gen/volume_records.ts';
-import { millisOf } from '../time.ts';
+import { millisOf, secondText } from '../time.ts';
 
 /** What a volume's home asks a standby to renew. */
 export type LeaseRequest = { readonly recordId: string; readonly epoch: number };
@@ -71,9 +71,6 @@ export const recentFailoverOf = (
   nowMs: number,
 ): AutomaticFailover | undefined =>
   nowMs - millisOf(failedOver?.at) < FAILED_OVER_MS ? failedOver : undefined;
-
-/** Rounded down, so that everything before the stated time is in the copy. */
-export const secondText = (ms: number): string => new Date(ms).toISOString().replace(/\.\d+/, '');
 
 export const failedOverText = ({ from, to, dataAt }: AutomaticFailover): string =>
   `failed over from node ${from?.hostname ?? ''} to node ${to?.hostname ?? ''}, with the copy of ` +

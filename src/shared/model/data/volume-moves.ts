@@ -12,8 +12,8 @@ import {
   type VolumeStandby,
   VolumeStorage,
 } from '../../wire/gen/volume_records.ts';
-import { durationMs, durationText, millisOf } from '../time.ts';
-import { isFailoverReady, leaseOf, secondText } from './volume-failover.ts';
+import { durationMs, durationText, millisOf, secondText } from '../time.ts';
+import { isFailoverReady, leaseOf } from './volume-failover.ts';
 
 const { CHOOSING, COPYING, STOPPING, FINAL, SWAPPING } = VolumeOperationStep;
 

@@ -1,6 +1,7 @@
 /** Reads CPU time and memory from the kernel's files: of the host, a cgroup (version 1 or 2), or a session. */
-import { readdirSync, readFileSync } from 'node:fs';
+import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
+import { readKernelFile } from '../../../shared/host/files.ts';
 import { oomKillsIn } from '../../../shared/host/oom-kills.ts';
 
 /** Each returns undefined when its files are gone. */
@@ -20,15 +21,6 @@ const PROCESS_LIST_MS = 200;
 /** Positions among the fields of `/proc/PID/stat` that follow the name. */
 const STAT = { session: 3, times: 11 } as const;
 
-function readOptional(path: string): string | undefined {
-  try {
-    return readFileSync(path, 'utf8');
-  } catch {
-    // The process or group has ended, or is not visible to this user.
-    return undefined;
-  }
-}
-
 function numberIn(text: string | undefined, pattern: RegExp, unit = 1): number | undefined {
   const digits = text === undefined ? undefined : pattern.exec(text)?.[1];
   return digits === undefined ? undefined : Number(digits) * unit;
@@ -43,20 +35,20 @@ const sum = (values: readonly number[]): number => values.reduce((a, b) => a + b
 
 const CGROUP = {
   1: (path: string): Gauges => ({
-    cpuSeconds: () => numberIn(readOptional(`${path}/cpuacct.usage`), WHOLE, 1e-9),
+    cpuSeconds: () => numberIn(readKernelFile(`${path}/cpuacct.usage`), WHOLE, 1e-9),
     memoryBytes: () =>
       less(
-        numberIn(readOptional(`${path}/memory.usage_in_bytes`), WHOLE),
-        numberIn(readOptional(`${path}/memory.stat`), /^total_inactive_file (\d+)/m),
+        numberIn(readKernelFile(`${path}/memory.usage_in_bytes`), WHOLE),
+        numberIn(readKernelFile(`${path}/memory.stat`), /^total_inactive_file (\d+)/m),
       ),
     oomKills: () => oomKillsIn(`${path}/memory.oom_control`),
   }),
   2: (path: string): Gauges => ({
-    cpuSeconds: () => numberIn(readOptional(`${path}/cpu.stat`), /^usage_usec (\d+)/m, 1e-6),
+    cpuSeconds: () => numberIn(readKernelFile(`${path}/cpu.stat`), /^usage_usec (\d+)/m, 1e-6),
     memoryBytes: () =>
       less(
-        numberIn(readOptional(`${path}/memory.current`), WHOLE),
-        numberIn(readOptional(`${path}/memory.stat`), /^inactive_file (\d+)/m),
+        numberIn(readKernelFile(`${path}/memory.current`), WHOLE),
+        numberIn(readKernelFile(`${path}/memory.stat`), /^inactive_file (\d+)/m),
       ),
     oomKills: () => oomKillsIn(`${path}/memory.events`),
   }),
@@ -150,6 +142,6 @@ export class Kernel {
   }
 
   #read(path: string): string | undefined {
-    return readOptional(`${this.#proc}/${path}`);
+    return readKernelFile(`${this.#proc}/${path}`);
   }
 }

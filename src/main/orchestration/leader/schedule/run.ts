@@ -1,6 +1,6 @@
 /** Decides what happens when a scheduled job's next run is due. */
 import { awaitsFirstRun } from '../../../../shared/model/services/schedule.ts';
-import { millisOf, timestampOf } from '../../../../shared/model/time.ts';
+import { millisOf, secondText, timestampOf } from '../../../../shared/model/time.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import { JobStatus, UpdateStatus } from '../../../../shared/wire/gen/types.ts';
 import type { Outcome } from '../services/core/progress.ts';
@@ -14,8 +14,6 @@ const NOTES_MAX = 5;
 export const seenMs = ({ meta, jobStatus, updateStatus }: Service): number =>
   Math.max(millisOf(updateStatus?.startedAt), millisOf(jobStatus?.lastExecution)) ||
   millisOf(meta.createdAt);
-
-const timeText = (ms: number): string => new Date(ms).toISOString().replace(/\.\d+Z$/, 'Z');
 
 /** How long the last run had lasted when another was last skipped for it; 0 if none was. */
 export function overrunMs({ jobStatus, updateStatus }: Service): number {
@@ -51,7 +49,7 @@ function endNotes({ jobStatus }: Service, last: Last): readonly string[] {
   if (last.kind !== 'failed' && last.kind !== 'stuck') return [];
   const what = last.kind === 'failed' ? 'failed' : 'given up';
   const why = last.err.replaceAll('\n', ' ');
-  return [`run of ${timeText(millisOf(jobStatus?.lastExecution))} ${what}: ${why}`];
+  return [`run of ${secondText(millisOf(jobStatus?.lastExecution))} ${what}: ${why}`];
 }
 
 /** Adds a note if the last run failed and has none yet. */
@@ -68,12 +66,12 @@ export function nextRun(service: Service, last: Last, dueMs: number, nowMs: numb
   const isFirst = awaitsFirstRun(service);
   if (!isFirst && last.kind === 'open') {
     return withNotes(seen, [
-      `run of ${timeText(dueMs)} skipped: the previous run had not finished`,
+      `run of ${secondText(dueMs)} skipped: the previous run had not finished`,
     ]);
   }
   const notes = [...endNotes(service, last)];
   if (nowMs - dueMs > LATE_MS) {
-    notes.push(`run of ${timeText(dueMs)} missed; started late at ${timeText(nowMs)}`);
+    notes.push(`run of ${secondText(dueMs)} missed; started late at ${secondText(nowMs)}`);
   }
   const index = (service.jobStatus?.jobIteration.index ?? 0) + (isFirst ? 0 : 1);
   const jobStatus = JobStatus.create({ jobIteration: { index }, lastExecution: now });

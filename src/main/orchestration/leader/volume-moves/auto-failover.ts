@@ -6,9 +6,10 @@ import {
   durationOf,
   durationText,
   millisOf,
+  secondText,
   timestampOf,
 } from '../../../../shared/model/time.ts';
-import { leaseOf, secondText } from '../../../../shared/model/data/volume-failover.ts';
+import { leaseOf } from '../../../../shared/model/data/volume-failover.ts';
 import { CANCELED, operationTitle } from '../../../../shared/model/data/volume-moves.ts';
 import { printable } from '../../../../shared/restic/output.ts';
 import {

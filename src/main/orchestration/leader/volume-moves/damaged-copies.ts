@@ -1,7 +1,6 @@
 /** What becomes of a copy that a failover has found deleted or changed (VMOV22). */
 import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
-import { millisOf, timestampOf } from '../../../../shared/model/time.ts';
-import { secondText } from '../../../../shared/model/data/volume-failover.ts';
+import { millisOf, secondText, timestampOf } from '../../../../shared/model/time.ts';
 import { directoryVolumeName } from '../../../../shared/model/data/volumes.ts';
 import {
   type VolumeJobStatus,

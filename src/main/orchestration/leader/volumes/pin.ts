@@ -34,8 +34,8 @@ import {
 import { settingsOf } from '../../../workloads/volumes/stored.ts';
 import { isAvailable, isOnlyDrained } from '../../../../shared/model/nodes/node-status.ts';
 import { CAUSE_WORDS } from '../../../../shared/model/tasks/task-cause.ts';
-import { durationText } from '../../../../shared/model/time.ts';
-import { isFailoverReady, secondText } from '../../../../shared/model/data/volume-failover.ts';
+import { durationText, secondText } from '../../../../shared/model/time.ts';
+import { isFailoverReady } from '../../../../shared/model/data/volume-failover.ts';
 import { isExpendable } from '../../../workloads/volumes/node-data/kept-volumes.ts';
 import { skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
 import { restoreAdvice } from '../../../../shared/model/data/restore-advice.ts';

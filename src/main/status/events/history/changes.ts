@@ -1,13 +1,12 @@
 /** The history's events for one commit. */
 import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
-import { millisOf, timestampOf } from '../../../../shared/model/time.ts';
+import { millisOf, secondText, timestampOf } from '../../../../shared/model/time.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
 import { HistoryEvent } from '../../../../shared/wire/gen/events.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { Commit, ObjectChange, TaskChange } from '../../../cluster/store/transaction.ts';
 import type { TaskRow } from '../../../cluster/store/view.ts';
 import { describe } from '../describe.ts';
-import { secondText } from '../../../../shared/model/data/volume-failover.ts';
 import { volumeRecords } from '../../../workloads/volumes/stored.ts';
 import { hasLostVolumes } from '../../../workloads/volumes/node-data/reports.ts';
 

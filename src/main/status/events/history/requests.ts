@@ -2,6 +2,7 @@
  * Records who asked for a change, on the manager that admitted the call. Which calls count follows from their
  * `skein.access` option, and what they are about from the names of their fields, so a new call needs no code here.
  */
+import { isRecord } from '../../../../shared/kit/is-record.ts';
 import { timestampOf } from '../../../../shared/model/time.ts';
 import type { Method } from '../../../../shared/rpc/service.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
@@ -32,17 +33,16 @@ const KINDS =
 const KIND = new RegExp(KINDS);
 const COMMAND_LENGTH_MAX = 4096;
 
-const isFields = (value: unknown): value is Fields => typeof value === 'object' && value !== null;
 const textOf = (value: unknown): string => (typeof value === 'string' ? value : '');
 
 const dig = (value: unknown, ...path: readonly string[]): unknown =>
-  path.reduce((inner, key) => (isFields(inner) ? inner[key] : undefined), value);
+  path.reduce((inner, key) => (isRecord(inner) ? inner[key] : undefined), value);
 
 /** A request's fields, with those of the `start` message of a stream. */
 function fieldsOf(request: unknown): Fields {
-  if (!isFields(request)) return {};
+  if (!isRecord(request)) return {};
   const { start } = request;
-  return isFields(start) ? { ...request, ...start } : request;
+  return isRecord(start) ? { ...request, ...start } : request;
 }
 
 const isChange = ({ access, path, requestStream }: Method): boolean =>
@@ -155,7 +155,7 @@ export class RequestRecorder {
 
   #watching(method: Method, handler: AnyHandler): AnyHandler {
     const record = (request: unknown, caller: Caller, call: unknown): void => {
-      const author = authorOf(caller, isFields(call) ? call : {});
+      const author = authorOf(caller, isRecord(call) ? call : {});
       const by = this.#requester(caller.token, caller.local ? undefined : caller.nodeId, author);
       const fields = fieldsOf(request);
       if (fields['checkOnly'] !== true) this.#record({ ...this.#describe(method, fields), by });
@@ -233,4 +233,4 @@ export class RequestRecorder {
 }
 
 const isStream = (value: unknown): value is AsyncIterable<unknown> =>
-  isFields(value) && Symbol.asyncIterator in value;
+  isRecord(value) && Symbol.asyncIterator in value;

@@ -1,5 +1,6 @@
 /** Certificates of routes that cannot be obtained or renewed, or that expire soon. */
 import { skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
+import { secondText } from '../../../../shared/model/time.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
 import type { CertificateStatus } from '../../../../shared/wire/gen/certificates.ts';
 import { affectsCertificates } from '../../../network/https/choices.ts';
@@ -13,8 +14,6 @@ import { CLOCK_TOLERANCE_MS } from '../nodes/clocks.ts';
 const RECHECK_MS = 60_000;
 const WARNING_MS = 21 * 86_400_000;
 
-const timeText = (ms: number): string => new Date(ms).toISOString().replace(/\.\d+Z$/, 'Z');
-
 type Finding = Pick<Found, 'cause' | 'reason' | 'sinceMs'>;
 
 function findingOf(status: CertificateStatus, nowMs: number): Finding | undefined {
@@ -27,12 +26,12 @@ function findingOf(status: CertificateStatus, nowMs: number): Finding | undefine
       : { ...since, cause: 'not-issued', reason: `cannot obtain a certificate: ${error}` };
   }
   if (notBeforeMs > nowMs + CLOCK_TOLERANCE_MS) {
-    const reason = `the certificate is not valid before ${timeText(notBeforeMs)}: a clock is wrong, or was when it was issued`;
+    const reason = `the certificate is not valid before ${secondText(notBeforeMs)}: a clock is wrong, or was when it was issued`;
     return { cause: 'not-yet-valid', reason };
   }
   // Renewal begins in the last third of the lifetime, so a warning needs a later start.
   const warnFromMs = notAfterMs - Math.min(WARNING_MS, (notAfterMs - notBeforeMs) / 4);
-  const expiry = `the certificate ${notAfterMs > nowMs ? 'expires' : 'expired'} at ${timeText(notAfterMs)}`;
+  const expiry = `the certificate ${notAfterMs > nowMs ? 'expires' : 'expired'} at ${secondText(notAfterMs)}`;
   const cause = notAfterMs > nowMs ? 'expiring' : 'expired';
   if (error !== '') return { ...since, cause, reason: `${expiry} and cannot be renewed: ${error}` };
   // The authority may suggest a later renewal.

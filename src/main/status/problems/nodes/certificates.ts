@@ -2,7 +2,7 @@
 import { nodeName, skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
 import { bytesEqual } from '../../../../shared/kit/deep-equal.ts';
 import { NODE_MESSAGE } from '../../../../shared/model/nodes/node-status.ts';
-import { millisOf } from '../../../../shared/model/time.ts';
+import { millisOf, secondText } from '../../../../shared/model/time.ts';
 import type { Cluster, Node } from '../../../../shared/wire/gen/objects.ts';
 import { NodeStatusState } from '../../../../shared/wire/gen/types.ts';
 import {
@@ -19,10 +19,8 @@ import type { Found, ProblemSource, SourceReport } from '../source.ts';
 
 const RECHECK_MS = 60_000;
 
-const timeText = (ms: number): string => new Date(ms).toISOString().replace(/\.\d+Z$/, 'Z');
-
 const expiryText = ({ to }: Life, nowMs: number): string =>
-  `${to > nowMs ? 'expires' : 'expired'} at ${timeText(to)}`;
+  `${to > nowMs ? 'expires' : 'expired'} at ${secondText(to)}`;
 
 function ofNode(node: Node, life: Life | undefined, nowMs: number): Found | undefined {
   if (node.status.message === NODE_MESSAGE.departed) return undefined;
@@ -35,7 +33,7 @@ function ofNode(node: Node, life: Life | undefined, nowMs: number): Found | unde
   }
   if (life === undefined) return undefined;
   if (life.from > nowMs) {
-    const reason = `its certificate is not valid before ${timeText(life.from)}: a clock is wrong, or was when it was issued`;
+    const reason = `its certificate is not valid before ${secondText(life.from)}: a clock is wrong, or was when it was issued`;
     return { ...common, cause: 'not-yet-valid', reason };
   }
   const isDown = node.status.state === NodeStatusState.DOWN;
@@ -48,7 +46,7 @@ function ofNode(node: Node, life: Life | undefined, nowMs: number): Found | unde
   // A connected node renews in time, unless all clocks have jumped.
   const doubt = isDown
     ? ''
-    : `, unless the clock is wrong: its date is ${timeText(nowMs).slice(0, 10)}`;
+    : `, unless the clock is wrong: its date is ${secondText(nowMs).slice(0, 10)}`;
   const advice = life.to > nowMs ? pending : expiredAdvice(node) + doubt;
   const reason = `its certificate ${expiryText(life, nowMs)}: ${advice}`;
   return { ...common, cause: life.to > nowMs ? 'expiring' : 'expired', sinceMs, reason };

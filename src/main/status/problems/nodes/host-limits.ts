@@ -1,7 +1,7 @@
 /** A host's connection tracking table is nearly full, or its watchdog has killed Skein. */
 import { skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
 import { OOM_KILLS } from '../../../../shared/model/nodes/oom-kills.ts';
-import { secondText } from '../../../../shared/model/data/volume-failover.ts';
+import { secondText } from '../../../../shared/model/time.ts';
 import type { HostReport } from '../../../workloads/telemetry/usage/core/answers.ts';
 import type { Finding } from '../source.ts';
 

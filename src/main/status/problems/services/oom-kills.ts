@@ -7,7 +7,7 @@ import {
 import { sizeText } from '../../../../shared/kit/size-text.ts';
 import { OOM_KILLS } from '../../../../shared/model/nodes/oom-kills.ts';
 import { isRun } from '../../../../shared/model/services/runs.ts';
-import { secondText } from '../../../../shared/model/data/volume-failover.ts';
+import { secondText } from '../../../../shared/model/time.ts';
 import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
 import type { OomKill } from '../../../../shared/wire/gen/usage.ts';
 import type { View } from '../../../cluster/store/view.ts';

@@ -1,6 +1,5 @@
 /** Prints the way back from a migration: a restore point, and the release that belongs to it (BAK54). */
-import { millisOf } from '../../../model/time.ts';
-import { secondText } from '../../../model/data/volume-failover.ts';
+import { millisOf, secondText } from '../../../model/time.ts';
 import { Code, RpcError, unless } from '../../../rpc/errors.ts';
 import type { Release, WayBack } from '../../../wire/gen/releases.ts';
 import type { Cluster } from '../../cluster.ts';

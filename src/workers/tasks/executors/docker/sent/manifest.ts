@@ -8,6 +8,7 @@ import {
   type Outline,
   packedMsOf,
 } from '../../../../../shared/host/file-archive.ts';
+import { isRecord } from '../../../../../shared/kit/is-record.ts';
 import { type Owner, STATE_DIRECTORY } from '../../../../../shared/model/data/sent-archives.ts';
 
 /** The archive that a service's tasks last started with. */
@@ -113,18 +114,15 @@ export const manifestText = (manifest: Manifest): string =>
     ]),
   });
 
-type Fields = Readonly<Record<string, unknown>>;
-
-const isFields = (value: unknown): value is Fields => typeof value === 'object' && value !== null;
 const isText = (value: unknown): value is string => typeof value === 'string';
 
 const isSender = (value: unknown): value is Sender =>
-  isFields(value) &&
+  isRecord(value) &&
   [value['service'], value['archive']].every(isText) &&
   [value['serial'], value['createdMs'], value['specVersion']].every(Number.isFinite);
 
 const isClaim = (value: unknown): value is Claim =>
-  isFields(value) &&
+  isRecord(value) &&
   isText(value['service']) &&
   [value['uid'], value['gid'], value['rank']].every(Number.isSafeInteger);
 
@@ -134,8 +132,8 @@ function parseRecord(value: unknown): readonly (readonly [string, PathRecord])[]
   const [path, signatures, more]: readonly unknown[] = Array.isArray(value) ? value : [];
   if (!isText(path) || !isTexts(signatures)) return [];
   if (!isArchivePath(originalPathOf(path) ?? path)) return [];
-  const { isSpared, overrides, added } = isFields(more) ? more : {};
-  const { ms, ignoredAs } = isFields(added) ? added : {};
+  const { isSpared, overrides, added } = isRecord(more) ? more : {};
+  const { ms, ignoredAs } = isRecord(added) ? added : {};
   const flags = {
     ...(isSpared === true && ({ isSpared } as const)),
     ...(isTexts(overrides) && { overrides }),
@@ -152,7 +150,7 @@ export function parseManifest(text: string): Manifest {
   } catch {
     return NO_MANIFEST;
   }
-  const { archive, sent, senders, claim } = isFields(value) ? value : {};
+  const { archive, sent, senders, claim } = isRecord(value) ? value : {};
   if (!isText(archive) || !Array.isArray(sent) || !Array.isArray(senders)) return NO_MANIFEST;
   return {
     archive,
