@@ -8,7 +8,7 @@ import {
 } from '../model/networks/client-address.ts';
 import { constraintTest } from '../model/placement/constraints.ts';
 import { isLoopback } from '../model/nodes/engines.ts';
-import { RUNTIME_LABEL } from '../model/nodes/plugins.ts';
+import { pluginOf, RUNTIME_LABEL } from '../model/nodes/plugins.ts';
 import { addressesOf, portOptionsOf } from '../model/networks/port-options.ts';
 import type { Node } from '../wire/gen/objects.ts';
 import { type NetworkSpec, NodeSpecAvailability, type ServiceSpec } from '../wire/gen/specs.ts';
@@ -28,16 +28,13 @@ export const visitedPorts = ({ endpoint, annotations }: ServiceSpec): readonly P
     return port.publishMode === PortConfigPublishMode.INGRESS && !options.proxyProtocol && !isLocal;
   });
 
-const reported = ({ description }: Node, plugin: string): string | undefined =>
-  description?.engine?.plugins.find(({ type }) => type === plugin)?.name;
-
 function lossOnNodes({ task }: ServiceSpec, nodes: readonly Node[]): AddressLoss | undefined {
   // Every node receives connections, whatever its availability.
-  const old = nodes.filter((node) => reported(node, CLIENT_ADDRESS_PLUGIN) === undefined);
+  const old = nodes.filter((node) => pluginOf(node, CLIENT_ADDRESS_PLUGIN) === undefined);
   if (old.length > 0) return { cause: 'old-nodes', nodes: old };
   const fits = constraintTest(task.placement?.constraints ?? []);
   for (const node of nodes) {
-    const problem = reported(node, CLIENT_ADDRESS_ERROR_PLUGIN);
+    const problem = pluginOf(node, CLIENT_ADDRESS_ERROR_PLUGIN);
     if (problem === undefined || node.spec.availability === NodeSpecAvailability.DRAIN) continue;
     if (fits(node)) return { cause: 'unable-node', node, problem };
   }
@@ -56,7 +53,7 @@ export function addressLoss(
     ({ status, description }) =>
       status.state !== NodeStatusState.DOWN && description?.engine !== undefined,
   );
-  if (nodes.every((node) => reported(node, CLIENT_ADDRESS_PLUGIN) === NO_VISITORS))
+  if (nodes.every((node) => pluginOf(node, CLIENT_ADDRESS_PLUGIN) === NO_VISITORS))
     return undefined;
   if (labels[RUNTIME_LABEL] === 'process') return { cause: 'process' };
   const networks = [...spec.task.networks, ...spec.networks].map(({ target }) => networkOf(target));

@@ -1,4 +1,5 @@
 /** A service's start dependencies. They are stored in its labels, which every client preserves. */
+import type { Service } from '../wire/gen/objects.ts';
 
 const PREFIX = 'com.skein.depends-on.';
 
@@ -32,6 +33,9 @@ export const needsOf = (labels: Labels): readonly Need[] =>
   Object.entries(labels)
     .filter(([label]) => label.startsWith(PREFIX))
     .map(([label, word]) => ({ name: label.slice(PREFIX.length), condition: conditionOf(word) }));
+
+export const dependsOn = ({ spec }: Service, other: Service): boolean =>
+  needsOf(spec.annotations.labels).some(({ name }) => name === other.spec.annotations.name);
 
 /** The services, and all that they depend on directly or through others. */
 export function withDependencies<T extends { readonly spec: { readonly annotations: Annotated } }>(

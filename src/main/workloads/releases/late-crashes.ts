@@ -3,7 +3,7 @@ import { isSuccessful } from '../../../shared/client/deploy/releases.ts';
 import { isJob } from '../../../shared/model/checks/service-checks.ts';
 import { hasComposeDefaults } from '../../../shared/model/compose-defaults.ts';
 import { specDataUses } from '../../../shared/model/data/data.ts';
-import { needsOf } from '../../../shared/model/depends-on.ts';
+import { dependsOn } from '../../../shared/model/depends-on.ts';
 import { jobTest } from '../../../shared/model/services/releases.ts';
 import { isRun } from '../../../shared/model/services/runs.ts';
 import { EXITED_WAITING_LABEL, wasInterrupted } from '../../../shared/model/tasks/task-cause.ts';
@@ -29,9 +29,6 @@ const LOOP_MS = 30_000;
 const REPEAT_MS = 180_000;
 
 const nameOf = ({ spec }: Service): string => spec.annotations.name;
-
-const dependsOn = ({ spec }: Service, other: Service): boolean =>
-  needsOf(spec.annotations.labels).some(({ name }) => name === nameOf(other));
 
 const currentTasks = (view: View, { id, specVersion }: Service): TaskRow[] =>
   view.tasks.byService(id).filter((row) => row.specVersion === (specVersion?.index ?? -1));

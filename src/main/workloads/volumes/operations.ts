@@ -44,7 +44,7 @@ import {
   volumeNamed,
 } from './stored.ts';
 import { attachAgain } from './node-data/attach.ts';
-import { dropUnusedStackPolicy } from './stack-policies.ts';
+import { dropPolicy, dropUnusedStackPolicy } from './stack-policies.ts';
 
 const refused = (text: string): RpcError => new RpcError(Code.FAILED_PRECONDITION, text);
 
@@ -262,10 +262,6 @@ export function mountersOf(
 
 function refuseMounted(name: string, services: readonly string[]): void {
   if (services.length > 0) throw refused(mountedText(name, services));
-}
-
-function dropPolicy(tx: Transaction, name: string): void {
-  for (const { id } of volumePolicies.find(tx, name)) volumePolicies.remove(tx, id);
 }
 
 /** Has a node delete data that was set aside. */

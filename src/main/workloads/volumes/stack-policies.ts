@@ -34,7 +34,7 @@ export function planStackPolicy(
   return { previous, next, changed: !deepEqual([previous, stored?.coverage], [next, coverage]) };
 }
 
-function drop(tx: Transaction, name: string): void {
+export function dropPolicy(tx: Transaction, name: string): void {
   for (const { id } of volumePolicies.find(tx, name)) volumePolicies.remove(tx, id);
 }
 
@@ -43,7 +43,7 @@ export function setStackPolicy(
   { name, settings, coverage }: SetVolumeSettingsRequest,
   newId: () => string,
 ): void {
-  if (coverage === undefined) drop(tx, name);
+  if (coverage === undefined) dropPolicy(tx, name);
   else updatePolicy(tx, name, { settings, coverage }, newId);
 }
 
@@ -95,5 +95,5 @@ export function dropUnusedStackPolicy(tx: Transaction, stack: string): void {
   const isUsed =
     volumeRecords.all(tx).some(({ value }) => value.stack === stack) ||
     [...tx.services.all()].some((service) => stackOf(service) === stack);
-  if (!isUsed) drop(tx, stackPolicyName(stack));
+  if (!isUsed) dropPolicy(tx, stackPolicyName(stack));
 }

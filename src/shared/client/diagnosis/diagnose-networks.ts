@@ -1,5 +1,5 @@
 /** Why running tasks of a service cannot reach each other on its networks. */
-import { HOST_PLUGIN, RUNTIME_PLUGIN } from '../../model/nodes/plugins.ts';
+import { HOST_PLUGIN, pluginOf, RUNTIME_PLUGIN } from '../../model/nodes/plugins.ts';
 import { tunnelAddress, wireGuardKey } from '../../model/nodes/engines.ts';
 import { isEncrypted } from '../../model/networks/networks.ts';
 import type { Node, Service } from '../../wire/gen/objects.ts';
@@ -63,9 +63,6 @@ function endsText(nodes: readonly Node[]): string {
 }
 
 const hasTunnels = (node: Node): boolean => tunnelAddress(node) !== undefined;
-
-const pluginOf = ({ description }: Node, type: string): string | undefined =>
-  description?.engine?.plugins.find((plugin) => plugin.type === type)?.name;
 
 const runsOurs = (node: Node): boolean => pluginOf(node, RUNTIME_PLUGIN) === 'docker';
 

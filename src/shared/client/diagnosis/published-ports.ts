@@ -3,7 +3,7 @@
  * serve it, and why not; a stock Docker Engine serves them all.
  */
 import { isEngineNode, MESH_PLUGIN } from '../../model/nodes/engines.ts';
-import { HOST_PLUGIN } from '../../model/nodes/plugins.ts';
+import { hostIdOf } from '../../model/nodes/plugins.ts';
 import { addressesOf, isWildcard, portOptionsOf } from '../../model/networks/port-options.ts';
 import type { Node, Service } from '../../wire/gen/objects.ts';
 import type { NodePorts, PortState } from '../../wire/gen/routes.ts';
@@ -51,17 +51,14 @@ const isReady = ({ status }: Node): boolean => status.state === NodeStatusState.
 
 const hasMesh = (node: Node): boolean => pluginsOf(node).some(({ type }) => type === MESH_PLUGIN);
 
-const hostOf = (node: Node): string | undefined =>
-  pluginsOf(node).find(({ type }) => type === HOST_PLUGIN)?.name;
-
 const isOnEveryHost = (address: string): boolean =>
   isWildcard(address) || address === '::1' || address.startsWith('127.');
 
 /** A node that runs no tasks does not name its host, so only a different address sets it apart. */
 const shareHost = (a: Node, b: Node): boolean =>
-  hostOf(a) === undefined || hostOf(b) === undefined
+  hostIdOf(a) === undefined || hostIdOf(b) === undefined
     ? a.status.addr === b.status.addr || [a.status.addr, b.status.addr].some(isOnEveryHost)
-    : hostOf(a) === hostOf(b);
+    : hostIdOf(a) === hostIdOf(b);
 
 /** What is known of who answers where. */
 export class PortMesh {

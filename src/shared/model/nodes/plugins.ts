@@ -1,5 +1,5 @@
 /** The plugins that a node lists, and the drivers that a task needs. The scheduler and the diagnosis share these rules. */
-import type { Task } from '../../wire/gen/objects.ts';
+import type { Node, Task } from '../../wire/gen/objects.ts';
 import { MountType } from '../../wire/gen/types.ts';
 
 export type Plugin = { readonly type: string; readonly name: string };
@@ -18,6 +18,14 @@ export const RUNTIME_NONE = 'none';
 
 /** The runtime of a node that lists none, as a stock Docker Engine does. */
 export const RUNTIME_DEFAULT = 'docker';
+
+/** The name of the node's first plugin of this type. */
+export const pluginOf = (
+  { description }: Pick<Node, 'description'>,
+  type: string,
+): string | undefined => description?.engine?.plugins.find((plugin) => plugin.type === type)?.name;
+
+export const hostIdOf = (node: Node): string | undefined => pluginOf(node, HOST_PLUGIN);
 
 export const pluginsNeededBy = (task: Task): Plugin[] => [
   ...volumePlugins(task),

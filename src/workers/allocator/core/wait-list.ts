@@ -30,11 +30,6 @@ export class Waiter {
     return this.#next;
   }
 
-  /** Whether it is in a list. */
-  get stands(): boolean {
-    return this.#list !== undefined;
-  }
-
   /** Appends it to the list. */
   join(list: WaitList): void {
     assert.ok(this.#list === undefined, 'a waiter can be in only one list');

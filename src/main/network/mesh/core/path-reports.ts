@@ -1,5 +1,5 @@
 /** What the nodes have reported about their paths to each other, on the leader. Pure. */
-import { HOST_PLUGIN } from '../../../../shared/model/nodes/plugins.ts';
+import { hostIdOf } from '../../../../shared/model/nodes/plugins.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import type { BrokenPath, SilentPath } from '../../../../shared/wire/gen/routes.ts';
 import { NodeStatusState } from '../../../../shared/wire/gen/types.ts';
@@ -11,9 +11,6 @@ const PATHS_MAX = 64;
 const WITNESSES_MIN = 2;
 
 type Entry = { readonly path: SilentPath; readonly sinceMs: number };
-
-const hostIdOf = ({ description }: Node): string | undefined =>
-  description?.engine?.plugins.find(({ type }) => type === HOST_PLUGIN)?.name;
 
 export class PathReports {
   readonly #byNode = new Map<string, readonly Entry[]>();

@@ -1,7 +1,7 @@
 /** Many programs exit until their broker or database listens, and rely on being restarted. That is no crash (MNG84). */
 import { isJob } from '../../../../shared/model/checks/service-checks.ts';
 import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
-import { needsOf } from '../../../../shared/model/depends-on.ts';
+import { dependsOn } from '../../../../shared/model/depends-on.ts';
 import { runsContainers } from '../../../../shared/model/data/host-paths.ts';
 import {
   awaitedPorts,
@@ -30,9 +30,6 @@ import type { TaskRow, View } from '../../../cluster/store/view.ts';
 const UNCHECKED_MS = 60_000;
 /** Between a refused connection and the report of the exit. */
 const REPORT_MS = 3000;
-
-const dependsOn = ({ spec }: Service, other: Service): boolean =>
-  needsOf(spec.annotations.labels).some(({ name }) => name === other.spec.annotations.name);
 
 function startEndsAtMs({ spec }: Service, running: TaskRow): number {
   const { labels } = spec.annotations;

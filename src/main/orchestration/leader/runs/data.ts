@@ -25,7 +25,7 @@ import { knownDataUses, policyOf } from '../../../workloads/volumes/locate.ts';
 import { isSameMachine } from '../../../workloads/volumes/machines.ts';
 import { bindHolderSlotsOf } from '../../../workloads/volumes/node-data/binds.ts';
 import { volumeRecords } from '../../../workloads/volumes/stored.ts';
-import { hasEnded, isWanted, newestFirst } from '../services/core/tasks.ts';
+import { isLive, newestFirst } from '../services/core/tasks.ts';
 import { dataPinOf } from '../volumes/data-pin.ts';
 import { hasStarted } from '../volumes/evidence.ts';
 import { writtenBy } from '../volumes/stopping-writers.ts';
@@ -39,8 +39,6 @@ export type RunData = {
   /** False if the volumes' records lead to that node. A constraint would keep them from moving. */
   readonly needsConstraint: boolean;
 };
-
-const isLive = (row: TaskRow): boolean => isWanted(row) && !hasEnded(row);
 
 /** A run has another name and slot, so templates are expanded for the service. */
 function sourceOf({ source }: Mount, owner: Claimant): string {

@@ -24,7 +24,7 @@ import type {
   Write,
 } from '../../../cluster/store/controller.ts';
 import { isGlobal } from '../services/core/rules.ts';
-import { hasEnded, isWanted, newestFirst } from '../services/core/tasks.ts';
+import { hasEnded, isLive, newestFirst } from '../services/core/tasks.ts';
 import { hasStarted } from './evidence.ts';
 import { noteStartedSources } from './source-pin.ts';
 import { locatesSources } from '../../../workloads/volumes/node-data/sources.ts';
@@ -162,8 +162,6 @@ function tasksOf(view: View, service: Service, slots: readonly number[]): readon
       : [...new Set(slots)].flatMap((slot) => view.tasks.bySlot(service.id, slot));
   return rows.filter(({ desiredState }) => desiredState < TaskState.REMOVE);
 }
-
-const isLive = (row: TaskRow): boolean => isWanted(row) && !hasEnded(row);
 
 /** A node that is cut off may have started the task without reporting it. */
 const mayHaveStarted = (row: TaskRow): boolean =>

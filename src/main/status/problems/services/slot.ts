@@ -11,6 +11,7 @@ import {
   couldNotPrepare,
   hasEnded,
   hasFinished,
+  isLive,
   isWanted,
   lastReportMs,
   newestFirst,
@@ -81,8 +82,6 @@ export type SlotState = {
 
 /** The tasks of the version that the slot is trying to run, newest first. */
 type Attempts = SlotState & { readonly head: TaskRow; readonly attempts: readonly TaskRow[] };
-
-const isLive = (row: TaskRow): boolean => isWanted(row) && !hasEnded(row);
 
 /** A task for which this is false cannot give a healthy slot a problem. */
 export function isSuspect(row: TaskRow, isOnDownNode: boolean): boolean {

@@ -16,6 +16,8 @@ export const isWanted = (row: TaskRow): boolean => row.desiredState <= TaskState
 
 export const hasEnded = (row: TaskRow): boolean => row.state > TaskState.RUNNING;
 
+export const isLive = (row: TaskRow): boolean => isWanted(row) && !hasEnded(row);
+
 /** Whether a task ended on its own, rather than by shutdown, node loss, a reboot or eviction. */
 export function endedByItself(row: TaskRow): boolean {
   const { state, message } = row;
