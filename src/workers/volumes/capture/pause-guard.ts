@@ -15,6 +15,10 @@ const RETRY = { attempts: 20, pauseMs: 250 } as const;
 /** Both come with status 500. The second is containerd's, after a signal has resumed the container. */
 const NOT_PAUSED = /is not paused|cannot resume a \w+ process/;
 
+/** From runc, with cgroups v1 and v2. */
+const NOT_FROZEN = /unable to freeze|waiting for the cgroup to freeze/;
+const FREEZE_ATTEMPTS = 5;
+
 /** Only a shell waits. Node starts if the shell's input ends or times out without a line. */
 const WAIT = '[ "$(timeout "$1" head -n 1)" = done ] || { shift; exec "$@"; }';
 const IMPORT =
@@ -33,7 +37,27 @@ export async function setPaused(
   });
   if (status === 204) return true;
   if (status === 404 || status === 409 || NOT_PAUSED.test(body)) return false;
-  throw new Error(`cannot ${action} container ${id.slice(0, 12)}: ${body.trim()}`);
+  throw new Error(`cannot ${action} container ${id.slice(0, 12)}: ${messageOf(body)}`);
+}
+
+/** The engine responds with JSON, whose message may name the action and the container again. */
+const messageOf = (body: string): string =>
+  /^\{"message":"(?:cannot \w+ container \w+: )?(.*)"\}$/i.exec(body.trim())?.[1] ?? body.trim();
+
+/** Like `setPaused`. On a busy host the runtime may give up freezing a container and resume it, so that is retried. */
+export async function pauseContainer(
+  socketPath: string,
+  id: string,
+  signal: AbortSignal,
+): Promise<boolean> {
+  for (let attempt = 1; ; attempt += 1) {
+    try {
+      return await setPaused(socketPath, id, 'pause');
+    } catch (error) {
+      const isBusy = error instanceof Error && NOT_FROZEN.test(error.message);
+      if (!isBusy || signal.aborted || attempt === FREEZE_ATTEMPTS) throw error;
+    }
+  }
 }
 
 /** Runs in the guard, which has nowhere to report an error. The node's next start tries again. */

@@ -3,7 +3,7 @@ import { closeGate } from '../../../shared/host/docker/pause-gate.ts';
 import type { VolumeEngine } from '../engine.ts';
 import type { Leftovers } from '../leftovers.ts';
 import { Locks } from '../locks.ts';
-import { setPaused, startGuard } from './pause-guard.ts';
+import { pauseContainer, setPaused, startGuard } from './pause-guard.ts';
 
 /** How much later than this thread the guard acts. */
 const GUARD_DELAY_MS = 1000;
@@ -91,7 +91,7 @@ export class Pauses {
     using _ = setTimeout(() => overdue.abort(new PauseTooLongError(maxMs)), maxMs);
     const signal = AbortSignal.any([outer, overdue.signal]);
     const startedAt = performance.now();
-    const pausing = ids.map((id) => setPaused(this.#socket, id, 'pause'));
+    const pausing = ids.map((id) => pauseContainer(this.#socket, id, signal));
     const working = Promise.all(pausing).then(async (paused) => {
       if (paused.includes(false)) throw new Error('a container stopped before it could be paused');
       return work(signal);
