@@ -462,3 +462,28 @@ test('[BAK60] an after_restore that is added after a service has used the data i
   const { store } = cluster.stage.leader();
   assert.ok(!store.view((view) => awaitsAfterRestore(view, volumeOf(view, id))));
 });
+
+test("[BAK64] after a restore, a service waits for its completed migration's database", async () => {
+  const shop = await Shop.open();
+  const { cluster } = shop;
+  const afterDb = { ...serviceLabels, 'com.skein.depends-on.db': 'healthy' };
+  const afterJob = { ...serviceLabels, 'com.skein.depends-on.migrate': 'completed' };
+  await cluster.deploy('migrate', { serviceLabels: afterDb, mounts: [], isJob: true });
+  await cluster.pass(10);
+  for (const engine of cluster.runsOn('migrate')) {
+    const run = engine.running.find(({ task }) => task.serviceAnnotations.name === 'migrate');
+    engine.complete(run ?? assert.fail());
+  }
+  await cluster.deploy('app', { serviceLabels: afterJob, mounts: [] });
+  await cluster.until('app runs', () => cluster.where('app').length === 1);
+  const { engine } = cluster.home();
+  engine.staysStarting = (task) => task.serviceAnnotations.name === 'db';
+  await shop.restoreUntil(SWAPPING);
+  await shop.settle();
+  await cluster.pass(20);
+  assert.deepEqual(cluster.where('app'), []);
+  assert.match(cluster.errorOf('app'), /db to be healthy/);
+  engine.staysStarting = () => false;
+  await cluster.deploy('db', { serviceLabels, image: 'healthy' });
+  await cluster.until('app runs again', () => cluster.where('app').length === 1);
+});

@@ -12,6 +12,12 @@ import { realEnv } from '../../env.ts';
 import { openMemoryStore } from '../../cluster/store/testing/memory-log.ts';
 import { lock, unlock } from './locks.ts';
 import { begin, get, list, removeAll, update } from './service.ts';
+import {
+  VolumeOperationKind,
+  VolumeOperationStep,
+  VolumeRecord,
+} from '../../../shared/wire/gen/volume_records.ts';
+import { volumeRecords } from '../volumes/stored.ts';
 
 function setUp() {
   const time = { ms: 1e12 };
@@ -103,4 +109,22 @@ test('a release that does not fit into a raft entry is recorded without its spec
   for (const name of ['a', 'b'])
     await addService(name, 'shop', randomBytes(400_000).toString('base64'));
   assert.equal((await report('a', 1, 'deploying')).restorable, false);
+});
+
+test('[BAK63] a deploy waits for a restore of its stack, unless that is stuck', async () => {
+  const { context, take } = setUp();
+  const operation = { kind: VolumeOperationKind.RESTORE, startedAt: {} };
+  const stuck = { ...operation, step: VolumeOperationStep.SWAPPING, error: 'disk full' };
+  await context.store.update((tx) => {
+    volumeRecords.create(tx, 'a', VolumeRecord.create({ name: 'a', stack: 'shop', operation }));
+    volumeRecords.create(
+      tx,
+      'b',
+      VolumeRecord.create({ name: 'b', stack: 'blog', operation: stuck }),
+    );
+  });
+  assert.equal(await take('a'), false);
+  assert.ok(await take('a', { stack: 'blog' }));
+  assert.ok(await take('a', { force: true }));
+  assert.ok(await take('a', { renew: true }));
 });

@@ -9,6 +9,10 @@ import { millisOf, timestampOf } from '../time.ts';
 
 const REWINDS_MAX = 20;
 
+/** Whether the operation restores a backup, or reverts to data that was set aside. */
+export const isRestore = (operation: VolumeOperation | undefined): boolean =>
+  operation?.kind === VolumeOperationKind.RESTORE || operation?.isRevert === true;
+
 /** The record's rewinds once the operation has committed. A failover counts because it may undo a restore. */
 export function rewindsAfter(
   { rewinds, setAside, epoch }: VolumeRecord,

@@ -24,6 +24,7 @@ import type { Part } from '../rows.ts';
 import { volumeHolderIn } from '../volumes/anonymous.ts';
 import type { ServiceSpec, TaskSpec } from '../../../../shared/wire/gen/specs.ts';
 import { hasCompletedFor } from '../../../../shared/client/deploy/plan/completed-for.ts';
+import { needsBehindJobs, startsOnRestoredData } from './restored-needs.ts';
 
 type Labels = Service['spec']['annotations']['labels'];
 
@@ -128,7 +129,7 @@ export class Waits {
     const obstacles: string[] = [];
     const jobs: ServiceSpec[] = [];
     waiting.ids.clear();
-    for (const need of waiting.needs) {
+    for (const need of [...waiting.needs, ...this.#restoredNeeds(waiting)]) {
       const obstacle = obstacleOf(need, yield* this.#dependency(service, need, waiting));
       if (obstacle === undefined) continue;
       obstacles.push(obstacle);
@@ -147,6 +148,19 @@ export class Waits {
       if (condition === 'completed' && other && rulesOf(other).startsFirst)
         enqueue(serviceKey(other.id));
     }
+  }
+
+  /** Also follows the services that are not being restored now, since a restore stops their tasks. */
+  #restoredNeeds({ needs, ids }: Waiting): readonly Need[] {
+    const { store, env } = this.#leading;
+    return store.head((view) =>
+      needsBehindJobs(view, needs).filter(({ name }) => {
+        const other = view.services.byName(name);
+        if (other === undefined) return false;
+        ids.add(other.id);
+        return startsOnRestoredData(view, other, env.nowMs());
+      }),
+    );
   }
 
   #of(service: Service): Waiting {

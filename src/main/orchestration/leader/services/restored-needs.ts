@@ -1,0 +1,31 @@
+/** A completed job does not run again after a restore, so its dependents wait for what it would wait for (BAK64). */
+import { isRestore } from '../../../../shared/model/backups/volume-rewinds.ts';
+import { type Need, needsOf } from '../../../../shared/model/depends-on.ts';
+import { isStopped } from '../../../../shared/model/stopped.ts';
+import { millisOf } from '../../../../shared/model/time.ts';
+import type { Service } from '../../../../shared/wire/gen/objects.ts';
+import type { View } from '../../../cluster/store/view.ts';
+import { volumesOf } from '../../../workloads/volumes/restored-data.ts';
+
+/** Later, a service that only the job needs must not keep others from starting. */
+const RECOVERY_MS = 10 * 60_000;
+
+/** The servers that the awaited jobs depend on, also through other jobs. */
+export function needsBehindJobs(view: View, needs: readonly Need[]): readonly Need[] {
+  const found = new Map(needs.map((need) => [need.name, need]));
+  for (const { name, condition } of found.values()) {
+    const job = condition === 'completed' ? view.services.byName(name) : undefined;
+    for (const need of needsOf(job?.spec.annotations.labels ?? {}))
+      if (!found.has(need.name)) found.set(need.name, need);
+  }
+  return [...found.values()].filter(
+    (need) => need.condition !== 'completed' && !needs.includes(need),
+  );
+}
+
+export const startsOnRestoredData = (view: View, service: Service, nowMs: number): boolean =>
+  !isStopped(service.spec) &&
+  volumesOf(view, [service]).some(
+    ({ value: { operation, rewinds } }) =>
+      isRestore(operation) || rewinds.some(({ at }) => nowMs - millisOf(at) < RECOVERY_MS),
+  );
