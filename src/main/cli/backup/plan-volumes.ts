@@ -25,6 +25,7 @@ import { planStack, withOlderParts } from './whole-stack.ts';
 import { escapeNewlines } from '../../../shared/kit/message-lines.ts';
 import { referenceOf } from '../../../shared/model/data/volume-reference.ts';
 import { restoreAdvice } from '../../../shared/model/data/restore-advice.ts';
+import { intoSuccessor } from './anonymous.ts';
 
 export type Plan = { readonly planned: PlannedRestore[]; readonly failures: CommandError[] };
 
@@ -237,7 +238,8 @@ export async function planNamed(
     );
   }
   const plan = await planParts(cluster, parts, choice);
-  return plan.failures.length > 0 ? { ...plan, planned: [] } : plan;
+  if (plan.failures.length > 0) return { ...plan, planned: [] };
+  return { ...plan, planned: plan.planned.map((each) => intoSuccessor(each, all)) };
 }
 
 /** Why `--lost` leaves a volume to the user; undefined if it restores it. */

@@ -90,9 +90,11 @@ export async function nodesSettled(
 export function consequenceOf({ backup, volume, name }: PlannedRestore, nowMs: number): string {
   const when = `${backupTime(backup)} (${backupAge(backup, nowMs)})`;
   const isOfAnother = backup.recordId !== volume?.id;
-  const origin = isOfAnother
-    ? ", which is of a removed volume of that name, or of another cluster's"
-    : '';
+  const other =
+    backup.name === name
+      ? "a removed volume of that name, or of another cluster's"
+      : 'the anonymous volume that its service had then';
+  const origin = isOfAnother ? `, which is of ${other}` : '';
   const hasNewerCopy = volume?.record?.standbys.some(
     ({ capturedAt }) => millisOf(capturedAt) > millisOf(dataTimeOf(backup)),
   );

@@ -19,6 +19,7 @@ import { refuseEmptied } from './emptied.ts';
 import { type Choice, type PlannedRestore, targetWords } from './plan.ts';
 import { stackVolumes } from './stack-volumes.ts';
 import { referenceOf } from '../../../shared/model/data/volume-reference.ts';
+import { anonymousNotes, intoSuccessor, latestNameOf } from './anonymous.ts';
 
 const usedVolumesOf = (stack: string, all: readonly NamedVolume[]): NamedVolume[] =>
   all.filter(
@@ -106,8 +107,11 @@ export async function planStack(
       volume.record?.stack === '' && backups.some(({ recordId }) => recordId === volume.id),
   );
   const own = [...all.filter(({ record }) => record?.stack === stack), ...external];
+  const originals = new Map(
+    backups.map((each) => [{ ...each, name: latestNameOf(each, backups, all) }, each]),
+  );
   // An older leader lists the backups of all stacks.
-  const points = restorePoints(backups).filter(
+  const points = restorePoints([...originals.keys()]).filter(
     (point) =>
       point.stack === stack ||
       point.backups.some(({ name }) => own.some((volume) => volume.name === name)),
@@ -129,13 +133,14 @@ export async function planStack(
       `restore point ${point.id} has no complete backup of ${namesOf(point.missing)}. Choose another, or add --separately`,
     );
   }
-  const planned = point.backups.map((backup) => {
+  const planned = point.backups.map((renamed) => {
+    const backup = originals.get(renamed) ?? renamed;
     const { name, recordId } = backup;
     const namesakes = all.filter((each) => each.name === name && each.record !== undefined);
     const same = namesakes.find((each) => each.id === recordId);
     if (same === undefined && namesakes.length > 1)
       throw refuse(`several volumes are named ${name}; name each volume, as NAME@NODE`);
-    return { backup, name, volume: same ?? namesakes[0] };
+    return intoSuccessor({ backup, name, volume: same ?? namesakes[0] }, all);
   });
   const lacking = usedVolumesOf(stack, all).filter(
     (each) => each.backupAt === undefined && planned.every(({ volume }) => volume !== each),
@@ -253,10 +258,15 @@ export async function* stackNotes(
     ({ volume, backup }) => volume?.record?.stack || (backup.point?.stack ?? ''),
   );
   byStack.delete('');
+  yield* anonymousNotes(planned);
   for (const [stack, own] of byStack) {
     yield* mixtureNotes(stack, own, all, chosenId);
     const [pointId, ...others] = new Set(own.map(({ backup }) => pointIdOf(backup)));
     const id = idWords(others.length === 0 ? pointId : chosenId);
-    yield* releaseNotes(cluster, stack, own, [...referencesOf(own, all), ...id]);
+    // The backups of an earlier anonymous volume are not listed under its successor's name.
+    const names = own.some(({ backup, name }) => backup.name !== name)
+      ? [stack]
+      : referencesOf(own, all);
+    yield* releaseNotes(cluster, stack, own, [...names, ...id]);
   }
 }

@@ -173,3 +173,66 @@ test('[BAK50] the restore of a recreated stack names the last point of its remov
   );
   assert.doesNotMatch(await restore('shop'), /removed volumes/);
 });
+
+const MOUNT = { service: 'shop_db', slot: 1, target: '/data' };
+
+/** The volume's name repeats the digit, which is also the number of its point. */
+function anonymousBackup(digit: number): VolumeBackup {
+  const volume = String(digit).repeat(64);
+  const [backup] = point(digit, [volume]);
+  const tags = { ...backup?.point, anonymousMounts: [{ ...MOUNT, volume }] };
+  return VolumeBackup.create({ ...backup, point: tags });
+}
+
+/** Returns each backup's volume and its destination, and the messages. */
+async function restoreAnonymous(
+  words: string,
+  listed: VolumeBackup[],
+  slots: number[] = [],
+): Promise<string> {
+  let calls: string[] = [];
+  const backups = implement('Backups', {
+    ListStates: () => ({ states: [] }),
+    ListBackups: ({ name }) =>
+      ListBackupsResponse.create({ backups: listed.filter((each) => !name || each.name === name) }),
+    Restore: ({ restores }) => {
+      calls = restores.map(
+        ({ backup, recordId, newName }) => `${backup.name}>${recordId}${newName}`,
+      );
+      return { started: [] };
+    },
+  });
+  const volumes = implement('Volumes', {
+    ListNamedVolumes: () =>
+      ListNamedVolumesResponse.create({
+        volumes: slots.map((slot) => ({
+          id: `slot${slot}`,
+          name: String(slot).padStart(64, 'f'),
+          usedBy: ['shop_db'],
+          record: { stack: 'shop' },
+          anonymousMount: { ...MOUNT, slot },
+        })),
+      }),
+  });
+  await using own = await openControlSocket({ hasVolumes: false, services: [backups, volumes] });
+  const { stderr } = await run(
+    'backup:restore',
+    ['-dy', ...words.split(' ')],
+    new FakeTerminal(),
+    own,
+  );
+  return `${calls.join(' ')}\n${stderr}`;
+}
+
+test('[ANON13] a backup fills the anonymous volume that its slot has now, or returns under its own name', async () => {
+  const listed = [anonymousBackup(1), anonymousBackup(2)];
+  assert.match(await restoreAnonymous('shop', listed, [2, 1]), /^2+>slot1\n/);
+  assert.match(await restoreAnonymous('shop --id p1', listed, [1]), /^1+>slot1\n/);
+  assert.match(await restoreAnonymous('1'.repeat(64), listed, [1]), /^1+>slot1\n/);
+  assert.match(await restoreAnonymous('shop', listed), /^2+>2+\n.*shop_db\.1 will start with/s);
+  assert.match(await restoreAnonymous('shop --id p1', listed), /^1+>1+\n/);
+  assert.match(
+    await restoreAnonymous('shop', point(1, ['1'.repeat(64)])),
+    /Warning: no service.*external/,
+  );
+});

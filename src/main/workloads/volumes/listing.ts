@@ -35,6 +35,7 @@ import { mountersOf } from './operations.ts';
 import { haltProgressOf } from './moves/stack-halt.ts';
 import { policyModeOf, settingsOf, volumePolicies, volumeRecords } from './stored.ts';
 import { isInFailedPool } from './failed-pool.ts';
+import { anonymousMounts } from './node-data/kept-volumes.ts';
 
 type SizeOf = (nodeId: string, name: string) => VolumeSize | undefined;
 
@@ -105,7 +106,7 @@ function tracked(
   stored: Stored<VolumeRecord>,
   mounts: readonly ServiceMount[],
   sizeOf: SizeOf,
-): NamedVolume {
+): Omit<NamedVolume, 'anonymousMount'> {
   const { id, value: record } = stored;
   const { name, source, mode, home } = record;
   const nodes = nodesOfMachine(view, home?.nodeId ?? '');
@@ -155,6 +156,7 @@ function untracked(view: View, name: string, mounts: readonly ServiceMount[]): N
 export function listVolumes(view: View, sizeOf: SizeOf): readonly NamedVolume[] {
   const mounts = serviceMounts(view);
   const records = volumeRecords.all(view);
+  const anonymous = anonymousMounts(view);
   const recorded = new Set(records.map(({ value }) => value.name));
   const used = new Set([
     ...records.flatMap(({ value }) => [value.name, value.source]),
@@ -168,7 +170,10 @@ export function listVolumes(view: View, sizeOf: SizeOf): readonly NamedVolume[] 
     ...policies.filter((name) => !used.has(name)),
   ];
   return [
-    ...records.map((stored) => tracked(view, stored, mounts.get(stored.value.name) ?? [], sizeOf)),
+    ...records.map((stored) => ({
+      ...tracked(view, stored, mounts.get(stored.value.name) ?? [], sizeOf),
+      anonymousMount: anonymous.get(stored.value.name),
+    })),
     ...others.map((name) => untracked(view, name, mounts.get(name) ?? [])),
   ];
 }

@@ -11,6 +11,7 @@ import {
 } from '../runtime.ts';
 import { Duration, Timestamp } from './well-known.ts';
 import {
+  AnonymousMount,
   PointSummary,
   RestoreProof,
   VolumeFailure,
@@ -1100,9 +1101,10 @@ export type BackupPoint = {
   readonly earliest: Timestamp | undefined;
   readonly latest: Timestamp | undefined;
   readonly isLive: boolean;
+  readonly anonymousMounts: readonly AnonymousMount[];
 };
 
-const KNOWN_BackupPoint: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7]);
+const KNOWN_BackupPoint: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8]);
 export const BackupPoint: Codec<BackupPoint> = {
   name: 'skein.v1.BackupPoint',
   create(init: Init<BackupPoint> = {}): BackupPoint {
@@ -1114,12 +1116,19 @@ export const BackupPoint: Codec<BackupPoint> = {
       earliest: init.earliest === undefined ? undefined : Timestamp.create(init.earliest),
       latest: init.latest === undefined ? undefined : Timestamp.create(init.latest),
       isLive: init.isLive ?? false,
+      anonymousMounts: (init.anonymousMounts ?? []).map((v) => AnonymousMount.create(v)),
     };
   },
   encode: (message) => encodeWith(BackupPoint.write, message),
   decode: (bytes) => decodeWith('skein.v1.BackupPoint', BackupPoint.read, bytes),
   write(w: Writer, m: BackupPoint): void {
     let mark = 0;
+    for (let i = m.anonymousMounts.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      AnonymousMount.write(w, m.anonymousMounts[i]!);
+      w.close(mark);
+      w.varint(66);
+    }
     if (m.isLive !== false) {
       w.bool(m.isLive);
       w.varint(56);
@@ -1164,6 +1173,7 @@ export const BackupPoint: Codec<BackupPoint> = {
     let _earliest: Timestamp | undefined;
     let _latest: Timestamp | undefined;
     let _isLive: boolean = false;
+    const _anonymousMounts: AnonymousMount[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1191,6 +1201,10 @@ export const BackupPoint: Codec<BackupPoint> = {
         case 56:
           _isLive = r.bool();
           break;
+        case 66:
+          _anonymousMounts.push(AnonymousMount.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_BackupPoint);
       }
@@ -1203,6 +1217,7 @@ export const BackupPoint: Codec<BackupPoint> = {
       earliest: _earliest,
       latest: _latest,
       isLive: _isLive,
+      anonymousMounts: _anonymousMounts,
     };
   },
 };

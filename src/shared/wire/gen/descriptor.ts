@@ -1647,6 +1647,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['earliest', 'earliest', 5, 'google.protobuf.Timestamp', 'optional'],
     ['latest', 'latest', 6, 'google.protobuf.Timestamp', 'optional'],
     ['is_live', 'isLive', 7, 'bool', 'optional'],
+    ['anonymous_mounts', 'anonymousMounts', 8, 'skein.v1.AnonymousMount', 'repeated'],
   ],
   'skein.v1.BackupPoint.Part': [
     ['record_id', 'recordId', 1, 'string', 'optional'],
@@ -4011,6 +4012,13 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['service', 'service', 1, 'string', 'optional'],
     ['slot', 'slot', 2, 'uint64', 'optional'],
   ],
+  'skein.v1.AnonymousMount': [
+    ['volume', 'volume', 1, 'string', 'optional'],
+    ['service', 'service', 2, 'string', 'optional'],
+    ['slot', 'slot', 3, 'uint64', 'optional'],
+    ['target', 'target', 4, 'string', 'optional'],
+    ['is_declared', 'isDeclared', 5, 'bool', 'optional'],
+  ],
   'skein.v1.VolumePolicy': [
     ['name', 'name', 1, 'string', 'optional'],
     ['mode', 'mode', 2, 'skein.v1.VolumeMode', 'optional'],
@@ -4099,6 +4107,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['split', 'split', 32, 'skein.v1.VolumeSplit', 'optional'],
     ['captures', 'captures', 35, 'skein.v1.VolumeCaptures', 'optional'],
     ['is_pooled', 'isPooled', 140, 'bool', 'optional'],
+    ['anonymous_mount', 'anonymousMount', 161, 'skein.v1.AnonymousMount', 'optional'],
   ],
   'skein.v1.VolumeSplit': [
     ['volumes', 'volumes', 1, 'skein.v1.SeparateVolume', 'repeated'],

@@ -2532,6 +2532,88 @@ export const VolumeUser: Codec<VolumeUser> = {
   },
 };
 
+export type AnonymousMount = {
+  readonly volume: string;
+  readonly service: string;
+  readonly slot: number;
+  readonly target: string;
+  readonly isDeclared: boolean;
+};
+
+const KNOWN_AnonymousMount: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
+export const AnonymousMount: Codec<AnonymousMount> = {
+  name: 'skein.v1.AnonymousMount',
+  create(init: Init<AnonymousMount> = {}): AnonymousMount {
+    return {
+      volume: init.volume ?? '',
+      service: init.service ?? '',
+      slot: init.slot ?? 0,
+      target: init.target ?? '',
+      isDeclared: init.isDeclared ?? false,
+    };
+  },
+  encode: (message) => encodeWith(AnonymousMount.write, message),
+  decode: (bytes) => decodeWith('skein.v1.AnonymousMount', AnonymousMount.read, bytes),
+  write(w: Writer, m: AnonymousMount): void {
+    if (m.isDeclared !== false) {
+      w.bool(m.isDeclared);
+      w.varint(40);
+    }
+    if (m.target !== '') {
+      w.string(m.target);
+      w.varint(34);
+    }
+    if (m.slot !== 0) {
+      w.varint(m.slot);
+      w.varint(24);
+    }
+    if (m.service !== '') {
+      w.string(m.service);
+      w.varint(18);
+    }
+    if (m.volume !== '') {
+      w.string(m.volume);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): AnonymousMount {
+    let _volume: string = '';
+    let _service: string = '';
+    let _slot: number = 0;
+    let _target: string = '';
+    let _isDeclared: boolean = false;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _volume = r.string();
+          break;
+        case 18:
+          _service = r.string();
+          break;
+        case 24:
+          _slot = r.varint();
+          break;
+        case 34:
+          _target = r.string();
+          break;
+        case 40:
+          _isDeclared = r.bool();
+          break;
+        default:
+          r.skip(tag, KNOWN_AnonymousMount);
+      }
+    }
+    return {
+      volume: _volume,
+      service: _service,
+      slot: _slot,
+      target: _target,
+      isDeclared: _isDeclared,
+    };
+  },
+};
+
 export type VolumePolicy = {
   readonly name: string;
   readonly mode: VolumeMode;

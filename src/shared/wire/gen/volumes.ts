@@ -13,6 +13,7 @@ import { Timestamp } from './well-known.ts';
 import { PlannedArchive, SentChanges } from './consequences.ts';
 import { VolumeAbilities, VolumeCaptures, VolumePool, VolumeProgress } from './volume_jobs.ts';
 import {
+  AnonymousMount,
   PointSummary,
   RestoreProof,
   StackCoverage,
@@ -59,10 +60,11 @@ export type NamedVolume = {
   readonly split: VolumeSplit | undefined;
   readonly captures: VolumeCaptures | undefined;
   readonly isPooled: boolean;
+  readonly anonymousMount: AnonymousMount | undefined;
 };
 
 const KNOWN_NamedVolume: ReadonlySet<number> = new Set([
-  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 160, 20, 30, 31, 32, 35, 140,
+  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 160, 20, 30, 31, 32, 35, 140, 161,
 ]);
 export const NamedVolume: Codec<NamedVolume> = {
   name: 'skein.v1.NamedVolume',
@@ -91,12 +93,20 @@ export const NamedVolume: Codec<NamedVolume> = {
       split: init.split === undefined ? undefined : VolumeSplit.create(init.split),
       captures: init.captures === undefined ? undefined : VolumeCaptures.create(init.captures),
       isPooled: init.isPooled ?? false,
+      anonymousMount:
+        init.anonymousMount === undefined ? undefined : AnonymousMount.create(init.anonymousMount),
     };
   },
   encode: (message) => encodeWith(NamedVolume.write, message),
   decode: (bytes) => decodeWith('skein.v1.NamedVolume', NamedVolume.read, bytes),
   write(w: Writer, m: NamedVolume): void {
     let mark = 0;
+    if (m.anonymousMount !== undefined) {
+      mark = w.length;
+      AnonymousMount.write(w, m.anonymousMount);
+      w.close(mark);
+      w.varint(1290);
+    }
     if (m.backupPoint !== undefined) {
       mark = w.length;
       PointSummary.write(w, m.backupPoint);
@@ -223,6 +233,7 @@ export const NamedVolume: Codec<NamedVolume> = {
     let _split: VolumeSplit | undefined;
     let _captures: VolumeCaptures | undefined;
     let _isPooled: boolean = false;
+    let _anonymousMount: AnonymousMount | undefined;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -298,6 +309,10 @@ export const NamedVolume: Codec<NamedVolume> = {
         case 1120:
           _isPooled = r.bool();
           break;
+        case 1290:
+          _anonymousMount = AnonymousMount.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_NamedVolume);
       }
@@ -324,6 +339,7 @@ export const NamedVolume: Codec<NamedVolume> = {
       split: _split,
       captures: _captures,
       isPooled: _isPooled,
+      anonymousMount: _anonymousMount,
     };
   },
 };

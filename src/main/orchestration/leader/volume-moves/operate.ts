@@ -43,6 +43,8 @@ import { type Decision, type Facts, type JobState, nextStep } from './core/next-
 import { damageOf } from './damaged-copies.ts';
 import { servicesOnTrial } from './trial.ts';
 import { failoverOf } from '../../../workloads/volumes/stored.ts';
+import { attachRestored } from '../../../workloads/volumes/node-data/restored.ts';
+import { isLiveInterim } from '../../../workloads/volumes/node-data/attach.ts';
 
 const { MOVE, FAILOVER, RESTORE } = VolumeOperationKind;
 const { COPYING, STOPPING, SWAPPING } = VolumeOperationStep;
@@ -110,6 +112,13 @@ function haveTasksStopped(view: View, members: Members): boolean {
       (isEnding(row) && isDead(view.nodes.get(row.nodeId))),
   );
 }
+
+/** Whether a task still runs without the anonymous volume that the commit has given its slot (ANON13). */
+const hasInterimTasks = (view: View, members: Members): boolean =>
+  slotsOfAll(view, members)
+    .flatMap(({ service, slot }) => view.tasks.bySlot(service.id, slot))
+    .filter(isLiveInterim)
+    .some((row) => members.some(({ id }) => isBoundTo(view, row, id)));
 
 /** Of the copy that a failover uses. */
 const checkOf = ({ reports }: Context, operation: VolumeOperation): KnownStatus | undefined =>
@@ -202,7 +211,11 @@ function carryOut(context: Context, members: Members, decision: Change): Action 
     write: (tx) => {
       for (const [id, transition] of transitions)
         writeTransition(tx, id, transition, context.env.newId);
-      for (const { value } of members) logEnd(context, value, decision);
+      for (const { value } of members) {
+        if (decision.do === 'commit' && value.operation.kind === RESTORE)
+          attachRestored(tx, value, context.env);
+        logEnd(context, value, decision);
+      }
     },
   };
 }
@@ -250,11 +263,15 @@ export function operate(context: Context, id: string, operation: VolumeOperation
   const decision = nextStep(operation, factsOf(context, members, operation));
   if (decision.do === 'wait')
     return { againMs: decision.untilMs ?? context.env.nowMs() + CHECK_MS };
+  if (decision.do === 'finish' && hasInterimTasks(context.view, members))
+    return after(context, POLL_MS);
   if (decision.do !== 'choose') return coordinate(context, members, operation, decision);
   // The service of a move that goes back is down, so the move does not queue.
   const takesTurns = operation.kind === MOVE && operation.undoes === undefined;
   if (takesTurns && isSending(context.view, first)) return after(context, POLL_MS);
-  const route = routeOf(context, members, operation);
+  // The first volume's home counts, and one that a restore creates has none.
+  const homeFirst = members.toSorted((a, b) => Number(!a.value.home) - Number(!b.value.home));
+  const route = routeOf(context, homeFirst, operation);
   if (!('problem' in route)) return { write: (tx) => beginCopying(tx, context, members, route) };
   if ((route.isBrief || route.lacksSpace === true) && !context.hasWaited())
     return after(context, POLL_MS);

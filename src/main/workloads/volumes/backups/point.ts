@@ -31,6 +31,7 @@ import {
   readyRecord,
   storeOutcome,
 } from './volume-backup.ts';
+import { anonymousMounts } from '../node-data/kept-volumes.ts';
 
 export type PointOrder = {
   readonly group: Group;
@@ -51,11 +52,15 @@ function hasChangedNothing(view: View, release: Release): boolean {
   );
 }
 
+/** Whether the release ran no job, and its rollback has ended. */
+const isFullyUndone = (view: View, release: Release): boolean =>
+  release.undone && release.jobs.length === 0 && checkOf(view, release) === undefined;
+
 /** The stack's newest release, and whether its deploy, with any migrations, has ended well. */
 function releaseOf(view: View, stack: string): { number: number; isSettled: boolean } {
   const release = releasesOf(view, stack)
     .map((stored) => stored.release)
-    .find((each) => !hasChangedNothing(view, each));
+    .find((each) => !hasChangedNothing(view, each) && !isFullyUndone(view, each));
   if (release === undefined) return { number: 0, isSettled: true };
   const hasEnded = ['succeeded', 'unverified'].includes(release.outcome);
   return { number: release.number, isSettled: hasEnded && checkOf(view, release) === undefined };
@@ -84,7 +89,9 @@ class PointRun {
       startedMs: env.nowMs(),
       isScheduled: order.isScheduled,
     };
+    const anonymous = store.view(anonymousMounts);
     this.#point = BackupPoint.create({
+      anonymousMounts: order.parts.flatMap(({ record }) => anonymous.get(record.name) ?? []),
       stack: store.view((view) => stackOfVolume(view, order.group[0].record)),
       parts: order.parts
         .filter(({ record }) => record.state !== VolumeRecordState.NEW)

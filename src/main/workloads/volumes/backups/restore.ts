@@ -20,6 +20,8 @@ import { openRepository } from './local-restic.ts';
 import { existingTarget, volumeAccess } from './stored.ts';
 import type { Term } from './term.ts';
 import { dataTimeOf } from '../../../../shared/model/backups/restore-points.ts';
+import { backedUpMountOf } from '../../../../shared/model/backups/anonymous-mounts.ts';
+import { recordOwner } from '../node-data/restored.ts';
 
 /** Reads the backup's size, which also shows that it exists. */
 async function snapshotOf(
@@ -42,13 +44,17 @@ async function snapshotOf(
 type Planned = readonly [RestoreBackupRequest, VolumeSnapshot];
 
 /** The volumes of one stack or task get one operation, so that nothing runs on only some of them (BAK40). */
-function begin(
+export function beginPlanned(
   tx: Transaction,
-  { env }: Term,
+  { env }: Pick<Term, 'env'>,
   planned: readonly Planned[],
 ): RestoreBackupsResponse {
   const restores = planned.map(([{ backup, nodeId, newName, ...request }, snapshot]) => {
     const recordId = request.recordId || createRestoredRecord(tx, env, newName);
+    const mount = backedUpMountOf(backup);
+    const found = volumeOf(tx, recordId);
+    if (mount?.volume === found.value.name && found.value.users.length === 0)
+      recordOwner(tx, found, { ...mount, stack: backup.point?.stack ?? '' }, env.newId);
     const volume = volumeOf(tx, recordId);
     // A removed volume that returns under its own name has no users yet.
     const formerStack = newName === backup.name ? backup.point?.stack : undefined;
@@ -92,5 +98,5 @@ export async function beginRestores(
     planned.push([restore, await snapshotOf(term, restore.backup, signal)]);
   }
   signal.throwIfAborted();
-  return beginIfSupported(term.store, term.requireSupport, (tx) => begin(tx, term, planned));
+  return beginIfSupported(term.store, term.requireSupport, (tx) => beginPlanned(tx, term, planned));
 }

@@ -44,6 +44,8 @@ import { createBackups } from './create.ts';
 import { Scheduler } from './scheduler.ts';
 import { backupCommand } from './members.ts';
 import { KeyedQueue, type Term } from './term.ts';
+import { anonymousRecords } from '../node-data/kept-volumes.ts';
+import { AnonymousRecord } from '../../../../shared/wire/gen/mounts.ts';
 
 const MINUTE = 60_000;
 const HOUR = 60 * MINUTE;
@@ -399,7 +401,7 @@ test('[BAK35] a point names a release only if its deploy has ended well', async 
   assert.deepEqual(named, ['0 2', '0 2', '2 0']);
 });
 
-test('[BAK35] a deploy that has failed before it changed a service does not count', async () => {
+test('[BAK35] a deploy that has failed before it changed a service, or was undone without a job, does not count', async () => {
   const world = await shop();
   const annotations = { name: 'shop_api', labels: { 'com.docker.stack.namespace': 'shop' } };
   await world.bench.write((tx) => {
@@ -412,6 +414,8 @@ test('[BAK35] a deploy that has failed before it changed a service does not coun
     { time },
     { time: timestampOf(0) },
     { time, jobs: ['removed'] },
+    { undone: true },
+    { undone: true, jobs: ['shop_api'] },
   ]) {
     const stored = StoredRelease.create({
       release: { stack: 'shop', number: 2, outcome: 'failed', ...fields },
@@ -423,7 +427,7 @@ test('[BAK35] a deploy that has failed before it changed a service does not coun
     const { release, unfinishedRelease } = taggedPoint(world.tags);
     named.push(`${release} ${unfinishedRelease}`);
   }
-  assert.deepEqual(named, ['1 0', '1 0', '0 2', '0 2']);
+  assert.deepEqual(named, ['1 0', '1 0', '0 2', '0 2', '1 0', '0 2']);
 });
 
 test('[BAK9] maintenance follows a backup once a week', async () => {
@@ -611,4 +615,18 @@ test('[BAK25] the snapshot of an attempt without a reported success stays in dou
     return world.bench.context.store.view((view) => mayLackFiles(view, 'data', snapshot));
   });
   assert.deepEqual(doubts, [true, false]);
+});
+
+test("[ANON13] a point's tags say where an anonymous volume is mounted", async () => {
+  const world = await shop();
+  const mount = { volume: 'a'.repeat(64), slot: 2, target: '/a, b&c=%', isDeclared: true };
+  await world.bench.write((tx) => {
+    const record = volumeRecords.get(tx, 'data')?.value ?? assert.fail();
+    const users = [{ service: 'shop_api', slot: 2 }];
+    volumeRecords.update(tx, 'data', { ...record, name: mount.volume, users });
+    anonymousRecords.create(tx, 'entry', AnonymousRecord.create(mount));
+  });
+  await world.create();
+  const { anonymousMounts } = taggedPoint(world.tags.join().split(','));
+  assert.deepEqual(anonymousMounts, [{ ...mount, service: 'shop_api' }]);
 });

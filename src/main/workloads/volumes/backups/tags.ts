@@ -9,6 +9,28 @@ import { millisOf, timestampOf } from '../../../../shared/model/time.ts';
 import { printable } from '../../../../shared/restic/output.ts';
 import type { Snapshot } from '../../../../shared/restic/repository.ts';
 import type { BackupPoint, VolumeBackup } from '../../../../shared/wire/gen/backups.ts';
+import type { AnonymousMount } from '../../../../shared/wire/gen/volume_records.ts';
+import { ANONYMOUS } from '../../../../shared/model/data/node-data.ts';
+
+/** The encoding leaves no comma, at which restic would split the tag. */
+function mountTag({ volume, service, slot, target, isDeclared }: AnonymousMount): string {
+  const fields = { volume, service, slot: String(slot), target, declared: String(isDeclared) };
+  return `anonymous=${new URLSearchParams(fields).toString()}`;
+}
+
+function parseMount(text: string): AnonymousMount | undefined {
+  const fields = Object.fromEntries(new URLSearchParams(text));
+  const { volume = '', service = '', slot = '', target = '', declared } = fields;
+  const isValid =
+    declared !== undefined &&
+    ANONYMOUS.test(volume) &&
+    /^[\w.-]+$/.test(service) &&
+    /^[1-9]\d{0,8}$/.test(slot) &&
+    /^\/\P{Cc}+$/u.test(target);
+  return isValid
+    ? { volume, service, slot: Number(slot), target, isDeclared: declared === 'true' }
+    : undefined;
+}
 
 export function pointTags(point: BackupPoint): readonly string[] {
   const values = {
@@ -23,6 +45,7 @@ export function pointTags(point: BackupPoint): readonly string[] {
   return [
     ...Object.entries(values).flatMap(([key, value]) => (value ? `${key}=${value}` : [])),
     ...point.parts.map(({ name, recordId }) => `part=${name}-${recordId}`),
+    ...point.anonymousMounts.map(mountTag),
   ];
 }
 
@@ -43,6 +66,7 @@ export function backupOf(
     release: number('release='),
     unfinishedRelease: number('unfinished-release='),
     parts: all('part=').flatMap((part) => volumeOfRepository(part) ?? []),
+    anonymousMounts: all('anonymous=').flatMap((mount) => parseMount(mount) ?? []),
     earliest: time('earliest='),
     latest: time('latest='),
     isLive: text('live=') !== '',

@@ -18,15 +18,15 @@ import { placeOf, volumeRecords } from '../stored.ts';
 import { anonymousRecords, anonymousRecordsOf, volumeRecordOf } from './kept-volumes.ts';
 import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
-import { updateMountsRecord } from './stored.ts';
+import { updateMountsRecord, mountsRecordOf } from './stored.ts';
 
 /** Limits what a faulty node can make the leader store. */
 const RECORDS_PER_SLOT_MAX = 256;
 
-/** On a task that `volume adopt` has stopped. The user has chosen other data than what it writes. */
+/** On a task that `volume adopt` or a restore has stopped. The user has chosen other data than what it writes. */
 const INTERIM_LABEL = 'com.skein.interim';
 
-const ATTACHED = { isDetached: false, leftAt: undefined } as const;
+export const ATTACHED = { isDetached: false, leftAt: undefined } as const;
 
 export function leaveBehind(
   tx: Transaction,
@@ -38,6 +38,10 @@ export function leaveBehind(
 
 const isLive = ({ desiredState, state }: TaskRow): boolean =>
   desiredState <= TaskState.RUNNING && state <= TaskState.RUNNING;
+
+/** Whether the task has yet to be stopped for other data. */
+export const isLiveInterim = (row: TaskRow): boolean =>
+  isLive(row) && INTERIM_LABEL in row.toTask().annotations.labels;
 
 /** Whether it is too late to give the task's volumes to its replacement. One on the same node takes them at its start. */
 const isSuperseded = (view: View, row: TaskRow): boolean =>
@@ -119,8 +123,17 @@ export function attachAgain(tx: Transaction, volume: string, nodeId: string): re
     if (isDetached !== value.isDetached)
       anonymousRecords.update(tx, id, { ...value, isDetached, leftAt: undefined });
   }
-  const { serviceId, slot } = chosen.value;
+  return markInterim(tx, chosen.value);
+}
+
+/** Keeps what the slot's live tasks write from replacing its volumes. Returns those tasks. */
+export function markInterim(
+  tx: Transaction,
+  { serviceId, slot }: AnonymousRecord,
+): readonly TaskRow[] {
   for (const row of tx.tasks.bySlot(serviceId, slot).filter(isLive)) {
+    // A restore does not stop such a task, which gets the right volumes with its node.
+    if (row.nodeId === '') continue;
     const task = row.toTask();
     const labels = { ...task.annotations.labels, [INTERIM_LABEL]: 'true' };
     tx.tasks.update({ ...task, annotations: { ...task.annotations, labels } });
@@ -143,12 +156,26 @@ export function inheritVolumes(tx: Transaction, service: Service, newId: () => s
     anonymousRecords.remove(tx, id);
     anonymousRecords.create(tx, newId(), { ...value, serviceId: service.id });
   }
-  const change = {
-    writtenTargets: targetsOf(former),
-    writtenImageVolumes: targetsOf(former.filter(({ value }) => !value.isDeclared)),
-  };
-  updateMountsRecord(tx, service.id, change, newId);
+  noteWritten(tx, service.id, former, newId);
 }
 
-const targetsOf = (records: readonly Stored<AnonymousRecord>[]): string[] =>
-  [...new Set(records.map(({ value }) => value.target))].toSorted();
+/** Stores that the service has data at the paths of these volumes, although none of its tasks has reported that. */
+export function noteWritten(
+  tx: Transaction,
+  serviceId: string,
+  records: readonly Stored<AnonymousRecord>[],
+  newId: () => string,
+): void {
+  const known = mountsRecordOf(tx, serviceId);
+  const ofImage = records.filter(({ value }) => !value.isDeclared);
+  const change = {
+    writtenTargets: targetsOf(records, known?.writtenTargets),
+    writtenImageVolumes: targetsOf(ofImage, known?.writtenImageVolumes),
+  };
+  updateMountsRecord(tx, serviceId, change, newId);
+}
+
+const targetsOf = (
+  records: readonly Stored<AnonymousRecord>[],
+  known: readonly string[] = [],
+): string[] => [...new Set([...known, ...records.map(({ value }) => value.target)])].toSorted();

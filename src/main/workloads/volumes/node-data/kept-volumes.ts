@@ -8,7 +8,7 @@ import { localVolumesOf } from '../../../../shared/model/data/volumes.ts';
 import { AnonymousRecord } from '../../../../shared/wire/gen/mounts.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import { Mount, MountType } from '../../../../shared/wire/gen/types.ts';
-import type { VolumeRecord } from '../../../../shared/wire/gen/volume_records.ts';
+import type { VolumeRecord, AnonymousMount } from '../../../../shared/wire/gen/volume_records.ts';
 import { RecordKind, type Stored } from '../../../cluster/store/record-kind.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
 import { policyModeOf, settingsOf, volumeRecords } from '../stored.ts';
@@ -32,6 +32,23 @@ export const anonymousRecordsOf = (
 /** Undefined once a user has removed the volume. */
 export const volumeRecordOf = (view: View, { volume }: AnonymousRecord): VolumeRecord | undefined =>
   volumeRecords.find(view, volume)[0]?.value;
+
+/** Undefined once a user has removed the volume. */
+export function anonymousMountOf(view: View, kept: AnonymousRecord): AnonymousMount | undefined {
+  const { volume, slot, target, isDeclared } = kept;
+  const user = volumeRecordOf(view, kept)?.users[0];
+  return user && { volume, service: user.service, slot, target, isDeclared };
+}
+
+/** Of the volumes that slots use, or get back with their services, by the volume's name. */
+export const anonymousMounts = (view: View): ReadonlyMap<string, AnonymousMount> =>
+  new Map(
+    anonymousRecords
+      .all(view)
+      .filter(({ value }) => !value.isDetached)
+      .flatMap(({ value }) => anonymousMountOf(view, value) ?? [])
+      .map((mount) => [mount.volume, mount]),
+  );
 
 const NONE: readonly Mount[] = [];
 
