@@ -62,7 +62,7 @@ function choosePoint(
     throw refusal(
       stack,
       `its volumes were backed up separately, and restore point ${point.id} has only ${namesOf(point.backups)}. ` +
-        `To restore only that, add --separately --id ${point.id}. To restore all in one operation, with data that may not match, ` +
+        `To restore only that, as when the stack no longer uses the others, add --separately --id ${point.id}. To restore all in one operation, with data that may not match, ` +
         `upgrade any older managers and run: ${skeinCommand('backup', 'restore', ...wanted)}`,
     );
   }

@@ -86,6 +86,7 @@ import { LeaseBoard } from '../../workloads/volumes/leases/lease-board.ts';
 import { leasedVolumes } from '../../workloads/volumes/leases/leased-volumes.ts';
 import { Dns } from '../../network/dns/component.ts';
 import { consequencesService } from '../../workloads/volumes/consequences.ts';
+import { restoreHolding } from '../../workloads/volumes/restore-hold.ts';
 
 export type ComponentContext = {
   readonly store: ReplicatedStore;
@@ -256,7 +257,7 @@ export class ManagerComponents {
       responseSamples(this.links, store.view(readyEntryIds), { serviceIds, names: [] });
     const backupsOf = (stack: string, timeoutMs: number) =>
       ask(this.#context, SERVICES.Backups.ListBackups, { stack }, timeoutMs);
-    const context = { store, env, hasImage, responsesOf, backupsOf };
+    const context = { store, env, restoreHolding, hasImage, responsesOf, backupsOf };
     return releasesService(context, {
       ListUndoneJobs: async ({ stack }) => {
         const { undoneJobsOf } = await import('../../workloads/volumes/restored-data.ts');

@@ -3,6 +3,7 @@ import type { Env } from '../../../shared/kit/env.ts';
 import type { ServiceSamples } from '../../../shared/wire/gen/edge.ts';
 import type { Store } from '../../cluster/store/transaction.ts';
 import type { View } from '../../cluster/store/view.ts';
+import type { StackLockHolder } from '../../../shared/wire/gen/releases.ts';
 
 export type ReleasesContext = {
   readonly store: Store;
@@ -10,5 +11,7 @@ export type ReleasesContext = {
   readonly env: Pick<Env, 'nowMs' | 'newId'>;
   /** Asks the entry nodes for their records of these services' responses. */
   readonly responsesOf?: (serviceIds: readonly string[]) => Promise<readonly ServiceSamples[]>;
+  /** The restore that a deploy of the stack must wait for. */
+  readonly restoreHolding?: (view: View, stack: string) => StackLockHolder | undefined;
   readonly hasImage: (view: View, digest: string) => boolean;
 };

@@ -8,15 +8,10 @@ import type {
   LockStackRequest,
   LockStackResponse,
   StoredStackLock,
-  StackLockHolder,
 } from '../../../shared/wire/gen/releases.ts';
 import type { View } from '../../cluster/store/view.ts';
 import type { ReleasesContext } from './context.ts';
 import { LOCK, stackKey } from './stored.ts';
-import { isRestore } from '../../../shared/model/backups/volume-rewinds.ts';
-import { isStuck } from '../volumes/moves/begin.ts';
-import { owningStackOf } from '../volumes/moves/stack-halt.ts';
-import { volumeRecords } from '../volumes/stored.ts';
 
 const TEXT_LENGTH_MAX = 256;
 
@@ -38,18 +33,8 @@ export function requireLock(view: View, { stack, lockId }: LockedStackRequest): 
   throw failedPrecondition(`another command has taken over the lock of stack ${stack}`);
 }
 
-/** A migration would change data that is about to be replaced (BAK63). A restore that is stuck holds nothing. */
-function restoreHolding(view: View, stack: string): StackLockHolder | undefined {
-  const since = volumeRecords
-    .all(view)
-    .map(({ value }) => value)
-    .filter((record) => isRestore(record.operation) && !isStuck(view, record))
-    .find((record) => owningStackOf(view, record) === stack)?.operation?.startedAt;
-  return since && { author: '', action: 'restore', since };
-}
-
 export function lock(
-  { store, env }: ReleasesContext,
+  { store, env, restoreHolding }: ReleasesContext,
   request: LockStackRequest,
 ): Promise<LockStackResponse> {
   const { author, action, renew, force } = request;
@@ -68,7 +53,8 @@ export function lock(
     const isOwn = stored?.lockId === lockId;
     const isFree = force || liveLock(tx, stack, env.nowMs()) === undefined;
     if (!isOwn && (renew || !isFree)) return { locked: false, holder: stored?.holder };
-    const restore = isOwn || force || action === 'removal' ? undefined : restoreHolding(tx, stack);
+    const restore =
+      isOwn || force || action === 'removal' ? undefined : restoreHolding?.(tx, stack);
     if (restore !== undefined) return { locked: false, holder: restore };
     const renewedAt = timestampOf(env.nowMs());
     const holder = isOwn ? stored.holder : { author, action, since: renewedAt };

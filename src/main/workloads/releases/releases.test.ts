@@ -18,11 +18,17 @@ import {
   VolumeRecord,
 } from '../../../shared/wire/gen/volume_records.ts';
 import { volumeRecords } from '../volumes/stored.ts';
+import { restoreHolding } from '../volumes/restore-hold.ts';
 
 function setUp() {
   const time = { ms: 1e12 };
   const { store } = openMemoryStore(realEnv);
-  const context = { store, env: { ...realEnv, nowMs: () => time.ms }, hasImage: () => false };
+  const context = {
+    store,
+    env: { ...realEnv, nowMs: () => time.ms },
+    hasImage: () => false,
+    restoreHolding,
+  };
   const stack = 'shop';
   return {
     time,

@@ -10,6 +10,9 @@ import { awaitsAfterRestore, backupStateOf } from './backup-state.ts';
 import type { Volume } from './moves/groups.ts';
 import { haltingVolumeOf, owningStackOf } from './moves/stack-halt.ts';
 import { settingsOf, volumeRecords } from './stored.ts';
+import type { StackLockHolder } from '../../../shared/wire/gen/releases.ts';
+import { isRestore } from '../../../shared/model/backups/volume-rewinds.ts';
+import { isStuck } from './moves/begin.ts';
 
 type Hook = {
   readonly volume: Volume;
@@ -74,4 +77,14 @@ export function hookWaitText(view: View, service: Service): string | undefined {
   return error
     ? `${CAUSE_WORDS.volume}${name}: ${command} has failed: ${error}. Run it again with "${again}", or add --skip to start without it`
     : `${CAUSE_WORDS.volume}${name}, which is being restored: ${command} must succeed first. To start without it: ${again} --skip`;
+}
+
+/** A restore holds the stack's lock unless it is stuck: a migration would change data that is about to be replaced (BAK63). */
+export function restoreHolding(view: View, stack: string): StackLockHolder | undefined {
+  const since = volumeRecords
+    .all(view)
+    .map(({ value }) => value)
+    .filter((record) => isRestore(record.operation) && !isStuck(view, record))
+    .find((record) => owningStackOf(view, record) === stack)?.operation?.startedAt;
+  return since && { author: '', action: 'restore', since };
 }

@@ -102,7 +102,7 @@ function firstRecord(view: View, row: TaskRow, name: string, nowMs: number): Vol
   });
 }
 
-const detachedRecordOf = (view: View, volume: string): Stored<AnonymousRecord> | undefined =>
+export const detachedRecordOf = (view: View, volume: string): Stored<AnonymousRecord> | undefined =>
   anonymousRecords.all(view).find(({ value }) => value.volume === volume && value.isDetached);
 
 /**
