@@ -15,6 +15,7 @@ import { durationMs } from '../../../shared/model/time.ts';
 import { Captures } from './captures.ts';
 import { Leftovers } from '../leftovers.ts';
 import { runPass } from '../pass.ts';
+import { setPaused, startGuard } from './pause-guard.ts';
 import { Pauses } from './pause.ts';
 import { baselineOf, changesSince, markNow, survey } from '../survey.ts';
 import { type Disk, FakeEngine, FILE_SYSTEMS, whyNoDisk } from '../testing/fake-engine.ts';
@@ -328,6 +329,19 @@ describe('captures', { skip: whyNoCopies(), concurrency: true }, () => {
     await leftovers.add('paused', 'other');
     await pauses.recover(t.signal);
     assert.deepEqual([engine.calls.at(-1), await leftovers.list('paused')], ['unpause other', []]);
+  });
+
+  test('[VND8] a guard that is dismissed after its time leaves the next pause alone', async (t) => {
+    const { engine } = await setUp(t);
+    engine.run('db', 'data', { isPaused: true });
+    const guard = await startGuard(engine.socket, ['db', 'next'], 1);
+    await until('the guard acts', WAIT_MS, () => engine.calls.length > 0);
+    guard.dismiss();
+    // The engine handles the guard's last request before this one.
+    await setPaused(engine.socket, 'next', 'unpause');
+    engine.run('next', 'data', { isPaused: true });
+    await sleep(1000);
+    assert.deepEqual(engine.calls, ['unpause db']);
   });
 
   test('[VND10] a pass without progress fails', async (t) => {

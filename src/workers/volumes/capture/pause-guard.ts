@@ -19,8 +19,8 @@ const NOT_PAUSED = /is not paused|cannot resume a \w+ process/;
 const NOT_FROZEN = /unable to freeze|waiting for the cgroup to freeze/;
 const FREEZE_ATTEMPTS = 5;
 
-/** Only a shell waits. Node starts if the shell's input ends or times out without a line. */
-const WAIT = '[ "$(timeout "$1" head -n 1)" = done ] || { shift; exec "$@"; }';
+/** Only a shell waits. Node starts if the shell's input ends or times out. */
+const WAIT = 'timeout "$1" head -n 1; shift; exec "$@"';
 const IMPORT =
   'import(process.argv[1]).then((guard) => guard.unpauseAfterCrash(process.argv.slice(2)))';
 
@@ -88,5 +88,11 @@ export async function startGuard(
   guard.unref();
   // It no longer reads once its time is up.
   guard.stdin.on('error', () => undefined);
-  return { dismiss: () => void guard.stdin.end('done\n'), trigger: () => void guard.stdin.end() };
+  const trigger = (): void => void guard.stdin.end();
+  // A guard whose time is up keeps retrying, and would end the next pause.
+  const dismiss = (): void => {
+    guard.kill('SIGKILL');
+    guard.stdin.destroy();
+  };
+  return { dismiss, trigger };
 }
