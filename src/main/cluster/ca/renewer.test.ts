@@ -1,5 +1,6 @@
 /** The renewal loop: in time, when forced, and again and again until it succeeds. */
 import assert from 'node:assert/strict';
+import { X509Certificate } from 'node:crypto';
 import { afterEach, beforeEach, describe, test } from 'node:test';
 import { Cluster, Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeRole } from '../../../shared/wire/gen/types.ts';
@@ -13,6 +14,7 @@ import { clusterRootCa } from './bootstrap.ts';
 import type { Headers } from './encrypted-headers.ts';
 import type { KeyStore } from './key-files.ts';
 import { Renewer } from './renewer.ts';
+import { isManagersLast } from './returning.ts';
 import { readIdentity, SecurityContext } from './security-context.ts';
 import { testCluster } from './testing/identities.ts';
 import { SigningAuthority } from './testing/signing-authority.ts';
@@ -187,6 +189,32 @@ describe('a renewer', () => {
     renewer.start();
     renewer.force();
     assert.deepEqual(await saved.promise, { kept: 'yes', role: Role.WORKER });
+  });
+
+  test('[NODE21] an expired manager that loses its new certificate is still accepted, and retries without backoff', async () => {
+    await setRole(NodeRole.MANAGER);
+    const identity = await cluster.member('node1', Role.MANAGER);
+    const leaf = new X509Certificate(identity.certificatePem);
+    const accepted: boolean[] = [];
+    const save = async (): Promise<void> => {
+      accepted.push(memory.store.view((view) => isManagersLast(leaf, view.nodes)));
+      if (accepted.length < 3) throw new Error('the disk is full');
+    };
+    const expired = { ...readIdentity(identity, Date.now()), notAfterMs: Date.now() - 1 };
+    security = new SecurityContext(expired, { ...noStore, save });
+    const backoffs: number[] = [];
+    renewer = new Renewer({
+      security,
+      approach: () => ({ to: 'manager', address, rootPem: identity.rootPem, identity }),
+      env,
+      log: silentLog,
+      pauses: { forcedDelayMs: 1, backoffMs: (failures) => backoffs.push(failures) },
+    });
+    renewer.start();
+    await renewed();
+    assert.deepEqual(accepted, [true, true, true]);
+    assert.deepEqual(backoffs, [1, 1]);
+    assert.notEqual((await renewed()).keyPem, identity.keyPem);
   });
 
   test('replaces a certificate that is not valid yet', async () => {

@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
 import type { Env } from '../../../shared/kit/env.ts';
 import type { Log } from '../../log.ts';
-import type { Role } from '../rpc/authorise.ts';
+import { Role } from '../rpc/authorise.ts';
 import type { ChannelTarget } from '../rpc/client.ts';
 import { CertificateError } from '../../base/x509/certificates.ts';
 import { RENEWAL_LIMITS, renewalDelayMs, renewalRetryMs } from './core/renewal.ts';
@@ -79,6 +79,8 @@ export class Renewer {
   async #run(): Promise<void> {
     let failures = 0;
     while (!this.#stopping.signal.aborted) {
+      // If this manager becomes the leader, no other node can renew before it has.
+      if (this.#isExpiredManager) failures = Math.min(failures, 1);
       if (failures > 0) await this.#wait(this.#pauses.backoffMs(failures));
       else if (this.#forced === undefined) await this.#untilDue();
       if (this.#stopping.signal.aborted) return;
@@ -128,10 +130,21 @@ export class Renewer {
     return { signal: this.#stopping.signal };
   }
 
+  get #isExpiredManager(): boolean {
+    const { role, notAfterMs } = this.#options.security.identity;
+    return role === Role.MANAGER && notAfterMs < this.#options.env.nowMs();
+  }
+
   async #renew(role: Role | undefined): Promise<void> {
     const { security, approach, headers, env, log } = this.#options;
     const before = security.identity;
+    // The others accept an expired certificate only for the key that they have certified last (NODE21).
+    // With a new key, a lost response would lock this manager out.
+    const returning = this.#isExpiredManager
+      ? { nodeId: before.nodeId, keyPem: before.credentials.keyPem }
+      : undefined;
     const issued = await requestCertificate({
+      returning,
       approach: (attempt) => approach(attempt, security.identity),
       token: '',
       availability: NodeSpecAvailability.ACTIVE,
@@ -146,5 +159,6 @@ export class Renewer {
     }
     await security.renew(issued, env.nowMs(), headers);
     log.info({ role: next.role, was: before.role }, 'renewed the node certificate');
+    if (returning !== undefined) this.force();
   }
 }

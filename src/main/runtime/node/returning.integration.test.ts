@@ -1,22 +1,22 @@
 /** Nodes that were away until their certificates had expired. */
 import assert from 'node:assert/strict';
-import { mkdtemp, rm } from 'node:fs/promises';
+import { X509Certificate } from 'node:crypto';
+import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { expire, rootOf } from '../../../../test/support/expired.ts';
-import { Nodes, TIMEOUT_MS } from '../../../../test/support/nodes.ts';
+import { Nodes, STEADY_LEADER, TIMEOUT_MS } from '../../../../test/support/nodes.ts';
 import { freePort } from '../../../../test/support/cluster.ts';
 import { until } from '../../../../test/support/until.ts';
 import { NodeRole } from '../../../shared/wire/gen/types.ts';
-import { parseCertificates } from '../../base/x509/chains.ts';
 import { KeyFiles } from '../../cluster/ca/key-files.ts';
 import { ExpiredError } from '../../cluster/ca/security-context.ts';
 
 /** A cluster of such managers, each at the address that it had when it comes back. */
 async function managersOf(t: TestContext, names: readonly string[]) {
   const directory = await mkdtemp(join(tmpdir(), 'skein-returning-'));
-  const cluster = new Nodes(directory);
+  const cluster = new Nodes(directory, STEADY_LEADER);
   t.after(async () => {
     for (const name of cluster.nodes.keys()) await cluster.stop(name);
     await rm(directory, { recursive: true });
@@ -31,18 +31,24 @@ async function managersOf(t: TestContext, names: readonly string[]) {
   const ports = new Map(
     [...cluster.nodes].map(([name, { manager }]) => [name, Number(manager?.address.split(':')[1])]),
   );
+  // `KeyFiles.load` would complete a running node's save, which then fails.
+  const leafOf = async (name: string): Promise<X509Certificate> =>
+    new X509Certificate(
+      await readFile(join(cluster.stateDir(name), 'certificates/swarm-node.crt')),
+    );
   return {
     cluster,
     /** All of them, until their certificates have expired; resolves when they have others. */
     sleep: async (sleepers: readonly string[]): Promise<void> => {
       for (const name of sleepers) await cluster.stop(name);
       for (const name of sleepers) await expire(cluster.stateDir(name), root);
+      const expired = await Promise.all(sleepers.map(leafOf));
       await Promise.all(sleepers.map((name) => cluster.start(name, undefined, ports.get(name))));
       for (const name of sleepers) {
-        const keys = new KeyFiles(join(cluster.stateDir(name), 'certificates'));
-        await until(`${name} has another certificate`, TIMEOUT_MS, async () => {
-          const [leaf] = parseCertificates((await keys.load())?.certificatePem ?? '');
-          return leaf !== undefined && leaf.validToDate.getTime() > Date.now();
+        await until(`${name} has another certificate and key`, TIMEOUT_MS, async () => {
+          const leaf = await leafOf(name);
+          const isNewKey = !expired.some((old) => old.publicKey.equals(leaf.publicKey));
+          return isNewKey && leaf.validToDate.getTime() > Date.now();
         });
       }
     },
