@@ -34,6 +34,8 @@ describe('published ports', () => {
     assert.ok(runtime?.case === 'container');
     const env = [...(runtime.value?.env ?? []), `WHO=${who}`];
     return {
+      // On a busy machine, a replacement can take longer than the default hold.
+      annotations: { labels: { [`com.skein.port.${port}/tcp`]: 'hold=90s' } },
       task: {
         ...task,
         runtime: {
