@@ -18,6 +18,7 @@ type Case = {
   readonly retries?: number;
   readonly intervalS?: number;
   readonly startTimeoutS?: number;
+  readonly listens?: () => Promise<boolean>;
 };
 
 /** A container with a start period of 300 s. `run` gives a check's exit code, or the engine's refusal. */
@@ -34,7 +35,7 @@ async function open(t: TestContext, found: Case, run = (): number | 'paused' => 
   const docker = engineClient({ socketPath: engine.socketPath });
   const events = new EngineEvents(docker, 'n1');
   const log = { info: () => undefined, warn: () => undefined };
-  const health = new ContainerHealth({ docker, events, log }, 'db');
+  const health = new ContainerHealth({ docker, events, log }, 'db', found.listens);
   t.after(() => {
     health.stop();
     return engine[Symbol.asyncDispose]();
@@ -152,4 +153,32 @@ test("[DOC5] a check's output becomes one short line of plain text", async (t) =
   assert.equal(shown('\u001B[31mno\u001B[0m\r\n  table\u0007\n'), '"no table"');
   assert.equal(shown(`${'x'.repeat(4000)}end`), `"...${'x'.repeat(297)}end"`);
   assert.equal(shown('\n'), '"exit code 7"');
+});
+
+const NEW: Case = { ageS: 0, intervalS: 300, startTimeoutS: 300, listens: async () => true };
+
+test('[DOC121] early checks begin when the container listens, and their failures do not count', async (t) => {
+  const steps: string[] = [];
+  const listens = async (): Promise<boolean> => steps.push('port') > 1;
+  const { health, judge } = await open(t, { ...NEW, retries: 1, listens }, () =>
+    steps.push('check') > 3 ? 0 : 1,
+  );
+  const ofSwarm = await open(t, { ...NEW, startTimeoutS: 0, seen: 'starting' });
+  const frequent = await open(t, { ...NEW, intervalS: 2, seen: 'starting' });
+  assert.equal(judge('starting'), 'starting');
+  await health.changed();
+  assert.deepEqual([judge('starting'), steps], ['healthy', ['port', 'port', 'check', 'check']]);
+  assert.equal(judge('unhealthy'), 'healthy', 'a pause');
+  for (const other of [ofSwarm, frequent]) assert.equal(other.judge('starting'), 'starting');
+});
+
+test("[DOC121] only Docker's failures after an early success count", async (t) => {
+  const statuses = [1, 3].map(async (failures) => {
+    const { health, judge, Log } = await open(t, { ...NEW, failedS: [0, 0], streak: 2 + failures });
+    while (judge('starting') === 'starting') await health.changed();
+    for (let count = 0; count < failures; count += 1)
+      Log.push({ Start: ago(0), End: ago(0), ExitCode: 1, Output: '' });
+    return judge('unhealthy');
+  });
+  assert.deepEqual(await Promise.all(statuses), ['healthy', 'unhealthy']);
 });

@@ -3,7 +3,7 @@
  *
  * A pause makes Docker call the container unhealthy until its next successful check, ends the start period, and
  * restarts the interval, so frequent pauses stop the checks altogether. While Docker says `unhealthy`, this class
- * therefore continues the checks from where Docker left them.
+ * therefore continues the checks from where Docker left them. While Docker says `starting`, it adds early checks.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { stripVTControlCharacters } from 'node:util';
@@ -12,7 +12,9 @@ import { EngineError } from '../../../../shared/host/docker/calls.ts';
 import { failureOfCommand } from '../../../../shared/host/docker/exec.ts';
 import { abortable } from '../../../../shared/kit/abortable.ts';
 import { singleLine } from '../../../../shared/kit/message-lines.ts';
+import { whyOf } from '../../../../shared/kit/why.ts';
 import { checkOf, Health, type HealthPast, type HealthTimes, withDefaults } from '../health.ts';
+import { acceptsClients, untilEarlySuccess } from './early-check.ts';
 import type { Inspected } from './named-container.ts';
 import type { DockerParts } from './parts.ts';
 import type { RunClock } from './run-clock.ts';
@@ -69,16 +71,29 @@ function pastOf(
   return { ageMs, wasHealthy, failures, idleMs: last ? nowMs - Date.parse(last.End) : ageMs };
 }
 
+/** Docker does not know that an early success has ended its streak of failures. */
+function afterSuccess(past: HealthPast, { Log }: Report, passedAtMs: number): HealthPast {
+  const log = Log ?? [];
+  const later = log.filter(({ Start }) => Date.parse(Start) >= passedAtMs).length;
+  const failures = later < log.length ? Math.min(past.failures, later) : past.failures;
+  return { ...past, failures, wasHealthy: true };
+}
+
 export class ContainerHealth {
   readonly #parts: Parts;
   readonly #name: string;
+  readonly #listens: typeof acceptsClients;
   /** Docker's last status other than `unhealthy`. */
   #seen: string | undefined;
   /** `passedAt` identifies Docker's last successful check. */
   #own: { health: Health; stopped: AbortController; passedAt: string | undefined } | undefined;
+  /** Ends the early checks. */
+  #early: AbortController | undefined;
+  #passedEarlyAtMs = 0;
   #onChange: (() => void) | undefined;
 
-  constructor(parts: Parts, containerName: string) {
+  constructor(parts: Parts, containerName: string, listens = acceptsClients) {
+    this.#listens = listens;
     this.#parts = parts;
     this.#name = containerName;
   }
@@ -108,6 +123,16 @@ export class ContainerHealth {
   judge(found: Inspected, startTimeoutMs = 0): State {
     const { State: state } = found;
     const { Health: report } = state;
+    if (state.Running && report?.Status === 'starting') {
+      if (this.#own !== undefined) this.#end();
+      this.#own = undefined;
+      this.#seen = this.#hasPassedEarly(state) ? 'healthy' : 'starting';
+      if (this.#seen === 'starting' && startTimeoutMs > 0 && this.#early === undefined) {
+        this.#early = new AbortController();
+        void this.#checkEarly(found, this.#early.signal);
+      }
+      return { ...state, Health: { ...report, Status: this.#seen } };
+    }
     if (!state.Running || report?.Status !== 'unhealthy') {
       this.stop();
       this.#own = undefined;
@@ -142,26 +167,61 @@ export class ContainerHealth {
   #end(): void {
     this.#own?.health.stop();
     this.#own?.stopped.abort();
+    this.#early?.abort();
+    this.#early = undefined;
   }
 
-  #takeOver(
-    { Id, Config, State }: Inspected,
-    report: Report,
-    startTimeoutMs: number,
-    stopped: AbortSignal,
-  ) {
+  /** A container can be started again. */
+  #hasPassedEarly({ StartedAt }: State): boolean {
+    return this.#passedEarlyAtMs > Date.parse(StartedAt);
+  }
+
+  async #checkEarly(found: Inspected, stopped: AbortSignal): Promise<void> {
+    const checked = this.#checked(found, stopped);
+    if (checked === undefined) return;
+    const times = timesOf(checked.config);
+    const hasStartInterval = msOf(checked.config.StartInterval) > 0;
+    const check = {
+      ageMs: () => Date.now() - Date.parse(found.State.StartedAt),
+      intervalMs: (ageMs: number) =>
+        hasStartInterval && ageMs < times.startPeriodMs ? times.startIntervalMs : times.intervalMs,
+      listens: () => this.#listens(found),
+      passes: async () => (await probe(checked, times.timeoutMs)) === undefined,
+    };
+    try {
+      await untilEarlySuccess(check, stopped);
+      this.#passedEarlyAtMs = Date.now();
+      this.#onChange?.();
+    } catch (error) {
+      if (stopped.aborted) return;
+      const fields = { container: this.#name, error: whyOf(error) };
+      this.#parts.log.warn(fields, "cannot check health early; waiting for Docker's check");
+    }
+  }
+
+  #checked({ Id, Config }: Inspected, stopped: AbortSignal): Checked | undefined {
     const { Healthcheck: config } = Config;
     const shell: unknown = Reflect.get(Config, 'Shell');
     const command = checkOf(config?.Test, Array.isArray(shell) ? shell.map(String) : undefined);
     if (config === undefined || command === undefined) return undefined;
-    const { docker, events, log } = this.#parts;
+    const { docker, events } = this.#parts;
     const clock = events.clockOf(this.#name);
+    return { container: docker.getContainer(Id), config, command, clock, stopped };
+  }
+
+  #takeOver(found: Inspected, report: Report, startTimeoutMs: number, stopped: AbortSignal) {
+    const checked = this.#checked(found, stopped);
+    if (checked === undefined) return undefined;
+    const { config, clock } = checked;
+    const { log } = this.#parts;
     const times = { ...timesOf(config), startTimeoutMs };
-    const life = { startedAtMs: Date.parse(State.StartedAt), pausedMs: clock.pausedMs };
-    const checked = { container: docker.getContainer(Id), command, clock, stopped };
+    const life = { startedAtMs: Date.parse(found.State.StartedAt), pausedMs: clock.pausedMs };
+    const past = pastOf(report, this.#seen, times, life);
     const health = new Health(times, (timeoutMs) => probe(checked, timeoutMs), {
       clock,
-      past: pastOf(report, this.#seen, times, life),
+      past: this.#hasPassedEarly(found.State)
+        ? afterSuccess(past, report, this.#passedEarlyAtMs)
+        : past,
     });
     void health.known.then(() => this.#onChange?.());
     void health.failing.then(() => this.#onChange?.());
@@ -177,6 +237,7 @@ export class ContainerHealth {
 
 type Checked = {
   readonly container: Docker.Container;
+  readonly config: Docker.HealthConfig;
   readonly command: readonly string[];
   readonly clock: RunClock;
   readonly stopped: AbortSignal;

@@ -1,0 +1,38 @@
+/** Checks a starting container between Docker's own checks, which begin only after a whole interval (DOC121). */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { namespaceOf, reachablePorts, readListeners } from '../../../../shared/host/listening.ts';
+import type { Inspected } from './named-container.ts';
+
+const PAUSE_MS_MIN = 1000;
+/** Of the container's age. */
+const PAUSE_SHARE = 0.1;
+
+/** False if that cannot be seen. */
+export async function acceptsClients({ Id, State, HostConfig }: Inspected): Promise<boolean> {
+  const namespace = await namespaceOf(Id, State.Pid);
+  if (namespace === undefined || HostConfig.NetworkMode === 'host') return false;
+  const { found = [] } = await readListeners(namespace);
+  return reachablePorts(found).length > 0;
+}
+
+type EarlyCheck = {
+  readonly ageMs: () => number;
+  /** The time between Docker's checks at this age. */
+  readonly intervalMs: (ageMs: number) => number;
+  readonly listens: () => Promise<boolean>;
+  readonly passes: () => Promise<boolean>;
+};
+
+/**
+ * Resolves at the first success. The check waits for a port, because databases initialize themselves with a temporary
+ * server that passes the usual checks, but that no client can reach.
+ */
+export async function untilEarlySuccess(check: EarlyCheck, signal: AbortSignal): Promise<void> {
+  for (let listens = false; ;) {
+    const pauseMs = Math.max(PAUSE_MS_MIN, check.ageMs() * PAUSE_SHARE);
+    await sleep(pauseMs, undefined, { signal });
+    if (check.intervalMs(check.ageMs()) <= 2 * pauseMs) continue;
+    if (listens && (await check.passes())) return;
+    listens ||= await check.listens();
+  }
+}
