@@ -82,7 +82,7 @@ const grouped = (changes: readonly Detailed[]): readonly Detailed[] =>
 const BUILDS = /^image: build \w+ -> build \w+$/;
 /** Labels that follow from other settings, or in which Skein keeps its own records. */
 const INTERNAL_LABEL =
-  /^labels\.com\.(?:docker\.|skein\.(?:abandoned-run|cluster|completed-for|skipped-jobs|stopped-job|stopped-replicas|update-defaults)\b)/;
+  /^labels\.com\.(?:docker\.|skein\.(?:abandoned-run|cluster|completed-for|stopped-job|stopped-replicas|update-defaults)\b)/;
 
 const shorten = (image: string): string => {
   const [, name, digest] = /^(.*)@sha256:(\w{12})/.exec(image) ?? [];

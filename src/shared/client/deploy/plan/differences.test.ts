@@ -8,6 +8,20 @@ import { differencesOf } from './differences.ts';
 const withMounts = (...mounts: Init<Mount>[]): ServiceSpec =>
   ServiceSpec.create({ task: { runtime: { case: 'container', value: { mounts } } } });
 
+function sending(secretName: string, labels = {}): ServiceSpec {
+  return ServiceSpec.create({
+    annotations: { labels: { 'com.docker.stack.namespace': 'shop', ...labels } },
+    task: { runtime: { case: 'container', value: { secrets: [{ secretName }] } } },
+  });
+}
+
+test('a plan names neither the secret of a sent file nor the record of skipped jobs', () => {
+  const before = sending('shop_file-config-1');
+  const after = sending('shop_file-config-2', { 'com.skein.skipped-jobs': 'shop_migrate' });
+  assert.deepEqual(differencesOf(before, after), ['sent files: changed']);
+  assert.deepEqual(differencesOf(before, before), []);
+});
+
 test('a plan shows all settings that are added, and none that are unset', () => {
   const plain = { source: `/srv/${'a'.repeat(100)}`, target: '/data' };
   const created = { ...plain, bindOptions: { createmountpoint: true } };

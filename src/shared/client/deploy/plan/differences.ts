@@ -6,11 +6,14 @@ import {
   GROUP_LABEL,
   ONE_HOST_LABEL,
 } from '../../../model/data/data-groups.ts';
+import { SKIPPED_JOBS_LABEL } from '../../../model/services/releases.ts';
+import { containerOf, withContainer } from '../../../spec/edit.ts';
+import { secretPrefixOf, stackOf } from '../../../stack/labels.ts';
 import { ServiceSpec } from '../../../wire/gen/specs.ts';
 import { type Json, messageJson } from '../../../spec/message-json.ts';
 import { BUILD_LABEL } from '../../build-origin.ts';
 import { isFallbackLabel } from '../../../model/routes/http-routes.ts';
-import { PARTS_DIRECTORY } from '../../../model/data/sent-archives.ts';
+import { isPart } from '../../../model/data/sent-archives.ts';
 import { parseStoredImage } from '../../../model/images/stored-images.ts';
 import { VARIABLES_LABEL } from '../../variables-label.ts';
 
@@ -27,6 +30,7 @@ const FOLLOWING = new Set([
   GROUP_CONSTRAINTS_LABEL,
   RESTART_DEFAULT_LABEL,
   ONE_HOST_LABEL,
+  SKIPPED_JOBS_LABEL,
 ]);
 const SHOWN_MAX = 120;
 /** Lists that are read as a whole, by what files call them. */
@@ -37,9 +41,25 @@ const WORDS: ReadonlyMap<string, string> = new Map([
 ]);
 
 /** @param before and `after` with the names of networks in the place of their ids */
-export const differencesOf = (before: ServiceSpec, after: ServiceSpec): readonly string[] => [
-  ...new Set(differences('', messageJson(ServiceSpec, before), messageJson(ServiceSpec, after))),
-];
+export function differencesOf(before: ServiceSpec, after: ServiceSpec): readonly string[] {
+  const [old, now] = [splitSentFiles(before), splitSentFiles(after)];
+  return [
+    ...new Set(differences('', old.rest, now.rest)),
+    ...(deepEqual(old.sent, now.sent) ? [] : ['sent files: changed']),
+  ];
+}
+
+/** Sent files are stored in secrets, whose names say nothing to a reader. */
+function splitSentFiles(spec: ServiceSpec) {
+  const prefix = secretPrefixOf(stackOf({ spec }) ?? '');
+  const { sent = [], secrets = [] } = Object.groupBy(containerOf(spec).secrets, (each) =>
+    each.secretName.startsWith(prefix) || isPart(each) ? 'sent' : 'secrets',
+  );
+  return {
+    sent: sent.map(({ secretName, target }) => ({ secretName, target })),
+    rest: messageJson(ServiceSpec, sent.length === 0 ? spec : withContainer(spec, { secrets })),
+  };
+}
 
 type Fields = { readonly [key: string]: Json };
 
@@ -74,8 +94,6 @@ function* differences(path: string, before: Json, after: Json): Generator<string
   else if (after === null && hasSettings(before))
     yield* differences(path, withoutDefaults(before), {});
   else if (words !== undefined) yield `${words}: ${lineOf(before)} -> ${lineOf(after)}`;
-  else if (name === 'secrets' && isList(before) && isList(after))
-    yield* secretsBetween(before, after);
   else if (isList(before) && isList(after)) yield* itemsBetween(name, before, after);
   else yield changeText(name, before, after);
 }
@@ -104,19 +122,6 @@ function* itemsBetween(
   for (const item of gone) yield `${name}: remove ${shown(item)}`;
   for (const item of come) yield `${name}: add ${shown(item)}`;
   if (gone.length + come.length === 0) yield `${name}: order changed`;
-}
-
-const isArchivePart = (item: Json): boolean =>
-  JSON.stringify(item).includes(`"${PARTS_DIRECTORY}/`);
-
-/** One archive can have dozens of parts, whose names say nothing. */
-function* secretsBetween(before: readonly Json[], after: readonly Json[]): Generator<string, void> {
-  if (!deepEqual(before.filter(isArchivePart), after.filter(isArchivePart)))
-    yield 'sent files: changed';
-  const [old = [], now = []] = [before, after].map((all) =>
-    all.filter((one) => !isArchivePart(one)),
-  );
-  if (!deepEqual(old, now)) yield* itemsBetween('secrets', old, now);
 }
 
 /** Their values may be secret. */
