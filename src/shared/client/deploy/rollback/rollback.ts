@@ -38,6 +38,10 @@ const isUnfinished = ({ outcome }: Release): boolean =>
 const stoppedBeforeSwitch = (release: Release): boolean =>
   isUnfinished(release) && !release.restorable && release.jobs.length > 0;
 
+/** An undo whose tasks fail too has restored the specs, but does not mark the release `undone`. */
+const isTakenBack = ({ undone, outcome, current }: Release): boolean =>
+  undone || (outcome === 'failed' && !current);
+
 /**
  * The newest successful release that differs from what runs, and that no rollback has left behind. After a failed
  * migration it is the one that still runs, because the user means to undo that deploy. For the same reason there is
@@ -48,7 +52,8 @@ function previousRelease(releases: readonly Release[]): Release | undefined {
     (release) => release.restores === 0 || !(release.automatic || isUnfinished(release)),
   );
   if (last !== undefined && stoppedBeforeSwitch(last)) return releases.find(isSuccessful);
-  if (last?.undone === true && releases.find(isSuccessful)?.current === true) return undefined;
+  if (last !== undefined && isTakenBack(last) && releases.find(isSuccessful)?.current === true)
+    return undefined;
   let newest = Infinity;
   for (const release of releases) {
     if (release.number > newest) continue;
