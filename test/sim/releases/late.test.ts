@@ -1,8 +1,13 @@
 /** What happens after a release's tasks have started well. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { volumeRecords } from '../../../src/main/workloads/volumes/stored.ts';
 import { planRollback } from '../../../src/shared/client/deploy/rollback/rollback.ts';
+import { timestampOf } from '../../../src/shared/model/time.ts';
 import { withContainer } from '../../../src/shared/spec/edit.ts';
+import { NodeSpecAvailability } from '../../../src/shared/wire/gen/specs.ts';
+import { VolumeRewind } from '../../../src/shared/wire/gen/volume_records.ts';
+import { JobRunner } from '../volumes/job-runner.ts';
 import { api, imageOf, Shop, web } from './shop.ts';
 
 const NEXT = { web: web('2'), api: api('2') };
@@ -87,6 +92,41 @@ test('[RLS93] a service update ends the watch', async () => {
   breakApi(shop);
   await shop.settle();
   assert.deepEqual([shop.history[1], shop.image('api')], ['succeeded', 'api:2']);
+});
+
+const writer = (tag: string) => ({ web: { ...web(tag), volumes: ['data:/data'] }, api: api('1') });
+
+test('[RLS93] a drain that moves the data does not end the watch', async () => {
+  const shop = await Shop.open(writer('1'), 1n, 2);
+  const { nodes, world } = shop;
+  const runners = new Map<string, JobRunner>();
+  for (const engine of nodes.engines) runners.set(engine.id, new JobRunner(nodes, engine, runners));
+  for (const runner of runners.values()) runner.start();
+  assert.equal(await shop.deploy(writer('2')), 'ok');
+  const home = (): string => nodes.records('shop_data')[0]?.home?.nodeId ?? assert.fail();
+  const drained = home();
+  await nodes.setNode(drained, { availability: NodeSpecAvailability.DRAIN });
+  await world.pass(60_000);
+  assert.notEqual(home(), drained);
+  shop.broken.add('web:2');
+  crash(shop, 'web:2');
+  await shop.settle();
+  assert.deepEqual([shop.history[1], shop.running], ['failed (rolled back)', ['api:1', 'web:1']]);
+});
+
+test('[RLS93] a restore ends the watch', async () => {
+  const shop = await Shop.open(writer('1'));
+  assert.equal(await shop.deploy(writer('2')), 'ok');
+  await shop.world.pass(5000);
+  const rewinds = [VolumeRewind.create({ at: timestampOf(shop.nodes.stage.nowMs()) })];
+  await shop.nodes.write((tx) => {
+    for (const { id, value } of volumeRecords.all(tx))
+      volumeRecords.update(tx, id, { ...value, rewinds });
+  });
+  shop.broken.add('web:2');
+  crash(shop, 'web:2');
+  await shop.settle();
+  assert.deepEqual([shop.history[1], shop.image('web')], ['succeeded', 'web:2']);
 });
 
 const on = (id: string) => ({ deploy: { placement: { constraints: [`node.id==${id}`] } } });
@@ -184,6 +224,16 @@ test('[RLS14] a rollback without a number does not leave the release that an und
   assert.equal(await shop.deploy(NEXT), 'ok');
   shop.broken.add('api:3');
   await shop.deploy({ web: web('3'), api: api('3') });
+  await shop.nodes.during(
+    assert.rejects(planRollback(shop.connect(), 'shop'), /release, 2, already runs/),
+  );
+});
+
+test('[RLS14] a rollback without a number does not skip the last good release when its tasks fail too', async () => {
+  const shop = await Shop.open(writer('1'));
+  assert.equal(await shop.deploy(writer('2')), 'ok');
+  shop.broken.add('web:2').add('web:3');
+  assert.match(await shop.deploy(writer('3')), /the rollback did not finish/);
   await shop.nodes.during(
     assert.rejects(planRollback(shop.connect(), 'shop'), /release, 2, already runs/),
   );

@@ -33,6 +33,7 @@ import { ManagerFeatures } from '../../../src/shared/wire/gen/operations.ts';
 import { alone } from '../leader/alone.ts';
 import { VolumeCluster } from '../volumes/cluster.ts';
 import { EPOCH_MS, World } from '../world.ts';
+import { isRestoredSince } from '../../../src/main/workloads/volumes/restored-data.ts';
 import { wayBack } from '../../../src/main/workloads/volumes/way-back.ts';
 
 const STACK = 'shop';
@@ -102,7 +103,10 @@ export class Shop {
       }),
     ];
     stage.leader().jobs = (term) => [
-      releaseJudge(term, { load: async () => this.#client(this.#call, term.signal) }),
+      releaseJudge(term, {
+        load: async () => this.#client(this.#call, term.signal),
+        isRestoredSince,
+      }),
     ];
   }
 

@@ -79,6 +79,7 @@ import type { CertificatesContext } from '../../network/https/context.ts';
 import { ask } from '../../status/problems/ask.ts';
 import { releasesService } from '../../workloads/releases/component.ts';
 import { releaseJudge } from '../../workloads/releases/judge.ts';
+import { isRestoredSince, undoneJobsOf } from '../../workloads/volumes/restored-data.ts';
 import { hasImage } from '../../workloads/images/stored.ts';
 import { runHandlers } from '../../orchestration/control/runs.ts';
 import { LEASE_CALL_MS } from '../../../shared/model/data/volume-failover.ts';
@@ -259,10 +260,9 @@ export class ManagerComponents {
       ask(this.#context, SERVICES.Backups.ListBackups, { stack }, timeoutMs);
     const context = { store, env, restoreHolding, hasImage, responsesOf, backupsOf };
     return releasesService(context, {
-      ListUndoneJobs: async ({ stack }) => {
-        const { undoneJobsOf } = await import('../../workloads/volumes/restored-data.ts');
-        return { names: store.view((view) => undoneJobsOf(view, stack)).map(({ name }) => name) };
-      },
+      ListUndoneJobs: ({ stack }) => ({
+        names: store.view((view) => undoneJobsOf(view, stack)).map(({ name }) => name),
+      }),
       GetWayBack: async (request) =>
         (await import('../../workloads/volumes/way-back.ts')).wayBack(context, request),
     });
@@ -432,7 +432,7 @@ export class ManagerComponents {
     const options = { store, nowMs: clusterEnv.nowMs, confirmRead, next };
     const load = async () =>
       (await import('./release-client.ts')).releaseClient(options, term.signal);
-    return releaseJudge(term, { load });
+    return releaseJudge(term, { load, isRestoredSince });
   }
 
   #registries(): RegistriesContext {

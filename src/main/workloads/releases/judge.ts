@@ -3,7 +3,7 @@ import type { Cluster } from '../../../shared/client/cluster.ts';
 import { RELEASES } from '../../../shared/model/services/releases.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import type { Job, JobTerm } from '../../cluster/store/controller.ts';
-import { CrashWatch, watchedCheck } from './late-crashes.ts';
+import { CrashWatch, type RestoreTest, watchedCheck } from './late-crashes.ts';
 import { isLeaders, liveLock } from './locks.ts';
 import { CHECK, LOCK, stackKey } from './stored.ts';
 import type { takeOver } from './take-over.ts';
@@ -17,13 +17,14 @@ export type JudgeContext = {
     readonly takeOver: typeof takeOver;
     readonly connect: (author: string, beforeCall: () => void) => Cluster;
   }>;
+  readonly isRestoredSince: RestoreTest;
 };
 
-export function releaseJudge(term: JobTerm, { load }: JudgeContext): Job {
+export function releaseJudge(term: JobTerm, { load, isRestoredSince }: JudgeContext): Job {
   const { store, env, log, signal } = term;
   /** The stacks that are being judged, or wait for another attempt. */
   const busyUntilMs = new Map<string, number>();
-  const crashes = new CrashWatch(env);
+  const crashes = new CrashWatch(env, isRestoredSince);
   let ledSinceMs: number | undefined;
 
   /** A client could not renew its lock without a leader, so a new leader waits in full. */

@@ -2,7 +2,6 @@
 import { isSuccessful } from '../../../shared/client/deploy/releases.ts';
 import { isJob } from '../../../shared/model/checks/service-checks.ts';
 import { hasComposeDefaults } from '../../../shared/model/compose-defaults.ts';
-import { specDataUses } from '../../../shared/model/data/data.ts';
 import { dependsOn } from '../../../shared/model/depends-on.ts';
 import { jobTest } from '../../../shared/model/services/releases.ts';
 import { isRun } from '../../../shared/model/services/runs.ts';
@@ -111,21 +110,19 @@ function ownCrashes(view: View, open: StoredCheck, endMs: number) {
   });
 }
 
-/** A restore changes no spec, but stops the tasks that use the data. */
-const mayHaveOtherData = (view: View, stack: string, endMs: number): boolean =>
-  servicesOf(view, stack)
-    .filter(({ spec }) => !isJob(spec) && specDataUses(spec).some(({ writes }) => writes))
-    .flatMap((service) => view.tasks.byService(service.id))
-    .some(({ state, appliedAtMs }) => state === TaskState.SHUTDOWN && appliedAtMs > endMs);
+/** A restore or revert changes no spec, but its data may be the cause of the crashes. */
+export type RestoreTest = (view: View, stack: string, sinceMs: number) => boolean;
 
 export class CrashWatch {
   /** By stack. A fast loop soon removes its first task from the history. */
   readonly #firstCrashMs = new Map<string, number>();
   readonly #env: Leading['env'];
+  readonly #isRestoredSince: RestoreTest;
   readonly #ledSinceMs: number;
 
-  constructor(env: Leading['env']) {
+  constructor(env: Leading['env'], isRestoredSince: RestoreTest) {
     this.#env = env;
+    this.#isRestoredSince = isRestoredSince;
     this.#ledSinceMs = env.nowMs();
   }
 
@@ -145,7 +142,7 @@ export class CrashWatch {
     const settledMs = endMs + SETTLED_MS;
     const isSuperseded =
       slots.length > 0 &&
-      (changedByOthers(view, open).length > 0 || mayHaveOtherData(view, stack, endMs));
+      (changedByOthers(view, open).length > 0 || this.#isRestoredSince(view, stack, endMs));
     if (isSuperseded || nowMs > (firstMs <= settledMs ? firstMs + REPEAT_MS : settledMs)) {
       this.#firstCrashMs.delete(stack);
       return (tx) => CHECK.remove(tx, stackKey(stack));
