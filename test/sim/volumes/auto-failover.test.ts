@@ -261,6 +261,8 @@ test('[LEASE7] the volume waits while most nodes are held, after a drain that le
   await unused.cluster.deploy('db', { replicas: 0 });
   unused.lab.kill();
   await unused.lab.waits(/no task needs the volume/);
+  await unused.cluster.write((tx) => tx.services.remove(tx.services.byName('db')?.id ?? ''));
+  await unused.lab.waits(/^$/);
 });
 
 test('[LEASE5] a node that cannot fence, or is too old to, is never replaced', async () => {

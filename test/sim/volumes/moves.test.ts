@@ -412,7 +412,7 @@ test('[VMOV9] [VMOV10] a failover uses the copy where it is; the old node keeps 
   home.kill(true);
   const lost = cluster.latest.get('data');
   await cluster.pass(60);
-  assert.match(cluster.errorOf(), /\(down.*skein volume failover data$/);
+  assert.match(cluster.errorOf(), /\(down.*may still be serving.*skein volume failover data$/);
   await cluster.failOver();
   await cluster.settle();
   assert.deepEqual([cluster.home(), cluster.home('logs')], [standby, standby]);

@@ -2,7 +2,9 @@
 import { Flags } from '@oclif/core';
 import { requireFeature } from '../../../shared/client/features.ts';
 import { findLiveNode } from '../../../shared/client/lookup.ts';
-import { mismatchSentences } from '../../../shared/model/data/failover-mismatch.ts';
+import { dataOfStack, mismatchSentences } from '../../../shared/model/data/failover-mismatch.ts';
+import { referenceOf } from '../../../shared/model/data/volume-reference.ts';
+import type { VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import { undoWarning } from '../../../shared/model/data/volume-moves.ts';
 import {
@@ -17,6 +19,7 @@ import { withCluster } from '../../cli/connection.ts';
 import { ageText } from '../../cli/present/age.ts';
 import { followOperation } from '../../cli/volume/follow.ts';
 import { findTrackedVolume, listVolumes } from '../../cli/volume/lookup.ts';
+import { isUnavailable } from '../../cli/volume/notes.ts';
 import { volumeWaitFlags } from '../../cli/volume/wait-flags.ts';
 import { timeoutMsOf } from '../../cli/rollout/wait.ts';
 
@@ -114,12 +117,22 @@ function mismatchWarnings(
   { names, uncopiedNames }: FailOverVolumeResponse,
 ): readonly string[] {
   if (record === undefined) return [];
-  const lost = new Set([...names, ...uncopiedNames]);
-  return mismatchSentences(
-    record,
-    all,
-    ({ name, home }) => lost.has(name) && home?.nodeId === record.home?.nodeId,
-  ).map((sentence) => `${sentence}.`);
+  const planned = new Set([...names, ...uncopiedNames]);
+  const isPlanned = ({ name, home }: VolumeRecord): boolean =>
+    planned.has(name) && home?.nodeId === record.home?.nodeId;
+  const alsoLost = dataOfStack(record.stack, all).filter(
+    (other) => isUnavailable(other) && other.record !== undefined && !isPlanned(other.record),
+  );
+  const goesBack = (other: VolumeRecord): boolean =>
+    isPlanned(other) || alsoLost.some((each) => each.record === other);
+  return [
+    ...alsoLost.map(
+      (other) =>
+        `Volume ${referenceOf(other, all)} of the same stack is unavailable too, and needs its own failover or restore, ` +
+        'which may return it to a different time',
+    ),
+    ...mismatchSentences(record, all, goesBack),
+  ].map((sentence) => `${sentence}.`);
 }
 
 function lossText(

@@ -6,6 +6,16 @@ import { millisOf } from '../time.ts';
 import { failedOverText } from './volume-failover.ts';
 import { referenceOf } from './volume-reference.ts';
 
+/** The stack's volumes that are in use and hold more than sent files. */
+export const dataOfStack = <T extends KnownVolume>(
+  stack: string,
+  all: readonly T[],
+): readonly T[] =>
+  all.filter(
+    ({ record, usedBy }) =>
+      stack !== '' && record?.stack === stack && !record.hasOnlySentFiles && usedBy.length > 0,
+  );
+
 /**
  * Names the volumes that are ahead, and the ways to data that matches. Empty if none is ahead.
  * @param goesBack whether a volume loses the same writes
@@ -16,11 +26,10 @@ export function mismatchSentences(
   goesBack: (other: VolumeRecord) => boolean,
 ): readonly string[] {
   const { name, stack } = record;
-  const ahead = all.filter(
-    ({ record: other, usedBy }) =>
-      other?.stack === stack && !other.hasOnlySentFiles && usedBy.length > 0 && !goesBack(other),
+  const ahead = dataOfStack(stack, all).filter(
+    ({ record: other }) => other !== undefined && !goesBack(other),
   );
-  if (stack === '' || ahead.length === 0) return [];
+  if (ahead.length === 0) return [];
   const names = ahead.map((each) => referenceOf(each, all));
   const { command } = restoreAdvice(record, all, true);
   const left = names.filter((each) => !command.includes(each));

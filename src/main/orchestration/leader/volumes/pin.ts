@@ -32,7 +32,12 @@ import {
   outlastsDrain,
 } from '../../../workloads/volumes/moves/wishes.ts';
 import { settingsOf } from '../../../workloads/volumes/stored.ts';
-import { isAvailable, isOnlyDrained } from '../../../../shared/model/nodes/node-status.ts';
+import {
+  isAvailable,
+  isHeld,
+  isOnlyDrained,
+  isTimedOut,
+} from '../../../../shared/model/nodes/node-status.ts';
 import { CAUSE_WORDS } from '../../../../shared/model/tasks/task-cause.ts';
 import { durationText, secondText } from '../../../../shared/model/time.ts';
 import { isFailoverReady } from '../../../../shared/model/data/volume-failover.ts';
@@ -154,6 +159,15 @@ export const gatheringText = (record: VolumeRecord): string =>
 const moveProblem = ({ outcome }: VolumeRecord): string =>
   outcome?.gaveUp === true ? `. It cannot move: ${outcome.error}` : '';
 
+/** A silent node may have lost only its daemon, or its link to the managers. */
+function stillServingHint(view: View, { home, state, operation }: VolumeRecord): string {
+  const node = view.nodes.get(home?.nodeId ?? '');
+  const wasInUse = state === VolumeRecordState.BOUND && operation === undefined;
+  return wasInUse && (isTimedOut(node) || isHeld(node))
+    ? '. The old task may still be serving: if the application works, restart Skein on that node, because a failover loses the writes since the copy'
+    : '';
+}
+
 function failoverHint(view: View, record: VolumeRecord): string {
   const [copy] = fallbacksOf(record);
   const isRecovering = record.operation !== undefined && record.operation.error === '';
@@ -163,7 +177,7 @@ function failoverHint(view: View, record: VolumeRecord): string {
     return `. It fails over to its copy once the node has been silent for ${durationText(after)}`;
   const at = secondText(copy.atMs);
   const warning = undoWarning(record);
-  return `${warning && `. ${warning}`}. To use its copy of ${at} on node ${copy.place.hostname}: skein volume failover ${record.name}`;
+  return `${warning && `. ${warning}`}${stillServingHint(view, record)}. To use its copy of ${at} on node ${copy.place.hostname}: skein volume failover ${record.name}`;
 }
 
 const hostnameOf = (view: View, { home }: Homed): string =>

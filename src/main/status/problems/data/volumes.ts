@@ -30,6 +30,7 @@ import {
 import { isReadOnly } from '../../../workloads/volumes/backups/hold.ts';
 import { backupCommand } from '../../../workloads/volumes/backups/members.ts';
 import { targetNamed } from '../../../workloads/volumes/backups/stored.ts';
+import { slotsOf } from '../../../workloads/volumes/moves/groups.ts';
 import { haltProgressOf } from '../../../workloads/volumes/moves/stack-halt.ts';
 import type { Stored } from '../../../cluster/store/record-kind.ts';
 import type { Change } from '../../../cluster/store/transaction.ts';
@@ -150,7 +151,8 @@ function* ofStandbys(_view: View, { value: record }: Volume, nowMs: number): Ite
 const isPulling = (record: VolumeRecord, nowMs: number): boolean =>
   openChecksOf(record).some((check) => !isFailing(check, nowMs));
 
-function* ofFailover(view: View, { value: record }: Volume, nowMs: number): Iterable<Finding> {
+function* ofFailover(view: View, volume: Volume, nowMs: number): Iterable<Finding> {
+  const { value: record } = volume;
   const { name, failoverObstacle: obstacle, operation } = record;
   const done = recentFailoverOf(record, nowMs);
   if (done !== undefined) {
@@ -166,6 +168,7 @@ function* ofFailover(view: View, { value: record }: Volume, nowMs: number): Iter
   if (obstacle === undefined || operation?.error === '') return;
   const sinceMs = millisOf(obstacle.since);
   if (isLost(view, record)) {
+    if (slotsOf(view, volume).length === 0) return;
     const warning = undoWarning(record);
     const reason = `it does not fail over automatically: ${obstacle.error}${warning && `. ${warning}`}`;
     yield {
