@@ -7,6 +7,7 @@ import { RUNS_LONG } from '../../../test/support/long.ts';
 import { readMarker } from '../../shared/host/docker/volume-files.ts';
 import { isSubvolume } from '../../shared/host/pool/btrfs.ts';
 import type { VolumePlace } from '../../shared/model/data/pool.ts';
+import { TASK_ID_LABEL } from '../../shared/model/names.ts';
 import { Directory, discard } from './directories.ts';
 import type { VolumeEngine } from './engine.ts';
 import { setAside, swap } from './swap.ts';
@@ -36,7 +37,9 @@ async function prepare(engine: FakeEngine, name: string, from: VolumePlace, to: 
   writeFileSync(join((await engine.create(name, {}, from)).path, 'file'), 'old');
   const copy = await Directory.open(engine, name, 'new', to);
   writeFileSync(join(copy.path, 'file'), 'new');
-  await copy.setState({ completedBy: 'job', labels: { stack: 'shop' } });
+  // Only the first label reaches the new volume (ANON14).
+  const labels = { stack: 'shop', 'com.docker.volume.anonymous': '', [TASK_ID_LABEL]: 't1' };
+  await copy.setState({ completedBy: 'job', labels });
   return { name, recordId: 'rec', epoch: 2, directory: 'new', asideDirectory: 'old' };
 }
 

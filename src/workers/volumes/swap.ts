@@ -4,6 +4,7 @@ import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ifExists, isEmpty, syncDirectory, writeFileAtomic } from '../../shared/host/files.ts';
 import { showSubvolume } from '../../shared/host/pool/btrfs.ts';
+import { lastingLabels } from '../../shared/host/docker/written-volumes.ts';
 import { MARKER_FILE, markerText } from '../../shared/model/data/volume-marker.ts';
 import { readMarker } from '../../shared/host/docker/volume-files.ts';
 import { Directory, directoryName, ensureData } from './directories.ts';
@@ -142,7 +143,7 @@ async function volumeBeside(
     await engine.removeUnstarted(name);
     await engine.remove(name);
   }
-  const volume = await engine.create(name, labels, isPooled ? 'pool' : 'docker');
+  const volume = await engine.create(name, lastingLabels(labels), isPooled ? 'pool' : 'docker');
   if (volume.isPooled !== isPooled) throw new Error(`a container uses volume ${name}`);
   return volume;
 }

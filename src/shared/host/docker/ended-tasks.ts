@@ -4,7 +4,7 @@ import type Docker from 'dockerode';
 import { TASK_ID_LABEL } from '../../model/names.ts';
 import { TemporaryError } from '../tasks/errors.ts';
 import { call, ignoring } from './calls.ts';
-import { writtenAmong } from './written-volumes.ts';
+import { removeOwnUnwritten, writtenAmong } from './written-volumes.ts';
 
 const RETRY_MS = 200;
 
@@ -17,9 +17,10 @@ export async function removeEndedTasks(
 ): Promise<void> {
   const filters = { volume: [volume], status, label: [TASK_ID_LABEL] };
   const ended = await call(() => docker.listContainers({ all: true, filters, abortSignal }));
-  for (const { Id, Mounts } of ended) {
+  for (const { Id, Labels, Mounts } of ended) {
     const withVolumes = (await writtenAmong(docker, Mounts)).length === 0;
     await remove(docker.getContainer(Id), withVolumes, abortSignal);
+    await removeOwnUnwritten(docker, { Labels, Mounts });
   }
 }
 

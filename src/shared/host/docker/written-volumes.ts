@@ -4,7 +4,8 @@ import { dirname, join, relative } from 'node:path';
 import type Docker from 'dockerode';
 import { ANONYMOUS } from '../../model/data/node-data.ts';
 import { MARKER_FILE } from '../../model/data/volume-marker.ts';
-import { call, ignoring } from './calls.ts';
+import { TASK_ID_LABEL } from '../../model/names.ts';
+import { call, callOptional, ignoring } from './calls.ts';
 import { isFileError, walk } from './volume-files.ts';
 
 /** An empty file beside the volume's `_data` directory. */
@@ -78,6 +79,13 @@ export async function detectWrites(
   return true;
 }
 
+/** For a volume whose container is gone, and may have written to it unobserved. If it has, the volume is marked. */
+export async function isKnownUnwritten(dataPath: string): Promise<boolean> {
+  const mount = { Type: 'volume', Source: dataPath, Destination: '/', RW: true };
+  const unknown = { Mounts: [], State: { StartedAt: '' } };
+  return (await isVisible(dataPath)) && !(await detectWrites(mount, unknown));
+}
+
 /** The names of the anonymous volumes among these that must not be removed with their container. */
 export async function writtenAmong(
   docker: Docker,
@@ -95,3 +103,37 @@ export async function writtenAmong(
   }
   return written;
 }
+
+export async function removeUnlessMounted(docker: Docker, name: string): Promise<void> {
+  await ignoring(
+    [404, 409],
+    call(() => docker.getVolume(name).remove()),
+  );
+}
+
+export type LabeledContainer = {
+  readonly Labels: Readonly<Record<string, string>>;
+  readonly Mounts: readonly ContainerMount[];
+};
+
+/** Removes the unwritten volumes that the worker had named for a removed container (ANON14). */
+export async function removeOwnUnwritten(
+  docker: Docker,
+  { Labels, Mounts }: LabeledContainer,
+): Promise<void> {
+  for (const { Name: name = '' } of Mounts) {
+    if (!ANONYMOUS.test(name)) continue;
+    const volume = await callOptional(() => docker.getVolume(name).inspect());
+    const isOwn = volume !== undefined && volume.Labels?.[TASK_ID_LABEL] === Labels[TASK_ID_LABEL];
+    if (isOwn && !(await isMarkedWritten(volume.Mountpoint)))
+      await removeUnlessMounted(docker, name);
+  }
+}
+
+/** The labels for a copy of a volume, without those that let a prune or the end of a task remove it (ANON14). */
+export const lastingLabels = (labels: Readonly<Record<string, string>>): Record<string, string> =>
+  Object.fromEntries(
+    Object.entries(labels).filter(
+      ([key]) => key !== 'com.docker.volume.anonymous' && key !== TASK_ID_LABEL,
+    ),
+  );

@@ -31,6 +31,7 @@ import {
   removeContainer,
   requireSoleUser,
   keepableAmong,
+  mayKeepVolumes,
   missedVolumes,
 } from './volumes/anonymous-volumes.ts';
 import { call, EngineError, ignoring } from '../../../../shared/host/docker/calls.ts';
@@ -72,6 +73,7 @@ import {
   VOLUMES_LOST_LABEL,
   DATA_FROM_LABEL,
 } from '../../../../shared/model/data/node-data.ts';
+import { removeOrphanedVolumes } from './volumes/generated-names.ts';
 import { WriteWatch } from './volumes/write-watch.ts';
 
 const UNHEALTHY = `${CAUSE_WORDS.unhealthyContainer} container`;
@@ -392,6 +394,8 @@ export class DockerController implements Controller {
     files.wipe(this.#task.id);
     keptFiles?.release(this.#task.id);
     await networks.release(this.#task);
+    if (mayKeepVolumes(this.#task))
+      await removeOrphanedVolumes(this.#parts.docker, this.#task.nodeId, this.#task.id);
   }
 
   close(): void {

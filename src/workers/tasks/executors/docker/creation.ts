@@ -12,6 +12,7 @@ import { FatalError } from '../../../../shared/host/tasks/errors.ts';
 import { filesOf, type TaskFile } from '../task-files.ts';
 import type { ContainerMount } from '../../../../shared/host/docker/written-volumes.ts';
 import { withInheritedVolumes, withVolumes } from './volumes/anonymous-volumes.ts';
+import { withGeneratedNames } from './volumes/generated-names.ts';
 import { call, EngineError, ignoring } from '../../../../shared/host/docker/calls.ts';
 import { createContainer } from '../../../../shared/host/docker/client.ts';
 import { withDns } from './networks/dns-settings.ts';
@@ -59,16 +60,24 @@ export class Creation {
       this.writtenVolumes,
     );
     this.inherits = spec !== own;
+    const create = async (): Promise<string> => {
+      const named = await withGeneratedNames(
+        this.#parts.docker,
+        { task, spec, files },
+        cancellation,
+      );
+      return await this.#create(task, named, files, cancellation);
+    };
     if (images.acceptsLocal(task, this.#spec)) {
       try {
-        return await this.#create(task, spec, files, cancellation);
+        return await create();
       } catch (error) {
         if (this.hasCreated || !isNotFound(error)) throw error;
       }
     }
     const pullFailure = await images.ensure(task, this.#spec, cancellation);
     try {
-      return await this.#create(task, spec, files, cancellation);
+      return await create();
     } catch (error) {
       if (pullFailure === undefined || !isNotFound(error)) throw error;
       const text = error instanceof Error ? error.message : String(error);

@@ -28,6 +28,7 @@ import type { AskForSocket, EndingAmong, Controller, Executor, ExecutorNode } fr
 import { machineId } from '../machine.ts';
 import { TaskFiles } from '../task-files.ts';
 import { removeContainer } from './volumes/anonymous-volumes.ts';
+import { orphanedVolumes, removeOrphanedVolumes } from './volumes/generated-names.ts';
 import { call } from '../../../../shared/host/docker/calls.ts';
 import { engineClient } from '../../../../shared/host/docker/client.ts';
 import { DockerController } from './controller.ts';
@@ -235,7 +236,8 @@ class DockerExecutor implements Executor {
 
   async leftovers(): Promise<readonly string[]> {
     const containers = await this.#containers();
-    const ids = containers.map((container) => container.Labels[TASK_ID_LABEL] ?? '');
+    const volumes = await orphanedVolumes(this.#parts.docker, this.#node.nodeId);
+    const ids = [...containers, ...volumes].map(({ Labels }) => Labels[TASK_ID_LABEL] ?? '');
     return [...new Set([...ids, ...this.#parts.files.taskIds()])].filter((id) => id !== '');
   }
 
@@ -244,6 +246,7 @@ class DockerExecutor implements Executor {
       await removeContainer(this.#parts.docker, container);
     this.#parts.files.wipe(taskId);
     this.#parts.keptFiles?.release(taskId);
+    await removeOrphanedVolumes(this.#parts.docker, this.#node.nodeId, taskId);
   }
 
   close(): Promise<void> {

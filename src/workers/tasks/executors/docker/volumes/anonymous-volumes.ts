@@ -20,21 +20,21 @@ import { call, ignoring, callOptional } from '../../../../../shared/host/docker/
 import { listRunning } from '../../../../../shared/host/docker/list-running.ts';
 import { TASK_ID_LABEL } from '../../../../../shared/model/names.ts';
 import { NODE_ID_LABEL } from '../settings.ts';
+import { hasComposeDefaults } from '../../../../../shared/model/compose-defaults.ts';
 import { keepsWrites } from '../../../../../shared/model/data/sent-masks.ts';
 import {
   type ContainerMount,
   detectWrites,
+  type LabeledContainer,
+  removeOwnUnwritten,
+  removeUnlessMounted,
   writtenAmong,
 } from '../../../../../shared/host/docker/written-volumes.ts';
 
 /** The volumes that a container has taken over. The engine treats them as named, and would keep them. */
 const INHERITED_LABEL = 'com.skein.anonymous-volumes';
 
-type Container = {
-  readonly Id: string;
-  readonly Labels: Readonly<Record<string, string>>;
-  readonly Mounts: readonly ContainerMount[];
-};
+type Container = LabeledContainer & { readonly Id: string };
 
 export const isAnonymous = ({ Type, Name = '' }: ContainerMount, spec: ContainerSpec): boolean =>
   Type === 'volume' && ANONYMOUS.test(Name) && spec.mounts.every(({ source }) => source !== Name);
@@ -76,6 +76,13 @@ async function containerOf(
   return (await call(() => docker.listContainers({ all: true, filters }), cancellation))[0];
 }
 
+export const mayKeepVolumes = (task: Task): boolean =>
+  task.jobIteration === undefined && hasComposeDefaults(task.serviceAnnotations);
+
+export const keepsVolumeAt = (task: Task, target: string): boolean =>
+  mayKeepVolumes(task) &&
+  keepsWrites({ annotations: task.serviceAnnotations, task: task.spec }, target);
+
 /** The anonymous volumes of a task's container that are kept once it has written to them. */
 export const keepableAmong = (
   mounts: readonly ContainerMount[],
@@ -83,11 +90,7 @@ export const keepableAmong = (
   spec: ContainerSpec,
 ): readonly ContainerMount[] =>
   mounts.filter(
-    (mount) =>
-      mount.RW &&
-      isAnonymous(mount, spec) &&
-      task.jobIteration === undefined &&
-      keepsWrites({ annotations: task.serviceAnnotations, task: task.spec }, mount.Destination),
+    (mount) => mount.RW && isAnonymous(mount, spec) && keepsVolumeAt(task, mount.Destination),
   );
 
 /**
@@ -171,10 +174,6 @@ export async function removeContainer(docker: Docker, container: Container): Pro
       : container.Mounts.flatMap(({ Name = '' }) =>
           ANONYMOUS.test(Name) && !kept.includes(Name) ? Name : [],
         );
-  for (const name of [...unused, ...unpacked]) {
-    await ignoring(
-      [404, 409],
-      call(() => docker.getVolume(name).remove()),
-    );
-  }
+  for (const name of [...unused, ...unpacked]) await removeUnlessMounted(docker, name);
+  await removeOwnUnwritten(docker, container);
 }

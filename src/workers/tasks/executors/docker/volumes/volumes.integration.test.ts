@@ -1,5 +1,6 @@
 /** The Docker executor's checks on named volumes, on a real engine. */
 import assert from 'node:assert/strict';
+import { existsSync } from 'node:fs';
 import { mkdir, readFile, rmdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
@@ -11,6 +12,7 @@ import {
   RECORD_LABEL,
 } from '../../../../../shared/model/data/volume-guard.ts';
 import { type MountFacts, VOLUMES_FROM_LABEL } from '../../../../../shared/model/data/node-data.ts';
+import { COMPOSE_DEFAULTS, DEFAULTS_LABEL } from '../../../../../shared/model/compose-defaults.ts';
 import { Task } from '../../../../../shared/wire/gen/objects.ts';
 import { type Mount, MountType } from '../../../../../shared/wire/gen/types.ts';
 import type { Init } from '../../../../../shared/wire/runtime.ts';
@@ -19,6 +21,7 @@ import { DependencyStore } from '../../../core/dependencies.ts';
 import { Cancellation } from '../../../../../shared/host/tasks/cancellation.ts';
 import type { Controller, Executor } from '../../executor.ts';
 import { dockerExecutor } from '../executor.ts';
+import { defaultEngineVersion } from '../testing/engine-versions.ts';
 import { IMAGE, OwnEngine, whyNoEngine } from '../testing/own-engine.ts';
 
 const LOG = { info: () => undefined, warn: () => undefined };
@@ -128,6 +131,60 @@ describe('named volumes', { skip: (await whyNoEngine()) ?? false }, () => {
     assert.deepEqual(facts.get('anon3')?.anonymousTargets, ['/data']);
     await executor.discard('anon3');
     assert.deepEqual(await names(), []);
+  });
+
+  /** Starts a task of a Compose service, with the image's volume at /etc and its own at /data. */
+  async function startKeeper(id: string) {
+    const base = await engine.docker.createContainer({ Image: IMAGE, Cmd: ['true'] });
+    await base.commit({ repo: id, changes: 'VOLUME /etc/ /data' });
+    await base.remove();
+    const mounts = [{ type: MountType.VOLUME, target: '/data' }];
+    const value = { image: id, command: ['sleep', '999'], stopSignal: 'SIGKILL', mounts };
+    const task = Task.create({
+      id,
+      nodeId: 'node1',
+      slot: 1,
+      serviceAnnotations: { name: 'db', labels: { [DEFAULTS_LABEL]: COMPOSE_DEFAULTS } },
+      spec: { runtime: { case: 'container', value } },
+    });
+    const controller = await start(executor.controller(task, new DependencyStore().viewFor(task)));
+    const container = engine.docker.getContainer(`db.1.${id}`);
+    const { Mounts } = await container.inspect();
+    const [etc = '', data = ''] = ['/etc', '/data'].map(
+      (target) => Mounts.find(({ Destination }) => Destination === target)?.Source,
+    );
+    return { controller, container, etc, data };
+  }
+
+  test('[ANON14] a written volume survives a prune, and an unwritten one goes with its container', async () => {
+    for (const [written, other] of [
+      ['etc', 'data'],
+      ['data', 'etc'],
+    ] as const) {
+      const keeper = await startKeeper(`writes-${written}`);
+      assert.match(await readFile(join(keeper.etc, 'passwd'), 'utf8'), /^root:/);
+      await writeFile(join(keeper[written], 'order'), '1');
+      await keeper.controller.remove();
+      assert.equal(existsSync(keeper[other]), false);
+      if (defaultEngineVersion() !== '20.10') await engine.docker.pruneVolumes();
+      assert.equal(await readFile(join(keeper[written], 'order'), 'utf8'), '1');
+    }
+    const { controller, etc, data } = await startKeeper('idle');
+    await controller.remove();
+    assert.deepEqual([existsSync(etc), existsSync(data)], [false, false]);
+  });
+
+  test('[ANON14] a volume that has lost its container is removed, unless it has data', async () => {
+    for (const id of ['assigned', 'forgotten']) {
+      const { controller, container, etc, data } = await startKeeper(id);
+      await controller.shutdown(new Cancellation());
+      await writeFile(join(etc, 'unobserved'), '1');
+      await container.remove();
+      assert.ok((await executor.leftovers()).includes(id));
+      await (id === 'assigned' ? controller.remove() : executor.discard(id));
+      assert.deepEqual([existsSync(etc), existsSync(data)], [true, false]);
+      assert.ok(!(await executor.leftovers()).includes(id));
+    }
   });
 
   test('[BIND2] [DOC4] a bind source is reported as what it is, and a missing one names the node', async () => {
