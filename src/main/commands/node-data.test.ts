@@ -222,14 +222,6 @@ describe('kept anonymous volumes', () => {
     assert.equal(containerOf(spec).mounts[0]?.source, first);
   });
 
-  test('[ANON4] a stop warns that no container protects the volume from a prune', async () => {
-    await wroteOn('node2', first);
-    assert.match(
-      (await run('service:stop', ['-d', 's_db'])).stderr,
-      /"docker volume prune" would delete/,
-    );
-  });
-
   test('[ANON12] a rename warns, unless the new service mounts the volume by name', async () => {
     await wroteOn('node2', first);
     assert.match(await renamePlan('{}'), /only a service of the same name/);

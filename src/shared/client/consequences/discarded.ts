@@ -25,8 +25,6 @@ export const NOT_MOVED = 'A task that moves to another node starts without that 
 export const AT_RISK =
   'That data is not backed up, and is lost when the service is updated, stopped or removed, or starts on another node, as during a reboot';
 
-const PRUNABLE = 'Without a container, "docker volume prune" would delete it';
-
 function whereKept(
   service: string,
   { target, inside }: Pick<AnonymousVolume, 'target' | 'inside'>,
@@ -128,7 +126,7 @@ export function removedVolumes(
   const effect =
     service.spec.mode?.case === 'global'
       ? 'That data stays on its node, but a service that is created again starts without it'
-      : `That data stays on its node until "skein volume rm", and only a service of the same name gets it back. ${PRUNABLE}`;
+      : 'That data stays on its node until "skein volume rm", and only a service of the same name gets it back';
   return [
     ...lostVolumes(facts, service, 'Removing the service deletes that data'),
     ...left.map((use) =>
@@ -172,12 +170,6 @@ function* ofWritten(update: Update, stored: Service): Iterable<Finding> {
     } else if (taskCount(after.spec) > 0 && taskCount(after.spec) < taskCount(stored.spec)) {
       const effect = 'The data of the replicas that this change removes stays on their nodes';
       yield { ...findingOf(after, use, effect, 'Scale up again to get it back'), dangerous: false };
-    } else if (taskCount(after.spec) === 0 && taskCount(stored.spec) > 0) {
-      const advice = 'Do not prune volumes there until the service runs again';
-      yield {
-        ...findingOf(after, use, `That data stays on its node. ${PRUNABLE}`, advice),
-        dangerous: false,
-      };
     }
   }
 }
