@@ -559,14 +559,15 @@ test('[VIP16] without br_netfilter all connections get source NAT, until a task 
   assert.match(kernel.batches.at(-1) ?? '', /@loops snat to/);
 });
 
+const peers = (keepsSource: boolean) =>
+  fromLeader(
+    [task(50)],
+    [task(30, true, 'db')],
+    SERVICES.map((one) => ({ ...one, peer: true, singlePeer: true, keepsSource })),
+  );
+
 test('[VIP18] source NAT lasts until all nodes can do without, and peers that used it then connect again', async (t) => {
   const { kernel, virtualIps, receive } = setUp(t);
-  const peers = (keepsSource: boolean) =>
-    fromLeader(
-      [task(50)],
-      [task(30, true, 'db')],
-      SERVICES.map((one) => ({ ...one, peer: true, singlePeer: true, keepsSource })),
-    );
   const afterMinutes = async (minutes: number) => {
     t.mock.timers.tick(minutes * 60_000);
     await nextTurn();
