@@ -6,7 +6,7 @@ import { CANCELED } from '../../../../shared/model/data/volume-moves.ts';
 import { StoredBackupTarget } from '../../../../shared/wire/gen/backups.ts';
 import { Node, Service } from '../../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../../shared/wire/gen/specs.ts';
-import { NodeStatusState } from '../../../../shared/wire/gen/types.ts';
+import { MountType, NodeStatusState } from '../../../../shared/wire/gen/types.ts';
 import {
   VolumeMode,
   VolumeOperationCause,
@@ -92,9 +92,17 @@ class Lab extends LeaderLab {
 
 test('[VMOV9] the advice to fail over says that the copy is from before a restore', async () => {
   const lab = await new Lab().begin();
+  await lab.write((tx) => {
+    const service = tx.services.get('db') ?? assert.fail();
+    const mounts = [{ type: MountType.VOLUME, source: 'shop_db', target: '/data' }];
+    const task = { runtime: { case: 'container', value: { mounts } } } as const;
+    const mode = { case: 'replicated', value: { replicas: 1n } } as const;
+    tx.services.update(Service.create({ ...service, spec: { ...service.spec, task, mode } }));
+  });
   await lab.record({
     state: VolumeRecordState.MISSING,
     epoch: 2,
+    users: [{ service: 'db', slot: 1 }],
     standbys: [{ place: { nodeId: 'b' }, directory: 'c', epoch: 1 }],
     outcome: { kind: VolumeOperationKind.RESTORE, at: timestampOf(1000) },
     failoverObstacle: { error: 'no fence' },
