@@ -2,6 +2,7 @@
  * The leader's `Edge` service: sends routes, certificates and backends to the nodes, and keeps their reports in
  * memory. Nodes report again to the next leader.
  */
+import { engineOutageOf } from '../../../shared/model/nodes/engine-outage.ts';
 import { isEngineNode } from '../../../shared/model/nodes/engines.ts';
 import { routeLabels } from '../../../shared/model/routes/http-routes.ts';
 import type { NodeCounts } from '../../../shared/model/networks/task-counts.ts';
@@ -160,6 +161,9 @@ export class EdgeService {
   ): Promise<void> {
     if (!listens)
       this.#report(nodeId, { listeners: [], outages: [], guards: undefined, overload: '' });
+    // Such a node needs the counts of an entry node (AWAY6). It reconnects when an outage begins or ends.
+    const node = this.#store.view((view) => view.nodes.get(nodeId));
+    const hasOutage = engineOutageOf(node?.description) !== undefined;
     let sent: Sent | undefined;
     const next = (view: View): Encoded[] => {
       if (this.#isTableStale) this.#readTable(view);
@@ -174,7 +178,10 @@ export class EdgeService {
       const changed = [
         table === sent?.table ? undefined : table,
         certificates.changesSince(known.certificates, takesCertificateChanges),
-        this.#backends.changesSince(known.backends, { isEntry, takesChanges }),
+        this.#backends.changesSince(known.backends, {
+          isEntry: isEntry || hasOutage,
+          takesChanges,
+        }),
       ].filter((bytes) => bytes !== undefined);
       sent = {
         isEntry,

@@ -40,6 +40,7 @@ export type NodeEdgeOptions = {
   readonly traffic: Traffic;
   /** Receives the nodes to which requests are sent. */
   readonly onNodes: (nodes: readonly EdgeNode[]) => void;
+  readonly onBackends?: (backends: EdgeBackends) => void;
   /** Opens an encrypted file in the state directory. */
   readonly openFile: (name: string, content: string, encode: () => Uint8Array) => SavedFile;
   readonly onRequests: (batch: RequestBatch) => void;
@@ -223,6 +224,7 @@ export class NodeEdge {
     traffic.send({ t: 'update', message });
     if (!this.#hasThread && (this.#state.table?.routes.length ?? 0) > 0) this.#startThread();
     this.#options.onNodes(backends.nodes);
+    this.#options.onBackends?.(backends);
     this.#tasks.setServices(backends.services);
     this.#options.onServices?.(backends.services);
     this.#sendTargets();

@@ -19,6 +19,7 @@ import {
   reportedIdentity,
 } from '../../../shared/model/networks/named-places.ts';
 import { hasComposeDefaults } from '../../../shared/model/compose-defaults.ts';
+import { engineOutageOf } from '../../../shared/model/nodes/engine-outage.ts';
 import { RESOLVER_PLUGIN } from '../../../shared/model/nodes/node-faults.ts';
 import { isPublicListener } from '../../../shared/model/networks/public-addresses.ts';
 import { printable } from '../../../shared/restic/output.ts';
@@ -44,6 +45,7 @@ import type { Log } from '../../log.ts';
 import type { NodeEdge } from '../https/node.ts';
 import { REAL_TURNS } from '../../base/kit/turns.ts';
 import type { Traffic } from '../traffic/traffic.ts';
+import { DelayedDrains } from './delayed-drains.ts';
 import { FEED_REQUESTS, REPORT_PAUSES_MS } from './feed-requests.ts';
 import { FirewallWatch } from './firewall/watch.ts';
 import { MeshThread } from './thread.ts';
@@ -102,6 +104,7 @@ export class NodeMesh {
   stopReason: MeshStop | undefined;
   /** Tasks also finish its requests before they stop. */
   edge: Pick<NodeEdge, 'mayHaveRequests' | 'drain' | 'setSidelined'> | undefined;
+  readonly delayedDrains: DelayedDrains;
   readonly #options: NodeMeshOptions;
   readonly #thread: MeshThread;
   readonly #networks: NetworkStream;
@@ -135,6 +138,10 @@ export class NodeMesh {
         this.#onReportChanged?.();
       },
     });
+    this.delayedDrains = new DelayedDrains(
+      security.identity.nodeId,
+      () => this.#thread.traffic.state.open,
+    );
     this.#thread.peers.watch(() => this.#onReportChanged?.());
     this.#networks = new NetworkStream(this.#thread, log);
     this.#unwatch = security.watch(() => this.#thread.renew());
@@ -234,6 +241,7 @@ export class NodeMesh {
   }
 
   async #describe(description: NodeDescription): Promise<NodeDescription> {
+    this.delayedDrains.setOutage(engineOutageOf(description));
     const port = await this.#thread.port();
     const { engine } = description;
     if (port === 0 || engine === undefined) return description;
@@ -314,6 +322,7 @@ export class NodeMesh {
   }
 
   async #drain(taskId: string, drainMs: number | undefined): Promise<void> {
+    await this.delayedDrains.wait(taskId);
     await this.#thread.traffic.handedOver?.();
     await Promise.all([
       this.#drainConnections(taskId, drainMs ?? DRAIN_MS),
@@ -381,6 +390,7 @@ export class NodeMesh {
       try {
         for await (const changes of routes.Watch(FEED_REQUESTS.Watch, { signal })) {
           this.#thread.routes(changes);
+          this.delayedDrains.setBackends('ports', this.#options.file.tables.routes);
           if (changes.sidelined !== undefined) this.#setSidelined(changes.sidelined.taskIds);
         }
       } finally {

@@ -127,6 +127,7 @@ export class WorkerNetworking {
       listen: { http: [], https: [], ...settings.edge },
       traffic: mesh.thread.traffic,
       onNodes: (nodes) => mesh.thread.peers.setRoutedNodes(nodes),
+      onBackends: (backends) => mesh.delayedDrains.setBackends('routes', backends),
       onRequests: (batch) => monitoring.requestLog?.logRequests(batch),
       onCounted: (added) => monitoring.requestLog?.countRequests(added),
       onServices: (services) => this.#probe?.setRouted(services),
