@@ -2,9 +2,10 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { MOUNTS_PLUGIN } from '../../shared/model/data/mount-labels.ts';
+import { withEngineOutage } from '../../shared/model/nodes/engine-outage.ts';
 import { Node } from '../../shared/wire/gen/objects.ts';
 import { ManagerFeatures } from '../../shared/wire/gen/operations.ts';
-import { NodeStatusState } from '../../shared/wire/gen/types.ts';
+import { NodeDescription, NodeStatusState } from '../../shared/wire/gen/types.ts';
 import {
   VolumeMode,
   VolumeRecord,
@@ -114,6 +115,21 @@ describe('volume commands', () => {
       await fails('volume:adopt', ['--yes', data, 'silent'], /the node is not connected/);
     }
     await socket.store.update((tx) => tx.nodes.remove('silent'));
+  });
+
+  test('[VAPI3] adopt refuses a node whose Docker Engine is down', async () => {
+    const outage = { reason: 'no response', isLost: false };
+    const description = withEngineOutage(NodeDescription.create({ hostname: 'frozen' }), outage);
+    const status = { state: NodeStatusState.UNKNOWN };
+    await socket.store.update((tx) =>
+      tx.nodes.create(Node.create({ id: 'frozen', description, status })),
+    );
+    await fails(
+      'volume:adopt',
+      ['--yes', '/srv/db', 'frozen'],
+      /Docker Engine is down: no response/,
+    );
+    await socket.store.update((tx) => tx.nodes.remove('frozen'));
   });
 
   test('[VAPI6] adopt takes the host name of a node that has joined again', async () => {

@@ -27,6 +27,7 @@ import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import { VolumeStorage } from '../../../shared/wire/gen/volume_records.ts';
 import type { StorageOf, VolumeHolder, VolumeInventory } from './inventory.ts';
 import { believeMarkers, isGone } from './markers.ts';
+import { engineOutageOf, outageMessage } from '../../../shared/model/nodes/engine-outage.ts';
 import { failedPrecondition } from '../../../shared/rpc/refusals.ts';
 import { nodesOfMachine } from './machines.ts';
 import { isUp } from './moves/wishes.ts';
@@ -190,7 +191,7 @@ export class NodeVolumes implements VolumeInventory {
   }
 
   /**
-   * A host that has just failed is not yet marked as down, so the node is asked.
+   * A host or engine that has just failed is not yet marked as down, so the node is asked.
    * @throws RpcError unless a node on this host can take the tasks that an adoption stops elsewhere
    */
   async requireAdopter(nodeId: string, data: string): Promise<void> {
@@ -199,7 +200,10 @@ export class NodeVolumes implements VolumeInventory {
     if (node === undefined) return;
     const { hostname } = placeOf(node);
     let cause = isUp(node) ? '' : 'the node is down';
-    if (cause === '' && isAsked(node)) cause = (await this.#order(node.id, { paths: ['/'] })).error;
+    const outage = engineOutageOf(node.description);
+    if (cause === '' && outage !== undefined) cause = outageMessage(outage);
+    if (cause === '' && isAsked(node))
+      cause = (await this.#order(node.id, { paths: ['/'], needsEngine: true })).error;
     if (cause === '') return;
     throw failedPrecondition(
       `cannot adopt ${data} on node ${hostname}: ${cause}. Run the command again when it is back`,

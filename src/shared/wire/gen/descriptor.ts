@@ -4293,6 +4293,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['record_id', 'recordId', 3, 'string', 'optional'],
     ['paths', 'paths', 120, 'string', 'repeated'],
     ['archive', 'archive', 130, 'skein.v1.PlannedArchive', 'optional'],
+    ['needs_engine', 'needsEngine', 131, 'bool', 'optional'],
   ],
   'skein.v1.CompleteVolumeOrderRequest': [
     ['id', 'id', 1, 'string', 'optional'],

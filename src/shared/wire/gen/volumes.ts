@@ -2918,9 +2918,10 @@ export type VolumeOrder = {
   readonly recordId: string;
   readonly paths: readonly string[];
   readonly archive: PlannedArchive | undefined;
+  readonly needsEngine: boolean;
 };
 
-const KNOWN_VolumeOrder: ReadonlySet<number> = new Set([1, 2, 3, 120, 130]);
+const KNOWN_VolumeOrder: ReadonlySet<number> = new Set([1, 2, 3, 120, 130, 131]);
 export const VolumeOrder: Codec<VolumeOrder> = {
   name: 'skein.v1.VolumeOrder',
   create(init: Init<VolumeOrder> = {}): VolumeOrder {
@@ -2930,12 +2931,17 @@ export const VolumeOrder: Codec<VolumeOrder> = {
       recordId: init.recordId ?? '',
       paths: [...(init.paths ?? [])],
       archive: init.archive === undefined ? undefined : PlannedArchive.create(init.archive),
+      needsEngine: init.needsEngine ?? false,
     };
   },
   encode: (message) => encodeWith(VolumeOrder.write, message),
   decode: (bytes) => decodeWith('skein.v1.VolumeOrder', VolumeOrder.read, bytes),
   write(w: Writer, m: VolumeOrder): void {
     let mark = 0;
+    if (m.needsEngine !== false) {
+      w.bool(m.needsEngine);
+      w.varint(1048);
+    }
     if (m.archive !== undefined) {
       mark = w.length;
       PlannedArchive.write(w, m.archive);
@@ -2966,6 +2972,7 @@ export const VolumeOrder: Codec<VolumeOrder> = {
     let _recordId: string = '';
     const _paths: string[] = [];
     let _archive: PlannedArchive | undefined;
+    let _needsEngine: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -2985,6 +2992,9 @@ export const VolumeOrder: Codec<VolumeOrder> = {
           _archive = PlannedArchive.read(r, (inner = r.nested(end)));
           r.leave(inner);
           break;
+        case 1048:
+          _needsEngine = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_VolumeOrder);
       }
@@ -2995,6 +3005,7 @@ export const VolumeOrder: Codec<VolumeOrder> = {
       recordId: _recordId,
       paths: _paths,
       archive: _archive,
+      needsEngine: _needsEngine,
     };
   },
 };

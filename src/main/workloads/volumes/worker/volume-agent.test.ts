@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { until } from '../../../../../test/support/until.ts';
+import { MOUNTS_PLUGIN } from '../../../../shared/model/data/mount-labels.ts';
 import { MARKER_FILE, markerText } from '../../../../shared/model/data/volume-marker.ts';
 import { Node } from '../../../../shared/wire/gen/objects.ts';
 import { NodeStatusState } from '../../../../shared/wire/gen/types.ts';
@@ -117,6 +118,24 @@ test('[VAPI9] [VAPI11] a worker reports changes, and deletes only the data of th
   assert.deepEqual(names().toSorted(), ['replaced', 'taken']);
   session.abort();
   await following;
+});
+
+test('[VAPI3] adopt refuses a ready node whose Docker Engine has just frozen', async (t) => {
+  const description = { engine: { plugins: [{ type: MOUNTS_PLUGIN, name: 'paths' }] } };
+  await using socket = await openControlSocket({
+    nodes: [Node.create({ id: 'manager', description, status: { state: NodeStatusState.READY } })],
+  });
+  using channel = new Channel({ to: 'socket', path: socket.path });
+  const frozen = new ThreadVolumes(async (_request, signal) => {
+    await once(signal, 'abort');
+    throw new Error('aborted');
+  });
+  void new VolumeAgent(frozen, silentLog).follow(channel, t.signal);
+  await until('the engine is named as the cause', 30_000, async () => {
+    const adoption = channel.service('Mounts').AdoptDirectory({ nodeId: 'manager', path: '/srv' });
+    await assert.rejects(adoption, /its Docker Engine does not answer/);
+    return true;
+  });
 });
 
 test('[VAPI7] [VAPI9] an older leader is not asked again; without a leader, marked volumes count as held', async (t) => {

@@ -21,6 +21,7 @@ const GATHER_MS = 200;
 const CALL_TIMEOUT_MS = 10_000;
 /** `skein leave` waits 5 s for its response. */
 const HELD_TIMEOUT_MS = 2000;
+const ENGINE_TIMEOUT_MS = 5000;
 
 export class VolumeAgent {
   readonly #volumes: ThreadVolumes;
@@ -107,10 +108,20 @@ export class VolumeAgent {
     }
   }
 
+  async #requireEngine(): Promise<void> {
+    const signal = AbortSignal.timeout(ENGINE_TIMEOUT_MS);
+    try {
+      await this.#volumes.ask({ op: 'list', withSizes: false }, signal);
+    } catch (error) {
+      throw signal.aborted ? new Error('its Docker Engine does not answer') : error;
+    }
+  }
+
   async #carryOut(
-    { name, recordId, paths, archive }: VolumeOrder,
+    { name, recordId, paths, archive, needsEngine }: VolumeOrder,
     signal: AbortSignal,
   ): Promise<Partial<CompleteVolumeOrderRequest>> {
+    if (needsEngine) await this.#requireEngine();
     if (paths.length > 0) return { pathStates: await this.#examiner.examine(paths) };
     if (archive !== undefined)
       return { changes: (await this.#volumes.ask({ op: 'preview', archive }, signal)).changes };
