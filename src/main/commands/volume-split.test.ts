@@ -67,7 +67,13 @@ describe('a split volume', () => {
         () => false,
       ),
     );
-    assert.deepEqual(await order, { name: 'up', recordId: '', paths: [], archive: undefined });
+    assert.deepEqual(await order, {
+      name: 'up',
+      recordId: '',
+      paths: [],
+      archive: undefined,
+      needsEngine: false,
+    });
     assert.match((await lines('volume:ls')).slice(1).join('\n'), /^up +m1 .* ready$/);
   });
 });
