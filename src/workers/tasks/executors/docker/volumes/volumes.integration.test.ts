@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { mkdir, readFile, rmdir, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import {
   EPOCH_LABEL,
@@ -133,6 +133,9 @@ describe('named volumes', { skip: (await whyNoEngine()) ?? false }, () => {
     assert.deepEqual(await names(), []);
   });
 
+  const removeVolumeAt = (path: string): Promise<void> =>
+    engine.docker.getVolume(basename(dirname(path))).remove();
+
   /** Starts a task of a Compose service, with the image's volume at /etc and its own at /data. */
   async function startKeeper(id: string) {
     const base = await engine.docker.createContainer({ Image: IMAGE, Cmd: ['true'] });
@@ -168,6 +171,7 @@ describe('named volumes', { skip: (await whyNoEngine()) ?? false }, () => {
       assert.equal(existsSync(keeper[other]), false);
       if (defaultEngineVersion() !== '20.10') await engine.docker.pruneVolumes();
       assert.equal(await readFile(join(keeper[written], 'order'), 'utf8'), '1');
+      await removeVolumeAt(keeper[written]);
     }
     const { controller, etc, data } = await startKeeper('idle');
     await controller.remove();
@@ -184,6 +188,7 @@ describe('named volumes', { skip: (await whyNoEngine()) ?? false }, () => {
       await (id === 'assigned' ? controller.remove() : executor.discard(id));
       assert.deepEqual([existsSync(etc), existsSync(data)], [true, false]);
       assert.ok(!(await executor.leftovers()).includes(id));
+      await removeVolumeAt(etc);
     }
   });
 
