@@ -20,13 +20,19 @@ import { Asker, lossText, NODE_MOUNTS } from '../support/web.ts';
 const TIMEOUT_MS = 180_000;
 const PORTS = { tcp: 8080, udp: 8080, http: 8081 };
 
-/** Port 80 answers with the client's address and port, and port 81 with the release and the address. */
+/**
+ * Port 80 answers with the client's address and port, and port 81 with the release and the address.
+ *
+ * A starved task can get SIGTERM before it has read its connections (MSH4), and `http.close` would reset those.
+ * So it first sends itself a request, which queues behind them, and then closes only the listener.
+ */
 const SERVER = `
   const udp = require('node:dgram').createSocket('udp4').bind(80);
   udp.on('message', (_, { port, address }) => udp.send(address + ':' + port, port, address));
   require('node:net').createServer((client) => client.on('error', () => {}).end(client.remoteAddress + ':' + client.remotePort)).listen(80, '0.0.0.0');
   const http = require('node:http').createServer(({ socket }, response) => response.end(process.env.WHO + ' ' + socket.remoteAddress)).listen(81, '0.0.0.0');
-  process.on('SIGTERM', () => http.close(() => process.exit()));
+  const close = () => require('node:net').Server.prototype.close.call(http, () => process.exit());
+  process.on('SIGTERM', () => require('node:http').get('http://127.0.0.1:81', { agent: false }, (response) => response.resume().on('end', close)));
 `;
 
 type Visit = { readonly own: string; readonly seen: string };
@@ -69,6 +75,7 @@ describe("the client's address", { skip: whyNoEngine() ?? false }, () => {
           command: ['/node', '-e', SERVER],
           mounts: NODE_MOUNTS,
           env: [`WHO=${who}`],
+          stopGracePeriod: { seconds: 90 },
           sysctls: { 'net.ipv4.conf.all.rp_filter': '1' },
         },
       },
