@@ -3,6 +3,8 @@ import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { BUILD_VERSION } from '../../src/main/version.ts';
+import { nodeVersion } from '../../src/shared/model/nodes/node-version.ts';
 import type { Init } from '../../src/shared/wire/runtime.ts';
 import type { ServiceSpec } from '../../src/shared/wire/gen/specs.ts';
 import { NodeStatusState, TaskState } from '../../src/shared/wire/gen/types.ts';
@@ -102,7 +104,13 @@ async function upgrade(managers: Managers, old: ManagerProcess): Promise<Manager
     const { manager } = await upgraded.operations.Status({}, CALL);
     return manager.nodeId !== '';
   });
-  await managers.nodeIs(old.name, NodeStatusState.READY);
+  // The old process leaves its node READY if it cannot announce its stop in time (AGT30).
+  await managers.until(`${old.name} is ready with this version`, async () => {
+    const node = (await managers.nodes()).find((each) => each.description?.hostname === old.name);
+    return (
+      node?.status.state === NodeStatusState.READY && nodeVersion(node)?.startsWith(BUILD_VERSION)
+    );
+  });
   return upgraded;
 }
 
@@ -111,7 +119,8 @@ async function upgradesFrom(version: string, t: TestContext): Promise<void> {
   const entry = oldVersion(version, undo);
   if (entry === undefined) return t.skip('the history of this checkout does not reach so far');
   const managers = new Managers(undo, { entry });
-  await managers.start(3);
+  // A starved worker must not lose its tasks (HBT1).
+  await managers.start(3, { dispatcher: { heartbeatPeriod: { seconds: 60 } } });
   const mark = `SKEIN_TEST_UPGRADE=${process.pid}`;
   undo.add('end the tasks', () => killMarked(mark));
   const worker = await managers.addWorker('w1', { executor: 'process', env: {} });
@@ -120,7 +129,9 @@ async function upgradesFrom(version: string, t: TestContext): Promise<void> {
   const [first = assert.fail()] = managers.all;
   await fill(first, mark);
   await areRunning(managers, 5);
-  const before = await contentsOf(first);
+  const read = (manager: ManagerProcess) =>
+    managers.until(`${manager.name} lists its contents`, () => contentsOf(manager));
+  const before = await read(first);
   const programs = programsWith(mark);
   assert.equal(programs.size, 3);
   if (version === OLDEST)
@@ -132,8 +143,7 @@ async function upgradesFrom(version: string, t: TestContext): Promise<void> {
     await upgrade(managers, old);
     assert.deepEqual(programsWith(mark), programs, `after ${old.name}`);
   }
-  for (const manager of managers.all) assert.deepEqual(await contentsOf(manager), before);
-  // The others may still take the worker for the one that it was.
+  for (const manager of managers.all) assert.deepEqual(await read(manager), before);
   await managers.until('no file tells what is secret', async () =>
     [...managers.all, worker].every(
       ({ stateDir }) => filesContaining(stateDir, mark, DATA).length === 0,
