@@ -29,6 +29,8 @@ import { buildTestBinary } from './test-runner/test-binary.ts';
 const RUN_ALONE: ReadonlySet<string> = new Set([
   // A restarted node has ten seconds to find its tasks before it resets the connections that wait.
   'test/e2e/published-nodes.test.ts',
+  // Requests wait ten seconds for a node that is upgraded from 0.3, which has no traffic process.
+  'test/e2e/handover.test.ts',
   // A worker of the old version stops without notice, so the new one must start before its heartbeat expires.
   'test/e2e/shop-upgrade.test.ts',
   // Its emulated machine needs a whole core.

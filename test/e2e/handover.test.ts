@@ -5,14 +5,13 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
-import { HOLD_MS } from '../../src/shared/host/peers/hold.ts';
 import { buildBinary, lastRelease } from '../chaos/real/lab/cache.ts';
 import { cliDirectory, DEFAULT_CLI } from '../docker-clients/clients.ts';
 import { TEST_BINARY } from '../support/skein-command.ts';
 import { whyNoSshHosts } from '../support/ssh-hosts.ts';
 import { Undo } from '../support/undo.ts';
 import { until } from '../support/until.ts';
-import { type Failure, UpgradeLab } from '../support/upgrade-lab.ts';
+import { UpgradeLab } from '../support/upgrade-lab.ts';
 
 const WITHOUT_TRAFFIC_PROCESS = 'e244963a';
 const OPTIONS = { skip: whyNoSshHosts() ?? false, timeout: 2_400_000 };
@@ -97,10 +96,6 @@ const allServe = (lab: UpgradeLab): Promise<unknown> =>
     lab.onAll('curl -sf localhost:8080 && curl -sf -H "Host: web.test" localhost'),
   );
 
-/** On a busy machine, a node without a traffic process can be away for longer than the hold. Timers can fire slightly early. */
-const outlastedHold = ({ tookMs, body }: Failure): boolean =>
-  tookMs > HOLD_MS - 100 && /the service is not available|ECONNRESET|socket hang up/.test(body);
-
 /** Fails if `work` costs a request, a lookup or a WebSocket. Resolves with a summary of the requests. */
 async function undisturbed(lab: UpgradeLab, work: () => Promise<void>): Promise<string> {
   const urls = [...lab.hosts.values()].flatMap(({ address }) =>
@@ -149,11 +144,7 @@ test('upgrades of two hosts that serve', OPTIONS, async (t) => {
     await using client = new AsyncDisposableStack();
     client.defer(async () => void (await lab.host('two').sh(STOP_BY_NAME)));
     const load = await lab.underLoad(async () => void (await lab.skein(`${UPGRADE} this`)));
-    for (const failure of load.failures) assert.ok(outlastedHold(failure), JSON.stringify(failure));
-    t.diagnostic(
-      `${load.answered} requests were answered, and ${load.failures.length} outlasted the hold`,
-    );
-    await allServe(lab);
+    assert.deepEqual(load.failures, []);
     await allPrint("pgrep -f 'dns-standb[y]' || nft list tables | grep skein_restart || true", '');
     await client.disposeAsync();
     assert.equal(await byName, 'hello\n');

@@ -25,18 +25,14 @@ const LOAD = `
     while (!process.stdin.readableEnded) {
       const beganMs = Date.now();
       const body = await get(url).then((chunks) => chunks.join(''), String);
-      const tookMs = Date.now() - beganMs;
       if (body === 'hello\\n') result.answered += 1;
-      else result.failures.push({ began: new Date(beganMs), tookMs, url, body });
-      result.slowestMs = Math.max(result.slowestMs, tookMs);
+      else result.failures.push([new Date(beganMs).toISOString(), url, body].join(' '));
+      result.slowestMs = Math.max(result.slowestMs, Date.now() - beganMs);
       await timers.promises.setTimeout(100);
     }
   })).then(() => console.log(JSON.stringify(result)));`;
 
-export type Failure = Readonly<Record<'began' | 'url' | 'body', string>> & {
-  readonly tookMs: number;
-};
-type Load = { readonly answered: number; readonly slowestMs: number; readonly failures: Failure[] };
+type Load = { readonly answered: number; readonly slowestMs: number; readonly failures: string[] };
 type NodeRow = Readonly<Record<'hostname' | 'status' | 'version', string>> & {
   readonly leader: boolean;
 };
