@@ -61,6 +61,8 @@ type Term = {
 export class SimulatedLeader {
   readonly calls: Calls<'Dispatcher'>;
   readonly nodeCalls: Calls<'Nodes'>;
+  /** For how long the hosts of nodes that are down have not answered. */
+  hostSilenceMs = Infinity;
   readonly volumeJobs: Calls<'VolumeJobs'>;
   readonly control: Calls<'Control'>;
   readonly operator: Calls<'Operator'>;
@@ -212,6 +214,7 @@ export class SimulatedLeader {
       reports: this.#jobBoard,
       leases: this.leases,
       storageOf: this.storageOf,
+      silenceMsOf: () => this.hostSilenceMs,
     };
     const early = { placement, allocation: allocation.drafts, limits: FEW_DRAFTS };
     const controllers = controllersOf(leading, work, undefined, early);

@@ -733,3 +733,19 @@ test('[VAPI7] a changed state file keeps its node from being removed, unless the
   await deploy('db', { ...options, labels: { [BIND_LABEL]: 'unpinned' } });
   assert.deepEqual(held(home), []);
 });
+
+test('[ANON9] a slot waits while the host of a lost node answers, until it is silent or drained', async () => {
+  for (const isDrained of [false, true]) {
+    const { cluster, running, write, pass, where, left, errorOf, home } = await withWatchedVolume();
+    await write();
+    cluster.stage.leader().hostSilenceMs = 59_000;
+    running().engine.isCutOff = true;
+    await pass(600);
+    assert.deepEqual([left(), where()], [[], [home]]);
+    assert.match(errorOf(), /may still be serving.*drain the node/);
+    if (isDrained) await cluster.setNode(home, { availability: DRAIN });
+    else cluster.stage.leader().hostSilenceMs = 60_000;
+    await pass(30);
+    assert.deepEqual([left().length, where().filter((id) => id !== home).length], [1, 1]);
+  }
+});

@@ -8,6 +8,7 @@ import { createSecureContext } from 'node:tls';
 import { TestEdge } from '../../../../test/support/edge.ts';
 import { ask, served, service, TestMesh, TIMEOUT_MS } from '../../../../test/support/mesh.ts';
 import { until } from '../../../../test/support/until.ts';
+import { PeerSession } from '../../../shared/host/peers/peer-session.ts';
 import { Peers } from '../../../shared/host/peers/peers.ts';
 import { postTables } from '../../../shared/host/peers/pushed-tables.ts';
 import { OUTAGE_PREFIXES } from '../../../shared/model/nodes/engine-outage.ts';
@@ -77,7 +78,7 @@ async function setUp(t: TestContext, hasVolume: boolean) {
       names.add((await ask(publishedPort, GET)).slice(-3)).add((await client.fetch('/')).text);
     return [...names].join();
   };
-  return { ...stored, cluster, mesh, pooled, answering, tablesOf };
+  return { ...stored, cluster, mesh, pooled, answering, tablesOf, pusher };
 }
 
 function skipAhead(t: TestContext): void {
@@ -188,4 +189,24 @@ test('[AWAY3] the pushed networks drop a remote task that has ended, and abandon
     tx.tasks.patch('client', { state: TaskState.FAILED });
   });
   assert.deepEqual(await push(), { remote: ['new'], isAbandoned: true });
+});
+
+test('[ANON9] a host is silent from its last answer, and a new leader starts counting again', async (t) => {
+  const { store, mesh, pusher } = await setUp(t, true);
+  const now = performance.now.bind(performance);
+  let aheadMs = 0;
+  t.mock.method(performance, 'now', () => now() + aheadMs);
+  const pushes = t.mock.method(PushedTables, 'decode');
+  await store.update(timeOut);
+  aheadMs += 120_000;
+  mesh.mesh.handle([{ t: 'following' }]);
+  await until('the node has refused two pushes', TIMEOUT_MS, () => pushes.mock.callCount() > 1);
+  assert.ok(pusher.silenceMsOf('entry') < 60_000);
+  t.mock.method(PeerSession.prototype, 'answers', () => Promise.resolve(false));
+  aheadMs += 60_000;
+  await until('the host is silent', TIMEOUT_MS, () => pusher.silenceMsOf('entry') >= 60_000);
+  pusher.stop();
+  assert.equal(pusher.silenceMsOf('entry'), 0);
+  pusher.start();
+  assert.equal(pusher.silenceMsOf('entry'), 0);
 });

@@ -5,6 +5,7 @@
 import { hash } from 'node:crypto';
 import { createSecureContext } from 'node:tls';
 import { type PeerIdentity, Peers } from '../../../shared/host/peers/peers.ts';
+import { PEER } from '../../../shared/host/peers/peer-limits.ts';
 import { postTables } from '../../../shared/host/peers/pushed-tables.ts';
 import { meshAddress } from '../../../shared/model/nodes/engines.ts';
 import {
@@ -49,6 +50,9 @@ type Absent = {
   /** Needed if the node is removed, when the store may no longer have them. */
   readonly taskIds: readonly string[];
   dueMs: number;
+  /** When its traffic process last answered, or else when this leader began to ask. */
+  answeredMs: number;
+  failedMs: number;
   triesAfterRemoval: number;
   sent?: { commits: number; readonly digest: string; readonly untilMs: number };
 };
@@ -93,8 +97,16 @@ export class TablePusher {
 
   stop(): void {
     this.#unwatch?.();
+    this.#unwatch = undefined;
     this.#absent.clear();
     this.#peers.end();
+  }
+
+  /** For how long this leader has tried in vain to reach a node's traffic process. Infinity if it has no reason or no address to try. */
+  silenceMsOf(nodeId: string): number {
+    if (this.#unwatch === undefined) return 0;
+    const absent = this.#absent.get(nodeId);
+    return absent === undefined ? Infinity : Math.max(0, absent.failedMs - absent.answeredMs);
   }
 
   #identity(): PeerIdentity {
@@ -113,6 +125,8 @@ export class TablePusher {
       address,
       taskIds: this.#options.store.view((view) => view.tasks.byNode(nodeId).map(({ id }) => id)),
       dueMs: 0,
+      answeredMs: performance.now(),
+      failedMs: 0,
       triesAfterRemoval: 0,
     }));
     this.#timer ??= setInterval(() => this.#tick(), TICK_MS).unref();
@@ -144,7 +158,8 @@ export class TablePusher {
     } catch (error) {
       // Usually the host is off, which the node's status reports.
       log.debug({ error, nodeId }, 'cannot send the traffic tables to a node that is down');
-      absent.dueMs = performance.now() + RETRY_MS;
+      absent.failedMs = performance.now();
+      absent.dueMs = absent.failedMs + RETRY_MS;
     }
     if (absent.triesAfterRemoval >= TRIES_AFTER_REMOVAL) this.#absent.delete(nodeId);
   }
@@ -153,6 +168,9 @@ export class TablePusher {
     const session = this.#peers.session(absent);
     const problem = await session?.connected;
     if (session === undefined || problem !== '') throw new Error(problem);
+    // A node that refuses the tables is alive too, and a connection outlasts a host that has lost power.
+    if (!(await session.answers(PEER.checkMs))) throw new Error('the node does not respond');
+    absent.answeredMs = performance.now();
     await this.#options.confirmTerm();
     if (this.#absent.get(absent.nodeId) !== absent) return;
     const commits = this.#commits;

@@ -42,7 +42,7 @@ export const controllersOf = (
   new History(leading),
   new Volumes(leading),
   new BindMounts(leading),
-  lostAnonymousVolumes(leading),
+  lostAnonymousVolumes(leading, work),
   followGroups(leading),
   new VolumeMoves(leading, work),
   new AutoRebalance(leading),
@@ -76,7 +76,7 @@ export function managerControllers(leading: Leading, outside: Outside): ManagerC
   const early = { placement, allocation: allocation.drafts };
   const all = [
     ...controllersOf(leading, outside.volumeWork, outside.nodeCalls, early),
-    sentDirectories(leading, outside.inventory),
+    sentDirectories(leading, outside.inventory, outside.volumeWork),
     new Certificates(leading, outside.signer),
     new RootRotations(leading),
     new ShorterLives(leading),

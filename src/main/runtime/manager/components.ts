@@ -175,6 +175,7 @@ export class ManagerComponents {
   readonly #drills: Drills;
   readonly #dns: Dns;
   #companions: Companions | undefined;
+  #pusher: TablePusher | undefined;
   readonly #mesh: MeshService;
   readonly #volumeJobs: JobBoard;
   readonly #leases: LeaseBoard;
@@ -365,7 +366,7 @@ export class ManagerComponents {
       clusterEnv.nowMs,
     );
     routes.onLastResorts = (counts) => edge.setLastResorts(counts);
-    const pusher = new TablePusher({
+    this.#pusher = new TablePusher({
       store,
       identity: () => security.identity,
       confirmTerm: () => this.#context.confirmTerm(AbortSignal.timeout(LEASE_CALL_MS)),
@@ -400,7 +401,7 @@ export class ManagerComponents {
       component('log broker', broker, broker.implementations),
       component('routes', routes, [routes.implementation]),
       component('edge', edge, [edge.implementation]),
-      component('table pusher', pusher),
+      component('table pusher', this.#pusher),
       component('companions', companions, [companions.implementation]),
       component('volumes', this.#nodeVolumes, [this.#nodeVolumes.implementation]),
       component('volume jobs', this.#volumeJobs, [this.#volumeJobs.implementation]),
@@ -564,6 +565,7 @@ export class ManagerComponents {
         volumeWork: {
           storageOf: this.#nodeVolumes.storageOf,
           leases: this.#leases,
+          silenceMsOf: (nodeId) => this.#pusher?.silenceMsOf(nodeId) ?? 0,
           reports: this.#volumeJobs,
           sizeOf: (nodeId, name) =>
             this.#nodeVolumes.volumeOn(nodeId, name)?.size?.bytes ??

@@ -51,6 +51,10 @@ export const isUnresponsive = (node: Node | undefined): boolean =>
   (node?.status.state === DOWN &&
     Object.values(OUTAGE_PREFIXES).some((prefix) => node.status.message.startsWith(prefix)));
 
+/** Containers outlive their daemon and a Docker Engine that hangs, but are of no use without their disk. */
+export const mayStillRunTasks = (node: Node): boolean =>
+  isHeld(node) || (isUnresponsive(node) && !node.status.message.startsWith(OUTAGE_PREFIXES.disk));
+
 /** Whether a node is down and may reconnect at any time, unlike one that has left. */
 export const isAbsent = (node: Node): boolean =>
   isHeld(node) || isTimedOut(node) || node.status.message === NODE_MESSAGE.hostShutdown;

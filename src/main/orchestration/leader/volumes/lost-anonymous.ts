@@ -4,6 +4,7 @@ import { type Claimant, claimantOfSlot } from '../../../../shared/model/data/dat
 import {
   isAvailable,
   isGivenUp,
+  mayStillRunTasks,
   NODE_MESSAGE,
 } from '../../../../shared/model/nodes/node-status.ts';
 import { millisOf } from '../../../../shared/model/time.ts';
@@ -23,9 +24,12 @@ import { tiesOf } from '../../../workloads/volumes/node-data/binds.ts';
 import {
   anonymousRecords,
   isExpendable,
+  keptMountsOf,
+  keptSlotsOf,
   volumeRecordOf,
 } from '../../../workloads/volumes/node-data/kept-volumes.ts';
 import { isDrained, isWanted } from '../services/core/tasks.ts';
+import type { VolumeWork } from '../volume-moves/context.ts';
 import { settingsOf, volumeRecords } from '../../../workloads/volumes/stored.ts';
 
 /** A host that was shut down cleanly is probably rebooting. */
@@ -34,6 +38,9 @@ const REBOOT_MS = 5 * 60_000;
 export const SILENCE_MS = 60_000;
 /** While a node is down, many kinds of change can let a slot leave it. */
 const POLL_MS = 1000;
+
+export type Hosts = Pick<VolumeWork, 'silenceMsOf'>;
+export type Timing = Hosts & { readonly nowMs: number };
 
 /** Until when tasks wait for the anonymous volumes of a node that is down. */
 export const awaitedUntilMs = ({ meta, status }: Node): number =>
@@ -49,10 +56,21 @@ function essentialHomesOf(view: View, task: Claimant): readonly (string | undefi
   return [...volumes, ...tiesOf(view, task)].map(({ home }) => home?.nodeId);
 }
 
+/** Whether leaving this volume takes a task away from an anonymous one, as the reset of a sent directory can. */
+const costsAnonymousData = (view: View, { users }: VolumeRecord): boolean =>
+  users
+    .flatMap(({ service }) => view.services.byName(service) ?? [])
+    .flatMap((service) => [service, ...hostGroupOf(view, service)])
+    .some((service) =>
+      keptSlotsOf(view, service).some(
+        (slot) => keptMountsOf(view, claimantOfSlot(service, slot)).length > 0,
+      ),
+    );
+
 function verdictOn(
   view: View,
   kept: AnonymousRecord,
-  nowMs: number,
+  timing: Timing,
 ): 'keep' | 'wait' | 'leave' | 'forget' {
   const service = view.services.get(kept.serviceId);
   const record = volumeRecordOf(view, kept);
@@ -62,7 +80,7 @@ function verdictOn(
   if (kept.isDetached || record?.home === undefined) return 'keep';
   if (homeNodesOf(view, record).some(isUp)) return 'keep';
   const slot = { service, slot: kept.slot };
-  return isExpendable(view, record) && mayLeaveHome(view, slot, record, nowMs) ? 'leave' : 'wait';
+  return isExpendable(view, record) && mayLeaveHome(view, slot, record, timing) ? 'leave' : 'wait';
 }
 
 /** Whether a slot has waited long enough for the lost home of a volume without which it can start. */
@@ -70,7 +88,7 @@ export function mayLeaveHome(
   view: View,
   { service, slot }: { readonly service: Service; readonly slot: number },
   record: VolumeRecord,
-  nowMs: number,
+  timing: Timing,
 ): boolean {
   const nodeId = record.home?.nodeId ?? '';
   if (!view.tasks.bySlot(service.id, slot).some(isWanted) || record.staysDuringDrain) return false;
@@ -81,13 +99,20 @@ export function mayLeaveHome(
   // The task goes where its other data is, as after a failover.
   if (homes.length > 0) return !homes.some((id = '') => isSameMachine(view, nodeId, id));
   const matches = constraintTest(service.spec.task.placement?.constraints ?? []);
-  const isOver = homeNodesOf(view, record).every(
-    (node) => isDrained(node) || (isGivenUp(node) && nowMs >= awaitedUntilMs(node)),
-  );
+  const isAwaited = (node: Node): boolean =>
+    !isGivenUp(node) ||
+    timing.nowMs < awaitedUntilMs(node) ||
+    (mayStillRunTasks(node) &&
+      timing.silenceMsOf(node.id) < SILENCE_MS &&
+      (isExpendable(view, record) || costsAnonymousData(view, record)));
+  const isOver = homeNodesOf(view, record).every((node) => isDrained(node) || !isAwaited(node));
   return isOver && [...view.nodes.all()].some((node) => isAvailable(node) && matches(node));
 }
 
-export function lostAnonymousVolumes({ store, env, log }: Leading): Controller {
+export function lostAnonymousVolumes(
+  { store, env, log }: Leading,
+  { silenceMsOf }: Hosts,
+): Controller {
   const ids = new Set<string>();
   return {
     name: 'anonymous volumes',
@@ -113,7 +138,9 @@ export function lostAnonymousVolumes({ store, env, log }: Leading): Controller {
         ids.delete(id);
         return undefined;
       }
-      const verdict = store.head((view) => verdictOn(view, kept.value, env.nowMs()));
+      const verdict = store.head((view) =>
+        verdictOn(view, kept.value, { nowMs: env.nowMs(), silenceMsOf }),
+      );
       if (verdict === 'forget') yield (tx) => anonymousRecords.remove(tx, id);
       if (verdict === 'leave') {
         const { serviceId, volume } = kept.value;

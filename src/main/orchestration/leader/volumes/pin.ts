@@ -37,6 +37,7 @@ import {
   isHeld,
   isOnlyDrained,
   isTimedOut,
+  mayStillRunTasks,
 } from '../../../../shared/model/nodes/node-status.ts';
 import { CAUSE_WORDS } from '../../../../shared/model/tasks/task-cause.ts';
 import { durationText, secondText } from '../../../../shared/model/time.ts';
@@ -186,6 +187,10 @@ const hostnameOf = (view: View, { home }: Homed): string =>
 export const UNLESS_BACK =
   'Unless the node is back soon, the task starts without that data. To start it now, drain the node';
 
+const WHILE_HOST_ANSWERS =
+  'The old task may still be serving, so repair or restart that node to keep its data. ' +
+  'Once its host has not answered for a minute, the task starts without that data. To start it now, drain the node';
+
 /** What to do about a volume whose node does not come back. @param isApart the task's other volumes must stay as they are */
 function recoveryAdvice(view: View, record: VolumeRecord, isApart = false): string {
   const { name } = record;
@@ -218,7 +223,8 @@ function whyNot(view: View, record: Homed, matches: (node: Node) => boolean): st
   const what = state === NodeStatusState.DOWN ? 'down' : 'not ready';
   const status = `(${message === '' ? what : `${what}: ${message}`})`;
   if (isFailoverReady(record)) return status;
-  if (isExpendable(view, record)) return `${status}. ${UNLESS_BACK}`;
+  if (isExpendable(view, record))
+    return `${status}. ${mayStillRunTasks(node) ? WHILE_HOST_ANSWERS : UNLESS_BACK}`;
   const waits = `${status}. The task starts when the node is back`;
   const { copies, backup } = settingsOf(view, record) ?? {};
   if (canBeRefilled(record, settingsOf(view, record)))

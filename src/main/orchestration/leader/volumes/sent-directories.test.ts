@@ -11,6 +11,8 @@ import {
   VolumeRecordState,
 } from '../../../../shared/wire/gen/volume_records.ts';
 import type { Init } from '../../../../shared/wire/runtime.ts';
+import { noteWritten, recordWritten } from '../../../workloads/volumes/node-data/attach.ts';
+import { anonymousRecords } from '../../../workloads/volumes/node-data/kept-volumes.ts';
 import { volumeRecords } from '../../../workloads/volumes/stored.ts';
 import { markUnconfirmed } from '../../../workloads/volumes/unconfirmed.ts';
 import { LeaderLab } from '../testing/lab.ts';
@@ -18,14 +20,16 @@ import { sentDirectories } from './sent-directories.ts';
 
 const UNWRITTEN = { deleted: ['Caddyfile'] };
 
-/** Node a gives these answers about its volume, and is then lost with its cluster. */
-async function lostAfter(...answers: (Init<SentChanges> | string)[]) {
+/** Node a gives these answers about its volume. Its host never falls silent. */
+async function checked(...answers: (Init<SentChanges> | string)[]) {
   const lab = new LeaderLab();
   const preview = (): Promise<SentChanges | string> => {
     const answer = answers.shift() ?? 'no answer';
     return Promise.resolve(typeof answer === 'string' ? answer : SentChanges.create(answer));
   };
-  lab.lead((leading) => [sentDirectories(leading, { holders: () => [], preview })]);
+  lab.lead((leading) => [
+    sentDirectories(leading, { holders: () => [], preview }, { silenceMsOf: () => 0 }),
+  ]);
   await lab.write((tx) => {
     const description = { engine: { plugins: [{ type: MOUNTS_PLUGIN, name: 'previews' }] } };
     for (const id of ['a', 'b'])
@@ -33,7 +37,7 @@ async function lostAfter(...answers: (Init<SentChanges> | string)[]) {
     const mounts = [{ type: MountType.VOLUME, source: 'conf', target: '/conf' }];
     const task = { runtime: { case: 'container', value: { mounts } } } as const;
     const mode = { case: 'replicated', value: { replicas: 1n } } as const;
-    const annotations = { name: 'web' };
+    const annotations = { name: 'web', labels: { 'com.skein.defaults': 'compose' } };
     tx.services.create(Service.create({ id: 'web', spec: { annotations, task, mode } }));
     const slot = { serviceId: 'web', serviceAnnotations: annotations, slot: 1 };
     tx.tasks.create(Task.create({ id: 't', ...slot, spec: task, desiredState: TaskState.RUNNING }));
@@ -50,6 +54,12 @@ async function lostAfter(...answers: (Init<SentChanges> | string)[]) {
     volumeRecords.create(tx, 'r', record);
   });
   await lab.pass(60_000);
+  return lab;
+}
+
+/** Node a is then lost with its cluster. */
+async function lostAfter(...answers: (Init<SentChanges> | string)[]) {
+  const lab = await checked(...answers);
   await lab.write((tx) => {
     markUnconfirmed(tx, lab.env, 'r');
     tx.nodes.remove('a');
@@ -78,5 +88,25 @@ test('[VAPI22] a directory that was written, has only placeholders or was never 
   for (const answers of [written, [{ deleted: ['images/.gitkeep', 'images'] }], []]) {
     const { record } = await lostAfter(...answers);
     assert.equal(record().home?.nodeId, 'a');
+  }
+});
+
+test('[VAPI22] [ANON9] a directory on a host that still answers is reset, unless its task has anonymous data', async () => {
+  for (const hasData of [false, true]) {
+    const lab = await checked(UNWRITTEN);
+    await lab.write((tx) => {
+      const node = tx.nodes.get('a') ?? assert.fail();
+      tx.nodes.update({
+        ...node,
+        status: { ...node.status, state: NodeStatusState.DOWN, message: 'heartbeat failure' },
+      });
+      if (!hasData) return;
+      const written = { target: '/data', volume: 'f'.repeat(64) };
+      recordWritten(tx, tx.tasks.bySlot('web', 1)[0] ?? assert.fail(), written, lab.env);
+      noteWritten(tx, 'web', anonymousRecords.all(tx), lab.env.newId);
+    });
+    await lab.pass(180_000);
+    const home = lab.store.view((view) => volumeRecords.get(view, 'r')?.value.home);
+    assert.equal(home?.nodeId, hasData ? 'a' : undefined);
   }
 });

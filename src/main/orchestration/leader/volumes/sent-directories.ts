@@ -23,7 +23,7 @@ import { groupOf, slotsOfAll, type Volume } from '../../../workloads/volumes/mov
 import { homeNodesOf, isUp } from '../../../workloads/volumes/moves/wishes.ts';
 import { reset } from '../../../workloads/volumes/operations.ts';
 import { settingsOf, volumeRecords } from '../../../workloads/volumes/stored.ts';
-import { mayLeaveHome, SILENCE_MS } from './lost-anonymous.ts';
+import { type Hosts, mayLeaveHome, SILENCE_MS, type Timing } from './lost-anonymous.ts';
 
 const CHECK_EVERY_MS = 15_000;
 /** The node reads all sent files for a check, so the pause after it is at least this multiple of its duration. */
@@ -48,22 +48,23 @@ const change =
   (tx) =>
     volumeRecords.update(tx, id, { ...volumeOf(tx, id).value, ...fields });
 
-function isRefillDue(view: View, volume: Volume, nowMs: number): boolean {
+function isRefillDue(view: View, volume: Volume, timing: Timing): boolean {
   const { value: record } = volume;
   const slots = slotsOfAll(view, [volume]);
   return (
     canBeRefilled(record, settingsOf(view, record)) &&
     homeNodesOf(view, record).every(({ status }) => status.state === NodeStatusState.DOWN) &&
     // The hosts of a restored cluster may be about to join it.
-    nowMs >= millisOf(record.unconfirmed?.since) + SILENCE_MS &&
+    timing.nowMs >= millisOf(record.unconfirmed?.since) + SILENCE_MS &&
     groupOf(view, volume).every(({ value }) => value.operation === undefined) &&
-    slots.some((slot) => mayLeaveHome(view, slot, record, nowMs))
+    slots.some((slot) => mayLeaveHome(view, slot, record, timing))
   );
 }
 
 export function sentDirectories(
   { store, env, log }: Leading,
   inventory: VolumeInventory,
+  { silenceMsOf }: Hosts,
 ): Controller {
   /** By record ID. A volume that was found written is not checked again in this term. */
   const dueMs = new Map<string, number>();
@@ -103,7 +104,8 @@ export function sentDirectories(
       if (refilledAt !== undefined && nowMs >= millisOf(refilledAt) + REPORTED_MS) {
         yield change(id, { refilledAt: undefined });
       } else if (home === undefined && hasOnlySentFiles) {
-        if (!store.head((view) => isRefillDue(view, volume, nowMs))) return nowMs + LOST_POLL_MS;
+        if (!store.head((view) => isRefillDue(view, volume, { nowMs, silenceMsOf })))
+          return nowMs + LOST_POLL_MS;
         log.warn({ volume: name }, 'filling a lost volume with its sent files again');
         yield (tx) => {
           reset(tx, id, nowMs);
