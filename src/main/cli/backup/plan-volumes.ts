@@ -25,7 +25,7 @@ import { planStack, withOlderParts } from './whole-stack.ts';
 import { escapeNewlines } from '../../../shared/kit/message-lines.ts';
 import { referenceOf } from '../../../shared/model/data/volume-reference.ts';
 import { restoreAdvice } from '../../../shared/model/data/restore-advice.ts';
-import { intoSuccessor } from './anonymous.ts';
+import { intoSuccessors } from './anonymous.ts';
 
 export type Plan = { readonly planned: PlannedRestore[]; readonly failures: CommandError[] };
 
@@ -239,7 +239,7 @@ export async function planNamed(
   }
   const plan = await planParts(cluster, parts, choice);
   if (plan.failures.length > 0) return { ...plan, planned: [] };
-  return { ...plan, planned: plan.planned.map((each) => intoSuccessor(each, all)) };
+  return { ...plan, planned: await intoSuccessors(cluster, plan.planned, all, choice) };
 }
 
 /** Why `--lost` leaves a volume to the user; undefined if it restores it. */

@@ -19,7 +19,7 @@ import { refuseEmptied } from './emptied.ts';
 import { type Choice, type PlannedRestore, targetWords } from './plan.ts';
 import { stackVolumes } from './stack-volumes.ts';
 import { referenceOf } from '../../../shared/model/data/volume-reference.ts';
-import { anonymousNotes, intoSuccessor, latestNameOf } from './anonymous.ts';
+import { anonymousNotes, intoSuccessors, latestNameOf } from './anonymous.ts';
 
 const usedVolumesOf = (stack: string, all: readonly NamedVolume[]): NamedVolume[] =>
   all.filter(
@@ -133,15 +133,16 @@ export async function planStack(
       `restore point ${point.id} has no complete backup of ${namesOf(point.missing)}. Choose another, or add --separately`,
     );
   }
-  const planned = point.backups.map((renamed) => {
+  const parts = point.backups.map((renamed) => {
     const backup = originals.get(renamed) ?? renamed;
     const { name, recordId } = backup;
     const namesakes = all.filter((each) => each.name === name && each.record !== undefined);
     const same = namesakes.find((each) => each.id === recordId);
     if (same === undefined && namesakes.length > 1)
       throw refuse(`several volumes are named ${name}; name each volume, as NAME@NODE`);
-    return intoSuccessor({ backup, name, volume: same ?? namesakes[0] }, all);
+    return { backup, name, volume: same ?? namesakes[0] };
   });
+  const planned = await intoSuccessors(cluster, parts, all, choice);
   const lacking = usedVolumesOf(stack, all).filter(
     (each) => each.backupAt === undefined && planned.every(({ volume }) => volume !== each),
   );

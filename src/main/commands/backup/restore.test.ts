@@ -4,6 +4,9 @@ import { test } from 'node:test';
 import { timestampOf } from '../../../shared/model/time.ts';
 import { ListBackupsResponse, VolumeBackup } from '../../../shared/wire/gen/backups.ts';
 import { ListNamedVolumesResponse, NamedVolumeStatus } from '../../../shared/wire/gen/volumes.ts';
+import { Service } from '../../../shared/wire/gen/objects.ts';
+import { type Mount, MountType } from '../../../shared/wire/gen/types.ts';
+import type { Init } from '../../../shared/wire/runtime.ts';
 import { FakeTerminal, openControlSocket } from '../../cli/testing/control-socket.ts';
 import { implement } from '../../cluster/rpc/service.ts';
 import { run, useCluster } from '../testing/typed.ts';
@@ -184,11 +187,18 @@ function anonymousBackup(digit: number): VolumeBackup {
   return VolumeBackup.create({ ...backup, point: tags });
 }
 
+const AFTER_NAMING = [
+  { id: 'unused', name: '1'.repeat(64), anonymousMount: MOUNT },
+  { id: 'named', name: 'named', usedBy: ['shop_db'] },
+  { id: 'shared', name: 'shared', usedBy: ['shop_db', 'shop_web'] },
+].map((volume) => ({ ...volume, record: { stack: 'shop' } }));
+
 /** Returns each backup's volume and its destination, and the messages. */
 async function restoreAnonymous(
   words: string,
   listed: VolumeBackup[],
   slots: number[] = [],
+  replacement?: Init<Mount>,
 ): Promise<string> {
   let calls: string[] = [];
   const backups = implement('Backups', {
@@ -205,16 +215,25 @@ async function restoreAnonymous(
   const volumes = implement('Volumes', {
     ListNamedVolumes: () =>
       ListNamedVolumesResponse.create({
-        volumes: slots.map((slot) => ({
-          id: `slot${slot}`,
-          name: String(slot).padStart(64, 'f'),
-          usedBy: ['shop_db'],
-          record: { stack: 'shop' },
-          anonymousMount: { ...MOUNT, slot },
-        })),
+        volumes: replacement
+          ? AFTER_NAMING
+          : slots.map((slot) => ({
+              id: `slot${slot}`,
+              name: String(slot).padStart(64, 'f'),
+              usedBy: ['shop_db'],
+              record: { stack: 'shop' },
+              anonymousMount: { ...MOUNT, slot },
+            })),
       }),
   });
   await using own = await openControlSocket({ hasVolumes: false, services: [backups, volumes] });
+  const annotations = { name: 'shop_db', labels: { 'com.docker.stack.namespace': 'shop' } };
+  const mounts = [{ type: MountType.VOLUME, target: '/data', ...replacement }];
+  const task = { runtime: { case: 'container', value: { mounts } } } as const;
+  if (replacement)
+    await own.store.update((tx) =>
+      tx.services.create(Service.create({ id: 'db', spec: { annotations, task } })),
+    );
   const { stderr } = await run(
     'backup:restore',
     ['-dy', ...words.split(' ')],
@@ -235,4 +254,20 @@ test('[ANON13] a backup fills the anonymous volume that its slot has now, or ret
     await restoreAnonymous('shop', point(1, ['1'.repeat(64)])),
     /Warning: no service.*external/,
   );
+});
+
+test('[ANON13] a backup fills the named volume that has replaced its own, or is refused', async () => {
+  const listed = [anonymousBackup(1), ...point(2, ['named'])];
+  const into = (mount: Init<Mount>, words = 'shop --id p1') =>
+    restoreAnonymous(words, listed, [], mount);
+  assert.match(await into({ source: 'named' }), /^1+>named\n.*Volume named will go back/s);
+  assert.match(await into({ source: 'named' }, '1'.repeat(64)), /^1+>named\n/);
+  assert.match(await into({ source: 'named' }, 'shop'), /^named>named\n/);
+  for (const mount of [
+    { source: 'shared' },
+    { source: 'named', volumeOptions: { subpath: 'db' } },
+    { source: '/srv/db', type: MountType.BIND },
+  ])
+    assert.match(await into(mount), /^\n.*cannot restore anonymous volume.*--separately/s);
+  assert.match(await into({ source: 'shared' }, 'shop --id p1 --separately'), /^1+>unused\n/);
 });

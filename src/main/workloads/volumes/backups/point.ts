@@ -31,6 +31,7 @@ import {
   readyRecord,
   storeOutcome,
 } from './volume-backup.ts';
+import { replacementOf } from '../../../../shared/model/backups/anonymous-mounts.ts';
 import { anonymousMounts } from '../node-data/kept-volumes.ts';
 
 export type PointOrder = {
@@ -91,7 +92,13 @@ class PointRun {
     };
     const anonymous = store.view(anonymousMounts);
     this.#point = BackupPoint.create({
-      anonymousMounts: order.parts.flatMap(({ record }) => anonymous.get(record.name) ?? []),
+      // A new backup of a replaced volume has old data, which must not pass for the service's.
+      anonymousMounts: order.parts
+        .flatMap(({ record }) => anonymous.get(record.name) ?? [])
+        .filter(
+          (mount) =>
+            !store.view((view) => replacementOf(mount, view.services.byName(mount.service))),
+        ),
       stack: store.view((view) => stackOfVolume(view, order.group[0].record)),
       parts: order.parts
         .filter(({ record }) => record.state !== VolumeRecordState.NEW)
