@@ -37,6 +37,7 @@ import { leftFiles } from '../../../src/main/workloads/volumes/moves/left-files.
 import { volumeRecords } from '../../../src/main/workloads/volumes/stored.ts';
 import { mountLabelKey } from '../../../src/shared/model/data/mount-labels.ts';
 import { PlannedChange } from '../../../src/shared/wire/gen/consequences.ts';
+import { VolumeRecordState } from '../../../src/shared/wire/gen/volume_records.ts';
 import { Secret } from '../../../src/shared/wire/gen/objects.ts';
 import { mountsOf } from '../../../src/shared/model/tasks/docker-socket.ts';
 import { anonymousRecords } from '../../../src/main/workloads/volumes/node-data/kept-volumes.ts';
@@ -748,4 +749,14 @@ test('[ANON9] a slot waits while the host of a lost node answers, until it is si
     await pass(30);
     assert.deepEqual([left().length, where().filter((id) => id !== home).length], [1, 1]);
   }
+});
+
+test('[ANON14] [VOL2] a service does not start empty after its anonymous volume was pruned', async () => {
+  const { cluster, running, write, deploy, where } = await withWatchedVolume();
+  const { engine } = running();
+  await write();
+  await deploy('db', { ...COMPOSE, replicas: 0 });
+  assert.ok(engine.prune(VOLUME));
+  await deploy('db', COMPOSE);
+  assert.deepEqual([where(), cluster.records(VOLUME)[0]?.state], [[], VolumeRecordState.MISSING]);
 });

@@ -20,7 +20,7 @@ import { leftFiles } from './moves/left-files.ts';
 import { newSourcesOf, pathsToExamine, sourceFindings } from './node-data/source-findings.ts';
 import { SentArchives } from './sent-changes.ts';
 import type { VolumesContext } from './service.ts';
-import { placeOf } from './stored.ts';
+import { placeOf, volumeRecords } from './stored.ts';
 import { composeRefusals } from './foreign/refusals.ts';
 import { NO_INVENTORY, type VolumeInventory } from './inventory.ts';
 
@@ -89,6 +89,12 @@ function factsOf(
     changedCopyOf: (spec, file) => {
       const copy = reachableCopiesOf(view, spec, file).at(-1);
       return copy && copyText(view, copy);
+    },
+    isPrunable: (name) => {
+      const homeId = volumeRecords.find(view, name)[0]?.value.home?.nodeId;
+      return inventory
+        .holders(name)
+        .some(({ nodeId, isPrunable }) => nodeId === homeId && isPrunable);
     },
     movesVolumes: true,
     groupsData: true,

@@ -102,10 +102,11 @@ export class NodeVolumes implements VolumeInventory {
   }
 
   readonly holders = (name: string): readonly VolumeHolder[] =>
-    Array.from(this.named(name), ([nodeId, { isLocal, key }]) => ({
+    Array.from(this.named(name), ([nodeId, { isLocal, key, isPrunable }]) => ({
       nodeId,
       isLocal,
       ...(!isLocal && key !== '' && { key }),
+      ...(isPrunable && { isPrunable }),
     }));
 
   /** The volumes of this name, by node ID. */

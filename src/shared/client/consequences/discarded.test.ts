@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DIRECTORY_ORIGIN_LABEL } from '../../model/data/sent-archives.ts';
 import { PlannedChange } from '../../wire/gen/consequences.ts';
+import { ServiceData } from '../../wire/gen/mounts.ts';
 import { Service } from '../../wire/gen/objects.ts';
 import { MountType } from '../../wire/gen/types.ts';
 import { consequences } from './compare.ts';
@@ -34,4 +35,31 @@ test('[ANON4] an anonymous volume that only hides dependencies in a sent directo
   assert.equal(warnings('/other/node_modules', true), 2);
   assert.equal(warnings('/src/node_modules', false), 2);
   assert.equal(warnings('/other/node_modules', false, 'compose'), 0);
+});
+
+test('[ANON14] a stop or removal warns about exactly the volumes that a plain prune deletes', () => {
+  const mounts = [{ type: MountType.VOLUME, target: '/data' }];
+  const service = Service.create({
+    spec: {
+      annotations: { name: 'a', labels: { 'com.skein.defaults': 'compose' } },
+      mode: { case: 'replicated', value: { replicas: 2n } },
+      task: { runtime: { case: 'container', value: { mounts } } },
+    },
+  });
+  const textOf = (verb: string, names: string[]): string => {
+    const anonymousVolumes = [{ target: '/data', isKept: true, names }];
+    const facts = {
+      ...specFacts([service]),
+      binds: () => [ServiceData.create({ service: 'a', anonymousVolumes })],
+      isPrunable: (name: string) => name === 'old',
+    };
+    const change = PlannedChange.create({ actions: [{ service: 'a', verb }] });
+    return consequences(facts, change)
+      .map(({ text }) => text)
+      .join();
+  };
+  for (const verb of ['stop', 'remove'])
+    assert.match(textOf(verb, ['old', 'new']), /\(old\).*docker volume prune/);
+  assert.equal(textOf('stop', ['new']), '');
+  assert.equal(textOf('restart', ['old']), '');
 });

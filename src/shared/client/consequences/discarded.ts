@@ -109,6 +109,20 @@ function reuseText(
   return `${where}To keep using it, copy it out with "skein cp" before this change, and back in afterwards`;
 }
 
+/** For a change that leaves kept volumes without a container. A volume's labels cannot be changed (ANON14). */
+function prunableVolumes(facts: Facts, service: Service): Finding[] {
+  const { name } = service.spec.annotations;
+  return writtenUses(facts, service).flatMap((use) => {
+    const names = namesOf(facts, service, use).filter((each) => facts.isPrunable?.(each));
+    if (names.length === 0) return [];
+    const text =
+      `service ${name} keeps ${use.target} in an anonymous volume that Docker has named, as under Skein 0.3 (${names.join(', ')}). ` +
+      'While no container mounts it, a plain "docker volume prune" deletes that data. Pause any job that prunes on its node, ' +
+      'or protect the volume by moving it once with "skein volume move"';
+    return { ...warning('discarded', name, names.join(), text), dangerous: false };
+  });
+}
+
 /** @param successors the specs of the same change, which may mount the volumes by name */
 export function removedVolumes(
   facts: Facts,
@@ -129,6 +143,7 @@ export function removedVolumes(
       : 'That data stays on its node until "skein volume rm", and only a service of the same name gets it back';
   return [
     ...lostVolumes(facts, service, 'Removing the service deletes that data'),
+    ...prunableVolumes(facts, service),
     ...left.map((use) =>
       findingOf(
         version,
@@ -192,6 +207,8 @@ export function* discarded(update: Update): Iterable<Finding> {
     for (const finding of lostVolumes(facts, stored, effect)) yield { ...finding, dangerous };
   }
   if (stored !== undefined) yield* ofWritten(update, stored);
+  if (stored !== undefined && taskCount(after.spec) < taskCount(stored.spec))
+    yield* prunableVolumes(facts, stored);
   for (const use of introduced(update, holdsData))
     if (use.mount !== undefined && !keepsWrites(after.spec, use.target))
       yield { ...findingOf(after, use, AT_RISK), dangerous: false };

@@ -130,10 +130,11 @@ export async function removeOwnUnwritten(
   }
 }
 
+/** On the volumes that the engine has named. A plain prune deletes only these. */
+export const PRUNABLE_LABEL = 'com.docker.volume.anonymous';
+
 /** The labels for a copy of a volume, without those that let a prune or the end of a task remove it (ANON14). */
 export const lastingLabels = (labels: Readonly<Record<string, string>>): Record<string, string> =>
   Object.fromEntries(
-    Object.entries(labels).filter(
-      ([key]) => key !== 'com.docker.volume.anonymous' && key !== TASK_ID_LABEL,
-    ),
+    Object.entries(labels).filter(([key]) => key !== PRUNABLE_LABEL && key !== TASK_ID_LABEL),
   );
