@@ -560,7 +560,10 @@ async function withWatchedVolume(options: Options = COMPOSE) {
     engine.volumes.set(volume, 'written');
     const tasks = [{ taskId: container.task.id, writtenVolumes: [{ target: '/data', volume }] }];
     return cluster.write((tx) =>
-      believeMounts(tx, engine.id, ReportMountsRequest.create({ tasks }), realEnv),
+      believeMounts(tx, engine.id, ReportMountsRequest.create({ tasks }), {
+        ...realEnv,
+        nowMs: cluster.stage.nowMs,
+      }),
     );
   };
   const mounted = () => mountsOf(running().container.task.spec).map(({ source }) => source);

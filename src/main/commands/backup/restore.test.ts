@@ -268,6 +268,6 @@ test('[ANON13] a backup fills the named volume that has replaced its own, or is 
     { source: 'named', volumeOptions: { subpath: 'db' } },
     { source: '/srv/db', type: MountType.BIND },
   ])
-    assert.match(await into(mount), /^\n.*cannot restore anonymous volume.*--separately/s);
+    await assert.rejects(into(mount), /cannot restore anonymous volume.*--separately/s);
   assert.match(await into({ source: 'shared' }, 'shop --id p1 --separately'), /^1+>unused\n/);
 });

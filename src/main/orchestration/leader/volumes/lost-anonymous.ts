@@ -29,7 +29,6 @@ import {
   volumeRecordOf,
 } from '../../../workloads/volumes/node-data/kept-volumes.ts';
 import { isDrained, isWanted } from '../services/core/tasks.ts';
-import type { VolumeWork } from '../volume-moves/context.ts';
 import { settingsOf, volumeRecords } from '../../../workloads/volumes/stored.ts';
 
 /** A host that was shut down cleanly is probably rebooting. */
@@ -39,7 +38,7 @@ export const SILENCE_MS = 60_000;
 /** While a node is down, many kinds of change can let a slot leave it. */
 const POLL_MS = 1000;
 
-export type Hosts = Pick<VolumeWork, 'silenceMsOf'>;
+export type Hosts = { readonly silenceMsOf: (nodeId: string) => number };
 export type Timing = Hosts & { readonly nowMs: number };
 
 /** Until when tasks wait for the anonymous volumes of a node that is down. */
