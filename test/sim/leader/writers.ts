@@ -42,6 +42,7 @@ const RIGHTS: Readonly<Record<string, Rights>> = {
   releases: { service: ['spec'] },
   'volume moves': {},
   'bind mounts': {},
+  'anonymous volumes': {},
   constraints: { takes: (from, to) => from >= ASSIGNED && to === REJECTED },
   groups: { takes: (from, to) => from >= ASSIGNED && to === REJECTED },
   schedule: { service: ['jobStatus', 'updateStatus'] },
