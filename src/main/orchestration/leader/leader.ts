@@ -25,12 +25,12 @@ import { runs } from './runs/runs.ts';
 import { releases } from '../../workloads/releases/controller.ts';
 import { followGroups } from './volumes/follow-groups.ts';
 import { sentDirectories } from './volumes/sent-directories.ts';
-import { lostAnonymousVolumes } from './volumes/lost-anonymous.ts';
+import { type Hosts, lostAnonymousVolumes } from './volumes/lost-anonymous.ts';
 
 /** The controllers that need only the store. */
 export const controllersOf = (
   leading: Leading,
-  work: VolumeWork = NO_VOLUME_WORK,
+  work: VolumeWork & Hosts = { ...NO_VOLUME_WORK, silenceMsOf: () => Infinity },
   calls?: NodeCalls,
   early?: EarlyOptions,
 ): readonly Controller[] => [
@@ -54,7 +54,7 @@ export type Outside = {
   readonly signer: Signer;
   readonly reachability: Reachability;
   readonly inventory: VolumeInventory;
-  readonly volumeWork: VolumeWork;
+  readonly volumeWork: VolumeWork & Hosts;
   readonly nodeCalls: NodeCalls;
 };
 

@@ -17,8 +17,6 @@ export type VolumeWork = {
   /** As the node has last measured it; undefined if it has not. */
   readonly sizeOf: (nodeId: string, name: string) => number | undefined;
   readonly storageOf?: StorageOf;
-  /** For how long the host of a node that is down is known not to have answered. */
-  readonly silenceMsOf: (nodeId: string) => number;
   /** Rejects unless every manager could continue a move after an election. */
   readonly requireSupport: () => Promise<void>;
 };

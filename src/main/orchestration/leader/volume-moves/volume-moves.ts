@@ -32,7 +32,6 @@ import { anonymousRecords } from '../../../workloads/volumes/node-data/kept-volu
 export const NO_VOLUME_WORK: VolumeWork = {
   reports: NO_REPORTS,
   sizeOf: () => undefined,
-  silenceMsOf: () => Infinity,
   requireSupport: () => Promise.resolve(),
 };
 

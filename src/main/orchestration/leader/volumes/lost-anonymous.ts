@@ -38,7 +38,10 @@ export const SILENCE_MS = 60_000;
 /** While a node is down, many kinds of change can let a slot leave it. */
 const POLL_MS = 1000;
 
-export type Hosts = { readonly silenceMsOf: (nodeId: string) => number };
+export type Hosts = {
+  /** For how long the host of a node that is down is known not to have answered. */
+  readonly silenceMsOf: (nodeId: string) => number;
+};
 export type Timing = Hosts & { readonly nowMs: number };
 
 /** Until when tasks wait for the anonymous volumes of a node that is down. */
