@@ -2,7 +2,7 @@
 import { durationMs, millisOf } from '../../../shared/model/time.ts';
 import { newestCopyOf } from '../../../shared/model/data/volume-moves.ts';
 import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
-import { stackOfVolume } from '../problems/data/volumes.ts';
+import { stackOfUsers } from '../problems/data/volumes.ts';
 import type { View } from '../../cluster/store/view.ts';
 import { backupStateOf, drillHealthOf } from '../../workloads/volumes/backup-state.ts';
 import { volumeRecords } from '../../workloads/volumes/stored.ts';
@@ -23,7 +23,7 @@ export function addVolumes(
   const nameOf = nodeNames(view);
   const seen = new Set<string>();
   for (const { id, value: record } of volumeRecords.all(view)) {
-    const own = stackOfVolume(view, record) ?? '';
+    const own = stackOfUsers(view, record) ?? '';
     if (record.home === undefined || (stack !== '' && own !== stack)) continue;
     const labels = [record.name, own, nameOf(record.home.nodeId)] as const;
     // Records may share a name, and Prometheus rejects a series that occurs twice.

@@ -53,7 +53,7 @@ export function changesBackups(view: View, request: SetVolumeSettingsRequest): b
   if (!deepEqual(stored?.settings?.backup, request.coverage && request.settings?.backup))
     return true;
   return volumeRecords.all(view).some(({ value }) => {
-    if (stackPolicyName(stackOfVolume(view, value) ?? '') !== request.name) return false;
+    if (stackPolicyName(stackOfVolume(view, value)) !== request.name) return false;
     const own = ownSettingsOf(view, value);
     return !deepEqual(
       withInherited(stored, value, own)?.backup,

@@ -36,19 +36,17 @@ export function policyModeOf(view: View, name: string, source: string): VolumeMo
 type Volume = Pick<VolumeRecord, 'name' | 'source'> &
   Partial<Pick<VolumeRecord, 'stack' | 'users'>>;
 
-/** The stack that has declared the volume. An external volume counts for the first stack that uses it. */
-export function stackOfVolume(view: View, { stack, users = [] }: Volume): string | undefined {
+/** The stack that has declared the volume. An external volume counts for the first stack that uses it. Empty outside stacks. */
+export function stackOfVolume(view: View, { stack, users = [] }: Volume): string {
   if (stack) return stack;
-  return users
-    .flatMap(({ service }) => view.services.byName(service) ?? [])
-    .map(stackOf)
-    .find(Boolean);
+  const services = users.flatMap(({ service }) => view.services.byName(service) ?? []);
+  return services.map(stackOf).find(Boolean) ?? '';
 }
 
 /** The policy of the volume's stack, unless the user has declared the volume a cache with mode `loose`. */
 export function stackPolicyOf(view: View, volume: Volume): Stored<VolumePolicy> | undefined {
   const stack = stackOfVolume(view, volume);
-  const [policy] = stack === undefined ? [] : volumePolicies.find(view, stackPolicyName(stack));
+  const [policy] = stack === '' ? [] : volumePolicies.find(view, stackPolicyName(stack));
   return policy && policyModeOf(view, volume.name, volume.source) !== VolumeMode.LOOSE
     ? policy
     : undefined;

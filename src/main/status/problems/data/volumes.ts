@@ -259,8 +259,8 @@ function* ofPlace(view: View, { value: record }: Volume): Iterable<Finding> {
   }
 }
 
-/** The stack of the services that use the volume, if they are all in one. */
-export function stackOfVolume(view: View, { users }: VolumeRecord): string | undefined {
+/** The stack of the services that use the volume, if they are all in one. Its tokens see the volume's problems and metrics. */
+export function stackOfUsers(view: View, { users }: VolumeRecord): string | undefined {
   return stackOfServices(
     view,
     users.map(({ service }) => service),
@@ -275,7 +275,7 @@ const problemsOf = (view: View, volume: Volume, nowMs: number): Found[] =>
       kind: 'volume',
       objectId: volume.id,
       name: volume.value.name,
-      stack: stackOfVolume(view, volume.value),
+      stack: stackOfUsers(view, volume.value),
     }));
 
 export class VolumeProblems implements ProblemSource {

@@ -14,10 +14,10 @@ import type {
   VolumeBackup,
 } from '../../../../shared/wire/gen/backups.ts';
 import { backupStateOf, backupStates, changeBackupState, mayLackFiles } from '../backup-state.ts';
-import { settingsOf, volumeRecords } from '../stored.ts';
+import { settingsOf, volumeRecords, stackOfVolume } from '../stored.ts';
 import { failedAgain } from './core/due.ts';
 import { backupOf } from './tags.ts';
-import { applicationOf, stackOfVolume } from './members.ts';
+import { applicationOf } from './members.ts';
 import { isReadOnly } from './hold.ts';
 import { listRepositories } from './listing.ts';
 import { openRepository } from './local-restic.ts';

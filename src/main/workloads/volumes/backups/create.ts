@@ -9,9 +9,9 @@ import type {
 import { VolumeBackupSettings } from '../../../../shared/wire/gen/volume_records.ts';
 import type { View } from '../../../cluster/store/view.ts';
 import { awaitsAfterRestore } from '../backup-state.ts';
-import { settingsOf, volumeRecords } from '../stored.ts';
+import { settingsOf, volumeRecords, stackOfVolume } from '../stored.ts';
 import { writableTarget } from './hold.ts';
-import { applicationOf, stackOfVolume } from './members.ts';
+import { applicationOf } from './members.ts';
 import { makePoint } from './point.ts';
 import { allTargets } from './stored.ts';
 import type { ClusterState } from './cluster-state.ts';

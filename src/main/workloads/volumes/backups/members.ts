@@ -1,6 +1,5 @@
 /** Which volumes belong to one application, and so to one restore point (BAK30). */
 import { skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
-import { stackOf } from '../../../../shared/stack/labels.ts';
 import {
   VolumeBackupSettings,
   type VolumeRecord,
@@ -10,16 +9,10 @@ import type { Stored } from '../../../cluster/store/record-kind.ts';
 import type { View } from '../../../cluster/store/view.ts';
 import { serviceMounts } from '../mounts.ts';
 import { mountersOf } from '../operations.ts';
-import { settingsOf, volumeRecords } from '../stored.ts';
+import { settingsOf, stackOfVolume, volumeRecords } from '../stored.ts';
 import { type Member, shareTask } from './core/groups.ts';
 
 type Volume = { readonly id: string; readonly record: VolumeRecord };
-
-/** An external volume, or one of an early version, belongs to the stack that uses it. Empty outside stacks. */
-export function stackOfVolume(view: View, { stack, users }: VolumeRecord): string {
-  const services = users.flatMap(({ service }) => view.services.byName(service) ?? []);
-  return stack || (services.flatMap((service) => stackOf(service) ?? [])[0] ?? '');
-}
 
 /** The volume, and the used ones that stacks and tasks connect it with. Without backup settings, `to` is empty. */
 export function applicationOf(view: View, volume: Volume): readonly (Member & Volume)[] {

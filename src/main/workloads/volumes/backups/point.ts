@@ -18,7 +18,7 @@ import { captureTogether, hasBarriers, Participant } from './barrier.ts';
 import { failedAgain } from './core/due.ts';
 import { captureGroups, nodeGroups } from './core/groups.ts';
 import { pointTags } from './tags.ts';
-import { stackOfVolume } from './members.ts';
+import { stackOfVolume } from '../stored.ts';
 import { applyRetention } from './retention.ts';
 import { homeClient, type Term } from './term.ts';
 import {
