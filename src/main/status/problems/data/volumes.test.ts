@@ -1,7 +1,8 @@
 /** The problems and the metrics of volumes, in virtual time. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { timestampOf } from '../../../../shared/model/time.ts';
+import { NODE_MESSAGE } from '../../../../shared/model/nodes/node-status.ts';
+import { durationOf, timestampOf } from '../../../../shared/model/time.ts';
 import { CANCELED } from '../../../../shared/model/data/volume-moves.ts';
 import { StoredBackupTarget } from '../../../../shared/wire/gen/backups.ts';
 import { Node, Service } from '../../../../shared/wire/gen/objects.ts';
@@ -59,6 +60,16 @@ class Lab extends LeaderLab {
     return this;
   }
 
+  mount(): Promise<void> {
+    return this.write((tx) => {
+      const service = tx.services.get('db') ?? assert.fail();
+      const mounts = [{ type: MountType.VOLUME, source: 'shop_db', target: '/data' }];
+      const task = { runtime: { case: 'container', value: { mounts } } } as const;
+      const mode = { case: 'replicated', value: { replicas: 1n } } as const;
+      tx.services.update(Service.create({ ...service, spec: { ...service.spec, task, mode } }));
+    });
+  }
+
   record(fields: Init<VolumeRecord>): Promise<void> {
     const record = VolumeRecord.create({ ...this.#base, ...fields });
     return this.write((tx) => volumeRecords.update(tx, 'v', record));
@@ -92,13 +103,7 @@ class Lab extends LeaderLab {
 
 test('[VMOV9] the advice to fail over says that the copy is from before a restore', async () => {
   const lab = await new Lab().begin();
-  await lab.write((tx) => {
-    const service = tx.services.get('db') ?? assert.fail();
-    const mounts = [{ type: MountType.VOLUME, source: 'shop_db', target: '/data' }];
-    const task = { runtime: { case: 'container', value: { mounts } } } as const;
-    const mode = { case: 'replicated', value: { replicas: 1n } } as const;
-    tx.services.update(Service.create({ ...service, spec: { ...service.spec, task, mode } }));
-  });
+  await lab.mount();
   await lab.record({
     state: VolumeRecordState.MISSING,
     epoch: 2,
@@ -236,4 +241,21 @@ test('[LEASE9] each automatic failover is a problem with a key of its own, for a
   }
   assert.equal(keys.size, 2);
   assert.deepEqual(await lab.after(61), []);
+});
+
+test('the failover of a volume that no service uses is no problem', async () => {
+  const lab = await new Lab().begin();
+  await lab.mount();
+  await lab.record({
+    users: [{ service: 'db', slot: 1 }],
+    lease: { homeId: 'a', after: durationOf(300_000) },
+    failoverObstacle: { error: 'no fence' },
+  });
+  await lab.write((tx) => {
+    const node = tx.nodes.get('a') ?? assert.fail();
+    tx.nodes.update({ ...node, status: { ...node.status, message: NODE_MESSAGE.notRestarted } });
+  });
+  assert.match((await lab.after(2)).join(), /^failover-unready: .*failover-pending: /);
+  await lab.write((tx) => tx.services.remove('db'));
+  assert.deepEqual(await lab.after(1), []);
 });

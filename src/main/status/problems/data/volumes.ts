@@ -151,6 +151,9 @@ function* ofStandbys(_view: View, { value: record }: Volume, nowMs: number): Ite
 const isPulling = (record: VolumeRecord, nowMs: number): boolean =>
   openChecksOf(record).some((check) => !isFailing(check, nowMs));
 
+/** A volume that no service uses does not fail over. */
+const isUsed = (view: View, volume: Volume): boolean => slotsOf(view, volume).length > 0;
+
 function* ofFailover(view: View, volume: Volume, nowMs: number): Iterable<Finding> {
   const { value: record } = volume;
   const { name, failoverObstacle: obstacle, operation } = record;
@@ -165,10 +168,9 @@ function* ofFailover(view: View, volume: Volume, nowMs: number): Iterable<Findin
       command,
     };
   }
-  if (obstacle === undefined || operation?.error === '') return;
+  if (obstacle === undefined || operation?.error === '' || !isUsed(view, volume)) return;
   const sinceMs = millisOf(obstacle.since);
   if (isLost(view, record)) {
-    if (slotsOf(view, volume).length === 0) return;
     const warning = undoWarning(record);
     const reason = `it does not fail over automatically: ${obstacle.error}${warning && `. ${warning}`}`;
     yield {
@@ -189,16 +191,17 @@ function* ofFailover(view: View, volume: Volume, nowMs: number): Iterable<Findin
 }
 
 /** What becomes of a volume whose node's disk has failed, or whose node's Skein was stopped. */
-function* ofHome(view: View, { value: record }: Volume, nowMs: number): Iterable<Finding> {
+function* ofHome(view: View, volume: Volume, nowMs: number): Iterable<Finding> {
+  const { value: record } = volume;
   const node = view.nodes.get(record.home?.nodeId ?? '');
   if (node === undefined || record.state !== VolumeRecordState.BOUND) return;
   const { name, home } = record;
   const host = `node ${home?.hostname ?? ''}`;
   const changedMs = millisOf(node.meta.updatedAt);
-  const pending = pendingFailoverText(record);
   const inspect = skeinCommand('volume', 'inspect', name);
   const outage = engineOutageOf(node.description);
   if (outage?.isDisk === true) {
+    const pending = isUsed(view, volume) ? pendingFailoverText(record) : undefined;
     const isManual = pending === undefined && fallbacksOf(record).length > 0;
     yield {
       code: 'volume-unreadable',
@@ -212,7 +215,7 @@ function* ofHome(view: View, { value: record }: Volume, nowMs: number): Iterable
     (isRestarting(node) && nowMs >= changedMs + STOPPED_MS) ||
     node.status.message === NODE_MESSAGE.notRestarted;
   const effect = longStopText(record);
-  if (!isStopped || effect === undefined) return;
+  if (!isStopped || effect === undefined || !isUsed(view, volume)) return;
   const reason = `Skein is stopped on ${host}, where its tasks may still accept writes. ${effect}. Start Skein there`;
   yield { code: 'failover-pending', sinceMs: changedMs, reason, command: inspect };
 }
