@@ -12,6 +12,9 @@ import { reportDangers } from '../src/main/cli/confirm.ts';
 import { desiredStack } from '../src/main/cli/stack-files.ts';
 import { planStack } from '../src/main/cli/deploy/stack-plan.ts';
 import { FakeTerminal, openControlSocket } from '../src/main/cli/testing/control-socket.ts';
+import { stackNotes } from '../src/main/cli/backup/whole-stack.ts';
+import { NamedVolume } from '../src/shared/wire/gen/volumes.ts';
+import { VolumeBackup } from '../src/shared/wire/gen/backups.ts';
 import { realEnv } from '../src/main/env.ts';
 import { knownDataUses, locatorOf } from '../src/main/workloads/volumes/locate.ts';
 import { updateMountsRecord } from '../src/main/workloads/volumes/node-data/stored.ts';
@@ -292,4 +295,41 @@ test('every writable mount that the executor gives Docker is known to the data m
       '/options': undefined,
     },
   );
+});
+
+test('[BIND17] the plan names a state file beside a volume with its own backups', async (t) => {
+  const { deploy } = (await open(t)).checkout({ f: '{}', conf: 'a' });
+  const web = { volumes: ['./f:/f', './conf:/conf', 'data:/data'] };
+  assert.doesNotMatch(await deploy(web, { data: {} }), /do not include/);
+  const output = await deploy(web, {
+    data: { 'x-skein': { backup: { to: 'vault', schedule: '@daily' } } },
+  });
+  assert.deepEqual(output.match(/(?<=do not include )[^:]+/g), ['file ./f']);
+});
+
+test('[BIND17] a restore names a written file, and the first step of its advice keeps the file', async (t) => {
+  const { checkout, reportWrite, homes, socketPath } = await open(t);
+  const { deploy } = checkout({ '.gitignore': 'f', f: 'one' });
+  const volume = NamedVolume.create({ usedBy: ['shop_web'] });
+  const planned = [{ name: 'data', volume, backup: VolumeBackup.create() }];
+  const notes = () =>
+    withCluster(socketPath, (cluster) => Array.fromAsync(stackNotes(cluster, planned, undefined)));
+  await deploy();
+  assert.deepEqual(await notes(), []);
+  await reportWrite();
+  assert.match(
+    (await notes()).join(),
+    /^Warning: backups do not include file \.\/f of service shop_web/,
+  );
+  await assert.rejects(deploy({ volumes: ['./state:/state'] }), /dangerous/);
+  await deploy({ volumes: ['./f:/f', './state:/state'] });
+  assert.deepEqual(homes().at(-1), ['a', true]);
+});
+
+test('[BIND17] a deploy warns that a write-ahead log is not kept', async (t) => {
+  const { deploy } = (await open(t)).checkout({ f: `${SQLITE}\0\0\u0002`, 'a.db': '' });
+  assert.doesNotMatch(await deploy({ volumes: ['./f:/f:ro'] }), /WAL/);
+  assert.match(await deploy(), /In WAL mode/);
+  assert.match(await deploy({ volumes: ['./a.db:/a'] }), /In WAL mode/);
+  assert.doesNotMatch(await deploy({ volumes: ['./a.db:/a'] }), /WAL/);
 });

@@ -1,7 +1,9 @@
 /** Notes about the present state of services' data (VAPI14). `consequences/` has those about a change. */
-import { specDataUses } from '../model/data/data.ts';
+import { dataText, type DataUse, specDataUses } from '../model/data/data.ts';
 import { BIND_LABEL } from '../model/data/node-data.ts';
 import { keptFilesText, STATE_DIRECTORY } from '../model/data/sent-archives.ts';
+import { isRun } from '../model/services/runs.ts';
+import { stackOf } from '../stack/labels.ts';
 import { Code, unless } from '../rpc/errors.ts';
 import type { ServiceData } from '../wire/gen/mounts.ts';
 import type { ServiceSpec } from '../wire/gen/specs.ts';
@@ -42,6 +44,38 @@ export const backupNotes = async (
         .filter(({ isUnwritten, isBackedUp }) => !isUnwritten && !isBackedUp)
         .map((volume) => anonymousText(service, volume, 'That data is not in the backup')),
     );
+
+/** Mounting the file's directory in one step would start the service without what it has written. */
+export const fileProtectionText = (service: string, { target }: DataUse): string =>
+  'To move it into a volume with its contents, add a mount such as "./state:/state" and deploy. ' +
+  `Run "${skeinCommand('service', 'stop', service)}" and "${skeinCommand('run', '--entrypoint', 'cp', service, '--', '-p', target, '/state/')}". ` +
+  "Then remove the file's mount, let the program use the copy, and deploy";
+
+/** The single files that a backup or restore of these volumes' stacks leaves out (BIND17). */
+export async function singleFileNotes(
+  clients: Clients & Pick<Cluster, 'control'>,
+  volumes: readonly NamedVolume[],
+): Promise<readonly string[]> {
+  const users = new Set(volumes.flatMap(({ usedBy }) => usedBy));
+  if (users.size === 0) return [];
+  const { services } = await clients.control.ListServices({});
+  const stacks = new Set(
+    services.filter(({ spec }) => users.has(spec.annotations.name)).map(stackOf),
+  );
+  const data = await listServiceData(clients);
+  return services
+    .filter((each) => stacks.has(stackOf(each)) && !isRun(each.spec.annotations))
+    .flatMap(({ spec }) => {
+      const { name } = spec.annotations;
+      const { changedFiles = [] } = data.find(({ service }) => service === name) ?? {};
+      return specDataUses(spec, { imageVolumes: [], portablePaths: [], changedFiles })
+        .filter(({ kind, writes }) => kind === 'file' && writes)
+        .map(
+          (use) =>
+            `backups do not include ${dataText(use)} of service ${name}, so a restore does not bring it back. ${fileProtectionText(name, use)}`,
+        );
+    });
+}
 
 const pinCommand = (service: string): string =>
   skeinCommand('service', 'update', '--label-add', `${BIND_LABEL}=pinned`, service);

@@ -1,5 +1,6 @@
 /** What a restore means for a whole stack: its restore point, the volumes left out, and its release (BAK50, BAK51). */
 import type { Cluster } from '../../../shared/client/cluster.ts';
+import { singleFileNotes } from '../../../shared/client/data-notes.ts';
 import { stepsText } from '../../../shared/client/deploy/rollback/way-back.ts';
 import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { shortBackupId } from '../../../shared/model/backups/backups.ts';
@@ -270,4 +271,6 @@ export async function* stackNotes(
       : referencesOf(own, all);
     yield* releaseNotes(cluster, stack, own, [...names, ...id]);
   }
+  const volumes = planned.flatMap(({ volume }) => volume ?? []);
+  for (const text of await singleFileNotes(cluster, volumes)) yield `Warning: ${text}`;
 }

@@ -288,6 +288,7 @@ class Binds {
     else if (archive === undefined) this.mountOptions.push(...privateFileOptions(source, entries));
     // These get the files as plain secrets.
     const plain = uses.filter((use) => !(single && small) || !this.#stored.hasComposeDefaults(use));
+    if (single && small && plain.length === 0) this.warnings.push(...single.warnings(small));
     const details = [
       single?.held?.text ??
         (kind === 'missing'

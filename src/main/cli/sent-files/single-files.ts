@@ -1,6 +1,12 @@
 /** Decides which version of a file that is mounted by itself the services get, and with which mode and owner (MNG52, REM30 to REM32). */
 import { closeSync, openSync, readSync, type Stats, statSync } from 'node:fs';
 import { posix } from 'node:path';
+import {
+  isInWalMode,
+  isSqlite,
+  SQLITE,
+  WRITE_VERSION_AT,
+} from '../../../shared/model/data/sqlite.ts';
 import { fileName, holds } from '../../../shared/client/deploy/versions.ts';
 import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { ANY_OWNER, IGNORED_LABEL, OWNER_LABEL } from '../../../shared/model/data/mount-labels.ts';
@@ -14,12 +20,6 @@ import type { StoredBinds } from './stored-binds.ts';
 import type { StoredFile } from './stored-files.ts';
 import { shellQuote } from '../../../shared/kit/shell-quote.ts';
 
-const SQLITE = Buffer.from('SQLite format 3\0');
-/** The byte of an SQLite header that is 2 in WAL mode. */
-const WRITE_VERSION_AT = 18;
-
-const isSqlite = (data: Uint8Array): boolean => SQLITE.equals(data.subarray(0, SQLITE.length));
-
 /** Whether the file is there to be written. Replicas need that answer before any node can report a write. */
 export function holdsState(name: string, data: Uint8Array): boolean {
   const isBlank =
@@ -28,7 +28,6 @@ export function holdsState(name: string, data: Uint8Array): boolean {
   return isBlank || isSqlite(data) || /^acme.*\.json$/.test(posix.basename(name));
 }
 
-/** Such a database is written beside the file, so its node sees no change until a checkpoint. */
 function usesWal(path: string): boolean {
   const header = Buffer.alloc(WRITE_VERSION_AT + 1);
   const descriptor = openSync(path, 'r');
@@ -37,7 +36,7 @@ function usesWal(path: string): boolean {
   } finally {
     closeSync(descriptor);
   }
-  return isSqlite(header) && header[WRITE_VERSION_AT] === 2;
+  return isInWalMode(header);
 }
 
 /** The umasks 002 and 022 must give the same spec. */
@@ -143,6 +142,18 @@ export class SingleFile {
     return this.#isIgnored && isWritable && this.held === undefined
       ? ['Git ignores it, so it is sent only until a container has written to it']
       : [];
+  }
+
+  /** A program can turn WAL mode on later, so each database gets the warning once. */
+  warnings(data: Uint8Array): readonly string[] {
+    const { name, uses } = this.#source;
+    const isDatabase = isSqlite(data) || (data.length === 0 && /\.(?:db|sqlite3?)$/.test(name));
+    const mayUseWal = isInWalMode(data) || (isDatabase && this.#stored === undefined);
+    if (!mayUseWal || !uses.some(isWriter)) return [];
+    return [
+      `${name} is mounted without its directory. In WAL mode, SQLite keeps recent writes beside the file, and they are lost ` +
+        'if a task ends without closing the database. Keep a database in a mounted directory',
+    ];
   }
 
   options(data: Uint8Array): readonly MountOptions[] {

@@ -8,7 +8,7 @@ import { combined, CommandError, ExitCode } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { sizeText } from '../../../shared/kit/size-text.ts';
 import { findTrackedVolume, listVolumes } from '../../cli/volume/lookup.ts';
-import { backupNotes } from '../../../shared/client/data-notes.ts';
+import { backupNotes, singleFileNotes } from '../../../shared/client/data-notes.ts';
 import { warningsOf } from '../../cli/present/plan.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
@@ -65,6 +65,7 @@ export class BackupCreateCommand extends ClientCommand {
       }
       const users = volumes.flatMap(({ usedBy }) => usedBy);
       this.terminal.err(warningsOf(await backupNotes(cluster, users)));
+      this.terminal.err(warningsOf(await singleFileNotes(cluster, volumes)));
       for (const warning of partialBackupWarnings(volumes, await listVolumes(cluster)))
         this.terminal.err(`Warning: ${warning}\n`);
       const recordIds = volumes.map(({ id }) => id);

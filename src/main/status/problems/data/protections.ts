@@ -4,7 +4,26 @@ import { Gaps } from '../../../workloads/volumes/backups/gaps.ts';
 import { readOnlyTargets } from '../../../workloads/volumes/backups/hold.ts';
 import type { View } from '../../../cluster/store/view.ts';
 import { listVolumes } from '../../../workloads/volumes/listing.ts';
-import { volumePolicies } from '../../../workloads/volumes/stored.ts';
+import { fileProtectionText } from '../../../../shared/client/data-notes.ts';
+import {
+  claimantOfSlot,
+  dataText,
+  type DataUse,
+  possibleDataUses,
+} from '../../../../shared/model/data/data.ts';
+import { keptVersionsOf } from '../../../../shared/model/data/mount-labels.ts';
+import { bindModeOf } from '../../../../shared/model/data/node-data.ts';
+import { isInWalMode } from '../../../../shared/model/data/sqlite.ts';
+import { stackPolicyName } from '../../../../shared/model/data/stack-policy.ts';
+import { isRun } from '../../../../shared/model/services/runs.ts';
+import type { Service } from '../../../../shared/wire/gen/objects.ts';
+import { changedCopiesOf } from '../../../workloads/volumes/node-data/file-copies.ts';
+import {
+  settingsOf,
+  stackOfVolume,
+  volumePolicies,
+  volumeRecords,
+} from '../../../workloads/volumes/stored.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
 import type { Found } from '../source.ts';
 
@@ -36,7 +55,6 @@ function ofReadOnlyTargets(view: View): Found[] {
 }
 
 function ofVolumes(view: View, nowMs: number): Found[] {
-  if (volumePolicies.all(view).every(({ value }) => value.settings === undefined)) return [];
   const gaps = new Gaps(view);
   return listVolumes(view, () => undefined).flatMap((volume) =>
     gaps
@@ -55,7 +73,45 @@ function ofVolumes(view: View, nowMs: number): Found[] {
   );
 }
 
-export const protectionProblems = (view: View, nowMs: number): Found[] => [
-  ...ofReadOnlyTargets(view),
-  ...ofVolumes(view, nowMs),
-];
+/** What the stack or one of its volumes asks for. Backups come first. */
+function protectionOf(view: View, stack: string): 'backup' | 'copy' | undefined {
+  const policy = volumePolicies.find(view, stackPolicyName(stack))[0]?.value;
+  if (policy?.coverage?.expendable) return undefined;
+  const own = volumeRecords.all(view).filter(({ value }) => stackOfVolume(view, value) === stack);
+  const settings = [policy?.settings, ...own.map(({ value }) => settingsOf(view, value))];
+  if (settings.some((each) => each?.backup)) return 'backup';
+  return settings.some((each) => each?.copies?.count) ? 'copy' : undefined;
+}
+
+function isWrittenFile(view: View, { file }: DataUse): boolean {
+  if (file?.writes !== true) return false;
+  const sent = view.secrets.get(file.secretId)?.spec.data;
+  return changedCopiesOf(view, file).length > 0 || (sent !== undefined && isInWalMode(sent));
+}
+
+/** Written single files, which no backup or copy includes (BIND17). */
+function ofFiles(view: View, service: Service): Found[] {
+  const { id, spec } = service;
+  const stack = stackOf(service);
+  if (stack === undefined || keptVersionsOf(spec.task).length === 0) return [];
+  if (isRun(spec.annotations) || bindModeOf(spec) === 'unpinned') return [];
+  const [first, ...others] = possibleDataUses(claimantOfSlot(service, 1)).filter((use) =>
+    isWrittenFile(view, use),
+  );
+  const kind = first && protectionOf(view, stack);
+  if (first === undefined || kind === undefined) return [];
+  const { name } = spec.annotations;
+  const reason =
+    `its stack's backups and copies do not include ${dataText(first)}, which it writes to. ${fileProtectionText(name, first)}. ` +
+    (others.length > 0 ? `Do the same for ${others.map(dataText).join(', ')}. ` : '') +
+    'If the data in all its single files and host paths may be lost, set "x-skein: { bind_mounts: unpinned }"';
+  const command = skeinCommand('service', 'ps', name);
+  return [{ code: `${kind}-partial`, kind: 'service', objectId: id, name, stack, reason, command }];
+}
+
+export function protectionProblems(view: View, nowMs: number): Found[] {
+  const found = ofReadOnlyTargets(view);
+  if (volumePolicies.all(view).every(({ value }) => value.settings === undefined)) return found;
+  const files = [...view.services.all()].flatMap((service) => ofFiles(view, service));
+  return [...found, ...ofVolumes(view, nowMs), ...files];
+}

@@ -3,7 +3,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { timestampOf } from '../../../../shared/model/time.ts';
 import { StoredBackupTarget, type VolumeBackupState } from '../../../../shared/wire/gen/backups.ts';
-import { Node, Service, Task } from '../../../../shared/wire/gen/objects.ts';
+import { FileCopy } from '../../../../shared/wire/gen/mounts.ts';
+import { stackPolicyName } from '../../../../shared/model/data/stack-policy.ts';
+import { BIND_LABEL } from '../../../../shared/model/data/node-data.ts';
+import { Node, Secret, Service, Task } from '../../../../shared/wire/gen/objects.ts';
 import type { ServiceSpec } from '../../../../shared/wire/gen/specs.ts';
 import {
   type Mount,
@@ -298,4 +301,56 @@ test('[BAK17] a hook that needs a shell is a problem', async () => {
     await lab.track();
     assert.equal(/backup-hook: .*without a shell/.test(lab.problems), isListed, before.join(' '));
   }
+});
+
+/** The problems of a service in the stack `shop` that mounts only a single file. */
+async function fileProblems(
+  lab: Lab,
+  { file = 'rw,state', isWritten = true, labels = {}, sent = '{}' } = {},
+): Promise<string> {
+  const value = {
+    labels: { 'com.skein.file./f': `${file}:./f` },
+    secrets: [{ secretId: 'f', target: { case: 'file', value: { name: '/f' } } }],
+  } as const;
+  const annotations = { name: 'web', labels: { 'com.docker.stack.namespace': 'shop', ...labels } };
+  const spec = { annotations, task: { runtime: { case: 'container', value } } } as const;
+  const changedFiles = isWritten ? [FileCopy.create({ secretId: 'f', nodeId: 'a' })] : [];
+  await lab.write((tx) => {
+    tx.secrets.create(Secret.create({ id: 'f', spec: { annotations, data: Buffer.from(sent) } }));
+    tx.services.create(Service.create({ id: 'web', spec }));
+    updateMountsRecord(tx, 'web', { changedFiles }, lab.env.newId);
+  });
+  return lab.problems;
+}
+
+const withBlock = (settings: Init<VolumeSettings> = BOTH) =>
+  Lab.with(settings, stackPolicyName('shop'));
+
+test('[BIND17] a written file is a problem if its stack has backups or copies', async () => {
+  const listed = /^backup-partial: .* not include file \.\/f.*cp web -- -p \/f .*$/;
+  for (const options of [
+    {},
+    { file: 'rw' },
+    { isWritten: false, sent: 'SQLite format 3\0\0\0\u0002' },
+  ])
+    assert.match(await fileProblems(await withBlock(), options), listed);
+  assert.match(await fileProblems(await withBlock({ copies: { count: 1 } })), /^copy-partial: /);
+  for (const [stack, expected] of [
+    ['shop', listed],
+    ['other', /^$/],
+  ] as const) {
+    const lab = await Lab.with({ backup: DAILY });
+    await lab.track({ stack });
+    assert.match(await fileProblems(lab), expected);
+  }
+});
+
+test('[BIND17] a file is no problem if it is unwritten, read-only or may be lost', async () => {
+  for (const options of [
+    { isWritten: false },
+    { file: 'ro,state' },
+    { labels: { [BIND_LABEL]: 'unpinned' } },
+  ])
+    assert.equal(await fileProblems(await withBlock(), options), '');
+  assert.equal(await fileProblems(await withBlock({})), '');
 });

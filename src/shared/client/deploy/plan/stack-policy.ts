@@ -38,7 +38,7 @@ function whyMissed(
   { kind, name, mount, scope }: DataUse,
 ): string | undefined {
   if (kind === 'file')
-    return 'it is a single file. If the service writes to it, mount its directory; otherwise add ":ro"';
+    return 'it is a single file. If the service writes to it, keep it in a mounted directory; otherwise add ":ro". Once it is written, "skein problems" says how to keep its contents';
   if (kind === 'directory')
     return bindModeOf(spec) === 'unpinned'
       ? undefined
@@ -67,10 +67,18 @@ function whyMissed(
     : undefined;
 }
 
+/** If only single volumes have settings, it names only the state files, which can have none. */
 function* missedData(draft: Draft): Iterable<string> {
+  const { stackPolicy, volumeProtections = [] } = draft.desired;
+  const coversAll = (stackPolicy?.settings?.backup ?? stackPolicy?.settings?.copies) !== undefined;
+  const coversSome = volumeProtections.some(
+    ({ settings }) => settings.backup !== undefined || (settings.copies?.count ?? 0) > 0,
+  );
+  if (!coversAll && !coversSome) return;
   for (const spec of draft.desired.services) {
     const { name } = spec.annotations;
     for (const use of possibleDataUses(claimantOfSlot({ id: name, spec }, 1))) {
+      if (!coversAll && use.file?.isState !== true) continue;
       const why = use.writes ? whyMissed(draft, spec, use) : undefined;
       if (why !== undefined)
         yield `the stack's backups and copies do not include ${dataText(use)}: ${why}`;
@@ -174,6 +182,7 @@ function coverageChanges(
 export function planStackPolicy(draft: Draft): readonly Finding[] {
   const { desired, current } = draft;
   const byMode = Array.from(lossesByMode(draft), danger);
+  draft.warnings.push(...new Set(missedData(draft)));
   // A deploy of some services removes nothing.
   if (desired.stackPolicy === undefined && (desired.selection || !current.stackPolicy))
     return byMode;
@@ -184,7 +193,6 @@ export function planStackPolicy(draft: Draft): readonly Finding[] {
   const settings = desired.stackPolicy?.settings ?? VolumeSettings.create();
   const coverage = coverageOf(draft);
   if (settings.copies?.failover) refuseUnfenceable(draft, { settings, coverage });
-  if (settings.backup ?? settings.copies) draft.warnings.push(...new Set(missedData(draft)));
   const request = {
     name,
     settings,
