@@ -1,12 +1,8 @@
 /** Plans the backups and copies that a file sets for its whole stack, and names the data that they miss (VAPI42). */
 import { deepEqual } from '../../../kit/deep-equal.ts';
+import { singleLine } from '../../../kit/message-lines.ts';
 import { hasHooks } from '../../../model/backups/backup-hooks.ts';
-import {
-  claimantOfSlot,
-  type DataUse,
-  dataText,
-  possibleDataUses,
-} from '../../../model/data/data.ts';
+import { type DataUse, dataText, specDataUses } from '../../../model/data/data.ts';
 import { ANONYMOUS, bindModeOf } from '../../../model/data/node-data.ts';
 import { inherits, type StackPolicy, stackPolicyName } from '../../../model/data/stack-policy.ts';
 import {
@@ -37,8 +33,6 @@ function whyMissed(
   spec: ServiceSpec,
   { kind, name, mount, scope }: DataUse,
 ): string | undefined {
-  if (kind === 'file')
-    return 'it is a single file. If the service writes to it, keep it in a mounted directory; otherwise add ":ro". Once it is written, "skein problems" says how to keep its contents';
   if (kind === 'directory')
     return bindModeOf(spec) === 'unpinned'
       ? undefined
@@ -67,22 +61,27 @@ function whyMissed(
     : undefined;
 }
 
-/** If only single volumes have settings, it names only the state files, which can have none. */
 function* missedData(draft: Draft): Iterable<string> {
-  const { stackPolicy, volumeProtections = [] } = draft.desired;
-  const coversAll = (stackPolicy?.settings?.backup ?? stackPolicy?.settings?.copies) !== undefined;
-  const coversSome = volumeProtections.some(
-    ({ settings }) => settings.backup !== undefined || (settings.copies?.count ?? 0) > 0,
-  );
-  if (!coversAll && !coversSome) return;
   for (const spec of draft.desired.services) {
-    const { name } = spec.annotations;
-    for (const use of possibleDataUses(claimantOfSlot({ id: name, spec }, 1))) {
-      if (!coversAll && use.file?.isState !== true) continue;
+    for (const use of specDataUses(spec)) {
       const why = use.writes ? whyMissed(draft, spec, use) : undefined;
       if (why !== undefined)
         yield `the stack's backups and copies do not include ${dataText(use)}: ${why}`;
     }
+  }
+}
+
+/** The specs get their files' labels later in the plan. Other files than state files are mostly configuration (BIND17). */
+function* missedFiles({ desired }: Draft): Iterable<string> {
+  const { stackPolicy, volumeProtections = [], mountOptions = [] } = desired;
+  const all = [stackPolicy, ...volumeProtections].map((each) => each?.settings);
+  if (!all.some((settings) => settings?.backup ?? settings?.copies?.count)) return;
+  for (const { name, writes, isState } of mountOptions.flatMap(({ file }) => file?.kept ?? [])) {
+    if (!writes || !isState) continue;
+    yield (
+      `the stack's backups and copies do not include file ${singleLine(name)}: it is a single file. If the service writes to it, ` +
+      'keep it in a mounted directory; otherwise add ":ro". Once it is written, "skein problems" says how to keep its contents'
+    );
   }
 }
 
@@ -182,7 +181,7 @@ function coverageChanges(
 export function planStackPolicy(draft: Draft): readonly Finding[] {
   const { desired, current } = draft;
   const byMode = Array.from(lossesByMode(draft), danger);
-  draft.warnings.push(...new Set(missedData(draft)));
+  draft.warnings.push(...new Set(missedFiles(draft)));
   // A deploy of some services removes nothing.
   if (desired.stackPolicy === undefined && (desired.selection || !current.stackPolicy))
     return byMode;
@@ -193,6 +192,7 @@ export function planStackPolicy(draft: Draft): readonly Finding[] {
   const settings = desired.stackPolicy?.settings ?? VolumeSettings.create();
   const coverage = coverageOf(draft);
   if (settings.copies?.failover) refuseUnfenceable(draft, { settings, coverage });
+  if (settings.backup ?? settings.copies) draft.warnings.push(...new Set(missedData(draft)));
   const request = {
     name,
     settings,
