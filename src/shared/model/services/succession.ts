@@ -4,6 +4,9 @@ const PORTS_LABEL = 'com.skein.succession.ports';
 const HTTP_LABEL = 'com.skein.succession.http';
 const REQUIRED_LABEL = 'com.skein.succession.required';
 
+/** Tasks of the previous version serve until this one is healthy, so it gets no early checks (DOC121). */
+export const TRIAL_LABEL = 'com.skein.succession.trial';
+
 /** A task that listens on more ports is not waited for. */
 export const SUCCESSION_PORTS_MAX = 64;
 

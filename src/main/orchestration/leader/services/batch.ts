@@ -4,6 +4,7 @@ import {
   type Succession,
   successionLabels,
   successionOf,
+  TRIAL_LABEL,
 } from '../../../../shared/model/services/succession.ts';
 import { timestampOf } from '../../../../shared/model/time.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
@@ -41,7 +42,8 @@ export class Batch {
   #changesMax: number | undefined;
   #steps: Exclude<Step, { readonly kind: 'create' }>[] = [];
   #creations = new Map<TaskState, SlotKey[]>();
-  readonly #successors: { slot: SlotKey; desired: TaskState; succession: Succession }[] = [];
+  readonly #successors: { slot: SlotKey; desired: TaskState; labels: Record<string, string> }[] =
+    [];
   #changes = 0;
 
   /** @param portLabels for every task without a succession of its own */
@@ -64,12 +66,16 @@ export class Batch {
     return tasksPerWrite(ServiceSpec.encode(this.#service.spec).length);
   }
 
-  add(slot: SlotKey, steps: readonly Step[], succession?: Succession): void {
+  add(slot: SlotKey, steps: readonly Step[], succession?: Succession, isTrial = false): void {
     for (const step of steps) {
       this.#changes += 1;
       if (step.kind !== 'create') this.#steps.push(step);
-      else if (succession === undefined) this.#create(slot, step.desired);
-      else this.#successors.push({ slot, desired: step.desired, succession });
+      else if (succession === undefined && !isTrial) this.#create(slot, step.desired);
+      else {
+        const ports = succession === undefined ? this.#portLabels : successionLabels(succession);
+        const labels = { ...ports, ...(isTrial && { [TRIAL_LABEL]: 'true' }) };
+        this.#successors.push({ slot, desired: step.desired, labels });
+      }
     }
   }
 
@@ -98,8 +104,8 @@ export class Batch {
         else this.#hold(tx, step);
       }
       for (const [desired, slots] of creations) this.#createTasks(tx, slots, desired);
-      for (const { slot, desired, succession } of successors)
-        this.#createTasks(tx, [slot], desired, { labels: successionLabels(succession) });
+      for (const { slot, desired, labels } of successors)
+        this.#createTasks(tx, [slot], desired, { labels });
     };
   }
 

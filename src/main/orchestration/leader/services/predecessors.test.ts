@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { successionOf } from '../../../../shared/model/services/succession.ts';
+import { successionOf, TRIAL_LABEL } from '../../../../shared/model/services/succession.ts';
 import { VIRTUAL_IP_PLUGIN } from '../../../../shared/model/nodes/engines.ts';
 import type { InspectPortsResponse } from '../../../../shared/wire/gen/routes.ts';
 import {
@@ -308,4 +308,23 @@ test('[SVC95] a drain does not stop all replicas together, and never runs more o
 test('[SVC95] the last replica stops if the others have no node', async () => {
   const { fleet } = await draining(CACHE, { mode: replicated(2n) }, false);
   assert.equal(fleet.running(), 0, fleet.print());
+});
+
+test('[DOC121] a new task is on trial if old ones serve until it is healthy', async () => {
+  const cases: Record<string, readonly [InspectPorts, replicas: bigint, onTrial: number]> = {
+    'start-first': [API, 2n, 2],
+    'stop-first': [CACHE, 1n, 0],
+    'stop-first, with further replicas': [CACHE, 3n, 2],
+  };
+  for (const [title, [inspect, replicas, onTrial]] of Object.entries(cases)) {
+    const variant = { mode: replicated(replicas) };
+    const fleet = await running(inspect, variant);
+    const count = (): number =>
+      fleet.store.head(
+        (view) => fleet.wanted.filter((id) => view.tasks.get(id)?.label(TRIAL_LABEL)).length,
+      );
+    assert.equal(count(), 0, title);
+    await deploy(fleet, 'next', variant);
+    assert.equal(count(), onTrial, title);
+  }
 });

@@ -1,5 +1,6 @@
 /** Reconciles the slots of a service: plans each one and writes the steps. */
 import { WeakCache } from '../../../../shared/kit/weak-cache.ts';
+import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
 import { routedPorts } from '../../../../shared/model/routes/routed-ports.ts';
 import { millisOf } from '../../../../shared/model/time.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
@@ -13,7 +14,7 @@ import type { EarlyPlacement } from './early-placement.ts';
 import { KnownPorts } from './known-ports.ts';
 import { leavingIn } from './leaving.ts';
 import { ProbeSlots } from './probe-slots.ts';
-import type { SlotKey } from './core/ledger.ts';
+import type { Ledger, SlotKey } from './core/ledger.ts';
 import { type Gate, planSlot, type SlotPlan } from './core/plan-slot.ts';
 import { isUnconfirmed } from './core/monitor-period.ts';
 import { countsLateCrashes, type Rules, rulesOf } from './core/rules.ts';
@@ -119,13 +120,17 @@ export class Slots {
     let probesFail = this.#probesFail(service);
     let checked = 0;
     for (const slot of slots) {
-      const { plan, succession } = this.#plan(service, slot, asked, { probesFail, enqueue });
+      const { plan, succession, isTrial } = this.#plan(service, slot, asked, {
+        probesFail,
+        enqueue,
+      });
       if (plan.againMs !== undefined) enqueue(slotKey(service.id, slot), plan.againMs);
       // A later restart waits for the known ports instead, because the release may have dropped these.
       batch.add(
         slot,
         plan.steps,
         asked.mayBegin === true || isUpdating(service) ? succession : undefined,
+        isTrial,
       );
       checked += 1;
       if (!batch.isFull && checked % SLOTS_AT_ONCE !== 0) continue;
@@ -190,7 +195,7 @@ export class Slots {
     slot: SlotKey,
     asked: Asked,
     { probesFail, enqueue }: { readonly probesFail: boolean; readonly enqueue: Enqueue },
-  ): { readonly plan: SlotPlan; readonly succession: Succession | undefined } {
+  ): Planned {
     const { store, env } = this.leading;
     const rules = this.rulesOf(service);
     const obstacle = this.#waits.obstacle(service);
@@ -206,6 +211,7 @@ export class Slots {
       const record = this.records.get(service);
       const succession = this.predecessors.successionIn(view, { service, rules, record }, rows);
       const isHttp = succession?.isHttp === true;
+      const ofSlot = rulesOfSlot(view, service, rules, { rows, isHttp });
       const plan = planSlot(
         {
           rows,
@@ -221,14 +227,19 @@ export class Slots {
           isOneShot,
           ledSinceMs: this.ledSinceMs,
         },
-        rulesOfSlot(view, service, rules, { rows, isHttp }),
+        ofSlot,
         env.nowMs(),
         mayBegin,
       );
       const isFresh = (row: TaskRow): boolean => rules.isFresh(row, nodeOf(row));
       if (rules.isJob) this.#noteJob(service, slot, plan);
       else this.#note(service, slot, { rows, gate, isFresh, mayBegin, isOneShot, isHttp, plan });
-      return { plan, succession };
+      const keepsOld = (plan.isPair && ofSlot.startsFirst) || hasServingDue(record?.ledger);
+      return {
+        plan,
+        succession,
+        isTrial: keepsOld && hasComposeDefaults(service.spec.annotations),
+      };
     });
   }
 
@@ -298,6 +309,10 @@ export class Slots {
   }
 }
 
+/** Whether a slot that waits for its permit still runs its old task. */
+const hasServingDue = (ledger: Ledger | undefined): boolean =>
+  ledger !== undefined && ledger.due.size > ledger.dueFirst.size;
+
 /** Whether a task is running or about to, and not waiting for a restart or a dependency. */
 const isUnderWay = (row: TaskRow): boolean =>
   wasPlaced(row) && isWanted(row) && row.desiredState !== TaskState.READY && !hasEnded(row);
@@ -311,6 +326,13 @@ function wasRetrying(
   const before = rows.filter((row) => !isFresh(row))[1];
   return before !== undefined && endedByItself(before) && sinceMs - before.createdAtMs < RETRY_MS;
 }
+
+type Planned = {
+  readonly plan: SlotPlan;
+  readonly succession: Succession | undefined;
+  /** Old tasks serve until the slot's new task is healthy. */
+  readonly isTrial: boolean;
+};
 
 /** The result of planning a slot. */
 type Found = {

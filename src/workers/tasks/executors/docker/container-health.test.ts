@@ -18,6 +18,7 @@ type Case = {
   readonly retries?: number;
   readonly intervalS?: number;
   readonly startTimeoutS?: number;
+  readonly isTrial?: boolean;
   readonly listens?: () => Promise<boolean>;
 };
 
@@ -55,7 +56,7 @@ async function open(t: TestContext, found: Case, run = (): number | 'paused' => 
     const inspected = { Id: 'c1', Config: { Healthcheck }, State } as Parameters<
       typeof health.judge
     >[0];
-    return health.judge(inspected, (found.startTimeoutS ?? 0) * 1000).Health?.Status;
+    return health.judge(inspected, (found.startTimeoutS ?? 0) * 1000, found.isTrial).Health?.Status;
   };
   if (seen !== undefined) judge(seen);
   return { health, judge, Log, clock: events.clockOf('db') };
@@ -164,12 +165,14 @@ test('[DOC121] early checks begin when the container listens, and their failures
     steps.push('check') > 3 ? 0 : 1,
   );
   const ofSwarm = await open(t, { ...NEW, startTimeoutS: 0, seen: 'starting' });
+  const onTrial = await open(t, { ...NEW, isTrial: true, seen: 'starting' });
   const frequent = await open(t, { ...NEW, intervalS: 2, seen: 'starting' });
   assert.equal(judge('starting'), 'starting');
   await health.changed();
   assert.deepEqual([judge('starting'), steps], ['healthy', ['port', 'port', 'check', 'check']]);
   assert.equal(judge('unhealthy'), 'healthy', 'a pause');
-  for (const other of [ofSwarm, frequent]) assert.equal(other.judge('starting'), 'starting');
+  for (const other of [ofSwarm, onTrial, frequent])
+    assert.equal(other.judge('starting'), 'starting');
 });
 
 test("[DOC121] only Docker's failures after an early success count", async (t) => {

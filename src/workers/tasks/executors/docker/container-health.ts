@@ -119,15 +119,21 @@ export class ContainerHealth {
    * Takes each inspection, and returns its state with the true health status.
    *
    * @param startTimeoutMs the age up to which a container that was never healthy stays `starting`
+   * @param isTrial whether its first success must come from Docker's own checks
    */
-  judge(found: Inspected, startTimeoutMs = 0): State {
+  judge(found: Inspected, startTimeoutMs = 0, isTrial = false): State {
     const { State: state } = found;
     const { Health: report } = state;
     if (state.Running && report?.Status === 'starting') {
       if (this.#own !== undefined) this.#end();
       this.#own = undefined;
       this.#seen = this.#hasPassedEarly(state) ? 'healthy' : 'starting';
-      if (this.#seen === 'starting' && startTimeoutMs > 0 && this.#early === undefined) {
+      if (
+        this.#seen === 'starting' &&
+        startTimeoutMs > 0 &&
+        !isTrial &&
+        this.#early === undefined
+      ) {
         this.#early = new AbortController();
         void this.#checkEarly(found, this.#early.signal);
       }

@@ -63,7 +63,7 @@ import { outcomeOf } from '../outcome.ts';
 import { TaskArchives } from './sent/task-archives.ts';
 import { Readiness } from './readiness.ts';
 import { SuccessionWait } from './succession-wait.ts';
-import { successionOf } from '../../../../shared/model/services/succession.ts';
+import { successionOf, TRIAL_LABEL } from '../../../../shared/model/services/succession.ts';
 import { awaitedPorts, checkTimeoutMsOf } from '../../../../shared/model/readiness.ts';
 import type { Watch } from './events.ts';
 import { Joins } from './joins.ts';
@@ -189,10 +189,10 @@ export class DockerController implements Controller {
     }
     // The task is still RUNNING, and an error would end the wait for its health.
     this.#hasReportedCheck = true;
-    await this.#start(cancellation);
+    await this.#start(cancellation, true);
   }
 
-  async #start(cancellation: Cancellation): Promise<void> {
+  async #start(cancellation: Cancellation, isResumed = false): Promise<void> {
     const createdId = this.#created.value;
     this.#forget();
     if (
@@ -214,7 +214,7 @@ export class DockerController implements Controller {
         Health?.Status !== 'starting' ||
         (this.#health.isFailing && !this.#hasReportedCheck),
       cancellation,
-      { startTimeoutMs },
+      { startTimeoutMs, isTrial: !isResumed && TRIAL_LABEL in this.#task.annotations.labels },
     );
     const limit = `${durationText(durationOf(startTimeoutMs))} (x-skein.start_timeout)`;
     if (state.Running && state.Health?.Status === 'starting') {
@@ -482,12 +482,12 @@ export class DockerController implements Controller {
   async #until(
     holds: (state: Inspected['State']) => boolean,
     cancellation: Cancellation,
-    { orPaused = false, startTimeoutMs = 0 } = {},
+    { orPaused = false, startTimeoutMs = 0, isTrial = false } = {},
   ): Promise<Inspected> {
     for (;;) {
       const watched = this.#running.take() ?? (await this.#observe(cancellation));
       const { value: found, watch } = watched;
-      const state = this.#health.judge(found, startTimeoutMs);
+      const state = this.#health.judge(found, startTimeoutMs, isTrial);
       const joined = this.#joins.isEmpty ? [] : await this.#watchJoined(watched, cancellation);
       if ((orPaused && state.Paused) || holds(state)) {
         for (const each of joined) each.stop();
