@@ -6,10 +6,12 @@ import { existsSync } from 'node:fs';
 import { mkdir, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { Cluster } from '../../../shared/client/cluster.ts';
+import type { StackLock } from '../../../shared/client/deploy/apply/lock.ts';
 import { listReleases } from '../../../shared/client/deploy/releases.ts';
 import { planRollback } from '../../../shared/client/deploy/rollback/rollback.ts';
 import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { valueDigest } from '../../../shared/client/spec-digest.ts';
+import { millisOf } from '../../../shared/model/time.ts';
 import { cachePath } from '../cache-path.ts';
 import { CommandError } from '../command-error.ts';
 
@@ -39,12 +41,23 @@ export async function forgetFailedDeploy(target: DeployTarget): Promise<void> {
 export async function refuseNeedlessRollback(
   cluster: Cluster,
   target: DeployTarget,
+  { lockId }: StackLock,
 ): Promise<void> {
   const failures = await Promise.all(filesOf(target).map((file) => stat(file)));
-  if (!failures.some(({ mtimeMs }) => Date.now() - mtimeMs < REMEMBERED_MS)) return;
+  const failureAgeMs = Math.min(...failures.map(({ mtimeMs }) => Date.now() - mtimeMs));
+  if (failureAgeMs >= REMEMBERED_MS || lockId === undefined) return;
   const { stack } = target;
   const [newest] = await listReleases(cluster, stack);
   if (newest?.outcome !== 'succeeded' || !newest.current) return;
+  // The lock has just been taken, so it shows the leader's time, which may differ from this computer's.
+  const { holder } = await cluster.releases.LockStack({
+    stack,
+    lockId,
+    action: 'rollback',
+    renew: true,
+  });
+  const releaseAgeMs = millisOf(holder?.since) - millisOf(newest.time);
+  if (releaseAgeMs < failureAgeMs && !newest.automatic) return;
   const { release } = await planRollback(cluster, stack);
   throw new CommandError(
     `cannot roll back stack ${stack}: a deploy from this directory has just failed, but the successful release ${newest.number} runs. ` +

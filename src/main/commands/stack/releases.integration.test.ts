@@ -198,6 +198,10 @@ describe('releases', { concurrency: 10 }, () => {
     await project.write('compose.yaml', plain(3, 'restrat: always'));
     await assert.rejects(skein('deploy'), /unknown key/);
     await assert.rejects(skein('rollback', 'typo'), /release 2 runs.*skein stack rollback typo 1/);
+    await using teammate = await openProject(socket);
+    await teammate.deploy(plain(4), 'typo');
+    await skein('rollback', 'typo');
+    assert.equal((await containerNamed('typo_web')).image, 'web:2');
     await project.write('compose.yaml', plain(3));
     await skein('deploy', '--resolve-image=never', 'typo');
     await skein('rollback', 'typo');
