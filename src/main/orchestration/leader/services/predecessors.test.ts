@@ -328,3 +328,24 @@ test('[DOC121] a new task is on trial if old ones serve until it is healthy', as
     assert.equal(count(), onTrial, title);
   }
 });
+
+test('[SVC95] a drained API serves throughout an update and its rollback, and then has left', async () => {
+  for (const image of ['late 40000', 'crash 0', 'crash 3000']) {
+    const { fleet, old } = await draining(API);
+    await deploy(fleet, image);
+    for (let second = 0; second < 60; second += 1) {
+      assert.ok(fleet.running() > 0, `${image}\n${fleet.print()}`);
+      await fleet.pass(1000);
+    }
+    assert.deepEqual([fleet.wanted.length, fleet.wanted.includes(old)], [1, false], image);
+  }
+});
+
+test('[SVC95] an update does not hold up a drain if its task has no node or never runs', async () => {
+  for (const hasSpare of [true, false]) {
+    const { fleet, old } = await draining(API, {}, hasSpare);
+    await deploy(fleet, 'late 900000');
+    if (hasSpare) await fleet.pass(600_000);
+    assert.deepEqual([fleet.wanted.length, fleet.wanted.includes(old)], [1, false]);
+  }
+});

@@ -112,4 +112,17 @@ function delayOf(next: TaskRow, { obstacle, ledSinceMs, nowMs }: MoveContext): s
   return isHeld && waitedMs >= DRAIN_WAIT_MS.dependency ? obstacle : undefined;
 }
 
+/** Whether a task stays on its drained node because a start-first update, or its rollback, is replacing the slot's tasks (SVC95). */
+export function staysForUpdate(rows: readonly TaskRow[], context: MoveContext): boolean {
+  const { leaving, rules, nodeOf, nowMs } = context;
+  if (leaving === undefined || rules.isPaused) return false;
+  const wanted = rows.filter(isWanted);
+  return (
+    wanted.some((row) => !rules.isFresh(row, nodeOf(row))) &&
+    wanted.every((row) => delayOf(row, context) === undefined) &&
+    nowMs - rules.updatedSinceMs < DEADLINE_MS.running &&
+    leaving.order()?.startsFirst !== false
+  );
+}
+
 const detail = (text: string): string => (text === '' ? '' : `: ${text}`);

@@ -11,7 +11,15 @@ import { RestartPolicyRestartCondition, TaskState } from '../../../../../shared/
 import type { TaskRow } from '../../../../cluster/store/view.ts';
 import { handoverOf, isWorthKeeping, type Pull, STOP } from './handover.ts';
 import { monitorEndsAtMs } from './monitor-period.ts';
-import { hasLostNode, type Leaving, type Move, movedFromOf, moveIn, nextStepOf } from './move.ts';
+import {
+  hasLostNode,
+  type Leaving,
+  type Move,
+  movedFromOf,
+  moveIn,
+  nextStepOf,
+  staysForUpdate,
+} from './move.ts';
 import { type Next, RESTART, restartOf } from './restart.ts';
 import type { Rules } from './rules.ts';
 import {
@@ -128,6 +136,14 @@ export function planSlot(slot: Slot, rules: Rules, nowMs: number, mayBegin: bool
     return planMove({ ...slot, rows: present }, move, { rules, nowMs, mayBegin });
   const drain = planDrain(slot, present, rules, nowMs);
   if (drain !== undefined) return drain;
+  if (
+    slot.leaving &&
+    staysForUpdate(present, { ...slot, obstacle: slot.obstacle ?? '', rules, nowMs })
+  ) {
+    const kept = { ...slot, staying: slot.leaving.row };
+    const plan = planRows(sort(kept, newestFirst(present), rules, nowMs), mayBegin);
+    return { ...plan, againMs: Math.min(plan.againMs ?? Infinity, nowMs + MOVE_POLL_MS) };
+  }
   const isStale = (row: TaskRow): boolean => rules.isJob && !rules.isFresh(row, undefined);
   const stale = desire(present.filter(isStale), TaskState.REMOVE);
   const rows = newestFirst(stale.length === 0 ? present : present.filter((row) => !isStale(row)));
@@ -179,17 +195,23 @@ function planMove(
   if (old?.state === TaskState.RUNNING) {
     steps.push({ kind: 'message', taskId: old.id, message: MOVE_FAILED + step.cause });
   }
-  // A drain tries again only if the new task has lost its node.
-  const leaving = hasLostNode(next, slot.nodeOf(next)) ? slot.leaving : undefined;
+  // A drain tries again only if the new task has lost its node or is out of date.
+  const node = slot.nodeOf(next);
+  const leaving = hasLostNode(next, node) || !rules.isFresh(next, node) ? slot.leaving : undefined;
   const rest = planSlot({ ...slot, rows, leaving }, rules, nowMs, mayBegin);
   return { ...rest, steps: [...steps, ...rest.steps] };
 }
 
-function sort(slot: Slot, rows: readonly TaskRow[], rules: Rules, nowMs: number): Sorted {
+function sort(
+  slot: Slot & { readonly staying?: TaskRow },
+  rows: readonly TaskRow[],
+  rules: Rules,
+  nowMs: number,
+): Sorted {
   const wanted = rows.filter(isWanted);
   const mayStay = (row: TaskRow): boolean =>
     isLost(slot.nodeOf(row))
-      ? slot.volumes?.outlastsDrain(row) === true
+      ? row.id === slot.staying?.id || slot.volumes?.outlastsDrain(row) === true
       : slot.volumes?.mustStop(row) !== true;
   const isAlive = (row: TaskRow): boolean => !hasEnded(row) && (row.nodeId === '' || mayStay(row));
   const alive = wanted.filter(isAlive);
