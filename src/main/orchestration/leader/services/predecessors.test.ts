@@ -349,3 +349,11 @@ test('[SVC95] an update does not hold up a drain if its task has no node or neve
     assert.deepEqual([fleet.wanted.length, fleet.wanted.includes(old)], [1, false]);
   }
 });
+
+test('[SVC90] a change is an update also if the only task crashes at the same moment', async () => {
+  const variant = { update: { parallelism: 1 } };
+  const fleet = await running(WORKER, variant);
+  fleet.endTask(fleet.wanted[0]!, TaskState.FAILED);
+  await deploy(fleet, 'crash 0', variant);
+  assert.equal(fleet.service?.updateStatus?.state, PAUSED, fleet.print());
+});

@@ -41,6 +41,7 @@ import { UNFIT_MESSAGE } from '../../../../../shared/model/tasks/unfit.ts';
 /** How long a task that could start waits for its predecessor to stop. */
 const TIMEOUT_MS = 60_000;
 const MOVE_POLL_MS = 500;
+const UPDATE_POLL_MS = 100;
 const DISK_POLL_MS = 5000;
 
 /**
@@ -279,6 +280,9 @@ function planRows(sorted: Sorted, mayBegin: boolean): SlotPlan {
   );
   if (!next.again && isDue) return { ...STILL, steps: ended, isDue };
   if (!next.again) return { ...STILL, steps: [...ended, ...reportEnd(newest, next)], isOver: true };
+  // A restart before the update has begun could leave nothing to update, and so bypass the failure action.
+  if (isDue && rules.updatedSinceMs === Infinity)
+    return { ...STILL, againMs: nowMs + UPDATE_POLL_MS, isDue };
   const isRepaired = newest !== undefined && sorted.volumes?.isRepaired(newest) === true;
   if (next.createAtMs <= nowMs || isRepaired) return replace(sorted);
   // A rejected task keeps its slot during the backoff, but a drain does not wait for that.
