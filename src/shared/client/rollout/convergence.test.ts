@@ -604,3 +604,15 @@ test('[SVC91] only the first update that runs a server twice is pointed out', ()
   };
   assert.deepEqual([begins(), begins('new'), begins('old', 'new')], [undefined, true, undefined]);
 });
+
+test('a slot that was crashing before the wait must run for longer', () => {
+  const crashed: Seen = { id: 'a', state: FAILED, desired: SHUTDOWN, err: 'exit 127' };
+  const seen = (state: TaskState) => check([crashed, { id: 'b', state }], { replicas: 1 });
+  const outcomes = (first: TaskState): string[] => {
+    const convergence = new Convergence();
+    convergence.observe(seen(first), 0);
+    return [0, 5000, 12_000].map((ms) => convergence.observe(seen(RUNNING), ms).outcome);
+  };
+  assert.deepEqual(outcomes(READY), ['waiting', 'waiting', 'converged']);
+  assert.deepEqual(outcomes(RUNNING), ['waiting', 'converged', 'converged']);
+});

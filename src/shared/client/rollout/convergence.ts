@@ -109,6 +109,8 @@ export const CONVERGENCE_DEFAULTS: ConvergenceOptions = { stableMs: 2000, failur
 
 /** A replacement must outlive a task that has crashed, by this factor and up to this time. */
 const OUTLIVE = { factor: 1.5, msMax: 45_000 } as const;
+/** For a slot that was already crashing. A busy node can take seconds to report an exit. */
+const RECOVERY_MS = 10_000;
 
 /** A global service has a slot on each node; the first slot of a job is number 0. */
 const slotsOf =
@@ -254,12 +256,20 @@ export class Convergence {
 
   #countFailures(service: Service, current: readonly Task[]): void {
     const slotOf = slotsOf(service);
+    const starting = new Set(
+      current.filter((task) => isLive(task) && !isServing(task, undefined)).map(slotOf),
+    );
     for (const task of current) {
       const atMs = millisOf(task.status.timestamp);
       if (isServing(task, undefined)) this.#servingSinceMs.getOrInsert(task.id, atMs);
-      if (!hasFailed(task) || this.#earlier?.has(task.id) === true) continue;
+      if (!hasFailed(task)) continue;
       if (wasInterrupted(task.status) || EXITED_WAITING_LABEL in task.annotations.labels) continue;
       const slot = slotOf(task);
+      if (this.#earlier?.has(task.id) === true) {
+        const isCrashing = task.status.state === TaskState.FAILED && starting.has(slot);
+        if (isCrashing) this.#outliveMs = Math.max(this.#outliveMs, RECOVERY_MS);
+        continue;
+      }
       if (this.#failures.get(slot)?.has(task.id) !== true) {
         const livedMs = atMs - (this.#servingSinceMs.get(task.id) ?? atMs);
         const outliveMs = Math.min(OUTLIVE.factor * livedMs, OUTLIVE.msMax);
