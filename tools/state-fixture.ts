@@ -32,11 +32,12 @@ import { startKnot } from '../test/support/knot.ts';
 import {
   addCarriedArchive,
   addDataToLose,
+  addEarlyRestore,
   addImageVolume,
   addRemovedFile,
   recoverLostData,
 } from './state-fixture/data.ts';
-import { assertHasExpected } from './state-fixture/expected.ts';
+import { assertHasExpected, assertHasSavedPeer } from './state-fixture/expected.ts';
 import { addOpenChecks, addServerAndClient } from './state-fixture/releases.ts';
 
 const ROOT = join(import.meta.dirname, '..');
@@ -69,6 +70,9 @@ services:
     command: [sh, -c, 'echo written >/anonymous/row; exec sleep 9999']
     stop_grace_period: 1s
     volumes: ['${HOME}/vault:/bound', /anonymous]
+    entrypoint: []
+    environment: [UNSET_IN_FIXTURE]
+    logging: { options: { max-size: 1m } }
   nightly:
     image: busybox
     command: ['true']
@@ -351,6 +355,7 @@ async function writeHost(undo: Undo, entry: string): Promise<Written> {
       --key-name ${knot.keyName} --key-file ${knot.keyFile}`);
   await addCopyAndKill(a);
   await addJointRestore(a);
+  await addEarlyRestore(a);
   await addVolumes(a, b);
   await a.until('skein exec rescued -- test -e /data/row');
   await addUpdates(a);
@@ -365,8 +370,10 @@ async function writeHost(undo: Undo, entry: string): Promise<Written> {
   await a.sh(`skein cluster backup ${FILES.backup}`);
   assertHasExpected(join(HOME, FILES.backup));
   assert.equal((await a.daemon.stop()).code, 0);
+  await a.daemon.kill(); // The traffic process outlives a stop.
+  await assertHasSavedPeer(join(HOME, 'a/state'));
   await a.engine.stop();
-  const stackFiles = ['compose.yaml', 'payload', 'staff', 'sent', 'created'];
+  const stackFiles = ['compose.yaml', 'payload', 'staff', 'sent', 'created', 'early'];
   const parts = ['a/state', 'a/data/volumes', 'a/data/engine-id', 'vault', ...stackFiles];
   return { archive: HOST_ARCHIVE, parts, recorded };
 }

@@ -4,7 +4,9 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { serviceMountsRecords } from '../../src/main/workloads/volumes/node-data/stored.ts';
 import { volumeRecords } from '../../src/main/workloads/volumes/stored.ts';
+import { WAIT_MS } from '../../test/support/hosts.ts';
 import { HOME, type StoredHost } from '../../test/support/stored-host.ts';
+import { until } from '../../test/support/until.ts';
 import { expectStored, untilStored } from './expected.ts';
 
 const BUILT_STACK = `
@@ -35,6 +37,12 @@ services:
   adopted: { <<: *task, volumes: [/anonymous] }
 `;
 
+const EARLY_STACK = `
+services:
+  db: { image: busybox, command: [sh, -c, 'echo start >>/anonymous/row; exec sleep 9999'], stop_grace_period: 1s,
+    volumes: [/anonymous], deploy: { placement: { constraints: [node.hostname==a] } } }
+`;
+
 function writeProject(stack: string, files: Readonly<Record<string, string>>): void {
   for (const [name, text] of Object.entries(files)) {
     const path = join(HOME, stack, name);
@@ -56,6 +64,7 @@ export async function addCarriedArchive(a: StoredHost): Promise<void> {
   await a.sh('rm -r built/app/dist; echo second >built/app/page');
   await a.deploySent('built');
   await expectStored(a, 'a carried archive', 'an expendable stack');
+  await a.sh('skein service stop built_web');
 }
 
 /** `a` must be the only node. */
@@ -111,4 +120,19 @@ export async function recoverLostData(a: StoredHost, volume: string): Promise<vo
     'an anonymous volume that was left',
     'an interim task',
   );
+  await a.sh('skein service stop lost_web lost_left');
+}
+
+/** An anonymous volume that is restored before its service exists. */
+export async function addEarlyRestore(a: StoredHost): Promise<void> {
+  writeProject('early', { 'compose.yaml': EARLY_STACK });
+  await a.sh('skein stack deploy --resolve-image never -c early/compose.yaml early');
+  const { name } = await until('the volume of early_db has a record', WAIT_MS, async () =>
+    Object.values(await a.volumes()).find((record) => record?.stack === 'early'),
+  );
+  await a.sh('skein backup create --target vault early; skein stack rm early');
+  await a.until(`skein volume rm --yes ${name}`);
+  await a.until(`test ! -e a/data/volumes/${name}`);
+  await a.sh('skein backup restore --yes --target vault --to a early');
+  await expectStored(a, 'an anonymous volume without a service', 'a wait for after_restore');
 }

@@ -1,7 +1,12 @@
-/** Stored data that no command prints, and how to find it in a cluster's backup. */
+/** Stored data that no command prints, and how to find it in a cluster's backup or a node's files. */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { BackupFile } from '../../src/main/cluster/backup/backup-file.ts';
+import { KeyFiles } from '../../src/main/cluster/ca/key-files.ts';
+import { silentLog } from '../../src/main/log.ts';
+import { MeshFile } from '../../src/main/network/mesh/mesh-file.ts';
+import { loadTaskKey } from '../../src/main/runtime/node/task-key.ts';
+import { backupStates } from '../../src/main/workloads/volumes/backup-state.ts';
 import { anonymousRecords } from '../../src/main/workloads/volumes/node-data/kept-volumes.ts';
 import { serviceMountsRecords } from '../../src/main/workloads/volumes/node-data/stored.ts';
 import { volumePolicies, volumeRecords } from '../../src/main/workloads/volumes/stored.ts';
@@ -9,6 +14,7 @@ import { unpackArchive } from '../../src/shared/host/file-archive.ts';
 import { archivesOf } from '../../src/shared/model/data/sent-archives.ts';
 import { containerOf } from '../../src/shared/spec/edit.ts';
 import { StoredCheck, StoredRelease } from '../../src/shared/wire/gen/releases.ts';
+import { NetworkChanges } from '../../src/shared/wire/gen/routes.ts';
 import { StoreSnapshot } from '../../src/shared/wire/gen/snapshot.ts';
 import type { Codec } from '../../src/shared/wire/runtime.ts';
 import { WAIT_MS } from '../../test/support/hosts.ts';
@@ -54,6 +60,18 @@ const EXPECTED = {
       .some(({ refilledAt, home }) => refilledAt !== undefined && home?.hostname === 'a'),
   'an anonymous volume that was left': ({ resources }) =>
     anonymousRecords.among(resources).some(({ leftAt }) => leftAt !== undefined),
+  'an anonymous volume without a service': ({ resources }) =>
+    anonymousRecords
+      .among(resources)
+      .some(({ serviceId, isDetached }) => serviceId === '' && !isDetached),
+  'a wait for after_restore': ({ resources }) =>
+    backupStates.among(resources).some(({ hookOperationId }) => hookOperationId !== ''),
+  'an unset variable': ({ services }) =>
+    services.some(({ spec }) => containerOf(spec).env.includes('UNSET_IN_FIXTURE')),
+  'an empty entrypoint': ({ services }) =>
+    services.some(({ spec }) => containerOf(spec).command[0] === ''),
+  'log options without a driver': ({ services }) =>
+    services.some(({ spec }) => spec.task.logDriver?.name === ''),
   "an image's written volume": ({ resources }) =>
     serviceMountsRecords.among(resources).some((each) => each.writtenImageVolumes.length > 0),
   "a removed service's file": ({ resources, services }) =>
@@ -98,4 +116,15 @@ export function assertHasExpected(backup: string): void {
   const stored = snapshotIn(backup);
   const missing = Object.entries(EXPECTED).flatMap(([name, test]) => (test(stored) ? [] : name));
   assert.deepEqual(missing, []);
+}
+
+export async function assertHasSavedPeer(stateDir: string): Promise<void> {
+  const key = await loadTaskKey(new KeyFiles(join(stateDir, 'certificates')));
+  const directory = join(stateDir, 'worker');
+  const { tables } = await MeshFile.open({ directory, key, isNewNode: false, log: silentLog });
+  const { virtualIps } = NetworkChanges.decode(tables.machines.complete());
+  assert.partialDeepStrictEqual(
+    virtualIps?.services.flatMap(({ services }) => services),
+    [{ peer: true, singlePeer: true, keepsSource: true }],
+  );
 }
