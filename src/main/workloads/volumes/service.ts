@@ -1,6 +1,7 @@
 /** The leader's `Volumes` service: the calls behind `skein volume`. */
 import type { Env } from '../../../shared/kit/env.ts';
 import { RUNTIME_PLUGIN } from '../../../shared/model/nodes/plugins.ts';
+import { ANONYMOUS, WRITTEN_FILE } from '../../../shared/model/data/node-data.ts';
 import { volumeNameProblem } from '../../../shared/model/data/volume-names.ts';
 import { modeName, VOLUME_MODES } from '../../../shared/model/data/volumes.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
@@ -251,9 +252,12 @@ async function adoptOnNode(
   await store.update((tx) => {
     const node = tx.nodes.get(nodeId);
     if (name !== undefined && node !== undefined && nodes.lacks(nodeId, name)) {
+      const marking = ANONYMOUS.test(name)
+        ? `. For an anonymous volume, also create the empty file ${WRITTEN_FILE} beside its _data directory, and wait a minute`
+        : '';
       throw failedPrecondition(
         `cannot adopt volume ${name} on node ${placeOf(node).hostname}: the node has no volume of that ` +
-          'name. Create it there and copy the data into it first',
+          `name. Create it there and copy the data into it first${marking}`,
       );
     }
     adopt(tx, id, nodeId, env.nowMs());

@@ -2,14 +2,11 @@
 import { lstat, writeFile } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
 import type Docker from 'dockerode';
-import { ANONYMOUS } from '../../model/data/node-data.ts';
+import { ANONYMOUS, WRITTEN_FILE } from '../../model/data/node-data.ts';
 import { MARKER_FILE } from '../../model/data/volume-marker.ts';
 import { TASK_ID_LABEL } from '../../model/names.ts';
 import { call, callOptional, ignoring } from './calls.ts';
 import { isFileError, walk } from './volume-files.ts';
-
-/** An empty file beside the volume's `_data` directory. */
-const WRITTEN_FILE = 'skein-written';
 
 export type ContainerMount = {
   readonly Type: string;

@@ -22,6 +22,9 @@ export const DATA_FROM_LABEL = 'com.skein.data-from';
 /** Engines name anonymous volumes like this. */
 export const ANONYMOUS = /^[0-9a-f]{64}$/;
 
+/** An empty file beside an anonymous volume's `_data` directory. It makes the node keep and report the volume. */
+export const WRITTEN_FILE = 'skein-written';
+
 /** On a container, and then on its stored task: the container with those volumes was gone (GONE3). */
 export const VOLUMES_LOST_LABEL = 'com.skein.volumes-lost';
 

@@ -120,6 +120,25 @@ test('[VAPI9] [VAPI11] a worker reports changes, and deletes only the data of th
   await following;
 });
 
+test('[VAPI3] adopt names the file that a copy of an anonymous volume lacks', async (t) => {
+  const { agent, add, unmark } = await mockEngine(t);
+  const name = 'a'.repeat(64);
+  add(name, 'copied');
+  unmark(name);
+  await using socket = await openControlSocket({
+    nodes: [Node.create({ id: 'manager', status: { state: NodeStatusState.READY } })],
+  });
+  using channel = new Channel({ to: 'socket', path: socket.path });
+  const record = VolumeRecord.create({ name, mode: VolumeMode.FOLLOW, home: { nodeId: 'lost' } });
+  await socket.store.update((tx) => volumeRecords.create(tx, 'copied', record));
+  void agent.follow(channel, t.signal);
+  await until('the file is named', 10_000, async () => {
+    const adoption = channel.service('Volumes').Adopt({ id: 'copied', nodeId: 'manager' });
+    await assert.rejects(adoption, /create the empty file skein-written beside/);
+    return true;
+  });
+});
+
 test('[VAPI3] adopt refuses a ready node whose Docker Engine has just frozen', async (t) => {
   const description = { engine: { plugins: [{ type: MOUNTS_PLUGIN, name: 'paths' }] } };
   await using socket = await openControlSocket({
