@@ -112,6 +112,7 @@ export async function recoverLostData(a: StoredHost, volume: string): Promise<vo
   for (const service of ['lost_web', 'lost_left', 'lost_adopted'])
     await a.until(`skein exec ${service} -- true`);
   await a.engine.docker('volume', 'create', volume);
+  await a.sh(`touch a/data/volumes/${volume}/skein-written`);
   await a.until(`skein volume adopt --yes ${volume} a`);
   await a.until(`test -e a/data/volumes/${volume}/_data/row`);
   await expectStored(
