@@ -62,6 +62,23 @@ test('some fixture has an object of each kind that the source stores', () => {
   );
 });
 
+async function useRestoredVolumeAndPeer(host: StoredHost): Promise<void> {
+  await host.sh('skein stack deploy --resolve-image never -c early/compose.yaml early');
+  // Each start adds a line.
+  await host.until('skein exec early_db -- cat /anonymous/row | wc -l | grep -x 2');
+  await host.until('skein exec peers_client -- wget -qO- http://server | grep -x 2');
+
+  // Without the volume's record, only the backup's tags name its service.
+  const { name } =
+    Object.values(await host.volumes()).find((each) => each?.stack === 'early') ?? assert.fail();
+  await host.sh('skein stack rm early');
+  await host.until(`skein volume rm --yes ${name}`);
+  assert.match(
+    await host.sh('skein backup restore --yes --target vault early 2>&1'),
+    /task early_db\.1 will start with volume \w+ at \/anonymous/,
+  );
+}
+
 const oldestFirst = names.toSorted((a, b) => a.localeCompare(b, 'en', { numeric: true }));
 
 for (const name of RUNS_LONG ? oldestFirst : oldestFirst.slice(-1)) {
@@ -171,6 +188,7 @@ for (const name of RUNS_LONG ? oldestFirst : oldestFirst.slice(-1)) {
     }
     if (Number(/\d+/.exec(name)) >= 18)
       assert.match(await host.sh('skein backup ls --target vault pair'), /one instant/);
+    if (Number(/\d+/.exec(name)) >= 19 && RUNS_LONG) await useRestoredVolumeAndPeer(host);
     assertReadsItsFiles('a');
   });
 }
