@@ -16,25 +16,25 @@ export const FAILOVER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'lease-standby-forgets': {
     what: 'a restarted standby forgets that it may have granted a lease',
-    seed: 67,
+    seed: 74,
     file: TABLE,
     changes: [{ right: 'quietSinceMs: startedMs', wrong: 'quietSinceMs: 0' }],
   },
   'lease-leader-forgets': {
     what: 'a new leader ignores what the last one may have granted',
-    seed: 3,
+    seed: 9,
     file: LEDGER,
     changes: [{ right: 'this.#beganMs = nowMs();', wrong: 'this.#beganMs = 0;' }],
   },
   'lease-deposed-leader': {
     what: 'a deposed leader renews a lease',
-    seed: 13,
+    seed: 32,
     file: `${LEASES}/lease-board.ts`,
     changes: [{ right: 'await this.#options.confirmTerm();', wrong: '' }],
   },
   'lease-from-response': {
     what: 'a lease is counted from the response',
-    seed: 11,
+    seed: 25,
     file: TABLE,
     changes: [
       { right: 'isGranted ? endOf(entry, askedMs)', wrong: 'isGranted ? endOf(entry, nowMs)' },
@@ -42,13 +42,13 @@ export const FAILOVER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'lease-one-standby': {
     what: 'one of several standbys renews a lease',
-    seed: 59,
+    seed: 63,
     file: TABLE,
     changes: [{ right: 'standbys.every(', wrong: 'standbys.some(' }],
   },
   'lease-armed-early': {
     what: 'a lease counts before its home enforces it',
-    seed: 32,
+    seed: 66,
     file: `${LEASES}/core/next-lease.ts`,
     changes: [{ right: 'report?.enforcedId === lease.id', wrong: 'true' }],
   },

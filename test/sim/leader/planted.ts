@@ -26,7 +26,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'global-start-first-loops': {
     what: 'a node’s new task is repeatedly stopped as surplus',
-    seed: 12,
+    seed: 16,
     file: PLAN,
     changes: [
       {
@@ -49,7 +49,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'old-task-ends-with-a-failed-one': {
     what: 'with start-first, a healthy task is stopped when its replacement fails',
-    seed: 25,
+    seed: 26,
     file: PLAN,
     changes: [
       {
@@ -72,7 +72,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'rollback-tries-for-ever': {
     what: 'a rollback to a spec that also fails restarts its slots forever',
-    seed: 78,
+    seed: 79,
     file: `${SERVICES}/core/rules.ts`,
     changes: [
       {
@@ -84,7 +84,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'tasks-without-room-hold-an-update-up': {
     what: 'when some tasks of a service fit on no node, the others keep the old version',
-    seed: 79,
+    seed: 101,
     file: LEDGER,
     changes: [
       {
@@ -152,7 +152,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'device-gone-task-stays': {
     what: 'a task keeps running although its node no longer offers its device',
-    seed: 498,
+    seed: 570,
     file: 'src/main/orchestration/leader/constraints/core/violators.ts',
     changes: [
       {
@@ -193,7 +193,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'followers-forget-when-they-heard': {
     what: 'a manager that got a task from the raft log does not know when its status was last reported',
-    seed: 120,
+    seed: 130,
     file: 'src/main/cluster/store/rows/task-parts.ts',
     changes: [{ right: 'status.appliedAt = nested(', wrong: 'nested(' }],
   },
@@ -255,7 +255,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'failed-counts-as-stopped': {
     what: 'a failed task is treated like one that the leader stopped',
-    seed: 1,
+    seed: 3,
     file: `${SERVICES}/core/tasks.ts`,
     changes: [
       {
@@ -273,7 +273,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'delay-ends-with-deleted-task': {
     what: 'deleting a new task ends the delay before the next slot',
-    seed: 24,
+    seed: 25,
     file: LEDGER,
     changes: [
       {
@@ -336,7 +336,7 @@ export const LEADER_BUGS: Readonly<Record<string, Bug>> = {
   },
   'draft-on-a-changed-node': {
     what: 'a task is created on a node that has changed since it was chosen',
-    seed: 2,
+    seed: 22,
     file: 'src/main/orchestration/leader/placement/drafts.ts',
     changes: [
       { right: '!changedNodes.has(nodeId) && this.#isAsKnown(head, nodeId)', wrong: 'true' },

@@ -62,7 +62,7 @@ export const VOLUME_BUGS: Readonly<Record<string, Bug>> = {
   },
   'data-remote-not-awaited': {
     what: 'a task does not wait for its predecessor on NFS on another node',
-    seed: 34,
+    seed: 139,
     file: `${VOLUMES}/start-gate.ts`,
     changes: [{ right: "use.kind === 'remote' && mayRun(other)", wrong: 'false' }],
   },
