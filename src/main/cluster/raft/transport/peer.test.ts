@@ -1,7 +1,9 @@
 /** A member that is reached, breaks off, comes back or is gone: real connections over a wire. */
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { after, afterEach, before, beforeEach, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { createServer } from 'node:tls';
 import { until } from '../../../../../test/support/until.ts';
 import { RaftMember } from '../../../../shared/wire/gen/raft.ts';
 import { Message, MessageType } from '../../../../shared/wire/gen/raftpb.ts';
@@ -130,6 +132,25 @@ test('so is one whose port breaks off every new connection', async () => {
   wire.breakAll();
   await onGone.promise;
   assert.deepEqual(reported, ['2 is gone']);
+});
+
+test('a member that closes each connection after the handshake is redialed only a few times', async () => {
+  let dials = 0;
+  const { certificatePem: cert, keyPem: key } = credentials;
+  await using server = createServer({ cert, key, ALPNProtocols: ['h2'] }, (socket) => {
+    dials += 1;
+    socket.once('data', () => socket.destroy());
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  peer.close();
+  peer = peerAt(`127.0.0.1:${Object(server.address()).port}`);
+  await until(
+    'a connection is made',
+    TIMEOUT_MS,
+    async () => (await peer.isHealthy()) || dials > 0,
+  );
+  await sleep(2 * ALL_REDIALS_MS);
+  assert.ok(dials <= 2 * (1 + PEER_LIMITS.redialsMax), `${dials} dials`);
 });
 
 test('a connection that breaks, but can be made again, says nothing of the member', async () => {

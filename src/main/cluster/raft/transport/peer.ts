@@ -83,6 +83,8 @@ export class Peer {
   /** Whether the peer is a Skein manager, which supports `Carry`; undefined if unknown. */
   #carries: boolean | undefined;
   #calls = 0;
+  /** Lost connections since the current redials began; 0 if there are none. */
+  #losses = 0;
   #activeSinceMs: number | undefined;
   #closed = false;
 
@@ -159,15 +161,26 @@ export class Peer {
   async #onLost(): Promise<void> {
     const { raftId, events, log } = this.#options;
     this.#carries = undefined; // the peer may restart with another version
-    for (let dials = 1; dials <= PEER_LIMITS.redialsMax; dials += 1) {
-      const failure = await this.#redial();
-      if (failure === undefined || this.#closed) return;
-      if (failure === 'refused') break;
-      await sleep(PEER_LIMITS.redialPauseMs);
-    }
-    if (this.#closed) return;
+    this.#losses += 1;
+    // A peer that rejects this node's certificate closes each redialed connection too.
+    if (this.#losses > 1) return;
+    const isGone = await this.#isGone();
+    this.#losses = 0;
+    if (!isGone || this.#closed) return;
     log.info({ peer: this.address }, 'a raft member is down: its address refuses connections');
     events.gone(raftId);
+  }
+
+  async #isGone(): Promise<boolean> {
+    for (let dials = 1; !this.#closed; dials += 1) {
+      const losses = this.#losses;
+      const failure = await this.#redial();
+      if (failure === 'refused') return true;
+      await sleep(PEER_LIMITS.redialPauseMs);
+      if (dials === PEER_LIMITS.redialsMax) return failure === 'reset';
+      if (failure === undefined && losses === this.#losses) break;
+    }
+    return false;
   }
 
   /** Dials again and returns how the connection was refused, if it was. */
