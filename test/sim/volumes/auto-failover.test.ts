@@ -494,7 +494,7 @@ test('[LEASE5] turning failover on while the node is down gets a warning, and no
   const { cluster, lab } = await open();
   lab.kill();
   await cluster.pass(AFTER_S);
-  assert.match(cluster.errorOf(), /only a cache/);
+  assert.match(cluster.errorOf(), /may still be serving.*only a cache/);
   await lab.set();
   await lab.waits(/failover-blocked/);
   assert.match(cluster.errorOf(), /The task starts when the node is back$/);

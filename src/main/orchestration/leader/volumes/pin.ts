@@ -229,9 +229,9 @@ function whyNot(view: View, record: Homed, matches: (node: Node) => boolean): st
   const { copies, backup } = settingsOf(view, record) ?? {};
   if (canBeRefilled(record, settingsOf(view, record)))
     return `${status}. It holds only sent files, so it is filled again on another node unless the task's other data is there too`;
-  if (copies === undefined && (backup !== undefined || record.receivesFiles))
-    return `${waits}. ${recoveryAdvice(view, record)}`;
-  return (copies ?? backup) === undefined
-    ? `${waits}. If the volume is only a cache: skein volume update --mode per-node ${name}`
-    : waits;
+  if (copies !== undefined) return waits;
+  const serving = mayStillRunTasks(node) ? '. The old task may still be serving' : '';
+  return backup !== undefined || record.receivesFiles
+    ? `${waits}${serving}. ${recoveryAdvice(view, record)}`
+    : `${waits}${serving}. If the volume is only a cache: skein volume update --mode per-node ${name}`;
 }
