@@ -43,7 +43,7 @@ async function assertIntact(isPooled: boolean): Promise<void> {
   for (const name of VOLUMES) {
     const options = await engine.docker('volume', 'inspect', '-f', '{{.Options}}', name);
     assert.equal(options.includes('skein-pool'), isPooled, name);
-    const found = await engine.docker('exec', await writer(), 'cat', `/${name.slice(5)}/lines`);
+    const found = await engine.inside(await writer(), 'cat', `/${name.slice(5)}/lines`);
     assert.ok(found.startsWith(lines.trim()), `${name} lacks lines`);
   }
 }
@@ -145,7 +145,7 @@ describe('moves within a node', { skip: whyNoEngine() ?? whyNoDisk('btrfs') }, (
         '/old/lines',
       );
       await skein('volume', 'revert', '--yes', old);
-      const found = await engine.docker('exec', await writer(), 'cat', '/data/lines');
+      const found = await engine.inside(await writer(), 'cat', '/data/lines');
       assert.ok(found.startsWith(expected));
       assert.equal(
         await skein('volume', 'ls', '--format={{.InPool}}'),

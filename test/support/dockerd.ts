@@ -14,6 +14,7 @@ import {
   symlinkSync,
 } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { findEngine } from '../../src/main/cli/docker/engine.ts';
 import {
   defaultEngineVersion,
@@ -159,9 +160,16 @@ export class DockerEngine {
     return stdout.trim();
   }
 
-  /** What a command prints inside a container. */
-  inside(container: string, ...command: readonly string[]): Promise<string> {
-    return this.docker('exec', container, ...command);
+  /** What a command prints inside a container. It waits while a copy or backup has paused the container. */
+  async inside(container: string, ...command: readonly string[]): Promise<string> {
+    for (const endMs = Date.now() + 60_000; ; await sleep(200)) {
+      try {
+        return await this.docker('exec', container, ...command);
+      } catch (error) {
+        if (!/is paused, unpause|in a paused container/.test(String(error)) || Date.now() > endMs)
+          throw error;
+      }
+    }
   }
 
   #copyImages(other: DockerEngine): void {
