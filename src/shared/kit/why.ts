@@ -5,7 +5,10 @@ import { getSystemErrorMessage } from 'node:util';
 export function whyOf(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   const number = 'syscall' in error && 'errno' in error ? error.errno : undefined;
-  return (typeof number === 'number' ? getSystemErrorMessage(number) : undefined) ?? error.message;
+  return (
+    (typeof number === 'number' ? getSystemErrorMessage(-Math.abs(number)) : undefined) ??
+    error.message
+  );
 }
 
 /** The code of a system error, such as `ENOENT`. */
