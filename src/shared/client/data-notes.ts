@@ -47,9 +47,9 @@ export const backupNotes = async (
 
 /** Mounting the file's directory in one step would start the service without what it has written. */
 export const fileProtectionText = (service: string, { target }: DataUse): string =>
-  'To move it into a volume with its contents, add a mount such as "./state:/state" and deploy. ' +
+  `To move it into a volume with its contents, add a mount such as "./${service}-state:/state" and deploy. ` +
   `Run "${skeinCommand('service', 'stop', service)}" and "${skeinCommand('run', '--entrypoint', 'cp', service, '--', '-p', target, '/state/')}". ` +
-  "Then remove the file's mount, let the program use the copy, and deploy";
+  "Then remove the file's mount, let each service that used the file use that copy, and deploy";
 
 /** The single files that a backup or restore of these volumes' stacks leaves out (BIND17). */
 export async function singleFileNotes(
