@@ -319,17 +319,19 @@ test('[BIND17] a restore names a written file, and the first step of its advice 
   await reportWrite();
   assert.match(
     (await notes()).join(),
-    /^Warning: backups do not include file \.\/f of service shop_web/,
+    /^Warning: backups do not include file \.\/f of service shop_web.*"\.\/shop_web-state:\/state"/,
   );
   await assert.rejects(deploy({ volumes: ['./state:/state'] }), /dangerous/);
   await deploy({ volumes: ['./f:/f', './state:/state'] });
   assert.deepEqual(homes().at(-1), ['a', true]);
 });
 
-test('[BIND17] a deploy warns that a write-ahead log is not kept', async (t) => {
+test('[BIND17] a deploy warns that a write-ahead log is not shared', async (t) => {
   const { deploy } = (await open(t)).checkout({ f: `${SQLITE}\0\0\u0002`, 'a.db': '' });
   assert.doesNotMatch(await deploy({ volumes: ['./f:/f:ro'] }), /WAL/);
-  assert.match(await deploy(), /In WAL mode/);
-  assert.match(await deploy({ volumes: ['./a.db:/a'] }), /In WAL mode/);
-  assert.doesNotMatch(await deploy({ volumes: ['./a.db:/a'] }), /WAL/);
+  assert.doesNotMatch(await deploy(), /WAL/);
+  assert.match(await deploy({ volumes: ['./f:/f', './f:/g'] }), /In WAL mode/);
+  const shared = { volumes: ['./a.db:/a', './a.db:/b'] };
+  assert.match(await deploy(shared), /In WAL mode/);
+  assert.doesNotMatch(await deploy(shared), /WAL/);
 });

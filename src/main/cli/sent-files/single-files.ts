@@ -144,15 +144,15 @@ export class SingleFile {
       : [];
   }
 
-  /** A program can turn WAL mode on later, so each database gets the warning once. */
+  /** A program can turn WAL mode on later, so each shared database gets the warning once. */
   warnings(data: Uint8Array): readonly string[] {
     const { name, uses } = this.#source;
     const isDatabase = isSqlite(data) || (data.length === 0 && /\.(?:db|sqlite3?)$/.test(name));
     const mayUseWal = isInWalMode(data) || (isDatabase && this.#stored === undefined);
-    if (!mayUseWal || !uses.some(isWriter)) return [];
+    if (!mayUseWal || !uses.some(isWriter) || uses.length < 2) return [];
     return [
-      `${name} is mounted without its directory. In WAL mode, SQLite keeps recent writes beside the file, and they are lost ` +
-        'if a task ends without closing the database. Keep a database in a mounted directory',
+      `${name} is shared without its directory. In WAL mode, SQLite keeps recent writes beside the file, so containers ` +
+        'that run at the same time miss or lose them. Keep a shared database in a mounted directory',
     ];
   }
 

@@ -61,6 +61,7 @@ import type { DockerParts } from './parts.ts';
 import { volumesOf } from './volumes/volumes.ts';
 import { outcomeOf } from '../outcome.ts';
 import { TaskArchives } from './sent/task-archives.ts';
+import { SqliteRecovery } from './sqlite/recovery.ts';
 import { Readiness } from './readiness.ts';
 import { SuccessionWait } from './succession-wait.ts';
 import { successionOf, TRIAL_LABEL } from '../../../../shared/model/services/succession.ts';
@@ -89,6 +90,7 @@ export class DockerController implements Controller {
   readonly #interruption: Interruption;
   readonly #health: ContainerHealth;
   readonly #joins: Joins;
+  readonly #sqlite: SqliteRecovery;
   #task: Task;
   /** Empty until the container has started. */
   #containerId: string;
@@ -126,6 +128,7 @@ export class DockerController implements Controller {
     this.container = new NamedContainer(parts, task);
     this.#creation = new Creation(parts, sources);
     this.#joins = new Joins(parts, task);
+    this.#sqlite = new SqliteRecovery(parts, task.id);
     this.#interruption = new Interruption(parts, task);
     this.#health = new ContainerHealth(parts, this.container.name);
     this.#containerId = reportedContainerId(task);
@@ -184,6 +187,7 @@ export class DockerController implements Controller {
         old?.Mounts.some(({ Type }) => Type === 'volume') === true
       )
         throw error;
+      await this.#sqlite.finish().catch(this.#sqlite.warn);
       if (old !== undefined) await removeContainer(this.#parts.docker, old);
       await this.#prepare(cancellation);
     }
@@ -314,11 +318,13 @@ export class DockerController implements Controller {
       const volumes = volumesOf(this.#spec.mounts).flatMap(({ name, writes }) =>
         writes ? name : [],
       );
-      await (this.#parts.fences?.starting(
-        this.#task,
-        { containerId: container.id, volumes },
-        start,
-      ) ?? start());
+      await this.#sqlite.starting(
+        container.id,
+        files,
+        () =>
+          this.#parts.fences?.starting(this.#task, { containerId: container.id, volumes }, start) ??
+          start(),
+      );
       this.#interruption.reset();
     } catch (error) {
       // The engine also returns 404 for a missing network.
@@ -389,6 +395,7 @@ export class DockerController implements Controller {
     if (found !== undefined) {
       await this.#confirmingEnd(this.#stop());
       await this.#leaveVolumes(!found.State.Running && found.State.ExitCode === 0);
+      await this.#sqlite.finish();
       await removeContainer(this.#parts.docker, { ...found, Labels: found.Config.Labels });
     }
     files.wipe(this.#task.id);
@@ -547,6 +554,7 @@ export class DockerController implements Controller {
       if (State.Running && !this.#wasSeenRunning) {
         this.#wasSeenRunning = true;
         void this.#raiseOomScore(found);
+        await this.#sqlite.adopt(found).catch(this.#sqlite.warn);
         this.#parts.onRunning?.(this.#task.id, {
           id,
           pid: State.Pid,
@@ -626,6 +634,8 @@ export class DockerController implements Controller {
   /** Precedes the report of the task's end, which a failure here must not prevent. Removing the task tries again (SENT6). */
   async #leaveVolumes(hasCompleted: boolean): Promise<void> {
     const { docker, log } = this.#parts;
+    await this.#sqlite.finish().catch(this.#sqlite.warn);
+    this.#changes?.check();
     await this.#reportLastWrites().catch((error: unknown) =>
       log.warn({ taskId: this.#task.id, error: whyOf(error) }, "cannot examine a task's mounts"),
     );

@@ -29,12 +29,13 @@ import { machineId } from '../machine.ts';
 import { TaskFiles } from '../task-files.ts';
 import { removeContainer } from './volumes/anonymous-volumes.ts';
 import { orphanedVolumes, removeOrphanedVolumes } from './volumes/generated-names.ts';
-import { call } from '../../../../shared/host/docker/calls.ts';
+import { ignoring, call } from '../../../../shared/host/docker/calls.ts';
 import { engineClient } from '../../../../shared/host/docker/client.ts';
 import { DockerController } from './controller.ts';
 import { EngineEvents } from './events.ts';
 import { type HostInfo, hostInventory } from './host-inventory.ts';
 import { EngineImages } from '../../../../shared/host/docker/images.ts';
+import { SqliteRecovery } from './sqlite/recovery.ts';
 import { KeptFiles } from './kept-files.ts';
 import { enforcesSelinux } from './selinux.ts';
 import { LogLimit } from './log-limit.ts';
@@ -242,8 +243,12 @@ class DockerExecutor implements Executor {
   }
 
   async discard(taskId: string): Promise<void> {
-    for (const container of await this.#containers(taskId))
+    for (const container of await this.#containers(taskId)) {
+      const sqlite = new SqliteRecovery(this.#parts, taskId);
+      const kill = () => this.#parts.docker.getContainer(container.Id).kill();
+      await sqlite.finish(() => ignoring([404, 409], call(kill))).catch(sqlite.warn);
       await removeContainer(this.#parts.docker, container);
+    }
     this.#parts.files.wipe(taskId);
     this.#parts.keptFiles?.release(taskId);
     await removeOrphanedVolumes(this.#parts.docker, this.#node.nodeId, taskId);

@@ -31,6 +31,9 @@ const USER_PREFIX = 'task-';
 
 const fingerprint = (data: Uint8Array): string => `${data.length} ${hash('sha256', data)}`;
 
+/** An SQLite log that is yet to be applied to the file (DOC154). */
+export const pendingLogOf = (path: string): string => `${path}.log`;
+
 const isCode = (error: unknown, code: string): boolean =>
   error instanceof Error && 'code' in error && error.code === code;
 
@@ -90,15 +93,24 @@ export class KeptFiles {
     writeFileSync(record, wanted);
   }
 
+  has(path: string): boolean {
+    return path.startsWith(join(this.#root, '/')) && path.endsWith(`/${FILE}`);
+  }
+
+  usedBy(taskId: string): readonly string[] {
+    return (existsSync(this.#root) ? readdirSync(this.#root) : [])
+      .filter((name) => existsSync(join(this.#root, name, USER_PREFIX + taskId)))
+      .map((name) => join(this.#root, name, FILE));
+  }
+
   /** Removes the files that only this task used, unless they were changed. */
   release(taskId: string): void {
-    for (const name of existsSync(this.#root) ? readdirSync(this.#root) : []) {
-      const directory = join(this.#root, name);
-      const mark = join(directory, USER_PREFIX + taskId);
-      if (!existsSync(mark)) continue;
-      rmSync(mark, { force: true });
+    for (const path of this.usedBy(taskId)) {
+      const directory = dirname(path);
+      rmSync(join(directory, USER_PREFIX + taskId), { force: true });
       const isUnused =
-        !isChanged(join(directory, FILE)) &&
+        !isChanged(path) &&
+        !existsSync(pendingLogOf(path)) &&
         existsSync(directory) &&
         !readdirSync(directory).some((entry) => entry.startsWith(USER_PREFIX));
       if (isUnused) rmSync(directory, { recursive: true, force: true });

@@ -1,0 +1,135 @@
+/** Containers that leave a write-ahead log beside a kept file, on a real engine. */
+import assert from 'node:assert/strict';
+import {
+  copyFileSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  utimesSync,
+} from 'node:fs';
+import { join } from 'node:path';
+import { DatabaseSync } from 'node:sqlite';
+import { test } from 'node:test';
+import { until } from '../../../../../../test/support/until.ts';
+import { tar } from '../../../../../shared/host/docker/tar.ts';
+import { Cancellation } from '../../../../../shared/host/tasks/cancellation.ts';
+import { Secret, Task } from '../../../../../shared/wire/gen/objects.ts';
+import { MountType } from '../../../../../shared/wire/gen/types.ts';
+import { dockerExecutor } from '../executor.ts';
+import { IMAGE, OwnEngine, whyNoEngine } from '../testing/own-engine.ts';
+
+const skip = (await whyNoEngine()) ?? false;
+const CRASH = 'cat /in/log >/app.db-wal';
+
+function open(engine: OwnEngine) {
+  const at = (name: string): string => join(engine.directory, name);
+  const database = new DatabaseSync(at('db'));
+  database.exec('PRAGMA journal_mode=WAL; CREATE TABLE t (a); INSERT INTO t VALUES (1)');
+  const sent = readFileSync(at('db'));
+  copyFileSync(at('db-wal'), at('log'));
+  database.close();
+  const warnings: string[] = [];
+  const executor = dockerExecutor(
+    { nodeId: 'sqlite', hostname: 'a' },
+    { socketPath: engine.socketPath, pull: 'missing', labels: {}, keptDir: at('kept') },
+    { info: () => undefined, warn: (fields) => void warnings.push(JSON.stringify(fields)) },
+  );
+  /** Tasks whose IDs differ only in the last character share a file. */
+  async function start(id: string, script: string) {
+    mkdirSync(at(id));
+    copyFileSync(at('log'), at(`${id}/log`));
+    const value = {
+      image: IMAGE,
+      command: ['sh', '-ec', script],
+      labels: { 'com.skein.file./app.db': `rw:./${id.slice(0, -1)}` },
+      mounts: [{ type: MountType.BIND, source: at(id), target: '/in' }],
+      secrets: [
+        {
+          secretId: 's',
+          target: { case: 'file', value: { name: '/app.db', mode: 0o640 } } as const,
+        },
+      ],
+    };
+    const spec = { runtime: { case: 'container', value } } as const;
+    const task = Task.create({ id, nodeId: 'sqlite', serviceAnnotations: { name: 'app' }, spec });
+    const controller = executor.controller(task, {
+      secret: () => Secret.create({ id: 's', spec: { data: sent } }),
+      config: () => assert.fail('it has no config'),
+    });
+    await controller.prepare(new Cancellation());
+    await controller.start(new Cancellation());
+    const container = engine.docker.getContainer(
+      (await controller.containerStatus())?.containerId ?? '',
+    );
+    const { Mounts } = await container.inspect();
+    const path = Mounts.find(({ Destination }) => Destination === '/app.db')?.Source ?? '';
+    if (!script.includes('sleep')) await container.wait();
+    return { controller, container, path, end: () => controller.wait(new Cancellation()) };
+  }
+  const whole = readFileSync(at('db'));
+  return {
+    at,
+    start,
+    sent,
+    whole,
+    warnings,
+    executor,
+    [Symbol.asyncDispose]: () => executor.close(),
+  };
+}
+
+test("[DOC154] a kept database gets its ended writer's log", { skip }, async (t) => {
+  await using engine = await OwnEngine.start();
+  await using node = open(engine);
+  const { at, start, sent, whole, warnings, executor } = node;
+
+  await t.test('in place, and only once', async () => {
+    const { path, end, controller } = await start('once1', `${CRASH}; exit 1`);
+    const { ino, mode } = statSync(path);
+    await assert.rejects(end(), /non-zero/);
+    assert.ok(whole.equals(readFileSync(path)));
+    assert.partialDeepStrictEqual(statSync(path), { ino, mode });
+    await (await start('once2', 'printf x >>/app.db')).end();
+    await controller.remove();
+    assert.equal(statSync(path).size, whole.length + 1);
+  });
+  await t.test('before the next start, also if a reboot has removed a mount', async () => {
+    const { container } = await start('boot1', `${CRASH}; touch /in/done; exec sleep 600`);
+    await until('the log is written', 30_000, () => existsSync(at('boot1/done')));
+    const { Pid } = (await container.inspect()).State;
+    await engine.kill();
+    process.kill(Pid, 'SIGKILL');
+    await engine.launch();
+    rmSync(at('boot1'), { recursive: true });
+    await start('boot2', 'cp /app.db /in');
+    assert.ok(whole.equals(readFileSync(at('boot2/app.db'))));
+  });
+  await t.test('or the next start fails, and the container stays', async () => {
+    const { path, controller } = await start('fail1', CRASH);
+    mkdirSync(`${path}.log.new`);
+    await assert.rejects(start('fail2', 'true'), /cannot recover the last writes/);
+    await assert.rejects(controller.remove(), /cannot recover the last writes/);
+    rmSync(`${path}.log.new`, { recursive: true });
+    await executor.discard?.('fail1');
+    assert.ok(whole.equals(readFileSync(path)));
+  });
+  await t.test('not beside a running writer, after a change, or from the image', async () => {
+    const other = await start('two1', 'sleep 600');
+    await (await start('two2', CRASH)).end();
+    await other.controller.terminate();
+    const changed = await start('late1', CRASH);
+    utimesSync(changed.path, 0, new Date(Date.now() + 5000));
+    await changed.end();
+    const old = await start('old1', 'true');
+    const data = readFileSync(at('log'));
+    await old.container.putArchive(
+      await tar([{ kind: 'file', path: 'app.db-wal', mode: 0o644, data }]),
+      { path: '/' },
+    );
+    await old.end();
+    for (const { path } of [other, changed, old]) assert.ok(sent.equals(readFileSync(path)));
+    assert.equal(warnings.filter((text) => text.includes('another writer')).length, 2);
+  });
+});

@@ -1,0 +1,227 @@
+/**
+ * SQLite keeps its log beside the database. For a kept file that is in the container's own layer, which the next
+ * container does not get. So the node applies the log of each writer that has ended (DOC154).
+ */
+import { existsSync, readFileSync, statSync } from 'node:fs';
+import { open, rename, rm, writeFile } from 'node:fs/promises';
+import { IncomingMessage } from 'node:http';
+import { dirname, posix } from 'node:path';
+import { Readable } from 'node:stream';
+import { locks } from 'node:worker_threads';
+import { call, callOptional, ignoring } from '../../../../../shared/host/docker/calls.ts';
+import { readTar } from '../../../../../shared/host/docker/tar.ts';
+import { FatalError, TemporaryError } from '../../../../../shared/host/tasks/errors.ts';
+import { codeOf, whyOf } from '../../../../../shared/kit/why.ts';
+import {
+  isInWalMode,
+  isSqlite,
+  WRITE_VERSION_AT,
+} from '../../../../../shared/model/data/sqlite.ts';
+import { pendingLogOf } from '../kept-files.ts';
+import type { FileMount } from '../mounts.ts';
+import type { Inspected } from '../named-container.ts';
+import type { DockerParts } from '../parts.ts';
+import { applyLog } from './apply-log.ts';
+
+const LOG_BYTES_MAX = 2 ** 31;
+/** Archives and some file systems have whole seconds. */
+const TIME_SLACK_MS = 1000;
+
+type Parts = Pick<DockerParts, 'docker' | 'keptFiles' | 'log'>;
+
+/** A container whose log has yet to be examined. */
+type Writer = {
+  readonly id: string;
+  readonly taskId: string;
+  readonly target: string;
+  /** The file has changed while it had another writer too, so this one's log may not fit it. */
+  readonly isStale?: true;
+};
+
+const recordOf = (path: string): string => `${path}.writers`;
+
+function writersOf(path: string): readonly Writer[] {
+  if (!existsSync(recordOf(path)) || !existsSync(path)) return [];
+  const { writers, mtimeMs }: { writers: Writer[]; mtimeMs: number } = JSON.parse(
+    readFileSync(recordOf(path), 'utf8'),
+  );
+  const isStale = writers.length > 1 && mtimeMs !== statSync(path).mtimeMs;
+  return isStale ? writers.map((writer) => ({ ...writer, isStale })) : writers;
+}
+
+async function replace(path: string, data: string | AsyncIterable<Buffer>): Promise<void> {
+  const draft = `${path}.new`;
+  try {
+    await writeFile(draft, data, { mode: 0o600, flush: true });
+    await rename(draft, path);
+  } finally {
+    await rm(draft, { force: true });
+  }
+  await using directory = await open(dirname(path));
+  await directory.sync();
+}
+
+const record = (path: string, writers: readonly Writer[]): Promise<void> =>
+  replace(recordOf(path), JSON.stringify({ writers, mtimeMs: statSync(path).mtimeMs }));
+
+/** Undefined unless the file is a database, or is empty and may become one. */
+async function headerOf(path: string): Promise<Buffer | undefined> {
+  try {
+    await using file = await open(path);
+    const { buffer, bytesRead } = await file.read(Buffer.alloc(WRITE_VERSION_AT + 1));
+    return bytesRead === 0 || isSqlite(buffer) ? buffer : undefined;
+  } catch (error) {
+    if (codeOf(error) === 'ENOENT' || codeOf(error) === 'EACCES') return undefined;
+    throw error;
+  }
+}
+
+async function addWriter(path: string, writer: Writer): Promise<void> {
+  if ((await headerOf(path)) === undefined) return;
+  const writers = writersOf(path);
+  if (writers.every(({ id }) => id !== writer.id)) await record(path, [...writers, writer]);
+}
+
+async function applyPending(path: string): Promise<void> {
+  if (!existsSync(pendingLogOf(path))) return;
+  await applyLog(pendingLogOf(path), path);
+  await rm(pendingLogOf(path));
+}
+
+/** Excludes the node's other threads too. */
+function locking(paths: readonly string[], work: () => Promise<unknown>): Promise<unknown> {
+  const [first, ...rest] = [...new Set(paths)].toSorted();
+  return first === undefined ? work() : locks.request(first, () => locking(rest, work));
+}
+
+export class SqliteRecovery {
+  readonly #parts: Parts;
+  readonly #taskId: string;
+
+  constructor(parts: Parts, taskId: string) {
+    this.#parts = parts;
+    this.#taskId = taskId;
+  }
+
+  /** Starts the container once its databases are whole. */
+  async starting(
+    id: string,
+    files: readonly FileMount[],
+    start: () => Promise<unknown>,
+  ): Promise<void> {
+    const databases: FileMount[] = [];
+    for (const file of files)
+      if (file.isShared && (await headerOf(file.source))) databases.push(file);
+    await locking(
+      databases.map(({ source }) => source),
+      async () => {
+        for (const { source, target, isWritable } of databases) {
+          await this.#recover(source, id);
+          if (isWritable) await addWriter(source, { id, taskId: this.#taskId, target });
+        }
+        await start();
+      },
+    );
+  }
+
+  /** For a running container, which an older version may have started. */
+  async adopt({ Id: id, Mounts }: Inspected): Promise<void> {
+    for (const { Source: path, Destination: target, RW } of Mounts) {
+      if (!RW || this.#parts.keptFiles?.has(path) !== true) continue;
+      await locking([path], () => addWriter(path, { id, taskId: this.#taskId, target }));
+    }
+  }
+
+  /** Call when the task has ended, and before its container is removed. `stop` is called only for a database's writer. */
+  async finish(stop?: () => Promise<unknown>): Promise<void> {
+    for (const path of this.#parts.keptFiles?.usedBy(this.#taskId) ?? []) {
+      if (writersOf(path).every(({ taskId }) => taskId !== this.#taskId)) continue;
+      await stop?.();
+      await locking([path], () => this.#recover(path));
+    }
+  }
+
+  /** For a step that must not fail the task. */
+  readonly warn = (error: unknown): void =>
+    this.#parts.log.warn(
+      { taskId: this.#taskId, error: whyOf(error) },
+      "an SQLite database may lack a task's last writes",
+    );
+
+  /** @param startingId a container that starts again recovers from its own log */
+  async #recover(path: string, startingId?: string): Promise<void> {
+    try {
+      await applyPending(path);
+      const ended = new Map<string, Inspected | undefined>();
+      let isInUse = false;
+      for (const { id } of writersOf(path).filter((each) => each.id !== startingId)) {
+        const found = await callOptional(() => this.#parts.docker.getContainer(id).inspect());
+        if (found?.State.Running === true) isInUse = true;
+        else ended.set(id, found);
+      }
+      for (const [id, found] of ended) {
+        // Read again, because each applied log makes the others stale.
+        const writer = writersOf(path).find((each) => each.id === id);
+        if (writer) await this.#fetch(path, isInUse ? { ...writer, isStale: true } : writer, found);
+        await applyPending(path);
+        await record(
+          path,
+          writersOf(path).filter((each) => each.id !== id),
+        );
+      }
+    } catch (error) {
+      if (error instanceof TemporaryError) throw error;
+      // A log that is partly applied cannot be given up.
+      const wayOut = existsSync(pendingLogOf(path))
+        ? ''
+        : `. To start without them, delete ${recordOf(path)} on the node`;
+      throw new FatalError(
+        `cannot recover the last writes to an SQLite database: ${whyOf(error)}${wayOut}`,
+        { cause: error },
+      );
+    }
+  }
+
+  /** Makes the writer's log the file's pending log, if it fits the file. */
+  async #fetch(
+    path: string,
+    { target, isStale }: Writer,
+    found: Inspected | undefined,
+  ): Promise<void> {
+    const header = await headerOf(path);
+    if (header === undefined || !isSqlite(header)) return;
+    const log = target + (isInWalMode(header) ? '-wal' : '-journal');
+    if (found === undefined) {
+      this.warn(`cannot read ${log}: its container was removed`);
+      return;
+    }
+    // An engine that cannot mount the file has got a copy.
+    if (found.Mounts.every(({ Destination }) => Destination !== target)) return;
+    const hasChanged = statSync(path).mtimeMs > Date.parse(found.State.FinishedAt) + TIME_SLACK_MS;
+    const [archive, entry] = await this.#archiveWith(found.Id, log);
+    if (archive === undefined) return;
+    await readTar(Readable.from(archive), async ({ name, type, size = 0, mtime }, content) => {
+      const isFromImage = Number(mtime) < Date.parse(found.Created) - TIME_SLACK_MS;
+      if (name !== entry || type !== 'file' || size === 0 || isFromImage) return;
+      if (isStale === true || hasChanged)
+        this.warn(`cannot apply ${log} of container ${found.Id}: the database has another writer`);
+      else if (size > LOG_BYTES_MAX) throw new Error(`${log} is larger than 2 GiB`);
+      else await replace(pendingLogOf(path), content);
+    });
+  }
+
+  /** Also returns the entry's name. While a mount's source is missing, as secrets are after a reboot, only an export works. */
+  async #archiveWith(
+    id: string,
+    path: string,
+  ): Promise<[NodeJS.ReadableStream | undefined, string]> {
+    const container = this.#parts.docker.getContainer(id);
+    const info = await ignoring(
+      [400, 404, 500],
+      call(() => container.infoArchive({ path: '/' })),
+    );
+    if (info === undefined) return [await call(() => container.export()), path.slice(1)];
+    if (info instanceof IncomingMessage) info.resume();
+    return [await callOptional(() => container.getArchive({ path })), posix.basename(path)];
+  }
+}
