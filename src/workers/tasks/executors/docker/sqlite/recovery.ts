@@ -7,9 +7,9 @@ import { open, rename, rm, writeFile } from 'node:fs/promises';
 import { IncomingMessage } from 'node:http';
 import { dirname, posix } from 'node:path';
 import { Readable } from 'node:stream';
-import { locks } from 'node:worker_threads';
 import { call, callOptional, ignoring } from '../../../../../shared/host/docker/calls.ts';
 import { readTar } from '../../../../../shared/host/docker/tar.ts';
+import { whileLocked } from '../../../../../shared/host/file-lock.ts';
 import { FatalError, TemporaryError } from '../../../../../shared/host/tasks/errors.ts';
 import { codeOf, whyOf } from '../../../../../shared/kit/why.ts';
 import {
@@ -88,10 +88,10 @@ async function applyPending(path: string): Promise<void> {
   await rm(pendingLogOf(path));
 }
 
-/** Excludes the node's other threads too. */
+/** Excludes the node's other threads too. The lock is on the directory, which no container can open. */
 function locking(paths: readonly string[], work: () => Promise<unknown>): Promise<unknown> {
   const [first, ...rest] = [...new Set(paths)].toSorted();
-  return first === undefined ? work() : locks.request(first, () => locking(rest, work));
+  return first === undefined ? work() : whileLocked(dirname(first), 'r', () => locking(rest, work));
 }
 
 export class SqliteRecovery {
