@@ -630,3 +630,24 @@ test("[ANON13] a point's tags say where an anonymous volume is mounted", async (
   const { anonymousMounts } = taggedPoint(world.tags.join().split(','));
   assert.deepEqual(anonymousMounts, [{ ...mount, service: 'shop_api' }]);
 });
+
+test('[ANON13] a backup of an anonymous volume that a named one has replaced names no service', async () => {
+  const world = await shop();
+  const volume = 'a'.repeat(64);
+  await world.bench.write((tx) => {
+    const record = volumeRecords.get(tx, 'data')?.value ?? assert.fail();
+    const users = [{ service: 'shop_api', slot: 1 }];
+    volumeRecords.update(tx, 'data', { ...record, name: volume, users });
+    anonymousRecords.create(tx, 'entry', AnonymousRecord.create({ volume, slot: 1, target: '/a' }));
+  });
+  const namedServices = async (): Promise<string[]> => {
+    await world.create();
+    return taggedPoint(world.tags).anonymousMounts.map(({ service }) => service);
+  };
+  assert.deepEqual(await namedServices(), ['shop_api']);
+  const mounts = [{ type: MountType.VOLUME, source: 'named', target: '/a' }];
+  const task = { runtime: { case: 'container', value: { mounts } } } as const;
+  const spec = { annotations: { name: 'shop_api' }, task };
+  await world.bench.write((tx) => tx.services.create(Service.create({ id: 'api', spec })));
+  assert.deepEqual(await namedServices(), []);
+});
