@@ -27,6 +27,8 @@ import { NO_INVENTORY, type VolumeInventory } from './inventory.ts';
 type Context = Pick<VolumesContext, 'store' | 'reports'> & { readonly nodes?: VolumeInventory };
 
 const ENTRIES_MAX = 1000;
+/** Before this version of Docker, a plain prune deletes every unused volume outside a pool. */
+const SELECTIVE_PRUNE_VERSION = 23;
 
 function requireBounded({ specs, actions, deploy }: PlannedChange): void {
   const mounts = specs.flatMap(({ task }) => mountsOf(task));
@@ -90,11 +92,13 @@ function factsOf(
       const copy = reachableCopiesOf(view, spec, file).at(-1);
       return copy && copyText(view, copy);
     },
-    isPrunable: (name) => {
-      const homeId = volumeRecords.find(view, name)[0]?.value.home?.nodeId;
-      return inventory
-        .holders(name)
-        .some(({ nodeId, isPrunable }) => nodeId === homeId && isPrunable);
+    whyPrunable: (name) => {
+      const homeId = volumeRecords.find(view, name)[0]?.value.home?.nodeId ?? '';
+      const holder = inventory.holders(name).find(({ nodeId }) => nodeId === homeId);
+      if (holder?.isPrunable) return 'label';
+      const version = view.nodes.get(homeId)?.description?.engine?.engineVersion ?? '';
+      const isOld = Number.parseInt(version, 10) < SELECTIVE_PRUNE_VERSION;
+      return isOld && !holder?.isPooled ? 'old-engine' : undefined;
     },
     movesVolumes: true,
     groupsData: true,

@@ -13,6 +13,7 @@ export type VolumeHolder = {
   readonly isLocal: boolean;
   /** The key of the data behind a volume that is not local. Older nodes do not report it. */
   readonly key?: string;
+  readonly isPooled?: true;
   readonly isPrunable?: true;
 };
 

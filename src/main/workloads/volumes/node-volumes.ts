@@ -102,10 +102,11 @@ export class NodeVolumes implements VolumeInventory {
   }
 
   readonly holders = (name: string): readonly VolumeHolder[] =>
-    Array.from(this.named(name), ([nodeId, { isLocal, key, isPrunable }]) => ({
+    Array.from(this.named(name), ([nodeId, { isLocal, key, isPooled, isPrunable }]) => ({
       nodeId,
       isLocal,
       ...(!isLocal && key !== '' && { key }),
+      ...(isPooled && { isPooled }),
       ...(isPrunable && { isPrunable }),
     }));
 

@@ -15,6 +15,7 @@ import { VolumeMode, VolumeRecord } from '../../../../shared/wire/gen/volume_rec
 import { engineClient } from '../../../../shared/host/docker/client.ts';
 import { VolumeKeeper } from '../../../../workers/tasks/executors/docker/volumes/volume-keeper.ts';
 import { openControlSocket } from '../../../cli/testing/control-socket.ts';
+import { nodeWithDocker, runAnonymous } from '../../../commands/testing/anonymous-stack.ts';
 import { silentLog } from '../../../log.ts';
 import { Channel } from '../../../cluster/rpc/client.ts';
 import { volumeRecords } from '../stored.ts';
@@ -22,7 +23,7 @@ import { ThreadVolumes } from './thread-volumes.ts';
 import { VolumeAgent } from './volume-agent.ts';
 
 /** Its volumes are directories. The first attempt to delete a volume finds it in use. */
-async function mockEngine(t: TestContext) {
+async function mockEngine(t: TestContext, Labels = {}) {
   const directory = mkdtempSync(join(tmpdir(), 'skein-volumes-'));
   const root = join(directory, 'volumes');
   const markersDir = join(directory, 'markers');
@@ -41,6 +42,7 @@ async function mockEngine(t: TestContext) {
       const listed = readdirSync(root).map((Name) => ({
         Name,
         Driver: 'local',
+        Labels,
         Mountpoint: join(root, Name, '_data'),
       }));
       response.end(JSON.stringify({ Volumes: listed }));
@@ -166,3 +168,33 @@ test('[VAPI7] [VAPI9] an older leader is not asked again; without a leader, mark
   await agent.follow(channel, new AbortController().signal);
   assert.deepEqual(await agent.held(), []);
 });
+
+for (const [version, labels, expected] of [
+  ['28.5.2', { 'com.docker.volume.anonymous': '' }, /docker volume prune.*skein volume move/],
+  ['23.0.0', {}, /^$/],
+  ['20.10.24+dfsg1', {}, /^(?!.*volume move).*docker volume prune.*upgrade Docker/],
+] as const) {
+  test(`[ANON14] the warning about a prune follows from what a node with Docker ${version} reports`, async (t) => {
+    const { agent, add } = await mockEngine(t, labels);
+    await using socket = await openControlSocket({ nodes: [nodeWithDocker(version)] });
+    using channel = new Channel({ to: 'socket', path: socket.path });
+    const name = 'a'.repeat(64);
+    const write = await runAnonymous(socket.store, 'shop_db');
+    await write(name);
+    add(
+      name,
+      socket.store.view((view) => volumeRecords.find(view, name)[0]?.id ?? assert.fail()),
+    );
+    const session = new AbortController();
+    const following = agent.follow(channel, session.signal);
+    t.after(() => session.abort());
+    await until('the volume is reported', 30_000, async () =>
+      (await channel.service('Volumes').ListNamedVolumes({})).volumes.some(({ size }) => size),
+    );
+    const actions = [{ service: 'shop_db', verb: 'stop' }];
+    const { consequences } = await channel.service('Consequences').ListConsequences({ actions });
+    assert.match(consequences.map(({ text }) => text).join(), expected);
+    session.abort();
+    await following;
+  });
+}
