@@ -32,16 +32,18 @@ export const looseHint = (volume: NamedVolume): Warning | undefined =>
 export const protectionNotes = ({ name, protectionWarnings }: NamedVolume): readonly string[] =>
   protectionWarnings.map((text) => `volume ${name}: ${text}`);
 
-/** For a backup of volumes that these services use. */
+/** For a backup of volumes that these services use. @param included the names of its volumes */
 export const backupNotes = async (
   clients: Clients,
   services: readonly string[],
+  included: readonly string[],
 ): Promise<readonly string[]> =>
   (services.length === 0 ? [] : await listServiceData(clients))
     .filter(({ service }) => services.includes(service))
     .flatMap(({ service, anonymousVolumes }) =>
       anonymousVolumes
         .filter(({ isUnwritten, isBackedUp }) => !isUnwritten && !isBackedUp)
+        .filter(({ names }) => names.length === 0 || names.some((name) => !included.includes(name)))
         .map((volume) => anonymousText(service, volume, 'That data is not in the backup')),
     );
 

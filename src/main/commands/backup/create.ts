@@ -15,6 +15,8 @@ import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
 import { captureRank } from '../../../shared/model/backups/capture-order.ts';
 import { restorePoints } from '../../../shared/model/backups/restore-points.ts';
 import { stackVolumes } from '../../cli/backup/stack-volumes.ts';
+import { awaitFirstWrites } from '../../cli/backup/first-writes.ts';
+import { stackOf } from '../../../shared/stack/labels.ts';
 import { resuming } from '../../../shared/client/deploy/apply/resume.ts';
 
 export class BackupCreateCommand extends ClientCommand {
@@ -64,7 +66,8 @@ export class BackupCreateCommand extends ClientCommand {
         );
       }
       const users = volumes.flatMap(({ usedBy }) => usedBy);
-      this.terminal.err(warningsOf(await backupNotes(cluster, users)));
+      const names = volumes.map(({ name }) => name);
+      this.terminal.err(warningsOf(await backupNotes(cluster, users, names)));
       this.terminal.err(warningsOf(await singleFileNotes(cluster, volumes)));
       for (const warning of partialBackupWarnings(volumes, await listVolumes(cluster)))
         this.terminal.err(`Warning: ${warning}\n`);
@@ -100,6 +103,10 @@ export class BackupCreateCommand extends ClientCommand {
     word: string,
     takesAll: boolean,
   ): Promise<readonly NamedVolume[]> {
+    if ((await listVolumes(cluster)).some(({ name }) => name === word)) return [];
+    const { services } = await cluster.control.ListServices({});
+    const own = services.filter((each) => stackOf(each) === word);
+    this.terminal.err(warningsOf(await awaitFirstWrites(cluster, own)));
     const all = await stackVolumes(cluster, word);
     const tracked = all.filter(({ record }) => record !== undefined);
     const mounted = tracked.filter(({ usedBy }) => usedBy.length > 0);
@@ -114,9 +121,12 @@ export class BackupCreateCommand extends ClientCommand {
       const cause = record ? ifTracked : 'the cluster does not track where its data is';
       this.terminal.err(`Warning: volume ${name} is left out, because ${cause}.\n`);
     }
-    if (chosen.length < 2) return chosen;
+    if (chosen.length === 0 && own.length > 0) {
+      throw new CommandError(
+        `cannot back up stack ${word}: the cluster tracks no volume with its data yet; list volumes with "skein volume ls"`,
+      );
+    }
     // An older leader captures the volumes in the order of the request.
-    const { services } = await cluster.control.ListServices({});
     const rankOf = ({ record, settings }: NamedVolume): number =>
       captureRank(record, settings?.backup, services);
     return chosen.toSorted((a, b) => rankOf(a) - rankOf(b));

@@ -8,7 +8,7 @@ import {
 import type { WrittenVolume } from '../../../../../shared/wire/gen/mounts.ts';
 
 const PAUSE_MIN_MS = 2000;
-/** A pause is this many times as long as the last check, because an image may fill a volume with many files. */
+/** A pause is this many times as long as a check, because an image may fill a volume with many files. */
 const PAUSE_FACTOR = 100;
 
 type Options = {
@@ -24,6 +24,7 @@ export class WriteWatch {
   readonly #written = new Set<ContainerMount>();
   #timer: NodeJS.Timeout | undefined;
   #isStopped = false;
+  #lastCheckMs = 0;
 
   /** Undefined if there are no volumes, or this worker cannot see the engine's files. */
   static async open(options: Options): Promise<WriteWatch | undefined> {
@@ -52,7 +53,10 @@ export class WriteWatch {
     const beganMs = performance.now();
     await this.#check();
     if (this.#isStopped || this.#written.size === this.#options.volumes.length) return;
-    const pauseMs = Math.max(PAUSE_MIN_MS, (performance.now() - beganMs) * PAUSE_FACTOR);
+    const checkMs = performance.now() - beganMs;
+    // A single slow check shows a busy host, as during a deploy, and not a large volume.
+    const pauseMs = Math.max(PAUSE_MIN_MS, Math.min(checkMs, this.#lastCheckMs) * PAUSE_FACTOR);
+    this.#lastCheckMs = checkMs;
     this.#timer = setTimeout(() => void this.#poll(), pauseMs).unref();
   }
 
