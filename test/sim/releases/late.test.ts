@@ -34,6 +34,43 @@ function breakApi(shop: Shop): void {
   crash(shop, 'api:2');
 }
 
+/** Returns when the third task of an API whose tasks crash after `runMs` has run for `sinceMs`. */
+async function crashLoop(runMs: number, sinceMs: number, crashes = Infinity): Promise<Shop> {
+  const shop = await Shop.open({ api: api('2') });
+  let starts = 0;
+  shop.nodes.onStart = (engine, container) => {
+    if (imageOf(container.task) === 'api:2' && ++starts <= crashes)
+      shop.world.after(runMs, () => engine.crash(container));
+  };
+  crash(shop, 'api:2');
+  const hasStarted = (): boolean => starts >= 3;
+  while (!hasStarted()) await shop.world.pass(100);
+  await shop.world.pass(sinceMs);
+  shop.listed.add('shop_api');
+  return shop;
+}
+
+test('[RLS34] an unchanged deploy fails at any moment of a crash loop', async () => {
+  for (const sinceMs of [0, 1000, 5000]) {
+    const shop = await crashLoop(4000, sinceMs);
+    assert.match(await shop.deploy({ ...NEXT, web: web('1') }), /^failed: .*api keeps failing/);
+  }
+});
+
+test('[RLS17] [RLS34] a slow crash loop is not blamed on the release', async () => {
+  const shop = await crashLoop(30_000, 12_000);
+  assert.match(await shop.deploy(NEXT), /failing before this release too\nthe other services run/);
+  assert.equal(shop.image('web'), 'web:2');
+});
+
+test('[RLS34] a recovered service passes, at once if it is no longer listed', async () => {
+  const shop = await crashLoop(4000, 1000, 2);
+  const same = { ...NEXT, web: web('1') };
+  assert.equal(await shop.deploy(same, { timeoutMs: 50_000 }), 'ok');
+  shop.listed.clear();
+  assert.equal(await shop.deploy(same, { timeoutMs: 5000 }), 'ok');
+});
+
 test('[RLS93] late crashes undo the release, also through an election', async () => {
   for (const ms of [12_000, 40_000]) {
     const shop = await Shop.open();

@@ -30,6 +30,7 @@ import { readStack } from '../../../src/shared/stack/in-memory.ts';
 import { ListRouteChecksResponse } from '../../../src/shared/wire/gen/edge.ts';
 import type { Task } from '../../../src/shared/wire/gen/objects.ts';
 import { ManagerFeatures } from '../../../src/shared/wire/gen/operations.ts';
+import { ServiceConditionList, ServiceCondition } from '../../../src/shared/wire/gen/problems.ts';
 import { alone } from '../leader/alone.ts';
 import { VolumeCluster } from '../volumes/cluster.ts';
 import { EPOCH_MS, World } from '../world.ts';
@@ -71,6 +72,8 @@ export class Shop {
   readonly advised: number[] = [];
   /** Whether new services have yet to open a port. */
   notListening = false;
+  /** The services that the managers list as crashing. */
+  readonly listed = new Set<string>();
   readonly #context;
   readonly #services: readonly Implementation[];
 
@@ -91,6 +94,7 @@ export class Shop {
       implement('Operations', { ListFeatures: () => ({ managers }) }),
       implement('Tokens', { GetSpecApproval: () => ({ isRestricted: false }) }),
       implement('Edge', { ListRouteChecks: () => this.#checkRoute() }),
+      implement('Problems', { ListServiceConditions: () => this.#conditions() }),
       implement('Releases', {
         ListReleases: ({ stack }) => list(context, stack),
         GetRelease: (request) => get(context, request),
@@ -199,6 +203,18 @@ export class Shop {
 
   get #containers() {
     return this.nodes.engines.flatMap(({ running }) => running);
+  }
+
+  #conditions() {
+    const conditions = Array.from(this.listed, (name) =>
+      ServiceCondition.create({
+        serviceId: this.nodes.service(name)?.id,
+        state: 'degraded',
+        ready: 1,
+        causes: [{ code: 'crashing' }],
+      }),
+    );
+    return ServiceConditionList.create({ conditions });
   }
 
   #checkRoute(): ListRouteChecksResponse {

@@ -37,7 +37,7 @@ import { FailOverVolumeRequest } from '../../../src/shared/wire/gen/volumes.ts';
 import { listVolumes } from '../../../src/main/workloads/volumes/listing.ts';
 import { restoreAdvice } from '../../../src/shared/model/data/restore-advice.ts';
 import { markUnconfirmed } from '../../../src/main/workloads/volumes/unconfirmed.ts';
-import { taskCause } from '../../../src/shared/model/tasks/task-cause.ts';
+import { awaitsFailedHook, taskCause } from '../../../src/shared/model/tasks/task-cause.ts';
 import { expectHook } from '../../../src/main/workloads/volumes/expected-hook.ts';
 
 const { COPYING, STOPPING, SWAPPING } = VolumeOperationStep;
@@ -414,6 +414,7 @@ test('[BAK46] the stack waits for each after_restore, also after a failure and a
     cluster.errorOf('api'),
     /bad dump.*"skein backup after-restore data", or add --skip/,
   );
+  assert.ok(awaitsFailedHook({ err: cluster.errorOf('api') }));
   const done = { hookOperationId: '', hookError: '' };
   assert.deepEqual(await runningAfter('data', done), ['db', 'files', 'agent']);
   assert.deepEqual(await runningAfter('uploads', done), SERVICES);

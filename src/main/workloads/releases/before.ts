@@ -1,6 +1,8 @@
 /** What was already wrong with a stack when a release began (RLS17, RLS18). */
 import { jobTest } from '../../../shared/model/services/releases.ts';
 import { isStopped } from '../../../shared/model/stopped.ts';
+import { recoveryMs } from '../../../shared/model/tasks/outlive.ts';
+import { wasInterrupted } from '../../../shared/model/tasks/task-cause.ts';
 import { isServing, taskCondition } from '../../../shared/model/tasks/task-condition.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
@@ -11,17 +13,17 @@ import type { TaskRow, View } from '../../cluster/store/view.ts';
 import { currentSpecs, serviceDigests, servicesOf, specsOf } from './snapshot.ts';
 import { releasesOf } from './stored.ts';
 
-/** After repeated crashes, a task counts once it has served this long. */
-const RECOVERED_MS = 10_000;
-
 function isFailing(view: View, { id, specVersion }: Service, nowMs: number): boolean {
   const tasks = view.tasks.byService(id);
   const failures = tasks
     .filter((task) => task.specVersion === (specVersion?.index ?? -1))
     .filter(({ state }) => state === TaskState.FAILED || state === TaskState.REJECTED);
+  const last = failures.toSorted((a, b) => a.appliedAtMs - b.appliedAtMs).at(-1);
+  const hasCrashed = last?.state === TaskState.FAILED && !wasInterrupted(last);
+  const livedMs = hasCrashed ? last.appliedAtMs - last.createdAtMs : 0;
   const works = (task: TaskRow): boolean =>
     isServing(task, view.nodes.get(task.nodeId)) &&
-    (failures.length < 2 || nowMs - task.appliedAtMs >= RECOVERED_MS);
+    (failures.length < 2 || nowMs - task.appliedAtMs >= recoveryMs(livedMs));
   const lacksNode = (task: TaskRow): boolean => {
     const condition = taskCondition(task, view.nodes.get(task.nodeId));
     const isRefused = task.state === TaskState.PENDING && task.err !== '';

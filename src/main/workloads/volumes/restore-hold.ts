@@ -71,11 +71,11 @@ export function hookWaitText(view: View, service: Service): string | undefined {
   const hook = awaitedHookOf(view, service);
   if (hook === undefined) return undefined;
   const { name } = hook.volume.value;
-  const command = `its after_restore command in service ${hook.service.spec.annotations.name}`;
+  const command = `${CAUSE_WORDS.hook}${hook.service.spec.annotations.name}`;
   const error = backupStateOf(view, hook.volume.id)?.hookError;
   const again = `skein backup after-restore ${name}`;
   return error
-    ? `${CAUSE_WORDS.volume}${name}: ${command} has failed: ${error}. Run it again with "${again}", or add --skip to start without it`
+    ? `${CAUSE_WORDS.volume}${name}: ${command}${CAUSE_WORDS.hookFailed}${error}. Run it again with "${again}", or add --skip to start without it`
     : `${CAUSE_WORDS.volume}${name}, which is being restored: ${command} must succeed first. To start without it: ${again} --skip`;
 }
 

@@ -605,14 +605,17 @@ test('[SVC91] only the first update that runs a server twice is pointed out', ()
   assert.deepEqual([begins(), begins('new'), begins('old', 'new')], [undefined, true, undefined]);
 });
 
-test('a slot that was crashing before the wait must run for longer', () => {
-  const crashed: Seen = { id: 'a', state: FAILED, desired: SHUTDOWN, err: 'exit 127' };
-  const seen = (state: TaskState) => check([crashed, { id: 'b', state }], { replicas: 1 });
-  const outcomes = (first: TaskState): string[] => {
-    const convergence = new Convergence();
-    convergence.observe(seen(first), 0);
-    return [0, 5000, 12_000].map((ms) => convergence.observe(seen(RUNNING), ms).outcome);
-  };
-  assert.deepEqual(outcomes(READY), ['waiting', 'waiting', 'converged']);
-  assert.deepEqual(outcomes(RUNNING), ['waiting', 'converged', 'converged']);
+const heldBy = (err: string) => judged(check([{ id: 'a', state: READY, err }], { replicas: 1 }));
+
+test('[BAK62] a task cannot start once the after_restore command that holds it has failed', () => {
+  const command = 'its after_restore command in service db';
+  const open = heldBy(
+    `waiting for volume d, which is being restored: ${command} must succeed first`,
+  );
+  assert.equal(open.outcome, 'waiting');
+  const { outcome, diagnosis, problem } = heldBy(
+    `waiting for volume d: ${command} has failed: why`,
+  );
+  assert.deepEqual([outcome, diagnosis?.code], ['failed', 'dependency-failed']);
+  assert.match(problem, /has failed: why/);
 });

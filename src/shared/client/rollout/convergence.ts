@@ -23,6 +23,7 @@ import { dataAfterRollback, diagnoseUpdate } from '../diagnosis/diagnose-update.
 import { type Diagnosis, serviceObject, skeinCommand, taskObject } from '../diagnosis/diagnosis.ts';
 import { slotName } from '../task-order.ts';
 import {
+  awaitsFailedHook,
   awaitsService,
   EXITED_WAITING_LABEL,
   hasStartedLate,
@@ -30,6 +31,7 @@ import {
   wasInterrupted,
 } from '../../model/tasks/task-cause.ts';
 import { isServing, isUp, taskCondition } from '../../model/tasks/task-condition.ts';
+import { outliveMs, recoveryMs } from '../../model/tasks/outlive.ts';
 import { isAbandoned } from '../../model/services/job-runs.ts';
 import { isStopped } from '../../model/stopped.ts';
 import { MOVED_FROM_LABEL } from '../../model/placement/rebalance.ts';
@@ -79,6 +81,8 @@ export type Judgement = {
   readonly waitsFor?: readonly string[];
   /** When the outcome changes if nothing else does. */
   readonly recheckAtMs?: number | undefined;
+  /** When the tasks will have outlived those that crashed before the wait, however long ago (RLS34). */
+  readonly recoveredAtMs?: number;
   /** While a new task waits for an old one to stop, the end of its grace period. A `Deadline` does not count that wait. */
   readonly excusedUntilMs?: number | undefined;
   /** The failed task that is the problem. Tasks of earlier versions of the service do not count. */
@@ -106,11 +110,6 @@ export type ConvergenceOptions = {
 };
 
 export const CONVERGENCE_DEFAULTS: ConvergenceOptions = { stableMs: 2000, failuresMax: 3 };
-
-/** A replacement must outlive a task that has crashed, by this factor and up to this time. */
-const OUTLIVE = { factor: 1.5, msMax: 45_000 } as const;
-/** For a slot that was already crashing. A busy node can take seconds to report an exit. */
-const RECOVERY_MS = 10_000;
 
 /** A global service has a slot on each node; the first slot of a job is number 0. */
 const slotsOf =
@@ -158,6 +157,7 @@ export class Convergence {
   /** When each old task was first seen to delay its replacement. */
   readonly #drainingSinceMs = new Map<string, number>();
   #outliveMs = 0;
+  #recoveryMs = 0;
   #readySinceMs: number | undefined;
   #inVainSinceMs: number | undefined;
 
@@ -199,7 +199,7 @@ export class Convergence {
     this.#inVainSinceMs = blocked && (this.#inVainSinceMs ?? nowMs);
     const giveUpAtMs = (this.#inVainSinceMs ?? Infinity) + this.#options.stableMs;
     if (blocked !== undefined && nowMs >= giveUpAtMs) {
-      return { ...base, ...causeOf(diagnoseTask(blocked)), outcome: 'failed' };
+      return { ...base, ...causeOf(whyBlocked(blocked)), outcome: 'failed' };
     }
     if (!count.complete || isOpen) {
       this.#readySinceMs = undefined;
@@ -210,7 +210,9 @@ export class Convergence {
     this.#readySinceMs ??= nowMs;
     const hold = count.isFinal ? 0 : this.#options.stableMs + this.#outliveMs;
     const outcome = nowMs - this.#readySinceMs >= hold ? 'converged' : 'waiting';
-    return { ...base, ...causeOf(undefined), outcome, recheckAtMs: this.#readySinceMs + hold };
+    const recheckAtMs = this.#readySinceMs + hold;
+    const recoveredAtMs = this.#readySinceMs + (count.isFinal ? 0 : this.#recoveryMs);
+    return { ...base, ...causeOf(undefined), outcome, recheckAtMs, recoveredAtMs };
   }
 
   /** The wait for old tasks that were told to stop, in slots whose new task has not started. */
@@ -256,9 +258,6 @@ export class Convergence {
 
   #countFailures(service: Service, current: readonly Task[]): void {
     const slotOf = slotsOf(service);
-    const starting = new Set(
-      current.filter((task) => isLive(task) && !isServing(task, undefined)).map(slotOf),
-    );
     for (const task of current) {
       const atMs = millisOf(task.status.timestamp);
       if (isServing(task, undefined)) this.#servingSinceMs.getOrInsert(task.id, atMs);
@@ -266,14 +265,13 @@ export class Convergence {
       if (wasInterrupted(task.status) || EXITED_WAITING_LABEL in task.annotations.labels) continue;
       const slot = slotOf(task);
       if (this.#earlier?.has(task.id) === true) {
-        const isCrashing = task.status.state === TaskState.FAILED && starting.has(slot);
-        if (isCrashing) this.#outliveMs = Math.max(this.#outliveMs, RECOVERY_MS);
+        const livedMs = millisOf(task.status.appliedAt) - millisOf(task.meta.createdAt);
+        this.#recoveryMs = Math.max(this.#recoveryMs, this.#options.stableMs + recoveryMs(livedMs));
         continue;
       }
       if (this.#failures.get(slot)?.has(task.id) !== true) {
         const livedMs = atMs - (this.#servingSinceMs.get(task.id) ?? atMs);
-        const outliveMs = Math.min(OUTLIVE.factor * livedMs, OUTLIVE.msMax);
-        this.#outliveMs = Math.max(this.#outliveMs, outliveMs);
+        this.#outliveMs = Math.max(this.#outliveMs, outliveMs(livedMs));
         this.#readySinceMs = undefined;
       }
       this.#lastFailure = diagnoseTask(task) ?? stopped(task, 'failed');
@@ -442,7 +440,15 @@ export function completedSlots(
 }
 
 const waitsInVain = (task: Task): boolean =>
-  isLive(task) && ['dependency-failed', 'compose-wait'].includes(taskCause(task.status) ?? '');
+  isLive(task) &&
+  (awaitsFailedHook(task.status) ||
+    ['dependency-failed', 'compose-wait'].includes(taskCause(task.status) ?? ''));
+
+/** A failed `after_restore` command is not the waiting service's fault, and must not undo its release (BAK62). */
+function whyBlocked(task: Task): Diagnosis | undefined {
+  const found = diagnoseTask(task);
+  return found && awaitsFailedHook(task.status) ? { ...found, code: 'dependency-failed' } : found;
+}
 
 /** A waiting task's error names each dependency that is not ready, as in `waits for db to start`. */
 function awaitedBy({ spec }: Service, current: readonly Task[]): readonly string[] {

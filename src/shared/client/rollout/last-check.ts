@@ -78,6 +78,18 @@ function warningOf(service: Service, { causes, endpoints }: Condition): Diagnosi
   return warning;
 }
 
+/** The managers know whether earlier crashes are recent, so the client's clock is never compared with theirs (RLS34). */
+function recoveryOf(
+  judgement: Judgement,
+  { causes }: Condition,
+  nowMs: number,
+): Judgement | undefined {
+  const crash = causes.find(({ code }) => FAILURES.has(code));
+  if (crash === undefined || nowMs >= (judgement.recoveredAtMs ?? nowMs)) return undefined;
+  const problem = `its tasks have failed recently: ${crash.reason}`;
+  return { ...judgement, outcome: 'waiting', problem, recheckAtMs: nowMs + CHECK_EVERY_MS };
+}
+
 export class LastCheck {
   /** By service ID. */
   readonly warnings = new Map<string, Diagnosis | undefined>();
@@ -105,7 +117,11 @@ export class LastCheck {
       const condition = conditions?.get(service.id);
       this.warnings.set(service.id, condition && warningOf(service, condition));
       const diagnosis = condition && failureOf(service, condition);
-      if (diagnosis === undefined) continue;
+      if (diagnosis === undefined) {
+        const recovery = condition && recoveryOf(judgement, condition, nowMs);
+        if (recovery !== undefined) changed.set(service.id, recovery);
+        continue;
+      }
       const sinceMs = this.#failingSinceMs.getOrInsert(service.id, nowMs);
       const hasErrors = condition?.causes.some(isOfVisitors) === true;
       changed.set(service.id, {
@@ -118,7 +134,7 @@ export class LastCheck {
       });
     }
     for (const { service } of candidates)
-      if (!changed.has(service.id)) this.#failingSinceMs.delete(service.id);
+      if (changed.get(service.id)?.diagnosis === undefined) this.#failingSinceMs.delete(service.id);
     return changed;
   }
 }

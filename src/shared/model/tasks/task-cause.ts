@@ -15,6 +15,8 @@ export const CAUSE_WORDS = {
   dependencyEnded: ', but it has ended',
   dependencyNeverCompletes: ', but it is started again whenever it ends',
   volume: 'waiting for volume ',
+  hook: 'its after_restore command in service ',
+  hookFailed: ' has failed: ',
   volumeMissing: ' is missing on node ',
   poolFault: ' while its pool cannot be used',
   directory: 'waiting for directory ',
@@ -40,6 +42,7 @@ export const CAUSE_WORDS = {
 const W = CAUSE_WORDS;
 const HOPELESS = [W.dependencyFailed, W.dependencyEnded, W.dependencyNeverCompletes].join('|');
 const OPERATION = 'which is (?:moving|failing over|being restored|being reverted)';
+const FAILED_HOOK = new RegExp(`^${W.volume}\\S+: ${W.hook}\\S+${W.hookFailed}`);
 const MISSING = new RegExp(`^volume (\\S+)${W.volumeMissing}`);
 
 /** The first match counts, because a waiting task's error can quote another task's. */
@@ -101,6 +104,10 @@ export const isPoolFault = (err: string): boolean => err.includes(W.poolFault);
 /** Whether a waiting task's error names this dependency, as in `waits for db to start`. */
 export const awaitsService = (err: string, name: string): boolean =>
   [W.dependency, W.nextDependency].some((words) => err.includes(`${words}${name} to `));
+
+/** Whether a task waits for an `after_restore` command that is no longer retried. */
+export const awaitsFailedHook = ({ err }: { readonly err: string }): boolean =>
+  FAILED_HOOK.test(err);
 
 /** The first service that a task waits for. */
 export const firstAwaited = ({ err }: { readonly err: string }): string | undefined =>
