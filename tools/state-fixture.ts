@@ -294,7 +294,8 @@ async function addSentFiles(a: StoredHost): Promise<void> {
   const files = {
     'compose.yaml': SENT_STACK,
     'conf/site': 'unchanged\n',
-    'acme.json': '{}',
+    // An empty file may become a database, so the node records its writers.
+    'acme.json': '',
     'settings/site': 'first\n',
   };
   for (const [name, text] of Object.entries(files)) writeFileSync(join(HOME, 'sent', name), text);
@@ -304,6 +305,7 @@ async function addSentFiles(a: StoredHost): Promise<void> {
   await a.deploySent();
   await a.sh(`
     skein exec sent_web -- sh -c 'for file in /settings/site /settings/seed.json /acme.json /created/row; do echo written >$file; done'
+    ls a/state/worker/files/*/file.writers
     echo second >sent/settings/site`);
   await a.deploySent();
   await a.until('skein problems | grep files-replaced');
