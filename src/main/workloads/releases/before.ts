@@ -20,7 +20,13 @@ function isFailing(view: View, { id, specVersion }: Service, nowMs: number): boo
     .filter(({ state }) => state === TaskState.FAILED || state === TaskState.REJECTED);
   const last = failures.toSorted((a, b) => a.appliedAtMs - b.appliedAtMs).at(-1);
   const hasCrashed = last?.state === TaskState.FAILED && !wasInterrupted(last);
-  const livedMs = hasCrashed ? last.appliedAtMs - last.createdAtMs : 0;
+  // One crash of each replica is no crash loop.
+  const isLoop =
+    hasCrashed &&
+    failures.filter(
+      ({ slot, nodeId }) => slot === last.slot && (slot > 0 || nodeId === last.nodeId),
+    ).length > 1;
+  const livedMs = isLoop ? last.appliedAtMs - last.createdAtMs : 0;
   const works = (task: TaskRow): boolean =>
     isServing(task, view.nodes.get(task.nodeId)) &&
     (failures.length < 2 || nowMs - task.appliedAtMs >= recoveryMs(livedMs));
