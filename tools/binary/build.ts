@@ -153,14 +153,16 @@ async function makeExecutable(output: string, arch: string): Promise<void> {
     assets: Object.fromEntries(assets.map((name) => [name, join(PARTS, name)])),
   };
   await writeFile(join(PARTS, 'sea.json'), JSON.stringify(settings));
-  const hasLargePages = arch === 'arm64';
-  if (hasLargePages) {
-    const node = readFileSync(settings.executable);
-    padLastSegment(node);
-    await writeFile(settings.executable, node);
-  }
-  run(process.execPath, ['--build-sea', join(PARTS, 'sea.json')]);
-  if (hasLargePages) checkSegments(readFileSync(output));
+  const buildSea = (): void => void run(process.execPath, ['--build-sea', join(PARTS, 'sea.json')]);
+  if (arch !== 'arm64') return buildSea();
+  const node = readFileSync(settings.executable);
+  const removePadding = padLastSegment(node);
+  await writeFile(settings.executable, node);
+  buildSea();
+  const built = readFileSync(output);
+  removePadding(built);
+  checkSegments(built);
+  await writeFile(output, built);
 }
 
 /** @throws AssertionError when V8 would compile everything anew at each start. */

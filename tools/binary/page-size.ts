@@ -1,7 +1,7 @@
 /**
  * Makes the executable fit every page size of Linux on arm64: 4, 16 and 64 KiB.
  *
- * `node --build-sea` adds a read-only segment at the first 4 KiB boundary after Node's writable data. With larger
+ * `node --build-sea` adds a read-only segment just after Node's writable data. With larger
  * pages the kernel maps it over the end of that data, and the process crashes when it writes there.
  */
 import assert from 'node:assert/strict';
@@ -38,10 +38,18 @@ function segmentsOf(elf: Buffer): readonly Segment[] {
 
 const pageStart = (address: bigint): bigint => address - (address % PAGE_BYTES);
 
-/** Extends the zero-filled end of Node's data to a page boundary, in place. Added segments then start on a new page. */
-export function padLastSegment(elf: Buffer): void {
-  const { header, address, end } = segmentsOf(elf).at(-1) ?? assert.fail('there is no segment');
-  header.writeBigUInt64LE(pageStart(end + PAGE_BYTES - 1n) - address, SEGMENT.memoryBytes);
+/**
+ * Extends the zero-filled end of Node's data by a page, in place. The returned function removes that padding from the
+ * built file, which leaves a gap before the added segment, even if the build has shifted the others.
+ */
+export function padLastSegment(elf: Buffer): (built: Buffer) => void {
+  const index = segmentsOf(elf).length - 1;
+  const grow = (file: Buffer, bytes: bigint): void => {
+    const { header, address, end } = segmentsOf(file)[index] ?? assert.fail('there is no segment');
+    header.writeBigUInt64LE(end - address + bytes, SEGMENT.memoryBytes);
+  };
+  grow(elf, PAGE_BYTES);
+  return (built) => grow(built, -PAGE_BYTES);
 }
 
 /** @throws AssertionError if two segments share a page, or a segment cannot be mapped from its place in the file. */
