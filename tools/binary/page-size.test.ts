@@ -25,12 +25,16 @@ const DATA: Header = [1, 0x2_d1f0, 0x42_d1f0, 0xf410];
 const PADDED: Header = [1, 0x2_d1f0, 0x42_d1f0, 0x1_2e10];
 const NOTE: Header = [4, 0x2fc, 0x40_02fc, 0x44];
 
-test('only the last loaded segment is padded, and only once', () => {
+test('only the last loaded segment is padded, until the build has added one', () => {
+  const extended: Header = [1, 0x2_d1f0, 0x42_d1f0, 0x1_f410];
+  const added: Header = [1, 0x3_d000, 0x44_d000, 8];
   const elf = elfOf(CODE, DATA, NOTE);
-  for (let round = 0; round < 2; round += 1) {
-    padLastSegment(elf);
-    assert.deepEqual(elf, elfOf(CODE, PADDED, NOTE));
-  }
+  const removePadding = padLastSegment(elf);
+  assert.deepEqual(elf, elfOf(CODE, extended, NOTE));
+  const built = elfOf(CODE, extended, added, NOTE);
+  removePadding(built);
+  assert.deepEqual(built, elfOf(CODE, DATA, added, NOTE));
+  checkSegments(built);
 });
 
 test('a segment needs pages of its own, and the same place in a page as in the file', () => {
