@@ -18,18 +18,17 @@ function isFailing(view: View, { id, specVersion }: Service, nowMs: number): boo
   const failures = tasks
     .filter((task) => task.specVersion === (specVersion?.index ?? -1))
     .filter(({ state }) => state === TaskState.FAILED || state === TaskState.REJECTED);
-  const last = failures.toSorted((a, b) => a.appliedAtMs - b.appliedAtMs).at(-1);
-  const hasCrashed = last?.state === TaskState.FAILED && !wasInterrupted(last);
-  // One crash of each replica is no crash loop.
-  const isLoop =
-    hasCrashed &&
-    failures.filter(
-      ({ slot, nodeId }) => slot === last.slot && (slot > 0 || nodeId === last.nodeId),
-    ).length > 1;
-  const livedMs = isLoop ? last.appliedAtMs - last.createdAtMs : 0;
+  const crashes = failures
+    .filter((task) => task.state === TaskState.FAILED && !wasInterrupted(task))
+    .toSorted((a, b) => b.appliedAtMs - a.appliedAtMs);
+  const bySlot = Map.groupBy(crashes, ({ slot, nodeId }) => slot || nodeId);
+  const isInLoop = ({ slot, nodeId, appliedAtMs }: TaskRow): boolean => {
+    const [last, earlier] = bySlot.get(slot || nodeId) ?? [];
+    if (last === undefined || earlier === undefined) return false;
+    return nowMs - appliedAtMs < recoveryMs(last.appliedAtMs - last.createdAtMs);
+  };
   const works = (task: TaskRow): boolean =>
-    isServing(task, view.nodes.get(task.nodeId)) &&
-    (failures.length < 2 || nowMs - task.appliedAtMs >= recoveryMs(livedMs));
+    isServing(task, view.nodes.get(task.nodeId)) && !isInLoop(task);
   const lacksNode = (task: TaskRow): boolean => {
     const condition = taskCondition(task, view.nodes.get(task.nodeId));
     const isRefused = task.state === TaskState.PENDING && task.err !== '';
