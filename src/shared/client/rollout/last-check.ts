@@ -78,6 +78,14 @@ function warningOf(service: Service, { causes, endpoints }: Condition): Diagnosi
   return warning;
 }
 
+/** A slow crash loop outlasts the wait. It is no failure, because it also stays listed for a while after its repair (RLS34). */
+function crashWarningOf(service: Service, { causes }: Condition): Diagnosis | undefined {
+  const crash = causes.find(({ code }) => FAILURES.has(code));
+  if (crash === undefined) return undefined;
+  const message = `it runs now, but "skein problems" still lists it as ${crash.code}: ${crash.reason}`;
+  return { code: 'task-failed', object: serviceObject(service), message, command: crash.command };
+}
+
 /** The managers know whether earlier crashes are recent, so the client's clock is never compared with theirs (RLS34). */
 function recoveryOf(
   judgement: Judgement,
@@ -93,6 +101,7 @@ function recoveryOf(
 export class LastCheck {
   /** By service ID. */
   readonly warnings = new Map<string, Diagnosis | undefined>();
+  readonly crashWarnings = new Map<string, Diagnosis | undefined>();
   readonly #cluster: Pick<Cluster, 'problems' | 'clock'>;
   readonly #signal: AbortSignal | undefined;
   readonly #failingSinceMs = new Map<string, number>();
@@ -116,6 +125,7 @@ export class LastCheck {
     for (const { service, judgement } of checked) {
       const condition = conditions?.get(service.id);
       this.warnings.set(service.id, condition && warningOf(service, condition));
+      this.crashWarnings.set(service.id, condition && crashWarningOf(service, condition));
       const diagnosis = condition && failureOf(service, condition);
       if (diagnosis === undefined) {
         const recovery = condition && recoveryOf(judgement, condition, nowMs);

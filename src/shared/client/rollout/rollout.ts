@@ -372,7 +372,8 @@ class Rollout {
 
   *#end([followed, judgement]: Judged): Generator<RolloutEvent, void> {
     const { service, isTarget, failures } = followed;
-    const doubt = joined(followed.warning ?? followed.routes.warning, failures.warning);
+    const crashes = failures.warning ?? this.#lastCheck.crashWarnings.get(service.id);
+    const doubt = joined(followed.warning ?? followed.routes.warning, crashes);
     const warning = joined(doubt, this.#lastCheck.warnings.get(service.id));
     this.#open.delete(service.id);
     if (!isTarget) return;
