@@ -14,6 +14,9 @@ const START_TIMEOUT_MS = 300_000;
 export const startTimeoutMsOf = (labels: Labels): number =>
   parseTimerMs(labels[START_TIMEOUT_LABEL] ?? '') ?? START_TIMEOUT_MS;
 
+/** Docker's values for the settings that a health check omits. */
+export const HEALTH_DEFAULTS = { intervalMs: 30_000, timeoutMs: 30_000, retries: 3 } as const;
+
 /** Whether the spec sets a check. An image may have one too, which only its node knows. */
 export function hasHealthCheck({ task: { runtime } }: ServiceSpec): boolean {
   const [test] = (runtime?.case === 'container' && runtime.value.healthcheck?.test) || [];

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { volumeRecords } from '../../../src/main/workloads/volumes/stored.ts';
 import { planRollback } from '../../../src/shared/client/deploy/rollback/rollback.ts';
+import { followRollout } from '../../../src/shared/client/rollout/rollout.ts';
 import { timestampOf } from '../../../src/shared/model/time.ts';
 import { withContainer } from '../../../src/shared/spec/edit.ts';
 import { NodeSpecAvailability } from '../../../src/shared/wire/gen/specs.ts';
@@ -13,6 +14,7 @@ import { api, imageOf, Shop, web } from './shop.ts';
 const NEXT = { web: web('2'), api: api('2') };
 const FRONT = { web: { ...web('1'), depends_on: ['api'] } };
 const RENAMED = { web: { ...web('2'), depends_on: ['backend'] }, backend: api('2') };
+const UNHEALTHY = 'dockerexec: unhealthy container';
 const db = { image: 'db:1', restart: 'always' };
 
 function crashApiAfter({ nodes, world }: Shop, ms: number): void {
@@ -24,9 +26,9 @@ function crashApiAfter({ nodes, world }: Shop, ms: number): void {
   };
 }
 
-function crash({ nodes }: Shop, image: string): void {
+function crash({ nodes }: Shop, image: string, err?: string): void {
   for (const engine of nodes.engines)
-    for (const each of engine.running) if (imageOf(each.task) === image) engine.crash(each);
+    for (const each of engine.running) if (imageOf(each.task) === image) engine.crash(each, err);
 }
 
 function breakApi(shop: Shop): void {
@@ -69,6 +71,61 @@ test('[RLS34] a recovered service passes, at once if it is no longer listed', as
   assert.equal(await shop.deploy(same, { timeoutMs: 50_000 }), 'ok');
   shop.listed.clear();
   assert.equal(await shop.deploy(same, { timeoutMs: 5000 }), 'ok');
+});
+
+test('[RLS34] a wait that a slow crash loop outlasts warns while the loop is listed', async () => {
+  const shop = await crashLoop(90_000, 1000);
+  const { id } = shop.nodes.service('shop_api') ?? assert.fail();
+  async function warning(): Promise<string | undefined> {
+    const events = followRollout(shop.connect(), [{ id, name: 'shop_api' }]);
+    const last = (await shop.nodes.during(Array.fromAsync(events))).at(-1);
+    assert.ok(last?.type === 'converged');
+    return last.warning?.message;
+  }
+  assert.match((await warning()) ?? '', /still lists it as crashing/);
+  shop.listed.clear();
+  assert.equal(await warning(), undefined);
+});
+
+test('[RLS17] one crash of each replica does not excuse a bad release', async () => {
+  const shop = await Shop.open({ api: { ...api('1'), scale: 2 } });
+  crash(shop, 'api:1');
+  await shop.world.pass(8000);
+  assert.deepEqual(shop.running, ['api:1', 'api:1', 'web:1']);
+  await shop.deploy({ ...NEXT, api: { ...api('crash'), scale: 2 } });
+  assert.deepEqual([shop.history[1], shop.image('web')], ['failed (rolled back)', 'web:1']);
+});
+
+const checked = (times: object) => ({ healthcheck: { test: 'check', ...times } });
+
+test('[RLS35] the first unhealthy task undoes the release, however slow its check', async () => {
+  for (const [check, verdictMs, undoMs] of [
+    [checked({}), 90_000, 4000],
+    [checked({ interval: '2m' }), 360_000, 4000],
+    [checked({ interval: '10s' }), 40_000, 14_000],
+    [{}, 190_000, 34_000],
+  ] as const) {
+    const shop = await Shop.open();
+    assert.equal(await shop.deploy({ ...NEXT, api: { ...api('2'), ...check } }), 'ok');
+    await shop.world.pass(verdictMs);
+    crash(shop, 'api:2', UNHEALTHY);
+    await shop.world.pass(undoMs);
+    assert.deepEqual([shop.image('api'), (await shop.problems()).length], ['api:1', 1]);
+    await shop.settle();
+    assert.deepEqual([shop.running, shop.history[1]], [['api:1', 'web:1'], 'failed (rolled back)']);
+  }
+});
+
+test('[RLS93] [RLS35] failures that begin after two minutes undo nothing', async () => {
+  for (const fail of [breakApi, (shop: Shop) => crash(shop, 'api:2', UNHEALTHY)]) {
+    const shop = await Shop.open();
+    const check = checked({ interval: '2s', timeout: '1s' });
+    await shop.deploy({ ...NEXT, api: { ...api('2'), ...check } });
+    await shop.settle();
+    fail(shop);
+    await shop.settle();
+    assert.deepEqual(shop.history, ['succeeded', 'succeeded']);
+  }
 });
 
 test('[RLS93] late crashes undo the release, also through an election', async () => {
@@ -182,6 +239,20 @@ test("[RLS93] crashes after the loss of the database's node do not count", async
   breakApi(shop);
   await shop.settle();
   assert.deepEqual([shop.history[1], shop.image('api')], ['succeeded', 'api:2']);
+});
+
+test("[RLS35] a quick check that notices the loss of the database's node first undoes nothing", async () => {
+  for (const check of [checked({ interval: '1s' }), {}]) {
+    const shop = await Shop.open(placed('1'), 1n, 2);
+    const next = placed('2');
+    assert.equal(await shop.deploy({ ...next, api: { ...next.api, ...check } }), 'ok');
+    await shop.world.pass(30_000);
+    (shop.nodes.engines[1] ?? assert.fail()).isCutOff = true;
+    await shop.world.pass(3000);
+    crash(shop, 'api:2', UNHEALTHY);
+    await shop.settle();
+    assert.deepEqual([shop.history[1], shop.image('api')], ['succeeded', 'api:2']);
+  }
 });
 
 test('[RLS93] a later release ends the watch', async () => {

@@ -104,9 +104,9 @@ export class SimulatedEngine {
     this.#set(container, TaskState.COMPLETE);
   }
 
-  crash(container: Container): void {
+  crash(container: Container, err = 'task: non-zero exit (137)'): void {
     container.isRunning = false;
-    this.#set(container, TaskState.FAILED, 'task: non-zero exit (137)');
+    this.#set(container, TaskState.FAILED, err);
   }
 
   /** Deletes a volume and the containers that have not started, as `docker system prune` does. */

@@ -1,13 +1,20 @@
-/** Fails a successful release whose changed services begin to crash soon after its deploy (RLS93). */
+/** Fails a successful release whose changed services begin to crash or turn unhealthy soon after its deploy (RLS93, RLS35). */
 import { isSuccessful } from '../../../shared/client/deploy/releases.ts';
 import { isJob } from '../../../shared/model/checks/service-checks.ts';
 import { hasComposeDefaults } from '../../../shared/model/compose-defaults.ts';
 import { dependsOn } from '../../../shared/model/depends-on.ts';
+import { hasHealthCheck, HEALTH_DEFAULTS } from '../../../shared/model/readiness.ts';
 import { jobTest } from '../../../shared/model/services/releases.ts';
 import { isRun } from '../../../shared/model/services/runs.ts';
-import { EXITED_WAITING_LABEL, wasInterrupted } from '../../../shared/model/tasks/task-cause.ts';
+import { stopGraceOf } from '../../../shared/model/services/service-defaults.ts';
+import {
+  EXITED_WAITING_LABEL,
+  taskCause,
+  wasInterrupted,
+} from '../../../shared/model/tasks/task-cause.ts';
 import { isServing } from '../../../shared/model/tasks/task-condition.ts';
-import { millisOf } from '../../../shared/model/time.ts';
+import { durationMs, millisOf } from '../../../shared/model/time.ts';
+import { containerOf } from '../../../shared/spec/edit.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import type { StoredCheck } from '../../../shared/wire/gen/releases.ts';
@@ -26,6 +33,8 @@ const SETTLED_MS = 120_000;
 const LOOP_MS = 30_000;
 /** How long after a first crash the next ones are waited for. */
 const REPEAT_MS = 180_000;
+/** The longest wait for a slow health check. The leader undoes no release that is an hour overdue. */
+const VERDICT_MAX_MS = 1_800_000;
 
 const nameOf = ({ spec }: Service): string => spec.annotations.name;
 
@@ -85,6 +94,29 @@ function mayNeed(service: Service, other: Service, { stack, check }: StoredCheck
   );
 }
 
+/** How long after a fault begins its task is reported as unhealthy. The leader does not know an image's own check. */
+function verdictDelay({ spec }: Service): { minMs: number; maxMs: number } {
+  const check = containerOf(spec).healthcheck;
+  const intervalMs = durationMs(check?.interval) || HEALTH_DEFAULTS.intervalMs;
+  const timeoutMs = durationMs(check?.timeout) || HEALTH_DEFAULTS.timeoutMs;
+  const retries = (check?.retries ?? 0) || HEALTH_DEFAULTS.retries;
+  const stopMs = durationMs(stopGraceOf(spec.task));
+  return {
+    minMs: hasHealthCheck(spec) ? (retries - 1) * intervalMs : 0,
+    maxMs: Math.min(retries * (intervalMs + timeoutMs) + stopMs, VERDICT_MAX_MS),
+  };
+}
+
+/** The latest time at which the first of these tasks to turn unhealthy began to fail; Infinity if none did so in time. */
+function unhealthySinceMs(service: Service, rows: readonly TaskRow[], endMs: number): number {
+  const { minMs, maxMs } = verdictDelay(service);
+  return rows
+    .filter(
+      (row) => taskCause(row) === 'unhealthy' && row.appliedAtMs <= endMs + SETTLED_MS + maxMs,
+    )
+    .reduce((ms, row) => Math.min(ms, row.appliedAtMs - minMs), Infinity);
+}
+
 /** For each slot, when its tasks have crashed although all that they may need was up. */
 function ownCrashes(view: View, open: StoredCheck, endMs: number) {
   const crashed = watchedServices(view, open).filter((each) =>
@@ -106,6 +138,7 @@ function ownCrashes(view: View, open: StoredCheck, endMs: number) {
     return Array.from(slots.values(), (ofSlot) => ({
       name: nameOf(service),
       times: ofSlot.map(({ appliedAtMs }) => appliedAtMs),
+      unhealthyMs: unhealthySinceMs(service, ofSlot, endMs),
     }));
   });
 }
@@ -143,21 +176,31 @@ export class CrashWatch {
     const isSuperseded =
       slots.length > 0 &&
       (changedByOthers(view, open).length > 0 || this.#isRestoredSince(view, stack, endMs));
-    if (isSuperseded || nowMs > (firstMs <= settledMs ? firstMs + REPEAT_MS : settledMs)) {
+    const awaitsLoop = firstMs <= settledMs && nowMs <= firstMs + REPEAT_MS;
+    const awaitsHealth =
+      slots.some(({ unhealthyMs }) => unhealthyMs < Infinity) ||
+      watchedServices(view, open).some((each) => nowMs <= settledMs + verdictDelay(each).maxMs);
+    if (isSuperseded || !(awaitsLoop || awaitsHealth)) {
       this.#firstCrashMs.delete(stack);
       return (tx) => CHECK.remove(tx, stackKey(stack));
     }
-    const loop = slots.find(
-      ({ times }) => times.length > 1 && times.some((ms) => ms >= firstMs + LOOP_MS),
+    const failed = slots.find(
+      ({ times, unhealthyMs }) =>
+        nowMs >= unhealthyMs + LOOP_MS ||
+        (awaitsLoop && times.length > 1 && times.some((ms) => ms >= firstMs + LOOP_MS)),
     );
-    if (loop === undefined || nowMs < this.#ledSinceMs + LOOP_MS || liveLock(view, stack, nowMs))
+    if (failed === undefined || nowMs < this.#ledSinceMs + LOOP_MS || liveLock(view, stack, nowMs))
       return undefined;
     if (open.check.failures.length === 0) {
-      const check = { ...open.check, failures: [{ service: loop.name, cause: 'tasks' }] };
+      const check = { ...open.check, failures: [{ service: failed.name, cause: 'tasks' }] };
       return (tx) => CHECK.put(tx, newId, { ...open, check }, stackKey(stack));
     }
-    const error = `the tasks of service ${loop.name} kept failing after the deploy`;
+    const error =
+      failed.unhealthyMs < Infinity
+        ? `a task of service ${failed.name} turned unhealthy after the deploy`
+        : `the tasks of service ${failed.name} kept failing after the deploy`;
     const release = { ...stored.release, outcome: 'failed', error };
-    return (tx) => RELEASE.put(tx, newId, { ...stored, release }, releaseKey(release));
+    return (tx) =>
+      RELEASE.put(tx, newId, { ...stored, release, unattended: true }, releaseKey(release));
   }
 }

@@ -4,6 +4,7 @@
  */
 import { after } from '../../../shared/kit/after.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
+import { HEALTH_DEFAULTS } from '../../../shared/model/readiness.ts';
 
 export type HealthTimes = {
   readonly intervalMs: number;
@@ -17,11 +18,11 @@ export type HealthTimes = {
 
 /** Replaces each 0 with Docker's default. */
 export const withDefaults = (times: HealthTimes): HealthTimes => ({
-  intervalMs: times.intervalMs || 30_000,
-  timeoutMs: times.timeoutMs || 30_000,
+  intervalMs: times.intervalMs || HEALTH_DEFAULTS.intervalMs,
+  timeoutMs: times.timeoutMs || HEALTH_DEFAULTS.timeoutMs,
   startPeriodMs: times.startPeriodMs,
   startIntervalMs: times.startIntervalMs || 5000,
-  retries: times.retries || 3,
+  retries: times.retries || HEALTH_DEFAULTS.retries,
 });
 
 /** The command of a check, or undefined if it is disabled. */
