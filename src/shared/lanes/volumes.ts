@@ -10,7 +10,6 @@ export type NodeVolume = {
   /** False for another driver, or driver options other than the pool's. */
   readonly isLocal: boolean;
   readonly isPooled?: true;
-  readonly isPrunable?: true;
   /** Unless it is local: the key of the data behind it. */
   readonly key?: string;
   /** The stack that created it; empty if none did. */

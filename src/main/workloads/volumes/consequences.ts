@@ -92,13 +92,12 @@ function factsOf(
       const copy = reachableCopiesOf(view, spec, file).at(-1);
       return copy && copyText(view, copy);
     },
-    whyPrunable: (name) => {
+    isPrunable: (name) => {
       const homeId = volumeRecords.find(view, name)[0]?.value.home?.nodeId ?? '';
       const holder = inventory.holders(name).find(({ nodeId }) => nodeId === homeId);
-      if (holder?.isPrunable) return 'label';
       const version = view.nodes.get(homeId)?.description?.engine?.engineVersion ?? '';
       const isOld = Number.parseInt(version, 10) < SELECTIVE_PRUNE_VERSION;
-      return isOld && !holder?.isPooled ? 'old-engine' : undefined;
+      return isOld && !holder?.isPooled;
     },
     movesVolumes: true,
     groupsData: true,

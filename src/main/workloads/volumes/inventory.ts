@@ -14,7 +14,6 @@ export type VolumeHolder = {
   /** The key of the data behind a volume that is not local. Older nodes do not report it. */
   readonly key?: string;
   readonly isPooled?: true;
-  readonly isPrunable?: true;
 };
 
 export type VolumeInventory = {

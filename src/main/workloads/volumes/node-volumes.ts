@@ -102,12 +102,11 @@ export class NodeVolumes implements VolumeInventory {
   }
 
   readonly holders = (name: string): readonly VolumeHolder[] =>
-    Array.from(this.named(name), ([nodeId, { isLocal, key, isPooled, isPrunable }]) => ({
+    Array.from(this.named(name), ([nodeId, { isLocal, key, isPooled }]) => ({
       nodeId,
       isLocal,
       ...(!isLocal && key !== '' && { key }),
       ...(isPooled && { isPooled }),
-      ...(isPrunable && { isPrunable }),
     }));
 
   /** The volumes of this name, by node ID. */

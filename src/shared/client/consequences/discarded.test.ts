@@ -51,7 +51,7 @@ test('[ANON14] a stop or removal warns about exactly the volumes that a plain pr
     const facts = {
       ...specFacts([service]),
       binds: () => [ServiceData.create({ service: 'a', anonymousVolumes })],
-      whyPrunable: (name: string) => (name === 'old' ? ('label' as const) : undefined),
+      isPrunable: (name: string) => name === 'old',
     };
     const change = PlannedChange.create({ actions: [{ service: 'a', verb }] });
     return consequences(facts, change)

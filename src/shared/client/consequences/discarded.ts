@@ -109,31 +109,17 @@ function reuseText(
   return `${where}To keep using it, copy it out with "skein cp" before this change, and back in afterwards`;
 }
 
-const PRUNE_TEXTS = {
-  label: {
-    which: 'that Docker has named, as under Skein 0.3',
-    remedy:
-      'protect the volume by moving it once with "skein volume move" to a node with Docker 23 or later',
-  },
-  'old-engine': {
-    which: 'on a node with a Docker version before 23',
-    remedy: 'upgrade Docker there. Until then, a prune deletes unused named volumes too',
-  },
-};
-
-/** For a change that leaves kept volumes without a container. A volume's labels cannot be changed (ANON14). */
+/** For a change that leaves kept volumes without a container (ANON14). */
 function prunableVolumes(facts: Facts, service: Service): Finding[] {
   const { name } = service.spec.annotations;
   return writtenUses(facts, service).flatMap((use) => {
-    const byCause = Map.groupBy(namesOf(facts, service, use), (each) => facts.whyPrunable?.(each));
-    return [...byCause].flatMap(([cause, names]) => {
-      if (cause === undefined) return [];
-      const { which, remedy } = PRUNE_TEXTS[cause];
-      const text =
-        `service ${name} keeps ${use.target} in an anonymous volume ${which} (${names.join(', ')}). ` +
-        `While no container mounts it, a plain "docker volume prune" deletes that data. Pause any job that prunes on its node, or ${remedy}`;
-      return { ...warning('discarded', name, names.join(), text), dangerous: false };
-    });
+    const names = namesOf(facts, service, use).filter((each) => facts.isPrunable?.(each));
+    if (names.length === 0) return [];
+    const text =
+      `service ${name} keeps ${use.target} in an anonymous volume on a node with a Docker version before 23 (${names.join(', ')}). ` +
+      'While no container mounts it, a plain "docker volume prune" deletes that data. Pause any job that prunes on its node, ' +
+      'or upgrade Docker there. Until then, a prune deletes unused named volumes too';
+    return { ...warning('discarded', name, names.join(), text), dangerous: false };
   });
 }
 

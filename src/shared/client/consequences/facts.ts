@@ -34,8 +34,8 @@ export type Facts = {
   readonly reported: (service: Service) => ReportedData | undefined;
   /** The nodes on which the service has a task that has not ended. */
   readonly nodeIdsOf: (service: Service) => readonly string[];
-  /** Why a plain `docker volume prune` deletes the volume once it has no container, if it does. Only the leader knows. */
-  readonly whyPrunable?: (name: string) => 'label' | 'old-engine' | undefined;
+  /** Whether a plain `docker volume prune` deletes the volume once it has no task. Only the leader knows. */
+  readonly isPrunable?: (name: string) => boolean;
   /** Where a service with this spec can find a changed copy of the file. Only the leader knows. */
   readonly changedCopyOf?: (spec: ServiceSpec, file: KeptVersion) => string | undefined;
   readonly movesVolumes: boolean;

@@ -4265,7 +4265,6 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['stack', 'stack', 6, 'string', 'optional'],
     ['key', 'key', 7, 'string', 'optional'],
     ['is_pooled', 'isPooled', 50, 'bool', 'optional'],
-    ['is_prunable', 'isPrunable', 51, 'bool', 'optional'],
   ],
   'skein.v1.ForeignMount': [
     ['kind', 'kind', 1, 'string', 'optional'],

@@ -2516,10 +2516,9 @@ export type ReportedVolume = {
   readonly stack: string;
   readonly key: string;
   readonly isPooled: boolean;
-  readonly isPrunable: boolean;
 };
 
-const KNOWN_ReportedVolume: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 50, 51]);
+const KNOWN_ReportedVolume: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 50]);
 export const ReportedVolume: Codec<ReportedVolume> = {
   name: 'skein.v1.ReportedVolume',
   create(init: Init<ReportedVolume> = {}): ReportedVolume {
@@ -2532,17 +2531,12 @@ export const ReportedVolume: Codec<ReportedVolume> = {
       stack: init.stack ?? '',
       key: init.key ?? '',
       isPooled: init.isPooled ?? false,
-      isPrunable: init.isPrunable ?? false,
     };
   },
   encode: (message) => encodeWith(ReportedVolume.write, message),
   decode: (bytes) => decodeWith('skein.v1.ReportedVolume', ReportedVolume.read, bytes),
   write(w: Writer, m: ReportedVolume): void {
     let mark = 0;
-    if (m.isPrunable !== false) {
-      w.bool(m.isPrunable);
-      w.varint(408);
-    }
     if (m.isPooled !== false) {
       w.bool(m.isPooled);
       w.varint(400);
@@ -2588,7 +2582,6 @@ export const ReportedVolume: Codec<ReportedVolume> = {
     let _stack: string = '';
     let _key: string = '';
     let _isPooled: boolean = false;
-    let _isPrunable: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -2617,9 +2610,6 @@ export const ReportedVolume: Codec<ReportedVolume> = {
         case 400:
           _isPooled = r.bool();
           break;
-        case 408:
-          _isPrunable = r.bool();
-          break;
         default:
           r.skip(tag, KNOWN_ReportedVolume);
       }
@@ -2633,7 +2623,6 @@ export const ReportedVolume: Codec<ReportedVolume> = {
       stack: _stack,
       key: _key,
       isPooled: _isPooled,
-      isPrunable: _isPrunable,
     };
   },
 };

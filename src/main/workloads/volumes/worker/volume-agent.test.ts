@@ -170,7 +170,7 @@ test('[VAPI7] [VAPI9] an older leader is not asked again; without a leader, mark
 });
 
 for (const [version, labels, expected] of [
-  ['28.5.2', { 'com.docker.volume.anonymous': '' }, /docker volume prune.*skein volume move/],
+  ['28.5.2', { 'com.docker.volume.anonymous': '' }, /^$/],
   ['23.0.0', {}, /^$/],
   ['20.10.24+dfsg1', {}, /^(?!.*volume move).*docker volume prune.*upgrade Docker/],
 ] as const) {

@@ -87,7 +87,6 @@ export class VolumeAgent {
     const volumes = all.slice(0, REPORTED_VOLUMES_MAX).map(({ bytes, ...volume }) => ({
       key: '',
       isPooled: false,
-      isPrunable: false,
       ...volume,
       size: bytes < 0 ? undefined : { bytes },
     }));

@@ -75,6 +75,7 @@ import {
   DATA_FROM_LABEL,
 } from '../../../../shared/model/data/node-data.ts';
 import { removeOrphanedVolumes } from './volumes/generated-names.ts';
+import { releaseContainer, removePruneGuard } from './volumes/prune-guard.ts';
 import { WriteWatch } from './volumes/write-watch.ts';
 
 const UNHEALTHY = `${CAUSE_WORDS.unhealthyContainer} container`;
@@ -396,7 +397,11 @@ export class DockerController implements Controller {
       await this.#confirmingEnd(this.#stop());
       await this.#leaveVolumes(!found.State.Running && found.State.ExitCode === 0);
       await this.#sqlite.finish();
-      await removeContainer(this.#parts.docker, { ...found, Labels: found.Config.Labels });
+      await releaseContainer(this.#parts.docker, {
+        ...found,
+        Labels: found.Config.Labels,
+        State: found.State.Status,
+      });
     }
     files.wipe(this.#task.id);
     keptFiles?.release(this.#task.id);
@@ -560,6 +565,10 @@ export class DockerController implements Controller {
           pid: State.Pid,
           hasTty: Config.Tty,
           ...jsonLogOf(found),
+        });
+        await removePruneGuard(this.#parts.docker, found.Mounts).catch((error: unknown) => {
+          const fields = { container: this.container.name, error: whyOf(error) };
+          this.#parts.log.warn(fields, "cannot remove an earlier task's stopped container");
         });
       }
       if (!this.#hasReportedMounts) void this.#reportMounts(found);

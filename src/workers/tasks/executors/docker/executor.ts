@@ -27,7 +27,7 @@ import type { ExecutorLog } from '../../../../shared/host/tasks/output.ts';
 import type { AskForSocket, EndingAmong, Controller, Executor, ExecutorNode } from '../executor.ts';
 import { machineId } from '../machine.ts';
 import { TaskFiles } from '../task-files.ts';
-import { removeContainer } from './volumes/anonymous-volumes.ts';
+import { isPruneGuard, releaseContainer } from './volumes/prune-guard.ts';
 import { orphanedVolumes, removeOrphanedVolumes } from './volumes/generated-names.ts';
 import { ignoring, call } from '../../../../shared/host/docker/calls.ts';
 import { engineClient } from '../../../../shared/host/docker/client.ts';
@@ -247,7 +247,7 @@ class DockerExecutor implements Executor {
       const sqlite = new SqliteRecovery(this.#parts, taskId);
       const kill = () => this.#parts.docker.getContainer(container.Id).kill();
       await sqlite.finish(() => ignoring([404, 409], call(kill))).catch(sqlite.warn);
-      await removeContainer(this.#parts.docker, container);
+      await releaseContainer(this.#parts.docker, container);
     }
     this.#parts.files.wipe(taskId);
     this.#parts.keptFiles?.release(taskId);
@@ -262,10 +262,12 @@ class DockerExecutor implements Executor {
   }
 
   /** This node's containers, of one task or of all. */
-  #containers(taskId?: string): Promise<Docker.ContainerInfo[]> {
+  async #containers(taskId?: string): Promise<Docker.ContainerInfo[]> {
     const label = [`${NODE_ID_LABEL}=${this.#node.nodeId}`, TASK_ID_LABEL];
     if (taskId !== undefined) label.push(`${TASK_ID_LABEL}=${taskId}`);
-    return call(() => this.#parts.docker.listContainers({ all: true, filters: { label } }));
+    const options = { all: true, filters: { label } };
+    const listed = await call(() => this.#parts.docker.listContainers(options));
+    return listed.filter((container) => !isPruneGuard(container));
   }
 }
 

@@ -34,10 +34,7 @@ import { eventOf } from '../events.ts';
 import { listForeignContainers, useOfVolume } from './foreign-containers.ts';
 import { previewArchive } from '../sent/preview.ts';
 import { ANONYMOUS } from '../../../../../shared/model/data/node-data.ts';
-import {
-  isMarkedWritten,
-  PRUNABLE_LABEL,
-} from '../../../../../shared/host/docker/written-volumes.ts';
+import { isMarkedWritten } from '../../../../../shared/host/docker/written-volumes.ts';
 
 const CALL_TIMEOUT_MS = 30_000;
 const MEASURE_EVERY_MS = 60_000;
@@ -50,7 +47,6 @@ type Volume = {
   readonly name: string;
   readonly isLocal: boolean;
   readonly isPooled: boolean;
-  readonly isPrunable: boolean;
   readonly key: string | undefined;
   readonly stack: string;
   /** Its `_data` directory, in the engine's view of the file system. */
@@ -119,7 +115,7 @@ export class VolumeKeeper {
     if (!this.#isWatching) void this.#watch();
     const listed: NodeVolume[] = [];
     const volumes = (await this.#volumes()).slice(0, REPORTED_VOLUMES_MAX + 1);
-    for (const { name, isLocal, isPooled, isPrunable, key, stack, path, marker } of volumes) {
+    for (const { name, isLocal, isPooled, key, stack, path, marker } of volumes) {
       const isMeasured =
         withSizes && (marker !== undefined || ANONYMOUS.test(name) || (isLocal && stack !== ''));
       // A move or a failover creates an empty volume, and fills it a moment later.
@@ -130,7 +126,6 @@ export class VolumeKeeper {
         name,
         isLocal,
         ...(isPooled && { isPooled }),
-        ...(isPrunable && { isPrunable }),
         ...(key !== undefined && { key }),
         stack,
         recordId: marker?.record ?? '',
@@ -195,7 +190,6 @@ export class VolumeKeeper {
         name,
         isLocal,
         isPooled: data?.poolRoot !== undefined,
-        isPrunable: PRUNABLE_LABEL in (Labels ?? {}),
         key: isLocal ? undefined : useOfVolume(name, found)?.key,
         stack,
         path,

@@ -20,6 +20,8 @@ import { until } from '../../../../../../test/support/until.ts';
 import { DependencyStore } from '../../../core/dependencies.ts';
 import { Cancellation } from '../../../../../shared/host/tasks/cancellation.ts';
 import type { Controller, Executor } from '../../executor.ts';
+import { removeEndedTasks } from '../../../../../shared/host/docker/ended-tasks.ts';
+import { PRUNABLE_LABEL } from '../../../../../shared/host/docker/written-volumes.ts';
 import { dockerExecutor } from '../executor.ts';
 import { defaultEngineVersion } from '../testing/engine-versions.ts';
 import { IMAGE, OwnEngine, whyNoEngine } from '../testing/own-engine.ts';
@@ -190,6 +192,42 @@ describe('named volumes', { skip: (await whyNoEngine()) ?? false }, () => {
       assert.ok(!(await executor.leftovers()).includes(id));
       await removeVolumeAt(etc);
     }
+  });
+
+  test('[ANON16] one stopped container protects a written volume that the engine has named, while no task runs on it', async () => {
+    const { docker } = engine;
+    const source = 'a'.repeat(64);
+    await docker.createVolume({ Name: source, Labels: { [PRUNABLE_LABEL]: '' } });
+    const mount = tracked(source, 1, false);
+    const statesAfterPrune = async (): Promise<string[]> => {
+      await docker.pruneVolumes({ filters: { label: [PRUNABLE_LABEL] } });
+      await docker.getVolume(source).inspect();
+      const listed = await docker.listContainers({ all: true, filters: { volume: [source] } });
+      return listed.map(({ State }) => State);
+    };
+    const both = [
+      await start(controllerOf('held1', mount)),
+      await start(controllerOf('held2', mount)),
+    ];
+    await Promise.all(both.map((controller) => controller.remove()));
+    assert.deepEqual(await statesAfterPrune(), ['exited']);
+    assert.deepEqual(await executor.leftovers(), []);
+
+    const unstarted = controllerOf('held3', mount);
+    await unstarted.prepare(new Cancellation());
+    await unstarted.remove();
+    for (const id of ['held1', 'held2']) await executor.discard(id);
+    assert.deepEqual(await statesAfterPrune(), ['exited']);
+
+    const forgotten = await start(controllerOf('held4', mount));
+    await runOnce('held5', mount);
+    assert.deepEqual(await statesAfterPrune(), ['running']);
+    forgotten.close();
+    await executor.discard('held4');
+    assert.deepEqual(await statesAfterPrune(), ['exited']);
+
+    await removeEndedTasks(docker, source, AbortSignal.timeout(30_000));
+    await docker.getVolume(source).remove();
   });
 
   test('[BIND2] [DOC4] a bind source is reported as what it is, and a missing one names the node', async () => {
