@@ -1,5 +1,6 @@
 /** What `node retire` does on the host. Each script can be repeated. */
 import { shellQuote } from '../../../shared/kit/shell-quote.ts';
+import { PRUNE_GUARD_PREFIX } from '../../../shared/model/data/node-data.ts';
 import { poolPathOf } from '../../../shared/model/data/pool.ts';
 import { SSH_ADDRESS_FILE } from '../../../shared/model/tokens.ts';
 import type { SshAddress } from '../../cluster/ssh/address.ts';
@@ -104,6 +105,7 @@ done
 # A traffic process outside a scope ends when its socket is gone.
 rm -rf ${TRAFFIC_DIR}
 ${REMOVE_HOLDERS}
+for guard in $(engine ps -aq -f name=${PRUNE_GUARD_PREFIX} -f status=exited); do engine rm $guard; done
 ${deletedVolumes === undefined ? '' : deletion}
 if dpkg-query -s skein >/dev/null 2>&1; then dpkg --purge skein >&2; fi
 for unit in ${UNITS}; do

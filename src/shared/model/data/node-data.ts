@@ -82,3 +82,6 @@ export type MountFacts = Omit<TaskMounts, 'taskId' | LaterFact> &
   Partial<Pick<TaskMounts, LaterFact>>;
 
 type LaterFact = 'changedFiles' | 'isWatched' | 'writtenVolumes';
+
+/** Begins the name of a stopped container that protects volumes from a prune (ANON16). */
+export const PRUNE_GUARD_PREFIX = 'skein-keeps-volume-';

@@ -11,6 +11,7 @@ import {
   PRUNABLE_LABEL,
   writtenAmong,
 } from '../../../../../shared/host/docker/written-volumes.ts';
+import { PRUNE_GUARD_PREFIX } from '../../../../../shared/model/data/node-data.ts';
 import { TASK_ID_LABEL } from '../../../../../shared/model/names.ts';
 import { removeContainer } from './anonymous-volumes.ts';
 
@@ -18,11 +19,15 @@ type Container = LabeledContainer & { readonly Id: string; readonly State: strin
 
 /** Names are unique, so only one of several containers that are released at once becomes the guard. */
 const guardName = (volumes: readonly string[]): string =>
-  ['skein-keeps-volume', ...volumes.map((name) => name.slice(0, 12)).toSorted()].join('-');
+  PRUNE_GUARD_PREFIX +
+  volumes
+    .map((name) => name.slice(0, 12))
+    .toSorted()
+    .join('-');
 
 /** A container that is being removed may have no names. */
 export const isPruneGuard = ({ Names }: Docker.ContainerInfo): boolean =>
-  (Names ?? []).some((name) => /^\/skein-keeps-volume(-[\da-f]{12})+$/.test(name));
+  (Names ?? []).some((name) => name.startsWith(`/${PRUNE_GUARD_PREFIX}`));
 
 async function prunableAmong(docker: Docker, mounts: readonly ContainerMount[]): Promise<string[]> {
   const prunable: string[] = [];
