@@ -1,7 +1,7 @@
 /** Keeps a task on the node that has what was written to its sent files (BIND12). */
 import { constraintTest } from '../../../../shared/model/placement/constraints.ts';
 import { type KeptVersion, keptVersionsOf } from '../../../../shared/model/data/mount-labels.ts';
-import { isAvailable } from '../../../../shared/model/nodes/node-status.ts';
+import { isAvailable, mayStillRunTasks } from '../../../../shared/model/nodes/node-status.ts';
 import { CAUSE_WORDS } from '../../../../shared/model/tasks/task-cause.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
 import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
@@ -37,6 +37,9 @@ function lastNodeOf(view: View, row: TaskRow): string | undefined {
 const leadOf = ({ name }: KeptVersion, home: Node): string =>
   `${CAUSE_WORDS.file}${name}, which is on ${nodesText([home])}`;
 
+const STILL_SERVING =
+  'The old task may still be serving and writing to the file, so repair or restart that node. A copy is complete only after that task has stopped. ';
+
 /** Narrows a pin to the node on which the service's state files have been changed. */
 export function withFileTies(view: View, task: Claimant, pin: Pin): Pin {
   const hasFiles = keptVersionsOf(task.spec).length > 0;
@@ -51,7 +54,7 @@ export function withFileTies(view: View, task: Claimant, pin: Pin): Pin {
     const home = view.nodes.get(tie?.copy.nodeId ?? '');
     if (problem !== '' || tie === undefined || home === undefined) break;
     const lead = leadOf(tie.file, home);
-    const ways = waysToUntie(view, tie);
+    const ways = (mayStillRunTasks(home) ? STILL_SERVING : '') + waysToUntie(view, tie);
     if (!isAvailable(home) && !outlastsDrain) return nowhere(`${lead}. ${ways}`);
     const apart = `${lead}, while its other data or its group is elsewhere. ${ways}`;
     result = narrow(result, [home.id], lead, apart);
