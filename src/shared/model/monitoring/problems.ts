@@ -55,6 +55,7 @@ export const PROBLEM_CODES = [
   'volume-unreadable',
   'data-left-behind',
   'data-lost',
+  'sqlite-wal',
   'files-replaced',
   'foreign-writer',
   'data-split',

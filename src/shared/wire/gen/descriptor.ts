@@ -2615,6 +2615,8 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
   'skein.v1.ChangedFile': [
     ['target', 'target', 1, 'string', 'optional'],
     ['path', 'path', 2, 'string', 'optional'],
+    ['uses_wal', 'usesWal', 3, 'bool', 'optional'],
+    ['log_lost_at', 'logLostAt', 4, 'google.protobuf.Timestamp', 'optional'],
   ],
   'skein.v1.ReportMountsRequest': [['tasks', 'tasks', 1, 'skein.v1.TaskMounts', 'repeated']],
   'skein.v1.ReportMountsResponse': [],

@@ -758,20 +758,35 @@ export const WrittenVolume: Codec<WrittenVolume> = {
 export type ChangedFile = {
   readonly target: string;
   readonly path: string;
+  readonly usesWal: boolean;
+  readonly logLostAt: Timestamp | undefined;
 };
 
-const KNOWN_ChangedFile: ReadonlySet<number> = new Set([1, 2]);
+const KNOWN_ChangedFile: ReadonlySet<number> = new Set([1, 2, 3, 4]);
 export const ChangedFile: Codec<ChangedFile> = {
   name: 'skein.v1.ChangedFile',
   create(init: Init<ChangedFile> = {}): ChangedFile {
     return {
       target: init.target ?? '',
       path: init.path ?? '',
+      usesWal: init.usesWal ?? false,
+      logLostAt: init.logLostAt === undefined ? undefined : Timestamp.create(init.logLostAt),
     };
   },
   encode: (message) => encodeWith(ChangedFile.write, message),
   decode: (bytes) => decodeWith('skein.v1.ChangedFile', ChangedFile.read, bytes),
   write(w: Writer, m: ChangedFile): void {
+    let mark = 0;
+    if (m.logLostAt !== undefined) {
+      mark = w.length;
+      Timestamp.write(w, m.logLostAt);
+      w.close(mark);
+      w.varint(34);
+    }
+    if (m.usesWal !== false) {
+      w.bool(m.usesWal);
+      w.varint(24);
+    }
     if (m.path !== '') {
       w.string(m.path);
       w.varint(18);
@@ -782,8 +797,11 @@ export const ChangedFile: Codec<ChangedFile> = {
     }
   },
   read(r: Reader, end: number): ChangedFile {
+    let inner = 0;
     let _target: string = '';
     let _path: string = '';
+    let _usesWal: boolean = false;
+    let _logLostAt: Timestamp | undefined;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -793,6 +811,13 @@ export const ChangedFile: Codec<ChangedFile> = {
         case 18:
           _path = r.string();
           break;
+        case 24:
+          _usesWal = r.bool();
+          break;
+        case 34:
+          _logLostAt = Timestamp.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_ChangedFile);
       }
@@ -800,6 +825,8 @@ export const ChangedFile: Codec<ChangedFile> = {
     return {
       target: _target,
       path: _path,
+      usesWal: _usesWal,
+      logLostAt: _logLostAt,
     };
   },
 };

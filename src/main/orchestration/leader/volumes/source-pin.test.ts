@@ -8,9 +8,11 @@ import { mountsOf } from '../../../../shared/model/tasks/docker-socket.ts';
 import type { PathState } from '../../../../shared/model/data/host-paths.ts';
 import { mountLabelKey, MOUNTS_PLUGIN } from '../../../../shared/model/data/mount-labels.ts';
 import { BIND_LABEL } from '../../../../shared/model/data/node-data.ts';
+import { NODE_MESSAGE } from '../../../../shared/model/nodes/node-status.ts';
+import { timestampOf } from '../../../../shared/model/time.ts';
 import { RUNTIME_PLUGIN } from '../../../../shared/model/nodes/plugins.ts';
 import { PlannedChange } from '../../../../shared/wire/gen/consequences.ts';
-import { ReportMountsRequest } from '../../../../shared/wire/gen/mounts.ts';
+import { type ChangedFile, ReportMountsRequest } from '../../../../shared/wire/gen/mounts.ts';
 import { ServiceSpec } from '../../../../shared/wire/gen/specs.ts';
 import { MountType, NodeStatusState, TaskState } from '../../../../shared/wire/gen/types.ts';
 import { realEnv } from '../../../env.ts';
@@ -137,10 +139,10 @@ async function open(disks: Record<string, PathState> = {}) {
     },
     end: (id: string) =>
       cluster.patch([id], { state: TaskState.FAILED, desiredState: TaskState.SHUTDOWN }),
-    down: (id: string) =>
+    down: (id: string, message = '') =>
       cluster.changeNode(id, (node) => ({
         ...node,
-        status: { ...node.status, state: NodeStatusState.DOWN },
+        status: { ...node.status, state: NodeStatusState.DOWN, message },
       })),
     plan: async (spec: ServiceSpec, stack = '') => {
       const sources = store.view((view) => {
@@ -151,8 +153,8 @@ async function open(disks: Record<string, PathState> = {}) {
         .map(({ severity, dangerous, text }) => `${dangerous ? 'danger' : severity}: ${text}`)
         .join('\n');
     },
-    changeFile: (taskId: string) => {
-      const tasks = [{ taskId, changedFiles: [{ target: '/f', path: '/state/f' }] }];
+    changeFile: (taskId: string, state: Partial<ChangedFile> = {}) => {
+      const tasks = [{ taskId, changedFiles: [{ target: '/f', path: '/state/f', ...state }] }];
       const request = ReportMountsRequest.create({ tasks });
       const nodeId = cluster.nodeOf(taskId);
       return store.update((tx) => believeMounts(tx, nodeId, request, realEnv));
@@ -348,6 +350,33 @@ test('[BIND12] the tasks of a state file share a node, and wait for it once they
   );
   const labels = { [BIND_LABEL]: 'unpinned' };
   assert.match((await lab.deploy(specOf('proxy', [], { file, labels }))).outcome, /^[abc]$/);
+});
+
+test('[BIND12] a task that waits for a silent node says that its file may still change', async () => {
+  await using lab = await open();
+  const first = await lab.deploy(specOf('web', [], { file: ['rw,state:./f', 'v1'] }));
+  await lab.changeFile(first.id);
+  await lab.down(first.outcome, NODE_MESSAGE.lost);
+  assert.match((await lab.place('web')).outcome, /may still be serving and writing.* copy /);
+});
+
+test('[BIND18] a database in WAL mode is a problem, and so is a lost log', async () => {
+  await using lab = await open();
+  const { store } = lab.cluster;
+  const problems = async (nowMs = 2000) =>
+    (await missedFileChanges({ store, nowMs: () => nowMs }).read()).found
+      .map(({ code, reason }) => `${code}: ${reason}`)
+      .join('\n');
+  const { id } = await lab.deploy(specOf('web', [], { file: ['rw,state:./f', 'v1'] }));
+  await lab.changeFile(id, { usesWal: true });
+  assert.match(await problems(), /^sqlite-wal: file \.\/f .*at once\. To move .*$/);
+  await lab.changeFile(id);
+  assert.equal(await problems(), '');
+  await lab.changeFile(id, { usesWal: true, logLostAt: timestampOf(1000) });
+  assert.match(await problems(), /^data-lost: .*\nsqlite-wal: /);
+  assert.match(await problems(4_000_000), /^sqlite-wal: .*lost at 1970.*$/);
+  await lab.define(specOf('web', [], { file: ['ro,state:./f', 'v1'] }));
+  assert.equal(await problems(), '');
 });
 
 test('[BIND12] a group that needs one host waits with the state file of a member', async () => {

@@ -1,5 +1,10 @@
-/** Tasks that run without what was written to a sent file on another node (BIND14). */
+/** Tasks that run without what was written to a sent file on another node (BIND14), and databases that can lose writes (BIND18). */
 import { skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
+import { fileProtectionText } from '../../../../shared/client/data-notes.ts';
+import { claimantOfSlot, dataText, dataUses } from '../../../../shared/model/data/data.ts';
+import { bindModeOf } from '../../../../shared/model/data/node-data.ts';
+import { hasPrivateLog } from '../../../../shared/model/data/sqlite.ts';
+import { isRun } from '../../../../shared/model/services/runs.ts';
 import { concurrencyOf } from '../../../../shared/model/data/data-sharing.ts';
 import { keptVersionsOf } from '../../../../shared/model/data/mount-labels.ts';
 import { isServing } from '../../../../shared/model/tasks/task-condition.ts';
@@ -9,6 +14,7 @@ import { stackOf } from '../../../../shared/stack/labels.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import { lastReportMs } from '../../../orchestration/leader/services/core/tasks.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
+import { fileStatesOf } from '../../../workloads/volumes/node-data/databases.ts';
 import { changedCopiesOf, copyText } from '../../../workloads/volumes/node-data/file-copies.ts';
 import type { ProblemsContext } from '../context.ts';
 import type { Found, ProblemSource } from '../source.ts';
@@ -54,6 +60,40 @@ function missedBy(view: View, service: Service, nowMs: number): Found[] {
   });
 }
 
+function ofDatabases(view: View, service: Service, nowMs: number): Found[] {
+  const { id, spec } = service;
+  if (!keptVersionsOf(spec.task).some(({ isState }) => isState) || isRun(spec.annotations))
+    return [];
+  const { name } = spec.annotations;
+  const command = skeinCommand('service', 'ps', name);
+  const about = { kind: 'service', objectId: id, name, stack: stackOf(service), command } as const;
+  const claimant = claimantOfSlot(service, 1);
+  const found = new Map<Found['code'], Found>();
+  for (const { secretId, usesWal, lostMs } of fileStatesOf(view, id).toSorted(
+    (a, b) => a.lostMs - b.lostMs,
+  )) {
+    const use = dataUses(claimant).find(
+      ({ file, writes }) => writes && file?.secretId === secretId,
+    );
+    if (use === undefined || !hasPrivateLog(claimant, use.target)) continue;
+    const advice = fileProtectionText(name, use);
+    if (lostMs > 0 && nowMs - lostMs < LISTED_MS) {
+      const reason =
+        `the SQLite database in ${dataText(use)} may lack a container's last writes, because that container was removed, ` +
+        `was not the only writer, or left a damaged log. Check the newest rows, and run "PRAGMA integrity_check". ${advice}`;
+      found.set('data-lost', { code: 'data-lost', ...about, sinceMs: lostMs, reason });
+    }
+    if (!usesWal || bindModeOf(spec) === 'unpinned') continue;
+    const reason =
+      `${dataText(use)} is an SQLite database in WAL mode that is mounted without its directory, so its newest rows are only in the container. ` +
+      'They are lost if that container is removed by force, or if two containers write to the database at once. ' +
+      (lostMs > 0 ? `Rows may have been lost at ${new Date(lostMs).toJSON()}. ` : '') +
+      `${advice}. If the service only reads it, add ":ro" instead`;
+    found.set('sqlite-wal', { code: 'sqlite-wal', ...about, reason });
+  }
+  return [...found.values()];
+}
+
 export const missedFileChanges = ({
   store,
   nowMs,
@@ -64,7 +104,10 @@ export const missedFileChanges = ({
   pollMs: 5000,
   read: () => ({
     found: store.view((view) =>
-      [...view.services.all()].flatMap((service) => missedBy(view, service, nowMs()).slice(0, 1)),
+      [...view.services.all()].flatMap((service) => [
+        ...missedBy(view, service, nowMs()).slice(0, 1),
+        ...ofDatabases(view, service, nowMs()),
+      ]),
     ),
   }),
 });

@@ -23,6 +23,7 @@ import type { Transaction } from '../../../cluster/store/transaction.ts';
 import type { TaskRow } from '../../../cluster/store/view.ts';
 import { claimantOf } from '../bindings.ts';
 import { afterStart, bindsOf, pathOf, writeBindRecord } from './binds.ts';
+import { noteDatabases } from './databases.ts';
 import { forgetFormerCopies } from './former-files.ts';
 import { noteKeptFiles } from './kept-files.ts';
 import { keptVersionsOf } from '../../../../shared/model/data/mount-labels.ts';
@@ -70,6 +71,7 @@ export function believeMounts(
     believeImageVolumes(tx, { row, service, found }, newId);
     believeChangedFiles(tx, { row, service, found }, newId, nowMs());
     noteKeptFiles(tx, found);
+    noteDatabases(tx, found);
   }
 }
 

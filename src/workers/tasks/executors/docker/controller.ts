@@ -320,6 +320,7 @@ export class DockerController implements Controller {
         writes ? name : [],
       );
       await this.#sqlite.starting(
+        this.#task,
         container.id,
         files,
         () =>

@@ -10,19 +10,22 @@ import {
   keptFileAt,
   mountLabel,
 } from '../../../../shared/model/data/mount-labels.ts';
+import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
+import { timestampOf } from '../../../../shared/model/time.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
 import type { ChangedFile } from '../../../../shared/wire/gen/mounts.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import type { ContainerSpec } from '../../../../shared/wire/gen/specs.ts';
 import type { TaskFile } from '../task-files.ts';
 import { addedUser, containerUser, type Owner } from './container-user.ts';
-import { isChanged } from './kept-files.ts';
+import { headerOf, isChanged, lossMarkOf, usesWal } from './kept-files.ts';
 import type { FileMount } from './mounts.ts';
 import type { DockerParts } from './parts.ts';
 
 const CHECK_EVERY_MS = 2000;
 
 type Parts = Pick<DockerParts, 'files' | 'keptFiles'>;
+type MountedFile = Pick<ChangedFile, 'target' | 'path'>;
 type OwnedFile = TaskFile & { readonly hasSentOwner?: true };
 type Kept = { readonly file: OwnedFile; readonly kept: KeptFile; readonly path: string };
 
@@ -74,7 +77,7 @@ export async function withOwners(
 export const keptFilesIn = (
   mounts: readonly ContainerMount[],
   { labels }: ContainerSpec,
-): readonly ChangedFile[] =>
+): readonly MountedFile[] =>
   mounts
     .filter(
       ({ Type, Destination }) => Type === 'bind' && keptFileAt(labels, Destination) !== undefined,
@@ -123,44 +126,49 @@ export function writeFileMounts(
   ];
 }
 
-/** Finds out when kept files first differ from what was sent. */
+/** Finds out when kept files first differ from what was sent, and then follows the state of the databases among them. */
 export class ChangeWatch {
   /** By file: its time of change at the last check. */
-  readonly #unchanged: Map<ChangedFile, number | undefined>;
-  readonly #changed: ChangedFile[] = [];
+  readonly #watched: Map<MountedFile, number | undefined>;
+  readonly #changed = new Map<MountedFile, ChangedFile>();
   readonly #onChange: (changed: readonly ChangedFile[]) => void;
   readonly #onError: (error: unknown) => void;
   readonly #timer = setInterval(() => this.check(), CHECK_EVERY_MS).unref();
 
   constructor(
-    files: readonly ChangedFile[],
+    files: readonly MountedFile[],
     onChange: (changed: readonly ChangedFile[]) => void,
     onError: (error: unknown) => void,
   ) {
-    this.#unchanged = new Map(files.map((file) => [file, undefined]));
+    this.#watched = new Map(files.map((file) => [file, undefined]));
     this.#onChange = onChange;
     this.#onError = onError;
   }
 
   check(): void {
-    const known = this.#changed.length;
-    for (const [file, lastMs] of this.#unchanged) {
+    const known = [...this.#changed.values()];
+    for (const [file, lastMs] of this.#watched) {
       try {
-        const changedMs = statSync(file.path, { throwIfNoEntry: false })?.ctimeMs;
-        this.#unchanged.set(file, changedMs);
-        if (changedMs === lastMs || !isChanged(file.path)) continue;
-        this.#changed.push(file);
+        const { path } = file;
+        const changedMs = statSync(path, { throwIfNoEntry: false })?.ctimeMs;
+        this.#watched.set(file, changedMs);
+        if (!this.#changed.has(file) && (changedMs === lastMs || !isChanged(path))) continue;
+        const mark = statSync(lossMarkOf(path), { throwIfNoEntry: false });
+        const logLostAt = mark && timestampOf(mark.mtime.getTime());
+        this.#changed.set(file, { ...file, usesWal: usesWal(path), logLostAt });
+        if (headerOf(path) !== undefined) continue;
       } catch (error) {
         this.#onError(error);
       }
-      this.#unchanged.delete(file);
+      this.#watched.delete(file);
     }
-    if (this.#unchanged.size === 0) this.stop();
-    if (this.#changed.length > known) this.#onChange([...this.#changed]);
+    if (this.#watched.size === 0) this.stop();
+    const changed = [...this.#changed.values()];
+    if (!deepEqual(changed, known)) this.#onChange(changed);
   }
 
   stop(): void {
     clearInterval(this.#timer);
-    this.#unchanged.clear();
+    this.#watched.clear();
   }
 }

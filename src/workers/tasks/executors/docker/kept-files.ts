@@ -6,17 +6,21 @@ import { hash } from 'node:crypto';
 import {
   chmodSync,
   chownSync,
+  closeSync,
   existsSync,
   linkSync,
   mkdirSync,
+  openSync,
   readdirSync,
   readFileSync,
+  readSync,
   rmSync,
   statSync,
   writeFileSync,
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { KeptFile } from '../../../../shared/model/data/mount-labels.ts';
+import { isInWalMode, isSqlite, WRITE_VERSION_AT } from '../../../../shared/model/data/sqlite.ts';
 import type { TaskFile } from '../task-files.ts';
 
 /** Only this entry is mounted, so a container can neither replace it nor reach the others. */
@@ -33,6 +37,9 @@ const fingerprint = (data: Uint8Array): string => `${data.length} ${hash('sha256
 
 /** An SQLite log that is yet to be applied to the file (DOC154). */
 export const pendingLogOf = (path: string): string => `${path}.log`;
+
+/** An empty file, written whenever such a log is given up (DOC155). */
+export const lossMarkOf = (path: string): string => `${path}.lost`;
 
 const isCode = (error: unknown, code: string): boolean =>
   error instanceof Error && 'code' in error && error.code === code;
@@ -118,10 +125,28 @@ export class KeptFiles {
   }
 }
 
-/** Whether a kept file differs from what was sent. One that a container has made unreadable counts as changed. */
+/** Undefined unless the file is a database, or is empty and may become one. */
+export function headerOf(path: string): Buffer | undefined {
+  let descriptor: number | undefined;
+  try {
+    descriptor = openSync(path, 'r');
+    const header = Buffer.alloc(WRITE_VERSION_AT + 1);
+    return readSync(descriptor, header) === 0 || isSqlite(header) ? header : undefined;
+  } catch (error) {
+    if (isCode(error, 'ENOENT') || isCode(error, 'EACCES')) return undefined;
+    throw error;
+  } finally {
+    if (descriptor !== undefined) closeSync(descriptor);
+  }
+}
+
+export const usesWal = (path: string): boolean => isInWalMode(headerOf(path) ?? Buffer.alloc(0));
+
+/** Whether a kept file differs from what was sent. An unreadable file and a database in WAL mode count as changed. */
 export function isChanged(path: string): boolean {
   try {
     const sent = readFileSync(join(dirname(path), SENT), 'utf8');
+    if (usesWal(path)) return true;
     // The size first, because a container can make the file as large as it likes.
     return !sent.startsWith(`${statSync(path).size} `) || fingerprint(readFileSync(path)) !== sent;
   } catch (error) {

@@ -18,8 +18,8 @@ type Changes = {
   readonly offsets: ReadonlyMap<number, number>;
 };
 
-const isSize = (size: number, least: number): boolean =>
-  size >= least && size <= 65_536 && (size & (size - 1)) === 0;
+const isSize = (size: number): boolean =>
+  size >= 512 && size <= 65_536 && (size & (size - 1)) === 0;
 
 async function readAt(log: FileHandle, at: number, size: number): Promise<Buffer | undefined> {
   const { buffer, bytesRead } = await log.read(Buffer.alloc(size), 0, size, at);
@@ -29,7 +29,7 @@ async function readAt(log: FileHandle, at: number, size: number): Promise<Buffer
 /** The transactions that were committed before the first invalid frame. */
 async function committed(log: FileHandle, header: Buffer): Promise<Changes | undefined> {
   const [magic, pageSize] = [header.readUInt32BE(0), header.readUInt32BE(8)];
-  if ((magic & ~1) !== WAL_MAGIC || !isSize(pageSize, 512)) return undefined;
+  if ((magic & ~1) !== WAL_MAGIC || !isSize(pageSize)) return undefined;
   const word = magic === WAL_MAGIC ? 'readUInt32LE' : 'readUInt32BE';
   let [first, second] = [0, 0];
   const addsUp = (data: Buffer, sum: Buffer): boolean => {
@@ -48,7 +48,7 @@ async function committed(log: FileHandle, header: Buffer): Promise<Changes | und
     const frame = await readAt(log, at, FRAME_HEADER + pageSize);
     if (frame === undefined || !salts.equals(frame.subarray(8, 16))) break;
     const summed = Buffer.concat([frame.subarray(0, 8), frame.subarray(FRAME_HEADER)]);
-    if (!addsUp(summed, frame.subarray(16))) break;
+    if (frame.readUInt32BE(0) === 0 || !addsUp(summed, frame.subarray(16))) break;
     pending.set(frame.readUInt32BE(0), at + FRAME_HEADER);
     // Only the last frame of a transaction has the database's size.
     if (frame.readUInt32BE(4) === 0) continue;
@@ -64,7 +64,7 @@ function isIntact(record: Buffer, nonce: number): boolean {
   const page = record.subarray(4, -4);
   let sum = nonce;
   for (let at = page.length - 200; at > 0; at -= 200) sum += page.readUInt8(at);
-  return sum >>> 0 === record.readUInt32BE(record.length - 4);
+  return record.readUInt32BE(0) !== 0 && sum >>> 0 === record.readUInt32BE(record.length - 4);
 }
 
 const isJournal = (header: Buffer): boolean => JOURNAL_MAGIC.equals(header.subarray(0, 8));
@@ -72,12 +72,12 @@ const isJournal = (header: Buffer): boolean => JOURNAL_MAGIC.equals(header.subar
 /** The pages as they were before the unfinished transaction. */
 async function original(log: FileHandle, header: Buffer): Promise<Changes | undefined> {
   const [sector, pageSize] = [header.readUInt32BE(20), header.readUInt32BE(24)];
-  if (!isSize(sector, 32) || !isSize(pageSize, 512)) return undefined;
+  if (!isSize(sector) || !isSize(pageSize)) return undefined;
   const offsets = new Map<number, number>();
   const changes = { pageSize, pageCount: header.readUInt32BE(16), offsets };
   for (let at = 0; ; at = Math.ceil(at / sector) * sector) {
     const segment = await readAt(log, at, sector);
-    if (segment === undefined || !isJournal(segment)) return changes;
+    if (segment === undefined || !isJournal(segment)) return at === 0 ? undefined : changes;
     at += sector;
     for (let left = segment.readUInt32BE(8); left > 0; left--, at += pageSize + 8) {
       const record = await readAt(log, at, pageSize + 8);
@@ -87,20 +87,42 @@ async function original(log: FileHandle, header: Buffer): Promise<Changes | unde
   }
 }
 
-/** Writes in place, and can be repeated after a crash. Like SQLite, it ignores a log with an invalid header. */
-export async function applyLog(logPath: string, databasePath: string): Promise<void> {
+/** Whether the sizes agree with the database's header as it will be. No checksum covers the sizes in a journal. */
+async function fits(
+  { pageSize, pageCount, offsets }: Changes,
+  log: FileHandle,
+  database: FileHandle,
+): Promise<boolean> {
+  // The first transaction of an empty database has no earlier pages.
+  if (pageCount === 0) return offsets.size === 0;
+  // SQLite has the same limit for a checkpoint.
+  if (pageCount * pageSize > (await database.stat()).size + (await log.stat()).size + 65_536)
+    return false;
+  const header = await readAt(offsets.has(1) ? log : database, offsets.get(1) ?? 0, 100);
+  if (header?.readUInt16BE(16) !== (pageSize === 65_536 ? 1 : pageSize)) return false;
+  const hasPageCount = header.readUInt32BE(24) === header.readUInt32BE(92);
+  return !hasPageCount || header.readUInt32BE(28) <= pageCount;
+}
+
+/**
+ * Writes in place, and can be repeated after a crash. Like SQLite, it ignores a log with an invalid header.
+ * @returns false if the log does not fit the database, which then stays as it is
+ */
+export async function applyLog(logPath: string, databasePath: string): Promise<boolean> {
   await using log = await open(logPath);
   const header = await readAt(log, 0, WAL_HEADER);
   const changes = header && (await (isJournal(header) ? original : committed)(log, header));
-  if (changes === undefined) return;
+  if (changes === undefined) return true;
   const { pageSize, pageCount, offsets } = changes;
   await using database = await open(databasePath, 'r+');
+  if (!(await fits(changes, log, database))) return false;
   for (const [page, offset] of offsets) {
-    if (page === 0 || page > pageCount) continue;
+    if (page > pageCount) continue;
     const data = await readAt(log, offset, pageSize);
     const result = data && (await database.write(data, 0, pageSize, (page - 1) * pageSize));
     if (result?.bytesWritten !== pageSize) throw new Error(`cannot write all of page ${page}`);
   }
   await database.truncate(pageCount * pageSize);
   await database.sync();
+  return true;
 }

@@ -15,6 +15,7 @@ import { test } from 'node:test';
 import { until } from '../../../../../../test/support/until.ts';
 import { tar } from '../../../../../shared/host/docker/tar.ts';
 import { Cancellation } from '../../../../../shared/host/tasks/cancellation.ts';
+import type { MountFacts } from '../../../../../shared/model/data/node-data.ts';
 import { Secret, Task } from '../../../../../shared/wire/gen/objects.ts';
 import { MountType } from '../../../../../shared/wire/gen/types.ts';
 import { dockerExecutor } from '../executor.ts';
@@ -31,13 +32,15 @@ function open(engine: OwnEngine) {
   copyFileSync(at('db-wal'), at('log'));
   database.close();
   const warnings: string[] = [];
+  const reports = new Map<string, MountFacts>();
+  const onMounts = (id: string, facts: MountFacts) => void reports.set(id, facts);
   const executor = dockerExecutor(
     { nodeId: 'sqlite', hostname: 'a' },
-    { socketPath: engine.socketPath, pull: 'missing', labels: {}, keptDir: at('kept') },
+    { socketPath: engine.socketPath, pull: 'missing', labels: {}, keptDir: at('kept'), onMounts },
     { info: () => undefined, warn: (fields) => void warnings.push(JSON.stringify(fields)) },
   );
   /** Tasks whose IDs differ only in the last character share a file. */
-  async function start(id: string, script: string) {
+  async function start(id: string, script: string, isJob = false) {
     mkdirSync(at(id));
     copyFileSync(at('log'), at(`${id}/log`));
     const value = {
@@ -53,7 +56,13 @@ function open(engine: OwnEngine) {
       ],
     };
     const spec = { runtime: { case: 'container', value } } as const;
-    const task = Task.create({ id, nodeId: 'sqlite', serviceAnnotations: { name: 'app' }, spec });
+    const task = Task.create({
+      id,
+      nodeId: 'sqlite',
+      serviceAnnotations: { name: 'app' },
+      spec,
+      ...(isJob && { jobIteration: {} }),
+    });
     const controller = executor.controller(task, {
       secret: () => Secret.create({ id: 's', spec: { data: sent } }),
       config: () => assert.fail('it has no config'),
@@ -75,6 +84,7 @@ function open(engine: OwnEngine) {
     sent,
     whole,
     warnings,
+    reportOf: (id: string) => reports.get(id)?.changedFiles?.[0],
     executor,
     [Symbol.asyncDispose]: () => executor.close(),
   };
@@ -133,3 +143,36 @@ test("[DOC154] a kept database gets its ended writer's log", { skip }, async (t)
     assert.equal(warnings.filter((text) => text.includes('another writer')).length, 2);
   });
 });
+
+test(
+  '[DOC155] [DOC156] a node reports WAL mode and lost logs, and keeps a job off an open database',
+  { skip },
+  async () => {
+    await using engine = await OwnEngine.start();
+    await using node = open(engine);
+    const { at, start, reportOf } = node;
+    const server = await start('rm1', `${CRASH}; touch /in/done; exec sleep 600`);
+    await until('the log is written', 30_000, () => existsSync(at('rm1/done')));
+    const ended = assert.rejects(server.end());
+    await until('WAL mode is reported', 30_000, () => reportOf('rm1')?.usesWal);
+    await assert.rejects(start('rm2', 'true', true), /cannot start the job/);
+    assert.equal(reportOf('rm1')?.logLostAt, undefined);
+    await server.container.remove({ force: true });
+    await ended;
+    await (await start('rm3', 'true', true)).end();
+    // The node may read the log between the kill and the removal.
+    assert.equal(
+      reportOf('rm3')?.logLostAt === undefined,
+      node.whole.equals(readFileSync(server.path)),
+    );
+
+    await (await start('prune1', CRASH)).container.remove();
+    await (await start('prune2', 'true')).end();
+    assert.ok(reportOf('prune2')?.logLostAt);
+
+    const idle = await start('idle1', 'sleep 600');
+    await (await start('idle2', CRASH, true)).end();
+    await until('the running task reports the loss', 30_000, () => reportOf('idle1')?.logLostAt);
+    await idle.controller.terminate();
+  },
+);

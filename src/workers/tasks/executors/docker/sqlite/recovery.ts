@@ -11,13 +11,11 @@ import { call, callOptional, ignoring } from '../../../../../shared/host/docker/
 import { readTar } from '../../../../../shared/host/docker/tar.ts';
 import { whileLocked } from '../../../../../shared/host/file-lock.ts';
 import { FatalError, TemporaryError } from '../../../../../shared/host/tasks/errors.ts';
-import { codeOf, whyOf } from '../../../../../shared/kit/why.ts';
-import {
-  isInWalMode,
-  isSqlite,
-  WRITE_VERSION_AT,
-} from '../../../../../shared/model/data/sqlite.ts';
-import { pendingLogOf } from '../kept-files.ts';
+import { whyOf } from '../../../../../shared/kit/why.ts';
+import { hasPrivateLog, isInWalMode, isSqlite } from '../../../../../shared/model/data/sqlite.ts';
+import { isRun } from '../../../../../shared/model/services/runs.ts';
+import type { Task } from '../../../../../shared/wire/gen/objects.ts';
+import { headerOf, lossMarkOf, pendingLogOf, usesWal } from '../kept-files.ts';
 import type { FileMount } from '../mounts.ts';
 import type { Inspected } from '../named-container.ts';
 import type { DockerParts } from '../parts.ts';
@@ -64,28 +62,10 @@ async function replace(path: string, data: string | AsyncIterable<Buffer>): Prom
 const record = (path: string, writers: readonly Writer[]): Promise<void> =>
   replace(recordOf(path), JSON.stringify({ writers, mtimeMs: statSync(path).mtimeMs }));
 
-/** Undefined unless the file is a database, or is empty and may become one. */
-async function headerOf(path: string): Promise<Buffer | undefined> {
-  try {
-    await using file = await open(path);
-    const { buffer, bytesRead } = await file.read(Buffer.alloc(WRITE_VERSION_AT + 1));
-    return bytesRead === 0 || isSqlite(buffer) ? buffer : undefined;
-  } catch (error) {
-    if (codeOf(error) === 'ENOENT' || codeOf(error) === 'EACCES') return undefined;
-    throw error;
-  }
-}
-
 async function addWriter(path: string, writer: Writer): Promise<void> {
-  if ((await headerOf(path)) === undefined) return;
+  if (headerOf(path) === undefined) return;
   const writers = writersOf(path);
   if (writers.every(({ id }) => id !== writer.id)) await record(path, [...writers, writer]);
-}
-
-async function applyPending(path: string): Promise<void> {
-  if (!existsSync(pendingLogOf(path))) return;
-  await applyLog(pendingLogOf(path), path);
-  await rm(pendingLogOf(path));
 }
 
 /** Excludes the node's other threads too. The lock is on the directory, which no container can open. */
@@ -105,19 +85,21 @@ export class SqliteRecovery {
 
   /** Starts the container once its databases are whole. */
   async starting(
+    task: Task,
     id: string,
     files: readonly FileMount[],
     start: () => Promise<unknown>,
   ): Promise<void> {
-    const databases: FileMount[] = [];
-    for (const file of files)
-      if (file.isShared && (await headerOf(file.source))) databases.push(file);
+    const databases = files.filter(({ isShared, source }) => isShared && headerOf(source));
+    const isJob = task.jobIteration !== undefined && !isRun(task.serviceAnnotations);
     await locking(
       databases.map(({ source }) => source),
       async () => {
         for (const { source, target, isWritable } of databases) {
           await this.#recover(source, id);
-          if (isWritable) await addWriter(source, { id, taskId: this.#taskId, target });
+          if (!isWritable) continue;
+          if (isJob && hasPrivateLog(task, target)) await this.#requireClosed(source, id);
+          await addWriter(source, { id, taskId: this.#taskId, target });
         }
         await start();
       },
@@ -148,10 +130,39 @@ export class SqliteRecovery {
       "an SQLite database may lack a task's last writes",
     );
 
+  /** The tasks that mount the file report the mark (DOC155). */
+  async #giveUp(path: string, why: string): Promise<void> {
+    this.warn(why);
+    await replace(lossMarkOf(path), '');
+  }
+
+  async #applyPending(path: string): Promise<void> {
+    if (!existsSync(pendingLogOf(path))) return;
+    const fits = await applyLog(pendingLogOf(path), path);
+    if (!fits)
+      await this.#giveUp(path, `cannot apply the log of ${path}: it does not fit the database`);
+    await rm(pendingLogOf(path));
+  }
+
+  /** A migration runs beside the old tasks, which Compose would have stopped. Two logs would corrupt the database (DOC156). */
+  async #requireClosed(path: string, startingId: string): Promise<void> {
+    if (!usesWal(path)) return;
+    for (const { id, target } of writersOf(path).filter((each) => each.id !== startingId)) {
+      const container = this.#parts.docker.getContainer(id);
+      const info = await callOptional(() => container.infoArchive({ path: `${target}-wal` }));
+      if (info === undefined) continue;
+      if (info instanceof IncomingMessage) info.resume();
+      throw new FatalError(
+        `cannot start the job: another task has the SQLite database ${target} open in WAL mode, and a second writer of a single file can corrupt it. ` +
+          'Stop its service first with "skein service stop". To run both at once, move the file into a volume as "skein problems" describes',
+      );
+    }
+  }
+
   /** @param startingId a container that starts again recovers from its own log */
   async #recover(path: string, startingId?: string): Promise<void> {
     try {
-      await applyPending(path);
+      await this.#applyPending(path);
       const ended = new Map<string, Inspected | undefined>();
       let isInUse = false;
       for (const { id } of writersOf(path).filter((each) => each.id !== startingId)) {
@@ -163,7 +174,7 @@ export class SqliteRecovery {
         // Read again, because each applied log makes the others stale.
         const writer = writersOf(path).find((each) => each.id === id);
         if (writer) await this.#fetch(path, isInUse ? { ...writer, isStale: true } : writer, found);
-        await applyPending(path);
+        await this.#applyPending(path);
         await record(
           path,
           writersOf(path).filter((each) => each.id !== id),
@@ -188,23 +199,32 @@ export class SqliteRecovery {
     { target, isStale }: Writer,
     found: Inspected | undefined,
   ): Promise<void> {
-    const header = await headerOf(path);
+    const header = headerOf(path);
     if (header === undefined || !isSqlite(header)) return;
     const log = target + (isInWalMode(header) ? '-wal' : '-journal');
-    if (found === undefined) {
-      this.warn(`cannot read ${log}: its container was removed`);
-      return;
-    }
+    const removed = `cannot read ${log}: its container was removed`;
+    // A journal holds no committed rows, and exists only during a transaction.
+    const onRemoved = async () =>
+      isInWalMode(header) ? this.#giveUp(path, removed) : this.warn(removed);
+    if (found === undefined) return onRemoved();
     // An engine that cannot mount the file has got a copy.
     if (found.Mounts.every(({ Destination }) => Destination !== target)) return;
     const hasChanged = statSync(path).mtimeMs > Date.parse(found.State.FinishedAt) + TIME_SLACK_MS;
     const [archive, entry] = await this.#archiveWith(found.Id, log);
-    if (archive === undefined) return;
+    if (archive === undefined) {
+      // The engine gives the same status for a missing log, and for a container that was removed just now.
+      const now = await callOptional(() => this.#parts.docker.getContainer(found.Id).inspect());
+      if (now === undefined || ['removing', 'dead'].includes(now.State.Status)) await onRemoved();
+      return;
+    }
     await readTar(Readable.from(archive), async ({ name, type, size = 0, mtime }, content) => {
       const isFromImage = Number(mtime) < Date.parse(found.Created) - TIME_SLACK_MS;
       if (name !== entry || type !== 'file' || size === 0 || isFromImage) return;
       if (isStale === true || hasChanged)
-        this.warn(`cannot apply ${log} of container ${found.Id}: the database has another writer`);
+        await this.#giveUp(
+          path,
+          `cannot apply ${log} of container ${found.Id}: the database has another writer`,
+        );
       else if (size > LOG_BYTES_MAX) throw new Error(`${log} is larger than 2 GiB`);
       else await replace(pendingLogOf(path), content);
     });
