@@ -332,6 +332,5 @@ test('[BIND17] a deploy warns that a write-ahead log is not shared', async (t) =
   assert.doesNotMatch(await deploy(), /WAL/);
   assert.match(await deploy({ volumes: ['./f:/f', './f:/g'] }), /In WAL mode/);
   const shared = { volumes: ['./a.db:/a', './a.db:/b'] };
-  assert.match(await deploy(shared), /In WAL mode/);
   assert.doesNotMatch(await deploy(shared), /WAL/);
 });

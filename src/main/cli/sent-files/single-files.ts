@@ -144,12 +144,10 @@ export class SingleFile {
       : [];
   }
 
-  /** A program can turn WAL mode on later, so each shared database gets the warning once. */
+  /** If a program turns WAL mode on later, its node reports that (BIND18). */
   warnings(data: Uint8Array): readonly string[] {
     const { name, uses } = this.#source;
-    const isDatabase = isSqlite(data) || (data.length === 0 && /\.(?:db|sqlite3?)$/.test(name));
-    const mayUseWal = isInWalMode(data) || (isDatabase && this.#stored === undefined);
-    if (!mayUseWal || !uses.some(isWriter) || uses.length < 2) return [];
+    if (!isInWalMode(data) || !uses.some(isWriter) || uses.length < 2) return [];
     return [
       `${name} is shared without its directory. In WAL mode, SQLite keeps recent writes beside the file, so containers ` +
         'that run at the same time miss or lose them. Keep a shared database in a mounted directory',
