@@ -29,6 +29,8 @@ import { buildTestBinary } from './test-runner/test-binary.ts';
 const RUN_ALONE: ReadonlySet<string> = new Set([
   // A restarted node has ten seconds to find its tasks before it resets the connections that wait.
   'test/e2e/published-nodes.test.ts',
+  // A task has a quarter of a second to read the connections from other containers before it is stopped.
+  'test/e2e/container-names.test.ts',
   // Requests wait ten seconds for a node that is upgraded from 0.3, which has no traffic process.
   'test/e2e/handover.test.ts',
   // A worker of the old version stops without notice, so the new one must start before its heartbeat expires.
