@@ -22,7 +22,12 @@ export const VOLUME_BUGS: Readonly<Record<string, Bug>> = {
     what: 'a task starts while the one before it still writes to the volume',
     seed: 1,
     file: `${VOLUMES}/start-gate.ts`,
-    changes: [{ right: 'return { ...SILENT, text };', wrong: 'continue;' }],
+    changes: [
+      {
+        right: 'return { ...SILENT, text: text + formerNodeNote(view, other, row) };',
+        wrong: 'continue;',
+      },
+    ],
   },
   'volume-writer-forgotten': {
     what: 'the task of a removed service is deleted while its node is cut off',

@@ -3,8 +3,13 @@ import { test } from 'node:test';
 import { adopt, reset, setMode } from '../../../src/main/workloads/volumes/operations.ts';
 import { volumeRecords } from '../../../src/main/workloads/volumes/stored.ts';
 import { GUARD_OPTION } from '../../../src/shared/model/data/volume-guard.ts';
+import { HOST_PLUGIN } from '../../../src/shared/model/nodes/plugins.ts';
 import { NodeSpecAvailability } from '../../../src/shared/wire/gen/specs.ts';
-import { TaskState, UpdateConfigUpdateOrder } from '../../../src/shared/wire/gen/types.ts';
+import {
+  NodeDescription,
+  TaskState,
+  UpdateConfigUpdateOrder,
+} from '../../../src/shared/wire/gen/types.ts';
 import { VolumeMode, VolumeRecordState } from '../../../src/shared/wire/gen/volume_records.ts';
 import { alone } from '../leader/alone.ts';
 import { EPOCH_MS, World } from '../world.ts';
@@ -146,6 +151,26 @@ test('[VOL3] so does the task of a service that was removed while its node was c
     home.running.map(({ task }) => task.id),
     [cluster.wanted('db')[0]?.id],
   );
+});
+
+test('[VOL3] on a host that has joined again, the wait names the node to remove', async () => {
+  const { cluster, pass, home, other, errorOf } = await withDb();
+  home.isCutOff = true;
+  await pass(60);
+  for (const [name, volume] of home.volumes) other.volumes.set(name, volume);
+  await cluster.write((tx) => {
+    for (const { id } of [home, other]) {
+      const node = tx.nodes.get(id)!;
+      const plugins = [
+        ...(node.description?.engine?.plugins ?? []),
+        { type: HOST_PLUGIN, name: 'same' },
+      ];
+      const description = NodeDescription.create({ ...node.description, engine: { plugins } });
+      tx.nodes.update({ ...node, description, status: { ...node.status, addr: '10.0.0.1' } });
+    }
+  });
+  await pass(60);
+  assert.match(errorOf(), new RegExp(`may still be writing.*"skein node rm ${home.id}"`));
 });
 
 test('[VOL3] after its task was orphaned, a node gets a grace period to stop it', async () => {

@@ -197,7 +197,7 @@ export class StartGate {
         if (mayRun(other)) {
           this.#await(other.id, key);
           this.#await(other.serviceId === row.serviceId ? other.nodeId : ANY, key);
-          return { ...SILENT, text };
+          return { ...SILENT, text: text + formerNodeNote(view, other, row) };
         }
         if (!isPresumedEnded(other) || isFollowed(view, other)) continue;
         const untilMs = surelyStoppedAtMs(view, other);
@@ -291,3 +291,9 @@ function waitText(view: View, other: TaskRow, { kind, name }: DataUse): string {
     `to it on node ${hostname}`
   );
 }
+
+/** A host that has left and joined again is a new node, and its former node never reports the task's end. */
+const formerNodeNote = (view: View, { nodeId }: TaskRow, row: TaskRow): string =>
+  nodeId !== row.nodeId && isDead(view.nodes.get(nodeId))
+    ? `, an earlier node of this host that is down. If "docker ps" there does not list that task, run "skein node rm ${nodeId}"`
+    : '';
