@@ -1,6 +1,6 @@
 /** Deploys with jobs as users type them, on a manager with simulated tasks. Each test has a stack of its own. */
 import assert from 'node:assert/strict';
-import { mkdtempDisposable } from 'node:fs/promises';
+import { mkdir, mkdtempDisposable } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, describe, test } from 'node:test';
@@ -12,6 +12,10 @@ import { isAbandoned } from '../../../shared/model/services/job-runs.ts';
 import { containerOf } from '../../../shared/spec/edit.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
 import { connect, createToken, listReleases, rollbackService } from '../../api.ts';
+import { apply } from '../../../shared/client/deploy/apply/apply.ts';
+import { withCluster } from '../../cli/connection.ts';
+import { planStack } from '../../cli/deploy/stack-plan.ts';
+import { desiredStack } from '../../cli/stack-files.ts';
 import { FakeTerminal } from '../../cli/testing/control-socket.ts';
 import { openProject } from '../testing/stack-project.ts';
 import { ConsoleApi } from '../../../../test/support/console-api.ts';
@@ -224,5 +228,119 @@ describe('phases', { concurrency: true }, () => {
     await project.deploy(file, '--detach', 'retry');
     await project.deploy(file, 'retry');
     assert.deepEqual(await history('retry'), ['succeeded, current']);
+  });
+});
+
+const twoJobs = (exitCode: number, assets = '', action = 'rollback'): string => `
+services:
+  migrate: { image: app, labels: { skein.sim.run-ms: "0" }, volumes: ["./src:/app"] }
+  assets:
+    image: app
+    labels: { skein.sim.run-ms: "0", skein.sim.exit-code: "${exitCode}" }
+    depends_on: { migrate: { condition: service_completed_successfully } }
+    ${assets}
+  web:
+    image: app
+    volumes: ["./src:/app"]
+    deploy: { update_config: { monitor: 200ms, failure_action: ${action} } }
+    depends_on: { assets: { condition: service_completed_successfully } }
+`;
+
+/** Deploys `./src` as from another computer, so that later deploys send it too, and then changes it. */
+async function withChangedSource(stack: string, text: string) {
+  const project = await openProject(socket);
+  await mkdir(join(project.path, 'src'));
+  await project.write('src/code', '1');
+  const terminal = new FakeTerminal();
+  const files = {
+    'compose-file': [await project.write('compose.yaml', text)],
+    profile: [],
+    strict: false,
+  };
+  const flags = {
+    prune: false,
+    'resolve-image': 'never',
+    'dry-run': false,
+    isRemote: true,
+  } as const;
+  const written = await desiredStack(stack, files, terminal);
+  const { plan } = await withCluster(socket, (remote) =>
+    planStack(remote, written, flags, terminal),
+  );
+  await apply(cluster, plan);
+  await project.deploy(text, stack);
+  await project.write('src/code', '2');
+  return project;
+}
+
+const releaseProblems = async (stack: string) =>
+  (await cluster.problems.ListProblems({})).problems
+    .filter((problem) => problem.stack === stack && problem.code === 'release-failed')
+    .map(({ command }) => command);
+
+describe('the sent files of a completed job', { concurrency: true }, () => {
+  test('[RLS95] a later failure restarts the service with its own files, once', async () => {
+    await using project = await withChangedSource('left', twoJobs(0));
+    const { task } = await specOf('left_web');
+    for (const message of [/restarted left_web with the earlier sent files$/, /left_assets/]) {
+      await assert.rejects(project.deploy(twoJobs(1), 'left'), { exitCode: 1, message });
+      assert.deepEqual((await specOf('left_web')).task, { ...task, forceUpdate: 1 });
+      assert.deepEqual(await releaseProblems('left'), []);
+    }
+    await project.deploy(twoJobs(0), 'left');
+    assert.deepEqual(await history('left'), [
+      'succeeded',
+      'failed',
+      'failed',
+      'succeeded, current',
+    ]);
+  });
+
+  test('[RLS95] nothing restarts if the node has put the files back', async () => {
+    const mount = 'volumes: ["./src:/app"]';
+    await using project = await withChangedSource('both', twoJobs(0, mount));
+    const web = await specOf('both_web');
+    await assert.rejects(project.deploy(twoJobs(1, mount), 'both'), /both_assets/);
+    assert.deepEqual(await specOf('both_web'), web);
+    assert.deepEqual(await releaseProblems('both'), []);
+  });
+
+  for (const [stack, command, target] of [
+    ['stays', 'stack:rollback', 'stays'],
+    ['kept', 'service:restart', 'kept_web'],
+  ] as const) {
+    test(`[RLS95] files that stay are in the error, and a problem until ${command}`, async () => {
+      await using project = await withChangedSource(stack, twoJobs(0, '', 'pause'));
+      await assert.rejects(
+        project.deploy(twoJobs(1, '', 'pause'), stack),
+        /release 2 are live in \w+_web.*skein stack rollback/,
+      );
+      assert.deepEqual(await releaseProblems(stack), [`skein stack rollback ${stack}`]);
+      await project.run(command, [target]);
+      assert.equal((await specOf(`${stack}_web`)).task.forceUpdate, 1);
+      assert.deepEqual(await releaseProblems(stack), []);
+    });
+  }
+
+  test('[RLS95] they are a problem after an interrupted deploy, but not while it runs', async () => {
+    await using project = await withChangedSource('quit', twoJobs(0));
+    const slow = twoJobs(1).replace('"0", skein', '"600000", skein');
+    const ended = assert.rejects(project.deploy(slow, 'quit'));
+    await until('the second job runs', TIMEOUT_MS, async () =>
+      (await tasksOf('quit_assets')).some(({ status }) => status.state === TaskState.RUNNING),
+    );
+    assert.deepEqual(await releaseProblems('quit'), []);
+    await cluster.releases.LockStack({
+      stack: 'quit',
+      lockId: 'other',
+      action: 'deploy',
+      force: true,
+    });
+    await ended;
+    await until(
+      'it is a problem',
+      TIMEOUT_MS,
+      async () => (await releaseProblems('quit')).length > 0,
+    );
   });
 });

@@ -1,11 +1,16 @@
-/** Releases that have failed with no client there to report it, or after a migration (RLS16). */
+/** Releases that have failed with no client there to report it, or after a migration (RLS16, RLS95). */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { TARGET_WAIT_MS, wayBackText } from '../../../shared/client/deploy/rollback/way-back.ts';
 import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
 import { printable } from '../../../shared/restic/output.ts';
-import type { Release } from '../../../shared/wire/gen/releases.ts';
+import type { Release, StoredRelease } from '../../../shared/wire/gen/releases.ts';
 import { SERVICES } from '../../../shared/wire/gen/services.ts';
+import {
+  jobFilesText,
+  sendsDirectories,
+  servicesOnJobFiles,
+} from '../../../shared/client/deploy/rollback/job-files.ts';
 import { RELEASE } from '../../workloads/releases/stored.ts';
 import type { View } from '../../cluster/store/view.ts';
 import { askForReports } from './ask.ts';
@@ -25,23 +30,49 @@ const hasLeftMigratedData = (view: View, { stack, jobs, time }: Release): boolea
       backupStateOf(view, id) !== undefined && !lacksWritesAt(value, millisOf(time)),
   );
 
-function problemsIn(view: View): Found[] {
+/** Nodes may still change the files, so `watched` receives the IDs of the services whose tasks decide. */
+function liveFilesText(
+  view: View,
+  { release, openJobs, digest }: StoredRelease,
+  watched: Set<string>,
+): string | undefined {
+  // A release has a digest once all its changes are stored, and open jobs until its client has ended or gone.
+  if (digest !== '' || release.jobs.length === 0 || openJobs.length > 0) return undefined;
+  const services = servicesOf(view, release.stack);
+  const ids = services.filter(sendsDirectories).map(({ id }) => id);
+  for (const id of ids) watched.add(id);
+  const tasks = ids.flatMap((id) => view.tasks.byService(id).map((row) => row.toTask()));
+  const found = servicesOnJobFiles(services, tasks, release.jobs);
+  return found.length === 0 ? undefined : jobFilesText(found, release.number);
+}
+
+const taskStates = (view: View, serviceIds: ReadonlySet<string>): string =>
+  [...serviceIds].flatMap((id) => view.tasks.byService(id).map((row) => row.id + row.state)).join();
+
+function problemsIn(view: View, watched: Set<string>): Found[] {
   const byStack = Map.groupBy(RELEASE.all(view), ({ release }) => release.stack);
   return [...byStack].flatMap(([stack, all]): Found | [] => {
     // An automatic rollback does not end the problem.
     const last = all
       .toSorted((a, b) => b.release.number - a.release.number)
       .find(({ release }) => !release.automatic || release.outcome === 'failed');
-    if (last?.release.outcome !== 'failed') return [];
-    if (!last.unattended && !hasLeftMigratedData(view, last.release)) return [];
+    if (last === undefined) return [];
     const { number, error, undone } = last.release;
-    return {
+    const problem = {
       code: 'release-failed',
       kind: 'stack',
       objectId: stack,
       occurrence: number,
       name: stack,
       stack,
+    } as const;
+    const live = liveFilesText(view, last, watched);
+    if (live !== undefined)
+      return { ...problem, reason: live, command: skeinCommand('stack', 'rollback', stack) };
+    if (last.release.outcome !== 'failed') return [];
+    if (!last.unattended && !hasLeftMigratedData(view, last.release)) return [];
+    return {
+      ...problem,
       reason: `release ${number} failed${undone ? ' and was rolled back' : ''}: ${printable(error.replaceAll('\n', '; '))}`,
       command: skeinCommand('stack', 'history', stack),
     };
@@ -96,6 +127,8 @@ export function failedReleases(
   advised = (problem: Found): Promise<Found> => Promise.resolve(problem),
 ): ProblemSource {
   let found: readonly Found[] | undefined;
+  const watched = new Set<string>();
+  let states = '';
   return {
     subject: 'the releases',
     hasStacks: true,
@@ -105,7 +138,13 @@ export function failedReleases(
       if (changes.some(({ kind }) => kind === 'secret' || kind === 'resource')) found = undefined;
     },
     read: async () => {
-      found ??= store.view(problemsIn);
+      found = store.view((view) => {
+        if (found !== undefined && states === taskStates(view, watched)) return found;
+        watched.clear();
+        const problems = problemsIn(view, watched);
+        states = taskStates(view, watched);
+        return problems;
+      });
       return { found: await Promise.all(found.map(advised)) };
     },
   };

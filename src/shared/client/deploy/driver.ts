@@ -1,5 +1,6 @@
 /** Takes a release from its plan to its outcome and its rollback: for the CLI, the console, the library and the leader. */
 import { whyOf } from '../../kit/why.ts';
+import { jobFilesText } from './rollback/job-files.ts';
 import { isBlameless } from '../../model/services/releases.ts';
 import { RpcError } from '../../rpc/errors.ts';
 import type { Release, ReleaseCheck, StoredCheck } from '../../wire/gen/releases.ts';
@@ -7,6 +8,7 @@ import type { Cluster } from '../cluster.ts';
 import type { Warning } from '../consequences/check.ts';
 import { knownRisks } from '../data-notes.ts';
 import { ClientError, type ClientErrorCode, hasClientCode } from '../errors.ts';
+import { restartService } from '../operator.ts';
 import { isGone } from '../outage.ts';
 import { withoutPausedRollback } from '../rollout/rollout-failure.ts';
 import { followRollout, type RolloutOptions, type RolloutTarget } from '../rollout/rollout.ts';
@@ -35,9 +37,9 @@ import {
 } from './apply/record.ts';
 import { isSuccessful, listReleases } from './releases.ts';
 import { resuming } from './apply/resume.ts';
-import { planRollback, type Rollback } from './rollback/rollback.ts';
+import { planRollback, type Rollback, stoppedBeforeSwitch } from './rollback/rollback.ts';
 import type { Change, DesiredStack, Plan } from './steps.ts';
-import { decisionTest, planUndo, supersededText } from './rollback/undo.ts';
+import { decisionTest, planUndo, readOnJobFiles, supersededText } from './rollback/undo.ts';
 import { letOldTasksDrain } from './apply/waits.ts';
 import { deployWarnings, updatedSpecs } from './warnings/warnings.ts';
 import { afterFailedRelease } from './rollback/way-back.ts';
@@ -271,7 +273,7 @@ export class ReleaseDriver {
     }
     const ending = isAtomic
       ? await this.#returnTo(good, recorder)
-      : good && (await this.#undo(recorder));
+      : good && ((await this.#undo(recorder)) ?? (await this.#putFilesBack(recorder)));
     const { lines = [], code } = ending ?? {};
     await recorder.close(code === 'rolled-back', lines);
     const left = code === 'rolled-back' ? undefined : await findGood();
@@ -323,6 +325,40 @@ export class ReleaseDriver {
     } catch (cause) {
       const what = `the rollback to release ${good.number} did not finish`;
       return { lines: this.#unfinished(what, cause), code: 'failed' };
+    }
+  }
+
+  /** A completed job leaves its sent files for the services that await it, which the deploy has not reached (RLS95). */
+  async #putFilesBack({ release, check }: Recorder): Promise<Ending | undefined> {
+    if (release === undefined || !stoppedBeforeSwitch(release)) return undefined;
+    const read = () => this.#resuming(() => readOnJobFiles(this.#cluster, release));
+    const found = await read();
+    if (found.length === 0) return undefined;
+    const targets = found
+      .filter(({ mayRestart }) => mayRestart)
+      .map(({ service }) => ({ id: service.id, name: service.spec.annotations.name }))
+      .filter(({ name }) => check?.switched.includes(name));
+    const lines = targets.length === 0 ? [] : await this.#restartForFiles(targets);
+    const left = await read();
+    if (left.length === 0) return { lines };
+    const fix = `to put the earlier files back, run "skein stack rollback ${release.stack}"`;
+    return { lines: [...lines, `${jobFilesText(left, release.number)}; ${fix}`] };
+  }
+
+  async #restartForFiles(targets: readonly RolloutTarget[]): Promise<readonly string[]> {
+    const names = targets.map(({ name }) => name).join(', ');
+    this.#lock.onNote?.(`Restarting ${names}, whose sent files a job has replaced`);
+    try {
+      for (const { id } of targets) {
+        await this.#resuming(async () => {
+          await this.#lock.confirm();
+          await restartService(this.#cluster, id);
+        });
+      }
+      await this.#wait(targets, this.#options);
+      return [`restarted ${names} with the earlier sent files`];
+    } catch (cause) {
+      return this.#unfinished(`cannot restart ${names} with the earlier sent files`, cause);
     }
   }
 

@@ -12,7 +12,7 @@ type SentDirectory = {
   readonly files: string;
 };
 
-export function sentDirectoriesOf({ task }: ServiceSpec): readonly SentDirectory[] {
+export function sentDirectoriesOf({ task }: Pick<ServiceSpec, 'task'>): readonly SentDirectory[] {
   const archives = task.runtime?.case === 'container' ? archivesOf(task.runtime.value) : undefined;
   return mountsOf(task)
     .filter((mount) => originOf(mount) !== undefined)

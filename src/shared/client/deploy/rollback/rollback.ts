@@ -35,7 +35,7 @@ const isUnfinished = ({ outcome }: Release): boolean =>
   outcome !== 'succeeded' && outcome !== 'unverified';
 
 /** Whether the release has run a job and ended without storing its other changes. */
-const stoppedBeforeSwitch = (release: Release): boolean =>
+export const stoppedBeforeSwitch = (release: Release): boolean =>
   isUnfinished(release) && !release.restorable && release.jobs.length > 0;
 
 /** An undo whose tasks fail too has restored the specs, but does not mark the release `undone`. */

@@ -1,6 +1,7 @@
 /** Decides whether a failed release is undone without `--atomic`, and which of its services (RLS14, RLS15). */
 import { hasComposeDefaults } from '../../../model/compose-defaults.ts';
 import { specDataUses } from '../../../model/data/data.ts';
+import { sendsDirectories, servicesOnJobFiles } from './job-files.ts';
 import { jobTest } from '../../../model/services/releases.ts';
 import { routedPorts } from '../../../model/routes/routed-ports.ts';
 import { storedImageOf } from '../../../model/images/stored-images.ts';
@@ -90,6 +91,18 @@ function whyLeft(
   return before && mayHaveUpgradedData(now, before)
     ? 'its earlier image may not read the data that the new one has written'
     : undefined;
+}
+
+/** The services that see the sent files of the release's jobs, and whether to restart them for their own (RLS95). */
+export async function readOnJobFiles({ control }: Cluster, { stack, jobs }: Release) {
+  const services = ofStack(stack, (await control.ListServices({})).services);
+  const serviceIds = services.filter(sendsDirectories).map(({ id }) => id);
+  if (serviceIds.length === 0) return [];
+  const { tasks } = await control.ListTasks({ filters: { serviceIds } });
+  return servicesOnJobFiles(services, tasks, jobs).map((each) => ({
+    ...each,
+    mayRestart: !each.isHeld && allowsUndo(each.service.spec),
+  }));
 }
 
 const refusal = (text: string): ClientError => new ClientError('refused', text);
