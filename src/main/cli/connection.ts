@@ -70,6 +70,18 @@ export async function withCluster<T>(
   }
 }
 
+/** Like `withCluster`, but SSH never prompts, and the login counts toward the first call's time limit. */
+export async function withClusterInBatch<T>(
+  socketPath: string,
+  use: (cluster: Clients) => Promise<T>,
+): Promise<T> {
+  if (!isRemoteSocket(socketPath)) return withCluster(socketPath, use);
+  const { SshDialer } = await import('../cluster/ssh/dialer.ts');
+  using dialer = new SshDialer({ ...(await remoteOf(socketPath)), isBatch: true });
+  using channel = new Channel(dialer.target);
+  return await use(clientsOf(channel));
+}
+
 function explained(reason: string): string {
   if (reason.includes('wrong version number')) {
     return "this is not Skein's control socket; it may be a socket of Docker's API";

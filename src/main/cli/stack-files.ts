@@ -18,7 +18,13 @@ import { FILE_BYTES_MAX } from '../../shared/stack/source/limits.ts';
 import { printFileNotes } from './deploy/brief-plan.ts';
 import { CommandError, ExitCode, reading } from './command-error.ts';
 import type { Terminal } from './terminal/terminal.ts';
-import { composeFiles, projectContext, type ProjectFlags, projectFlags } from './project.ts';
+import {
+  composeFiles,
+  findComposeFiles,
+  projectContext,
+  type ProjectFlags,
+  projectFlags,
+} from './project.ts';
 
 const STANDARD_INPUT = '-';
 
@@ -141,6 +147,34 @@ export async function projectSummary(
 ): Promise<ProjectSummary> {
   const sources = await projectSources(paths, flags, terminal);
   return whole(sources[0].path, () => readSummary(sources, projectContext(flags)));
+}
+
+/** The top-level keys that select the stack and the cluster. */
+const SELECTING_KEYS = /^name:.*|^x-skein:.*(?:\r?\n(?:[ #].*)?$)*/gm;
+
+/** The stack and context that invalid files were meant for. Undefined if they do not show that. */
+export function intendedProject(flags: ProjectFlags): ProjectSummary | undefined {
+  const paths = findComposeFiles(flags) ?? [];
+  if (paths.includes(STANDARD_INPUT)) return undefined;
+  const attempt = (kept: RegExp | undefined, envFlags: ProjectFlags) => {
+    try {
+      const [first, ...others] = paths.map((path): Source => {
+        const bytes = reading(path, () => machine.readFile(path));
+        if (kept === undefined) return { path, bytes };
+        const parts = new TextDecoder().decode(bytes).match(kept) ?? [];
+        return { path, bytes: Buffer.from([...parts, 'services: {}'].join('\n')) };
+      });
+      return first && readSummary([first, ...others], projectContext(envFlags));
+    } catch (error) {
+      if (error instanceof ConfigError || error instanceof CommandError) return undefined;
+      throw error;
+    }
+  };
+  return (
+    attempt(undefined, flags) ??
+    attempt(SELECTING_KEYS, flags) ??
+    attempt(SELECTING_KEYS, { 'env-file': [] })
+  );
 }
 
 /** @throws CommandError if `read` finds errors in this stack's files */

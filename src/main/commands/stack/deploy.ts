@@ -13,7 +13,7 @@ import { releaseTerminal } from '../../cli/brief-terminal.ts';
 import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { CommandError } from '../../cli/command-error.ts';
 import { reportDangers } from '../../cli/confirm.ts';
-import { type Clients, withCluster } from '../../cli/connection.ts';
+import { type Clients, NoManagerError, withCluster } from '../../cli/connection.ts';
 import { type GitState, gitState, runningCommit } from '../../cli/git-state.ts';
 import { buildFlags } from '../../cli/images/flags.ts';
 import { Places } from '../../cli/places.ts';
@@ -21,15 +21,16 @@ import {
   type DeployTarget,
   forgetFailedDeploy,
   rememberFailedDeploy,
+  reportFailedDeploy,
 } from '../../cli/deploy/failed-deploy.ts';
 import { withInterruptibleLock } from '../../cli/deploy/interruptible-lock.ts';
 import { planOf } from '../../cli/present/plan.ts';
 import { releaseText } from '../../cli/present/releases.ts';
-import { composeFiles } from '../../cli/project.ts';
+import { composeFiles, type ProjectFlags } from '../../cli/project.ts';
 import { imagesFromFlag, promotedRelease, withImagesOf } from '../../cli/deploy/promotion.ts';
 import { resolveImageFlag } from '../../cli/service/image-digests.ts';
 import { withLogins } from '../../cli/service/registry-auth.ts';
-import { desiredStack, desiredStackFlags } from '../../cli/stack-files.ts';
+import { desiredStack, desiredStackFlags, intendedProject } from '../../cli/stack-files.ts';
 import { planStack } from '../../cli/deploy/stack-plan.ts';
 import { LockedStack, lockOptions, releaseFlags } from '../../cli/deploy/stack-release.ts';
 
@@ -74,9 +75,13 @@ export class StackDeployCommand extends ClientCommand {
     stack: '',
   };
 
+  /** Where to report a failure. */
+  #findSelected = (): Promise<DeployTarget | undefined> => Promise.resolve(undefined);
+
   async run(): Promise<void> {
     const { args, flags } = await this.parse(StackDeployCommand);
     this.#target = { socket: flags.socket, stack: args.name ?? '' };
+    this.#findSelected = () => this.#intended(args.name, flags);
     this.terminal = releaseTerminal(this.terminal, flags);
     const { terminal } = this;
     const options = lockOptions(terminal, flags);
@@ -88,6 +93,7 @@ export class StackDeployCommand extends ClientCommand {
       terminal.err(`Stack: ${stack} (${paths.join(', ')})\n`);
     }
     const selection = await this.selectCluster(written.context);
+    this.#findSelected = () => Promise.resolve({ socket: selection.socket, stack });
     const planFlags = { ...flags, isRemote: selection.addresses.length > 0 };
     const services = flags['with-registry-auth']
       ? withLogins(written.services, (text) => terminal.err(text))
@@ -139,11 +145,28 @@ export class StackDeployCommand extends ClientCommand {
   protected override async finally(failure: Error | undefined): Promise<void> {
     if (this.argv.includes('--dry-run')) return;
     try {
-      if (failure === undefined) await forgetFailedDeploy(this.#target);
-      else await rememberFailedDeploy(this.#target);
+      if (failure === undefined) return await forgetFailedDeploy(this.#target);
+      // A runner without a writable cache still reports.
+      await rememberFailedDeploy(this.#target).finally(async () => {
+        if (!(failure instanceof NoManagerError)) await reportFailedDeploy(this.#findSelected);
+      });
     } catch (error) {
       this.terminal.err(`Note: cannot record this result for a later rollback: ${whyOf(error)}\n`);
     }
+  }
+
+  async #intended(
+    name: string | undefined,
+    flags: ProjectFlags,
+  ): Promise<DeployTarget | undefined> {
+    const project = intendedProject(flags);
+    const stack = name ?? project?.stack;
+    const { socket, addresses } = await this.selection(project?.context);
+    // A jump host or an SSH agent can prompt even in batch mode, and a person should see a typo at once.
+    const isAttended = process.stdin.isTTY && !process.env['CI'];
+    return stack === undefined || (isAttended && addresses.length > 0)
+      ? undefined
+      : { socket, stack };
   }
 
   async #source(

@@ -44,6 +44,14 @@ const containerNamed = async (name: string) => containerOf((await findService(co
 const outcomes = async (stack: string) =>
   (await listReleases(cluster, stack)).map(({ outcome }) => outcome).toReversed();
 
+const skeinIn =
+  ({ path }: { readonly path: string }) =>
+  (...words: string[]) =>
+    promisify(execFile)(join(import.meta.dirname, '../../../../bin/skein'), words, {
+      cwd: path,
+      env: { ...process.env, SKEIN_SOCKET: socket, XDG_CACHE_HOME: path },
+    });
+
 const client = async (role: 'viewer' | 'deployer') =>
   new HttpApi(
     manager,
@@ -189,11 +197,7 @@ describe('releases', { concurrency: 10 }, () => {
 
   test('[RLS94] a rollback after a refused deploy leaves the good release alone', async () => {
     await using project = await openProject(socket);
-    const skein = (...words: string[]) =>
-      promisify(execFile)(join(import.meta.dirname, '../../../../bin/skein'), words, {
-        cwd: project.path,
-        env: { ...process.env, SKEIN_SOCKET: socket, XDG_CACHE_HOME: project.path },
-      });
+    const skein = skeinIn(project);
     for (const version of [1, 2]) await project.deploy(plain(version), 'typo');
     await project.write('compose.yaml', plain(3, 'restrat: always'));
     await assert.rejects(skein('deploy'), /unknown key/);
@@ -207,6 +211,26 @@ describe('releases', { concurrency: 10 }, () => {
     await skein('rollback', 'typo');
     assert.equal((await containerNamed('typo_web')).image, 'web:2');
   });
+
+  for (const [stack, text, words, error] of [
+    ['syntax', 'name: syntax\nservices: { web: [', [], /is invalid/],
+    ['unset', 'services: { web: { image: "${NO_TAG:?}" } }', ['unset'], /NO_TAG/],
+    ['env', `name: env\n${plain(3)}`, ['--env-file=absent.env'], /absent\.env/],
+    ['plan', plain(3), ['--images-from=absent', 'plan'], /absent/],
+  ] as const) {
+    test(`[RLS94] a rollback on another computer knows of a refused deploy: ${stack}`, async () => {
+      await using runner = await openProject(socket);
+      await using other = await openProject(socket);
+      for (const version of [1, 2]) await other.deploy(plain(version), stack);
+      await runner.write('compose.yaml', text);
+      await assert.rejects(skeinIn(runner)('deploy', ...words), { stderr: error });
+      await assert.rejects(other.run('stack:rollback', [stack]), /just failed.*release 2 runs/);
+      // A deploy that changes nothing ends the refusal too.
+      await other.deploy(plain(2), stack);
+      await other.run('stack:rollback', [stack]);
+      assert.equal((await containerNamed(`${stack}_web`)).image, 'web:1');
+    });
+  }
 
   test('[RLS7] --atomic also returns the services that did not fail, and removes new ones', async () => {
     await using project = await openProject(socket);
@@ -395,5 +419,14 @@ describe('releases', { concurrency: 10 }, () => {
       author: 'root',
     });
     assert.equal(json.holder.author, 'token deployer');
+    const failure = {
+      stack: 'own',
+      lockId: 'b',
+      action: 'deploy',
+      renew: true,
+      deployFailed: true,
+    };
+    assert.equal((await viewer.call('Releases/LockStack', failure)).status, 403);
+    assert.ok((await deployer.call('Releases/LockStack', failure)).json.deployFailedAt);
   });
 });

@@ -7,11 +7,12 @@ const releases = () => import('./service.ts');
 const locks = () => import('./locks.ts');
 
 /** @param ofData the calls that also need the stack's volumes */
-export const releasesService = (
-  context: ReleasesContext,
+export function releasesService(
+  manager: ReleasesContext,
   ofData: Partial<Handlers<'Releases'>> = {},
-): Implementation =>
-  implement('Releases', {
+): Implementation {
+  const context = { ...manager, failedDeploys: new Map<string, number>() };
+  return implement('Releases', {
     ...ofData,
     ListReleases: async ({ stack }) => (await releases()).list(context, stack),
     GetRelease: async (request) => (await releases()).get(context, request),
@@ -25,3 +26,4 @@ export const releasesService = (
     UpdateRelease: async (request) => (await releases()).update(context, request),
     RemoveReleases: async (request) => (await releases()).removeAll(context, request),
   });
+}

@@ -13,5 +13,7 @@ export type ReleasesContext = {
   readonly responsesOf?: (serviceIds: readonly string[]) => Promise<readonly ServiceSamples[]>;
   /** The restore that a deploy of the stack must wait for. */
   readonly restoreHolding?: (view: View, stack: string) => StackLockHolder | undefined;
+  /** When each stack's last deploy failed (RLS94). Only in memory. */
+  readonly failedDeploys?: Map<string, number>;
   readonly hasImage: (view: View, digest: string) => boolean;
 };

@@ -11,7 +11,7 @@ import type {
 } from '../../../shared/wire/gen/releases.ts';
 import type { View } from '../../cluster/store/view.ts';
 import type { ReleasesContext } from './context.ts';
-import { LOCK, stackKey } from './stored.ts';
+import { LOCK, releasesOf, stackKey } from './stored.ts';
 
 const TEXT_LENGTH_MAX = 256;
 
@@ -34,7 +34,7 @@ export function requireLock(view: View, { stack, lockId }: LockedStackRequest): 
 }
 
 export function lock(
-  { store, env, restoreHolding }: ReleasesContext,
+  { store, env, restoreHolding, failedDeploys }: ReleasesContext,
   request: LockStackRequest,
 ): Promise<LockStackResponse> {
   const { author, action, renew, force } = request;
@@ -49,17 +49,24 @@ export function lock(
     );
   }
   return store.update((tx) => {
+    if (request.deployFailed && releasesOf(tx, stack).length > 0)
+      failedDeploys?.set(stack, env.nowMs());
+    const failedMs = failedDeploys?.get(stack);
+    const deployFailedAt = failedMs === undefined ? undefined : timestampOf(failedMs);
     const stored = LOCK.get(tx, stackKey(stack));
     const isOwn = stored?.lockId === lockId;
     const isFree = force || liveLock(tx, stack, env.nowMs()) === undefined;
-    if (!isOwn && (renew || !isFree)) return { locked: false, holder: stored?.holder };
+    if (!isOwn && (renew || !isFree))
+      return { locked: false, holder: stored?.holder, deployFailedAt };
     const restore =
       isOwn || force || action === 'removal' ? undefined : restoreHolding?.(tx, stack);
-    if (restore !== undefined) return { locked: false, holder: restore };
+    if (restore !== undefined) return { locked: false, holder: restore, deployFailedAt };
+    // If this deploy fails too, it reports that. One that changes nothing makes no release.
+    if (!isOwn && action === 'deploy') failedDeploys?.delete(stack);
     const renewedAt = timestampOf(env.nowMs());
     const holder = isOwn ? stored.holder : { author, action, since: renewedAt };
     LOCK.put(tx, env.newId, { lockId, holder, renewedAt }, stackKey(stack));
-    return { locked: true, holder };
+    return { locked: true, holder, deployFailedAt };
   });
 }
 

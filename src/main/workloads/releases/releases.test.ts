@@ -28,6 +28,7 @@ function setUp() {
     env: { ...realEnv, nowMs: () => time.ms },
     hasImage: () => false,
     restoreHolding,
+    failedDeploys: new Map<string, number>(),
   };
   const stack = 'shop';
   return {
@@ -53,6 +54,18 @@ function setUp() {
     },
   };
 }
+
+test('[RLS94] a failed deploy is remembered only while its stack has releases, and takes no lock', async () => {
+  const { context, time, take, start } = setUp();
+  const fail = () => take('unused', { renew: true, deployFailed: true });
+  assert.deepEqual([await fail(), context.failedDeploys.size], [false, 0]);
+  assert.ok(await take('a'));
+  await start('a');
+  await fail();
+  assert.deepEqual([...context.failedDeploys], [['shop', time.ms]]);
+  await removeAll(context, { stack: 'shop', lockId: 'a' });
+  assert.equal(context.failedDeploys.size, 0);
+});
 
 test('[RLS4] a lock lasts while it is renewed, and its former holder cannot renew or release it', async () => {
   const { context, time, take, start, history } = setUp();

@@ -407,7 +407,7 @@ async function expire({ store }: ReleasesContext, stack: string): Promise<void> 
 }
 
 export async function removeAll(
-  { store }: ReleasesContext,
+  { store, failedDeploys }: ReleasesContext,
   request: LockedStackRequest,
 ): Promise<LockedStackResponse> {
   const { stack } = request;
@@ -420,5 +420,6 @@ export async function removeAll(
       CHECK.remove(tx, stackKey(stack));
     });
   }
+  failedDeploys?.delete(stack);
   return {};
 }

@@ -3089,10 +3089,12 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['action', 'action', 4, 'string', 'optional'],
     ['renew', 'renew', 5, 'bool', 'optional'],
     ['force', 'force', 6, 'bool', 'optional'],
+    ['deploy_failed', 'deployFailed', 7, 'bool', 'optional'],
   ],
   'skein.v1.LockStackResponse': [
     ['locked', 'locked', 1, 'bool', 'optional'],
     ['holder', 'holder', 2, 'skein.v1.StackLockHolder', 'optional'],
+    ['deploy_failed_at', 'deployFailedAt', 3, 'google.protobuf.Timestamp', 'optional'],
   ],
   'skein.v1.LockedStackRequest': [
     ['stack', 'stack', 1, 'string', 'optional'],

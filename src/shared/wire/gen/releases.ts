@@ -1692,9 +1692,10 @@ export type LockStackRequest = {
   readonly action: string;
   readonly renew: boolean;
   readonly force: boolean;
+  readonly deployFailed: boolean;
 };
 
-const KNOWN_LockStackRequest: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6]);
+const KNOWN_LockStackRequest: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7]);
 export const LockStackRequest: Codec<LockStackRequest> = {
   name: 'skein.v1.LockStackRequest',
   create(init: Init<LockStackRequest> = {}): LockStackRequest {
@@ -1705,11 +1706,16 @@ export const LockStackRequest: Codec<LockStackRequest> = {
       action: init.action ?? '',
       renew: init.renew ?? false,
       force: init.force ?? false,
+      deployFailed: init.deployFailed ?? false,
     };
   },
   encode: (message) => encodeWith(LockStackRequest.write, message),
   decode: (bytes) => decodeWith('skein.v1.LockStackRequest', LockStackRequest.read, bytes),
   write(w: Writer, m: LockStackRequest): void {
+    if (m.deployFailed !== false) {
+      w.bool(m.deployFailed);
+      w.varint(56);
+    }
     if (m.force !== false) {
       w.bool(m.force);
       w.varint(48);
@@ -1742,6 +1748,7 @@ export const LockStackRequest: Codec<LockStackRequest> = {
     let _action: string = '';
     let _renew: boolean = false;
     let _force: boolean = false;
+    let _deployFailed: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1763,6 +1770,9 @@ export const LockStackRequest: Codec<LockStackRequest> = {
         case 48:
           _force = r.bool();
           break;
+        case 56:
+          _deployFailed = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_LockStackRequest);
       }
@@ -1774,6 +1784,7 @@ export const LockStackRequest: Codec<LockStackRequest> = {
       action: _action,
       renew: _renew,
       force: _force,
+      deployFailed: _deployFailed,
     };
   },
 };
@@ -1781,21 +1792,30 @@ export const LockStackRequest: Codec<LockStackRequest> = {
 export type LockStackResponse = {
   readonly locked: boolean;
   readonly holder: StackLockHolder | undefined;
+  readonly deployFailedAt: Timestamp | undefined;
 };
 
-const KNOWN_LockStackResponse: ReadonlySet<number> = new Set([1, 2]);
+const KNOWN_LockStackResponse: ReadonlySet<number> = new Set([1, 2, 3]);
 export const LockStackResponse: Codec<LockStackResponse> = {
   name: 'skein.v1.LockStackResponse',
   create(init: Init<LockStackResponse> = {}): LockStackResponse {
     return {
       locked: init.locked ?? false,
       holder: init.holder === undefined ? undefined : StackLockHolder.create(init.holder),
+      deployFailedAt:
+        init.deployFailedAt === undefined ? undefined : Timestamp.create(init.deployFailedAt),
     };
   },
   encode: (message) => encodeWith(LockStackResponse.write, message),
   decode: (bytes) => decodeWith('skein.v1.LockStackResponse', LockStackResponse.read, bytes),
   write(w: Writer, m: LockStackResponse): void {
     let mark = 0;
+    if (m.deployFailedAt !== undefined) {
+      mark = w.length;
+      Timestamp.write(w, m.deployFailedAt);
+      w.close(mark);
+      w.varint(26);
+    }
     if (m.holder !== undefined) {
       mark = w.length;
       StackLockHolder.write(w, m.holder);
@@ -1811,6 +1831,7 @@ export const LockStackResponse: Codec<LockStackResponse> = {
     let inner = 0;
     let _locked: boolean = false;
     let _holder: StackLockHolder | undefined;
+    let _deployFailedAt: Timestamp | undefined;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1821,6 +1842,10 @@ export const LockStackResponse: Codec<LockStackResponse> = {
           _holder = StackLockHolder.read(r, (inner = r.nested(end)));
           r.leave(inner);
           break;
+        case 26:
+          _deployFailedAt = Timestamp.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_LockStackResponse);
       }
@@ -1828,6 +1853,7 @@ export const LockStackResponse: Codec<LockStackResponse> = {
     return {
       locked: _locked,
       holder: _holder,
+      deployFailedAt: _deployFailedAt,
     };
   },
 };
