@@ -105,9 +105,9 @@ function composeUp(name: string, project: Project): Promise<unknown> {
 const deploy = (name: string, project: Project): Promise<string> =>
   skein('stack', 'deploy', '-c', fileOf(name, project), name);
 
-async function refusal(name: string, project: Project): Promise<string> {
+async function refusal(name: string, project: Project, expected = 1): Promise<string> {
   const { code, stderr } = await lab.skein('stack', 'deploy', '-c', fileOf(name, project), name);
-  assert.equal(code, 1, stderr);
+  assert.equal(code, expected, stderr);
   return stderr;
 }
 
@@ -229,7 +229,8 @@ describe(
         ] as const) {
           await deploy(name, { ...project, keys: { deploy: { replicas: 0 } } });
           await composeUp(name, old);
-          const text = await refusal(name, project);
+          // The release is rolled back to no replicas.
+          const text = await refusal(name, project, 5);
           assert.match(
             text,
             new RegExp(`waiting for Docker Compose: container ${name}-db-1 on node a`),
