@@ -346,3 +346,21 @@ test('[RLS14] a rollback without a number does not skip the last good release wh
     assert.rejects(planRollback(shop.connect(), 'shop'), /release, 2, already runs/),
   );
 });
+
+test('[DOC156] a node learns which task is a migration, also in the deploy that adds it', async () => {
+  const server = { ...api('1'), volumes: ['data:/data'] };
+  const shop = await Shop.open({ api: server });
+  const labeled: string[] = [];
+  shop.nodes.onStart = (engine, container) => {
+    const image = imageOf(container.task);
+    if ('com.skein.migration' in container.task.annotations.labels) labeled.push(image);
+    if (image.startsWith('migrate')) shop.world.after(1000, () => engine.complete(container));
+  };
+  const depends_on = { migrate: { condition: 'service_completed_successfully' } };
+  for (const tag of ['2', '3']) {
+    const migrate = { image: `migrate:${tag}`, volumes: server.volumes };
+    const next = { image: `api:${tag}`, volumes: server.volumes, depends_on };
+    assert.equal(await shop.deploy({ web: web('1'), api: next, migrate }), 'ok');
+  }
+  assert.deepEqual(labeled, ['migrate:2', 'migrate:3']);
+});

@@ -18,6 +18,7 @@ import type { Service } from '../../../shared/wire/gen/objects.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import type { Transaction } from '../../cluster/store/transaction.ts';
 import type { TaskRow, View } from '../../cluster/store/view.ts';
+import { releasesOf } from './stored.ts';
 
 /** Whether every slot of the current run has completed. */
 export function hasSucceeded(view: View, service: Service): boolean {
@@ -58,6 +59,17 @@ export function isMigration(view: View, { spec }: Service): boolean {
   if (!runsToEnd(spec)) return false;
   const dependents = view.services.find('awaits', spec.annotations.name.toLowerCase());
   return migrationTest(dependents.map((other) => other.spec))(spec);
+}
+
+/** Also true during the deploy that adds a migration, when no stored service awaits it yet. */
+export function runsAsMigration(view: View, { serviceId }: TaskRow): boolean {
+  const service = view.services.get(serviceId);
+  if (service === undefined || !runsToEnd(service.spec)) return false;
+  const { name } = service.spec.annotations;
+  return (
+    isMigration(view, service) ||
+    releasesOf(view, stackOf(service) ?? '').some(({ openJobs }) => openJobs.includes(name))
+  );
 }
 
 /** The spec that an update stores. Whatever the client has sent, the labels about the run are the leader's. */

@@ -18,6 +18,9 @@ export const EPOCH_LABEL = 'com.skein.volume.epoch';
 /** A label of the task: the leader lets it start only after its predecessors have stopped (VOL3). */
 export const GATED_LABEL = 'com.skein.gated';
 
+/** A label of a task that writes to data: it is a migration, which may run beside the last release's tasks (DOC156). */
+export const MIGRATION_LABEL = 'com.skein.migration';
+
 /** A label of the task: the targets of the mounts on whose data no task has started yet, one in a line (FOR1). */
 export const FIRST_USE_LABEL = 'com.skein.first-use';
 

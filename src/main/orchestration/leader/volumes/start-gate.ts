@@ -13,7 +13,11 @@ import { mountsOf } from '../../../../shared/model/tasks/docker-socket.ts';
 import { isEngineNode } from '../../../../shared/model/nodes/engines.ts';
 import { isGivenUp } from '../../../../shared/model/nodes/node-status.ts';
 import { durationMs, millisOf } from '../../../../shared/model/time.ts';
-import { FIRST_USE_LABEL, GATED_LABEL } from '../../../../shared/model/data/volume-guard.ts';
+import {
+  FIRST_USE_LABEL,
+  GATED_LABEL,
+  MIGRATION_LABEL,
+} from '../../../../shared/model/data/volume-guard.ts';
 import { isHalted } from '../../../../shared/model/data/volume-moves.ts';
 import { isSticky } from '../../../../shared/model/data/volumes.ts';
 import type { Service, Task } from '../../../../shared/wire/gen/objects.ts';
@@ -24,6 +28,7 @@ import {
 } from '../../../../shared/wire/gen/volume_records.ts';
 import type { Change, Store } from '../../../cluster/store/transaction.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
+import { runsAsMigration } from '../../../workloads/releases/jobs.ts';
 import { bindingsOf, claimantOf } from '../../../workloads/volumes/bindings.ts';
 import { knownDataUses, policyOf } from '../../../workloads/volumes/locate.ts';
 import { isSameMachine } from '../../../workloads/volumes/machines.ts';
@@ -248,6 +253,7 @@ export function withGateLabel(view: View, row: TaskRow, task: Task | undefined):
   const labels = {
     ...whole.annotations.labels,
     [GATED_LABEL]: 'true',
+    ...(runsAsMigration(view, row) && { [MIGRATION_LABEL]: 'true' }),
     ...(targets !== '' && { [FIRST_USE_LABEL]: targets }),
   };
   return { ...whole, annotations: { ...whole.annotations, labels } };

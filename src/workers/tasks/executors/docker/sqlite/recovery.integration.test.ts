@@ -40,7 +40,7 @@ function open(engine: OwnEngine) {
     { info: () => undefined, warn: (fields) => void warnings.push(JSON.stringify(fields)) },
   );
   /** Tasks whose IDs differ only in the last character share a file. */
-  async function start(id: string, script: string, isJob = false) {
+  async function start(id: string, script: string, fields = {}) {
     mkdirSync(at(id));
     copyFileSync(at('log'), at(`${id}/log`));
     const value = {
@@ -61,7 +61,7 @@ function open(engine: OwnEngine) {
       nodeId: 'sqlite',
       serviceAnnotations: { name: 'app' },
       spec,
-      ...(isJob && { jobIteration: {} }),
+      ...fields,
     });
     const controller = executor.controller(task, {
       secret: () => Secret.create({ id: 's', spec: { data: sent } }),
@@ -155,11 +155,14 @@ test(
     await until('the log is written', 30_000, () => existsSync(at('rm1/done')));
     const ended = assert.rejects(server.end());
     await until('WAL mode is reported', 30_000, () => reportOf('rm1')?.usesWal);
-    await assert.rejects(start('rm2', 'true', true), /cannot start the job/);
+    const job = { jobIteration: {} };
+    const migration = { annotations: { labels: { 'com.skein.migration': 'true' } } };
+    await assert.rejects(start('rm2', 'true', job), /cannot start the job/);
+    await assert.rejects(start('rm4', 'true', migration), /cannot start the job/);
     assert.equal(reportOf('rm1')?.logLostAt, undefined);
     await server.container.remove({ force: true });
     await ended;
-    await (await start('rm3', 'true', true)).end();
+    await (await start('rm3', 'true', job)).end();
     // The node may read the log between the kill and the removal.
     assert.equal(
       reportOf('rm3')?.logLostAt === undefined,
@@ -171,7 +174,7 @@ test(
     assert.ok(reportOf('prune2')?.logLostAt);
 
     const idle = await start('idle1', 'sleep 600');
-    await (await start('idle2', CRASH, true)).end();
+    await (await start('idle2', CRASH, job)).end();
     await until('the running task reports the loss', 30_000, () => reportOf('idle1')?.logLostAt);
     await idle.controller.terminate();
   },

@@ -13,6 +13,7 @@ import { whileLocked } from '../../../../../shared/host/file-lock.ts';
 import { FatalError, TemporaryError } from '../../../../../shared/host/tasks/errors.ts';
 import { whyOf } from '../../../../../shared/kit/why.ts';
 import { hasPrivateLog, isInWalMode, isSqlite } from '../../../../../shared/model/data/sqlite.ts';
+import { MIGRATION_LABEL } from '../../../../../shared/model/data/volume-guard.ts';
 import { isRun } from '../../../../../shared/model/services/runs.ts';
 import type { Task } from '../../../../../shared/wire/gen/objects.ts';
 import { headerOf, lossMarkOf, pendingLogOf, usesWal } from '../kept-files.ts';
@@ -91,7 +92,9 @@ export class SqliteRecovery {
     start: () => Promise<unknown>,
   ): Promise<void> {
     const databases = files.filter(({ isShared, source }) => isShared && headerOf(source));
-    const isJob = task.jobIteration !== undefined && !isRun(task.serviceAnnotations);
+    const isJob =
+      MIGRATION_LABEL in task.annotations.labels ||
+      (task.jobIteration !== undefined && !isRun(task.serviceAnnotations));
     await locking(
       databases.map(({ source }) => source),
       async () => {
