@@ -90,8 +90,8 @@ function explained(reason: string): string {
 }
 
 const HOW_TO_START =
-  'Start a manager with "skein up" or "skein manager", or select a running one with --socket ' +
-  'or SKEIN_SOCKET';
+  'If this host is already a node, start its daemon. Otherwise start a manager with "skein up" or ' +
+  '"skein manager", or select a running one with --socket or SKEIN_SOCKET';
 
 function socketIsThere(socketPath: string): void {
   try {

@@ -28,7 +28,8 @@ export class LeaveCommand extends ClientCommand {
 
   static override flags = {
     force: Flags.boolean({
-      description: 'Leave even if the node is a manager or has the only copy of a volume',
+      description:
+        'Leave even if the node is a manager or has the only copy of a volume or written file. That data stays on the host',
     }),
   };
 

@@ -1,7 +1,8 @@
 /** What a node does that leaves its cluster for good. */
-import { rm } from 'node:fs/promises';
-import { join } from 'node:path';
+import { appendFile, readdir, rm } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { generationFileIn, writtenFilesIn } from '../../../shared/host/docker/written-files.ts';
 import { Code, hasCode } from '../../../shared/rpc/errors.ts';
 import type { ServiceClient } from '../../../shared/rpc/service.ts';
 import { NodeRole } from '../../../shared/wire/gen/types.ts';
@@ -16,11 +17,29 @@ const STEP_DOWN = {
 } as const;
 
 /** The first is what makes a node one of its cluster: without it the rest is of no use. */
-const KEPT = ['certificates', 'raft', 'worker', 'images/sha256', 'state.json'] as const;
+const KEPT = ['certificates', 'raft', 'images/sha256', 'state.json'] as const;
 
-/** Takes away all that makes this state directory a node of its cluster. */
-export async function forgetCluster(stateDir: string): Promise<void> {
+/** Takes away all that makes this state directory a node of its cluster. Returns the written files, which stay. */
+export async function forgetCluster(stateDir: string): Promise<readonly string[]> {
   for (const name of KEPT) await rm(join(stateDir, name), { recursive: true, force: true });
+  const worker = join(stateDir, 'worker');
+  const root = join(worker, 'files');
+  const written = writtenFilesIn(root);
+  if (written.length === 0) {
+    await rm(worker, { recursive: true, force: true });
+    return [];
+  }
+  await emptyExcept(worker, [root]);
+  await emptyExcept(root, [generationFileIn(root), ...written.map((path) => dirname(path))]);
+  await appendFile(generationFileIn(root), 'left\n', { mode: 0o600, flush: true });
+  return written;
+}
+
+async function emptyExcept(directory: string, kept: readonly string[]): Promise<void> {
+  for (const name of await readdir(directory)) {
+    const path = join(directory, name);
+    if (!kept.includes(path)) await rm(path, { recursive: true, force: true });
+  }
 }
 
 export type StepDown = {

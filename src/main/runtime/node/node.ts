@@ -237,7 +237,7 @@ export class Node {
           failedPrecondition(`cannot unfence volume ${name}: the node is still starting`),
         ),
       heldVolumes: async () =>
-        this.#isRemoved ? [] : ((await this.#worker?.execution.volumes?.held()) ?? []),
+        this.#isRemoved ? [] : ((await this.#worker?.execution.held()) ?? []),
       onFatal,
     });
   }
@@ -387,7 +387,8 @@ export class Node {
       await stepDown({ socket: manager.controlSocket, nodeId: this.nodeId, isWorker, log });
     }
     await this.leave();
-    await forgetCluster(stateDir);
+    for (const path of await forgetCluster(stateDir))
+      log.info({ path }, 'kept a file that containers wrote to');
     await removeContainerSockets({ nodeId: this.nodeId, stateDir });
     log.info({}, 'this node has left the cluster');
   }

@@ -1,5 +1,6 @@
 /** Starts the components that run a worker's tasks: the controllers, and with Docker those for images and volumes. */
 import { join } from 'node:path';
+import { writtenFilesIn } from '../../../../shared/host/docker/written-files.ts';
 import type { OpenTask } from '../../../../shared/lanes/mesh.ts';
 import type { RunningContainer } from '../../../../shared/lanes/telemetry.ts';
 import type { Bridge, NamedTask } from '../../../../shared/model/networks/named-tasks.ts';
@@ -42,16 +43,23 @@ export class WorkerExecution {
   engineSocket: string | undefined;
   #monitor: EngineMonitor | undefined;
   #imageEndpoint: Promise<WorkerEndpoint> | undefined;
+  readonly #keptDir: string;
   readonly #pulledDir: string;
   readonly #options: Options;
 
   constructor(options: Options) {
     this.#options = options;
+    this.#keptDir = join(options.directory, 'files');
     this.#pulledDir = join(options.directory, 'pulled-images');
   }
 
   get hasDiskFailed(): boolean {
     return this.#monitor?.hasDiskFailed === true;
+  }
+
+  /** The volumes and files whose only data this node has. */
+  async held(): Promise<readonly string[]> {
+    return (await this.volumes?.held(() => writtenFilesIn(this.#keptDir))) ?? [];
   }
 
   async start(
@@ -85,7 +93,7 @@ export class WorkerExecution {
           ? {
               ...executor,
               markersDir,
-              keptDir: join(directory, 'files'),
+              keptDir: this.#keptDir,
               pulledDir: this.#pulledDir,
               clusterHosts: this.#options.clusterHosts,
             }

@@ -163,6 +163,7 @@ test('[VAPI7] [VAPI9] an older leader is not asked again; without a leader, mark
   const { agent, add } = await mockEngine(t);
   add('data', 'record');
   assert.deepEqual(await agent.held(), ['data']);
+  assert.deepEqual(await agent.held(() => ['/state/file']), ['data', '/state/file']);
   await using socket = await openControlSocket({ hasVolumes: false });
   using channel = new Channel({ to: 'socket', path: socket.path });
   await agent.follow(channel, new AbortController().signal);

@@ -59,8 +59,8 @@ export class VolumeAgent {
     });
   }
 
-  /** The volumes whose only data this node has. Without a leader to ask, every volume with a marker counts. */
-  async held(): Promise<readonly string[]> {
+  /** The data that only this node has. Without a leader to ask, every volume with a marker and every written file counts. */
+  async held(writtenFiles: () => readonly string[] = () => []): Promise<readonly string[]> {
     try {
       const held = await this.#leader?.ListHeld({}, { timeoutMs: HELD_TIMEOUT_MS });
       if (held !== undefined) return held.names;
@@ -69,6 +69,10 @@ export class VolumeAgent {
       // An older leader keeps no records, and a removed node holds nothing for the cluster.
       if (error.code === Code.UNIMPLEMENTED || error.code === Code.PERMISSION_DENIED) return [];
     }
+    return [...(await this.#marked()), ...writtenFiles()];
+  }
+
+  async #marked(): Promise<readonly string[]> {
     try {
       const signal = AbortSignal.timeout(HELD_TIMEOUT_MS);
       const { volumes } = await this.#volumes.ask({ op: 'list', withSizes: false }, signal);

@@ -18,7 +18,12 @@ import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import type { ContainerSpec } from '../../../../shared/wire/gen/specs.ts';
 import type { TaskFile } from '../task-files.ts';
 import { addedUser, containerUser, type Owner } from './container-user.ts';
-import { headerOf, isChanged, lossMarkOf, usesWal } from './kept-files.ts';
+import {
+  headerOf,
+  isChanged,
+  lossMarkOf,
+  usesWal,
+} from '../../../../shared/host/docker/written-files.ts';
 import type { FileMount } from './mounts.ts';
 import type { DockerParts } from './parts.ts';
 

@@ -6,43 +6,31 @@ import { hash } from 'node:crypto';
 import {
   chmodSync,
   chownSync,
-  closeSync,
   existsSync,
   linkSync,
   mkdirSync,
-  openSync,
   readdirSync,
   readFileSync,
-  readSync,
   rmSync,
-  statSync,
   writeFileSync,
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { KeptFile } from '../../../../shared/model/data/mount-labels.ts';
-import { isInWalMode, isSqlite, WRITE_VERSION_AT } from '../../../../shared/model/data/sqlite.ts';
+import {
+  FILE,
+  fingerprint,
+  generationFileIn,
+  isCode,
+  isWritten,
+  SENT,
+} from '../../../../shared/host/docker/written-files.ts';
 import type { TaskFile } from '../task-files.ts';
 
-/** Only this entry is mounted, so a container can neither replace it nor reach the others. */
-const FILE = 'file';
-/** The size and digest of the sent content. */
-const SENT = 'sent';
 /** The mode and the user that were last applied. A container's own chmod or chown lasts until these change. */
 const APPLIED = 'applied';
 /** The same for the owner that the file was sent with. */
 const SENT_OWNER = 'sent-owner';
 const USER_PREFIX = 'task-';
-
-const fingerprint = (data: Uint8Array): string => `${data.length} ${hash('sha256', data)}`;
-
-/** An SQLite log that is yet to be applied to the file (DOC154). */
-export const pendingLogOf = (path: string): string => `${path}.log`;
-
-/** An empty file, written whenever such a log is given up (DOC155). */
-export const lossMarkOf = (path: string): string => `${path}.lost`;
-
-const isCode = (error: unknown, code: string): boolean =>
-  error instanceof Error && 'code' in error && error.code === code;
 
 export class KeptFiles {
   readonly #root: string;
@@ -51,8 +39,10 @@ export class KeptFiles {
     this.#root = root;
   }
 
-  pathOf(stack: string, { name }: KeptFile, { data }: TaskFile): string {
-    const key = hash('sha256', JSON.stringify([stack, name, fingerprint(data)]));
+  pathOf(stack: string, { name }: Pick<KeptFile, 'name'>, { data }: TaskFile): string {
+    const record = generationFileIn(this.#root);
+    const generation = existsSync(record) ? [readFileSync(record, 'utf8')] : [];
+    const key = hash('sha256', JSON.stringify([stack, name, fingerprint(data), ...generation]));
     return join(this.#root, key.slice(0, 24), FILE);
   }
 
@@ -116,42 +106,10 @@ export class KeptFiles {
       const directory = dirname(path);
       rmSync(join(directory, USER_PREFIX + taskId), { force: true });
       const isUnused =
-        !isChanged(path) &&
-        !existsSync(pendingLogOf(path)) &&
+        !isWritten(path) &&
         existsSync(directory) &&
         !readdirSync(directory).some((entry) => entry.startsWith(USER_PREFIX));
       if (isUnused) rmSync(directory, { recursive: true, force: true });
     }
-  }
-}
-
-/** Undefined unless the file is a database, or is empty and may become one. */
-export function headerOf(path: string): Buffer | undefined {
-  let descriptor: number | undefined;
-  try {
-    descriptor = openSync(path, 'r');
-    const header = Buffer.alloc(WRITE_VERSION_AT + 1);
-    return readSync(descriptor, header) === 0 || isSqlite(header) ? header : undefined;
-  } catch (error) {
-    if (isCode(error, 'ENOENT') || isCode(error, 'EACCES')) return undefined;
-    throw error;
-  } finally {
-    if (descriptor !== undefined) closeSync(descriptor);
-  }
-}
-
-export const usesWal = (path: string): boolean => isInWalMode(headerOf(path) ?? Buffer.alloc(0));
-
-/** Whether a kept file differs from what was sent. An unreadable file and a database in WAL mode count as changed. */
-export function isChanged(path: string): boolean {
-  try {
-    const sent = readFileSync(join(dirname(path), SENT), 'utf8');
-    if (usesWal(path)) return true;
-    // The size first, because a container can make the file as large as it likes.
-    return !sent.startsWith(`${statSync(path).size} `) || fingerprint(readFileSync(path)) !== sent;
-  } catch (error) {
-    if (isCode(error, 'ENOENT')) return false;
-    if (isCode(error, 'EACCES')) return true;
-    throw error;
   }
 }

@@ -16,7 +16,12 @@ import { hasPrivateLog, isInWalMode, isSqlite } from '../../../../../shared/mode
 import { MIGRATION_LABEL } from '../../../../../shared/model/data/volume-guard.ts';
 import { isRun } from '../../../../../shared/model/services/runs.ts';
 import type { Task } from '../../../../../shared/wire/gen/objects.ts';
-import { headerOf, lossMarkOf, pendingLogOf, usesWal } from '../kept-files.ts';
+import {
+  headerOf,
+  lossMarkOf,
+  pendingLogOf,
+  usesWal,
+} from '../../../../../shared/host/docker/written-files.ts';
 import type { FileMount } from '../mounts.ts';
 import type { Inspected } from '../named-container.ts';
 import type { DockerParts } from '../parts.ts';

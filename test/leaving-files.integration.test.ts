@@ -1,0 +1,60 @@
+/** What a node that leaves its cluster does with the single files that containers can write to. */
+import assert from 'node:assert/strict';
+import * as fs from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { test, type TestContext } from 'node:test';
+import { forgetCluster } from '../src/main/runtime/node/leaving.ts';
+import { KeptFiles } from '../src/workers/tasks/executors/docker/kept-files.ts';
+import type { TaskFile } from '../src/workers/tasks/executors/task-files.ts';
+
+const SENT: TaskFile = {
+  kind: 'secret',
+  target: '/f',
+  uid: 0,
+  gid: 0,
+  mode: 0o644,
+  data: Buffer.from('sent'),
+};
+
+function open(t: TestContext) {
+  const stateDir = fs.mkdtempSync(join(tmpdir(), 'skein-leaving-'));
+  t.after(() => fs.rmSync(stateDir, { recursive: true }));
+  const mount = (name: string): string => {
+    const files = new KeptFiles(join(stateDir, 'worker', 'files'));
+    const path = files.pathOf('shop', { name }, SENT);
+    files.use('t1', path, SENT);
+    return path;
+  };
+  return { stateDir, mount };
+}
+
+test('[NODE17] written files stay in place, and no later node mounts or deletes them', async (t) => {
+  const { stateDir, mount } = open(t);
+  const paths: string[] = [];
+  for (const text of ['first', 'second']) {
+    const [path, unchanged] = [mount('./app.db'), mount('./key')];
+    assert.equal(fs.readFileSync(path, 'utf8'), 'sent');
+    fs.writeFileSync(path, text);
+    fs.writeFileSync(join(stateDir, 'worker', 'mesh.bin'), '');
+    await forgetCluster(stateDir);
+    assert.deepEqual(fs.readdirSync(join(stateDir, 'worker')), ['files']);
+    assert.ok(!fs.existsSync(unchanged));
+    paths.push(path);
+  }
+  assert.deepEqual(
+    paths.map((path) => fs.readFileSync(path, 'utf8')),
+    ['first', 'second'],
+  );
+  const current = mount('./app.db');
+  assert.equal(fs.readFileSync(current, 'utf8'), 'sent');
+  for (const path of paths) fs.rmSync(dirname(path), { recursive: true });
+  assert.equal(mount('./app.db'), current, 'deleting the old files does not move the current one');
+});
+
+test('[NODE17] nothing stays if no file was written', async (t) => {
+  const { stateDir, mount } = open(t);
+  mount('./key');
+  await forgetCluster(stateDir);
+  assert.deepEqual(fs.readdirSync(stateDir), []);
+});
