@@ -21,6 +21,7 @@ import { updateMountsRecord } from '../src/main/workloads/volumes/node-data/stor
 import { apply } from '../src/shared/client/deploy/apply/apply.ts';
 import { withProductionFiles } from '../src/shared/client/deploy/rollback/production-files.ts';
 import { claimantOfSlot, type DataKind, possibleDataUses } from '../src/shared/model/data/data.ts';
+import { GROUP_CONSTRAINTS_LABEL } from '../src/shared/model/data/data-groups.ts';
 import { keptVersionsOf, OWNER_LABEL } from '../src/shared/model/data/mount-labels.ts';
 import { containerOf } from '../src/shared/spec/edit.ts';
 import { FileCopy } from '../src/shared/wire/gen/mounts.ts';
@@ -56,11 +57,11 @@ async function open(t: TestContext) {
       fs.writeFileSync(join(directory, name), data, { mode });
     }
     /** Resolves with the warnings and the plan. Rejects if the change is dangerous. */
-    async function deploy(web: object = MOUNT, volumes = {}): Promise<string> {
+    async function deploy(web: object = MOUNT, volumes = {}, others = {}): Promise<string> {
       const path = join(directory, 'compose.yaml');
       fs.writeFileSync(
         path,
-        JSON.stringify({ services: { web: { image: 'a', ...web } }, volumes }),
+        JSON.stringify({ services: { web: { image: 'a', ...web }, ...others }, volumes }),
       );
       const terminal = new FakeTerminal();
       const written = await desiredStack(
@@ -120,6 +121,27 @@ test('[REM30] [BIND12] an ignored file follows the project until a container has
     assert.deepEqual(service(), before);
   }
 });
+
+for (const [what, f, mount, isGroup] of [
+  ['a database', SQLITE, './f:/f', true],
+  ['an empty file', '', './f:/f', true],
+  ['a read-only database', SQLITE, './f:/f:ro', false],
+  ['a configuration file', 'a = 1', './f:/f', false],
+] as const) {
+  test(`[DATA4] ${what} ${isGroup ? 'connects' : 'does not connect'} the services that mount it`, async (t) => {
+    const { checkout, store } = await open(t);
+    const { deploy } = checkout({ f });
+    const web = { volumes: [mount], deploy: { placement: { constraints: ['node.id==a'] } } };
+    const others = { worker: { image: 'a', volumes: [mount] } };
+    assert.equal((await deploy(web, {}, others)).includes('connected by their data'), isGroup);
+    const { spec } = store.view((view) => view.services.byName('shop_worker')) ?? assert.fail();
+    assert.equal(
+      spec.annotations.labels[GROUP_CONSTRAINTS_LABEL],
+      isGroup ? 'node.id==a' : undefined,
+    );
+    assert.match(await deploy(web, {}, others), /nothing to change/);
+  });
+}
 
 test('[REM30] [REM31] a file that an older version has sent is protected, and nothing restarts', async (t) => {
   const { checkout, store, service, secret, reportWrite, homes } = await open(t);

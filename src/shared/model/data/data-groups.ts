@@ -5,7 +5,7 @@
 import { constraintTest } from '../placement/constraints.ts';
 import type { Node } from '../../wire/gen/objects.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
-import { type DataUse, enclosingPaths, specDataUses } from './data.ts';
+import { type DataUse, enclosingPaths, isOnNode, specDataUses } from './data.ts';
 import { mountsSocket } from '../tasks/docker-socket.ts';
 import { containerLabelsOf, joinsOf } from '../tasks/host-access.ts';
 
@@ -29,6 +29,10 @@ export const volumeSourcesOf = ({
     service: text.replace(/:ro$/, ''),
     readonly: text.endsWith(':ro'),
   }));
+
+/** Whether services that share this data form a group. Sent files other than state files are mostly configuration. */
+export const connectsServices = (use: DataUse): boolean =>
+  isOnNode(use) || use.file?.isState === true;
 
 export const isTmpfsVolume = ({ kind, scope, mount }: DataUse): boolean =>
   kind === 'volume' &&

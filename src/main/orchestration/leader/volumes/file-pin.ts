@@ -17,20 +17,32 @@ import { couldNotPrepare, hasEnded, isWanted, newestFirst } from '../services/co
 import { narrow, nowhere, type Pin } from './pin.ts';
 import type { Claimant } from '../../../../shared/model/data/data.ts';
 
-/** Of the tasks that mount the file, and so may be about to write to it. */
-const nodesUsing = (view: View, service: Service, { secretId }: KeptVersion): readonly Node[] =>
-  [...view.services.all()]
+function tasksMounting(
+  view: View,
+  service: Service,
+  files: readonly KeptVersion[],
+): readonly TaskRow[] {
+  if (files.length === 0) return [];
+  const ids = new Set(files.map(({ secretId }) => secretId));
+  return [...view.services.all()]
     .filter((other) => stackOf(other) === stackOf(service))
-    .filter(({ spec }) => keptVersionsOf(spec.task).some((file) => file.secretId === secretId))
-    .flatMap(({ id }) => view.tasks.byService(id))
+    .filter(({ spec }) => keptVersionsOf(spec.task).some(({ secretId }) => ids.has(secretId)))
+    .flatMap(({ id }) => view.tasks.byService(id));
+}
+
+/** Of the tasks that mount one of the files, and so may be about to write to it. */
+export const nodesUsing = (
+  view: View,
+  service: Service,
+  files: readonly KeptVersion[],
+): readonly Node[] =>
+  tasksMounting(view, service, files)
     .filter((row) => isWanted(row) && !hasEnded(row))
     .flatMap(({ nodeId }) => view.nodes.get(nodeId) ?? []);
 
-/** A change may not have been reported yet when its task has crashed. */
-function lastNodeOf(view: View, row: TaskRow): string | undefined {
-  const last = newestFirst(view.tasks.bySlot(row.serviceId, row.slot)).find(
-    ({ nodeId }) => nodeId !== '',
-  );
+/** A change may not have been reported yet when its task has ended. */
+function lastNodeOf(rows: readonly TaskRow[]): string | undefined {
+  const last = newestFirst(rows).find(({ nodeId }) => nodeId !== '');
   return last === undefined || couldNotPrepare(last) ? undefined : last.nodeId;
 }
 
@@ -71,12 +83,15 @@ export function withKeptFiles(view: View, row: TaskRow, pin: Pin): Pin {
   const matches = constraintTest(spec.task.placement?.constraints ?? []);
   const fits = (node: Node): boolean =>
     pin.homes?.includes(node.id) !== false && matches(node) && isAvailable(node);
-  for (const file of files.filter((each) => each.isState && staysWith(view, spec, each))) {
-    const home = nodesUsing(view, service, file).find(fits);
+  const stateFiles = files.filter((each) => each.isState && staysWith(view, spec, each));
+  for (const file of stateFiles) {
+    const home = nodesUsing(view, service, [file]).find(fits);
     if (home !== undefined) return narrow(pin, [home.id], leadOf(file, home));
   }
   const changed = files.flatMap((file) => changedCopiesOf(view, file)).map(({ nodeId }) => nodeId);
-  const last = lastNodeOf(view, row);
+  const last =
+    lastNodeOf(view.tasks.bySlot(row.serviceId, row.slot)) ??
+    lastNodeOf(tasksMounting(view, service, stateFiles));
   const isAlone = spec.mode?.case === 'replicated' && spec.mode.value.replicas === 1n;
   const returns = isAlone && changed.length > 0 && !changed.includes(last ?? '');
   const preferred = pin.preferred ?? (returns ? changed.at(-1) : last);

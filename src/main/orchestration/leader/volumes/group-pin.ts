@@ -1,12 +1,11 @@
 /** Keeps data that has no node yet with the other data of its group (DATA4). */
 import { constraintTest } from '../../../../shared/model/placement/constraints.ts';
-import { groupNameOf, nodesOfGroup } from '../../../../shared/model/data/data-groups.ts';
 import {
-  type Claimant,
-  claimantOfSlot,
-  isOnNode,
-  isSameData,
-} from '../../../../shared/model/data/data.ts';
+  connectsServices,
+  groupNameOf,
+  nodesOfGroup,
+} from '../../../../shared/model/data/data-groups.ts';
+import { type Claimant, claimantOfSlot, isSameData } from '../../../../shared/model/data/data.ts';
 import { replicasShare } from '../../../../shared/model/data/data-sharing.ts';
 import { isAvailable } from '../../../../shared/model/nodes/node-status.ts';
 import { CAUSE_WORDS } from '../../../../shared/model/tasks/task-cause.ts';
@@ -15,6 +14,7 @@ import type { View } from '../../../cluster/store/view.ts';
 import { groupMembersOf } from '../../../workloads/volumes/host-groups.ts';
 import { knownDataUses, locatorOf, policyOf } from '../../../workloads/volumes/locate.ts';
 import { isSameMachine } from '../../../workloads/volumes/machines.ts';
+import { nodesUsing } from './file-pin.ts';
 import { NO_PIN, type Pin } from './pin.ts';
 
 /** For a task that no record keeps on a node. */
@@ -28,7 +28,7 @@ export function groupPinOf(view: View, task: Claimant): Pin {
   });
   const uses = knownDataUses(view, task).filter(
     (use) =>
-      isOnNode(use) &&
+      connectsServices(use) &&
       replicasShare(service.spec, use, policyOf(view, use)) &&
       !data.some((other) => other.use.kind === 'remote' && isSameData(other.use, use)),
   );
@@ -40,14 +40,18 @@ export function groupPinOf(view: View, task: Claimant): Pin {
   const staying = data.filter(({ stays }) => stays);
   // A reader of a parent directory needs the data below it, even if constraints keep the group apart.
   const reached = staying.filter((other) => uses.some((use) => isSameData(use, other.use)));
+  // A state file has no recorded node until a task has changed it.
+  const files = data.flatMap(({ use: { file } }) => (file?.isState === true ? file : []));
+  const withFiles = new Set(nodesUsing(view, service, files).map(({ id }) => id));
   const near = [
     ...homesAmong(forTask, reached),
     ...homesAmong(forGroup, [...staying, ...data]),
+    forGroup.filter(({ id }) => withFiles.has(id)),
     forGroup,
   ].find(({ length }) => length > 0);
   const [own] = uses;
   if (own === undefined || near === undefined) return NO_PIN;
-  const words = own.kind === 'volume' ? CAUSE_WORDS.volume : CAUSE_WORDS.directory;
+  const words = CAUSE_WORDS[own.kind === 'volume' || own.kind === 'file' ? own.kind : 'directory'];
   const lead = `${words}${own.name}, which must be on the node of the services that share data with this one`;
   return { ...NO_PIN, homes: near.map(({ id }) => id).toSorted(), lead };
 }

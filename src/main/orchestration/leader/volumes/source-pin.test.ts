@@ -3,7 +3,12 @@ import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
 import { specFacts } from '../../../../shared/client/consequences/facts.ts';
 import { DEFAULTS_LABEL } from '../../../../shared/model/compose-defaults.ts';
-import { GROUP_LABEL, ONE_HOST_LABEL } from '../../../../shared/model/data/data-groups.ts';
+import {
+  GROUP_CONSTRAINTS_LABEL,
+  GROUP_LABEL,
+  ONE_HOST_LABEL,
+} from '../../../../shared/model/data/data-groups.ts';
+import { DATA_LABEL, SHARED } from '../../../../shared/model/data/data-sharing.ts';
 import { mountsOf } from '../../../../shared/model/tasks/docker-socket.ts';
 import type { PathState } from '../../../../shared/model/data/host-paths.ts';
 import { mountLabelKey, MOUNTS_PLUGIN } from '../../../../shared/model/data/mount-labels.ts';
@@ -351,6 +356,35 @@ test('[BIND12] the tasks of a state file share a node, and wait for it once they
   const labels = { [BIND_LABEL]: 'unpinned' };
   assert.match((await lab.deploy(specOf('proxy', [], { file, labels }))).outcome, /^[abc]$/);
 });
+
+for (const node of ['a', 'b', 'c']) {
+  const file = ['rw,state:./app.db', 'v1'] as const;
+  const group = { [DATA_LABEL]: SHARED, [GROUP_LABEL]: 'first' };
+  const constraint = `node.hostname==${node}`;
+
+  test(`[DATA4] a state file starts on node ${node}, which a later service needs`, async () => {
+    await using lab = await open();
+    const labels = { ...group, [GROUP_CONSTRAINTS_LABEL]: constraint };
+    assert.equal((await lab.deploy(specOf('first', [], { file, labels }))).outcome, node);
+  });
+
+  test(`[DATA4] a group joins its unchanged state file on node ${node}`, async () => {
+    await using lab = await open();
+    await lab.deploy(specOf('first', [], { file, labels: group, constraints: [constraint] }));
+    const other = await lab.deploy(specOf('other', ['/srv/new'], { labels: group }));
+    assert.equal(other.outcome, `${node} /srv/new`);
+    assert.equal((await lab.deploy(specOf('web', [], { file, labels: group }))).outcome, node);
+  });
+
+  test(`[BIND12] a task follows a completed one to node ${node} before its write is reported`, async () => {
+    await using lab = await open();
+    const job = await lab.deploy(
+      specOf('first', [], { file, labels: group, constraints: [constraint] }),
+    );
+    await lab.cluster.patch([job.id], { state: TaskState.COMPLETE });
+    assert.equal((await lab.deploy(specOf('web', [], { file, labels: group }))).outcome, node);
+  });
+}
 
 test('[BIND12] a task that waits for a silent node says that its file may still change', async () => {
   await using lab = await open();

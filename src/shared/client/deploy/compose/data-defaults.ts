@@ -2,6 +2,7 @@
 import { deepEqual } from '../../../kit/deep-equal.ts';
 import {
   connectedGroups,
+  connectsServices,
   GROUP_CONSTRAINTS_LABEL,
   GROUP_LABEL,
   needsOneHost,
@@ -28,6 +29,8 @@ import { DOCKER_LABEL } from '../../../stack/labels.ts';
 import type { ServiceSpec } from '../../../wire/gen/specs.ts';
 import type { VolumeMode } from '../../../wire/gen/volume_records.ts';
 import { type Draft, nameOf } from '../draft.ts';
+import { getsComposeDefaults } from './compose-defaults.ts';
+import { withComposeMounts } from './compose-mounts.ts';
 import { groupable, type HostLink, hostLinks, mergedSets, whyApart } from './host-links.ts';
 
 type Labels = Readonly<Record<string, string>>;
@@ -87,7 +90,9 @@ export class DataDefaults {
         this.#labels.set(spec.annotations.name, { [DATA_LABEL]: SHARED });
     }
     const usesOf = (spec: ServiceSpec): readonly DataUse[] =>
-      this.#sharedBy(withLabels(spec, { [DATA_LABEL]: SHARED, [GROUP_LABEL]: '' }));
+      this.#sharedBy(
+        withLabels(this.#withFiles(spec), { [DATA_LABEL]: SHARED, [GROUP_LABEL]: '' }),
+      );
     const groups = connectedGroups(sharing, usesOf);
     for (const group of groups) this.#addGroup(group);
     const links = hostLinks(draft);
@@ -166,9 +171,20 @@ export class DataDefaults {
     );
   }
 
+  /** With the labels that identify its state files, which the plan adds only later. */
+  #withFiles(spec: ServiceSpec): ServiceSpec {
+    const draft = this.#draft;
+    const stored = this.#stored.get(spec.annotations.name);
+    const hasFiles =
+      spec.task.runtime?.case === 'container' && spec.task.runtime.value.secrets.length > 0;
+    return hasFiles && getsComposeDefaults(spec, stored, draft.current.managers)
+      ? draft.labelled(withComposeMounts(spec, draft))
+      : spec;
+  }
+
   #sharedBy(spec: ServiceSpec): readonly DataUse[] {
     return specDataUses(spec).filter(
-      (use) => isOnNode(use) && replicasShare(spec, use, this.#modes.get(use.key)),
+      (use) => connectsServices(use) && replicasShare(spec, use, this.#modes.get(use.key)),
     );
   }
 
@@ -230,7 +246,7 @@ export class DataDefaults {
     const lines = specDataUses(spec).flatMap((use) => {
       const isFile = use.kind === 'file';
       if (!(isFile || this.#written.has(use.key)) || use.scope !== 'service') return [];
-      return (isFile ? replicasShare(spec, use) : shared.has(use.key))
+      return shared.has(use.key)
         ? `its replicas share ${dataText(use)}, so they run on one node`
         : `its tasks do not share ${dataText(use)} across nodes: each node has its own`;
     });
