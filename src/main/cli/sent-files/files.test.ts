@@ -318,6 +318,19 @@ test('[MNG52] [MNG53] a single file keeps its mode, and is kept if a service can
   assert.deepEqual(labels('backup'), ['owned', 'ro,state:./acme.json', 'ro:./a.conf']);
 });
 
+test('[MNG60] [REM12] volumes_from also copies the archives that are already deployed', async (t) => {
+  const { deploy, write, files } = await open(t);
+  write('conf/a.conf', 'a');
+  write('large', Buffer.alloc(2 ** 20));
+  const services = {
+    web: { image: 'a', volumes: ['./conf:/conf', './large:/large:ro'] },
+    other: { image: 'a', volumes_from: ['web'] },
+  };
+  await deploy(JSON.stringify({ services }));
+  assert.equal(await deploy(JSON.stringify({ services })), UP_TO_DATE);
+  assert.deepEqual(files('other'), files('web'));
+});
+
 test('[MNG60] a read-only directory stays read-only through volumes_from', async (t) => {
   const { deploy, write, store } = await open(t);
   write('conf/a.conf', 'a');

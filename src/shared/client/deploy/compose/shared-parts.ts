@@ -177,9 +177,12 @@ export class SharedParts {
       lender?.mounts.filter(
         (mount) => isVolume(mount) || hostPathOf(mount) !== undefined || isSentDirectory(mount),
       ) ?? [];
-    // These were bind mounts in the file.
-    const sent = (lender?.secrets ?? []).filter(({ secretName }) =>
-      secretName.startsWith(secretPrefixOf(this.#stack)),
+    const secrets = lender?.secrets ?? [];
+    // These were bind mounts in the file. The parts of an archive that is already deployed are named by their IDs.
+    const parts = new Set(secrets.filter(isPart).map(({ secretName }) => secretName));
+    const sent = secrets.filter(
+      ({ secretName }) =>
+        parts.has(secretName) || secretName.startsWith(secretPrefixOf(this.#stack)),
     );
     const refused = `cannot use the volumes of service ${name} (volumes_from)`;
     if (mounts.length + sent.length === 0)
