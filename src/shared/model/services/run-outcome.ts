@@ -84,3 +84,7 @@ export function runOutcome(
   if (completed >= wanted) return 'completed';
   return completed + failed >= wanted ? 'failed' : 'open';
 }
+
+/** Whether the restart policy limits the attempts of a task that fails. */
+export const givesUp = ({ task: { restart } }: ServiceSpec): boolean =>
+  restart?.condition === RestartPolicyRestartCondition.NONE || (restart?.maxAttempts ?? 0) > 0;

@@ -149,6 +149,28 @@ test('[SVC90] a service that has finished is not run again by the default rollba
   assert.equal(fleet.service?.updateStatus?.state, PAUSED);
 });
 
+test('[SVC90] the default rollback adds no run to a service that has failed permanently', async () => {
+  const { NONE, ON_FAILURE } = RestartPolicyRestartCondition;
+  for (const [restart, image, runs] of [
+    [{ condition: NONE }, 'crash 100', 2],
+    [{ condition: NONE }, 'crash 200', 2],
+    [{ condition: ON_FAILURE, maxAttempts: 1 }, 'crash 100', 4],
+  ] as const) {
+    const fleet = new Fleet();
+    await deploy(fleet, 'crash 100', { task: { restart } });
+    await deploy(fleet, image, { task: { restart, forceUpdate: 1 } });
+    const { created, service } = fleet;
+    assert.deepEqual([created, service?.updateStatus?.state], [runs, PAUSED], fleet.print());
+  }
+});
+
+test('[SVC90] a running service is rolled back, although its policy would not restart it', async () => {
+  const task = { restart: { condition: RestartPolicyRestartCondition.NONE } };
+  const fleet = await running(WORKER, { task });
+  await deploy(fleet, 'crash 100', { task });
+  assert.equal(fleet.running('good'), 1, fleet.print());
+});
+
 async function crash(fleet: Fleet): Promise<void> {
   fleet.endTask(fleet.wanted[0]!, TaskState.FAILED);
   await fleet.pass(20_000);

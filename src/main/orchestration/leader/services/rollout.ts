@@ -1,15 +1,22 @@
 /** Drives an update through a service's slots, and a job through its completions. */
 import { REPLICAS_MAX } from '../../../../shared/model/limits.ts';
+import { replacesRunningTasks } from '../../../../shared/model/services/dirty.ts';
 import {
   isUnroutedCompose,
   rollsBackByDefault,
 } from '../../../../shared/model/services/routed-updates.ts';
+import { givesUp } from '../../../../shared/model/services/run-outcome.ts';
 import { missingReferences } from '../../../../shared/model/services/spec-references.ts';
 import { timestampOf } from '../../../../shared/model/time.ts';
 import { stallOf } from '../../../../shared/model/services/update-stall.ts';
+import { withTask } from '../../../../shared/spec/edit.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
-import type { ReplicatedJob } from '../../../../shared/wire/gen/specs.ts';
-import { TaskState, UpdateStatusUpdateState } from '../../../../shared/wire/gen/types.ts';
+import type { ReplicatedJob, ServiceSpec } from '../../../../shared/wire/gen/specs.ts';
+import {
+  RestartPolicyRestartCondition,
+  TaskState,
+  UpdateStatusUpdateState,
+} from '../../../../shared/wire/gen/types.ts';
 import type { Enqueue, Write } from '../../../cluster/store/controller.ts';
 import type { TaskRow } from '../../../cluster/store/view.ts';
 import { reportedAtMs } from './core/monitor-period.ts';
@@ -73,18 +80,29 @@ export function* leadRollout(
   }
 }
 
-/** Whether a rollback that nobody has asked for would repeat finished work, such as the previous migration (SVC90). */
+const isRestartOf = (before: ServiceSpec, spec: ServiceSpec): boolean =>
+  !replacesRunningTasks(before, withTask(spec, { forceUpdate: before.task.forceUpdate }));
+
+const hasFailedOnlyRun = (row: TaskRow): boolean =>
+  row.state === TaskState.FAILED &&
+  row.shared().spec.restart?.condition === RestartPolicyRestartCondition.NONE;
+
+/** Whether a rollback that nobody has asked for would repeat a run that has ended, such as the previous migration (SVC90). */
 function wouldRunAgain(slots: Slots, service: Service, { ledger }: Record): boolean {
-  const { id, spec } = service;
+  const { id, spec, previousSpec } = service;
   if (ledger.failed.size === 0 || !isUnroutedCompose(spec) || !rollsBackByDefault(spec))
     return false;
+  // The history of such a service may be too short to have the replaced task.
+  if (previousSpec !== undefined && givesUp(spec) && isRestartOf(previousSpec, spec)) return true;
   const { isFresh } = slots.rulesOf(service);
   return slots.leading.store.head((view) => {
     const isOld = (row: TaskRow): boolean => !isFresh(row, view.nodes.get(row.nodeId));
     const replaced = [...ledger.failed.keys()].flatMap(
       (slot) => newestFirst(rowsOf(view, id, slot)).find(isOld) ?? [],
     );
-    return replaced.some(hasFinished) || isAwaited(view, service);
+    return (
+      replaced.some((row) => hasFinished(row) || hasFailedOnlyRun(row)) || isAwaited(view, service)
+    );
   });
 }
 

@@ -4,17 +4,14 @@ import { hasDefaultRestart, serverRunMs } from '../../../model/services/default-
 import { isAbandoned } from '../../../model/services/job-runs.ts';
 import { hasHealthCheck } from '../../../model/readiness.ts';
 import { awaitedJobs } from '../../../model/services/releases.ts';
-import { runsToEnd } from '../../../model/services/run-outcome.ts';
+import { givesUp, runsToEnd } from '../../../model/services/run-outcome.ts';
 import { isServer } from '../../../model/services/servers.ts';
 import { millisOf } from '../../../model/time.ts';
 import { BRIEF } from '../../../rpc/brief.ts';
 import type { Service, Task } from '../../../wire/gen/objects.ts';
 import type { ServiceSpec } from '../../../wire/gen/specs.ts';
-import { RestartPolicyRestartCondition, TaskState } from '../../../wire/gen/types.ts';
+import { TaskState } from '../../../wire/gen/types.ts';
 import type { Control } from '../../cluster.ts';
-
-const givesUp = ({ task: { restart } }: ServiceSpec): boolean =>
-  restart?.condition === RestartPolicyRestartCondition.NONE || (restart?.maxAttempts ?? 0) > 0;
 
 function hasEndedEarly(spec: ServiceSpec, tasks: readonly Task[]): boolean {
   const [last] = tasks.toSorted((a, b) => millisOf(b.meta.createdAt) - millisOf(a.meta.createdAt));
