@@ -149,6 +149,13 @@ describe('the single file', { timeout: 1_200_000, skip: whyNot ?? false }, () =>
     consoleScenario(t, join(ROOT, 'out/skein')),
   );
 
+  test('reads --env-file from a pipe', async () => {
+    const file = join(root, 'piped.yaml');
+    await writeFile(file, 'services: { web: { image: "web:$TAG" } }');
+    const script = '"$0" stack config -c "$1" --env-file <(echo TAG=piped)';
+    assert.match(run('bash', '-c', script, join(root, 'skein'), file), /image: web:piped/);
+  });
+
   longTest('says and ends as the source does', async () => {
     const { stdout, ...exit } = await skein('--version');
     const commit = / commit-[\da-f]{8}\S* \S+Z$/m;

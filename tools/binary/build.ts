@@ -147,6 +147,8 @@ async function makeExecutable(output: string, arch: string): Promise<void> {
       '--use-openssl-ca',
       // Else 4 GB at most, whatever the machine has; nobody can say otherwise, see below.
       '--max-old-space-size-percentage=50',
+      // Otherwise Node itself reads the file of an --env-file among the arguments, which empties a pipe.
+      '--',
     ],
     // NODE_OPTIONS is for the user's own Node, and may hold what this one refuses.
     execArgvExtension: 'none',
