@@ -2,6 +2,8 @@
 import { dataText, type DataUse, specDataUses } from '../model/data/data.ts';
 import { BIND_LABEL } from '../model/data/node-data.ts';
 import { keptFilesText, STATE_DIRECTORY } from '../model/data/sent-archives.ts';
+import { keptVersionsOf } from '../model/data/mount-labels.ts';
+import type { Service } from '../wire/gen/objects.ts';
 import { isRun } from '../model/services/runs.ts';
 import { stackOf } from '../stack/labels.ts';
 import { Code, unless } from '../rpc/errors.ts';
@@ -48,10 +50,23 @@ export const backupNotes = async (
     );
 
 /** Mounting the file's directory in one step would start the service without what it has written. */
-export const fileProtectionText = (service: string, { target }: DataUse): string =>
-  `To move it into a volume with its contents, add a mount such as "./${service}-state:/state" and deploy. ` +
-  `Run "${skeinCommand('service', 'stop', service)}" and "${skeinCommand('run', '--entrypoint', 'cp', service, '--', '-p', target, '/state/')}". ` +
-  "Then remove the file's mount, let each service that used the file use that copy, and deploy";
+export function fileProtectionText(
+  service: string,
+  { target, file }: DataUse,
+  all: Iterable<Service>,
+): string {
+  // The copy would lack the write-ahead log of any container that still runs.
+  const users = [...all]
+    .filter(({ spec }) =>
+      keptVersionsOf(spec.task).some(({ secretId }) => secretId === file?.secretId),
+    )
+    .flatMap(({ spec: { annotations } }) => (isRun(annotations) ? [] : annotations.name));
+  return (
+    `To move it into a volume with its contents, add a mount such as "./${service}-state:/state" and deploy. ` +
+    `When that has succeeded, run "${skeinCommand('service', 'stop', ...users.toSorted())}" and "${skeinCommand('run', '--entrypoint', 'cp', service, '--', '-p', target, '/state/')}". ` +
+    "Then remove the file's mount, let each service that used the file use that copy, and deploy"
+  );
+}
 
 /** The single files that a backup or restore of these volumes' stacks leaves out (BIND17). */
 export async function singleFileNotes(
@@ -74,7 +89,7 @@ export async function singleFileNotes(
         .filter(({ kind, writes }) => kind === 'file' && writes)
         .map(
           (use) =>
-            `backups do not include ${dataText(use)} of service ${name}, so a restore does not bring it back. ${fileProtectionText(name, use)}`,
+            `backups do not include ${dataText(use)} of service ${name}, so a restore does not bring it back. ${fileProtectionText(name, use, services)}`,
         );
     });
 }

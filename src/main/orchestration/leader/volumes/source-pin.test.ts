@@ -394,6 +394,16 @@ test('[BIND12] a task that waits for a silent node says that its file may still 
   assert.match((await lab.place('web')).outcome, /may still be serving and writing.* copy /);
 });
 
+test('[BIND18] the advice stops every service that mounts the database', async () => {
+  await using lab = await open();
+  const file = ['rw,state:./f', 'v1'] as const;
+  await lab.deploy(specOf('web', [], { file }));
+  await lab.deploy(specOf('other', []));
+  await lab.changeFile((await lab.deploy(specOf('job', [], { file }))).id, { usesWal: true });
+  const { found } = await missedFileChanges({ store: lab.cluster.store, nowMs: () => 0 }).read();
+  assert.match(found[0]?.reason ?? '', /"skein service stop job web"/);
+});
+
 test('[BIND18] a database in WAL mode is a problem, and so is a lost log', async () => {
   await using lab = await open();
   const { store } = lab.cluster;

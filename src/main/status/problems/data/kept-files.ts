@@ -76,7 +76,7 @@ function ofDatabases(view: View, service: Service, nowMs: number): Found[] {
       ({ file, writes }) => writes && file?.secretId === secretId,
     );
     if (use === undefined || !hasPrivateLog(claimant, use.target)) continue;
-    const advice = fileProtectionText(name, use);
+    const advice = fileProtectionText(name, use, view.services.all());
     if (lostMs > 0 && nowMs - lostMs < LISTED_MS) {
       const reason =
         `the SQLite database in ${dataText(use)} may lack a container's last writes, because that container was removed, ` +

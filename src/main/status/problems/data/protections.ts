@@ -102,7 +102,7 @@ function ofFiles(view: View, service: Service): Found[] {
   if (first === undefined || kind === undefined) return [];
   const { name } = spec.annotations;
   const reason =
-    `its stack's backups and copies do not include ${dataText(first)}, which it writes to. ${fileProtectionText(name, first)}. ` +
+    `its stack's backups and copies do not include ${dataText(first)}, which it writes to. ${fileProtectionText(name, first, view.services.all())}. ` +
     (others.length > 0 ? `Do the same for ${others.map(dataText).join(', ')}. ` : '') +
     'If the data in all its single files and host paths may be lost, set "x-skein: { bind_mounts: unpinned }"';
   const command = skeinCommand('service', 'ps', name);

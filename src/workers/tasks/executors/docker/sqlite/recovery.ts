@@ -162,7 +162,7 @@ export class SqliteRecovery {
       if (info instanceof IncomingMessage) info.resume();
       throw new FatalError(
         `cannot start the job: another task has the SQLite database ${target} open in WAL mode, and a second writer of a single file can corrupt it. ` +
-          'Stop its service first with "skein service stop". To run both at once, move the file into a volume as "skein problems" describes',
+          'Stop its service first with "skein service stop", and deploy again. To let both run at once in future, then move the file into a volume as "skein problems" describes',
       );
     }
   }
