@@ -57,7 +57,7 @@ const volumesText = (names: readonly string[]): string =>
   'delete it with "skein volume rm", or use --force';
 
 const filesText = (names: readonly string[]): string =>
-  `it has the only copy of what containers wrote to ${names.join(', ')}. Stop the services that use each file, so that it is complete. Then copy it into the project under a ` +
+  `it has the only copy of what containers wrote to ${names.join(', ')}. Stop the services that use each file, so that it is complete, and drain the node. Then copy the file into the project under a ` +
   'new name, mount that, and deploy, or use --force to start with the file as it was sent';
 
 /** The cause and the fix, for the error of a command that would take the node out of the cluster. */
