@@ -150,10 +150,11 @@ describe('the single file', { timeout: 1_200_000, skip: whyNot ?? false }, () =>
   );
 
   test('reads --env-file from a pipe', async () => {
-    const file = join(root, 'piped.yaml');
-    await writeFile(file, 'services: { web: { image: "web:$TAG" } }');
-    const script = '"$0" stack config -c "$1" --env-file <(echo TAG=piped)';
-    assert.match(run('bash', '-c', script, join(root, 'skein'), file), /image: web:piped/);
+    const project = join(root, 'piped');
+    mkdirSync(project);
+    await writeFile(join(project, 'compose.yaml'), 'services: { web: { image: "web:$TAG" } }');
+    const script = 'cd "$1" && "$0" stack config --env-file <(echo TAG=piped)';
+    assert.match(run('bash', '-c', script, join(root, 'skein'), project), /image: web:piped/);
   });
 
   longTest('says and ends as the source does', async () => {

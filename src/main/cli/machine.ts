@@ -1,5 +1,6 @@
 /** The real disk and environment, for reading stack files. */
-import { closeSync, openSync, readSync } from 'node:fs';
+import { closeSync, openSync, readSync, statSync } from 'node:fs';
+import { resolve } from 'node:path';
 import type { FileContext } from '../../shared/stack/outside.ts';
 import { FILE_BYTES_MAX } from '../../shared/stack/source/limits.ts';
 
@@ -23,5 +24,14 @@ function readBounded(path: string): Buffer {
   }
 }
 
+/** A command reads its files several times, but a pipe or a terminal gives its content only once. */
+const consumed = new Map<string, Buffer>();
+
+function readFile(path: string): Buffer {
+  const bytes = consumed.get(resolve(path)) ?? readBounded(path);
+  if (!statSync(path).isFile()) consumed.set(resolve(path), bytes);
+  return bytes;
+}
+
 /** This machine and this process. */
-export const machine: FileContext = { readFile: readBounded, environment: process.env };
+export const machine: FileContext = { readFile, environment: process.env };
