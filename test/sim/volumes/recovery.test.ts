@@ -300,6 +300,20 @@ test('[VMOV12] what a failing task has written on the new node goes back too', a
   assert.equal(cluster.home(), home);
 });
 
+test('[VMOV12] a task that ends with its host has not started, so the move can still go back', async () => {
+  for (const afterMs of [0, 500, 1000]) {
+    const { cluster, home, target } = await threeNodes();
+    await cluster.move(target.engine.id);
+    await cluster.until('it runs there', () => target.isWriting('data'));
+    await cluster.pass(afterMs / 1000);
+    target.engine.rejection = 'no way';
+    for (const each of target.engine.running)
+      target.engine.crash(each, 'the task ended because its host was restarted or lost power');
+    await cluster.until('it has ended', () => isQuiet(cluster));
+    assert.equal(cluster.home().engine.id, home.engine.id);
+  }
+});
+
 test('[VMOV12] one exit, or a failure after an update, does not undo a move', async () => {
   for (const event of ['exit', 'update']) {
     const { cluster, target } = await threeNodes();

@@ -83,7 +83,8 @@ function verdictOf(rows: readonly TaskRow[], sinceMs: number, nowMs: number): Ve
   const [last] = failures;
   const isLate = nowMs - sinceMs >= PATIENCE_MS;
   if (last === undefined) {
-    if (current === undefined) return 'started';
+    // An interrupted task has proved nothing, and its replacement may not exist yet.
+    if (current === undefined) return rows[0] && wasInterrupted(rows[0]) ? 'open' : 'started';
     const isUnplaced = isLate && current.nodeId === '' && current.err !== '';
     return isUnplaced ? { error: current.err } : 'open';
   }
