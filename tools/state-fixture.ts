@@ -34,10 +34,11 @@ import {
   addDataToLose,
   addEarlyRestore,
   addImageVolume,
+  addLostLog,
   addRemovedFile,
   recoverLostData,
 } from './state-fixture/data.ts';
-import { assertHasExpected, assertHasSavedPeer } from './state-fixture/expected.ts';
+import { assertHasExpected, assertHasSavedPeer, expectStored } from './state-fixture/expected.ts';
 import { addOpenChecks, addServerAndClient } from './state-fixture/releases.ts';
 
 const ROOT = join(import.meta.dirname, '..');
@@ -143,6 +144,10 @@ async function restoreItself(a: StoredHost): Promise<void> {
   const oldId = await a.sh('skein cluster backup first.backup >&2; skein node ls -q');
   assert.equal((await a.daemon.stop()).code, 0);
   await a.sh('rm -r a/state; skein cluster restore first.backup --state-dir a/state');
+  // As on a host that has left a cluster with written files. The paths of all later files depend on it.
+  await a.sh(
+    'umask 077; mkdir -p a/state/worker/files; echo left >a/state/worker/files/generation',
+  );
   a.daemon.start();
   await a.until(`skein node rm --force ${oldId}`);
   await a.until('skein node ls | grep ready');
@@ -305,11 +310,12 @@ async function addSentFiles(a: StoredHost): Promise<void> {
   await a.deploySent();
   await a.sh(`
     skein exec sent_web -- sh -c 'for file in /settings/site /settings/seed.json /acme.json /created/row; do echo written >$file; done'
-    ls a/state/worker/files/*/file.writers
+    ls a/state/worker/files/*/file.writers a/state/worker/files/generation
     echo second >sent/settings/site`);
   await a.deploySent();
   await a.until('skein problems | grep files-replaced');
   await a.until(`skein exec sent_web -- cat /settings/runs | wc -l | grep -x 2`);
+  await expectStored(a, "a written file's state");
 }
 
 /** What goes into a fixture. Its paths are below `HOME`, where the cluster's backup is too. */
@@ -326,6 +332,7 @@ async function writeHost(undo: Undo, entry: string): Promise<Written> {
   const network = new LabNetwork(undo);
   const a = await StoredHost.start(undo, network, 'a', { flags: ['manager'], entry });
   await restoreItself(a);
+  await addLostLog(a);
   await addSentFiles(a);
   await addCarriedArchive(a);
   await addRemovedFile(a);

@@ -189,6 +189,10 @@ for (const name of RUNS_LONG ? oldestFirst : oldestFirst.slice(-1)) {
     if (Number(/\d+/.exec(name)) >= 18)
       assert.match(await host.sh('skein backup ls --target vault pair'), /one instant/);
     if (Number(/\d+/.exec(name)) >= 19 && RUNS_LONG) await useRestoredVolumeAndPeer(host);
+    if (Number(/\d+/.exec(name)) >= 20 && RUNS_LONG) {
+      await host.sh('skein service start sqlite_db');
+      await host.until('skein problems --format json | grep data-lost | grep sqlite_db');
+    }
     assertReadsItsFiles('a');
   });
 }

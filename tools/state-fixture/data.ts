@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { DatabaseSync } from 'node:sqlite';
 import { serviceMountsRecords } from '../../src/main/workloads/volumes/node-data/stored.ts';
 import { volumeRecords } from '../../src/main/workloads/volumes/stored.ts';
 import { WAIT_MS } from '../../test/support/hosts.ts';
@@ -13,6 +14,11 @@ const BUILT_STACK = `
 x-skein: { expendable: true }
 services:
   web: { image: busybox, command: [sleep, '9999'], stop_grace_period: 1s, volumes: ['./app:/app'] }
+`;
+
+const SQLITE_STACK = `
+services:
+  db: { image: busybox, command: [sleep, '9999'], stop_grace_period: 1s, volumes: ['./app.db:/app.db'] }
 `;
 
 const REMOVED_STACK = `
@@ -79,6 +85,19 @@ export async function addRemovedFile(a: StoredHost): Promise<void> {
   );
   await a.sh('skein stack rm removed');
   await expectStored(a, "a removed service's file");
+}
+
+/** The service is stopped, because a fixture has no containers: a running one would lose another log. */
+export async function addLostLog(a: StoredHost): Promise<void> {
+  writeProject('sqlite', { 'compose.yaml': SQLITE_STACK });
+  const database = new DatabaseSync(join(HOME, 'sqlite/app.db'));
+  database.exec('PRAGMA journal_mode = WAL; CREATE TABLE notes (text)');
+  database.close();
+  await a.deploySent('sqlite');
+  const container = await a.engine.docker('ps', '-q', '--filter=name=sqlite_db');
+  await a.engine.docker('rm', '--force', container);
+  await a.until('skein problems --format json | grep data-lost | grep sqlite_db');
+  await a.sh('skein service stop sqlite_db; ls a/state/worker/files/*/file.lost');
 }
 
 /** The service is stopped, because a fixture does not have the engine's images. `a` must be the only node. */

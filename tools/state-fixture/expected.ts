@@ -84,6 +84,7 @@ const EXPECTED = {
   'a carried archive': hasCarriedArchive,
   'a peer': ({ services }) =>
     services.some(({ spec }) => 'com.skein.peer' in spec.annotations.labels),
+  "a written file's state": taskLabel('state-files'),
   'an interim task': taskLabel('interim'),
   'an exit while waiting': taskLabel('exited-waiting'),
   "a predecessor's ports": taskLabel('succession.ports'),
