@@ -35,6 +35,8 @@ const RUN_ALONE: ReadonlySet<string> = new Set([
   'test/e2e/handover.test.ts',
   // A worker of the old version stops without notice, so the new one must start before its heartbeat expires.
   'test/e2e/shop-upgrade.test.ts',
+  // Its three hosts share one cgroup's CPU time, and have five minutes to build and deploy.
+  'test/e2e/ordinary-failover.test.ts',
   // Its emulated machine needs a whole core.
   'test/e2e/vm-reserve.test.ts',
   // Docker's own managers stop answering, and this test keeps three of them busy.
