@@ -103,6 +103,8 @@ describe('moves within a node', { skip: whyNoEngine() ?? whyNoDisk('btrfs') }, (
         await lab.startManager();
       },
     ];
+    const { services } = await lab.swarm.client.control.ListServices({});
+    const service = services[0] ?? assert.fail('no service');
     let isPooled = false;
     for (const step of [COPYING, STOPPING, FINAL, SWAPPING]) {
       for (const kill of step % 2 ? kills : kills.toReversed()) {
@@ -124,6 +126,8 @@ describe('moves within a node', { skip: whyNoEngine() ?? whyNoDisk('btrfs') }, (
         );
         if (hasMoved) isPooled = !isPooled;
         await lab.swarm.readyNode('a', WAIT_MS);
+        // After a failed move, the old task may still write until its node has carried out the stop.
+        await lab.swarm.running(service, 1, WAIT_MS);
         await assertIntact(isPooled);
       }
     }
