@@ -112,7 +112,7 @@ export async function strandedData(
     .filter(({ nodeIds }) => nodeIds.includes(node.id))
     .map(
       ({ path }) =>
-        `the changed file ${path} would stay on it; copy it into the project under a new name with "skein cp", mount that, and deploy. If "skein problems" lists it as sqlite-wal, follow that advice instead`,
+        `the changed file ${path} would stay on it; while nothing writes to it, copy it into the project under a new name with "skein cp", mount that, and deploy. If "skein problems" lists it as sqlite-wal, follow that advice instead`,
     );
   const directories = serviceData
     .flatMap((data) => (data.stays ? data.directories : []))
