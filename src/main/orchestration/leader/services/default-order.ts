@@ -1,4 +1,4 @@
-/** The rules that a service's spec does not show: exceptions to the default order (SVC70, SVC91), and its image's volumes (ANON8). */
+/** The rules that a service's spec does not show: exceptions to the update order (SVC70, SVC91, BIND19), and its image's volumes (ANON8). */
 import { mayOverlap } from '../../../../shared/model/data/data-sharing.ts';
 import { claimantOfSlot, type DataUse } from '../../../../shared/model/data/data.ts';
 import { isSameContainer } from '../../../../shared/model/data/node-data.ts';
@@ -13,8 +13,9 @@ import { isHeldByRestore } from '../../../workloads/volumes/restore-hold.ts';
 import { hasRoom } from '../constraints/core/violators.ts';
 import { configOf, type Rules } from './core/rules.ts';
 import { blockageOf } from './core/stall.ts';
-import { isWanted, newestFirst } from './core/tasks.ts';
+import { hasEnded, isWanted, newestFirst } from './core/tasks.ts';
 import { mayKeepVolumes } from '../volumes/anonymous.ts';
+import { holdsPrivateLog } from '../../../workloads/volumes/node-data/databases.ts';
 import { isWatched } from '../../../workloads/volumes/node-data/kept-volumes.ts';
 import { writtenTargetsOf } from '../../../workloads/volumes/node-data/stored.ts';
 
@@ -54,6 +55,8 @@ function fitsInstead(view: View, rows: readonly TaskRow[]): boolean {
   });
 }
 
+const holdsLog = (row: TaskRow): boolean => !hasEnded(row) && holdsPrivateLog(row.toTask());
+
 export function rulesOfSlot(
   view: View,
   service: Service,
@@ -62,6 +65,9 @@ export function rulesOfSlot(
 ): Rules {
   const isGated = mayKeepVolumes(view, service) || isHeldByRestore(view, service);
   const rules = isGated ? { ...ofSpec, writesData: true } : ofSpec;
+  // Even if the user has asked for start-first: the new task would open the database without its newest rows.
+  if (rules.startsFirst && rules.writesData && rows.some(holdsLog))
+    return { ...rules, startsFirst: false };
   if (isHttp && mayOverlapAsServer(view, service, rows)) {
     const blockage = blockageOf(rows, ({ nodeId }) => view.nodes.get(nodeId));
     const needsItsRoom = blockage?.lacks === 'room beside the old task' && fitsInstead(view, rows);

@@ -5,7 +5,7 @@ import { claimantOfSlot, dataText, dataUses } from '../../../../shared/model/dat
 import { bindModeOf } from '../../../../shared/model/data/node-data.ts';
 import { hasPrivateLog } from '../../../../shared/model/data/sqlite.ts';
 import { isRun } from '../../../../shared/model/services/runs.ts';
-import { concurrencyOf } from '../../../../shared/model/data/data-sharing.ts';
+import { asksForOverlap, concurrencyOf } from '../../../../shared/model/data/data-sharing.ts';
 import { keptVersionsOf } from '../../../../shared/model/data/mount-labels.ts';
 import { isServing } from '../../../../shared/model/tasks/task-condition.ts';
 import { millisOf } from '../../../../shared/model/time.ts';
@@ -87,6 +87,9 @@ function ofDatabases(view: View, service: Service, nowMs: number): Found[] {
     const reason =
       `${dataText(use)} is an SQLite database in WAL mode that is mounted without its directory, so its newest rows are only in the container. ` +
       'They are lost if that container is removed by force, or if two containers write to the database at once. ' +
+      ([spec.update, spec.rollback].some(asksForOverlap)
+        ? 'Its old task therefore stops first, although the order is start-first. '
+        : '') +
       (lostMs > 0 ? `Rows may have been lost at ${new Date(lostMs).toJSON()}. ` : '') +
       `${advice}. If the service only reads it, add ":ro" instead`;
     found.set('sqlite-wal', { code: 'sqlite-wal', ...about, reason });

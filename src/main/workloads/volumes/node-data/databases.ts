@@ -1,7 +1,9 @@
 /** What nodes report about the SQLite databases among single files (BIND18). */
 import { keptVersionsOf } from '../../../../shared/model/data/mount-labels.ts';
+import { hasPrivateLog } from '../../../../shared/model/data/sqlite.ts';
 import { millisOf } from '../../../../shared/model/time.ts';
 import type { TaskMounts } from '../../../../shared/wire/gen/mounts.ts';
+import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import type { Transaction } from '../../../cluster/store/transaction.ts';
 import type { View } from '../../../cluster/store/view.ts';
 
@@ -29,6 +31,17 @@ export function noteDatabases(tx: Transaction, { taskId, changedFiles }: TaskMou
   if ((task.annotations.labels[LABEL] ?? '[]') === text) return;
   const labels = { ...task.annotations.labels, [LABEL]: text };
   tx.tasks.update({ ...task, annotations: { ...task.annotations, labels } });
+}
+
+/** Whether the task's newest rows may be in a write-ahead log that no other container can see. */
+export function holdsPrivateLog(task: Task): boolean {
+  const states: readonly FileState[] = JSON.parse(task.annotations.labels[LABEL] ?? '[]');
+  return keptVersionsOf(task.spec).some(
+    ({ secretId, target, writes }) =>
+      writes &&
+      states.some((state) => state.secretId === secretId && state.usesWal) &&
+      hasPrivateLog(task, target),
+  );
 }
 
 /** From the newest task on each node that has reported. */
