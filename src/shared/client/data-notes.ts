@@ -52,7 +52,7 @@ export const backupNotes = async (
 /** Mounting the file's directory in one step would start the service without what it has written. */
 export function fileProtectionText(
   service: string,
-  { target, file }: DataUse,
+  { target, file }: Pick<DataUse, 'target' | 'file'>,
   all: Iterable<Service>,
 ): string {
   // The copy would lack the write-ahead log of any container that still runs.

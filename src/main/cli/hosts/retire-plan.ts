@@ -1,12 +1,15 @@
 /** What `node retire` checks before it changes anything (RET1). */
 import { clusterStatus } from '../../../shared/client/nodes/cluster-status.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import { listServiceData } from '../../../shared/client/data-notes.ts';
+import { fileProtectionText, listServiceData } from '../../../shared/client/data-notes.ts';
 import { nodeName, skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { isEngineNode } from '../../../shared/model/nodes/engines.ts';
+import { keptVersionsOf } from '../../../shared/model/data/mount-labels.ts';
 import { completeCopiesOf } from '../../../shared/model/data/volume-moves.ts';
 import { isSticky } from '../../../shared/model/data/volumes.ts';
+import { printable } from '../../../shared/restic/output.ts';
 import { Code, unless } from '../../../shared/rpc/errors.ts';
+import type { ServiceData } from '../../../shared/wire/gen/mounts.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
 import { NodeStatusState, TaskState } from '../../../shared/wire/gen/types.ts';
@@ -60,6 +63,26 @@ const needsCopyOn = (volume: NamedVolume, { id }: Node): boolean =>
   volume.record !== undefined &&
   completeCopiesOf(volume.record).some(({ place }) => place?.nodeId === id);
 
+async function strandedFiles(
+  { control }: Cluster,
+  serviceData: readonly ServiceData[],
+  node: Node,
+): Promise<readonly string[]> {
+  const { services } = await control.ListServices({});
+  return serviceData.flatMap(({ service, stateFiles }) => {
+    const spec = services.find((each) => each.spec.annotations.name === service)?.spec;
+    const files = spec === undefined ? [] : keptVersionsOf(spec.task);
+    return stateFiles
+      .filter(({ nodeIds }) => nodeIds.includes(node.id))
+      .map(({ path }) => {
+        const cause = `the changed file ${path} of service ${service} would stay on it`;
+        const file = files.find(({ name }) => printable(name) === path);
+        if (file === undefined) return cause;
+        return `${cause}. ${fileProtectionText(service, { target: file.target, file }, services)}`;
+      });
+  });
+}
+
 /**
  * The data that would leave the cluster with the node, each with the fix.
  *
@@ -107,13 +130,7 @@ export async function strandedData(
         `it has a standby copy of volume ${name}, whose data on ${hostname} is unavailable; first recover that node, or run "${skeinCommand('volume', 'failover', name)}"`,
     );
   const serviceData = await listServiceData(cluster);
-  const files = serviceData
-    .flatMap(({ stateFiles }) => stateFiles)
-    .filter(({ nodeIds }) => nodeIds.includes(node.id))
-    .map(
-      ({ path }) =>
-        `the changed file ${path} would stay on it; while nothing writes to it, copy it into the project under a new name with "skein cp", mount that, and deploy. If "skein problems" lists it as sqlite-wal, follow that advice instead`,
-    );
+  const files = await strandedFiles(cluster, serviceData, node);
   const directories = serviceData
     .flatMap((data) => (data.stays ? data.directories : []))
     .filter(({ nodeIds }) => nodeIds.length === 1 && nodeIds[0] === node.id)
