@@ -6,6 +6,8 @@ import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { strandedData } from '../src/main/cli/hosts/retire-plan.ts';
+import { writesOnlySharedFiles } from '../src/main/orchestration/leader/runs/data.ts';
 import { withCluster } from '../src/main/cli/connection.ts';
 import { planOf } from '../src/main/cli/present/plan.ts';
 import { reportDangers } from '../src/main/cli/confirm.ts';
@@ -34,7 +36,7 @@ import { TaskFiles } from '../src/workers/tasks/executors/task-files.ts';
 const SQLITE = 'SQLite format 3\0';
 const MOUNT = { volumes: ['./f:/f'] };
 
-async function open(t: TestContext) {
+async function open(t: TestContext, { refusesDangers = true } = {}) {
   const root = fs.mkdtempSync(join(tmpdir(), 'skein-files-'));
   const socket = await openControlSocket({ nodes: [Node.create({ id: 'a' })] });
   t.after(async () => {
@@ -56,7 +58,7 @@ async function open(t: TestContext) {
       fs.mkdirSync(dirname(join(directory, name)), { recursive: true });
       fs.writeFileSync(join(directory, name), data, { mode });
     }
-    /** Resolves with the warnings and the plan. Rejects if the change is dangerous. */
+    /** Resolves with the warnings and the plan. By default, rejects if the change is dangerous. */
     async function deploy(web: object = MOUNT, volumes = {}, others = {}): Promise<string> {
       const path = join(directory, 'compose.yaml');
       fs.writeFileSync(
@@ -77,7 +79,7 @@ async function open(t: TestContext) {
       } as const;
       return withCluster(socket.path, async (cluster) => {
         const { plan } = await planStack(cluster, written, flags, terminal);
-        reportDangers(plan, { 'refuse-dangerous': true }, terminal);
+        reportDangers(plan, { 'refuse-dangerous': refusesDangers }, terminal);
         await apply(cluster, plan);
         return terminal.stderr + planOf(plan.changes);
       });
@@ -271,6 +273,26 @@ for (const source of Object.values(SOURCES)
     );
   });
 }
+
+test('[BIND19] the plan says that a database ignores start-first, and so do one-off commands', async (t) => {
+  const { checkout, service, store } = await open(t, { refusesDangers: false });
+  const deploy = { update_config: { order: 'start-first' } };
+  const plan = await checkout(FILES).deploy({ volumes: ['./app.db:/data'], deploy });
+  assert.match(plan, /its old task will stop first/);
+  assert.equal(
+    store.view((view) => writesOnlySharedFiles(view, service())),
+    false,
+  );
+});
+
+test('[RET1] the refusal for a written file names its service, and the steps to a volume', async (t) => {
+  const { checkout, reportWrite, socketPath } = await open(t);
+  await checkout({ f: SQLITE }).deploy();
+  await reportWrite();
+  const node = Node.create({ id: 'a' });
+  const causes = await withCluster(socketPath, (cluster) => strandedData(cluster, node, false));
+  assert.match(causes.join(), /file \.\/f of service shop_web .*"skein service stop shop_web"/);
+});
 
 test('every writable mount that the executor gives Docker is known to the data model', async (t) => {
   const { root, checkout, service } = await open(t);

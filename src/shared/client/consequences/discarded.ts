@@ -181,7 +181,7 @@ function* ofWritten(update: Update, stored: Service): Iterable<Finding> {
         dangerous: true,
       };
     } else if (isOverlap) {
-      yield { ...overlapWarning(after.name, use), dangerous: false };
+      yield { ...overlapWarning(after, use), dangerous: false };
     } else if (taskCount(after.spec) > 0 && taskCount(after.spec) < taskCount(stored.spec)) {
       const effect = 'The data of the replicas that this change removes stays on their nodes';
       yield { ...findingOf(after, use, effect, 'Scale up again to get it back'), dangerous: false };

@@ -1,7 +1,12 @@
 /** Data that gets a second writer: the service's own next task, or another service (OWN4). */
 import { deepEqual } from '../../kit/deep-equal.ts';
 import { isJob } from '../../model/checks/service-checks.ts';
-import { asksForOverlap, concurrencyOf, hasSeveralWriters } from '../../model/data/data-sharing.ts';
+import {
+  asksForOverlap,
+  concurrencyOf,
+  forbidsOverlap,
+  hasSeveralWriters,
+} from '../../model/data/data-sharing.ts';
 import { isOnNode, dataText, type DataUse, isSameData } from '../../model/data/data.ts';
 import { routedPorts } from '../../model/routes/routed-ports.ts';
 import { startedSpec } from '../../model/stopped.ts';
@@ -23,12 +28,14 @@ export const overlappingTasks = (update: Update): Finding[] =>
       runs(spec) &&
       [spec.update, spec.rollback].some(asksForOverlap) &&
       !hasSeveralWriters(spec, use, mode),
-  ).map((use) => overlapWarning(update.after.name, use));
+  ).map((use) => overlapWarning(update.after, use));
 
-export function overlapWarning(name: string, use: DataUse): Finding {
-  const text =
-    `service ${name} has order start-first, so the old and the new task write to ` +
-    `${dataText(use)} at the same time during an update. Use stop-first for a database`;
+export function overlapWarning({ name, spec }: Version, use: DataUse): Finding {
+  const text = forbidsOverlap(spec, use)
+    ? `service ${name} has order start-first, but its old task will stop first: two containers can lose each other's ` +
+      `writes to ${dataText(use)}, which is mounted without its directory. Remove the order, or move the database into a volume`
+    : `service ${name} has order start-first, so the old and the new task write to ` +
+      `${dataText(use)} at the same time during an update. Use stop-first for a database`;
   return warning('second-writer', name, use.name, text);
 }
 

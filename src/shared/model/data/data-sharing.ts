@@ -7,10 +7,11 @@ import {
 } from '../../wire/gen/types.ts';
 import { VolumeMode } from '../../wire/gen/volume_records.ts';
 import { groupNameOf } from './data-groups.ts';
-import { type DataUse, isSameData, specDataUses } from './data.ts';
+import { claimantOfSlot, type DataUse, isSameData, specDataUses } from './data.ts';
 import { bindModeOf } from './node-data.ts';
 import { preferenceOf } from '../placement/preferences.ts';
 import { isStopped } from '../stopped.ts';
+import { hasPrivateLog } from './sqlite.ts';
 import { isSticky, MODE_LABEL, parseMode } from './volumes.ts';
 
 /** The service label that gives local data Compose's meaning: all tasks that mount it see the same files. */
@@ -83,6 +84,19 @@ export const hasSeveralWriters = (spec: ServiceSpec, use: DataUse, policy?: Volu
 export const asksForOverlap = (config: UpdateConfig | undefined): boolean =>
   config?.order === UpdateConfigUpdateOrder.START_FIRST;
 
+const DATABASE_NAME = /\.(?:db|sqlite)3?$/i;
+
+/**
+ * Whether this is a database that is mounted without its directory, and has one writer (BIND19). The name decides,
+ * because the file is often sent empty, and any release can turn WAL mode on.
+ */
+export const forbidsOverlap = (spec: ServiceSpec, use: DataUse): boolean =>
+  use.writes &&
+  use.file?.isState === true &&
+  [use.name, use.target].some((name) => DATABASE_NAME.test(name)) &&
+  !hasSeveralWriters(spec, use) &&
+  hasPrivateLog(claimantOfSlot({ id: spec.annotations.name, spec }, 1), use.target);
+
 /**
  * Whether a new task may run beside the task that it replaces, as far as this data is concerned (DATA2).
  * @param config the update or rollback config that the user has written
@@ -94,7 +108,7 @@ export const mayOverlap = (
   policy?: VolumeMode,
 ): boolean =>
   !use.writes ||
-  asksForOverlap(config) ||
+  (asksForOverlap(config) && !forbidsOverlap(spec, use)) ||
   (sharesData(spec) && hasSeveralWriters(spec, use, policy));
 
 /** What is known about a task that is stopping, and that writes to the data of a task that is about to start. */

@@ -11,15 +11,19 @@ import { noteDatabases } from '../../../workloads/volumes/node-data/databases.ts
 import { Fleet } from './testing/fleet.ts';
 import { replicated } from './testing/words.ts';
 
-const target = '/data/app.db';
-
 /** Whether the new task of a start-first update runs before the old one has stopped. */
-async function overlaps({ usesWal = true, access = 'rw', directory = '/other' }): Promise<boolean> {
+async function overlaps({
+  name = 'store',
+  usesWal = true,
+  access = 'rw',
+  directory = '/other',
+}): Promise<boolean> {
+  const target = `/data/${name}`;
   const fleet = new Fleet(1n, 1);
   async function deploy(image: string): Promise<void> {
     const value = {
       image,
-      labels: { [mountLabelKey('file', target)]: `${access},state:./app.db` },
+      labels: { [mountLabelKey('file', target)]: `${access},state:./${name}` },
       secrets: [{ secretId: image, target: { case: 'file', value: { name: target } } as const }],
       mounts: [{ type: MountType.BIND, source: '/srv', target: directory }],
     };
@@ -45,8 +49,16 @@ async function overlaps({ usesWal = true, access = 'rw', directory = '/other' })
   return hasStarted;
 }
 
-test('[BIND19] start-first is ignored only for a task with a write-ahead log of its own', async () => {
+test('[BIND19] start-first is ignored for a task with a write-ahead log of its own', async () => {
   assert.equal(await overlaps({}), false);
   for (const variant of [{ usesWal: false }, { access: 'ro' }, { directory: '/data' }])
     assert.equal(await overlaps(variant), true, JSON.stringify(variant));
+});
+
+test('[BIND19] a file that is named like a database stops first before WAL mode is reported', async () => {
+  const database = { name: 'app.db', usesWal: false };
+  assert.equal(await overlaps(database), false);
+  assert.equal(await overlaps({ ...database, name: 'db.sqlite3' }), false);
+  for (const variant of [{ name: 'acme.json' }, { access: 'ro' }, { directory: '/data' }])
+    assert.equal(await overlaps({ ...database, ...variant }), true, JSON.stringify(variant));
 });

@@ -1,6 +1,6 @@
 /** The rules that a service's spec does not show: exceptions to the update order (SVC70, SVC91, BIND19), and its image's volumes (ANON8). */
-import { mayOverlap } from '../../../../shared/model/data/data-sharing.ts';
-import { claimantOfSlot, type DataUse } from '../../../../shared/model/data/data.ts';
+import { forbidsOverlap, mayOverlap } from '../../../../shared/model/data/data-sharing.ts';
+import { claimantOfSlot, type DataUse, specDataUses } from '../../../../shared/model/data/data.ts';
 import { isSameContainer } from '../../../../shared/model/data/node-data.ts';
 import {
   isRoutedDefault,
@@ -55,7 +55,10 @@ function fitsInstead(view: View, rows: readonly TaskRow[]): boolean {
   });
 }
 
-const holdsLog = (row: TaskRow): boolean => !hasEnded(row) && holdsPrivateLog(row.toTask());
+/** Whether two tasks would each keep their own log of one database, and so lose rows. */
+const wouldSplitLog = ({ spec }: Service, rows: readonly TaskRow[]): boolean =>
+  specDataUses(spec).some((use) => forbidsOverlap(spec, use)) ||
+  rows.some((row) => !hasEnded(row) && holdsPrivateLog(row.toTask()));
 
 export function rulesOfSlot(
   view: View,
@@ -65,8 +68,7 @@ export function rulesOfSlot(
 ): Rules {
   const isGated = mayKeepVolumes(view, service) || isHeldByRestore(view, service);
   const rules = isGated ? { ...ofSpec, writesData: true } : ofSpec;
-  // Even if the user has asked for start-first: the new task would open the database without its newest rows.
-  if (rules.startsFirst && rules.writesData && rows.some(holdsLog))
+  if (rules.startsFirst && rules.writesData && wouldSplitLog(service, rows))
     return { ...rules, startsFirst: false };
   if (isHttp && mayOverlapAsServer(view, service, rows)) {
     const blockage = blockageOf(rows, ({ nodeId }) => view.nodes.get(nodeId));
