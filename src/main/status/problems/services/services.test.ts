@@ -14,6 +14,7 @@ import { RELEASE, releaseKey } from '../../../workloads/releases/stored.ts';
 import type { Problem } from '../../../../shared/wire/gen/problems.ts';
 import { NodeSpecAvailability, type ServiceSpec } from '../../../../shared/wire/gen/specs.ts';
 import {
+  ContainerStatus,
   NodeStatusState,
   RestartPolicyRestartCondition,
   TaskState,
@@ -529,5 +530,34 @@ test('[MNG15] without "restart", exit code 0 is a problem only for what looks li
     await fleet.deploy(`done ${ms}`, spec, ms + 20_000);
     assert.equal(briefOf(fleet.problems), isProblem ? 'stopped web' : '', `after ${ms} ms`);
     if (isProblem) assert.match(fleet.only.reason, /code 0, which is final.*"restart: always"/);
+  }
+});
+
+test('[MNG15] an early exit with 0 is a problem if an earlier task has run for long', async () => {
+  const spec = {
+    ...replicas(1),
+    task: { restart: { condition: ON_FAILURE } },
+    annotations: { labels: { [RESTART_DEFAULT_LABEL]: 'true' } },
+  };
+  const runtimeStatus = {
+    case: 'container',
+    value: ContainerStatus.create({ containerId: 'c' }),
+  } as const;
+  for (const [image, ms, hasContainer, isProblem] of [
+    ['runs', 1_900_000, true, true],
+    ['runs', 1_700_000, true, false],
+    ['done 100', 1_900_000, true, false],
+    ['runs', 1_900_000, false, false],
+  ] as const) {
+    const fleet = new Watched();
+    fleet.prepares = hasContainer;
+    await fleet.deploy(image, spec, ms);
+    await fleet.write((tx) => {
+      for (const row of hasContainer ? tx.tasks.byService('web') : [])
+        tx.tasks.patch(row.id, { status: { ...row.status(), runtimeStatus } });
+    });
+    fleet.prepares = true;
+    await fleet.deploy('done 100000', spec, 200_000);
+    assert.equal(briefOf(fleet.problems), isProblem ? 'stopped web' : '', `${image}, ${ms} ms`);
   }
 });

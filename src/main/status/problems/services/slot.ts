@@ -17,6 +17,7 @@ import {
   newestFirst,
   wasPlaced,
 } from '../../../orchestration/leader/services/core/tasks.ts';
+import { hasStarted } from '../../../orchestration/leader/volumes/evidence.ts';
 import type { TaskRow } from '../../../cluster/store/view.ts';
 import { isDown } from '../nodes/nodes.ts';
 import { taskCause, wasInterrupted } from '../../../../shared/model/tasks/task-cause.ts';
@@ -244,12 +245,22 @@ function holdMsOf([last, ...earlier]: readonly TaskRow[], before: TaskRow | unde
   return isLoop ? Math.min(Math.max(2 * runMs, LOOP.holdMinMs), LOOP.holdMaxMs) : 0;
 }
 
+/** Earlier tasks count too, or a server's exit soon after each deploy or reboot would go unreported (MNG15). */
+function ranLikeServer({ head, attempts, rows, hasHealthCheck }: Attempts): boolean {
+  if (ranMs(head, attempts[1]) >= serverRunMs(hasHealthCheck)) return true;
+  return rows.some((next, at) => {
+    const row = rows[at + 1];
+    if (row === undefined || !hasStarted(row)) return false;
+    // A lost node reports the end of its task late, or never.
+    const endMs = Math.min(next.createdAtMs, hasEnded(row) ? lastReportMs(row) : Infinity);
+    return endMs - row.createdAtMs >= serverRunMs(false);
+  });
+}
+
 /** A task that did not fail, and that its restart policy does not replace although the service wants one. */
 function stoppedOf(slot: Attempts): Finding | undefined {
   const { head, attempts, rules } = slot;
-  const serverMs = serverRunMs(slot.hasHealthCheck);
-  const isServer =
-    slot.isServer || (slot.hasDefaultRestart && ranMs(head, attempts[1]) >= serverMs);
+  const isServer = slot.isServer || (slot.hasDefaultRestart && ranLikeServer(slot));
   const isDone = rules.isJob ? head.state === TaskState.COMPLETE : hasFinished(head) && !isServer;
   if (isDone || restartOf(attempts, rules).again) return undefined;
   return {
