@@ -14,9 +14,14 @@ import { addressesOf } from '../remote/refresh.ts';
 import { STATE_DIR } from '../setup/facts.ts';
 
 const REPORT_WAIT_MS = 20_000;
+/** A manager that has just been set up has yet to report. One that was set up by hand never does. */
+const FIRST_REPORT_WAIT_MS = 3000;
 const POLL_MS = 250;
 
-type Clients = Pick<Cluster, 'tokens' | 'clock'>;
+type Clients = {
+  readonly tokens: Pick<Cluster['tokens'], 'ListSshManagers'>;
+  readonly clock: Pick<Cluster['clock'], 'nowMs' | 'sleep'>;
+};
 
 /**
  * Tells the node at which address and as which user it is reached. As a manager, it then installs the keys of tokens
@@ -76,8 +81,14 @@ async function afterReports(
 export async function managersWithout(
   cluster: Clients,
   token: string,
+  { isRemote }: { readonly isRemote: boolean },
 ): Promise<readonly SshManager[] | undefined> {
-  const list = await afterReports(cluster, ({ host }) => host !== undefined);
+  const { clock } = cluster;
+  const endMs = isRemote ? clock.nowMs() + FIRST_REPORT_WAIT_MS : -Infinity;
+  const list = await afterReports(
+    cluster,
+    ({ host }) => host !== undefined || clock.nowMs() < endMs,
+  );
   return list?.managers.filter((manager) => !accepts(manager, token));
 }
 

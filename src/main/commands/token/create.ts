@@ -115,9 +115,13 @@ export class TokenCreateCommand extends ClientCommand {
         publicKey: key && keyText(key),
       }),
     );
+    const isRemote = isRemoteSocket(flags.socket);
     // First, so that the managers and this command do not write the same file at once.
     const lacking =
-      key && (await withCluster(flags.socket, (cluster) => managersWithout(cluster, token.name)));
+      key &&
+      (await withCluster(flags.socket, (cluster) =>
+        managersWithout(cluster, token.name, { isRemote }),
+      ));
     const line = key && (await this.#install(flags.socket, token.name, key));
     this.terminal.err(lacking?.map(refusalOf).join('') ?? '');
     if (flags.quiet) this.print(bearer);
