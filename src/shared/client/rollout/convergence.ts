@@ -561,7 +561,7 @@ function whyEnded(seen: Observation): Pick<Judgement, 'problem' | 'failedTask'> 
   const problem =
     exited === undefined
       ? causeOf(diagnosisOf(seen, failed)).problem
-      : `${slotName(exited)}: exited with code 0; a service's command must stay in the foreground`;
+      : `${slotName(exited)}: exited with code 0; a service's command must stay in the foreground (if it is meant to run once, use "skein service stop" before you deploy it)`;
   const status = updateStatus?.message ?? '';
   // The error already says that the service was rolled back.
   const isRedundant = status === 'rollback completed' && problem !== '';

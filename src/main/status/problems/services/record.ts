@@ -25,7 +25,7 @@ import { type Finding, judgeSlot, type SlotState, type Verdict } from './slot.ts
 /** The same for all slots of a service. */
 type Traits = Pick<SlotState, 'isServer' | 'hasDefaultRestart' | 'hasHealthCheck'>;
 
-const traitsOf = ({ spec }: Service): Traits => ({
+export const traitsOf = ({ spec }: Service): Traits => ({
   isServer: isServer(spec),
   hasDefaultRestart: hasDefaultRestart(spec),
   hasHealthCheck: hasHealthCheck(spec),

@@ -559,5 +559,7 @@ test('[MNG15] an early exit with 0 is a problem if an earlier task has run for l
     fleet.prepares = true;
     await fleet.deploy('done 100000', spec, 200_000);
     assert.equal(briefOf(fleet.problems), isProblem ? 'stopped web' : '', `${image}, ${ms} ms`);
+    await fleet.deploy('done 100000', { ...spec, annotations: {} }, 5000);
+    assert.equal(briefOf(fleet.problems), '', 'after the advised "restart: on-failure"');
   }
 });

@@ -13,7 +13,7 @@ import type { StoreContext } from '../context.ts';
 import { eachInTurns, inTurns } from '../in-turns.ts';
 import { isDown } from '../nodes/nodes.ts';
 import type { ProblemSource, SourceReport } from '../source.ts';
-import { ServiceRecord } from './record.ts';
+import { ServiceRecord, traitsOf } from './record.ts';
 import { isSuspect } from './slot.ts';
 import { awaitedJobs } from '../../../../shared/model/services/releases.ts';
 import { isRun } from '../../../../shared/model/services/runs.ts';
@@ -24,11 +24,11 @@ const TASKS_PER_STEP = 200;
 const affectsTasks = (old: Node, node: Node): boolean =>
   isDown(old) || isDown(node) || !deepEqual(old.spec, node.spec);
 
-/** True for a change of the replicas, the labels or the update's status. */
+/** True for a change of the replicas, the update's status, or labels that no verdict depends on. */
 const hasSameTasks = (old: Service, service: Service): boolean =>
   deepEqual(
-    [old.spec.task, old.spec.endpoint, old.jobStatus],
-    [service.spec.task, service.spec.endpoint, service.jobStatus],
+    [old.spec.task, old.spec.endpoint, old.jobStatus, traitsOf(old)],
+    [service.spec.task, service.spec.endpoint, service.jobStatus, traitsOf(service)],
   );
 
 export class ServiceProblems implements ProblemSource {
