@@ -14,6 +14,7 @@ import { listVolumes } from './listing.ts';
 import { reportedDataOf } from './locate.ts';
 import { nodesOfMachine } from './machines.ts';
 import { listFormerData, listServiceData } from './node-data/listing.ts';
+import { logHoldersAmong } from './node-data/databases.ts';
 import { copyText, reachableCopiesOf } from './node-data/file-copies.ts';
 import { formerFiles } from './node-data/former-files.ts';
 import { leftFiles } from './moves/left-files.ts';
@@ -56,6 +57,7 @@ function factsOf(
   );
   const names = lazy(() => new Set(services.map(({ spec }) => spec.annotations.name)));
   const nodes = lazy(() => [...view.nodes.all()]);
+  const logHolders = lazy(() => logHoldersAmong(view, services));
   return {
     services,
     nodes,
@@ -92,6 +94,7 @@ function factsOf(
       const copy = reachableCopiesOf(view, spec, file).at(-1);
       return copy && copyText(view, copy);
     },
+    logHoldersOf: ({ secretId }) => logHolders().get(secretId) ?? [],
     isPrunable: (name) => {
       const homeId = volumeRecords.find(view, name)[0]?.value.home?.nodeId ?? '';
       const holder = inventory.holders(name).find(({ nodeId }) => nodeId === homeId);

@@ -21,6 +21,7 @@ import {
   otherWriters,
   overlappingTasks,
   repositoryOf,
+  splitLogs,
 } from './second-writer.ts';
 import { started } from './started.ts';
 import { unprotected } from './unprotected.ts';
@@ -154,6 +155,7 @@ function* ofUpdate(
   yield* jobAway(update);
   yield* overlappingTasks(update);
   yield* furtherReplicas(update);
+  yield* splitLogs(update);
   yield* otherWriters(update, untouched);
 }
 

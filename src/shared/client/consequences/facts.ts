@@ -38,6 +38,8 @@ export type Facts = {
   readonly isPrunable?: (name: string) => boolean;
   /** Where a service with this spec can find a changed copy of the file. Only the leader knows. */
   readonly changedCopyOf?: (spec: ServiceSpec, file: KeptVersion) => string | undefined;
+  /** The service's name for each task that may have its own write-ahead log of the file. Only the leader knows. */
+  readonly logHoldersOf?: (file: KeptVersion) => readonly string[];
   readonly movesVolumes: boolean;
   /** Whether the leader honors `com.skein.data=shared`. */
   readonly groupsData: boolean;

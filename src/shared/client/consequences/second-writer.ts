@@ -9,6 +9,7 @@ import {
 } from '../../model/data/data-sharing.ts';
 import { isOnNode, dataText, type DataUse, isSameData } from '../../model/data/data.ts';
 import { routedPorts } from '../../model/routes/routed-ports.ts';
+import { replacesRunningTasks } from '../../model/services/dirty.ts';
 import { startedSpec } from '../../model/stopped.ts';
 import { containerOf } from '../../spec/edit.ts';
 import { stackOf } from '../../stack/labels.ts';
@@ -61,6 +62,28 @@ const writtenBy = ({ spec, uses }: Version): readonly DataUse[] =>
 /** The data that a service begins to write to with this change. */
 export const newlyWritten = (before: Version | undefined, after: Version): readonly DataUse[] =>
   newAmong(writtenBy(after), before && writtenBy(before));
+
+/** A single file in WAL mode gets a further writer, or one of its several writers stops (BIND20). */
+export function splitLogs({ facts, before, after, specAfter }: Update): Finding[] {
+  const added = taskCount(after.spec) - (before === undefined ? 0 : taskCount(before.spec));
+  const stops =
+    before !== undefined && (added < 0 || replacesRunningTasks(before.spec, after.spec));
+  const holdersOf = ({ file }: DataUse): readonly string[] =>
+    (file?.isState === true ? facts.logHoldersOf?.(file) : undefined) ?? [];
+  const left = (stops ? writtenBy(before) : []).filter((use) => holdersOf(use).length > 1);
+  const joined = (added > 0 ? writtenBy(after) : newlyWritten(before, after)).filter((use) =>
+    holdersOf(use).some((name) => specAfter(name) !== undefined),
+  );
+  return [...left, ...joined].map((use) => {
+    const effect = left.includes(use)
+      ? 'Several containers write to it, so stopping one can lose the rows that they have written. Export the data through the application first, then'
+      : `A further writer in service ${after.name} can lose the rows that were written so far. First`;
+    const text =
+      `${dataText(use)} is an SQLite database in WAL mode that is mounted without its directory. ` +
+      `${effect} move the file into a volume as "skein problems" describes`;
+    return warning('second-writer', after.name, use.name, text);
+  });
+}
 
 /** A node that has a volume of that name uses it, whatever the options of the mount. */
 const isSameSource = (a: DataUse, b: DataUse): boolean =>

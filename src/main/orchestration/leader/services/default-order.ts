@@ -13,9 +13,9 @@ import { isHeldByRestore } from '../../../workloads/volumes/restore-hold.ts';
 import { hasRoom } from '../constraints/core/violators.ts';
 import { configOf, type Rules } from './core/rules.ts';
 import { blockageOf } from './core/stall.ts';
-import { hasEnded, isWanted, newestFirst } from './core/tasks.ts';
+import { isWanted, newestFirst } from './core/tasks.ts';
 import { mayKeepVolumes } from '../volumes/anonymous.ts';
-import { holdsPrivateLog } from '../../../workloads/volumes/node-data/databases.ts';
+import { privateLogsOf } from '../../../workloads/volumes/node-data/databases.ts';
 import { isWatched } from '../../../workloads/volumes/node-data/kept-volumes.ts';
 import { writtenTargetsOf } from '../../../workloads/volumes/node-data/stored.ts';
 
@@ -58,7 +58,7 @@ function fitsInstead(view: View, rows: readonly TaskRow[]): boolean {
 /** Whether two tasks would each keep their own log of one database, and so lose rows. */
 const wouldSplitLog = ({ spec }: Service, rows: readonly TaskRow[]): boolean =>
   specDataUses(spec).some((use) => forbidsOverlap(spec, use)) ||
-  rows.some((row) => !hasEnded(row) && holdsPrivateLog(row.toTask()));
+  rows.some((row) => privateLogsOf(row).length > 0);
 
 export function rulesOfSlot(
   view: View,

@@ -404,6 +404,36 @@ test('[BIND18] the advice stops every service that mounts the database', async (
   assert.match(found[0]?.reason ?? '', /"skein service stop job web"/);
 });
 
+test('[BIND20] adding a writer in WAL mode is dangerous, and so is stopping one of several', async () => {
+  await using lab = await open();
+  const { store } = lab.cluster;
+  const file = ['rw,state:./f', 'v1'] as const;
+  const calls = new Calls('Consequences', [consequencesService({ store, reports: NO_REPORTS })]);
+  const dangers = async (change: object) =>
+    (await calls.ask('operator', 'ListConsequences', change)).consequences
+      .flatMap(({ dangerous, text }) => (dangerous && text.includes('WAL') ? text : []))
+      .join();
+  const ofAction = (verb: string) => dangers({ actions: [{ service: 'web', verb, replicas: 2 }] });
+  const worker = specOf('worker', [], { file });
+  const web = await lab.deploy(specOf('web', [], { file }));
+  await lab.changeFile(web.id);
+  assert.equal(await dangers({ specs: [worker] }), '');
+
+  await lab.changeFile(web.id, { usesWal: true });
+  assert.match(await dangers({ specs: [worker] }), /further writer in service worker/);
+  assert.match(await ofAction('scale'), /further writer in service web/);
+  assert.equal(await ofAction('restart'), '');
+  const renamed = { specs: [worker], actions: [{ service: 'web', verb: 'remove' }] };
+  assert.equal(await dangers(renamed), '');
+
+  const second = await lab.deploy(worker);
+  await lab.changeFile(second.id, { usesWal: true });
+  assert.equal(await dangers({ specs: [worker] }), '');
+  for (const verb of ['restart', 'stop']) assert.match(await ofAction(verb), /Several containers/);
+  await lab.end(second.id);
+  assert.equal(await ofAction('restart'), '');
+});
+
 test('[BIND18] a database in WAL mode is a problem, and so is a lost log', async () => {
   await using lab = await open();
   const { store } = lab.cluster;

@@ -1,11 +1,13 @@
 /** What nodes report about the SQLite databases among single files (BIND18). */
-import { keptVersionsOf } from '../../../../shared/model/data/mount-labels.ts';
+import { canStayWithFiles } from '../../../../shared/model/data/data-sharing.ts';
+import { type KeptVersion, keptVersionsOf } from '../../../../shared/model/data/mount-labels.ts';
 import { hasPrivateLog } from '../../../../shared/model/data/sqlite.ts';
 import { millisOf } from '../../../../shared/model/time.ts';
 import type { TaskMounts } from '../../../../shared/wire/gen/mounts.ts';
-import type { Task } from '../../../../shared/wire/gen/objects.ts';
+import type { Service } from '../../../../shared/wire/gen/objects.ts';
+import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { Transaction } from '../../../cluster/store/transaction.ts';
-import type { View } from '../../../cluster/store/view.ts';
+import type { TaskRow, View } from '../../../cluster/store/view.ts';
 
 /** On a stored task: a list of `FileState`. */
 const LABEL = 'com.skein.state-files';
@@ -33,15 +35,32 @@ export function noteDatabases(tx: Transaction, { taskId, changedFiles }: TaskMou
   tx.tasks.update({ ...task, annotations: { ...task.annotations, labels } });
 }
 
-/** Whether the task's newest rows may be in a write-ahead log that no other container can see. */
-export function holdsPrivateLog(task: Task): boolean {
-  const states: readonly FileState[] = JSON.parse(task.annotations.labels[LABEL] ?? '[]');
-  return keptVersionsOf(task.spec).some(
+/** The databases whose newest rows may be in a write-ahead log that only this task can see. */
+export function privateLogsOf(row: TaskRow): readonly KeptVersion[] {
+  const text = row.state > TaskState.RUNNING ? undefined : row.label(LABEL);
+  if (text === undefined) return [];
+  const states: readonly FileState[] = JSON.parse(text);
+  const task = row.toTask();
+  return keptVersionsOf(task.spec).filter(
     ({ secretId, target, writes }) =>
       writes &&
       states.some((state) => state.secretId === secretId && state.usesWal) &&
       hasPrivateLog(task, target),
   );
+}
+
+/** By a database's secret ID: the service's name for each task with such a log, unless it has a copy for each node. */
+export function logHoldersAmong(
+  view: View,
+  services: readonly Service[],
+): ReadonlyMap<string, readonly string[]> {
+  const holders = new Map<string, string[]>();
+  for (const { id, spec } of services) {
+    if (keptVersionsOf(spec.task).length === 0 || !canStayWithFiles(spec)) continue;
+    for (const { secretId } of view.tasks.byService(id).flatMap(privateLogsOf))
+      holders.getOrInsert(secretId, []).push(spec.annotations.name);
+  }
+  return holders;
 }
 
 /** From the newest task on each node that has reported. */
