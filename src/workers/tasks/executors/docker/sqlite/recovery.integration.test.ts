@@ -8,6 +8,7 @@ import {
   rmSync,
   statSync,
   utimesSync,
+  writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
@@ -77,10 +78,16 @@ function open(engine: OwnEngine) {
     if (!script.includes('sleep')) await container.wait();
     return { controller, container, path, end: () => controller.wait(new Cancellation()) };
   }
+  async function running(id: string, script: string) {
+    const task = await start(id, `${script}; touch /in/done; exec sleep 600`);
+    await until('the script has run', 30_000, () => existsSync(at(`${id}/done`)));
+    return task;
+  }
   const whole = readFileSync(at('db'));
   return {
     at,
     start,
+    running,
     sent,
     whole,
     warnings,
@@ -126,9 +133,8 @@ test("[DOC154] a kept database gets its ended writer's log", { skip }, async (t)
     assert.ok(whole.equals(readFileSync(path)));
   });
   await t.test('not beside a running writer, after a change, or from the image', async () => {
-    const other = await start('two1', 'sleep 600');
+    const other = await node.running('two1', CRASH);
     await (await start('two2', CRASH)).end();
-    await other.controller.terminate();
     const changed = await start('late1', CRASH);
     utimesSync(changed.path, 0, new Date(Date.now() + 5000));
     await changed.end();
@@ -141,6 +147,7 @@ test("[DOC154] a kept database gets its ended writer's log", { skip }, async (t)
     await old.end();
     for (const { path } of [other, changed, old]) assert.ok(sent.equals(readFileSync(path)));
     assert.equal(warnings.filter((text) => text.includes('another writer')).length, 2);
+    await other.controller.terminate();
   });
 });
 
@@ -173,8 +180,14 @@ test(
     await (await start('prune2', 'true')).end();
     assert.ok(reportOf('prune2')?.logLostAt);
 
-    const idle = await start('idle1', 'sleep 600');
-    await (await start('idle2', CRASH, job)).end();
+    const idle = await start(
+      'idle1',
+      `until [ -e /in/go ]; do sleep 1; done; ${CRASH}; touch /in/done; sleep 600`,
+    );
+    const second = await start('idle2', CRASH, job);
+    writeFileSync(at('idle1/go'), '');
+    await until('the log is written', 30_000, () => existsSync(at('idle1/done')));
+    await second.end();
     await until('the running task reports the loss', 30_000, () => reportOf('idle1')?.logLostAt);
     await idle.controller.terminate();
   },
