@@ -364,3 +364,20 @@ test('[DOC156] a node learns which task is a migration, also in the deploy that 
   }
   assert.deepEqual(labeled, ['migrate:2', 'migrate:3']);
 });
+
+test('[DOC156] a service that has finished before counts as a migration without being awaited', async () => {
+  const server = { ...api('1'), volumes: ['data:/data'] };
+  const shop = await Shop.open({ api: server });
+  const labeled: string[] = [];
+  shop.nodes.onStart = (engine, container) => {
+    const image = imageOf(container.task);
+    if ('com.skein.migration' in container.task.annotations.labels) labeled.push(image);
+    if (image.startsWith('migrate')) shop.world.after(1000, () => engine.complete(container));
+  };
+  for (const tag of ['2', '3']) {
+    const migrate = { image: `migrate:${tag}`, volumes: server.volumes, restart: 'on-failure' };
+    const next = { ...server, image: `api:${tag}` };
+    assert.equal(await shop.deploy({ web: web('1'), api: next, migrate }), 'ok');
+  }
+  assert.deepEqual(labeled, ['migrate:3']);
+});

@@ -37,22 +37,26 @@ async function* copyFrom(container: Docker.Container, { start, signal }: AccessC
   for await (const data of archive) yield { data: Buffer.from(data) };
 }
 
-/** Undefined if the path does not exist. `linkTarget` is absolute, and empty for anything but a link. */
-async function statIn(
-  container: Docker.Container,
-  path: string,
-): Promise<{ readonly linkTarget: string } | undefined> {
+/** `linkTarget` is absolute, and empty for anything but a link. */
+type PathStat = { readonly linkTarget: string; readonly size: number };
+
+/** Reads the response of `infoArchive`. */
+export function pathStatOf(response: unknown, path: string): PathStat {
+  if (!(response instanceof IncomingMessage)) throw new Error(`Docker did not describe ${path}`);
+  const header = String(response.resume().headers['x-docker-container-path-stat']);
+  const { linkTarget = '', size = 0 }: Partial<PathStat> = JSON.parse(
+    Buffer.from(header, 'base64').toString(),
+  );
+  return { linkTarget, size };
+}
+
+/** Undefined if the path does not exist. */
+async function statIn(container: Docker.Container, path: string): Promise<PathStat | undefined> {
   const response: unknown = await ignoring(
     [400, 404, 500],
     call(() => container.infoArchive({ path })),
   );
-  if (response === undefined) return undefined;
-  if (!(response instanceof IncomingMessage)) throw new Error(`Docker did not describe ${path}`);
-  const header = String(response.resume().headers['x-docker-container-path-stat']);
-  const { linkTarget }: { linkTarget?: string } = JSON.parse(
-    Buffer.from(header, 'base64').toString(),
-  );
-  return { linkTarget: linkTarget ?? '' };
+  return response === undefined ? undefined : pathStatOf(response, path);
 }
 
 async function* copyTo(

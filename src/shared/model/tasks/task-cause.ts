@@ -35,6 +35,7 @@ export const CAUSE_WORDS = {
   paused: 'the container is paused',
   hostRestart: 'the task ended because its host was restarted or lost power',
   engineRestart: 'the task ended because its Docker Engine was restarted',
+  databaseOpen: 'cannot start the job: another task has the SQLite database ',
   leftBehind: 'replaced on the node of the services that it must run with',
   joinedEnded: 'the task ended because the container whose namespace it shares has ended',
 } as const;
@@ -87,6 +88,10 @@ export const followedItsGroup = ({ err }: { readonly err: string }): boolean =>
 
 /** Whether a running task's container has been paused for longer than a backup takes. */
 export const isPaused = ({ err }: { readonly err: string }): boolean => err.startsWith(W.paused);
+
+/** Whether a job was kept from starting beside another writer of a single SQLite file. */
+export const metOpenDatabase = ({ err }: { readonly err: string }): boolean =>
+  err.includes(W.databaseOpen);
 
 /** Whether the task's own process exited with an error. */
 export const hasExitError = ({ err }: { readonly err: string }): boolean =>

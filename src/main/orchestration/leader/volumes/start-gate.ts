@@ -12,6 +12,8 @@ import {
 import { mountsOf } from '../../../../shared/model/tasks/docker-socket.ts';
 import { isEngineNode } from '../../../../shared/model/nodes/engines.ts';
 import { isGivenUp } from '../../../../shared/model/nodes/node-status.ts';
+import { runsToEnd } from '../../../../shared/model/services/run-outcome.ts';
+import { metOpenDatabase } from '../../../../shared/model/tasks/task-cause.ts';
 import { durationMs, millisOf } from '../../../../shared/model/time.ts';
 import {
   FIRST_USE_LABEL,
@@ -42,7 +44,7 @@ import { outlastsDrain } from '../../../workloads/volumes/moves/wishes.ts';
 import type { Enqueue } from '../../../cluster/store/controller.ts';
 import { isGlobal } from '../services/core/rules.ts';
 import { type SlotVolumes, type VolumeWait } from '../services/core/volume-wait.ts';
-import { hasEnded, isDead, lastReportMs } from '../services/core/tasks.ts';
+import { hasEnded, hasFinished, isDead, lastReportMs } from '../services/core/tasks.ts';
 import { dataPinOf } from './data-pin.ts';
 import { gatheringText } from './pin.ts';
 import { rowsOf } from '../rows.ts';
@@ -241,6 +243,16 @@ function mustEndFirst(view: View, other: TaskRow, { row, service }: Next, use: D
   return isPredecessor(writer, service.spec, use, policyOf(view, use));
 }
 
+/** For a migration that no service awaits. Refused attempts count too, since they push its last run out of the history. */
+function runsOnce(view: View, row: TaskRow): boolean {
+  const spec = view.services.get(row.serviceId)?.spec;
+  return (
+    spec !== undefined &&
+    runsToEnd(spec) &&
+    slotRowsOf(view, row).some((each) => hasFinished(each) || metOpenDatabase(each))
+  );
+}
+
 /** The task as its node gets it. Both `task` and the result are undefined where that is the stored task. */
 export function withGateLabel(view: View, row: TaskRow, task: Task | undefined): Task | undefined {
   if (row.state > TaskState.STARTING || !writesSharableData(row.shared().spec)) return task;
@@ -253,7 +265,7 @@ export function withGateLabel(view: View, row: TaskRow, task: Task | undefined):
   const labels = {
     ...whole.annotations.labels,
     [GATED_LABEL]: 'true',
-    ...(runsAsMigration(view, row) && { [MIGRATION_LABEL]: 'true' }),
+    ...((runsAsMigration(view, row) || runsOnce(view, row)) && { [MIGRATION_LABEL]: 'true' }),
     ...(targets !== '' && { [FIRST_USE_LABEL]: targets }),
   };
   return { ...whole, annotations: { ...whole.annotations, labels } };

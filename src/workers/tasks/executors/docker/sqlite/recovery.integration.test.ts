@@ -15,6 +15,7 @@ import { DatabaseSync } from 'node:sqlite';
 import { test } from 'node:test';
 import { until } from '../../../../../../test/support/until.ts';
 import { tar } from '../../../../../shared/host/docker/tar.ts';
+import { whileLocked } from '../../../../../shared/host/file-lock.ts';
 import { Cancellation } from '../../../../../shared/host/tasks/cancellation.ts';
 import type { MountFacts } from '../../../../../shared/model/data/node-data.ts';
 import { Secret, Task } from '../../../../../shared/wire/gen/objects.ts';
@@ -148,6 +149,27 @@ test("[DOC154] a kept database gets its ended writer's log", { skip }, async (t)
     for (const { path } of [other, changed, old]) assert.ok(sent.equals(readFileSync(path)));
     assert.equal(warnings.filter((text) => text.includes('another writer')).length, 2);
     await other.controller.terminate();
+  });
+  await t.test('beside a container that has at most read it, unless it is open', async () => {
+    for (const [name, script] of [
+      ['unused', 'true'],
+      ['read', ': >/app.db-wal'],
+      ['open', ': >/app.db-wal'],
+    ] as const) {
+      const { path, controller } = await node.running(`${name}1`, script);
+      // A checkpoint changes the file's time.
+      const { end } = await start(`${name}2`, `touch /app.db; ${CRASH}`);
+      await (name === 'open' ? whileLocked(path, 'r', end) : end());
+      assert.ok((name === 'open' ? sent : whole).equals(readFileSync(path)), name);
+      await controller.terminate();
+    }
+  });
+  await t.test('not after the checkpoint of a writer that has ended since', async () => {
+    const { path, controller } = await node.running('gone1', CRASH);
+    await (await start('gone2', `touch /app.db; ${CRASH}`)).end();
+    await controller.terminate();
+    await controller.remove();
+    assert.ok(sent.equals(readFileSync(path)));
   });
 });
 

@@ -4,17 +4,15 @@
  */
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { open, rename, rm, writeFile } from 'node:fs/promises';
-import { IncomingMessage } from 'node:http';
-import { dirname, posix } from 'node:path';
-import { Readable } from 'node:stream';
-import { call, callOptional, ignoring } from '../../../../../shared/host/docker/calls.ts';
-import { readTar } from '../../../../../shared/host/docker/tar.ts';
+import { dirname } from 'node:path';
+import { callOptional } from '../../../../../shared/host/docker/calls.ts';
 import { whileLocked } from '../../../../../shared/host/file-lock.ts';
 import { FatalError, TemporaryError } from '../../../../../shared/host/tasks/errors.ts';
 import { whyOf } from '../../../../../shared/kit/why.ts';
 import { hasPrivateLog, isInWalMode, isSqlite } from '../../../../../shared/model/data/sqlite.ts';
 import { MIGRATION_LABEL } from '../../../../../shared/model/data/volume-guard.ts';
 import { isRun } from '../../../../../shared/model/services/runs.ts';
+import { CAUSE_WORDS } from '../../../../../shared/model/tasks/task-cause.ts';
 import type { Task } from '../../../../../shared/wire/gen/objects.ts';
 import {
   headerOf,
@@ -26,10 +24,9 @@ import type { FileMount } from '../mounts.ts';
 import type { Inspected } from '../named-container.ts';
 import type { DockerParts } from '../parts.ts';
 import { applyLog } from './apply-log.ts';
+import { readLog, TIME_SLACK_MS, usesDatabase } from './container-logs.ts';
 
 const LOG_BYTES_MAX = 2 ** 31;
-/** Archives and some file systems have whole seconds. */
-const TIME_SLACK_MS = 1000;
 
 type Parts = Pick<DockerParts, 'docker' | 'keptFiles' | 'log'>;
 
@@ -72,6 +69,16 @@ async function addWriter(path: string, writer: Writer): Promise<void> {
   if (headerOf(path) === undefined) return;
   const writers = writersOf(path);
   if (writers.every(({ id }) => id !== writer.id)) await record(path, [...writers, writer]);
+}
+
+/**
+ * Whether an ended container's own checkpoints explain the file's changes. Another writer would have had its log given
+ * up, or would have written after this container.
+ */
+function wasOnlyWriter(path: string, { State }: Inspected, logMs: number): boolean {
+  const lostMs = statSync(lossMarkOf(path), { throwIfNoEntry: false })?.mtimeMs ?? 0;
+  const lastWriteMs = Math.min(logMs + 2 * TIME_SLACK_MS, Date.parse(State.FinishedAt));
+  return lostMs < Date.parse(State.StartedAt) && statSync(path).mtimeMs <= lastWriteMs;
 }
 
 /** Excludes the node's other threads too. The lock is on the directory, which no container can open. */
@@ -152,19 +159,20 @@ export class SqliteRecovery {
     await rm(pendingLogOf(path));
   }
 
+  async #otherUserOf(path: string, ownId: string): Promise<Writer | undefined> {
+    for (const other of writersOf(path).filter(({ id }) => id !== ownId))
+      if (await usesDatabase(this.#parts.docker, other, path)) return other;
+    return undefined;
+  }
+
   /** A migration runs beside the old tasks, which Compose would have stopped. Two logs would corrupt the database (DOC156). */
   async #requireClosed(path: string, startingId: string): Promise<void> {
-    if (!usesWal(path)) return;
-    for (const { id, target } of writersOf(path).filter((each) => each.id !== startingId)) {
-      const container = this.#parts.docker.getContainer(id);
-      const info = await callOptional(() => container.infoArchive({ path: `${target}-wal` }));
-      if (info === undefined) continue;
-      if (info instanceof IncomingMessage) info.resume();
-      throw new FatalError(
-        `cannot start the job: another task has the SQLite database ${target} open in WAL mode, and a second writer of a single file can corrupt it. ` +
-          'Stop its service first with "skein service stop", and deploy again. To let both run at once in future, then move the file into a volume as "skein problems" describes',
-      );
-    }
+    const other = usesWal(path) ? await this.#otherUserOf(path, startingId) : undefined;
+    if (other === undefined) return;
+    throw new FatalError(
+      `${CAUSE_WORDS.databaseOpen}${other.target} open in WAL mode, and a second writer of a single file can corrupt it. ` +
+        'Stop its service first with "skein service stop", and deploy again. To let both run at once in future, then move the file into a volume as "skein problems" describes',
+    );
   }
 
   /** @param startingId a container that starts again recovers from its own log */
@@ -181,7 +189,9 @@ export class SqliteRecovery {
       for (const [id, found] of ended) {
         // Read again, because each applied log makes the others stale.
         const writer = writersOf(path).find((each) => each.id === id);
-        if (writer) await this.#fetch(path, isInUse ? { ...writer, isStale: true } : writer, found);
+        // A running writer can begin a journal at any time, while a write-ahead log shows whether it is in use.
+        const isStale = isInUse && !usesWal(path);
+        if (writer) await this.#fetch(path, isStale ? { ...writer, isStale } : writer, found);
         await this.#applyPending(path);
         await record(
           path,
@@ -209,47 +219,33 @@ export class SqliteRecovery {
   ): Promise<void> {
     const header = headerOf(path);
     if (header === undefined || !isSqlite(header)) return;
-    const log = target + (isInWalMode(header) ? '-wal' : '-journal');
+    const isWal = isInWalMode(header);
+    const log = target + (isWal ? '-wal' : '-journal');
     const removed = `cannot read ${log}: its container was removed`;
     // A journal holds no committed rows, and exists only during a transaction.
-    const onRemoved = async () =>
-      isInWalMode(header) ? this.#giveUp(path, removed) : this.warn(removed);
+    const onRemoved = async () => (isWal ? this.#giveUp(path, removed) : this.warn(removed));
     if (found === undefined) return onRemoved();
     // An engine that cannot mount the file has got a copy.
     if (found.Mounts.every(({ Destination }) => Destination !== target)) return;
-    const hasChanged = statSync(path).mtimeMs > Date.parse(found.State.FinishedAt) + TIME_SLACK_MS;
-    const [archive, entry] = await this.#archiveWith(found.Id, log);
-    if (archive === undefined) {
-      // The engine gives the same status for a missing log, and for a container that was removed just now.
-      const now = await callOptional(() => this.#parts.docker.getContainer(found.Id).inspect());
-      if (now === undefined || ['removing', 'dead'].includes(now.State.Status)) await onRemoved();
-      return;
-    }
-    await readTar(Readable.from(archive), async ({ name, type, size = 0, mtime }, content) => {
-      const isFromImage = Number(mtime) < Date.parse(found.Created) - TIME_SLACK_MS;
-      if (name !== entry || type !== 'file' || size === 0 || isFromImage) return;
-      if (isStale === true || hasChanged)
-        await this.#giveUp(
-          path,
-          `cannot apply ${log} of container ${found.Id}: the database has another writer`,
-        );
-      else if (size > LOG_BYTES_MAX) throw new Error(`${log} is larger than 2 GiB`);
-      else await replace(pendingLogOf(path), content);
-    });
-  }
-
-  /** Also returns the entry's name. While a mount's source is missing, as secrets are after a reboot, only an export works. */
-  async #archiveWith(
-    id: string,
-    path: string,
-  ): Promise<[NodeJS.ReadableStream | undefined, string]> {
-    const container = this.#parts.docker.getContainer(id);
-    const info = await ignoring(
-      [400, 404, 500],
-      call(() => container.infoArchive({ path: '/' })),
+    // The engine locks a container while its archive is read, so asking in the middle of that could deadlock.
+    const hasOtherUser = isWal && (await this.#otherUserOf(path, found.Id)) !== undefined;
+    const result = await readLog(
+      this.#parts.docker,
+      found,
+      log,
+      async ({ size, mtimeMs, content }) => {
+        const hasChanged =
+          statSync(path).mtimeMs > Date.parse(found.State.FinishedAt) + TIME_SLACK_MS;
+        const isDoubtful = isStale === true && !(isWal && wasOnlyWriter(path, found, mtimeMs));
+        if (hasOtherUser || hasChanged || isDoubtful)
+          await this.#giveUp(
+            path,
+            `cannot apply ${log} of container ${found.Id}: the database has another writer`,
+          );
+        else if (size > LOG_BYTES_MAX) throw new Error(`${log} is larger than 2 GiB`);
+        else await replace(pendingLogOf(path), content);
+      },
     );
-    if (info === undefined) return [await call(() => container.export()), path.slice(1)];
-    if (info instanceof IncomingMessage) info.resume();
-    return [await callOptional(() => container.getArchive({ path })), posix.basename(path)];
+    if (result === 'removed') await onRemoved();
   }
 }
