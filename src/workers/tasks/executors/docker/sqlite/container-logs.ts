@@ -12,6 +12,9 @@ import type { Inspected } from '../named-container.ts';
 /** Archives and some file systems have whole seconds. */
 export const TIME_SLACK_MS = 1000;
 
+/** Where the header of a log's index counts transactions. */
+const COMMITS = { from: 8, to: 12 } as const;
+
 type Log = {
   readonly size: number;
   readonly mtimeMs: number;
@@ -32,7 +35,7 @@ async function archiveWith(
   return [await callOptional(() => container.getArchive({ path })), posix.basename(path)];
 }
 
-/** Calls `use` if an ended container has written to a log at this path. */
+/** Calls `use` if the container has written to a log at this path. */
 export async function readLog(
   docker: Docker,
   found: Inspected,
@@ -58,6 +61,20 @@ export async function readLog(
   return result;
 }
 
+/** A checkpoint can empty a write-ahead log, but its index still shows that it was written. */
+export async function hasCommitted(
+  docker: Docker,
+  found: Inspected,
+  target: string,
+): Promise<boolean> {
+  let header = Buffer.alloc(0);
+  await readLog(docker, found, `${target}-shm`, async ({ content }) => {
+    for await (const data of content)
+      if (header.length < COMMITS.to) header = Buffer.concat([header, data]);
+  });
+  return header.subarray(COMMITS.from, COMMITS.to).some((byte) => byte !== 0);
+}
+
 /** Each connection in WAL mode holds a lock on the database. The kernel lists only those of visible processes. */
 function mayHaveOpen({ Id, State }: Inspected, database: string): boolean {
   const cgroups = `/proc/${State.Pid}/cgroup`;
@@ -79,7 +96,13 @@ export async function usesDatabase(
   const path = `${target}-wal`;
   const found = await callOptional(() => container.inspect());
   if (found === undefined) return true;
-  if (!found.State.Running) return (await readLog(docker, found, path)) !== 'none';
+  if (!found.State.Running)
+    return (await readLog(docker, found, path)) !== 'none' || hasCommitted(docker, found, target);
   const info: unknown = await callOptional(() => container.infoArchive({ path }));
-  return info !== undefined && (pathStatOf(info, path).size > 0 || mayHaveOpen(found, database));
+  if (info === undefined) return false;
+  return (
+    pathStatOf(info, path).size > 0 ||
+    mayHaveOpen(found, database) ||
+    hasCommitted(docker, found, target)
+  );
 }

@@ -32,6 +32,8 @@ function open(engine: OwnEngine) {
   database.exec('PRAGMA journal_mode=WAL; CREATE TABLE t (a); INSERT INTO t VALUES (1)');
   const sent = readFileSync(at('db'));
   copyFileSync(at('db-wal'), at('log'));
+  database.exec('PRAGMA wal_checkpoint(TRUNCATE)');
+  copyFileSync(at('db-shm'), at('index'));
   database.close();
   const warnings: string[] = [];
   const reports = new Map<string, MountFacts>();
@@ -44,7 +46,7 @@ function open(engine: OwnEngine) {
   /** Tasks whose IDs differ only in the last character share a file. */
   async function start(id: string, script: string, fields = {}) {
     mkdirSync(at(id));
-    copyFileSync(at('log'), at(`${id}/log`));
+    for (const name of ['log', 'index']) copyFileSync(at(name), at(`${id}/${name}`));
     const value = {
       image: IMAGE,
       command: ['sh', '-ec', script],
@@ -163,6 +165,20 @@ test("[DOC154] a kept database gets its ended writer's log", { skip }, async (t)
       assert.ok((name === 'open' ? sent : whole).equals(readFileSync(path)), name);
       await controller.terminate();
     }
+  });
+  await t.test('not after another writer has emptied its own log', async () => {
+    const script = 'touch /app.db /app.db-wal; cat /in/index >/app.db-shm';
+    const other = await node.running('runs1', script);
+    await (await start('runs2', CRASH)).end();
+    const { path, controller } = await node.running('ended1', CRASH);
+    await (await start('ended2', script)).end();
+    await controller.terminate();
+    await controller.remove();
+    for (const each of [other.path, path]) {
+      assert.ok(sent.equals(readFileSync(each)));
+      assert.ok(existsSync(`${each}.lost`));
+    }
+    await other.controller.terminate();
   });
   await t.test('not after the checkpoint of a writer that has ended since', async () => {
     const { path, controller } = await node.running('gone1', CRASH);

@@ -24,7 +24,7 @@ import type { FileMount } from '../mounts.ts';
 import type { Inspected } from '../named-container.ts';
 import type { DockerParts } from '../parts.ts';
 import { applyLog } from './apply-log.ts';
-import { readLog, TIME_SLACK_MS, usesDatabase } from './container-logs.ts';
+import { hasCommitted, readLog, TIME_SLACK_MS, usesDatabase } from './container-logs.ts';
 
 const LOG_BYTES_MAX = 2 ** 31;
 
@@ -171,7 +171,8 @@ export class SqliteRecovery {
     if (other === undefined) return;
     throw new FatalError(
       `${CAUSE_WORDS.databaseOpen}${other.target} open in WAL mode, and a second writer of a single file can corrupt it. ` +
-        'Stop its service first with "skein service stop", and deploy again. To let both run at once in future, then move the file into a volume as "skein problems" describes',
+        'If the job is a migration, let that task\'s service depend on it with "condition: service_completed_successfully". ' +
+        'Then stop that service with "skein service stop", and deploy again. To let both run at once in future, move the file into a volume as "skein problems" describes',
     );
   }
 
@@ -247,5 +248,11 @@ export class SqliteRecovery {
       },
     );
     if (result === 'removed') await onRemoved();
+    if (
+      result === 'none' &&
+      hasOtherUser &&
+      (await hasCommitted(this.#parts.docker, found, target))
+    )
+      await this.#giveUp(path, `container ${found.Id} has changed ${target} beside another writer`);
   }
 }
