@@ -84,14 +84,13 @@ function mayHaveOpen({ Id, State }: Inspected, database: string): boolean {
 }
 
 /**
- * Whether the container has written to a database in WAL mode, or may have it open as a reader. SQLite deletes a log only when
+ * Whether the container may have a database in WAL mode open, or rows of its own for it. SQLite deletes a log only when
  * the last connection closes, so whoever has used the database beside another container still has one.
  */
 export async function usesDatabase(
   docker: Docker,
   { id, target }: { readonly id: string; readonly target: string },
   database: string,
-  { countsReaders }: { readonly countsReaders: boolean },
 ): Promise<boolean> {
   const container = docker.getContainer(id);
   const path = `${target}-wal`;
@@ -103,7 +102,7 @@ export async function usesDatabase(
   if (info === undefined) return false;
   return (
     pathStatOf(info, path).size > 0 ||
-    (countsReaders && mayHaveOpen(found, database)) ||
+    mayHaveOpen(found, database) ||
     hasCommitted(docker, found, target)
   );
 }

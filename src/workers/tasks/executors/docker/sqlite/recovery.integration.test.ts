@@ -166,13 +166,6 @@ test("[DOC154] a kept database gets its ended writer's log", { skip }, async (t)
       await controller.terminate();
     }
   });
-  await t.test('after a crash beside a reader that has it open', async () => {
-    const { path, controller } = await node.running('viewer1', ': >/app.db-wal');
-    const { end } = await start('viewer2', `${CRASH}; exit 1`);
-    await assert.rejects(whileLocked(path, 'r', end), /non-zero/);
-    assert.ok(whole.equals(readFileSync(path)));
-    await controller.terminate();
-  });
   await t.test('not after another writer has emptied its own log', async () => {
     const script = 'touch /app.db /app.db-wal; cat /in/index >/app.db-shm';
     const other = await node.running('runs1', script);

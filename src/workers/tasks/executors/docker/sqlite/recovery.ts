@@ -27,7 +27,6 @@ import { applyLog } from './apply-log.ts';
 import { hasCommitted, readLog, TIME_SLACK_MS, usesDatabase } from './container-logs.ts';
 
 const LOG_BYTES_MAX = 2 ** 31;
-const JOB_MS_MAX = 60_000;
 
 type Parts = Pick<DockerParts, 'docker' | 'keptFiles' | 'log'>;
 
@@ -81,13 +80,6 @@ function wasOnlyWriter(path: string, { State }: Inspected, logMs: number): boole
   const lastWriteMs = Math.min(logMs + 2 * TIME_SLACK_MS, Date.parse(State.FinishedAt));
   return lostMs < Date.parse(State.StartedAt) && statSync(path).mtimeMs <= lastWriteMs;
 }
-
-/**
- * A connection that has only read beside a server belongs to a reader. Beside a job it is probably the server's, which
- * would go on to write from its outdated cache.
- */
-const ranLikeJob = ({ State }: Inspected): boolean =>
-  State.ExitCode === 0 && Date.parse(State.FinishedAt) - Date.parse(State.StartedAt) < JOB_MS_MAX;
 
 /** Excludes the node's other threads too. The lock is on the directory, which no container can open. */
 function locking(paths: readonly string[], work: () => Promise<unknown>): Promise<unknown> {
@@ -167,13 +159,9 @@ export class SqliteRecovery {
     await rm(pendingLogOf(path));
   }
 
-  async #otherUserOf(
-    path: string,
-    ownId: string,
-    countsReaders = true,
-  ): Promise<Writer | undefined> {
+  async #otherUserOf(path: string, ownId: string): Promise<Writer | undefined> {
     for (const other of writersOf(path).filter(({ id }) => id !== ownId))
-      if (await usesDatabase(this.#parts.docker, other, path, { countsReaders })) return other;
+      if (await usesDatabase(this.#parts.docker, other, path)) return other;
     return undefined;
   }
 
@@ -241,8 +229,7 @@ export class SqliteRecovery {
     // An engine that cannot mount the file has got a copy.
     if (found.Mounts.every(({ Destination }) => Destination !== target)) return;
     // The engine locks a container while its archive is read, so asking in the middle of that could deadlock.
-    const hasOtherUser =
-      isWal && (await this.#otherUserOf(path, found.Id, ranLikeJob(found))) !== undefined;
+    const hasOtherUser = isWal && (await this.#otherUserOf(path, found.Id)) !== undefined;
     const result = await readLog(
       this.#parts.docker,
       found,
