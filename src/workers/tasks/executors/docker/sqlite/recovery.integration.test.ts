@@ -152,7 +152,7 @@ test("[DOC154] a kept database gets its ended writer's log", { skip }, async (t)
     assert.equal(warnings.filter((text) => text.includes('another writer')).length, 2);
     await other.controller.terminate();
   });
-  await t.test('beside a container that has at most read it, unless it is open', async () => {
+  await t.test('beside a container that has at most read it', async () => {
     for (const [name, script] of [
       ['unused', 'true'],
       ['read', ': >/app.db-wal'],
@@ -162,7 +162,7 @@ test("[DOC154] a kept database gets its ended writer's log", { skip }, async (t)
       // A checkpoint changes the file's time.
       const { end } = await start(`${name}2`, `touch /app.db; ${CRASH}`);
       await (name === 'open' ? whileLocked(path, 'r', end) : end());
-      assert.ok((name === 'open' ? sent : whole).equals(readFileSync(path)), name);
+      assert.ok(whole.equals(readFileSync(path)), name);
       await controller.terminate();
     }
   });
