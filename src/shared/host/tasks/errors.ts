@@ -30,9 +30,9 @@ export class ExitError extends Error {
 /** What Docker Engine records for a container whose exit it has not seen. */
 const UNKNOWN_EXIT_CODE = 255;
 
-/** The task ended with its host or its Docker Engine. */
+/** The task ended with its host, its Docker Engine or another container. */
 export class InterruptedError extends ExitError {
-  readonly by: 'hostRestart' | 'engineRestart' | 'joinedEnded';
+  readonly by: 'hostRestart' | 'engineRestart' | 'joinedEnded' | 'databaseChanged';
 
   constructor(by: InterruptedError['by'], exitCode: number = UNKNOWN_EXIT_CODE) {
     super(exitCode);

@@ -38,6 +38,8 @@ export const CAUSE_WORDS = {
   databaseOpen: 'cannot start the job: another task has the SQLite database ',
   leftBehind: 'replaced on the node of the services that it must run with',
   joinedEnded: 'the task ended because the container whose namespace it shares has ended',
+  databaseChanged:
+    'the task was killed because it had an SQLite database open that another task has changed',
 } as const;
 
 const W = CAUSE_WORDS;
@@ -78,13 +80,15 @@ export type TaskCause = (typeof CAUSES_BY_TEXT)[number][0];
 export const taskCause = ({ err }: { readonly err: string }): TaskCause | undefined =>
   err === '' ? undefined : CAUSES_BY_TEXT.find(([, pattern]) => pattern.test(err))?.[0];
 
-/** Whether a task ended with its host, its Docker Engine or a container that it joined. That says nothing about the task, so it is no crash. */
+/** Whether a task ended with its host, its Docker Engine or another container. That says nothing about the task, so it is no crash. */
 export const wasInterrupted = ({ err }: { readonly err: string }): boolean =>
-  err.startsWith(W.hostRestart) || err.startsWith(W.engineRestart) || err.startsWith(W.joinedEnded);
+  [W.hostRestart, W.engineRestart, W.joinedEnded, W.databaseChanged].some((words) =>
+    err.startsWith(words),
+  );
 
 /** Whether a task was replaced only because a service that it runs with has restarted or moved. */
 export const followedItsGroup = ({ err }: { readonly err: string }): boolean =>
-  err.startsWith(W.joinedEnded) || err.startsWith(W.leftBehind);
+  [W.joinedEnded, W.databaseChanged, W.leftBehind].some((words) => err.startsWith(words));
 
 /** Whether a running task's container has been paused for longer than a backup takes. */
 export const isPaused = ({ err }: { readonly err: string }): boolean => err.startsWith(W.paused);

@@ -1,4 +1,4 @@
-/** Decides whether a container ended by itself, or with its host or its Docker Engine (DOC80), or was stopped (MNG11). */
+/** Decides whether a container ended by itself, or with its host or its Docker Engine (DOC80), or was stopped (MNG11, DOC157). */
 import { constants } from 'node:os';
 import type Docker from 'dockerode';
 import { callOptional } from '../../../../shared/host/docker/calls.ts';
@@ -10,6 +10,7 @@ import { whyRunsOnce } from '../../../../shared/model/services/run-once.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import { RestartPolicyRestartCondition } from '../../../../shared/wire/gen/types.ts';
 import type { EngineEvents } from './events.ts';
+import type { KeptFiles } from './kept-files.ts';
 
 /** The engine's zero timestamp. */
 export const NEVER = '0001-01-01T00:00:00Z';
@@ -40,11 +41,13 @@ type Parts = {
   readonly docker: Docker;
   readonly ping: () => Promise<unknown>;
   readonly events: EngineEvents;
+  readonly keptFiles?: KeptFiles | undefined;
   readonly rebootedTaskIds: ReadonlySet<string> | undefined;
 };
 
 export class Interruption {
   readonly #parts: Parts;
+  readonly #taskId: string;
   readonly #name: string;
   readonly #runsOnce: boolean;
   readonly #mayFinish: boolean;
@@ -55,6 +58,7 @@ export class Interruption {
 
   constructor(parts: Parts, task: Task) {
     this.#parts = parts;
+    this.#taskId = task.id;
     this.#name = taskName(task);
     this.#runsOnce = whyRunsOnce(task) !== undefined;
     this.#mayFinish = mayFinish(task);
@@ -75,6 +79,8 @@ export class Interruption {
     if (OOMKilled && ExitCode === OOM_KILLS.exitCode) return;
     // Many programs exit with 0 when they are stopped, and a host that shuts down stops Skein before them.
     if (this.#wasRebooted) throw new InterruptedError('hostRestart', ExitCode);
+    if (ExitCode !== 0 && this.#parts.keptFiles?.wasKilled(this.#taskId) === true)
+      throw new InterruptedError('databaseChanged', ExitCode);
     const wasStopped = this.#parts.events.signalOf(this.#name) === stopSignalOf(Config);
     if (this.#runsOnce && ExitCode === 0 && StartedAt !== NEVER && !wasStopped) return;
     // While Docker 20.10 stops, it still responds on the connections that it has.

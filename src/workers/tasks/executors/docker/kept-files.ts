@@ -12,6 +12,7 @@ import {
   readdirSync,
   readFileSync,
   rmSync,
+  statSync,
   writeFileSync,
 } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -30,6 +31,7 @@ import type { TaskFile } from '../task-files.ts';
 const APPLIED = 'applied';
 /** The same for the owner that the file was sent with. */
 const SENT_OWNER = 'sent-owner';
+/** One file for each task. It is empty unless the task was killed for this file's sake. */
 const USER_PREFIX = 'task-';
 
 export class KeptFiles {
@@ -98,6 +100,17 @@ export class KeptFiles {
     return (existsSync(this.#root) ? readdirSync(this.#root) : [])
       .filter((name) => existsSync(join(this.#root, name, USER_PREFIX + taskId)))
       .map((name) => join(this.#root, name, FILE));
+  }
+
+  /** Tells the task's controller, which may be in another thread, why its container ends (DOC157). */
+  markKilled(taskId: string, path: string): void {
+    writeFileSync(join(dirname(path), USER_PREFIX + taskId), 'killed');
+  }
+
+  wasKilled(taskId: string): boolean {
+    return this.usedBy(taskId).some(
+      (path) => statSync(join(dirname(path), USER_PREFIX + taskId)).size > 0,
+    );
   }
 
   /** Removes the files that only this task used, unless they were changed. */

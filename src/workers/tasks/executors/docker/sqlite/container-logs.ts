@@ -84,25 +84,23 @@ function mayHaveOpen({ Id, State }: Inspected, database: string): boolean {
 }
 
 /**
- * Whether the container may have a database in WAL mode open, or rows of its own for it. SQLite deletes a log only when
- * the last connection closes, so whoever has used the database beside another container still has one.
+ * Whether the container may have written to a database in WAL mode, or else may have it open. SQLite deletes a log only
+ * when the last connection closes, so a container that has used the database beside another one still has its log.
  */
-export async function usesDatabase(
+export async function databaseUseOf(
   docker: Docker,
   { id, target }: { readonly id: string; readonly target: string },
   database: string,
-): Promise<boolean> {
+): Promise<'written' | 'open' | 'none'> {
   const container = docker.getContainer(id);
   const path = `${target}-wal`;
   const found = await callOptional(() => container.inspect());
-  if (found === undefined) return true;
-  if (!found.State.Running)
-    return (await readLog(docker, found, path)) !== 'none' || hasCommitted(docker, found, target);
-  const info: unknown = await callOptional(() => container.infoArchive({ path }));
-  if (info === undefined) return false;
-  return (
-    pathStatOf(info, path).size > 0 ||
-    mayHaveOpen(found, database) ||
-    hasCommitted(docker, found, target)
-  );
+  if (found === undefined) return 'written';
+  if (found.State.Running) {
+    const info: unknown = await callOptional(() => container.infoArchive({ path }));
+    if (info === undefined) return 'none';
+    if (pathStatOf(info, path).size > 0) return 'written';
+  } else if ((await readLog(docker, found, path)) !== 'none') return 'written';
+  if (await hasCommitted(docker, found, target)) return 'written';
+  return found.State.Running && mayHaveOpen(found, database) ? 'open' : 'none';
 }

@@ -18,6 +18,7 @@ import { tar } from '../../../../../shared/host/docker/tar.ts';
 import { whileLocked } from '../../../../../shared/host/file-lock.ts';
 import { Cancellation } from '../../../../../shared/host/tasks/cancellation.ts';
 import type { MountFacts } from '../../../../../shared/model/data/node-data.ts';
+import { wasInterrupted } from '../../../../../shared/model/tasks/task-cause.ts';
 import { Secret, Task } from '../../../../../shared/wire/gen/objects.ts';
 import { MountType } from '../../../../../shared/wire/gen/types.ts';
 import { dockerExecutor } from '../executor.ts';
@@ -188,6 +189,30 @@ test("[DOC154] a kept database gets its ended writer's log", { skip }, async (t)
     assert.ok(sent.equals(readFileSync(path)));
   });
 });
+
+test(
+  '[DOC157] an open reader is killed when a container that wrote has ended',
+  { skip },
+  async () => {
+    await using engine = await OwnEngine.start();
+    await using node = open(engine);
+    const read = ': >/app.db-wal';
+    for (const [name, own, other, isKilled] of [
+      ['log', read, CRASH, true],
+      ['truncated', read, `${read}; cat /in/index >/app.db-shm`, true],
+      ['readers', read, read, false],
+      ['idle', 'true', CRASH, false],
+    ] as const) {
+      const { path, container, controller, end } = await node.running(`${name}1`, own);
+      await whileLocked(path, 'r', (await node.start(`${name}2`, other)).end);
+      assert.equal((await container.inspect()).State.Running, !isKilled, name);
+      assert.ok(!existsSync(`${path}.lost`), name);
+      if (isKilled)
+        await assert.rejects(end(), ({ message }: Error) => wasInterrupted({ err: message }));
+      else await controller.terminate();
+    }
+  },
+);
 
 test(
   '[DOC155] [DOC156] a node reports WAL mode and lost logs, and keeps a job off an open database',

@@ -5,7 +5,8 @@
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { open, rename, rm, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { callOptional } from '../../../../../shared/host/docker/calls.ts';
+import { call, callOptional, ignoring } from '../../../../../shared/host/docker/calls.ts';
+import { enter } from '../../../../../shared/host/docker/pause-gate.ts';
 import { whileLocked } from '../../../../../shared/host/file-lock.ts';
 import { FatalError, TemporaryError } from '../../../../../shared/host/tasks/errors.ts';
 import { whyOf } from '../../../../../shared/kit/why.ts';
@@ -24,7 +25,7 @@ import type { FileMount } from '../mounts.ts';
 import type { Inspected } from '../named-container.ts';
 import type { DockerParts } from '../parts.ts';
 import { applyLog } from './apply-log.ts';
-import { hasCommitted, readLog, TIME_SLACK_MS, usesDatabase } from './container-logs.ts';
+import { databaseUseOf, hasCommitted, readLog, TIME_SLACK_MS } from './container-logs.ts';
 
 const LOG_BYTES_MAX = 2 ** 31;
 
@@ -38,6 +39,8 @@ type Writer = {
   /** The file has changed while it had another writer too, so this one's log may not fit it. */
   readonly isStale?: true;
 };
+
+type User = Writer & { readonly hasWritten: boolean };
 
 const recordOf = (path: string): string => `${path}.writers`;
 
@@ -159,15 +162,40 @@ export class SqliteRecovery {
     await rm(pendingLogOf(path));
   }
 
-  async #otherUserOf(path: string, ownId: string): Promise<Writer | undefined> {
-    for (const other of writersOf(path).filter(({ id }) => id !== ownId))
-      if (await usesDatabase(this.#parts.docker, other, path)) return other;
-    return undefined;
+  async #otherUsersOf(path: string, ownId: string): Promise<readonly User[]> {
+    const users: User[] = [];
+    for (const other of writersOf(path).filter(({ id }) => id !== ownId)) {
+      const use = await databaseUseOf(this.#parts.docker, other, path);
+      if (use !== 'none') users.push({ ...other, hasWritten: use === 'written' });
+    }
+    return users;
+  }
+
+  /**
+   * A connection does not notice another container's rows, and would corrupt the database by writing from its cache.
+   * Its container gets no stop signal, because many programs write when they close a database (DOC157).
+   * @returns false if another container has written too
+   */
+  async #killReaders(path: string, ended: Writer): Promise<boolean> {
+    const { docker, keptFiles } = this.#parts;
+    const others = await this.#otherUsersOf(path, ended.id);
+    if (others.some(({ hasWritten }) => hasWritten)) return false;
+    if (others.length === 0 || (await databaseUseOf(docker, ended, path)) === 'none') return true;
+    for (const { id, taskId } of others) {
+      // A kill during a pause would fail the copy or backup.
+      using _ = await enter(id);
+      keptFiles?.markKilled(taskId, path);
+      await ignoring(
+        [404, 409],
+        call(() => docker.getContainer(id).kill()),
+      );
+    }
+    return (await this.#otherUsersOf(path, ended.id)).every(({ hasWritten }) => !hasWritten);
   }
 
   /** A migration runs beside the old tasks, which Compose would have stopped. Two logs would corrupt the database (DOC156). */
   async #requireClosed(path: string, startingId: string): Promise<void> {
-    const other = usesWal(path) ? await this.#otherUserOf(path, startingId) : undefined;
+    const [other] = usesWal(path) ? await this.#otherUsersOf(path, startingId) : [];
     if (other === undefined) return;
     throw new FatalError(
       `${CAUSE_WORDS.databaseOpen}${other.target} open in WAL mode, and a second writer of a single file can corrupt it. ` +
@@ -192,8 +220,7 @@ export class SqliteRecovery {
         const writer = writersOf(path).find((each) => each.id === id);
         // A running writer can begin a journal at any time, while a write-ahead log shows whether it is in use.
         const isStale = isInUse && !usesWal(path);
-        if (writer) await this.#fetch(path, isStale ? { ...writer, isStale } : writer, found);
-        await this.#applyPending(path);
+        if (writer) await this.#applyLogOf(path, isStale ? { ...writer, isStale } : writer, found);
         await record(
           path,
           writersOf(path).filter((each) => each.id !== id),
@@ -212,12 +239,9 @@ export class SqliteRecovery {
     }
   }
 
-  /** Makes the writer's log the file's pending log, if it fits the file. */
-  async #fetch(
-    path: string,
-    { target, isStale }: Writer,
-    found: Inspected | undefined,
-  ): Promise<void> {
+  /** Gives the log up unless it fits the file. */
+  async #applyLogOf(path: string, writer: Writer, found: Inspected | undefined): Promise<void> {
+    const { target, isStale } = writer;
     const header = headerOf(path);
     if (header === undefined || !isSqlite(header)) return;
     const isWal = isInWalMode(header);
@@ -229,7 +253,7 @@ export class SqliteRecovery {
     // An engine that cannot mount the file has got a copy.
     if (found.Mounts.every(({ Destination }) => Destination !== target)) return;
     // The engine locks a container while its archive is read, so asking in the middle of that could deadlock.
-    const hasOtherUser = isWal && (await this.#otherUserOf(path, found.Id)) !== undefined;
+    const hasOtherWriter = isWal && !(await this.#killReaders(path, writer));
     const result = await readLog(
       this.#parts.docker,
       found,
@@ -238,7 +262,7 @@ export class SqliteRecovery {
         const hasChanged =
           statSync(path).mtimeMs > Date.parse(found.State.FinishedAt) + TIME_SLACK_MS;
         const isDoubtful = isStale === true && !(isWal && wasOnlyWriter(path, found, mtimeMs));
-        if (hasOtherUser || hasChanged || isDoubtful)
+        if (hasOtherWriter || hasChanged || isDoubtful)
           await this.#giveUp(
             path,
             `cannot apply ${log} of container ${found.Id}: the database has another writer`,
@@ -248,11 +272,13 @@ export class SqliteRecovery {
       },
     );
     if (result === 'removed') await onRemoved();
-    if (
-      result === 'none' &&
-      hasOtherUser &&
-      (await hasCommitted(this.#parts.docker, found, target))
-    )
-      await this.#giveUp(path, `container ${found.Id} has changed ${target} beside another writer`);
+    const conflict = `container ${found.Id} has changed ${target} beside another writer`;
+    if (existsSync(pendingLogOf(path))) {
+      await this.#applyPending(path);
+      // A container may have opened the database in the meantime.
+      if (isWal && !(await this.#killReaders(path, writer))) await this.#giveUp(path, conflict);
+    } else if (result === 'none' && hasOtherWriter) {
+      if (await hasCommitted(this.#parts.docker, found, target)) await this.#giveUp(path, conflict);
+    }
   }
 }
