@@ -37,8 +37,6 @@ import {
 import { call, EngineError, ignoring } from '../../../../shared/host/docker/calls.ts';
 import { confirmingEnd } from './confirm-end.ts';
 import { jsonLogOf } from '../../../../shared/host/docker/logs.ts';
-import { ChangeWatch, keptFilesIn } from './file-mounts.ts';
-import { mountFactsOf } from './volumes/mount-facts.ts';
 import { withBindHint } from './mounts.ts';
 import { ContainerHealth } from './container-health.ts';
 import { tryEnter } from '../../../../shared/host/docker/pause-gate.ts';
@@ -68,15 +66,10 @@ import { successionOf, TRIAL_LABEL } from '../../../../shared/model/services/suc
 import { awaitedPorts, checkTimeoutMsOf } from '../../../../shared/model/readiness.ts';
 import type { Watch } from './events.ts';
 import { Joins } from './joins.ts';
-import {
-  MOUNT_REPORT_LIMITS,
-  type MountFacts,
-  VOLUMES_LOST_LABEL,
-  DATA_FROM_LABEL,
-} from '../../../../shared/model/data/node-data.ts';
+import { DATA_FROM_LABEL } from '../../../../shared/model/data/node-data.ts';
 import { removeOrphanedVolumes } from './volumes/generated-names.ts';
 import { releaseContainer, removePruneGuard } from './volumes/prune-guard.ts';
-import { WriteWatch } from './volumes/write-watch.ts';
+import { MountReporter } from './volumes/mount-reporter.ts';
 
 const UNHEALTHY = `${CAUSE_WORDS.unhealthyContainer} container`;
 const PAUSED = `${CAUSE_WORDS.paused}; run "docker unpause" on its node`;
@@ -92,6 +85,7 @@ export class DockerController implements Controller {
   readonly #health: ContainerHealth;
   readonly #joins: Joins;
   readonly #sqlite: SqliteRecovery;
+  readonly #mounts: MountReporter;
   #task: Task;
   /** Empty until the container has started. */
   #containerId: string;
@@ -104,13 +98,8 @@ export class DockerController implements Controller {
   #isNew: boolean;
   #readiness: Readiness | SuccessionWait | undefined;
   #wasSeenRunning = false;
-  #hasReportedMounts = false;
-  /** The container whose written volumes this one was to take over is gone. */
-  #lacksPredecessor = false;
-  #writes: Promise<WriteWatch | undefined> | undefined;
   #hasReportedLaunch = false;
   #hasReportedCheck = false;
-  #changes: ChangeWatch | undefined;
   /** From the engine's last `die` event that ended a wait, or 0. */
   #reportedExitCode = 0;
   /** The container's ID, from its creation until its start. */
@@ -130,6 +119,7 @@ export class DockerController implements Controller {
     this.#creation = new Creation(parts, sources);
     this.#joins = new Joins(parts, task);
     this.#sqlite = new SqliteRecovery(parts, task.id);
+    this.#mounts = new MountReporter(parts, sources.spec, this.#archives);
     this.#interruption = new Interruption(parts, task);
     this.#health = new ContainerHealth(parts, this.container.name);
     this.#containerId = reportedContainerId(task);
@@ -271,7 +261,7 @@ export class DockerController implements Controller {
     if (found.State.StartedAt !== NEVER) return found;
     const own = keepableAmong(found.Mounts, this.#task, this.#spec);
     const missed = await missedVolumes(docker, this.#task, own, cancellation);
-    this.#lacksPredecessor = missed === undefined;
+    this.#mounts.lacksPredecessor = missed === undefined;
     if (missed === undefined || missed.length === 0) return found;
     await removeContainer(docker, { ...found, Labels: found.Config.Labels });
     this.#creation.writtenVolumes = [...this.#creation.writtenVolumes, ...missed];
@@ -385,7 +375,7 @@ export class DockerController implements Controller {
 
   async remove(): Promise<void> {
     const { networks, files, keptFiles } = this.#parts;
-    this.#changes?.stop();
+    this.#mounts.stopWatchingFiles();
     this.#health.stop();
     this.#forget();
     const found = await this.container.inspect().catch(async (error: unknown) => {
@@ -412,9 +402,7 @@ export class DockerController implements Controller {
   }
 
   close(): void {
-    void this.#writes?.then((watch) => watch?.stop());
-    this.#changes?.check();
-    this.#changes?.stop();
+    this.#mounts.close();
     this.#health.stop();
     this.#forget();
   }
@@ -572,51 +560,12 @@ export class DockerController implements Controller {
           this.#parts.log.warn(fields, "cannot remove an earlier task's stopped container");
         });
       }
-      if (!this.#hasReportedMounts) void this.#reportMounts(found);
+      this.#mounts.start(this.#task, found);
       await this.#interruption.check(found);
       return { value: found, watch };
     } catch (error) {
       watch.stop();
       throw error;
-    }
-  }
-
-  /** The task does not wait for this, because a file system may hang. */
-  async #reportMounts(container: Inspected): Promise<void> {
-    const { Mounts, Config } = container;
-    const { onMounts, log } = this.#parts;
-    this.#hasReportedMounts = true;
-    if (onMounts === undefined) return;
-    const warn = (error: unknown): void =>
-      log.warn({ taskId: this.#task.id, error: String(error) }, "cannot examine a task's mounts");
-    let facts: MountFacts = {
-      localTargets: [],
-      portableTargets: [],
-      anonymousTargets: [],
-      lostVolumes: this.#lacksPredecessor || VOLUMES_LOST_LABEL in Config.Labels,
-      keptFiles: this.#archives.keptFiles,
-    };
-    const report = (found: Partial<MountFacts>): void =>
-      onMounts(this.#task.id, (facts = { ...facts, ...found }));
-    const volumes = keepableAmong(Mounts, this.#task, this.#spec)
-      .filter(({ Destination }) => Destination.length <= MOUNT_REPORT_LIMITS.pathLength)
-      .slice(0, MOUNT_REPORT_LIMITS.targets);
-    this.#writes = WriteWatch.open({
-      container,
-      volumes,
-      onWritten: (writtenVolumes) => report({ writtenVolumes }),
-      onError: warn,
-    });
-    try {
-      const kept = keptFilesIn(Mounts, this.#spec).slice(0, MOUNT_REPORT_LIMITS.targets);
-      if (kept.length > 0)
-        this.#changes = new ChangeWatch(kept, (changedFiles) => report({ changedFiles }), warn);
-      this.#changes?.check();
-      const found = await mountFactsOf(this.#spec, Mounts);
-      const isWatched = (await this.#writes) !== undefined;
-      if (found !== undefined || facts.keptFiles.length > 0) report({ ...found, isWatched });
-    } catch (error) {
-      warn(error);
     }
   }
 
@@ -630,25 +579,11 @@ export class DockerController implements Controller {
     });
   }
 
-  /** After a reboot, a task may end without this worker having seen its container run. */
-  async #reportLastWrites(): Promise<void> {
-    if (!this.#hasReportedMounts && hasComposeDefaults(this.#task.serviceAnnotations)) {
-      const found = await this.container.inspect();
-      const hasVolumes =
-        found !== undefined && keepableAmong(found.Mounts, this.#task, this.#spec).length > 0;
-      if (hasVolumes && found.State.StartedAt !== NEVER) void this.#reportMounts(found);
-    }
-    await (await this.#writes)?.finish();
-  }
-
   /** Precedes the report of the task's end, which a failure here must not prevent. Removing the task tries again (SENT6). */
   async #leaveVolumes(hasCompleted: boolean): Promise<void> {
     const { docker, log } = this.#parts;
     await this.#sqlite.finish().catch(this.#sqlite.warn);
-    this.#changes?.check();
-    await this.#reportLastWrites().catch((error: unknown) =>
-      log.warn({ taskId: this.#task.id, error: whyOf(error) }, "cannot examine a task's mounts"),
-    );
+    await this.#mounts.finish(this.#task, () => this.container.inspect());
     try {
       await this.#archives.leave(docker, () => this.container.inspect(), hasCompleted);
     } catch (error) {
