@@ -1,4 +1,5 @@
-import { execFileSync, spawnSync } from 'node:child_process';
+import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { test } from 'node:test';
 
@@ -10,6 +11,12 @@ test(
   { skip },
   () => {
     const program = join(import.meta.dirname, 'testing/dropped-packets.ts');
-    execFileSync('unshare', ['--net', process.execPath, program], { timeout: 55_000 });
+    const { status, stderr, error } = spawnSync('unshare', ['--net', process.execPath, program], {
+      timeout: 55_000,
+      encoding: 'utf8',
+    });
+    assert.ifError(error);
+    // The program has the assertions, because they need a network namespace of their own.
+    assert.equal(status, 0, stderr);
   },
 );
