@@ -76,7 +76,7 @@ export function splitLogs({ facts, before, after, specAfter }: Update): Finding[
   );
   return [...left, ...joined].map((use) => {
     const effect = left.includes(use)
-      ? 'Several containers can write to it. If they do, stopping one can lose their rows, so export the data through the application first. One that only has it open is killed and replaced. Add ":ro" where it is only read, or'
+      ? 'Several containers can write to it. If they do, stopping one can lose their rows, so export the data through the application first. One that only has it open is killed, and restarted if its policy allows. Add ":ro" where it is only read, or'
       : `A further writer in service ${after.name} can lose the rows that were written so far. First`;
     const text =
       `${dataText(use)} is an SQLite database in WAL mode that is mounted without its directory. ` +

@@ -79,8 +79,8 @@ function ofDatabases(view: View, service: Service, nowMs: number): Found[] {
     const advice = fileProtectionText(name, use, view.services.all());
     if (lostMs > 0 && nowMs - lostMs < LISTED_MS) {
       const reason =
-        `the SQLite database in ${dataText(use)} may lack a container's last writes, because that container was removed, ` +
-        `was not the only writer, or left a damaged log. Check the newest rows, and run "PRAGMA integrity_check". ${advice}`;
+        `the SQLite database in ${dataText(use)} may lack rows or be corrupt, because a container was removed, ` +
+        `was not the only writer, or left a damaged log. Check the rows, and run "PRAGMA integrity_check". ${advice}`;
       found.set('data-lost', { code: 'data-lost', ...about, sinceMs: lostMs, reason });
     }
     if (!usesWal || bindModeOf(spec) === 'unpinned') continue;
