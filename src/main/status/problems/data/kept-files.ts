@@ -23,6 +23,8 @@ import type { Found, ProblemSource } from '../source.ts';
 const SETTLE_MS = 10_000;
 /** Once a single task has written to its new copy too, nothing can be repaired in the running service. */
 const LISTED_MS = 3_600_000;
+const EXPORT_FIRST =
+  'If several containers write to it, first export the data through each of them, because a deploy can lose their rows';
 
 function missedBy(view: View, service: Service, nowMs: number): Found[] {
   const { name } = service.spec.annotations;
@@ -76,7 +78,7 @@ function ofDatabases(view: View, service: Service, nowMs: number): Found[] {
       ({ file, writes }) => writes && file?.secretId === secretId,
     );
     if (use === undefined || !hasPrivateLog(claimant, use.target)) continue;
-    const advice = fileProtectionText(name, use, view.services.all());
+    const advice = `${EXPORT_FIRST}. ${fileProtectionText(name, use, view.services.all())}`;
     if (lostMs > 0 && nowMs - lostMs < LISTED_MS) {
       const reason =
         `the SQLite database in ${dataText(use)} may lack rows or be corrupt, because a container was removed, ` +
@@ -91,7 +93,7 @@ function ofDatabases(view: View, service: Service, nowMs: number): Found[] {
         ? 'Its old task therefore stops first, although the order is start-first. '
         : '') +
       (lostMs > 0 ? `Rows may have been lost at ${new Date(lostMs).toJSON()}. ` : '') +
-      `${advice}. If the service only reads it, add ":ro" instead`;
+      `${advice}. If the service only reads it, add ":ro" instead, although it will not see new rows`;
     found.set('sqlite-wal', { code: 'sqlite-wal', ...about, reason });
   }
   return [...found.values()];
