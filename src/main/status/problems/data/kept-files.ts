@@ -24,7 +24,7 @@ const SETTLE_MS = 10_000;
 /** Once a single task has written to its new copy too, nothing can be repaired in the running service. */
 const LISTED_MS = 3_600_000;
 const EXPORT_FIRST =
-  'If several containers write to it, first export the data through each of them, because a deploy can lose their rows';
+  'If several containers write to it, a deploy can lose rows: export them through each first, and import them afterwards';
 
 function missedBy(view: View, service: Service, nowMs: number): Found[] {
   const { name } = service.spec.annotations;
