@@ -443,7 +443,10 @@ test('[BIND18] a database in WAL mode is a problem, and so is a lost log', async
       .join('\n');
   const { id } = await lab.deploy(specOf('web', [], { file: ['rw,state:./f', 'v1'] }));
   await lab.changeFile(id, { usesWal: true });
-  assert.match(await problems(), /^sqlite-wal: file \.\/f .*at once\. To move .*$/);
+  assert.match(
+    await problems(),
+    /^sqlite-wal: file \.\/f .*at once\. If several [^.]*export [^.]*import [^.]*\. To move .*$/,
+  );
   await lab.changeFile(id);
   assert.equal(await problems(), '');
   await lab.changeFile(id, { usesWal: true, logLostAt: timestampOf(1000) });
