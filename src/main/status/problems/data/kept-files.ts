@@ -24,7 +24,7 @@ const SETTLE_MS = 10_000;
 /** Once a single task has written to its new copy too, nothing can be repaired in the running service. */
 const LISTED_MS = 3_600_000;
 const EXPORT_FIRST =
-  'If several containers write to it, a deploy can lose rows: export them through each first, and import them afterwards';
+  'If several containers write to it, do not copy it as follows: export the rows through each before you deploy, and import them into a new database in a volume';
 
 function missedBy(view: View, service: Service, nowMs: number): Found[] {
   const { name } = service.spec.annotations;
@@ -82,7 +82,7 @@ function ofDatabases(view: View, service: Service, nowMs: number): Found[] {
     if (lostMs > 0 && nowMs - lostMs < LISTED_MS) {
       const reason =
         `the SQLite database in ${dataText(use)} may lack rows or be corrupt, because a container was removed, ` +
-        `was not the only writer, or left a damaged log. Check the rows, and run "PRAGMA integrity_check". ${advice}`;
+        `was not the only writer, or left a damaged log. Check the rows, and run "PRAGMA integrity_check"; do not keep a file that fails it. ${advice}`;
       found.set('data-lost', { code: 'data-lost', ...about, sinceMs: lostMs, reason });
     }
     if (!usesWal || bindModeOf(spec) === 'unpinned') continue;
