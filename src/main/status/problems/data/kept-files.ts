@@ -82,7 +82,7 @@ function ofDatabases(view: View, service: Service, nowMs: number): Found[] {
     if (lostMs > 0 && nowMs - lostMs < LISTED_MS) {
       const reason =
         `the SQLite database in ${dataText(use)} may lack rows or be corrupt, because a container was removed, ` +
-        `was not the only writer, or left a damaged log. Check the rows, and run "PRAGMA integrity_check"; do not keep a file that fails it. ${advice}`;
+        `was not the only writer, or left a damaged log. Check the rows, and run "PRAGMA integrity_check"; do not reuse a file that fails it. ${advice}`;
       found.set('data-lost', { code: 'data-lost', ...about, sinceMs: lostMs, reason });
     }
     if (!usesWal || bindModeOf(spec) === 'unpinned') continue;
