@@ -20,7 +20,7 @@ export const taskPortsService = (probe: Pick<PortProbe, 'ownNetworkOf'>): Implem
       const clients = await clientsOf(network.namespace, ports);
       const isHttpServer =
         triesHttp && clients !== 'none' && (await answersRequests(network.host, ports));
-      return { ports, isHttpServer, isInUse: clients === 'current' };
+      return { ports, isHttpServer, isInUse: clients === 'current', httpPorts: [] };
     },
   });
 

@@ -39,7 +39,7 @@ async function isExcused(scene: Scene): Promise<boolean> {
       tx.services.create(Service.create({ id: name, spec, specVersion: {}, updateStatus }));
     }
     const labels = scene.hasListened
-      ? successionLabels({ ports: [5672], isHttp: false, isRequired: false })
+      ? successionLabels({ ports: [5672], httpPorts: [], isAnywhere: false, isRequired: false })
       : {};
     const task = {
       serviceId: 'broker',

@@ -583,7 +583,12 @@ test('[MNG84] exits during the start of another service do not count as failures
 });
 
 test('[SVC91] only the first update that runs a server twice is pointed out', () => {
-  const labels = successionLabels({ ports: [80], isHttp: true, isRequired: false });
+  const labels = successionLabels({
+    ports: [80],
+    httpPorts: [80],
+    isAnywhere: false,
+    isRequired: false,
+  });
   const seen = check([
     { id: 'old', state: TaskState.RUNNING },
     { id: 'new', state: TaskState.STARTING },

@@ -135,7 +135,8 @@ const isLive = (task: Task): boolean =>
   isMeantToRun(task) && task.status.state <= TaskState.RUNNING;
 
 const succeedsServer = ({ annotations: { labels } }: Task): boolean =>
-  !(MOVED_FROM_LABEL in labels) && successionOf({ label: (key) => labels[key] })?.isHttp === true;
+  !(MOVED_FROM_LABEL in labels) &&
+  (successionOf({ label: (key) => labels[key] })?.httpPorts.length ?? 0) > 0;
 
 function overlapOf({ service, tasks, upToDate }: Observation): Pick<Judgement, 'beginsToOverlap'> {
   const successors = isUpdating(service) ? tasks.filter(succeedsServer) : [];

@@ -1,7 +1,9 @@
 /** What a new task must do to take the place of one that listened. The leader stores this in the task's labels (SVC91). */
 
 const PORTS_LABEL = 'com.skein.succession.ports';
+/** Lists the ports that must reply. Version 0.4 writes `true` for all of them, and reads any value as that. */
 const HTTP_LABEL = 'com.skein.succession.http';
+const ANYWHERE_LABEL = 'com.skein.succession.anywhere';
 const REQUIRED_LABEL = 'com.skein.succession.required';
 
 /** Tasks of the previous version serve until this one is healthy, so it gets no early checks (DOC121). */
@@ -11,20 +13,25 @@ export const TRIAL_LABEL = 'com.skein.succession.trial';
 export const SUCCESSION_PORTS_MAX = 64;
 
 export type Succession = {
+  /** The TCP ports on which the task must listen. Never empty. */
   readonly ports: readonly number[];
-  /** The old task is an HTTP, gRPC or FastCGI server, and keeps serving while the new one starts. */
-  readonly isHttp: boolean;
-  /** The old task has clients and keeps serving, so a new one that listens on nothing fails. */
+  /** The ports among them on which it must also reply to an HTTP request. */
+  readonly httpPorts: readonly number[];
+  /** None of the ports is declared, so any one port can replace them. It must reply unless `httpPorts` is empty. */
+  readonly isAnywhere: boolean;
+  /** The task fails at its start timeout, as in an update. Otherwise it then counts as running. */
   readonly isRequired: boolean;
 };
 
 export const successionLabels = ({
   ports,
-  isHttp,
+  httpPorts,
+  isAnywhere,
   isRequired,
 }: Succession): Record<string, string> => ({
   [PORTS_LABEL]: ports.join(','),
-  ...(isHttp && { [HTTP_LABEL]: 'true' }),
+  ...(httpPorts.length > 0 && { [HTTP_LABEL]: httpPorts.join(',') }),
+  ...(isAnywhere && { [ANYWHERE_LABEL]: 'true' }),
   ...(isRequired && { [REQUIRED_LABEL]: 'true' }),
 });
 
@@ -33,9 +40,11 @@ export function successionOf(task: {
 }): Succession | undefined {
   const ports = task.label(PORTS_LABEL)?.split(',').map(Number);
   if (ports === undefined) return undefined;
+  const http = task.label(HTTP_LABEL);
   return {
     ports,
-    isHttp: task.label(HTTP_LABEL) !== undefined,
+    httpPorts: http === 'true' ? ports : (http?.split(',').map(Number) ?? []),
+    isAnywhere: task.label(ANYWHERE_LABEL) !== undefined,
     isRequired: task.label(REQUIRED_LABEL) !== undefined,
   };
 }

@@ -3382,11 +3382,14 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
   'skein.v1.InspectPortsRequest': [
     ['task_id', 'taskId', 1, 'string', 'optional'],
     ['tries_http', 'triesHttp', 2, 'bool', 'optional'],
+    ['sends_requests', 'sendsRequests', 3, 'bool', 'optional'],
+    ['only_ports', 'onlyPorts', 4, 'uint32', 'repeated'],
   ],
   'skein.v1.InspectPortsResponse': [
     ['ports', 'ports', 1, 'uint32', 'repeated'],
     ['is_http_server', 'isHttpServer', 2, 'bool', 'optional'],
     ['is_in_use', 'isInUse', 3, 'bool', 'optional'],
+    ['http_ports', 'httpPorts', 4, 'uint32', 'repeated'],
   ],
   'skein.v1.PushedTables': [
     ['routes', 'routes', 1, 'bytes', 'optional'],

@@ -3374,20 +3374,32 @@ export const WireGuardPeer: Codec<WireGuardPeer> = {
 export type InspectPortsRequest = {
   readonly taskId: string;
   readonly triesHttp: boolean;
+  readonly sendsRequests: boolean;
+  readonly onlyPorts: readonly number[];
 };
 
-const KNOWN_InspectPortsRequest: ReadonlySet<number> = new Set([1, 2]);
+const KNOWN_InspectPortsRequest: ReadonlySet<number> = new Set([1, 2, 3, 4]);
 export const InspectPortsRequest: Codec<InspectPortsRequest> = {
   name: 'skein.v1.InspectPortsRequest',
   create(init: Init<InspectPortsRequest> = {}): InspectPortsRequest {
     return {
       taskId: init.taskId ?? '',
       triesHttp: init.triesHttp ?? false,
+      sendsRequests: init.sendsRequests ?? false,
+      onlyPorts: [...(init.onlyPorts ?? [])],
     };
   },
   encode: (message) => encodeWith(InspectPortsRequest.write, message),
   decode: (bytes) => decodeWith('skein.v1.InspectPortsRequest', InspectPortsRequest.read, bytes),
   write(w: Writer, m: InspectPortsRequest): void {
+    for (let i = m.onlyPorts.length - 1; i >= 0; i -= 1) {
+      w.varint(m.onlyPorts[i]!);
+      w.varint(32);
+    }
+    if (m.sendsRequests !== false) {
+      w.bool(m.sendsRequests);
+      w.varint(24);
+    }
     if (m.triesHttp !== false) {
       w.bool(m.triesHttp);
       w.varint(16);
@@ -3398,8 +3410,11 @@ export const InspectPortsRequest: Codec<InspectPortsRequest> = {
     }
   },
   read(r: Reader, end: number): InspectPortsRequest {
+    let inner = 0;
     let _taskId: string = '';
     let _triesHttp: boolean = false;
+    let _sendsRequests: boolean = false;
+    const _onlyPorts: number[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -3409,6 +3424,17 @@ export const InspectPortsRequest: Codec<InspectPortsRequest> = {
         case 16:
           _triesHttp = r.bool();
           break;
+        case 24:
+          _sendsRequests = r.bool();
+          break;
+        case 32:
+          _onlyPorts.push(r.uint32());
+          break;
+        case 34:
+          inner = r.nested(end);
+          while (r.position < inner) _onlyPorts.push(r.uint32());
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_InspectPortsRequest);
       }
@@ -3416,6 +3442,8 @@ export const InspectPortsRequest: Codec<InspectPortsRequest> = {
     return {
       taskId: _taskId,
       triesHttp: _triesHttp,
+      sendsRequests: _sendsRequests,
+      onlyPorts: _onlyPorts,
     };
   },
 };
@@ -3424,9 +3452,10 @@ export type InspectPortsResponse = {
   readonly ports: readonly number[];
   readonly isHttpServer: boolean;
   readonly isInUse: boolean;
+  readonly httpPorts: readonly number[];
 };
 
-const KNOWN_InspectPortsResponse: ReadonlySet<number> = new Set([1, 2, 3]);
+const KNOWN_InspectPortsResponse: ReadonlySet<number> = new Set([1, 2, 3, 4]);
 export const InspectPortsResponse: Codec<InspectPortsResponse> = {
   name: 'skein.v1.InspectPortsResponse',
   create(init: Init<InspectPortsResponse> = {}): InspectPortsResponse {
@@ -3434,11 +3463,16 @@ export const InspectPortsResponse: Codec<InspectPortsResponse> = {
       ports: [...(init.ports ?? [])],
       isHttpServer: init.isHttpServer ?? false,
       isInUse: init.isInUse ?? false,
+      httpPorts: [...(init.httpPorts ?? [])],
     };
   },
   encode: (message) => encodeWith(InspectPortsResponse.write, message),
   decode: (bytes) => decodeWith('skein.v1.InspectPortsResponse', InspectPortsResponse.read, bytes),
   write(w: Writer, m: InspectPortsResponse): void {
+    for (let i = m.httpPorts.length - 1; i >= 0; i -= 1) {
+      w.varint(m.httpPorts[i]!);
+      w.varint(32);
+    }
     if (m.isInUse !== false) {
       w.bool(m.isInUse);
       w.varint(24);
@@ -3457,6 +3491,7 @@ export const InspectPortsResponse: Codec<InspectPortsResponse> = {
     const _ports: number[] = [];
     let _isHttpServer: boolean = false;
     let _isInUse: boolean = false;
+    const _httpPorts: number[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -3474,6 +3509,14 @@ export const InspectPortsResponse: Codec<InspectPortsResponse> = {
         case 24:
           _isInUse = r.bool();
           break;
+        case 32:
+          _httpPorts.push(r.uint32());
+          break;
+        case 34:
+          inner = r.nested(end);
+          while (r.position < inner) _httpPorts.push(r.uint32());
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_InspectPortsResponse);
       }
@@ -3482,6 +3525,7 @@ export const InspectPortsResponse: Codec<InspectPortsResponse> = {
       ports: _ports,
       isHttpServer: _isHttpServer,
       isInUse: _isInUse,
+      httpPorts: _httpPorts,
     };
   },
 };

@@ -4,7 +4,10 @@ import { startTimeoutMsOf } from '../../../../shared/model/readiness.ts';
 import { successionLabels } from '../../../../shared/model/services/succession.ts';
 import { isServing } from '../../../../shared/model/tasks/task-condition.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
-import type { InspectPortsResponse } from '../../../../shared/wire/gen/routes.ts';
+import {
+  InspectPortsRequest,
+  type InspectPortsResponse,
+} from '../../../../shared/wire/gen/routes.ts';
 import { type Enqueue, type Leading, resultOf } from '../../../cluster/store/controller.ts';
 import type { TaskRow } from '../../../cluster/store/view.ts';
 import { eachTask, type Part } from '../rows.ts';
@@ -77,7 +80,7 @@ export class KnownPorts {
       const { id, appliedAtMs, specVersion } = row;
       question = {
         row: { id, appliedAtMs, specVersion },
-        call: this.#inspect?.(row.nodeId, { taskId: row.id, triesHttp: false }),
+        call: this.#inspect?.(row.nodeId, InspectPortsRequest.create({ taskId: row.id })),
       };
       return question.call !== undefined;
     });

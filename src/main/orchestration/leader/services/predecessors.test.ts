@@ -32,9 +32,9 @@ type Variant = Init<ServiceSpec> & {
 const answering =
   (answer: InspectPortsResponse): InspectPorts =>
   async (_nodeId, { triesHttp }) => ({ ...answer, isHttpServer: answer.isHttpServer && triesHttp });
-const API = answering({ ports: [80], isHttpServer: true, isInUse: true });
-const CACHE = answering({ ports: [6379], isHttpServer: false, isInUse: true });
-const WORKER = answering({ ports: [], isHttpServer: false, isInUse: false });
+const API = answering({ ports: [80], isHttpServer: true, isInUse: true, httpPorts: [] });
+const CACHE = answering({ ports: [6379], isHttpServer: false, isInUse: true, httpPorts: [] });
+const WORKER = answering({ ports: [], isHttpServer: false, isInUse: false, httpPorts: [] });
 
 async function deploy(fleet: Fleet, image: string, { container, labels, ...more }: Variant = {}) {
   void fleet.apply(image, {
@@ -245,7 +245,7 @@ test('[SVC93] an answer counts although its task has ended meanwhile', async () 
   const answers = [promise];
   const fleet = await running(() => answers.pop());
   await crash(fleet);
-  resolve({ ports: [80], isHttpServer: false, isInUse: false });
+  resolve({ ports: [80], isHttpServer: false, isInUse: false, httpPorts: [] });
   await fleet.pass(1000);
   await crash(fleet);
   assert.deepEqual(awaitedPorts(fleet), [80]);

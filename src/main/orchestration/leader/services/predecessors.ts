@@ -10,10 +10,7 @@ import {
 } from '../../../../shared/model/services/succession.ts';
 import { isServing } from '../../../../shared/model/tasks/task-condition.ts';
 import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
-import {
-  type InspectPortsRequest,
-  InspectPortsResponse,
-} from '../../../../shared/wire/gen/routes.ts';
+import { InspectPortsRequest, InspectPortsResponse } from '../../../../shared/wire/gen/routes.ts';
 import type { Leading } from '../../../cluster/store/controller.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
 import { rowsOf } from '../rows.ts';
@@ -64,7 +61,8 @@ function successionAfter(
   const { isHttpServer: isHttp, isInUse } = answer;
   const ports = answer.ports.slice(0, SUCCESSION_PORTS_MAX);
   if (ports.length === 0) return undefined;
-  if (isHttp || rules.startsFirst) return { ports, isHttp, isRequired: isInUse };
+  if (isHttp || rules.startsFirst)
+    return { ports, httpPorts: isHttp ? ports : [], isAnywhere: false, isRequired: isInUse };
   return portsOnly(ports, service);
 }
 
@@ -74,7 +72,12 @@ export function portsOnly(all: readonly number[], service: Service): Succession 
   // A published port leads to no starting task, so it must not stay closed for the sake of another.
   const targets = new Set(service.spec.endpoint?.ports.map(({ targetPort }) => targetPort));
   const published = ports.filter((port) => targets.has(port));
-  return { ports: published.length > 0 ? published : ports, isHttp: false, isRequired: false };
+  return {
+    ports: published.length > 0 ? published : ports,
+    httpPorts: [],
+    isAnywhere: false,
+    isRequired: false,
+  };
 }
 
 export class Predecessors {
@@ -102,7 +105,10 @@ export class Predecessors {
       if (answers.has(old.id)) return answers.get(old.id) !== undefined;
       // Other nodes may not reach their containers' addresses.
       const triesHttp = servesVirtualIps(node) && mayOverlapAsServer(view, service, rows);
-      const call = this.#inspect?.(node.id, { taskId: old.id, triesHttp });
+      const call = this.#inspect?.(
+        node.id,
+        InspectPortsRequest.create({ taskId: old.id, triesHttp }),
+      );
       if (call !== undefined) void this.#receive(answers, old.id, call).then(wake);
       return call === undefined;
     };
@@ -120,7 +126,10 @@ export class Predecessors {
     const nowMs = this.#leading.env.nowMs();
     const { answers, sinceMs } = this.#drainOf(node);
     if (!answers.has(row.id)) {
-      const call = this.#inspect?.(node.id, { taskId: row.id, triesHttp });
+      const call = this.#inspect?.(
+        node.id,
+        InspectPortsRequest.create({ taskId: row.id, triesHttp }),
+      );
       if (call !== undefined) void this.#receive(answers, row.id, call);
     }
     const answer = answers.get(row.id);
@@ -172,6 +181,6 @@ export class Predecessors {
     if (answer !== undefined) return successionAfter(answer, update);
     // After a failed stop-first update, only the failed task still shows the ports.
     const last = successionOf(newest[0]);
-    return last && { ...last, isHttp: false, isRequired: false };
+    return last && { ...last, httpPorts: [], isRequired: false };
   }
 }

@@ -210,7 +210,7 @@ export class Slots {
       const isOneShot = !rules.isJob && rows.some(hasFinished) && isAwaited(view, service);
       const record = this.records.get(service);
       const succession = this.predecessors.successionIn(view, { service, rules, record }, rows);
-      const isHttp = succession?.isHttp === true;
+      const isHttp = (succession?.httpPorts.length ?? 0) > 0;
       const ofSlot = rulesOfSlot(view, service, rules, { rows, isHttp });
       const plan = planSlot(
         {

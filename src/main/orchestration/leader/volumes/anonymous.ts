@@ -81,7 +81,8 @@ function predecessorAmong(
   const last = earlier.find((other) => hasData(other) && (!isRollback || isAlike(other)));
   if (last === undefined || !isAlike(last)) return undefined;
   const config = configOf(service);
-  const isDefault = isRoutedDefault(service.spec, config) || successionOf(row)?.isHttp === true;
+  const isDefault =
+    isRoutedDefault(service.spec, config) || (successionOf(row)?.httpPorts.length ?? 0) > 0;
   const startsFirst = isDefault ? isWatched(view, last) : asksForOverlap(config);
   // Both would run at once.
   return startsFirst && isWanted(last) && !hasEnded(last) ? undefined : last;

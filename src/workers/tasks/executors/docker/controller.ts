@@ -237,8 +237,9 @@ export class DockerController implements Controller {
       return new Readiness(this.#task, clock());
     const succession = successionOf({ label: (key) => annotations.labels[key] });
     if (succession === undefined) return undefined;
-    const isHttp = succession.isHttp && (await hasBridgesHere(this.#parts.docker));
-    return new SuccessionWait({ ...succession, isHttp }, serviceAnnotations.labels, clock());
+    const isHttp = succession.httpPorts.length > 0 && (await hasBridgesHere(this.#parts.docker));
+    const httpPorts = isHttp ? succession.httpPorts : [];
+    return new SuccessionWait({ ...succession, httpPorts }, serviceAnnotations.labels, clock());
   }
 
   async #awaitPorts(cancellation: Cancellation): Promise<void> {

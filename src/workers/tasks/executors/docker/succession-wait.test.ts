@@ -14,7 +14,7 @@ async function endOf(
 ): Promise<number> {
   const clock = { second: 0, now: (): number => clock.second * 1000 };
   const wait = new SuccessionWait(
-    { ports: [80], isHttp: false, isRequired: false, ...succession },
+    { ports: [80], httpPorts: [], isAnywhere: false, isRequired: false, ...succession },
     labels,
     clock,
   );
@@ -61,7 +61,10 @@ test('[SVC92] the successor of an HTTP server must answer, and then last', async
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const address = server.address();
   assert.ok(typeof address === 'object' && address !== null);
-  assert.equal(await endOf({ ports: [address.port], isHttp: true }, () => [address.port]), 5);
+  assert.equal(
+    await endOf({ ports: [address.port], httpPorts: [address.port] }, () => [address.port]),
+    5,
+  );
   assert.equal(requests.length, 5);
   assert.doesNotMatch(requests.join(''), /host:/i);
 });

@@ -57,7 +57,8 @@ export class SuccessionWait {
    * @throws TemporaryError with a text for the task's status; FatalError after the start timeout
    */
   async isOver(host: string, open: readonly number[] | undefined): Promise<boolean> {
-    const { ports, isHttp } = this.#succession;
+    const { ports, httpPorts } = this.#succession;
+    const isHttp = httpPorts.length > 0;
     const closed = ports.find((port) => open?.includes(port) !== true);
     if (closed === undefined && !isHttp) return true;
     // Some servers listen before they load the application.
