@@ -1,10 +1,8 @@
 /** The commit and the time from which a service's image was built, as a label of the service (CHG11). */
+import { BUILD_LABEL } from '../model/images/built.ts';
 import { containerOf } from '../spec/edit.ts';
 import type { ServiceSpec } from '../wire/gen/specs.ts';
 import { valueDigest } from './spec-digest.ts';
-
-/** Not below `com.skein.`, where an older manager refuses a deployer's unknown labels. It grants nothing. */
-export const BUILD_LABEL = 'skein.build';
 
 export type BuildOrigin = {
   /** Empty if it is unknown. */

@@ -1,6 +1,6 @@
 /** Copies a stack's stored services into a release, and compares releases with them. */
 import { zstdCompressSync, zstdDecompressSync } from 'node:zlib';
-import { BUILD_LABEL } from '../../../shared/client/build-origin.ts';
+import { BUILD_LABEL } from '../../../shared/model/images/built.ts';
 import { withNetworkTargets } from '../../../shared/client/references.ts';
 import { valueDigest } from '../../../shared/client/spec-digest.ts';
 import { isJob } from '../../../shared/model/checks/service-checks.ts';

@@ -1,7 +1,8 @@
 /** Variables that a deployed stack had, and that fall back to a default or disappear (CHG17). No text contains a value. */
 import type { ServiceVariables, VariableSetting } from '../../stack/variable-uses.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
-import { BUILD_LABEL, parseOrigin } from '../build-origin.ts';
+import { BUILD_LABEL } from '../../model/images/built.ts';
+import { parseOrigin } from '../build-origin.ts';
 import { recordOf, type VariablesRecord } from '../variables-label.ts';
 import { environmentOf, listText, type PayloadFinder } from './emptied.ts';
 import { type Finding, warning } from './facts.ts';

@@ -1,6 +1,7 @@
 /** A deploy that replaces an image by one from older code (CHG11). */
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
-import { BUILD_LABEL, type BuildOrigin, originOf, parseOrigin } from '../build-origin.ts';
+import { BUILD_LABEL } from '../../model/images/built.ts';
+import { type BuildOrigin, originOf, parseOrigin } from '../build-origin.ts';
 import { type Finding, warning } from './facts.ts';
 
 const dateText = (ms: number): string =>

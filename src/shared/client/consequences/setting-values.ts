@@ -5,7 +5,7 @@ import { containerOf, withContainer } from '../../spec/edit.ts';
 import { IMAGE_LABEL } from '../../stack/labels.ts';
 import type { VariableSetting } from '../../stack/variable-uses.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
-import { BUILD_LABEL } from '../build-origin.ts';
+import { BUILD_LABEL } from '../../model/images/built.ts';
 import { VARIABLES_LABEL } from '../variables-label.ts';
 import { environmentOf, type PayloadFinder } from './emptied.ts';
 

@@ -1,32 +1,25 @@
-/** A service with data that restarts only because its image's tag has another digest now (CHG10). */
+/** A database that restarts only because its image's tag has another digest now (CHG10). */
 import { isJob } from '../../model/checks/service-checks.ts';
 import { specDataUses } from '../../model/data/data.ts';
 import { replacesRunningTasks } from '../../model/services/dirty.ts';
 import { routesIn } from '../../model/routes/route-matching.ts';
-import { storedImageOf } from '../../model/images/stored-images.ts';
+import { isDatabase } from '../../model/services/databases.ts';
 import { containerOf, withContainer } from '../../spec/edit.ts';
 import { canonicalImage, unpinned } from '../../spec/image-names.ts';
 import { IMAGE_LABEL } from '../../stack/labels.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
-import { BUILD_LABEL } from '../build-origin.ts';
 import { type Finding, taskCount, warning } from './facts.ts';
 
 const tagOf = (spec: ServiceSpec): string => canonicalImage(unpinned(containerOf(spec).image));
 
-/**
- * The tags that move because the team has released its own code: those with a `build` key, and those behind a route,
- * apart from Docker's official images.
- */
+/** The tags that move because the team has released its own code: those with a `build` key, and those behind a route. */
 export const ownTags = (
   services: readonly ServiceSpec[],
   builtImages: readonly string[],
 ): ReadonlySet<string> =>
   new Set([
     ...builtImages.map(canonicalImage),
-    ...services
-      .filter((spec) => routesIn([spec]).length > 0)
-      .map(tagOf)
-      .filter((tag) => !tag.startsWith('docker.io/library/')),
+    ...services.filter((spec) => routesIn([spec]).length > 0).map(tagOf),
   ]);
 
 export function* tagMoved(
@@ -36,9 +29,8 @@ export function* tagMoved(
 ): Iterable<Finding> {
   const { name, labels } = after.annotations;
   const [{ image: old }, { image }] = [containerOf(before), containerOf(after)];
-  const isBuilt = BUILD_LABEL in labels || storedImageOf(after.task) !== undefined;
   const isPinnedInFile = labels[IMAGE_LABEL]?.includes('@') === true;
-  if (isBuilt || isPinnedInFile || own.has(tagOf(after))) return;
+  if (!isDatabase(after) || isPinnedInFile || own.has(tagOf(after))) return;
   const hasMoved = old.includes('@') && image.includes('@') && tagOf(before) === tagOf(after);
   if (!hasMoved || canonicalImage(old) === canonicalImage(image)) return;
   const data = specDataUses(before).find(({ writes, kind }) => writes && kind !== 'anonymous');

@@ -11,7 +11,7 @@ import { containerOf, withContainer } from '../../../spec/edit.ts';
 import { secretPrefixOf, stackOf } from '../../../stack/labels.ts';
 import { ServiceSpec } from '../../../wire/gen/specs.ts';
 import { type Json, messageJson } from '../../../spec/message-json.ts';
-import { BUILD_LABEL } from '../../build-origin.ts';
+import { BUILD_LABEL } from '../../../model/images/built.ts';
 import { isFallbackLabel } from '../../../model/routes/http-routes.ts';
 import { isPart } from '../../../model/data/sent-archives.ts';
 import { parseStoredImage } from '../../../model/images/stored-images.ts';
