@@ -134,6 +134,8 @@ export type ComposeOnly = {
   readonly ipv4Ports: readonly (readonly [first: number, last: number])[];
   /** The items of `expose`. */
   readonly exposed: readonly string[];
+  /** It has `build`, or the image that another service builds. */
+  readonly isBuilt?: boolean;
   /** Unless Skein builds the image for it. */
   readonly platform: string | undefined;
   /** It has an `update_config` without a `failure_action`. */

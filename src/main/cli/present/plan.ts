@@ -1,6 +1,7 @@
 /** Formats the changes of a deploy. */
 import { printedLines } from '../../../shared/kit/message-lines.ts';
 import type { Change } from '../../../shared/client/deploy/steps.ts';
+import { isOrderLine } from '../../../shared/client/deploy/plan/order-line.ts';
 import type { Warning } from '../../../shared/client/consequences/check.ts';
 import { parseStoredImage } from '../../../shared/model/images/stored-images.ts';
 import type { Terminal } from '../terminal/terminal.ts';
@@ -39,8 +40,8 @@ export function briefPlanOf(changes: readonly Change[], isRollback = false): str
     builds.size > 1 && builds.has(detail) ? 'image: another build' : detail;
   const alike = grouped(shown.map((each) => ({ ...each, details: each.details.map(same) })));
   const updates = alike.filter(isUpdate);
-  if (updates.flatMap(({ details }) => ['', ...details]).length <= UPDATE_LINES_MAX)
-    return planOf(alike);
+  const lines = updates.flatMap(({ details }) => ['', ...details]);
+  if (lines.filter((line) => !isOrderLine(line)).length <= UPDATE_LINES_MAX) return planOf(alike);
   const keys = new Set(
     updates.flatMap(({ details }) => details.flatMap((each) => keyOf(each) ?? [])),
   );

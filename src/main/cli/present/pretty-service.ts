@@ -32,7 +32,7 @@ import {
   DEFAULT_UPDATE_CONFIG,
   withDefaults,
 } from '../../../shared/model/services/service-defaults.ts';
-import { overlapsIfServer, updateConfigOf } from '../../../shared/model/services/routed-updates.ts';
+import { updateConfigOf } from '../../../shared/model/services/routed-updates.ts';
 
 function modeLines(service: Service): readonly string[] {
   const { mode } = service.spec;
@@ -83,22 +83,18 @@ function updateLines(
   title: string,
   spec: ServiceSpec,
   part: 'update' | 'rollback',
-  stored: ServiceSpec,
 ): readonly string[] {
   const config = updateConfigOf(spec, part);
   if (config === undefined) return [];
   const { parallelism, delay, failureAction, maxFailureRatio } = config;
   const { monitor } = spec[part] ?? DEFAULT_UPDATE_CONFIG;
-  const order = overlapsIfServer(stored, updateConfigOf(stored, part))
-    ? 'per task (start-first for an HTTP, gRPC or FastCGI server with clients where possible, else stop-first)'
-    : wordFor(UpdateConfigUpdateOrder, config.order);
   return section(title, [
     ...entry(1, 'Parallelism', parallelism),
     ...entry(1, 'Delay', delay.seconds + delay.nanos === 0 ? '' : durationText(delay)),
     ...entry(1, 'On failure', wordFor(UpdateConfigFailureAction, failureAction)),
     ...entry(1, 'Monitoring Period', monitor && durationText(monitor)),
     ...entry(1, 'Max failure ratio', maxFailureRatio),
-    ...entry(1, `${capitalized(part)} order`, order),
+    ...entry(1, `${capitalized(part)} order`, wordFor(UpdateConfigUpdateOrder, config.order)),
   ]);
 }
 
@@ -177,8 +173,8 @@ export function prettyService(
     ...(condition === undefined ? [] : conditionLines(condition)),
     ...statusLines(service, nowMs),
     ...placementLines(service),
-    ...updateLines('UpdateConfig', spec, 'update', service.spec),
-    ...updateLines('RollbackConfig', spec, 'rollback', service.spec),
+    ...updateLines('UpdateConfig', spec, 'update'),
+    ...updateLines('RollbackConfig', spec, 'rollback'),
     ...containerLines(containerOf(spec)),
     ...hostAccessLines(spec),
     ...section('Log Driver', [

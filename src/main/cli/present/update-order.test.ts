@@ -11,8 +11,10 @@ function textOf(labels: Record<string, string>, update?: { parallelism: number }
   return prettyService(service, { networks: [], nowMs: 0, showsDefaults: true });
 }
 
-test('[SVC91] inspect says when the order is decided per task', () => {
-  assert.match(textOf({}), /Update order:\s+per task.*Rollback order:\s+per task/s);
-  assert.match(textOf({}, { parallelism: 1 }), /Update order:\s+stop-first/);
-  assert.match(textOf({ 'com.skein.start-timeout': '0s' }), /Update order:\s+stop-first/);
+test('[SVC70] inspect shows the default order', () => {
+  const built = { 'skein.source': 'build', 'skein.expose': '80' };
+  assert.match(textOf(built), /Update order:\s+start-first.*Rollback order:\s+start-first/s);
+  assert.match(textOf({}), /Update order:\s+stop-first/);
+  assert.match(textOf(built, { parallelism: 1 }), /Update order:\s+stop-first/);
+  assert.match(textOf({ ...built, 'com.skein.start-timeout': '0s' }), /Update order:\s+stop-first/);
 });

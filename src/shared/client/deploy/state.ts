@@ -13,6 +13,8 @@ import type { SetVolumeSettingsResponse } from '../../wire/gen/volumes.ts';
 import type { VolumeMode } from '../../wire/gen/volume_records.ts';
 import { visitedPorts } from '../client-address.ts';
 import type { Cluster, Control } from '../cluster.ts';
+import { listServiceData } from '../data-notes.ts';
+import type { ServiceData } from '../../wire/gen/mounts.ts';
 import { managerFeatures, requireFeature } from '../features.ts';
 import { hostsInMaintenance } from '../routes/maintenance.ts';
 import { hasCommand } from '../runnable.ts';
@@ -61,6 +63,8 @@ export type ClusterState = KnownVolumes & {
   /** By the name of the volume. */
   readonly volumeModes: ReadonlyMap<string, ModeCheck>;
   readonly volumeSettings?: ReadonlyMap<string, SettingsCheck>;
+  /** What nodes have found in the stack's containers. Absent if no desired service exists yet. */
+  readonly serviceData?: readonly ServiceData[];
   /** The hosts in maintenance. Empty if no desired route is protected. */
   readonly maintenance?: readonly string[];
   /** By the ID of each of the stack's jobs that is awaited, or whose run was abandoned. */
@@ -117,6 +121,7 @@ export async function readState(cluster: Cluster, desired: DesiredStack): Promis
     volumeModes: await checkModes(cluster, desired),
     volumeSettings: await checkSettings(cluster, desired),
     ...(await readKnownVolumes(cluster, desired)),
+    ...(ofStack(stack, services).length > 0 && { serviceData: await listServiceData(cluster) }),
     maintenance: routes.some(isProtected) ? await hostsInMaintenance(cluster) : [],
     scaledToZero: await readScaledToZero(cluster, ofStack(stack, services), desired),
     oversized: await readOversized(control, services, desired),

@@ -5,5 +5,10 @@ import { storedImageOf } from './stored-images.ts';
 /** Not below `com.skein.`, where an older manager refuses a deployer's unknown labels. It grants nothing. */
 export const BUILD_LABEL = 'skein.build';
 
+/** `build` or `image`, as the service's Compose file says. A service that an older version has stored lacks it. */
+export const SOURCE_LABEL = 'skein.source';
+
 export const isBuilt = ({ annotations, task }: ServiceSpec): boolean =>
-  BUILD_LABEL in annotations.labels || storedImageOf(task) !== undefined;
+  annotations.labels[SOURCE_LABEL] === 'build' ||
+  BUILD_LABEL in annotations.labels ||
+  storedImageOf(task) !== undefined;

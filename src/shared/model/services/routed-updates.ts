@@ -1,22 +1,18 @@
 /**
- * How a service with a route (SVC70) or with Compose's defaults (SVC90) is updated if its spec does not say. The spec
+ * How a service with a route (SVC98) or with Compose's defaults (SVC90) is updated if its spec does not say. The spec
  * stores only a label, so the order follows every later change of its mounts and ports, whichever client makes it.
  */
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import {
-  type Mount,
-  PortConfigPublishMode,
   UpdateConfig,
   UpdateConfigFailureAction,
   UpdateConfigUpdateOrder,
 } from '../../wire/gen/types.ts';
-import { mayOverlap } from '../data/data-sharing.ts';
-import { dataKindOf, hostPathOf, specDataUses, type DataUse } from '../data/data.ts';
-import { mountsOf } from '../tasks/docker-socket.ts';
-import { containerLabelsOf, hostAccessOf } from '../tasks/host-access.ts';
-import { startTimeoutMsOf } from '../readiness.ts';
+import { asksForOverlap, forbidsOverlap } from '../data/data-sharing.ts';
+import { specDataUses } from '../data/data.ts';
 import { routedPorts } from '../routes/routed-ports.ts';
 import { hasComposeDefaults } from '../compose-defaults.ts';
+import { defaultStopCauseOf, type OrderFacts, type StopCause } from './update-order.ts';
 
 const DEFAULTS_LABEL = 'com.skein.update-defaults';
 const ROUTED = 'routed';
@@ -77,33 +73,14 @@ const hasUpdates = ({ mode }: ServiceSpec): boolean =>
 const isRouted = (spec: ServiceSpec): boolean =>
   hasUpdates(spec) && routedPorts(spec.annotations.labels).length > 0;
 
-/** Only its running tasks show whether such a service is a server. */
 export const isUnroutedCompose = (spec: ServiceSpec): boolean =>
   hasComposeDefaults(spec.annotations) && hasUpdates(spec) && !isRouted(spec);
 
 const wantsDefaults = (spec: ServiceSpec): boolean => spec.update === undefined && isRouted(spec);
 
-/** Such as a device or a socket, which may allow only one user. */
-const writesSystemPath = (mount: Mount): boolean =>
-  !mount.readonly && hostPathOf(mount) !== undefined && dataKindOf(mount) === undefined;
-
-/** Whether a second task can run beside the first, as far as the spec shows. */
-function canOverlap(spec: ServiceSpec): boolean {
-  const { task, endpoint } = spec;
-  const { devices, requests } = hostAccessOf(containerLabelsOf(task));
-  // The leader knows whether such a volume holds data.
-  const mayBeEmpty = ({ kind }: DataUse): boolean =>
-    kind === 'anonymous' && hasComposeDefaults(spec.annotations);
-  return (
-    specDataUses(spec).every((use) => mayBeEmpty(use) || mayOverlap(spec, use, undefined)) &&
-    !mountsOf(task).some(writesSystemPath) &&
-    (endpoint?.ports ?? []).every(
-      ({ publishMode }) => publishMode !== PortConfigPublishMode.HOST,
-    ) &&
-    devices.length + requests.length + (task.resources?.reservations?.generic.length ?? 0) === 0 &&
-    (task.placement?.maxReplicas ?? 0) === 0
-  );
-}
+/** As far as the spec shows. */
+const canOverlap = (spec: ServiceSpec): boolean =>
+  (isRouted(spec) || isUnroutedCompose(spec)) && defaultStopCauseOf(spec) === undefined;
 
 /** Undefined where Swarm's defaults apply. */
 export function updateConfigOf(
@@ -111,13 +88,12 @@ export function updateConfigOf(
   part: 'update' | 'rollback',
 ): UpdateConfig | undefined {
   if (spec.update !== undefined && hasImpliedOrder(spec)) {
-    const { rollback } = isRouted(spec) && canOverlap(spec) ? OVERLAPPING : EXCLUSIVE;
+    const { rollback } = canOverlap(spec) ? OVERLAPPING : EXCLUSIVE;
     if (part === 'rollback') return spec.rollback ?? rollback;
     return { ...spec.update, order: rollback.order };
   }
   if (spec[part] !== undefined || spec.update !== undefined) return spec[part];
-  if (isUnroutedCompose(spec)) return EXCLUSIVE[part];
-  if (!isLabelled(spec) || !isRouted(spec)) return undefined;
+  if (!isUnroutedCompose(spec) && !(isLabelled(spec) && isRouted(spec))) return undefined;
   return (canOverlap(spec) ? OVERLAPPING : EXCLUSIVE)[part];
 }
 
@@ -129,14 +105,22 @@ const defaultOrderOf = (
   config === spec.update || config === spec.rollback ? undefined : config?.order;
 
 /** Whether a result of `updateConfigOf` is start-first without the user having chosen that. */
-export const isRoutedDefault = (spec: ServiceSpec, config: UpdateConfig | undefined): boolean =>
-  defaultOrderOf(spec, config) === START_FIRST;
+export const startsFirstByDefault = (
+  spec: ServiceSpec,
+  config: UpdateConfig | undefined,
+): boolean => defaultOrderOf(spec, config) === START_FIRST;
 
-/** Whether this result of `updateConfigOf` is stop-first only until the old task proves to be an HTTP server (SVC91). */
-export const overlapsIfServer = (spec: ServiceSpec, config: UpdateConfig | undefined): boolean =>
-  defaultOrderOf(spec, config) === STOP_FIRST &&
-  startTimeoutMsOf(spec.annotations.labels) > 0 &&
-  canOverlap(spec);
+/** Why the old task stops first under this result of `updateConfigOf`; undefined if the new one starts first. */
+export function stopCauseOf(
+  spec: ServiceSpec,
+  config: UpdateConfig | undefined,
+  facts: OrderFacts,
+): StopCause | undefined {
+  if (defaultOrderOf(spec, config) !== undefined) return defaultStopCauseOf(spec, facts);
+  if (!asksForOverlap(config)) return { kind: 'chosen' };
+  const use = specDataUses(spec).find((each) => forbidsOverlap(spec, each));
+  return use && { kind: 'data', use };
+}
 
 /** Whether the failure action is `rollback` without the user having chosen that. */
 export const rollsBackByDefault = (spec: ServiceSpec): boolean =>

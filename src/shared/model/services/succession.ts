@@ -1,4 +1,4 @@
-/** What a new task must do to take the place of one that listened. The leader stores this in the task's labels (SVC91). */
+/** What a new task must do to take the place of one that listened. The leader stores this in the task's labels (SVC92). */
 
 const PORTS_LABEL = 'com.skein.succession.ports';
 /** Lists the ports that must reply. Version 0.4 writes `true` for all of them, and reads any value as that. */

@@ -168,7 +168,8 @@ export function stackOf({
     asDockerWrites(spec, treeAt(cluster, ['services', spec.annotations.name])),
   );
   const owner = { label: STACK_LABEL, value: stack };
-  const composeOnly = composeOnlyIn(byName, stack);
+  const builtImages = builtImagesIn(tree);
+  const composeOnly = composeOnlyIn(byName, stack, builtImages);
   const mountOptions = mountOptionsIn(byName);
   return {
     ...desired,
@@ -176,7 +177,7 @@ export function stackOf({
     name: stack,
     owner,
     notes,
-    builtImages: builtImagesIn(tree),
+    builtImages,
     shortBindSources: shortBindsIn(tree).map((source) => outside.pathOf(source)),
     ...(mountOptions.length > 0 && { mountOptions }),
     ...(builds.length > 0 && { builds }),

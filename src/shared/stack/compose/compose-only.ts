@@ -1,5 +1,6 @@
 /** The keys that apply only to a service with Compose's defaults, which the plan decides (MNG20, MNG23, MNG73). */
 import { scopedName } from '../../model/stack-names.ts';
+import { canonicalImage } from '../../spec/image-names.ts';
 import type { ComposeOnly } from '../cluster-file.ts';
 import { type Tree, treeAt } from '../source/tree.ts';
 import { entriesOf, itemsOf, textOf, wordOf } from './trees.ts';
@@ -32,7 +33,9 @@ const unsetVariablesOf = (service: Tree): readonly string[] =>
 export function composeOnlyIn(
   services: ReadonlyMap<string, Tree>,
   stack: string,
+  builtImages: readonly string[],
 ): Readonly<Record<string, ComposeOnly>> {
+  const built = new Set(builtImages.map(canonicalImage));
   const found = new Map<string, ComposeOnly>();
   for (const [name, service] of services) {
     const links = itemsOf(treeAt(service, ['links'])).map((item) =>
@@ -44,14 +47,17 @@ export function composeOnlyIn(
     );
     const exposed = itemsOf(treeAt(service, ['expose'])).flatMap((item) => wordOf(item) ?? []);
     const ipv4Ports = ipv4PortsOf(service);
-    const isBuilt = entriesOf(service).has('build') && !entriesOf(service).has('image');
-    const platform = (!isBuilt && textOf(service, 'platform')) || undefined;
+    const image = textOf(service, 'image');
+    const isBuilt =
+      image === undefined ? entriesOf(service).has('build') : built.has(canonicalImage(image));
+    const platform = (image !== undefined && textOf(service, 'platform')) || undefined;
     const update = treeAt(service, ['deploy', 'update_config']);
     const omitsFailureAction = update !== undefined && !textOf(update, 'failure_action');
     const omitsOrder = update !== undefined && !textOf(update, 'order');
     const clearsEntrypoint = isEmptyCommand(treeAt(service, ['entrypoint']));
     const unsetVariables = unsetVariablesOf(service);
     if (
+      isBuilt ||
       clearsEntrypoint ||
       unsetVariables.length > 0 ||
       omitsFailureAction ||
@@ -68,6 +74,7 @@ export function composeOnlyIn(
         platform,
         omitsFailureAction,
         omitsOrder,
+        ...(isBuilt && { isBuilt }),
         ...(clearsEntrypoint && { clearsEntrypoint }),
         ...(unsetVariables.length > 0 && { unsetVariables }),
       });

@@ -1,6 +1,7 @@
 /** Learns in the background which ports a service listens on, so that creating a task never waits for a node (SVC93). */
 import { whyOf } from '../../../../shared/kit/why.ts';
 import { startTimeoutMsOf } from '../../../../shared/model/readiness.ts';
+import { isUnroutedCompose } from '../../../../shared/model/services/routed-updates.ts';
 import { successionLabels } from '../../../../shared/model/services/succession.ts';
 import { isServing } from '../../../../shared/model/tasks/task-condition.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
@@ -13,13 +14,18 @@ import type { TaskRow } from '../../../cluster/store/view.ts';
 import { eachTask, type Part } from '../rows.ts';
 import { rulesOf } from './core/rules.ts';
 import { portsKey } from './keys.ts';
-import { type InspectPorts, isObserved, portsOnly } from './predecessors.ts';
+import { successionOfKnown } from './core/succession.ts';
+import type { InspectPorts } from './predecessors.ts';
 
 const PAUSE_MIN_MS = 1000;
 /** The pause between two questions, as a share of the time since the task started. */
 const PAUSE_SHARE = 0.25;
 
 type Known = { ports: readonly number[]; specVersion?: number; readonly sinceMs: number };
+
+/** A route names its ports itself. */
+const isObserved = ({ spec }: Service): boolean =>
+  isUnroutedCompose(spec) && startTimeoutMsOf(spec.annotations.labels) > 0;
 
 export class KnownPorts {
   readonly #leading: Leading;
@@ -34,8 +40,9 @@ export class KnownPorts {
 
   /** The labels that make a new task wait for the ports. */
   labelsOf(service: Service): Record<string, string> | undefined {
-    const ports = this.#known.get(service.id)?.ports ?? [];
-    return ports.length === 0 ? undefined : successionLabels(portsOnly(ports, service));
+    const ports = this.#known.get(service.id)?.ports;
+    const succession = ports && successionOfKnown(ports, service.spec);
+    return succession && successionLabels(succession);
   }
 
   /** @param service undefined if it was removed */

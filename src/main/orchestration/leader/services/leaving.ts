@@ -30,7 +30,7 @@ export function leavingIn(view: View, slot: Slot, predecessors: Predecessors): L
   if (hostGroupOf(view, service).length > 1 || mustStopFirst(view, service, [row]))
     return undefined;
   const order = (): Order | undefined => {
-    const asInUpdate = predecessors.orderOf(view, slot, row, node);
+    const asInUpdate = predecessors.orderOf(slot, row, node);
     const waits =
       asInUpdate?.startsFirst === false &&
       predecessors.leavesLast(row, node) &&

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { successionOf, TRIAL_LABEL } from '../../../../shared/model/services/succession.ts';
 import { VIRTUAL_IP_PLUGIN } from '../../../../shared/model/nodes/engines.ts';
-import type { InspectPortsResponse } from '../../../../shared/wire/gen/routes.ts';
+import { InspectPortsResponse } from '../../../../shared/wire/gen/routes.ts';
 import {
   type ContainerSpec,
   NodeSpecAvailability,
@@ -14,9 +14,11 @@ import {
   RestartPolicyRestartCondition,
   NodeStatusState,
   TaskState,
+  UpdateConfigFailureAction,
   UpdateStatusUpdateState,
 } from '../../../../shared/wire/gen/types.ts';
 import type { Init } from '../../../../shared/wire/runtime.ts';
+import { updateMountsRecord } from '../../../workloads/volumes/node-data/stored.ts';
 import { beginMove } from '../rebalance/begin.ts';
 import type { InspectPorts } from './predecessors.ts';
 import { Fleet } from './testing/fleet.ts';
@@ -29,18 +31,23 @@ type Variant = Init<ServiceSpec> & {
   labels?: Record<string, string>;
 };
 
+/** Unless a variant says otherwise, the project builds the service, and it exposes port 80. */
+const BUILT = { 'skein.source': 'build', 'skein.expose': '80' };
+const PULLED = { labels: { 'skein.source': 'image' } };
+
 const answering =
-  (answer: InspectPortsResponse): InspectPorts =>
-  async (_nodeId, { triesHttp }) => ({ ...answer, isHttpServer: answer.isHttpServer && triesHttp });
-const API = answering({ ports: [80], isHttpServer: true, isInUse: true, httpPorts: [] });
-const CACHE = answering({ ports: [6379], isHttpServer: false, isInUse: true, httpPorts: [] });
-const WORKER = answering({ ports: [], isHttpServer: false, isInUse: false, httpPorts: [] });
+  (ports: number[], httpPorts: number[] = []): InspectPorts =>
+  async (_nodeId, { sendsRequests }) =>
+    InspectPortsResponse.create({ ports, httpPorts: sendsRequests ? httpPorts : [] });
+const API = answering([80], [80]);
+const CACHE = answering([6379]);
+const WORKER = answering([]);
 
 async function deploy(fleet: Fleet, image: string, { container, labels, ...more }: Variant = {}) {
   void fleet.apply(image, {
     mode: replicated(1n),
     ...more,
-    annotations: { labels: { 'com.skein.defaults': 'compose', ...labels } },
+    annotations: { labels: { 'com.skein.defaults': 'compose', ...BUILT, ...labels } },
     task: { ...more.task, runtime: { case: 'container', value: { image, ...container } } },
   });
   await fleet.pass(20_000);
@@ -65,14 +72,16 @@ const awaitedPorts = (fleet: Fleet): number[] =>
     fleet.store.head((view) => successionOf(view.tasks.get(id)!)?.ports ?? []),
   );
 
-test('[SVC91] only an HTTP server whose data and settings allow it runs twice', async () => {
+test('[SVC70] the spec decides the order, whatever the old task serves', async () => {
   const mounts = [{ type: MountType.BIND, source: '/srv', target: '/data' }];
   const cases: Record<string, readonly [InspectPorts, Variant, tasks: number, ports: number[]]> = {
     'an API': [API, {}, 2, [80]],
-    'a cache': [CACHE, {}, 1, [6379]],
-    'a worker': [WORKER, {}, 1, []],
-    'an older node': [() => undefined, {}, 1, []],
-    'a failed call': [() => Promise.reject(new Error('timeout')), {}, 1, []],
+    'another protocol': [answering([80]), {}, 2, [80]],
+    'a pulled HTTP server': [API, PULLED, 1, [80]],
+    'no declared port': [API, { labels: { 'skein.expose': '' } }, 1, [80]],
+    'a worker': [WORKER, { labels: { 'skein.expose': '' } }, 1, []],
+    'an older node': [() => undefined, {}, 2, []],
+    'a failed call': [() => Promise.reject(new Error('timeout')), {}, 2, []],
     'writable data': [API, { container: { mounts } }, 1, [80]],
     'an update config': [API, { update: { parallelism: 1 } }, 1, [80]],
     'no order': [API, { update: {}, labels: { 'com.skein.update-defaults': 'order' } }, 2, [80]],
@@ -87,7 +96,57 @@ test('[SVC91] only an HTTP server whose data and settings allow it runs twice', 
   }
 });
 
-test('[SVC90] [SVC91] the old tasks of an API outlive every release that fails', async () => {
+test('[SVC70] without a route, the volume of an image counts as data before it is written', async () => {
+  const fleet = await running(API);
+  const reported = { image: 'good', imageVolumes: ['/data'] };
+  void fleet.store.update((tx) => updateMountsRecord(tx, fleet.service!.id, reported, () => 'm'));
+  await deploy(fleet, 'late 50000');
+  assert.equal(fleet.running('good'), 0, fleet.print());
+  await fleet.pass(60_000);
+  await deploy(fleet, 'next');
+  await deploy(fleet, 'late 900000');
+  assert.equal(fleet.running('next'), 1, 'this image has no volume');
+});
+
+test('[SVC92] a new task must reply where the old one did, unless it is a database', async () => {
+  const container = { mounts: [{ type: MountType.BIND, source: '/srv', target: '/data' }] };
+  const route = { labels: { 'com.skein.route.0': 'a.test:80' } };
+  const cases: [Variant, httpPorts: number[]][] = [
+    [{}, [80]],
+    [PULLED, [80]],
+    [route, [80]],
+    [{ container }, [80]],
+    [{ ...PULLED, container }, []],
+  ];
+  for (const [variant, httpPorts] of cases) {
+    const fleet = await running(API, variant);
+    await deploy(fleet, 'next', variant);
+    assert.deepEqual(
+      fleet.store.head((view) => successionOf(view.tasks.get(fleet.wanted[0]!)!)),
+      { ports: [80], httpPorts, isAnywhere: false, isRequired: true },
+      JSON.stringify(variant),
+    );
+  }
+});
+
+test('[SVC92] a rollback does not wait for a port that only the failed release had', async () => {
+  let inspect = WORKER;
+  const update = {
+    parallelism: 1,
+    failureAction: UpdateConfigFailureAction.ROLLBACK,
+    monitor: { seconds: 60 },
+  };
+  const variant = { mode: replicated(2n), update };
+  const fleet = await running((...call) => inspect(...call), variant);
+  await deploy(fleet, 'next', variant);
+  inspect = API;
+  const [failed] = fleet.wanted;
+  fleet.endTask(failed!, TaskState.FAILED);
+  await fleet.pass(20_000);
+  assert.deepEqual([fleet.running('good'), awaitedPorts(fleet)], [2, []], fleet.print());
+});
+
+test('[SVC90] [SVC70] the old tasks of an API outlive every release that fails', async () => {
   for (const mode of [replicated(1n), replicated(2n)]) {
     const fleet = await running(API, { mode });
     const { wanted } = fleet;
@@ -99,7 +158,7 @@ test('[SVC90] [SVC91] the old tasks of an API outlive every release that fails',
   }
 });
 
-test('[SVC91] a new leader keeps the order without asking again', async () => {
+test('[SVC70] a new leader keeps the order', async () => {
   const fleet = await running(API);
   await deploy(fleet, 'late 50000');
   fleet.inspectPorts = undefined;
@@ -110,13 +169,13 @@ test('[SVC91] a new leader keeps the order without asking again', async () => {
   assert.deepEqual([fleet.running('good'), fleet.service?.updateStatus?.state], [0, COMPLETED]);
 });
 
-test('[SVC91] the task of a rollback waits for the ports too', async () => {
-  const fleet = await running(CACHE);
-  await deploy(fleet, 'crash 0');
+test('[SVC92] the task of a rollback waits for the ports too', async () => {
+  const fleet = await running(CACHE, PULLED);
+  await deploy(fleet, 'crash 0', PULLED);
   assert.deepEqual([fleet.running('good'), awaitedPorts(fleet)], [1, [6379]]);
 });
 
-test('[SVC91] an API that has no room beside its old task stops that first', async () => {
+test('[SVC70] an API that has no room beside its old task stops that first', async () => {
   const fleet = await running(API);
   const [old] = fleet.wanted;
   fleet.roomPerNode = 1;
@@ -129,7 +188,7 @@ test('[SVC91] an API that has no room beside its old task stops that first', asy
   assert.deepEqual([fleet.wanted, fleet.running('next')], [[next], 1]);
 });
 
-test('[SVC91] an API keeps its old task if the new one would not fit in its place either', async () => {
+test('[SVC70] an API keeps its old task if the new one would not fit in its place either', async () => {
   const fleet = await running(API);
   const [old] = fleet.wanted;
   fleet.roomPerNode = 1;
@@ -166,8 +225,8 @@ test('[SVC90] the default rollback adds no run to a service that has failed perm
 
 test('[SVC90] a running service is rolled back, although its policy would not restart it', async () => {
   const task = { restart: { condition: RestartPolicyRestartCondition.NONE } };
-  const fleet = await running(WORKER, { task });
-  await deploy(fleet, 'crash 100', { task });
+  const fleet = await running(WORKER, { ...PULLED, task });
+  await deploy(fleet, 'crash 100', { ...PULLED, task });
   assert.equal(fleet.running('good'), 1, fleet.print());
 });
 
@@ -245,7 +304,7 @@ test('[SVC93] an answer counts although its task has ended meanwhile', async () 
   const answers = [promise];
   const fleet = await running(() => answers.pop());
   await crash(fleet);
-  resolve({ ports: [80], isHttpServer: false, isInUse: false, httpPorts: [] });
+  resolve(InspectPortsResponse.create({ ports: [80] }));
   await fleet.pass(1000);
   await crash(fleet);
   assert.deepEqual(awaitedPorts(fleet), [80]);
@@ -270,8 +329,8 @@ test('[SVC95] a drain starts the new task first only where an update would', asy
   const restart = { condition: RestartPolicyRestartCondition.NONE };
   const cases: Record<string, readonly [InspectPorts, Variant, tasks: number]> = {
     'an API': [API, {}, 2],
-    'a cache': [CACHE, {}, 1],
-    'a scheduler': [WORKER, {}, 1],
+    'a pulled HTTP server': [API, PULLED, 1],
+    'a scheduler': [WORKER, { labels: { 'skein.expose': '' } }, 1],
     'writable data': [API, { container: { mounts } }, 1],
     'stop-first': [API, { update: { parallelism: 1 } }, 1],
     'no restart': [API, { task: { restart } }, 0],
@@ -314,7 +373,7 @@ test('[SVC95] a drain empties the node although the new task fails or has no nod
 
 test('[SVC95] a drain does not stop all replicas together, and never runs more of them', async () => {
   for (const hasElection of [false, true]) {
-    const { fleet } = await draining(CACHE, { mode: replicated(2n) });
+    const { fleet } = await draining(CACHE, { ...PULLED, mode: replicated(2n) });
     if (hasElection) fleet.begin();
     for (let second = 0; second < 80; second += 1) {
       assert.ok(fleet.running() > 0 && fleet.wanted.length === 2, fleet.print());
@@ -328,7 +387,7 @@ test('[SVC95] a drain does not stop all replicas together, and never runs more o
 });
 
 test('[SVC95] the last replica stops if the others have no node', async () => {
-  const { fleet } = await draining(CACHE, { mode: replicated(2n) }, false);
+  const { fleet } = await draining(CACHE, { ...PULLED, mode: replicated(2n) }, false);
   assert.equal(fleet.running(), 0, fleet.print());
 });
 
@@ -339,7 +398,7 @@ test('[DOC121] a new task is on trial if old ones serve until it is healthy', as
     'stop-first, with further replicas': [CACHE, 3n, 2],
   };
   for (const [title, [inspect, replicas, onTrial]] of Object.entries(cases)) {
-    const variant = { mode: replicated(replicas) };
+    const variant = { ...(inspect === CACHE && PULLED), mode: replicated(replicas) };
     const fleet = await running(inspect, variant);
     const count = (): number =>
       fleet.store.head(

@@ -1,16 +1,14 @@
-/** Asks nodes what the tasks that an update or a drain replaces serve, and derives what their successors wait for (SVC91). */
+/** Asks nodes what the tasks that an update or a drain replaces serve, and derives what their successors wait for (SVC92). */
 import { whyOf } from '../../../../shared/kit/why.ts';
-import { servesVirtualIps } from '../../../../shared/model/nodes/engines.ts';
+import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
 import { startTimeoutMsOf } from '../../../../shared/model/readiness.ts';
-import { isUnroutedCompose } from '../../../../shared/model/services/routed-updates.ts';
-import {
-  type Succession,
-  SUCCESSION_PORTS_MAX,
-  successionOf,
-} from '../../../../shared/model/services/succession.ts';
+import { isDatabase } from '../../../../shared/model/services/databases.ts';
+import { declaredTcpPorts } from '../../../../shared/model/services/declared-ports.ts';
+import { type Succession, successionOf } from '../../../../shared/model/services/succession.ts';
 import { isServing } from '../../../../shared/model/tasks/task-condition.ts';
 import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
 import { InspectPortsRequest, InspectPortsResponse } from '../../../../shared/wire/gen/routes.ts';
+import { UpdateStatusUpdateState } from '../../../../shared/wire/gen/types.ts';
 import type { Leading } from '../../../cluster/store/controller.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
 import { rowsOf } from '../rows.ts';
@@ -18,7 +16,7 @@ import type { SlotKey } from './core/ledger.ts';
 import type { Order } from './core/move.ts';
 import type { Rules } from './core/rules.ts';
 import { isDead, isWanted, newestFirst } from './core/tasks.ts';
-import { mayOverlapAsServer } from './default-order.ts';
+import { type Declaring, successionAfter, successionOfKnown } from './core/succession.ts';
 import type { Record } from './records.ts';
 
 /** Returns undefined for a node that is disconnected or lacks the call. */
@@ -48,37 +46,28 @@ type Drain = {
   readonly lastTasks: Map<string, string>;
 };
 
-export const isObserved = ({ spec }: Service): boolean =>
-  isUnroutedCompose(spec) && startTimeoutMsOf(spec.annotations.labels) > 0;
+const isObserved = ({ spec }: Service): boolean =>
+  hasComposeDefaults(spec.annotations) && startTimeoutMsOf(spec.annotations.labels) > 0;
 
 const predecessorIn = (rows: readonly TaskRow[]): TaskRow | undefined =>
   newestFirst(rows).findLast((row) => isServing(row, undefined));
 
-function successionAfter(
-  answer: InspectPortsResponse,
-  { service, rules }: Omit<Update, 'record'>,
-): Succession | undefined {
-  const { isHttpServer: isHttp, isInUse } = answer;
-  const ports = answer.ports.slice(0, SUCCESSION_PORTS_MAX);
-  if (ports.length === 0) return undefined;
-  if (isHttp || rules.startsFirst)
-    return { ports, httpPorts: isHttp ? ports : [], isAnywhere: false, isRequired: isInUse };
-  return portsOnly(ports, service);
-}
+/** The tasks that a rollback replaces say nothing about the version to which it returns. */
+const isRollingBack = ({ updateStatus }: Service): boolean =>
+  updateStatus?.state === UpdateStatusUpdateState.ROLLBACK_STARTED;
 
-/** For a task that may be the only one of its service. */
-export function portsOnly(all: readonly number[], service: Service): Succession {
-  const ports = all.slice(0, SUCCESSION_PORTS_MAX);
-  // A published port leads to no starting task, so it must not stay closed for the sake of another.
-  const targets = new Set(service.spec.endpoint?.ports.map(({ targetPort }) => targetPort));
-  const published = ports.filter((port) => targets.has(port));
-  return {
-    ports: published.length > 0 ? published : ports,
-    httpPorts: [],
-    isAnywhere: false,
-    isRequired: false,
-  };
-}
+const declarationsOf = (row: TaskRow): Declaring => ({
+  annotations: row.shared().serviceAnnotations,
+  endpoint: row.endpoint()?.spec,
+});
+
+/** A database gets no request, because it might store what it cannot parse. */
+const questionAbout = (row: TaskRow, { spec }: Service): InspectPortsRequest =>
+  InspectPortsRequest.create({
+    taskId: row.id,
+    sendsRequests: !isDatabase(spec),
+    onlyPorts: [...new Set([spec, declarationsOf(row)].flatMap(declaredTcpPorts))],
+  });
 
 export class Predecessors {
   readonly #leading: Leading;
@@ -95,20 +84,14 @@ export class Predecessors {
 
   /** Asks about each slot's running task once, and returns whether all have answered. @param wake called after each answer */
   areKnown(service: Service, record: Record, slots: readonly SlotKey[], wake: () => void): boolean {
-    if (!isObserved(service)) return true;
+    if (!isObserved(service) || isRollingBack(service)) return true;
     const answers = this.#answers.getOrInsertComputed(record, () => new Map());
     const isKnown = (view: View, slot: SlotKey): boolean => {
-      const rows = rowsOf(view, service.id, slot);
-      const old = predecessorIn(rows);
+      const old = predecessorIn(rowsOf(view, service.id, slot));
       const node = view.nodes.get(old?.nodeId ?? '');
       if (old === undefined || node === undefined || isDead(node)) return true;
       if (answers.has(old.id)) return answers.get(old.id) !== undefined;
-      // Other nodes may not reach their containers' addresses.
-      const triesHttp = servesVirtualIps(node) && mayOverlapAsServer(view, service, rows);
-      const call = this.#inspect?.(
-        node.id,
-        InspectPortsRequest.create({ taskId: old.id, triesHttp }),
-      );
+      const call = this.#inspect?.(node.id, questionAbout(old, service));
       if (call !== undefined) void this.#receive(answers, old.id, call).then(wake);
       return call === undefined;
     };
@@ -118,24 +101,18 @@ export class Predecessors {
   }
 
   /** How an update would replace this task of a drained node; undefined until the node has answered. */
-  orderOf(view: View, update: Omit<Update, 'record'>, row: TaskRow, node: Node): Order | undefined {
-    const { service, rules } = update;
+  orderOf({ service, rules }: Omit<Update, 'record'>, row: TaskRow, node: Node): Order | undefined {
     const { startsFirst } = rules;
-    const triesHttp = servesVirtualIps(node) && mayOverlapAsServer(view, service, [row]);
-    if (!isObserved(service) || !(triesHttp || startsFirst)) return { startsFirst };
+    if (!isObserved(service) || !startsFirst) return { startsFirst };
     const nowMs = this.#leading.env.nowMs();
     const { answers, sinceMs } = this.#drainOf(node);
     if (!answers.has(row.id)) {
-      const call = this.#inspect?.(
-        node.id,
-        InspectPortsRequest.create({ taskId: row.id, triesHttp }),
-      );
+      const call = this.#inspect?.(node.id, questionAbout(row, service));
       if (call !== undefined) void this.#receive(answers, row.id, call);
     }
     const answer = answers.get(row.id);
     if (answer === undefined) return nowMs < sinceMs + ANSWER_MS ? undefined : { startsFirst };
-    const succession = successionAfter(answer, update);
-    return { startsFirst: startsFirst || answer.isHttpServer, succession };
+    return { startsFirst, succession: successionAfter(answer, service.spec, declarationsOf(row)) };
   }
 
   /** True for one task of each service on a drained node, for a limited time. */
@@ -171,16 +148,19 @@ export class Predecessors {
   /** For the slot's new task, or for the one that it would get now. */
   successionIn(view: View, update: Update, rows: readonly TaskRow[]): Succession | undefined {
     const { service, rules, record } = update;
-    const newest = isObserved(service) ? newestFirst(rows) : [];
-    if (newest[0] === undefined) return undefined;
-    const fresh = newest.find(
-      (row) => isWanted(row) && rules.isFresh(row, view.nodes.get(row.nodeId)),
-    );
+    const [newest] = isObserved(service) ? newestFirst(rows) : [];
+    if (newest === undefined) return undefined;
+    const isFresh = (row: TaskRow): boolean => rules.isFresh(row, view.nodes.get(row.nodeId));
+    const fresh = newestFirst(rows).find((row) => isWanted(row) && isFresh(row));
     if (fresh !== undefined) return successionOf(fresh);
-    const answer = record && this.#answers.get(record)?.get(predecessorIn(rows)?.id ?? '');
-    if (answer !== undefined) return successionAfter(answer, update);
+    const old = isRollingBack(service) ? undefined : predecessorIn(rows);
+    const answer = old && record && this.#answers.get(record)?.get(old.id);
+    if (old !== undefined && answer !== undefined)
+      return successionAfter(answer, service.spec, declarationsOf(old));
     // After a failed stop-first update, only the failed task still shows the ports.
-    const last = successionOf(newest[0]);
-    return last && { ...last, httpPorts: [], isRequired: false };
+    const last = successionOf(newest);
+    return last === undefined || isFresh(newest)
+      ? last
+      : successionOfKnown(last.ports, service.spec);
   }
 }

@@ -41,7 +41,7 @@ test('[SVC70] the old task of a routed service outlives every release that fails
   }
 });
 
-test('[SVC70] a task that fails beside the old one is rolled back, whatever time its node reports', async () => {
+test('[SVC98] a task that fails beside the old one is rolled back, whatever time its node reports', async () => {
   const fleet = new Fleet();
   await deploy(fleet, 'good');
   const { wanted } = fleet;
@@ -76,7 +76,7 @@ test('[SVC70] tasks that cannot share their data, port or device do not overlap'
   }
 });
 
-test('[SVC70] a release that cannot run beside the old task is rolled back too', async () => {
+test('[SVC98] a release that cannot run beside the old task is rolled back too', async () => {
   const mounts = [{ type: MountType.BIND, source: '/srv', target: '/data' }];
   const ports = [{ targetPort: 1, publishMode: PortConfigPublishMode.HOST }];
   for (const variant of [{ container: { mounts } }, { endpoint: { ports } }]) {

@@ -17,7 +17,7 @@ import { ProbeSlots } from './probe-slots.ts';
 import type { Ledger, SlotKey } from './core/ledger.ts';
 import { type Gate, planSlot, type SlotPlan } from './core/plan-slot.ts';
 import { isUnconfirmed } from './core/monitor-period.ts';
-import { countsLateCrashes, type Rules, rulesOf } from './core/rules.ts';
+import { configOf, countsLateCrashes, type Rules, rulesOf } from './core/rules.ts';
 import { gateOf } from './core/survey.ts';
 import {
   endedByItself,
@@ -37,6 +37,7 @@ import { type InspectPorts, Predecessors } from './predecessors.ts';
 import type { Succession } from '../../../../shared/model/services/succession.ts';
 import { rulesOfSlot } from './default-order.ts';
 import { hasDefaultRestart } from '../../../../shared/model/services/default-restart.ts';
+import { startsFirstByDefault } from '../../../../shared/model/services/routed-updates.ts';
 import { isServer } from '../../../../shared/model/services/servers.ts';
 
 /** Two attempts within this time are no server's. */
@@ -210,8 +211,7 @@ export class Slots {
       const isOneShot = !rules.isJob && rows.some(hasFinished) && isAwaited(view, service);
       const record = this.records.get(service);
       const succession = this.predecessors.successionIn(view, { service, rules, record }, rows);
-      const isHttp = (succession?.httpPorts.length ?? 0) > 0;
-      const ofSlot = rulesOfSlot(view, service, rules, { rows, isHttp });
+      const ofSlot = rulesOfSlot(view, service, rules, rows);
       const plan = planSlot(
         {
           rows,
@@ -220,7 +220,7 @@ export class Slots {
           obstacle,
           isInForce,
           volumes,
-          leaving: leavingIn(view, { service, rules, rows, volumes }, this.predecessors),
+          leaving: leavingIn(view, { service, rules: ofSlot, rows, volumes }, this.predecessors),
           pull: ({ id }, nodeId) =>
             this.pulls.of(id, nodeId, service, () => enqueue(slotKey(service.id, slot))),
           probesFail,
@@ -233,7 +233,7 @@ export class Slots {
       );
       const isFresh = (row: TaskRow): boolean => rules.isFresh(row, nodeOf(row));
       if (rules.isJob) this.#noteJob(service, slot, plan);
-      else this.#note(service, slot, { rows, gate, isFresh, mayBegin, isOneShot, isHttp, plan });
+      else this.#note(service, slot, { rows, gate, isFresh, mayBegin, isOneShot, plan });
       const keepsOld = (plan.isPair && ofSlot.startsFirst) || hasServingDue(record?.ledger);
       return {
         plan,
@@ -284,7 +284,8 @@ export class Slots {
     if (service.updateStatus === undefined) return;
     const { monitorMs, startsFirst } = this.rulesOf(service);
     const prefersOld =
-      found.isHttp || (startsFirst && routedPorts(service.spec.annotations.labels).length > 0);
+      startsFirstByDefault(service.spec, configOf(service)) ||
+      (startsFirst && routedPorts(service.spec.annotations.labels).length > 0);
     const { isOver } = plan;
     const sinceMs = millisOf(service.updateStatus.startedAt);
     const isDefault = rows.some(hasFinished) && hasDefaultRestart(service.spec);
@@ -341,6 +342,5 @@ type Found = {
   readonly isFresh: (row: TaskRow) => boolean;
   readonly mayBegin: boolean;
   readonly isOneShot: boolean;
-  readonly isHttp: boolean;
   readonly plan: SlotPlan;
 };

@@ -24,9 +24,8 @@ import {
   lastReportMs,
 } from '../services/core/tasks.ts';
 import { hasStarted } from './evidence.ts';
-import { isRoutedDefault } from '../../../../shared/model/services/routed-updates.ts';
+import { startsFirstByDefault } from '../../../../shared/model/services/routed-updates.ts';
 import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
-import { successionOf } from '../../../../shared/model/services/succession.ts';
 import { keepsWrites } from '../../../../shared/model/data/sent-masks.ts';
 import { isWatched } from '../../../workloads/volumes/node-data/kept-volumes.ts';
 import { awaitedUntilMs } from './lost-anonymous.ts';
@@ -81,8 +80,7 @@ function predecessorAmong(
   const last = earlier.find((other) => hasData(other) && (!isRollback || isAlike(other)));
   if (last === undefined || !isAlike(last)) return undefined;
   const config = configOf(service);
-  const isDefault =
-    isRoutedDefault(service.spec, config) || (successionOf(row)?.httpPorts.length ?? 0) > 0;
+  const isDefault = startsFirstByDefault(service.spec, config);
   const startsFirst = isDefault ? isWatched(view, last) : asksForOverlap(config);
   // Both would run at once.
   return startsFirst && isWanted(last) && !hasEnded(last) ? undefined : last;
@@ -109,7 +107,7 @@ function lastWriterAmong(
   const config = configOf(service);
   const runsBeside =
     asksForOverlap(config) &&
-    !isRoutedDefault(service.spec, config) &&
+    !startsFirstByDefault(service.spec, config) &&
     isWanted(last) &&
     !hasEnded(last);
   return runsBeside ? undefined : last;

@@ -7,8 +7,7 @@ import { serviceJson, serviceJsonWithDefaults } from '../../../docker-api/to-doc
 import { DEFAULTS_LABEL, hasComposeDefaults } from '../../../model/compose-defaults.ts';
 import { EXPOSE_LABEL } from '../../../model/networks/named-places.ts';
 import {
-  isRoutedDefault,
-  overlapsIfServer,
+  startsFirstByDefault,
   rollsBackByDefault,
   updateConfigOf,
 } from '../../../model/services/routed-updates.ts';
@@ -226,13 +225,17 @@ test('[SVC90] an update config that was stored without the default gets it at it
     assert.ok(rollsBackByDefault(await storedSpec(cluster, 'api')));
   }));
 
+const SERVERS = [
+  { build: '.', expose: [80] },
+  { 'x-skein': { routes: [{ host: 'a.test', port: 80 }] } },
+];
+
 function overlapsByDefault(spec: ServiceSpec): boolean {
-  const config = updateConfigOf(spec, 'update');
-  return isRoutedDefault(spec, config) || overlapsIfServer(spec, config);
+  return startsFirstByDefault(spec, updateConfigOf(spec, 'update'));
 }
 
 test('[SVC94] an update config without an order has the default one, from its next change', async () => {
-  for (const more of [{}, { 'x-skein': { routes: [{ host: 'a.test', port: 80 }] } }]) {
+  for (const more of SERVERS) {
     for (const config of [{ failure_action: 'pause' }, { parallelism: 2 }]) {
       await inCluster(async (cluster) => {
         const deploy = async (api: object) => {
@@ -282,7 +285,7 @@ function updateSettings(spec: ServiceSpec) {
 }
 
 test('[SVC97] changing one update setting keeps the other defaults, from either CLI', async () => {
-  for (const more of [{}, { 'x-skein': { routes: [{ host: 'a.test', port: 80 }] } }]) {
+  for (const more of SERVERS) {
     await inCluster(async (cluster) => {
       await deployFile(cluster, { services: { api: { image: 'a', ...more } } });
       const stored = await storedSpec(cluster, 'api');

@@ -16,6 +16,7 @@ import { withComposeMounts } from './compose-mounts.ts';
 import type { Draft } from '../draft.ts';
 import { withEmptyEntrypoint } from './empty-entrypoint.ts';
 import { withProxyDefaults, withProxyNetwork } from './socket-readers.ts';
+import { withFileLabels } from './file-labels.ts';
 import { withFixedAddresses } from './fixed-addresses.ts';
 import { withLiteralBraces } from './own-templates.ts';
 import { withUnsetVariables } from './unset-variables.ts';
@@ -36,6 +37,7 @@ const DEFAULTS: readonly Default[] = [
   withDefaultRestart,
   withDefaultAction,
   withDefaultOrder,
+  withFileLabels,
   withStableHostname,
   withDomainName,
   withEmptyEntrypoint,

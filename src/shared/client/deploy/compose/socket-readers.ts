@@ -1,6 +1,7 @@
 /** Which services find which others through the Docker socket, which shows the containers of one node (MNG62). */
 import { concurrencyOf } from '../../../model/data/data-sharing.ts';
 import { mountsSocket } from '../../../model/tasks/docker-socket.ts';
+import { exposedPortsOf } from './file-labels.ts';
 import { EXPOSE_LABEL } from '../../../model/networks/named-places.ts';
 import { serviceKey } from '../../../model/stack-names.ts';
 import { containerOf, withContainer } from '../../../spec/edit.ts';
@@ -148,19 +149,15 @@ export function withProxyNetwork(spec: ServiceSpec, { desired, current }: Draft)
  * What a proxy reads from a container of Compose (MNG65): the exposed ports give a site's default port, and Traefik
  * joins replicas by their project and service.
  */
-export function withProxyDefaults(spec: ServiceSpec, { desired }: Draft): ServiceSpec {
+export function withProxyDefaults(spec: ServiceSpec, draft: Draft): ServiceSpec {
   const container = containerOf(spec);
   if (!PROXIES.some(({ serves }) => serves(container))) return spec;
-  const written = (desired.composeOnly?.[spec.annotations.name]?.exposed ?? []).flatMap(
-    // Proxies choose the lowest port, so a range counts as its start.
-    (text) => /^(\d+)(?:-\d+)?(?:\/tcp)?$/.exec(text)?.[1] ?? [],
-  );
   const published = (spec.endpoint?.ports ?? []).flatMap(({ protocol, targetPort }) =>
     protocol === PortConfigProtocol.TCP ? String(targetPort) : [],
   );
-  const ports = [...new Set([...written, ...published])].join(',');
+  const ports = [...new Set([...exposedPortsOf(spec, draft), ...published])].join(',');
   const labels = {
-    'com.docker.compose.project': desired.owner.value,
+    'com.docker.compose.project': draft.desired.owner.value,
     'com.docker.compose.service': serviceKey(spec.annotations, spec.task.networks),
     ...(ports !== '' && { [EXPOSE_LABEL]: ports }),
   };

@@ -13,6 +13,8 @@ import { ServiceSpec } from '../../../wire/gen/specs.ts';
 import { type Json, messageJson } from '../../../spec/message-json.ts';
 import { BUILD_LABEL } from '../../../model/images/built.ts';
 import { isFallbackLabel } from '../../../model/routes/http-routes.ts';
+import { SOURCE_LABEL } from '../../../model/images/built.ts';
+import { EXPOSED_LABEL } from '../../../model/services/declared-ports.ts';
 import { isPart } from '../../../model/data/sent-archives.ts';
 import { parseStoredImage } from '../../../model/images/stored-images.ts';
 import { VARIABLES_LABEL } from '../../variables-label.ts';
@@ -25,6 +27,7 @@ const FOLLOWING = new Set([
   'configId',
   'com.docker.stack.image',
   BUILD_LABEL,
+  SOURCE_LABEL,
   VARIABLES_LABEL,
   GROUP_LABEL,
   GROUP_CONSTRAINTS_LABEL,
@@ -38,6 +41,7 @@ const WORDS: ReadonlyMap<string, string> = new Map([
   ['args', 'command'],
   ['command', 'entrypoint'],
   ['healthcheck.test', 'healthcheck.test'],
+  [`labels.${EXPOSED_LABEL}`, 'expose'],
 ]);
 
 /** @param before and `after` with the names of networks in the place of their ids */

@@ -134,6 +134,7 @@ test('a plan is the same each time, survives JSON, and shows the names that it c
       assert.deepEqual(changes.at(-1)?.details, [
         `secrets.secretName: shop_key -> ${secrets[0]?.secretName}`,
         `configs.configName: shop_site -> ${configs[0]?.configName}`,
+        'stops first: it has no route, and the project does not build it',
       ]);
     }
   }));

@@ -70,7 +70,7 @@ test('[CRT12] a plan refuses conflicting routes before any change', async () => 
   });
 });
 
-test('[SVC70] only a new service gets the update defaults of routes, and an older one is left as it is', async () => {
+test('[SVC98] only a new service gets the update defaults of routes, and an older one is left as it is', async () => {
   await using socket = await openControlSocket();
   await withCluster(socket.path, async (cluster) => {
     const plan = (route: string) => planDeploy(cluster, stackOf({ a: route }));
@@ -91,7 +91,7 @@ test('[SVC70] only a new service gets the update defaults of routes, and an olde
   });
 });
 
-test('[SVC70] an update config without a failure action keeps the rollback of a new routed service', async () => {
+test('[SVC98] an update config without a failure action keeps the rollback of a new routed service', async () => {
   await using socket = await openControlSocket();
   await withCluster(socket.path, async (cluster) => {
     const actionAfter = async (name: string, config: object) => {

@@ -19,6 +19,8 @@ import { DataDefaults, withStoredDataLabels } from '../compose/data-defaults.ts'
 import { differencesOf } from './differences.ts';
 import { byLowerName, type Draft, nameOf } from '../draft.ts';
 import { entrypointWarnings, withStoredEntrypoint } from '../compose/empty-entrypoint.ts';
+import { withStoredFileLabels } from '../compose/file-labels.ts';
+import { orderLines } from './order-line.ts';
 import { type Move, orderOf, type Transition } from '../order.ts';
 import { portsAfter, withoutPorts } from './ports.ts';
 import { type PlannedObjects, resolverOf } from '../resolving.ts';
@@ -139,7 +141,8 @@ function transitionsOf(
       byName.set(subject.name.toLowerCase(), after);
       transitions.set(after.id, { role: 'created', before: undefined, after });
     } else if (draft.claim(subject, holder)) {
-      const asStored = withStoredDefaults(withStoredDataLabels(spec, holder.spec), holder.spec);
+      const asLabelled = withStoredFileLabels(withStoredDataLabels(spec, holder.spec), holder.spec);
+      const asStored = withStoredDefaults(asLabelled, holder.spec);
       const asRunning = withStoredEntrypoint(asStored, holder.spec, draft);
       const kept = updateOf(holder, withStoredVariables(asRunning, holder.spec, draft));
       const isKept = kept.role === 'unchanged' && !data.isRegrouped(spec);
@@ -282,6 +285,8 @@ class ServiceSteps {
       details.push('start again: it has ended, and its restart policy does not replace it');
     if (isChanged && details.length === 0 && this.#jobs.hasReplacedFilesOf(before))
       details.push('restart: a job has replaced its sent files');
+    if (isChanged)
+      details.push(...orderLines(this.#draft, this.#named(before.spec), this.#named(spec)));
     if (this.#released.has(id)) {
       details.push('in two steps: first release the ports that other services take over');
     }

@@ -219,7 +219,7 @@ export type TryRules = {
   readonly isFresh: (row: TaskRow) => boolean;
   /** Nothing runs in the slot and no restart follows, for example after an eviction. */
   readonly isOver: boolean;
-  /** A task that ends before the old one was told to stop has failed, however long it ran (SVC70). */
+  /** A task that ends before the old one was told to stop has failed, however long it ran (SVC98). */
   readonly prefersOld: boolean;
   /** A task has completed, and another service waits for that or the slot's old tasks kept ending. */
   readonly isOneShot: boolean;

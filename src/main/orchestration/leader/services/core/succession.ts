@@ -1,0 +1,58 @@
+/** Derives from an old task's ports where its successor must listen and reply (SVC92). */
+import { declaredTcpPorts } from '../../../../../shared/model/services/declared-ports.ts';
+import {
+  type Succession,
+  SUCCESSION_PORTS_MAX,
+} from '../../../../../shared/model/services/succession.ts';
+import type { InspectPortsResponse } from '../../../../../shared/wire/gen/routes.ts';
+import type { ServiceSpec } from '../../../../../shared/wire/gen/specs.ts';
+import { PortConfigProtocol } from '../../../../../shared/wire/gen/types.ts';
+
+export type Declaring = Parameters<typeof declaredTcpPorts>[0];
+type Served = Pick<InspectPortsResponse, 'ports' | 'httpPorts'>;
+
+const fixedTcpPorts = ({ endpoint }: Declaring) =>
+  (endpoint?.ports ?? []).filter(
+    ({ protocol, publishedPort }) => protocol === PortConfigProtocol.TCP && publishedPort !== 0,
+  );
+
+/** The ports of the old task that `port` replaces: itself, and the former targets of its published ports. */
+function formerPorts(port: number, spec: ServiceSpec, before: Declaring): number[] {
+  const published = fixedTcpPorts(spec)
+    .filter(({ targetPort }) => targetPort === port)
+    .map(({ publishedPort }) => publishedPort);
+  const former = fixedTcpPorts(before).filter((each) => published.includes(each.publishedPort));
+  return [port, ...former.map(({ targetPort }) => targetPort)];
+}
+
+/**
+ * For the task that replaces a running one. Undefined if that listened nowhere, or only on ports that the file has dropped.
+ *
+ * @param before what the old task's spec declared
+ */
+export function successionAfter(
+  served: Served,
+  spec: ServiceSpec,
+  before: Declaring,
+): Succession | undefined {
+  const declared = declaredTcpPorts(spec);
+  const replacing = (old: readonly number[]): number[] =>
+    declared.filter((port) => formerPorts(port, spec, before).some((each) => old.includes(each)));
+  const kept = replacing(served.ports);
+  const dropped = declared.length === 0 ? declaredTcpPorts(before) : [];
+  const isAnywhere = kept.length === 0;
+  const all = isAnywhere ? served.ports.filter((port) => !dropped.includes(port)) : kept;
+  const ports = all.slice(0, SUCCESSION_PORTS_MAX);
+  const replying = isAnywhere ? served.httpPorts : replacing(served.httpPorts);
+  const httpPorts = ports.filter((port) => replying.includes(port));
+  return ports.length === 0 ? undefined : { ports, httpPorts, isAnywhere, isRequired: true };
+}
+
+/** For a task that replaces no running one. It waits for the ports of an earlier task, but does not fail for them. */
+export function successionOfKnown(
+  ports: readonly number[],
+  spec: ServiceSpec,
+): Succession | undefined {
+  const succession = successionAfter({ ports, httpPorts: [] }, spec, spec);
+  return succession && { ...succession, isRequired: false };
+}

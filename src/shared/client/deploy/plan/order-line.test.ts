@@ -1,0 +1,106 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { withCluster } from '../../../../main/cli/connection.ts';
+import { openControlSocket } from '../../../../main/cli/testing/control-socket.ts';
+import { SOURCE_LABEL } from '../../../model/images/built.ts';
+import { EXPOSED_LABEL } from '../../../model/services/declared-ports.ts';
+import { withServiceLabel } from '../../../model/services/job-runs.ts';
+import { withDefaults } from '../../../model/services/service-defaults.ts';
+import { UpdateConfigUpdateOrder } from '../../../wire/gen/types.ts';
+import type { Cluster } from '../../cluster.ts';
+import { deployFile, storedSpec } from '../testing/compose-project.ts';
+import { isOrderLine } from './order-line.ts';
+
+async function inCluster(run: (cluster: Cluster) => Promise<void>): Promise<void> {
+  await using socket = await openControlSocket();
+  await withCluster(socket.path, run);
+}
+
+const startsFirst = async (cluster: Cluster, key: string): Promise<boolean> =>
+  withDefaults(await storedSpec(cluster, key)).update?.order ===
+  UpdateConfigUpdateOrder.START_FIRST;
+
+const routed = (host: string) => ({ image: 'a', 'x-skein': { routes: [{ host, port: 80 }] } });
+const api = { build: '.', image: 'own', expose: [8000] };
+const NOT_BUILT = 'stops first: it has no route, and the project does not build it';
+
+const CASES: Record<string, readonly [service: object, line: string]> = {
+  front: [routed('a.test'), 'starts first'],
+  api: [api, 'starts first'],
+  published: [{ image: 'own', ports: ['81:80'] }, 'starts first'],
+  sibling: [{ image: 'own', expose: ['8000-8005'] }, 'starts first'],
+  large: [
+    { ...api, deploy: { resources: { reservations: { memory: '1g' } } } },
+    'starts first if a node has room for both tasks',
+  ],
+  worker: [{ image: 'own' }, 'stops first: it declares no TCP port (for a server, add "expose")'],
+  udp: [
+    { image: 'own', expose: ['53/udp'] },
+    'stops first: it declares no TCP port (for a server, add "expose")',
+  ],
+  cache: [{ image: 'a' }, NOT_BUILT],
+  bot: [
+    { image: 'a', ports: ['82:80'] },
+    `${NOT_BUILT}, so requests wait (update_config.order: start-first avoids that)`,
+  ],
+  db: [{ image: 'a', volumes: ['db:/data'] }, 'stops first: it writes to volume s_db'],
+  uploads: [
+    { ...routed('b.test'), volumes: ['uploads:/data'] },
+    'stops first: it writes to volume s_uploads, so requests wait (a second replica avoids that)',
+  ],
+  shared: [{ ...api, volumes: ['shared:/data'], deploy: { replicas: 2 } }, 'starts first'],
+  anonymous: [{ ...api, volumes: ['/data'] }, 'stops first: it writes to /data, so requests wait'],
+  modules: [{ ...api, volumes: ['/app/node_modules'] }, 'starts first'],
+  direct: [
+    { image: 'own', ports: [{ target: 80, published: 83, mode: 'host' }] },
+    'stops first: it uses a port with mode: host, so requests wait',
+  ],
+  single: [
+    { ...api, deploy: { update_config: { order: 'stop-first' } } },
+    'stops first: that is the order of its update_config, so requests wait',
+  ],
+  twice: [{ image: 'a', deploy: { update_config: { order: 'start-first' } } }, 'starts first'],
+};
+
+const fileOf = (version: string) => ({
+  services: Object.fromEntries(
+    Object.entries(CASES).map(([key, [service]]) => [key, { ...service, command: version }]),
+  ),
+  volumes: { db: {}, uploads: {}, shared: {} },
+});
+
+test('[SVC91] [SVC70] the plan gives the order that follows from the file', () =>
+  inCluster(async (cluster) => {
+    const first = await deployFile(cluster, fileOf('one'));
+    assert.deepEqual(first.changes.flatMap(({ details = [] }) => details).filter(isOrderLine), []);
+    const { changes, refusals } = await deployFile(cluster, fileOf('two'));
+    assert.deepEqual(refusals, []);
+    for (const [key, [, line]] of Object.entries(CASES)) {
+      const change = changes.find(({ kind, name }) => kind === 'service' && name === `s_${key}`);
+      assert.deepEqual(change?.details?.filter(isOrderLine), [line], key);
+      assert.equal(await startsFirst(cluster, key), line.startsWith('starts'), key);
+    }
+  }));
+
+test('[SVC94] a service of an older version gets its order with its next change', () =>
+  inCluster(async (cluster) => {
+    await deployFile(cluster, { services: { api } });
+    const [{ id, meta, spec } = assert.fail()] = (await cluster.control.ListServices({})).services;
+    const unlabelled = withServiceLabel(spec, SOURCE_LABEL, undefined);
+    await cluster.control.UpdateService({
+      serviceId: id,
+      serviceVersion: meta.version,
+      spec: withServiceLabel(unlabelled, EXPOSED_LABEL, undefined),
+    });
+    assert.deepEqual((await deployFile(cluster, { services: { api } })).steps, []);
+    assert.equal(await startsFirst(cluster, 'api'), false);
+    const changed = { ...api, command: 'two' };
+    await deployFile(cluster, { services: { api: changed } });
+    assert.equal(await startsFirst(cluster, 'api'), true);
+
+    const { changes } = await deployFile(cluster, {
+      services: { api: { ...changed, expose: [] } },
+    });
+    assert.deepEqual(changes.at(-1)?.details, ['expose: 8000 -> nothing']);
+    assert.equal(await startsFirst(cluster, 'api'), false);
+  }));
