@@ -14,7 +14,7 @@ import {
 import { UpdateStatusUpdateState } from '../../../shared/wire/gen/types.ts';
 import type { View } from '../../cluster/store/view.ts';
 import { failingServices, returnPoint } from './before.ts';
-import { currentSpecs, serviceDigests, servicesOf, specsOf } from './snapshot.ts';
+import { currentSpecs, decodeSpecs, serviceDigests, servicesOf } from './snapshot.ts';
 import { CHECK, RELEASE, releaseKey, stackKey } from './stored.ts';
 
 const { ROLLBACK_STARTED, ROLLBACK_PAUSED, ROLLBACK_COMPLETED } = UpdateStatusUpdateState;
@@ -141,7 +141,7 @@ export function applied(view: View, open: StoredCheck): StoredCheck {
 
 /** The specs from before the release, with what other commands have changed since. */
 export function specsBefore(view: View, open: StoredCheck): ReleaseSpecs {
-  const specs = specsOf(open);
+  const specs = decodeSpecs(open.specs);
   if (!open.isApplied) return specs;
   const others = changedByOthers(view, open);
   const current = currentSpecs(view, open.stack).services;

@@ -59,7 +59,7 @@ export function digestsOf(
   view: View,
   stack: string,
 ): Pick<StoredRelease, 'digest' | 'unscaledDigest'> {
-  const specs = servicesOf(view, stack).map(({ spec }) => spec);
+  const specs = servicesOf(view, stack).map(({ spec }) => startedSpec(spec));
   const runsWhenStored = jobTest(specs);
   const pairs = specs
     // The digests of stored releases include an abandoned migration that nothing awaits.
@@ -106,11 +106,17 @@ export function currentSpecs(view: View, stack: string): ReleaseSpecs {
   };
 }
 
+/** A stop by a command is no part of a release (RLS21). */
+const withoutStops = (specs: ReleaseSpecs): ReleaseSpecs => ({
+  ...specs,
+  services: specs.services.map(startedSpec),
+});
+
 /** The release with the specs that its stack has now. If they are too large, it gets only their digests. */
 export function withSnapshot(view: View, stored: StoredRelease): StoredRelease {
   const { release } = stored;
   const specs = servicesOf(view, release.stack).map(({ spec }) => spec);
-  const bytes = ReleaseSpecs.encode(currentSpecs(view, release.stack));
+  const bytes = ReleaseSpecs.encode(withoutStops(currentSpecs(view, release.stack)));
   const brief = { ...stored, ...digestsOf(view, release.stack) };
   if (bytes.length > RELEASES.specBytesMax) return brief;
   const services = specs.map((spec) => ({
@@ -131,5 +137,8 @@ export function withSnapshot(view: View, stored: StoredRelease): StoredRelease {
   return StoredRelease.encode(whole).length > RELEASES.storedBytesMax ? brief : whole;
 }
 
-export const specsOf = ({ specs }: Pick<StoredRelease, 'specs'>): ReleaseSpecs =>
-  ReleaseSpecs.decode(zstdDecompressSync(specs));
+export const decodeSpecs = (bytes: Uint8Array): ReleaseSpecs =>
+  ReleaseSpecs.decode(zstdDecompressSync(bytes));
+
+/** Version 0.4 stored stops in its releases. */
+export const specsOf = ({ specs }: StoredRelease): ReleaseSpecs => withoutStops(decodeSpecs(specs));

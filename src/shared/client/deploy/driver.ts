@@ -154,12 +154,13 @@ export class ReleaseDriver {
   async rollBack(number: number | undefined, automatic = false): Promise<Driven> {
     const [cluster, { stack }] = [this.#cluster, this.#lock];
     const { release, ...planned } = await this.#resuming(async () => {
-      const rollback = await planRollback(cluster, stack, number);
+      const rollback = await planRollback(cluster, stack, number, { automatic });
       await this.#requireAllowed(rollback.plan);
       await this.#view.onRollback?.(rollback);
       return rollback;
     });
-    const replan = async () => (await planRollback(cluster, stack, release.number)).plan;
+    const replan = async () =>
+      (await planRollback(cluster, stack, release.number, { automatic })).plan;
     const why = automatic && { automatic, message: 'automatic rollback' };
     const recorder = new Recorder(cluster, this.#lock);
     return this.#release({ ...planned, ...why, replan, restores: release.number }, recorder);

@@ -19,6 +19,7 @@ import { dependentDigest, hasCompletedFor } from '../plan/completed-for.ts';
 import { nameOf } from '../draft.ts';
 import { planDeploy } from '../plan/plan.ts';
 import { withProductionFiles } from './production-files.ts';
+import { restoredService } from './running.ts';
 import { rollbackWarnings } from '../apply/protection.ts';
 import { isSuccessful, listReleases } from '../releases.ts';
 import type { DesiredStack, Plan } from '../steps.ts';
@@ -59,9 +60,10 @@ function previousRelease(releases: readonly Release[]): Release | undefined {
     if (release.number > newest) continue;
     const isGood =
       isSuccessful(release) || (release.blameless && release.restorable && !release.undone);
-    if (isGood && !release.current) return release;
-    if (release.current && release.restores > 0 && release.outcome !== 'failed')
-      newest = release.restores;
+    // A restored release differs from what runs if the rollback has kept a service running.
+    const runs = release.current || release.number === newest;
+    if (isGood && !runs) return release;
+    if (runs && release.restores > 0 && release.outcome !== 'failed') newest = release.restores;
   }
   return undefined;
 }
@@ -81,6 +83,7 @@ export async function planRollback(
   cluster: Cluster,
   stack: string,
   number?: number,
+  { automatic = false }: { readonly automatic?: boolean } = {},
 ): Promise<Rollback> {
   const releases = await listReleases(cluster, stack);
   const refusal = (code: 'not-found' | 'refused', cause: string, advice = ''): ClientError =>
@@ -103,7 +106,7 @@ export async function planRollback(
     if (number !== undefined) throw refusal('not-found', `it has no release ${number}`);
     const [way] = await afterFailedRelease(
       cluster,
-      releases.find(({ automatic }) => !automatic),
+      releases.find((each) => !each.automatic),
     );
     const advice = way && `. The data was not rolled back: ${way}`;
     throw refusal('not-found', whyNoPrevious(releases), advice);
@@ -117,11 +120,20 @@ export async function planRollback(
       `release ${release.number} needs objects that were removed (${missing.join(', ')})`,
     );
   }
-  const { desired, plan } = await planRestore(cluster, stack, specs);
   const { services } = await cluster.control.ListServices({});
   const current = ofStack(stack, services).map(({ spec }) => spec);
+  const byName = new Map(current.map((spec) => [spec.annotations.name, spec]));
+  const isJob = jobTest(specs.services);
+  const restored = specs.services.map((spec) =>
+    restoredService(spec, isJob(spec) ? undefined : byName.get(spec.annotations.name), automatic),
+  );
+  const { desired, plan } = await planRestore(cluster, stack, {
+    ...specs,
+    services: restored.map(({ spec }) => spec),
+  });
   const warnings = [
     ...(plan.warnings ?? []),
+    ...restored.flatMap(({ warning }) => warning ?? []),
     ...warningsOf(release, releases),
     ...rollbackWarnings(current, desired.services),
   ];

@@ -1,0 +1,31 @@
+/** Decides which services run after a rollback to a release (RLS21). */
+import { isStopped, startedSpec, stoppedSpec } from '../../../model/stopped.ts';
+import type { ServiceSpec } from '../../../wire/gen/specs.ts';
+import { skeinCommand } from '../../diagnosis/diagnosis.ts';
+
+type Restored = { readonly spec: ServiceSpec; readonly warning?: string };
+
+const replicasOf = ({ mode }: ServiceSpec): bigint | undefined =>
+  mode?.case === 'replicated' ? mode.value.replicas : undefined;
+
+/**
+ * A user's rollback stops no service. The automatic one of `--atomic` starts no stopped service, because nobody is
+ * asked.
+ *
+ * @param released may have a stop, if a leader of version 0.4 has returned it
+ */
+export function restoredService(
+  released: ServiceSpec,
+  now: ServiceSpec | undefined,
+  isAutomatic: boolean,
+): Restored {
+  const spec = startedSpec(released);
+  if (now === undefined) return { spec };
+  if (isAutomatic) return { spec: isStopped(now) ? stoppedSpec(spec) : spec };
+  if (replicasOf(spec) !== 0n || !replicasOf(now)) return { spec };
+  const { name } = spec.annotations;
+  return {
+    spec: { ...spec, mode: now.mode },
+    warning: `service ${name} has 0 replicas in that release, but a rollback stops no service; to stop it, run "${skeinCommand('service', 'stop', name)}"`,
+  };
+}
