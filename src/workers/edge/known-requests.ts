@@ -32,8 +32,8 @@ export type Visit = Pick<Incoming, 'method' | 'target' | 'headers' | 'hasBody' |
   readonly trace: Pick<Trace, 'serviceId' | 'status' | 'startMs' | 'isOwn'>;
 };
 
-/** Hashes. `form` is that of the query without its plain values. */
-type Example = { readonly client: number; readonly target: number; readonly form: number };
+/** Hashes. */
+type Example = { readonly client: number; readonly target: number };
 
 /** `KnownRequest` describes the fields. */
 const newFailures = (nowMs: number, client: number, beganForRegular: boolean) => ({
@@ -75,7 +75,6 @@ function nameOf({ method, target }: Visit): string {
 const exampleOf = ({ target }: Visit, address: string): Example => ({
   client: sampleHash(callerOf(address)),
   target: sampleHash(target),
-  form: sampleHash(target.replaceAll(/^[^?]*|=[\w.-]*/g, '')),
 });
 
 export class KnownRequests {
@@ -152,8 +151,7 @@ export class KnownRequests {
     const name = nameOf(visit);
     const entry = this.#find(name) ?? this.#find(this.#patterns.failed(name) ?? name);
     if (entry === undefined || (status === 0 && nowMs - entry.slowMs < HOUR_MS)) return;
-    const { client, target, form } = exampleOf(visit, address);
-    if (!entry.examples.some((each) => each.form === form)) return;
+    const { client, target } = exampleOf(visit, address);
     const isRegular =
       entry.examples.filter((each) => each.client === client).length >= REGULAR_EXAMPLES;
     const failures = (entry.failures ??= newFailures(nowMs, client, isRegular));

@@ -23,7 +23,7 @@ function serviceSchema(shiftMs: number) {
     credit: count,
   });
   const entry = v.object({
-    examples: v.array(v.object({ client: count, target: count, form: count })),
+    examples: v.array(v.object({ client: count, target: count })),
     exampleMs: time,
     goodMs: time,
     slowMs: time,

@@ -398,6 +398,8 @@ test('[PRB50] [EDG90] [EDG91] requests that stop working are named, whatever els
     'POST /cart (502)': (status) =>
       oneClient({ '/cart': 200, 'OPTIONS /cart': 204, 'POST /cart': status }),
     'GET /v1/orders/* (502)': (status) => () => [[1, `/v1/orders/${id++}?key=k${id}`, status]],
+    'GET /order (502)': (status) => () => [[1, `/order?${id++}`, status]],
+    'GET /search (502)': (status) => () => [[1, `/search?q=a%20${id++}`, status]],
     'GET /api/p/* (502)': (status) => () => times(9, () => [1, `/api/p/a-${word(id++)}`, status]),
     'GET /p/*/reviews (502)': (status) => () =>
       times(9, () => [1, `/p/${word(id++)}/reviews`, status]),
@@ -439,7 +441,7 @@ test('[PRB50] a deploy sees a suspicion at once, and its confirmation ten second
 test('[PRB50] a scanner raises nothing on paths that work for others, nor do rare errors', async () => {
   const usual = oneClient({ '/find?q=a': 200, 'POST /cart': 200, '/orders/1': 200 });
   const cases: Record<string, Traffic> = {
-    "bad queries from the visitors' address": () => times(9, (at) => [1, `/find?q=${at}'`, 500]),
+    'bad queries on a quiet site': () => times(9, (at) => [3, `/find?q=${at}'`, 500]),
     'bad IDs on a quiet site': () => times(9, (at) => [3, `/orders/${at}'`, 500]),
     'bad bodies after a good one': (step) =>
       times(9, (at) => [3, 'POST /cart', step + at === 0 ? 200 : 500]),
