@@ -27,7 +27,7 @@ export class ProblemsCommand extends ClientCommand {
   static override summary = 'List everything that is not as it should be';
   static override description =
     'Shows each problem of services, nodes and the cluster with its reason and a command that ' +
-    'helps, oldest first. Exits with code 1 if there is any, or if the manager has no leader.';
+    'helps. Nodes that are down come first, and failed releases last. Exits with code 1 if there is any, or if the manager has no leader.';
 
   static override examples = [
     '<%= config.bin %> <%= command.id %>',

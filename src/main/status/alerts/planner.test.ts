@@ -98,6 +98,21 @@ test('[ALR1] failing requests are sent within a minute, unless the alert has ano
   assert.deepEqual([usual.changes, late.changes], [[['+errors']], []]);
 });
 
+test('[ALR13] the first message after a node has died begins with the node', () => {
+  const world = new World();
+  world.add('undone', { code: 'rolled-back' });
+  world.run(10_000);
+  world.add('api');
+  world.run(MINUTE);
+  world.add('node', { code: 'node-down' });
+  world.run(10 * MINUTE);
+  assert.deepEqual(world.changes, [['+node', '+api', '+undone']]);
+  world.problems.clear();
+  world.add('restart', { code: 'node-down' });
+  world.run(110_000);
+  assert.deepEqual(world.changes.slice(1), [['-node', '-api', '-undone']]);
+});
+
 test('[ALR2] a node that is down represents its tasks', () => {
   const [all, some] = [new World(), new World({ only: ['crashing'] })];
   for (const world of [all, some]) {

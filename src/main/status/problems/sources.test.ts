@@ -379,3 +379,15 @@ test('[PRB70] a problem that two sources find is listed once', async () => {
     ['first'],
   );
 });
+
+test('[PRB25] a node that is down comes before older problems, and failed releases after newer ones', async () => {
+  const codes = ['release-failed', 'rolled-back', 'unplaced', 'crashing', 'node-down'] as const;
+  const about = { kind: 'service', objectId: 'w', name: 'web', reason: '', command: '' } as const;
+  const found = codes.map((code, sinceMs) => ({ ...about, code, sinceMs }));
+  const source = { subject: 'all', read: () => ({ found }) };
+  using tracker = new ProblemTracker(labContext(new LeaderLab()), [source]);
+  assert.deepEqual(
+    (await tracker.list()).problems.map(({ code }) => code),
+    ['node-down', 'unplaced', 'crashing', 'release-failed', 'rolled-back'],
+  );
+});

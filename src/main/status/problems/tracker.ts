@@ -1,6 +1,7 @@
 /** Keeps the list of problems current, from its first use until the manager stops. */
 import { byAlphabet } from '../../../shared/kit/alphabet.ts';
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
+import { outagesFirst } from '../../../shared/model/monitoring/problems.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import type {
   Problem,
@@ -141,7 +142,7 @@ export class ProblemTracker implements ProblemFeed, Disposable {
   #current(stack: string): ProblemList {
     this.#sorted ??= distinct(
       [this.#trackedQuorum, ...this.#sources].flatMap(({ problems }) => problems),
-    ).toSorted(oldestFirst);
+    ).toSorted((a, b) => outagesFirst(a, b) || oldestFirst(a, b));
     return {
       problems: stack === '' ? this.#sorted : this.#sorted.filter((each) => each.stack === stack),
       stale: this.#trackedQuorum.problems.length > 0,

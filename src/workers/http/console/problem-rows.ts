@@ -1,6 +1,6 @@
 /** Problems in the order in which a person should read them. */
 import { PAGE_ROWS, type ProblemRow, type Severity } from '../../../shared/console/views.ts';
-import type { ProblemCode } from '../../../shared/model/monitoring/problems.ts';
+import { outagesFirst, type ProblemCode } from '../../../shared/model/monitoring/problems.ts';
 import type { Problem } from '../../../shared/wire/gen/problems.ts';
 import type { Release } from '../../../shared/wire/gen/releases.ts';
 import { clipped, timeOf } from './rows.ts';
@@ -28,8 +28,10 @@ const FIXED: ReadonlyMap<string, Severity> = new Map<ProblemCode, Severity>([
 const ORDER: readonly Severity[] = ['critical', 'warning', 'minor'];
 
 /** Problems of nodes and of the cluster come first among equals, because they cause those of services. */
-const rankOf = ({ severity, kind }: ProblemRow): number =>
-  2 * ORDER.indexOf(severity) + Number(kind === 'service');
+const worstFirst = (a: ProblemRow, b: ProblemRow): number =>
+  ORDER.indexOf(a.severity) - ORDER.indexOf(b.severity) ||
+  outagesFirst(a, b) ||
+  Number(a.kind === 'service') - Number(b.kind === 'service');
 
 /**
  * The first page, worst first.
@@ -64,5 +66,5 @@ export function problemRows(
         release?.outcome === 'failed' && release.number > 1 && release.changed.includes(name),
     };
   });
-  return rows.toSorted((a, b) => rankOf(a) - rankOf(b)).slice(0, PAGE_ROWS);
+  return rows.toSorted(worstFirst).slice(0, PAGE_ROWS);
 }

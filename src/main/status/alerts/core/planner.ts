@@ -4,6 +4,7 @@
  */
 import { backoffMs } from '../../../../shared/kit/backoff.ts';
 import { isMuted } from '../../../../shared/model/monitoring/alerts.ts';
+import { isNodeOutage, outagesFirst } from '../../../../shared/model/monitoring/problems.ts';
 import { durationMs, millisOf } from '../../../../shared/model/time.ts';
 import {
   type Alert,
@@ -167,9 +168,11 @@ export class Planner {
     const resolved = state.open.flatMap((item) => this.#recoveryOf(item) ?? []);
     const room = OPEN_MAX - state.open.length + resolved.length;
     const open = new Set(state.open.map(({ key }) => key));
-    const lasting = [...this.#seen.values()].filter(
-      ({ problem, sinceMs, lastMs, isCovered }) =>
-        !isCovered && !open.has(problem.key) && lastMs - sinceMs >= timingFor(problem).afterMs,
+    const unsent = [...this.#seen.values()].filter(
+      ({ problem, isCovered }) => !isCovered && !open.has(problem.key),
+    );
+    const lasting = unsent.filter(
+      ({ problem, sinceMs, lastMs }) => lastMs - sinceMs >= timingFor(problem).afterMs,
     );
     if (resolved.length === 0 && (lasting.length === 0 || room <= 0)) {
       this.#windowEndMs = undefined;
@@ -181,12 +184,17 @@ export class Planner {
     const due = lasting.filter(({ lastMs }) => lastMs === nowMs);
     if (nowMs < this.#windowEndMs || due.length + resolved.length === 0) return undefined;
     this.#windowEndMs = undefined;
-    const firing = due
-      .toSorted((a, b) => a.sinceMs - b.sinceMs)
+    // However new it is, a node's outage may explain the other problems, or matter more (ALR13).
+    const outages = unsent.filter(
+      ({ problem, lastMs }) => isNodeOutage(problem) && lastMs === nowMs,
+    );
+    const reported = due.length === 0 ? [] : [...new Set([...outages, ...due])];
+    const firing = reported
+      .toSorted((a, b) => outagesFirst(a.problem, b.problem) || a.sinceMs - b.sinceMs)
       .slice(0, room)
       .map((seen) => ({ ...seen, problem: withServices(seen.problem, this.#ofDownNodes) }))
       .map((seen, index) => itemOf(seen, flapsOf(state, seen, nowMs), index < DETAILED_MAX));
-    const omitted = due.length - firing.length;
+    const omitted = reported.length - firing.length;
     const message = this.#message({ type: 'problems', firing, resolved, omitted });
     return { kind: 'queue', message };
   }
