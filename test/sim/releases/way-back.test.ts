@@ -36,12 +36,12 @@ async function backedUpShop(): Promise<Shop> {
 }
 
 for (const options of [{}, { isDetached: true }, { atomic: true }]) {
-  test(`[BAK54] [RLS16] the first list of problems and a refused rollback have the way back: ${JSON.stringify(options)}`, async () => {
+  test(`[BAK54] [RLS16] a refused rollback has the way back, and so has the problem if no command has reported it: ${JSON.stringify(options)}`, async () => {
     const shop = await backedUpShop();
     await shop.deploy(migrated('500'), options);
     await shop.settle();
     assert.equal(shop.image('api'), 'api:1');
-    assert.match((await shop.problems()).join(), WAY_BACK);
+    assert.match((await shop.problems()).join(), options.isDetached ? WAY_BACK : /^$/);
     await shop.nodes.during(assert.rejects(planRollback(shop.connect(), 'shop'), WAY_BACK));
     assert.equal(await shop.deploy(migrated('3')), 'ok');
     assert.deepEqual(await shop.problems(), []);

@@ -1,10 +1,10 @@
-/** Releases that have failed with no client there to report it, or after a migration (RLS16, RLS95). */
+/** Releases that have failed with no client there to report it, or have left a job's files (RLS16, RLS95). */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { TARGET_WAIT_MS, wayBackText } from '../../../shared/client/deploy/rollback/way-back.ts';
 import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
 import { printable } from '../../../shared/restic/output.ts';
-import type { Release, StoredRelease } from '../../../shared/wire/gen/releases.ts';
+import type { StoredRelease } from '../../../shared/wire/gen/releases.ts';
 import { SERVICES } from '../../../shared/wire/gen/services.ts';
 import {
   jobFilesText,
@@ -17,18 +17,7 @@ import { askForReports } from './ask.ts';
 import type { ProblemsContext } from './context.ts';
 import type { Found, ProblemSource } from './source.ts';
 import { millisOf } from '../../../shared/model/time.ts';
-import { lacksWritesAt } from '../../../shared/model/backups/volume-rewinds.ts';
 import { servicesOf } from '../../workloads/releases/snapshot.ts';
-import { backupStateOf } from '../../workloads/volumes/backup-state.ts';
-import { volumesOf } from '../../workloads/volumes/restored-data.ts';
-
-/** Whether backed-up data still has what the release's jobs did to it. No rollback undoes that. */
-const hasLeftMigratedData = (view: View, { stack, jobs, time }: Release): boolean =>
-  jobs.length > 0 &&
-  volumesOf(view, servicesOf(view, stack)).some(
-    ({ id, value }) =>
-      backupStateOf(view, id) !== undefined && !lacksWritesAt(value, millisOf(time)),
-  );
 
 /** Nodes may still change the files, so `watched` receives the IDs of the services whose tasks decide. */
 function liveFilesText(
@@ -50,7 +39,7 @@ const taskStates = (view: View, serviceIds: ReadonlySet<string>): string =>
   [...serviceIds].flatMap((id) => view.tasks.byService(id).map((row) => row.id + row.state)).join();
 
 function problemsIn(view: View, watched: Set<string>): Found[] {
-  const byStack = Map.groupBy(RELEASE.all(view), ({ release }) => release.stack);
+  const byStack = Map.groupBy(RELEASE.entries(view), ({ release }) => release.stack);
   return [...byStack].flatMap(([stack, all]): Found | [] => {
     // An automatic rollback does not end the problem.
     const last = all
@@ -65,12 +54,12 @@ function problemsIn(view: View, watched: Set<string>): Found[] {
       occurrence: number,
       name: stack,
       stack,
+      sinceMs: millisOf(view.secrets.get(last.id)?.meta.updatedAt),
     } as const;
     const live = liveFilesText(view, last, watched);
     if (live !== undefined)
       return { ...problem, reason: live, command: skeinCommand('stack', 'rollback', stack) };
-    if (last.release.outcome !== 'failed') return [];
-    if (!last.unattended && !hasLeftMigratedData(view, last.release)) return [];
+    if (last.release.outcome !== 'failed' || !last.unattended) return [];
     return {
       ...problem,
       reason: `release ${number} failed${undone ? ' and was rolled back' : ''}: ${printable(error.replaceAll('\n', '; '))}`,
