@@ -33,10 +33,14 @@ const COLUMNS = [
   ['', 'c-actions'],
 ] as const;
 
+/** The words of `skein stack history`. */
+const outcomeText = ({ outcome, isUndone }: ReleaseRow): string =>
+  visible(isUndone ? `${outcome} (rolled back)` : outcome);
+
 export const ReleaseSummary = ({ release }: { readonly release: ReleaseRow }): VNode => (
   <span class="release muted clipped">
     Release {release.number}
-    {release.outcome !== 'succeeded' && ` (${visible(release.outcome)})`}
+    {release.outcome !== 'succeeded' && ` · ${outcomeText(release)}`}
     {release.commit !== '' && ` · ${visible(release.commit)}`} · <Ago ms={release.time} />
   </span>
 );
@@ -49,7 +53,7 @@ function Row({ release, isCurrent }: { release: ReleaseRow; isCurrent: boolean }
         <span class="name">{number}</span> {isCurrent && <span class="tag">current</span>}
       </th>
       <td class="c-outcome">
-        <Status tone={TONES[outcome] ?? 'unknown'}>{capitalize(visible(outcome))}</Status>
+        <Status tone={TONES[outcome] ?? 'unknown'}>{capitalize(outcomeText(release))}</Status>
       </td>
       <td class="c-change">
         {restores > 0 && <p>Rollback to release {restores}</p>}

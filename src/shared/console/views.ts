@@ -125,6 +125,8 @@ export type ReleaseRow = {
   readonly restores: number;
   /** As in `skein stack history`. */
   readonly outcome: string;
+  /** It has failed, and was rolled back automatically. */
+  readonly isUndone: boolean;
   readonly error: string;
   /** The services have its specs now. True for several after a rollback. */
   readonly isCurrent: boolean;

@@ -63,6 +63,7 @@ export const releaseRow = (release: Release): ReleaseRow => ({
   changed: release.changed,
   restores: release.restores,
   outcome: release.outcome,
+  isUndone: release.undone,
   error: clipped(release.error),
   isCurrent: release.current,
   isRestorable: release.restorable,
