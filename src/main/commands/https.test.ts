@@ -48,6 +48,7 @@ describe('routes and certificates', () => {
       ListEntryNodes: () => ({
         nodes: [{ nodeId: 'a', listeners, outages: [], guards: undefined, overload: '' }],
         silentNodeIds: [],
+        confirmedNodeIds: [],
       }),
       Watch: unused,
       Report: unused,

@@ -52,6 +52,8 @@ const NO_CERTIFICATES = new CertificateIndex();
 
 export class EdgeService {
   readonly implementation: Implementation;
+  /** Asks the sender of tables to nodes whose daemon is away (AWAY3). */
+  confirmedNodeIds: ((timeoutMs: number) => Promise<string[]>) | undefined;
   readonly #store: Pick<Store, 'view' | 'watch'>;
   readonly #readSupply: ReadEdgeSupply;
   readonly #feed = new Feed<EdgeUpdate>((streams) => Math.max(GATHER_MS, streams));
@@ -96,10 +98,13 @@ export class EdgeService {
         ]);
         return { ...checked, visits, brokenRequests, notListening: false };
       },
-      ListEntryNodes: async ({ probe }, _caller, { signal }) => ({
-        nodes: this.#list(),
-        silentNodeIds: probe ? await this.#probe(links, signal) : [],
-      }),
+      ListEntryNodes: async ({ probe }, _caller, { signal }) => {
+        const nodes = this.#list();
+        const [silentNodeIds = [], confirmedNodeIds = []] = probe
+          ? await Promise.all([this.#probe(links, signal), this.confirmedNodeIds?.(PROBE_MS)])
+          : [];
+        return { nodes, silentNodeIds, confirmedNodeIds };
+      },
     });
   }
 

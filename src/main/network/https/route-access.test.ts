@@ -8,6 +8,7 @@ import {
   protectionCheck,
   rollbackWarnings,
 } from '../../../shared/client/deploy/apply/protection.ts';
+import { absentEntryWarnings } from '../../../shared/client/routes/absent-entry-nodes.ts';
 import { deployWarnings } from '../../../shared/client/deploy/warnings/warnings.ts';
 import { routeWarnings } from '../../../shared/client/deploy/warnings/route-warnings.ts';
 import { warningText } from '../../../shared/client/consequences/check.ts';
@@ -218,6 +219,7 @@ clusterTest(
       ListEntryNodes: async (request) => ({
         nodes: [],
         silentNodeIds: 'probe' in request && request.probe ? ['far'] : [],
+        confirmedNodeIds: [],
       }),
     };
     const stack = stackOf({ web: routed('a.test:80,allow=::1') });
@@ -263,7 +265,11 @@ clusterTest('[OPT14] a silent entry node has time to reconnect', async (cluster,
   };
   const edge: Cluster['edge'] = {
     ...cluster.edge,
-    ListEntryNodes: async () => ({ nodes: [], silentNodeIds: nowMs < returnsMs ? ['far'] : [] }),
+    ListEntryNodes: async () => ({
+      nodes: [],
+      silentNodeIds: nowMs < returnsMs ? ['far'] : [],
+      confirmedNodeIds: [],
+    }),
   };
   await deploy(cluster, { web: routed('a.test') });
   const services = { web: routed('a.test,allow=::1') };
@@ -273,6 +279,29 @@ clusterTest('[OPT14] a silent entry node has time to reconnect', async (cluster,
   returnsMs = Infinity;
   await assert.rejects(check, /cannot protect a.test on far:/);
 });
+
+clusterTest(
+  '[OPT14] a node whose traffic process has confirmed the routes is protected',
+  async (cluster, { store }) => {
+    await store.update((tx) => {
+      for (const id of ['far', 'near'])
+        tx.nodes.create(Node.create({ id, status: { state: NodeStatusState.DOWN } }));
+    });
+    const confirmedNodeIds = ['near'];
+    const edge: Cluster['edge'] = {
+      ...cluster.edge,
+      ListEntryNodes: async () => ({ nodes: [], silentNodeIds: [], confirmedNodeIds }),
+    };
+    await deploy(cluster, { web: routed('a.test') });
+    const services = { web: routed('a.test,allow=::1') };
+    const check = await protectionCheck({ ...cluster, edge }, stackOf(services).services);
+    await deploy(cluster, services);
+    await assert.rejects(check, /cannot protect a.test on far:/);
+    confirmedNodeIds.push('far');
+    await assert.doesNotReject(check);
+    assert.deepEqual(await absentEntryWarnings({ ...cluster, edge }, 'this change'), []);
+  },
+);
 
 clusterTest('[OPT14] a node that fails long after a restriction has it', async (cluster) => {
   const services = { web: routed('a.test,allow=::1') };

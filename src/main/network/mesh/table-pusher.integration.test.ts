@@ -210,3 +210,14 @@ test('[ANON9] a host is silent from its last answer, and a new leader starts cou
   pusher.start();
   assert.equal(pusher.silenceMsOf('entry'), 0);
 });
+
+test('[OPT14] a node is confirmed only while it takes the newest tables', async (t) => {
+  const { store, mesh, addNew, pusher } = await setUp(t, false);
+  skipAhead(t);
+  await store.update(timeOut);
+  assert.deepEqual(await pusher.confirmedNodeIds(TIMEOUT_MS), ['entry']);
+  // It refuses tables from now on.
+  mesh.mesh.handle([{ t: 'following' }]);
+  await store.update(addNew(TaskState.RUNNING));
+  assert.deepEqual(await pusher.confirmedNodeIds(TIMEOUT_MS), []);
+});

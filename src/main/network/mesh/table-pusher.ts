@@ -3,6 +3,7 @@
  * its last tables, that would serve a database that has failed over, and use addresses that other services have now.
  */
 import { hash } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { createSecureContext } from 'node:tls';
 import { type PeerIdentity, Peers } from '../../../shared/host/peers/peers.ts';
 import { PEER } from '../../../shared/host/peers/peer-limits.ts';
@@ -107,6 +108,19 @@ export class TablePusher {
     if (this.#unwatch === undefined) return 0;
     const absent = this.#absent.get(nodeId);
     return absent === undefined ? Infinity : Math.max(0, absent.failedMs - absent.answeredMs);
+  }
+
+  /** The nodes whose traffic process has the tables of every commit so far. Waits for those that have been answering. */
+  async confirmedNodeIds(timeoutMs: number): Promise<string[]> {
+    const commits = this.#commits;
+    const untilMs = performance.now() + timeoutMs;
+    const isConfirmed = ({ sent }: Absent): boolean =>
+      sent !== undefined && sent.commits >= commits;
+    const isAwaited = (absent: Absent): boolean =>
+      !isConfirmed(absent) && absent.failedMs <= absent.answeredMs;
+    while (this.#absent.values().some(isAwaited) && performance.now() < untilMs)
+      await sleep(TICK_MS);
+    return [...this.#absent.values()].filter(isConfirmed).map(({ nodeId }) => nodeId);
   }
 
   #identity(): PeerIdentity {

@@ -366,13 +366,15 @@ export class ManagerComponents {
       clusterEnv.nowMs,
     );
     routes.onLastResorts = (counts) => edge.setLastResorts(counts);
-    this.#pusher = new TablePusher({
+    const pusher = new TablePusher({
       store,
       identity: () => security.identity,
       confirmTerm: () => this.#context.confirmTerm(AbortSignal.timeout(LEASE_CALL_MS)),
       tablesOf: (nodeId) => ({ ...routes.snapshotFor(nodeId), edge: edge.snapshotFor(nodeId) }),
       log,
     });
+    this.#pusher = pusher;
+    edge.confirmedNodeIds = (timeoutMs) => pusher.confirmedNodeIds(timeoutMs);
     const companions = (this.#companions = new Companions({
       store,
       onMeshPort: (nodeId, port) => {

@@ -1,4 +1,4 @@
-/** Entry nodes without contact to the managers. If they still run, they serve the routes that they last received. */
+/** Entry nodes that the managers cannot update. If they still run, they serve the routes that they last received. */
 import { isEngineNode } from '../../model/nodes/engines.ts';
 import { entryNodeTest } from '../../model/routes/https-settings.ts';
 import { Code, unless } from '../../rpc/errors.ts';
@@ -17,10 +17,13 @@ export async function absentEntryNodes({
     unless(Code.UNIMPLEMENTED, edge.ListEntryNodes({ probe: true })),
   );
   const silent = new Set(probed?.silentNodeIds);
+  const confirmed = new Set(probed?.confirmedNodeIds);
   const listed = await unless(Code.PERMISSION_DENIED, control.ListNodes({}));
   const absent = (listed?.nodes ?? []).filter(
     (node) =>
-      (node.status.state !== NodeStatusState.READY || silent.has(node.id)) && !isEngineNode(node),
+      (node.status.state !== NodeStatusState.READY || silent.has(node.id)) &&
+      !confirmed.has(node.id) &&
+      !isEngineNode(node),
   );
   if (absent.length === 0) return [];
   const spec = (await unless(Code.PERMISSION_DENIED, control.ListClusters({})))?.clusters[0]?.spec;

@@ -2250,6 +2250,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
   'skein.v1.ListEntryNodesResponse': [
     ['nodes', 'nodes', 1, 'skein.v1.EntryNode', 'repeated'],
     ['silent_node_ids', 'silentNodeIds', 2, 'string', 'repeated'],
+    ['confirmed_node_ids', 'confirmedNodeIds', 3, 'string', 'repeated'],
   ],
   'skein.v1.EntryNode': [
     ['node_id', 'nodeId', 1, 'string', 'optional'],

@@ -1745,15 +1745,17 @@ export const ListEntryNodesRequest: Codec<ListEntryNodesRequest> = {
 export type ListEntryNodesResponse = {
   readonly nodes: readonly EntryNode[];
   readonly silentNodeIds: readonly string[];
+  readonly confirmedNodeIds: readonly string[];
 };
 
-const KNOWN_ListEntryNodesResponse: ReadonlySet<number> = new Set([1, 2]);
+const KNOWN_ListEntryNodesResponse: ReadonlySet<number> = new Set([1, 2, 3]);
 export const ListEntryNodesResponse: Codec<ListEntryNodesResponse> = {
   name: 'skein.v1.ListEntryNodesResponse',
   create(init: Init<ListEntryNodesResponse> = {}): ListEntryNodesResponse {
     return {
       nodes: (init.nodes ?? []).map((v) => EntryNode.create(v)),
       silentNodeIds: [...(init.silentNodeIds ?? [])],
+      confirmedNodeIds: [...(init.confirmedNodeIds ?? [])],
     };
   },
   encode: (message) => encodeWith(ListEntryNodesResponse.write, message),
@@ -1761,6 +1763,10 @@ export const ListEntryNodesResponse: Codec<ListEntryNodesResponse> = {
     decodeWith('skein.v1.ListEntryNodesResponse', ListEntryNodesResponse.read, bytes),
   write(w: Writer, m: ListEntryNodesResponse): void {
     let mark = 0;
+    for (let i = m.confirmedNodeIds.length - 1; i >= 0; i -= 1) {
+      w.string(m.confirmedNodeIds[i]!);
+      w.varint(26);
+    }
     for (let i = m.silentNodeIds.length - 1; i >= 0; i -= 1) {
       w.string(m.silentNodeIds[i]!);
       w.varint(18);
@@ -1776,6 +1782,7 @@ export const ListEntryNodesResponse: Codec<ListEntryNodesResponse> = {
     let inner = 0;
     const _nodes: EntryNode[] = [];
     const _silentNodeIds: string[] = [];
+    const _confirmedNodeIds: string[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1786,6 +1793,9 @@ export const ListEntryNodesResponse: Codec<ListEntryNodesResponse> = {
         case 18:
           _silentNodeIds.push(r.string());
           break;
+        case 26:
+          _confirmedNodeIds.push(r.string());
+          break;
         default:
           r.skip(tag, KNOWN_ListEntryNodesResponse);
       }
@@ -1793,6 +1803,7 @@ export const ListEntryNodesResponse: Codec<ListEntryNodesResponse> = {
     return {
       nodes: _nodes,
       silentNodeIds: _silentNodeIds,
+      confirmedNodeIds: _confirmedNodeIds,
     };
   },
 };
