@@ -381,13 +381,14 @@ test('[PRB70] a problem that two sources find is listed once', async () => {
 });
 
 test('[PRB25] a node that is down comes before older problems, and failed releases after newer ones', async () => {
-  const codes = ['release-failed', 'rolled-back', 'unplaced', 'crashing', 'node-down'] as const;
+  const codes = ['release-failed', 'rolled-back', 'unplaced', 'node-down'] as const;
   const about = { kind: 'service', objectId: 'w', name: 'web', reason: '', command: '' } as const;
   const found = codes.map((code, sinceMs) => ({ ...about, code, sinceMs }));
-  const source = { subject: 'all', read: () => ({ found }) };
+  const node = { ...about, kind: 'node', code: 'node-down', sinceMs: 9 } as const;
+  const source = { subject: 'all', read: () => ({ found: [...found, node] }) };
   using tracker = new ProblemTracker(labContext(new LeaderLab()), [source]);
   assert.deepEqual(
-    (await tracker.list()).problems.map(({ code }) => code),
-    ['node-down', 'unplaced', 'crashing', 'release-failed', 'rolled-back'],
+    (await tracker.list()).problems.map(({ code, kind }) => (kind === 'node' ? kind : code)),
+    ['node', 'unplaced', 'node-down', 'release-failed', 'rolled-back'],
   );
 });

@@ -107,18 +107,19 @@ export type ProblemKind =
 export const problemKey = (code: ProblemCode, kind: ProblemKind, objectId: string): string =>
   `${code}/${kind}/${objectId}`;
 
-/** A node or manager that is gone causes other problems. */
 const NODE_OUTAGES: ReadonlySet<string> = new Set<ProblemCode>(['node-down', 'quorum']);
 const PAST_RELEASES: ReadonlySet<string> = new Set<ProblemCode>(['rolled-back', 'release-failed']);
 
-type Coded = { readonly code: string };
+type Ranked = { readonly code: string; readonly kind: string };
 
-export const isNodeOutage = ({ code }: Coded): boolean => NODE_OUTAGES.has(code);
+/** A service's `node-down` is only a consequence. */
+export const isNodeOutage = ({ code, kind }: Ranked): boolean =>
+  NODE_OUTAGES.has(code) && kind !== 'service';
 
-function rankOf(problem: Coded): number {
+function rankOf(problem: Ranked): number {
   if (isNodeOutage(problem)) return 0;
   return PAST_RELEASES.has(problem.code) ? 2 : 1;
 }
 
 /** The order of problems in lists and alerts: outages of nodes first, and failed releases last (PRB25). */
-export const outagesFirst = (a: Coded, b: Coded): number => rankOf(a) - rankOf(b);
+export const outagesFirst = (a: Ranked, b: Ranked): number => rankOf(a) - rankOf(b);
