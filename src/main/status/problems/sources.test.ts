@@ -17,6 +17,11 @@ import { updatePolicy } from '../../workloads/volumes/stored.ts';
 import { newKey, selfSigned } from '../../base/x509/certificates.ts';
 import { startTracker } from './sources.ts';
 import { labContext } from './testing/context.ts';
+import { StoredRelease } from '../../../shared/wire/gen/releases.ts';
+import { openMemoryStore } from '../../cluster/store/testing/memory-log.ts';
+import { realEnv } from '../../env.ts';
+import { RELEASE, releaseKey } from '../../workloads/releases/stored.ts';
+import { failedReleases } from './releases.ts';
 import { ProblemTracker } from './tracker.ts';
 import type { HostReport } from '../../workloads/telemetry/usage/core/answers.ts';
 
@@ -391,4 +396,13 @@ test('[PRB25] a node that is down comes before older problems, and failed releas
     (await tracker.list()).problems.map(({ code, kind }) => (kind === 'node' ? kind : code)),
     ['node', 'unplaced', 'node-down', 'release-failed', 'rolled-back'],
   );
+});
+
+test('[PRB7] a failed release is as old as its record, also for a manager that first lists it later', async () => {
+  const { store } = openMemoryStore({ ...realEnv, nowMs: () => DAY_MS });
+  const release = { stack: 'shop', number: 2, outcome: 'failed' };
+  const stored = StoredRelease.create({ release, unattended: true });
+  await store.update((tx) => RELEASE.put(tx, realEnv.newId, stored, releaseKey(release)));
+  const { found } = await failedReleases({ store }).read();
+  assert.partialDeepStrictEqual(found, [{ code: 'release-failed', sinceMs: DAY_MS }]);
 });

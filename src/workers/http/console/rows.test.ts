@@ -9,6 +9,7 @@ import type { ServiceState } from '../../../shared/model/services/service-condit
 import { CertificateStatus } from '../../../shared/wire/gen/certificates.ts';
 import { Release } from '../../../shared/wire/gen/releases.ts';
 import { certificateRow } from './application.ts';
+import { releaseRow } from './application.ts';
 import { problemRows } from './problem-rows.ts';
 import { differenceText, healthOf, imageText } from './rows.ts';
 
@@ -87,4 +88,14 @@ test('[CNS21] a certificate is valid only within its dates, and if it fits its r
   ] as const) {
     assert.equal(certificateRow(CertificateStatus.create(status), 5).state, state);
   }
+});
+
+test("a release's row says whether it was rolled back", () => {
+  const rows = [true, false].map((undone) =>
+    releaseRow(Release.create({ outcome: 'failed', undone })),
+  );
+  assert.deepEqual(
+    rows.map(({ isUndone }) => isUndone),
+    [true, false],
+  );
 });
