@@ -1,9 +1,9 @@
-/** A database that restarts only because its image's tag has another digest now (CHG10). */
+/** A service with data that restarts only because its image's tag has another digest now (CHG10). */
 import { isJob } from '../../model/checks/service-checks.ts';
 import { specDataUses } from '../../model/data/data.ts';
 import { replacesRunningTasks } from '../../model/services/dirty.ts';
 import { routesIn } from '../../model/routes/route-matching.ts';
-import { isDatabase } from '../../model/services/databases.ts';
+import { isBuilt } from '../../model/images/built.ts';
 import { containerOf, withContainer } from '../../spec/edit.ts';
 import { canonicalImage, unpinned } from '../../spec/image-names.ts';
 import { IMAGE_LABEL } from '../../stack/labels.ts';
@@ -12,14 +12,20 @@ import { type Finding, taskCount, warning } from './facts.ts';
 
 const tagOf = (spec: ServiceSpec): string => canonicalImage(unpinned(containerOf(spec).image));
 
-/** The tags that move because the team has released its own code: those with a `build` key, and those behind a route. */
+/**
+ * The tags that move because the team has released its own code: those with a `build` key, and those behind a route,
+ * apart from Docker's official images.
+ */
 export const ownTags = (
   services: readonly ServiceSpec[],
   builtImages: readonly string[],
 ): ReadonlySet<string> =>
   new Set([
     ...builtImages.map(canonicalImage),
-    ...services.filter((spec) => routesIn([spec]).length > 0).map(tagOf),
+    ...services
+      .filter((spec) => routesIn([spec]).length > 0)
+      .map(tagOf)
+      .filter((tag) => !tag.startsWith('docker.io/library/')),
   ]);
 
 export function* tagMoved(
@@ -30,7 +36,7 @@ export function* tagMoved(
   const { name, labels } = after.annotations;
   const [{ image: old }, { image }] = [containerOf(before), containerOf(after)];
   const isPinnedInFile = labels[IMAGE_LABEL]?.includes('@') === true;
-  if (!isDatabase(after) || isPinnedInFile || own.has(tagOf(after))) return;
+  if (isBuilt(after) || isPinnedInFile || own.has(tagOf(after))) return;
   const hasMoved = old.includes('@') && image.includes('@') && tagOf(before) === tagOf(after);
   if (!hasMoved || canonicalImage(old) === canonicalImage(image)) return;
   const data = specDataUses(before).find(({ writes, kind }) => writes && kind !== 'anonymous');
