@@ -70,7 +70,7 @@ const JOIN = '[`service:NAME`](compose.md#services-that-need-one-host)';
 const SHELL_WORDS = { note: 'A string is split into words as by a POSIX shell' };
 const SWAP = { note: 'Older Docker Engines in swarm mode ignore it' };
 const RESOURCES = see('resources', '../deploy/placement.md#reserve-and-limit-cpu-and-memory');
-const UPDATES = see('rolling updates', '../deploy/rolling-updates.md#defaults');
+const UPDATES = see('update settings', '../deploy/rolling-updates.md#defaults');
 
 const USE_RESOURCES = 'use the CPU and memory limits and reservations of deploy.resources';
 const USE_DAEMON = "set it in each Docker Engine's configuration";
@@ -233,7 +233,7 @@ export const SERVICE_KEYS: Readonly<Record<string, KeySupport>> = {
   attach: needless('`skein service logs` shows the output'),
   develop: needless('Only `docker compose watch` uses it'),
   expose: needless(
-    "Services on a shared network can reach all of each other's ports. A route takes its default port from it",
+    "Services on a shared network can reach all of each other's ports. A route takes its default port from it, and it affects the update order",
   ),
 };
 
