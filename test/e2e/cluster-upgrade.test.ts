@@ -6,6 +6,7 @@ import { buildOf } from '../../src/main/cli/hosts/build.ts';
 import { buildBinary, lastRelease } from '../chaos/real/lab/cache.ts';
 import { cliDirectory, DEFAULT_CLI } from '../docker-clients/clients.ts';
 import { longTest, RUNS_LONG } from '../support/long.ts';
+import { LAST_RELEASE, VERSION_0_2 } from '../support/old-version.ts';
 import { skeinCommand, TEST_BINARY } from '../support/skein-command.ts';
 import { whyNoSshHosts } from '../support/ssh-hosts.ts';
 import { Undo } from '../support/undo.ts';
@@ -172,8 +173,8 @@ async function slowCases(t: TestContext, lab: UpgradeLab, binary: string): Promi
   );
 }
 
-async function threeManagers(t: TestContext): Promise<void> {
-  const [old, binary] = [await lastRelease(), TEST_BINARY ?? (await buildBinary())];
+async function threeManagers(t: TestContext, commit: string): Promise<void> {
+  const [old, binary] = [await lastRelease(commit), TEST_BINARY ?? (await buildBinary())];
   using undo = new Undo();
   const lab = await UpgradeLab.boot(undo, 'one', 'two', 'three');
   const { laptop } = lab;
@@ -185,7 +186,7 @@ async function threeManagers(t: TestContext): Promise<void> {
     'mkdir box; cp /bin/busybox box; echo hello >box/index.html; tar -cC box . | docker import - box',
   );
   await laptop.write('compose.yaml', STACK);
-  // The old version's promotion does not add the third host to the context.
+  // Version 0.2's promotion does not add the third host to the context.
   await laptop.sh(
     `"$1" cluster init ssh://root@$2; "$1" node add ssh://root@$3 --manager; "$1" node add ssh://root@$4
     "$1" node promote three; "$1" stack deploy -c compose.yaml --timeout 5m app
@@ -319,4 +320,9 @@ async function threeManagers(t: TestContext): Promise<void> {
   });
 }
 
-longTest('three managers of the last release, under load', OPTIONS, threeManagers);
+longTest('three managers of the last release, under load', OPTIONS, (t) =>
+  threeManagers(t, LAST_RELEASE),
+);
+longTest('three managers of version 0.2, under load', OPTIONS, (t) =>
+  threeManagers(t, VERSION_0_2),
+);

@@ -5,11 +5,11 @@ import { join } from 'node:path';
 import { whyNoEngine } from '../support/dockerd.ts';
 import { Hosts, WAIT_MS } from '../support/hosts.ts';
 import { longTest } from '../support/long.ts';
-import { oldVersion } from '../support/old-version.ts';
+import { oldVersion, VERSION_0_2 } from '../support/old-version.ts';
 import { Undo } from '../support/undo.ts';
 import { until } from '../support/until.ts';
 
-const RELEASE = 'c30df389';
+const RELEASE = VERSION_0_2;
 
 /** The services with one replica that are scaled after the upgrade. */
 const SCALED = ['named', 'bind', 'device', 'web'];

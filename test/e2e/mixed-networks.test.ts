@@ -6,14 +6,14 @@ import { TaskState } from '../../src/shared/wire/gen/types.ts';
 import { whyNoEngine } from '../support/dockerd.ts';
 import { type Host, Hosts, WAIT_MS } from '../support/hosts.ts';
 import { longTest } from '../support/long.ts';
-import { oldVersion } from '../support/old-version.ts';
+import { oldVersion, VERSION_0_2 } from '../support/old-version.ts';
 import { tryRun } from '../support/run.ts';
 import { containerOf } from '../support/swarm.ts';
 import { Undo } from '../support/undo.ts';
 import { until } from '../support/until.ts';
 
 /** The last version without the network journal. */
-const RELEASE = 'c30df389';
+const RELEASE = VERSION_0_2;
 
 /** Each server answers `/hostname` with its container's short ID. */
 const STACK = `

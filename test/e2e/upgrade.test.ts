@@ -1,6 +1,6 @@
 /** A cluster of an older version becomes one of this version, node by node, and its backup opens here. */
 import assert from 'node:assert/strict';
-import { existsSync } from 'node:fs';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { BUILD_VERSION } from '../../src/main/version.ts';
@@ -10,7 +10,7 @@ import type { ServiceSpec } from '../../src/shared/wire/gen/specs.ts';
 import { NodeStatusState, TaskState } from '../../src/shared/wire/gen/types.ts';
 import { RUNS_LONG } from '../support/long.ts';
 import { type ManagerProcess, Managers } from '../support/managers.ts';
-import { LAST_RELEASE, oldVersion, VERSION_0_1 } from '../support/old-version.ts';
+import { LAST_RELEASE, oldVersion, VERSION_0_1, VERSION_0_2 } from '../support/old-version.ts';
 import { killMarked, programsWith } from '../support/programs.ts';
 import { run } from '../support/run.ts';
 import { filesContaining } from '../support/files-containing.ts';
@@ -19,6 +19,7 @@ import { Undo } from '../support/undo.ts';
 
 /** The oldest version whose state opens here. Its workers kept their tasks readable. */
 const OLDEST = '7f7a76c1ecdd1ca21aed1ea50e3fc651ec91733f';
+const OLD_SUFFIX = '+old';
 const CALL = { timeoutMs: 10_000 } as const;
 const DATA = Buffer.from('kept through every version');
 
@@ -94,6 +95,13 @@ const areRunning = (managers: Managers, count: number): Promise<boolean> =>
     return tasks.filter(({ status }) => status.state === TaskState.RUNNING).length === count;
   });
 
+/** The working tree has the last release's version number until the next release, so the old nodes report a suffix. */
+function markAsOld(entry: string): void {
+  const path = join(entry, '../../package.json');
+  const manifest: { version: string } = JSON.parse(readFileSync(path, 'utf8'));
+  writeFileSync(path, JSON.stringify({ ...manifest, version: manifest.version + OLD_SUFFIX }));
+}
+
 /** Stops a node, and starts it again with this version. */
 async function upgrade(managers: Managers, old: ManagerProcess): Promise<ManagerProcess> {
   assert.deepEqual(await old.daemon.stop(), { code: 0, signal: null });
@@ -107,9 +115,9 @@ async function upgrade(managers: Managers, old: ManagerProcess): Promise<Manager
   // The old process leaves its node READY if it cannot announce its stop in time (AGT30).
   await managers.until(`${old.name} is ready with this version`, async () => {
     const node = (await managers.nodes()).find((each) => each.description?.hostname === old.name);
-    return (
-      node?.status.state === NodeStatusState.READY && nodeVersion(node)?.startsWith(BUILD_VERSION)
-    );
+    if (node?.status.state !== NodeStatusState.READY) return false;
+    const version = nodeVersion(node) ?? '';
+    return version.startsWith(BUILD_VERSION) && !version.endsWith(OLD_SUFFIX);
   });
   return upgraded;
 }
@@ -118,6 +126,7 @@ async function upgradesFrom(version: string, t: TestContext): Promise<void> {
   using undo = new Undo();
   const entry = oldVersion(version, undo);
   if (entry === undefined) return t.skip('the history of this checkout does not reach so far');
+  markAsOld(entry);
   const managers = new Managers(undo, { entry });
   // A starved worker must not lose its tasks (HBT1).
   await managers.start(3, { dispatcher: { heartbeatPeriod: { seconds: 60 } } });
@@ -181,7 +190,7 @@ async function upgradesFrom(version: string, t: TestContext): Promise<void> {
   });
 }
 
-for (const version of RUNS_LONG ? [LAST_RELEASE, VERSION_0_1, OLDEST] : [LAST_RELEASE]) {
+for (const version of [LAST_RELEASE, ...(RUNS_LONG ? [VERSION_0_2, VERSION_0_1, OLDEST] : [])]) {
   test(`managers and a worker of ${version} are replaced one by one, and nothing is lost`, (t) =>
     upgradesFrom(version, t));
 }

@@ -7,14 +7,18 @@ import type { Undo } from './undo.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 
-/** Version 0.2, which upgrades are tested from. */
-export const LAST_RELEASE = 'c30df389';
+/** The release that upgrades are tested from. `test/last-release.integration.test.ts` fails when it is out of date. */
+export const LAST_RELEASE = 'e8c1636a';
+export const VERSION_0_2 = 'c30df389';
 export const VERSION_0_1 = '0ab9eba5';
+
+/** False in a shallow clone. */
+export const hasCommit = (commit: string): boolean =>
+  spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: ROOT }).status === 0;
 
 /** Extracts a commit and returns its `bin/skein.ts`, or undefined if the history lacks the commit. */
 export function oldVersion(commit: string, undo: Undo, ...morePaths: string[]): string | undefined {
-  const { status } = spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: ROOT });
-  if (status !== 0) return undefined;
+  if (!hasCommit(commit)) return undefined;
   const folder = mkdtempSync(join(tmpdir(), 'skein-old-'));
   undo.add(`remove ${folder}`, () => rmSync(folder, { recursive: true, force: true }));
   const parts = ['bin', 'src', 'proto', 'package.json', ...morePaths];

@@ -170,7 +170,7 @@ export class Cluster {
     this.clients.start(await skein('cert', 'root'), this.options.periodMs);
   }
 
-  /** The last release has no pools, so a run that starts on it gets them after the upgrade. */
+  /** A run that starts on the last release gets its pools after the upgrade. */
   async createPools(): Promise<void> {
     const hosts = this.hosts.filter(({ name }) => hasVolumePool(this.options.traits, name));
     await Promise.all(
