@@ -5,7 +5,7 @@ import { compareRuns, type Outcome, reportOf, whyNoRuns } from '../compose/runni
 import { RUNS_LONG } from '../support/long.ts';
 import { TEST_SEED } from '../support/seed.ts';
 
-const COUNT = RUNS_LONG ? 40 : 3;
+const COUNT = RUNS_LONG ? 40 : 2;
 const FIRST = (Math.abs(Number(TEST_SEED - 1n)) % 1_000_000) * COUNT + 1;
 
 test(

@@ -8,10 +8,12 @@ import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import type { Service, Task } from '../../src/shared/wire/gen/objects.ts';
 import { TUNNEL_PREFIX } from '../../src/shared/model/networks/tunnels.ts';
+import { defaultEngineVersion } from '../../src/workers/tasks/executors/docker/testing/engine-versions.ts';
 import type { Daemon } from '../support/daemon.ts';
 import { type DockerEngine, whyNoEngine } from '../support/dockerd.ts';
 import type { Namespace } from '../support/lab-network.ts';
 import { Lab } from '../support/lab.ts';
+import { RUNS_LONG } from '../support/long.ts';
 import { run } from '../support/run.ts';
 import { containerOf } from '../support/swarm.ts';
 import { until } from '../support/until.ts';
@@ -96,6 +98,9 @@ describe('a network of two machines', { skip: whyNoEngine() ?? false }, () => {
     const large = ['sh', '-c', 'timeout 20 wget -qO- http://db/large | wc -c'];
     assert.equal(await engine.inside(containerOf(web), ...large), '1000000');
   });
+
+  // CI runs the rest only on Docker 28.
+  if (!RUNS_LONG && defaultEngineVersion() === '20.10') return;
 
   test('[TUN4] they do so on when a worker is killed, and with one that comes then', async () => {
     const [web, db] = await Promise.all(['web', 'db'].map((name) => taskOf(name)));

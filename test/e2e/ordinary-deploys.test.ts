@@ -1,16 +1,15 @@
 /** An application without any setting for Skein takes good and bad releases under load. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { buildBinary, lastRelease } from '../chaos/real/lab/cache.ts';
 import { WAIT_MS } from '../support/hosts.ts';
 import { LabNetwork } from '../support/lab-network.ts';
-import { bootLaptop, SETUP, whyNoLaptop } from '../support/laptop.ts';
-import {
-  copyApp,
-  overrideServices,
-  setFrontRelease,
-  setRelease,
-} from '../support/ordinary-app/app.ts';
+import { bootLaptop, type Laptop, SETUP, whyNoLaptop } from '../support/laptop.ts';
+import { RUNS_LONG } from '../support/long.ts';
+import { copyApp, setFrontRelease, setRelease } from '../support/ordinary-app/app.ts';
 import { Visitors } from '../support/ordinary-app/visitors.ts';
+import { TEST_BINARY } from '../support/skein-command.ts';
+import type { SshHost } from '../support/ssh-hosts.ts';
 import { Undo } from '../support/undo.ts';
 import { until } from '../support/until.ts';
 
@@ -23,21 +22,93 @@ const RELEASES = [
   { release: 'erring', code: 1, says: /\b500\b/ },
 ];
 
-const APIS = [
-  { title: 'one replica without a volume', replicas: 1, hasVolume: false },
-  { title: 'one replica with a volume', replicas: 1, hasVolume: true },
-  { title: 'two replicas on three hosts', replicas: 2, hasVolume: true },
+type Variant = {
+  readonly title: string;
+  /** The `services` of the override file. */
+  readonly override: string;
+  readonly replicas: number;
+  readonly hasVolume: boolean;
+  /** Default: all of `RELEASES`. */
+  readonly releases?: readonly string[];
+  /** The last release sets up the cluster and deploys first. */
+  readonly isUpgraded?: boolean;
+};
+
+/** The stack has a route, a built server with `expose`, a built worker without data, and databases with volumes. */
+const UPGRADED: Variant = {
+  title: 'one replica with expose, after an upgrade from the last release',
+  // A worker that the rollback stops before it handles SIGTERM would use its whole grace period of ten minutes.
+  override: `
+    api: { volumes: !reset [], expose: [8000] }
+    worker: { volumes: !reset [], stop_grace_period: 10s }`,
+  replicas: 1,
+  hasVolume: false,
+  releases: ['good', 'crashing'],
+  isUpgraded: true,
+};
+
+const LONG_VARIANTS: readonly Variant[] = [
+  {
+    title: 'one replica without a volume',
+    override: '{ api: { volumes: !reset [] } }',
+    replicas: 1,
+    hasVolume: false,
+    releases: ['good', 'slow', 'crashing', 'erring'],
+  },
+  {
+    title: 'one replica with a volume',
+    override: '{ api: { scale: 1 } }',
+    replicas: 1,
+    hasVolume: true,
+  },
+  {
+    title: 'two replicas on three hosts',
+    override: '{ api: { scale: 2 } }',
+    replicas: 2,
+    hasVolume: true,
+  },
 ];
+
+const FILES = ['-c', 'app/compose.yaml', '-c', 'app/compose.override.yaml'];
+/** There is no registry. */
+const DEPLOY = ['stack', 'deploy', '--resolve-image=never', ...FILES];
+
+/** Replaces the laptop's `skein`, which is also the package that the servers get. */
+const installClient = (laptop: SshHost, binary: string): Promise<string> =>
+  laptop.sh('install "$1" skein', binary);
+
+/** Each service as it is stored, with its version, and the start of each container, including those of jobs. */
+async function snapshot({ skein }: Laptop, servers: readonly SshHost[]): Promise<object> {
+  const ids = (await skein('service', 'ls', '--quiet')).trim().split('\n');
+  const services = (await skein('service', 'inspect', '--format=json', ...ids)).trim().split('\n');
+  const containers = 'docker inspect -f "{{.Name}} {{.State.StartedAt}}" $(docker ps -aq) | sort';
+  return {
+    services: services.map((line): unknown => JSON.parse(line)),
+    containers: await Promise.all(servers.map((server) => server.sh(containers))),
+  };
+}
+
+async function upgradeAndDeployUnchanged(lab: Laptop, servers: readonly SshHost[]): Promise<void> {
+  // The same client prints both snapshots.
+  await installClient(lab.laptop, TEST_BINARY ?? (await buildBinary()));
+  const before = await snapshot(lab, servers);
+  assert.match(await lab.skein('cluster', 'upgrade', '--yes', ...SETUP), /^Upgraded 1 node /m);
+  assert.match(await lab.skein(...DEPLOY), /nothing to change/);
+  assert.deepEqual(await snapshot(lab, servers), before);
+}
 
 const skip = whyNoLaptop();
 
-for (const { title, replicas, hasVolume } of APIS) {
+for (const variant of [UPGRADED, ...(RUNS_LONG ? LONG_VARIANTS : [])]) {
+  const { title, override, replicas, hasVolume, releases, isUpgraded = false } = variant;
   test(`releases of the ordinary application's API: ${title}`, { skip }, async (t) => {
     using undo = new Undo();
-    const { laptop, addServer, skein, describe } = await bootLaptop(undo, new LabNetwork(undo), {
+    const lab = await bootLaptop(undo, new LabNetwork(undo), {
       stack: 'app',
       images: ['node', 'nginx'],
     });
+    const { laptop, addServer, skein, describe } = lab;
+    if (isUpgraded) await installClient(laptop, await lastRelease());
     const names = ['h1', 'h2', 'h3'].slice(0, replicas === 1 ? 1 : 3);
     const servers = await Promise.all(names.map((name) => addServer(name, 'postgres', 'redis')));
     for (const [index, { address }] of servers.entries()) {
@@ -45,13 +116,13 @@ for (const { title, replicas, hasVolume } of APIS) {
       await skein(...command, `ssh://root@${address}`, ...SETUP);
     }
     await copyApp(laptop);
-    if (hasVolume) await overrideServices(laptop, { api: { scale: replicas } });
-    else
-      await laptop.write('app/compose.override.yaml', 'services: { api: { volumes: !reset [] } }');
-    const files = ['-c', 'app/compose.yaml', '-c', 'app/compose.override.yaml'];
-    // There is no registry.
-    const deploy = ['stack', 'deploy', '--resolve-image=never', ...files];
-    await skein(...deploy);
+    await laptop.write('app/compose.override.yaml', `services: ${override}`);
+    await skein(...DEPLOY);
+    if (isUpgraded)
+      await t.test(
+        'the upgrade and an unchanged deploy restart no task and change no service',
+        () => upgradeAndDeployUnchanged(lab, servers),
+      );
     await using visitors = new Visitors(servers.map(({ address }) => address));
     await visitors.assertServed();
 
@@ -75,12 +146,12 @@ for (const { title, replicas, hasVolume } of APIS) {
     }
 
     for (const { release, code, ends = /\S/, says = /\S/ } of RELEASES) {
-      if (!hasVolume && ['migrated', 'locked'].includes(release)) continue;
+      if (releases !== undefined && !releases.includes(release)) continue;
       await t.test(`the release "${release}" exits with ${code}`, async (subtest) => {
         const before = visitors.failures.length;
         await setRelease(laptop, release);
         await setFrontRelease(laptop, release);
-        const result = await visitors.browseDuring(() => laptop.try('./skein', ...deploy));
+        const result = await visitors.browseDuring(() => laptop.try('./skein', ...DEPLOY));
         const output = result.stderr + result.stdout;
         subtest.diagnostic(output);
         if (result.code !== code)

@@ -5,7 +5,6 @@ import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { NodeStatusState, TaskState } from '../../src/shared/wire/gen/types.ts';
 import { freePort } from '../support/cluster.ts';
-import { RUNS_LONG } from '../support/long.ts';
 import { ManagerProcess, Managers } from '../support/managers.ts';
 import { run } from '../support/run.ts';
 import { skeinCommand } from '../support/skein-command.ts';
@@ -44,7 +43,7 @@ const warningsAboutFiles = ({ place, name, stateDir }: ManagerProcess): readonly
 const names = readdirSync(FIXTURES).filter((name) => existsSync(join(FIXTURES, name, FILES.state)));
 assert.ok(names.length >= 4, 'the fixtures were not found');
 
-for (const name of RUNS_LONG ? names : ['format-1']) {
+for (const name of names) {
   describe(name, () => {
     const folder = join(FIXTURES, name);
     const expected: unknown = JSON.parse(readFileSync(join(folder, FILES.contents), 'utf8'));

@@ -303,7 +303,7 @@ describe('a busy database and its volume', { skip: whyNoShop() ?? false }, () =>
     });
   }
 
-  step('the leader is killed in the final pass', async () => {
+  longStep('the leader is killed in the final pass', async () => {
     const { other } = await ends();
     await holdingPass(
       () => beginMove(other),

@@ -6,7 +6,6 @@ export const LONG_FILES: ReadonlySet<string> = new Set([
   'test/e2e/handover.test.ts',
   'test/e2e/load.test.ts',
   'test/e2e/one-host.test.ts',
-  'test/e2e/ordinary-deploys.test.ts',
   'test/e2e/ordinary-failover.test.ts',
   'test/e2e/run-from-files.test.ts',
   'test/e2e/overload.test.ts',
@@ -21,12 +20,14 @@ export const LONG_FILES: ReadonlySet<string> = new Set([
   // Versions before the last release.
   'test/e2e/mixed-versions.test.ts',
   'test/e2e/shop-upgrade.test.ts',
+  'test/e2e/stored-state.test.ts',
   // Another architecture or kernel, in an emulator.
   'test/e2e/arm64.test.ts',
   'test/e2e/virtual-machines.test.ts',
   // Comparisons with Docker, and further clusters with Docker Engines.
   'test/e2e/compose-containers.test.ts',
   'test/e2e/docker-clients.test.ts',
+  'test/e2e/docker-stack-deploy.test.ts',
   'test/e2e/engine-managers.test.ts',
   'test/e2e/identity.test.ts',
   'test/e2e/overlay.test.ts',
