@@ -1,37 +1,39 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { createServer as createHttp2Server } from 'node:http2';
-import { createServer, type Server } from 'node:net';
-import { test } from 'node:test';
-import { answersRequests } from './answers-requests.ts';
+import { createServer, type Socket } from 'node:net';
+import { test, type TestContext } from 'node:test';
+import { replyingPorts } from './answers-requests.ts';
 
-async function isRecognized(server: Server): Promise<boolean> {
-  await using listening = server.listen(0, '127.0.0.1');
-  await once(listening, 'listening');
-  const address = listening.address();
+async function serve(t: TestContext, reply: (socket: Socket, request: string) => void) {
+  const server = createServer((socket) =>
+    socket.on('error', () => socket.destroy()).once('data', (data) => reply(socket, String(data))),
+  );
+  t.after(() => server.close());
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const address = server.address();
   assert.ok(typeof address === 'object' && address !== null);
-  return await answersRequests('127.0.0.1', [address.port]);
+  return address.port;
 }
 
-const replying = (reply: (probe: string) => string): Server =>
-  createServer((socket) => socket.once('data', (data) => socket.end(reply(String(data)))));
-
-test('[SVC91] HTTP/2 and FastCGI are request protocols', async () => {
-  assert.ok(await isRecognized(createHttp2Server()));
-  for (const [start, reply] of [
-    ['PRI * HTTP/2.0', '\0\0\0\x04\0\0\0\0\0'],
-    ['\x01\x09', '\x01\x0A\0\0\0\0\0\0'],
-  ] as const)
-    assert.ok(await isRecognized(replying((probe) => (probe.startsWith(start) ? reply : ''))));
-});
-
-test('[SVC91] a server that replies in another protocol gets no second probe', async () => {
-  for (const reply of ['-ERR unknown command\r\n', 'AMQP\0\0\x09\x01', 'J\0\0\0\n8.4.0', '']) {
-    let probes = 0;
-    const server = replying(() => {
-      probes += 1;
-      return reply;
-    });
-    assert.deepEqual([await isRecognized(server), probes], [false, reply === '' ? 3 : 1]);
-  }
+test('[DOC96] an HTTP reply counts with any status, also if it is slow, and no other reply does', async (t) => {
+  const http = [
+    await serve(t, (socket) => socket.end('HTTP/1.1 500 Internal Server Error\r\n\r\n')),
+    await serve(t, (socket) => {
+      socket.write('HT');
+      setTimeout(() => socket.end('TP/1.0 400 Bad Request\r\n\r\n'), 1000);
+    }),
+  ];
+  const requests: string[] = [];
+  const others = await Promise.all(
+    ['-ERR unknown command\r\n', 'AMQP\0\0\x09\x01', ''].map((reply) =>
+      serve(t, (socket, request) => {
+        requests.push(request);
+        socket.end(reply);
+      }),
+    ),
+  );
+  const silent = await serve(t, (socket) => socket.resume());
+  assert.deepEqual(await replyingPorts('127.0.0.1', [silent, ...others, ...http]), http);
+  assert.equal(requests.length, others.length);
+  assert.doesNotMatch(requests.join(''), /host:|post/i, 'Redis logs these as an attack');
 });

@@ -3,6 +3,7 @@ import type { ServiceSpec } from '../wire/gen/specs.ts';
 import { hasComposeDefaults } from './compose-defaults.ts';
 import { parseTimerMs } from './quantities.ts';
 import { routedPorts } from './routes/routed-ports.ts';
+import { declaredTcpPorts } from './services/declared-ports.ts';
 
 type Labels = Readonly<Record<string, string>>;
 
@@ -31,9 +32,18 @@ export const checkTimeoutMsOf = (labels: Labels): number =>
 export const awaitedPorts = (labels: Labels): readonly number[] =>
   startTimeoutMsOf(labels) === 0 ? [] : routedPorts(labels);
 
+/** The ports of routes and of `expose`. */
+const labeledPorts = (labels: Labels): readonly number[] =>
+  declaredTcpPorts({ annotations: { labels }, endpoint: undefined });
+
 /** A task keeps the labels that it was created with, so it would still wait for a port that has been corrected. */
 export function isWaitOutdated(ofTask: Labels, ofService: Labels): boolean {
   if (checkTimeoutMsOf(ofTask) !== checkTimeoutMsOf(ofService)) return true;
+  if (
+    checkTimeoutMsOf(ofTask) > 0 &&
+    labeledPorts(ofTask).some((port) => !labeledPorts(ofService).includes(port))
+  )
+    return true;
   const ports = awaitedPorts(ofTask);
   if (ports.length === 0) return false;
   const wanted = awaitedPorts(ofService);

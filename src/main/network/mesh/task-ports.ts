@@ -1,6 +1,6 @@
-/** Tells the leader what a task serves (SVC91, SVC93). */
-import { clientsOf, reachablePorts, readListeners } from '../../../shared/host/listening.ts';
-import { answersRequests } from '../../../shared/host/answers-requests.ts';
+/** Tells the leader what a task serves (SVC92, SVC93). */
+import { reachablePorts, readListeners } from '../../../shared/host/listening.ts';
+import { replyingPorts } from '../../../shared/host/answers-requests.ts';
 import { SUCCESSION_PORTS_MAX } from '../../../shared/model/services/succession.ts';
 import { type InspectPortsRequest, InspectPortsResponse } from '../../../shared/wire/gen/routes.ts';
 import type { NodeLinks } from '../../cluster/link/node-links.ts';
@@ -11,16 +11,16 @@ const CALL_TIMEOUT_MS = 10_000;
 
 export const taskPortsService = (probe: Pick<PortProbe, 'ownNetworkOf'>): Implementation =>
   implement('TaskPorts', {
-    InspectPorts: async ({ taskId, triesHttp }) => {
+    InspectPorts: async ({ taskId, sendsRequests, onlyPorts }) => {
       const network = await probe.ownNetworkOf(taskId);
       if (network === undefined) return InspectPortsResponse.create();
       const ports = reachablePorts((await readListeners(network.namespace)).found ?? []);
       if (ports.length === 0 || ports.length > SUCCESSION_PORTS_MAX)
         return InspectPortsResponse.create();
-      const clients = await clientsOf(network.namespace, ports);
-      const isHttpServer =
-        triesHttp && clients !== 'none' && (await answersRequests(network.host, ports));
-      return { ports, isHttpServer, isInUse: clients === 'current', httpPorts: [] };
+      if (!sendsRequests) return InspectPortsResponse.create({ ports });
+      const named = ports.filter((port) => onlyPorts.includes(port));
+      const httpPorts = await replyingPorts(network.host, named.length > 0 ? named : ports);
+      return InspectPortsResponse.create({ ports, httpPorts });
     },
   });
 

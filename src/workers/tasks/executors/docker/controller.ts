@@ -61,9 +61,8 @@ import { outcomeOf } from '../outcome.ts';
 import { TaskArchives } from './sent/task-archives.ts';
 import { SqliteRecovery } from './sqlite/recovery.ts';
 import { Readiness } from './readiness.ts';
-import { SuccessionWait } from './succession-wait.ts';
-import { successionOf, TRIAL_LABEL } from '../../../../shared/model/services/succession.ts';
-import { awaitedPorts, checkTimeoutMsOf } from '../../../../shared/model/readiness.ts';
+import { TRIAL_LABEL } from '../../../../shared/model/services/succession.ts';
+import { checkTimeoutMsOf } from '../../../../shared/model/readiness.ts';
 import type { Watch } from './events.ts';
 import { Joins } from './joins.ts';
 import { DATA_FROM_LABEL } from '../../../../shared/model/data/node-data.ts';
@@ -96,7 +95,7 @@ export class DockerController implements Controller {
   #inspecting: Promise<Inspected | undefined> | undefined;
   /** No attempt to prepare the task is known. A crash can lose the record of one. */
   #isNew: boolean;
-  #readiness: Readiness | SuccessionWait | undefined;
+  #readiness: Readiness | undefined;
   #wasSeenRunning = false;
   #hasReportedLaunch = false;
   #hasReportedCheck = false;
@@ -154,8 +153,7 @@ export class DockerController implements Controller {
 
   start(cancellation: Cancellation): Promise<void> {
     this.#showsError = false;
-    const ready = this.#start(cancellation).then(() => this.#awaitPorts(cancellation));
-    return this.#confirmingEnd(ready, cancellation).catch((error: unknown) => {
+    return this.#confirmingEnd(this.#start(cancellation), cancellation).catch((error: unknown) => {
       throw this.#interruption.explain(error);
     });
   }
@@ -202,6 +200,18 @@ export class DockerController implements Controller {
       await this.#launch(undefined, cancellation);
     }
     this.#reportLaunch();
+    const { docker, events } = this.#parts;
+    this.#readiness ??= new Readiness(this.#task, {
+      clock: events.clockOf(this.container.name),
+      reachesContainers: () => hasBridgesHere(docker),
+    });
+    const hasCheck = await this.#awaitHealth(cancellation, isResumed);
+    if (!isResumed && this.#readiness.hasPortsToTest(hasCheck))
+      await this.#awaitPorts(this.#readiness, cancellation);
+  }
+
+  /** Returns whether the container has a health check. */
+  async #awaitHealth(cancellation: Cancellation, isResumed: boolean): Promise<boolean> {
     const startTimeoutMs = checkTimeoutMsOf(this.#task.serviceAnnotations.labels);
     const { State: state } = await this.#until(
       ({ Running, Health }) =>
@@ -218,7 +228,8 @@ export class DockerController implements Controller {
     }
     const late = `${CAUSE_WORDS.startTimeout}${UNHEALTHY} after ${limit}`;
     await this.#failIfUnhealthy(state, cancellation, startTimeoutMs > 0 ? late : UNHEALTHY);
-    if (state.Running || (state.Health?.Status ?? 'none') === 'none') return;
+    const hasCheck = (state.Health?.Status ?? 'none') !== 'none';
+    if (state.Running || !hasCheck) return hasCheck;
     throw state.ExitCode === 0 ? new CompletedEarly() : exitError(state);
   }
 
@@ -230,27 +241,12 @@ export class DockerController implements Controller {
     if ((this.#spec.healthcheck?.test[0] ?? 'NONE') !== 'NONE') throw new TemporaryError('');
   }
 
-  async #portWait(): Promise<Readiness | SuccessionWait | undefined> {
-    const { annotations, serviceAnnotations } = this.#task;
-    const clock = () => this.#parts.events.clockOf(this.container.name);
-    if (awaitedPorts(serviceAnnotations.labels).length > 0)
-      return new Readiness(this.#task, clock());
-    const succession = successionOf({ label: (key) => annotations.labels[key] });
-    if (succession === undefined) return undefined;
-    const isHttp = succession.httpPorts.length > 0 && (await hasBridgesHere(this.#parts.docker));
-    const httpPorts = isHttp ? succession.httpPorts : [];
-    return new SuccessionWait({ ...succession, httpPorts }, serviceAnnotations.labels, clock());
-  }
-
-  async #awaitPorts(cancellation: Cancellation): Promise<void> {
-    this.#readiness ??= await this.#portWait();
-    if (this.#readiness === undefined) return;
+  async #awaitPorts(readiness: Readiness, cancellation: Cancellation): Promise<void> {
     while (!cancellation.cancelled) {
       const found = await this.#until(() => true, cancellation);
-      const { Running, ExitCode, Health } = found.State;
-      if ((Health?.Status ?? 'none') !== 'none') return;
+      const { Running, ExitCode } = found.State;
       if (!Running) throw ExitCode === 0 ? new CompletedEarly() : exitError(found.State);
-      if (await this.#readiness.poll(found)) return;
+      if (await readiness.poll(found)) return;
     }
     throw new CancelledError();
   }

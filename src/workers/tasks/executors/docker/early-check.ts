@@ -1,6 +1,6 @@
 /** Checks a starting container between Docker's own checks, which begin only after a whole interval (DOC121). */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { namespaceOf, reachablePorts, readListeners } from '../../../../shared/host/listening.ts';
+import { listenersOf, reachablePorts } from '../../../../shared/host/listening.ts';
 import type { Inspected } from './named-container.ts';
 
 const PAUSE_MS_MIN = 1000;
@@ -9,10 +9,8 @@ const PAUSE_SHARE = 0.1;
 
 /** False if that cannot be seen. */
 export async function acceptsClients({ Id, State, HostConfig }: Inspected): Promise<boolean> {
-  const namespace = await namespaceOf(Id, State.Pid);
-  if (namespace === undefined || HostConfig.NetworkMode === 'host') return false;
-  const { found = [] } = await readListeners(namespace);
-  return reachablePorts(found).length > 0;
+  if (HostConfig.NetworkMode === 'host') return false;
+  return reachablePorts((await listenersOf(Id, State.Pid)) ?? []).length > 0;
 }
 
 type EarlyCheck = {
