@@ -10,6 +10,9 @@ type Labels = Readonly<Record<string, string>>;
 /** A service label. Zero turns off the wait for the ports, and the request after a deploy. */
 export const START_TIMEOUT_LABEL = 'com.skein.start-timeout';
 
+/** A service label: another service waits for its image's health check. Not below `com.skein.`, like `EXPOSED_LABEL`. */
+export const AWAITED_HEALTHY_LABEL = 'skein.awaited-healthy';
+
 const START_TIMEOUT_MS = 300_000;
 
 export const startTimeoutMsOf = (labels: Labels): number =>
@@ -19,7 +22,7 @@ export const startTimeoutMsOf = (labels: Labels): number =>
 export const HEALTH_DEFAULTS = { intervalMs: 30_000, timeoutMs: 30_000, retries: 3 } as const;
 
 /** Whether the spec sets a check. An image may have one too, which only its node knows. */
-export function hasHealthCheck({ task: { runtime } }: ServiceSpec): boolean {
+export function hasHealthCheck({ task: { runtime } }: Pick<ServiceSpec, 'task'>): boolean {
   const [test] = (runtime?.case === 'container' && runtime.value.healthcheck?.test) || [];
   return test !== undefined && test !== 'NONE';
 }

@@ -7,7 +7,7 @@ import type { Control } from '../cluster.ts';
 import { type PlacementCause, placementCause, schedulerCause } from './diagnose-placement.ts';
 import { type Diagnosis, type DiagnosisCode, skeinCommand, taskObject } from './diagnosis.ts';
 import { isOver } from '../task-order.ts';
-import { firstAwaited, taskCause } from '../../model/tasks/task-cause.ts';
+import { failsHealthCheck, firstAwaited, taskCause } from '../../model/tasks/task-cause.ts';
 
 export type TaskDiagnoser = (task: Task) => Diagnosis | undefined;
 
@@ -74,7 +74,7 @@ export function unplaced(task: Task, { code, detail, command }: PlacementCause):
 function codeOf(task: Task): DiagnosisCode {
   const { state } = task.status;
   const cause = taskCause(task.status);
-  if (state === TaskState.FAILED) return 'task-failed';
+  if (state === TaskState.FAILED || failsHealthCheck(task.status)) return 'task-failed';
   if (state === TaskState.REJECTED) return cause === 'image-unavailable' ? cause : 'task-rejected';
   if (isOver(task) || state > TaskState.RUNNING) return 'task-stopped';
   if (state === TaskState.NEW) return 'allocation-failed';

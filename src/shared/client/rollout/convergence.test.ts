@@ -101,6 +101,17 @@ function judged(seen: Observation): Judgement {
   return convergence.observe(seen, 60_000);
 }
 
+const withError = (err: string): Judgement =>
+  judged(check([{ id: 'a', state: RUNNING, err }], { replicas: 1 }));
+
+test("[DOC123] a task that runs without having passed its image's check fails the wait", () => {
+  const unhealthy = `${CAUSE_WORDS.unhealthyContainer} container; last check: "refused"`;
+  const { outcome, problem } = withError(CAUSE_WORDS.startTimeout + unhealthy);
+  assert.equal(outcome, 'failed');
+  assert.match(problem, /last check: "refused"/);
+  assert.equal(withError(unhealthy).outcome, 'converged');
+});
+
 describe('convergence', () => {
   test('holds for a while before it counts, and starts over when it is broken', () => {
     const convergence = new Convergence({ stableMs: 1000, failuresMax: 3 });

@@ -289,6 +289,8 @@ export class Convergence {
     if (this.#keepsFailing(seen, current)) {
       return diagnosisOf(seen, current.filter(hasFailed)) ?? this.#lastFailure;
     }
+    const neverHealthy = current.find((task) => serves(task, seen) && hasStartedLate(task.status));
+    if (neverHealthy !== undefined) return diagnoseTask(neverHealthy);
     const last = lastOfSlot(seen, current, count);
     if (last === undefined) return undefined;
     const hasExited = last.status.state === TaskState.COMPLETE;

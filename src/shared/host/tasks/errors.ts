@@ -50,6 +50,11 @@ export class CompletedEarly extends Error {
   }
 }
 
+/** The task has not become healthy in time, and counts as RUNNING with this message as its error. */
+export class StartedUnhealthy extends Error {
+  override readonly name = 'StartedUnhealthy';
+}
+
 /** A permanent failure. The message is shown to the user. */
 export class FatalError extends Error {
   override readonly name = 'FatalError';

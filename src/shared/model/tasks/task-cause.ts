@@ -93,6 +93,10 @@ export const followedItsGroup = ({ err }: { readonly err: string }): boolean =>
 /** Whether a running task's container has been paused for longer than a backup takes. */
 export const isPaused = ({ err }: { readonly err: string }): boolean => err.startsWith(W.paused);
 
+/** On a running task, the check is its image's, which stops no task. */
+export const failsHealthCheck = (status: { readonly err: string }): boolean =>
+  ['unhealthy', 'health-timeout'].includes(taskCause(status) ?? '');
+
 /** Whether a job was kept from starting beside another writer of a single SQLite file. */
 export const metOpenDatabase = ({ err }: { readonly err: string }): boolean =>
   err.includes(W.databaseOpen);
@@ -122,6 +126,6 @@ export const awaitsFailedHook = ({ err }: { readonly err: string }): boolean =>
 export const firstAwaited = ({ err }: { readonly err: string }): string | undefined =>
   new RegExp(`^${W.dependency}(\\S+) to `).exec(err)?.[1];
 
-/** Whether a task has failed because its start timeout passed. */
+/** Whether a task was not ready at its start timeout. It has failed, or runs without having passed its image's check. */
 export const hasStartedLate = ({ err }: { readonly err: string }): boolean =>
   err.startsWith(W.startTimeout);

@@ -19,7 +19,8 @@ export const RETRY_AFTER_MS = 1_000;
 
 /** How an action ended. `fatal` text becomes the task's `err` as it stands. */
 export type Outcome =
-  | { readonly kind: 'done' }
+  /** `text` becomes the task's `err`. */
+  | { readonly kind: 'done'; readonly text?: string }
   /** The task exited with code 0 during its start. */
   | { readonly kind: 'completed' }
   | { readonly kind: 'cancelled' }
@@ -86,7 +87,8 @@ export function observe(
     return stamped(status, failed(status, outcome.text), exited(attached, outcome), nowMs);
   }
   const [state, message] = RESULTS[outcome.kind === 'completed' ? 'wait' : action];
-  return stamped(status, { ...status, state, message, err: '' }, attached, nowMs);
+  const err = outcome.kind === 'done' ? (outcome.text ?? '') : '';
+  return stamped(status, { ...status, state, message, err }, attached, nowMs);
 }
 
 /** The status of a task for which no controller can be made; a task that is over stays as it is. */

@@ -54,7 +54,7 @@ export type Controller = {
   readonly prepare: (cancellation: Cancellation) => Promise<void>;
   /**
    * Resolves when the task has been started; with a health check, only once it is healthy. If it exits
-   * before that, rejects as `wait` would, or with CompletedEarly for code 0.
+   * before that, rejects as `wait` would, or with CompletedEarly for code 0. StartedUnhealthy also starts it.
    */
   readonly start: (cancellation: Cancellation) => Promise<void>;
   /** Resolves when the task exits with code 0, and rejects for any other exit. */

@@ -6,12 +6,14 @@ import {
   CompletedEarly,
   ExitError,
   FatalError,
+  StartedUnhealthy,
   TemporaryError,
 } from '../../../shared/host/tasks/errors.ts';
 
 export function outcomeOf(error: unknown): Outcome {
   if (error instanceof CancelledError) return { kind: 'cancelled' };
   if (error instanceof CompletedEarly) return { kind: 'completed' };
+  if (error instanceof StartedUnhealthy) return { kind: 'done', text: error.message };
   if (error instanceof TemporaryError || error instanceof DependenciesPendingError) {
     return { kind: 'temporary', text: error.message };
   }

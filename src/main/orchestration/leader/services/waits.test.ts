@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DEFAULTS_LABEL } from '../../../../shared/model/compose-defaults.ts';
 import { JOIN_LABEL } from '../../../../shared/model/tasks/host-access.ts';
+import { CAUSE_WORDS } from '../../../../shared/model/tasks/task-cause.ts';
 import { durationOf } from '../../../../shared/model/time.ts';
 import { Node } from '../../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability, type ServiceSpec } from '../../../../shared/wire/gen/specs.ts';
@@ -61,6 +62,24 @@ test('[SVC20] tasks prepare, say what they wait for, and start once it is health
   await fleet.pass(10_000);
   assert.deepEqual(printed(fleet), Array(2).fill(`${TaskState.RUNNING}: `));
   assert.equal(fleet.created, 3, 'nothing was made twice');
+});
+
+test("[DOC123] a task that runs without having passed its image's check is not healthy", async () => {
+  const fleet = new Fleet();
+  const report = async (err: string): Promise<void> => {
+    await fleet.write((tx) => {
+      for (const { id } of tx.tasks.byService('db')) tx.tasks.patch(id, { err });
+    });
+    await fleet.pass(5000);
+  };
+  void fleet.apply('a', replicas(1), 'db');
+  await fleet.pass(5000);
+  await report(`${CAUSE_WORDS.startTimeout}${CAUSE_WORDS.unhealthyContainer} container`);
+  void fleet.apply('a', waiting({ db: 'healthy' }, 1));
+  await fleet.pass(5000);
+  assert.deepEqual(printed(fleet), ['ready: waits for db to be healthy']);
+  await report('');
+  assert.deepEqual(printed(fleet), [`${TaskState.RUNNING}: `]);
 });
 
 test('[SVC20] a service may wait for others to have started or completed, and for several', async () => {

@@ -8,6 +8,7 @@ import { staysOnWatchedHost } from '../../../../shared/model/data/host-watchers.
 import { isUndone } from '../../../../shared/model/services/job-runs.ts';
 import { isAvailable } from '../../../../shared/model/nodes/node-status.ts';
 import { runsToEnd } from '../../../../shared/model/services/run-outcome.ts';
+import { hasStartedLate } from '../../../../shared/model/tasks/task-cause.ts';
 import { isServing } from '../../../../shared/model/tasks/task-condition.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
@@ -88,6 +89,7 @@ export class Waits {
       old === undefined ||
       (row.state !== old.state && row.state >= TaskState.STARTING) ||
       row.state === TaskState.STARTING ||
+      hasStartedLate(old) ||
       isServing(row, undefined) !== isServing(old, undefined);
     if (!isStep && row.desiredState === old.desiredState) return;
     for (const [id, { ids }] of this.#waiting) if (ids.has(row.serviceId)) enqueue(waitKey(id));

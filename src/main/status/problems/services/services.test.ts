@@ -342,6 +342,17 @@ test('[PRB5] a run that makes the schedule skip is a problem after ten minutes',
   assert.deepEqual(fleet.seen, ['', 'waiting web', '']);
 });
 
+test("[DOC124] a running task that fails its image's check is a problem until the check passes", async () => {
+  const fleet = new Watched();
+  await fleet.deploy('good', replicas(1), 60_000);
+  const err = `${CAUSE_WORDS.unhealthyContainer} container; last check: "refused"`;
+  await fleet.report(TaskState.RUNNING, err);
+  await fleet.pass(30_000);
+  assert.deepEqual([briefOf(fleet.problems), fleet.problems[0]?.reason], ['unhealthy web', err]);
+  await fleet.report(TaskState.RUNNING, '');
+  assert.equal(briefOf(fleet.problems), '');
+});
+
 test('[PRB4] a paused update is a problem, and an automatic rollback for an hour', async () => {
   const fleet = new Watched();
   await fleet.deploy('v1', replicas(2), 5000);

@@ -20,7 +20,11 @@ import {
 import { hasStarted } from '../../../orchestration/leader/volumes/evidence.ts';
 import type { TaskRow } from '../../../cluster/store/view.ts';
 import { isDown } from '../nodes/nodes.ts';
-import { taskCause, wasInterrupted } from '../../../../shared/model/tasks/task-cause.ts';
+import {
+  failsHealthCheck,
+  taskCause,
+  wasInterrupted,
+} from '../../../../shared/model/tasks/task-cause.ts';
 import { isServing } from '../../../../shared/model/tasks/task-condition.ts';
 
 /** How long a task may wait before that is a problem. */
@@ -162,7 +166,8 @@ function waitOf(slot: Attempts): Wait | undefined {
   }
   const graceMs = graceOf(slot);
   if (graceMs === GRACE_MS.slow) return wait('waiting', startableMs(head, before), graceMs);
-  return wait('waiting', Math.max(head.createdAtMs, lastReportMs(head)), graceMs);
+  const code = failsHealthCheck(head) ? 'unhealthy' : 'waiting';
+  return wait(code, Math.max(head.createdAtMs, lastReportMs(head)), graceMs);
 }
 
 const serves = (row: TaskRow): boolean => isServing(row, undefined);

@@ -14,6 +14,7 @@ import { type Json, messageJson } from '../../../spec/message-json.ts';
 import { BUILD_LABEL } from '../../../model/images/built.ts';
 import { isFallbackLabel } from '../../../model/routes/http-routes.ts';
 import { SOURCE_LABEL } from '../../../model/images/built.ts';
+import { AWAITED_HEALTHY_LABEL } from '../../../model/readiness.ts';
 import { EXPOSED_LABEL } from '../../../model/services/declared-ports.ts';
 import { isPart } from '../../../model/data/sent-archives.ts';
 import { parseStoredImage } from '../../../model/images/stored-images.ts';
@@ -42,6 +43,7 @@ const WORDS: ReadonlyMap<string, string> = new Map([
   ['command', 'entrypoint'],
   ['healthcheck.test', 'healthcheck.test'],
   [`labels.${EXPOSED_LABEL}`, 'expose'],
+  [`labels.${AWAITED_HEALTHY_LABEL}`, 'awaited as healthy'],
 ]);
 
 /** @param before and `after` with the names of networks in the place of their ids */

@@ -21,6 +21,7 @@ import {
   CompletedEarly,
   ExitError,
   FatalError,
+  StartedUnhealthy,
   TemporaryError,
   InterruptedError,
 } from '../../../../shared/host/tasks/errors.ts';
@@ -39,6 +40,12 @@ import { confirmingEnd } from './confirm-end.ts';
 import { jsonLogOf } from '../../../../shared/host/docker/logs.ts';
 import { withBindHint } from './mounts.ts';
 import { ContainerHealth } from './container-health.ts';
+import {
+  type CheckRole,
+  checkRoleOf,
+  IMAGE_CHECK_ADVICE,
+  replacesServingTask,
+} from './image-check.ts';
 import { tryEnter } from '../../../../shared/host/docker/pause-gate.ts';
 import { GRACE_MS, portsOf } from './settings.ts';
 import {
@@ -50,7 +57,7 @@ import { socketLinks } from './socket-mounts.ts';
 import { Unchanged, type Watched } from './unchanged.ts';
 import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
 import { OOM_KILLS } from '../../../../shared/model/nodes/oom-kills.ts';
-import { CAUSE_WORDS } from '../../../../shared/model/tasks/task-cause.ts';
+import { CAUSE_WORDS, failsHealthCheck } from '../../../../shared/model/tasks/task-cause.ts';
 import { Interruption, NEVER } from './interruption.ts';
 import { Creation, isNotFound } from './creation.ts';
 import { hasSelinux, labelFiles } from './selinux.ts';
@@ -82,12 +89,15 @@ export class DockerController implements Controller {
   readonly #creation: Creation;
   readonly #interruption: Interruption;
   readonly #health: ContainerHealth;
+  readonly #checkRole: CheckRole;
   readonly #joins: Joins;
   readonly #sqlite: SqliteRecovery;
   readonly #mounts: MountReporter;
   #task: Task;
   /** Empty until the container has started. */
   #containerId: string;
+  /** The error of a running task that fails its image's check; empty while it does not. */
+  #checkError: string;
   /** The task's status may still show a temporary error. */
   #showsError: boolean;
   /** From the last inspection, which saves one for every task that starts. */
@@ -122,7 +132,10 @@ export class DockerController implements Controller {
     this.#interruption = new Interruption(parts, task);
     this.#health = new ContainerHealth(parts, this.container.name);
     this.#containerId = reportedContainerId(task);
-    this.#showsError = task.status.err !== '';
+    this.#checkRole = checkRoleOf(task);
+    const isReported = this.#checkRole === 'reported' && failsHealthCheck(task.status);
+    this.#checkError = isReported ? task.status.err : '';
+    this.#showsError = task.status.err !== this.#checkError;
     this.#isNew = task.status.state < TaskState.PREPARING;
   }
 
@@ -153,6 +166,7 @@ export class DockerController implements Controller {
 
   start(cancellation: Cancellation): Promise<void> {
     this.#showsError = false;
+    this.#checkError = '';
     return this.#confirmingEnd(this.#start(cancellation), cancellation).catch((error: unknown) => {
       throw this.#interruption.explain(error);
     });
@@ -160,6 +174,7 @@ export class DockerController implements Controller {
 
   resume(cancellation: Cancellation): Promise<void> {
     this.#showsError = false;
+    this.#checkError = '';
     return this.#confirmingEnd(this.#resume(cancellation), cancellation);
   }
 
@@ -206,11 +221,13 @@ export class DockerController implements Controller {
       reachesContainers: () => hasBridgesHere(docker),
     });
     const hasCheck = await this.#awaitHealth(cancellation, isResumed);
-    if (!isResumed && this.#readiness.hasPortsToTest(hasCheck))
+    if (isResumed) return;
+    if (this.#readiness.hasPortsToTest(hasCheck))
       await this.#awaitPorts(this.#readiness, cancellation);
+    if (this.#checkError !== '') throw new StartedUnhealthy(this.#checkError);
   }
 
-  /** Returns whether the container has a health check. */
+  /** Returns whether the container has a health check that counts. */
   async #awaitHealth(cancellation: Cancellation, isResumed: boolean): Promise<boolean> {
     const startTimeoutMs = checkTimeoutMsOf(this.#task.serviceAnnotations.labels);
     const { State: state } = await this.#until(
@@ -226,8 +243,17 @@ export class DockerController implements Controller {
       this.#hasReportedCheck = true;
       throw new TemporaryError(`${CAUSE_WORDS.health} within ${limit}${this.#checkOutput(state)}`);
     }
-    const late = `${CAUSE_WORDS.startTimeout}${UNHEALTHY} after ${limit}`;
-    await this.#failIfUnhealthy(state, cancellation, startTimeoutMs > 0 ? late : UNHEALTHY);
+    if (isUnhealthy(state)) {
+      const late = `${CAUSE_WORDS.startTimeout}${UNHEALTHY} after ${limit}`;
+      const isEnforced = this.#checkRole === 'enforced';
+      const error = this.#unhealthyError(
+        state,
+        isEnforced && startTimeoutMs === 0 ? UNHEALTHY : late,
+      );
+      if (isEnforced || (!isResumed && replacesServingTask(this.#task)))
+        await this.#fail(error, cancellation);
+      if (!isResumed) this.#checkError = error;
+    }
     const hasCheck = (state.Health?.Status ?? 'none') !== 'none';
     if (state.Running || !hasCheck) return hasCheck;
     throw state.ExitCode === 0 ? new CompletedEarly() : exitError(state);
@@ -246,6 +272,8 @@ export class DockerController implements Controller {
       const found = await this.#until(() => true, cancellation);
       const { Running, ExitCode } = found.State;
       if (!Running) throw ExitCode === 0 ? new CompletedEarly() : exitError(found.State);
+      if (this.#checkRole === 'enforced' && isUnhealthy(found.State))
+        await this.#fail(this.#unhealthyError(found.State), cancellation);
       if (await readiness.poll(found)) return;
     }
     throw new CancelledError();
@@ -326,7 +354,7 @@ export class DockerController implements Controller {
     try {
       await this.#confirmingEnd(this.#wait(cancellation), cancellation);
     } catch (error) {
-      if (error instanceof TemporaryError) this.#showsError = error.message !== '';
+      if (error instanceof TemporaryError) this.#showsError = error.message !== this.#checkError;
       throw this.#interruption.explain(error);
     }
     await this.#leaveVolumes(true);
@@ -341,10 +369,11 @@ export class DockerController implements Controller {
     if (current?.Running === true) {
       this.#interruption.reset();
       // The container has survived a pause or an outage of the engine. An empty text clears the task's error.
-      throw new TemporaryError(current.Paused ? PAUSED : '');
+      throw new TemporaryError(current.Paused ? PAUSED : this.#checkError);
     }
+    const change = this.#checkError === '' ? 'unhealthy' : 'healthy';
     const { State: state } = await this.#until(
-      ({ Running, Health }) => !Running || Health?.Status === 'unhealthy',
+      ({ Running, Health }) => !Running || Health?.Status === change,
       cancellation,
       { orPaused: true },
     );
@@ -352,7 +381,11 @@ export class DockerController implements Controller {
       this.#forget();
       throw new TemporaryError(PAUSED);
     }
-    await this.#failIfUnhealthy(state, cancellation);
+    if (state.Running) {
+      const error = isUnhealthy(state) ? this.#unhealthyError(state) : '';
+      if (this.#checkRole === 'enforced') await this.#fail(error, cancellation);
+      throw new TemporaryError((this.#checkError = error));
+    }
     if (state.ExitCode !== 0) throw exitError(state);
   }
 
@@ -485,7 +518,10 @@ export class DockerController implements Controller {
     for (;;) {
       const watched = this.#running.take() ?? (await this.#observe(cancellation));
       const { value: found, watch } = watched;
-      const state = this.#health.judge(found, startTimeoutMs, isTrial);
+      const state =
+        this.#checkRole === 'ignored'
+          ? { ...found.State, Health: undefined }
+          : this.#health.judge(found, startTimeoutMs, isTrial);
       const joined = this.#joins.isEmpty ? [] : await this.#watchJoined(watched, cancellation);
       if ((orPaused && state.Paused) || holds(state)) {
         for (const each of joined) each.stop();
@@ -589,20 +625,19 @@ export class DockerController implements Controller {
     }
   }
 
-  async #failIfUnhealthy(
-    state: Inspected['State'],
-    cancellation: Cancellation,
-    text = UNHEALTHY,
-  ): Promise<void> {
-    if (!state.Running || state.Health?.Status !== 'unhealthy') return;
-    const output = this.#checkOutput(state);
+  async #fail(error: string, cancellation: Cancellation): Promise<never> {
     await this.#stop(cancellation);
-    throw new FatalError(text + output);
+    throw new FatalError(error);
+  }
+
+  #unhealthyError(state: Inspected['State'], cause = UNHEALTHY): string {
+    return cause + this.#checkOutput(state);
   }
 
   #checkOutput(state: Inspected['State']): string {
     const output = this.#health.lastOutput(state);
-    return output === undefined ? '' : `; last check: ${output}`;
+    const advice = this.#checkRole === 'reported' ? IMAGE_CHECK_ADVICE : '';
+    return (output === undefined ? '' : `; last check: ${output}`) + advice;
   }
 
   #stop(cancellation?: Cancellation): Promise<void> {
@@ -611,6 +646,9 @@ export class DockerController implements Controller {
     return this.container.stop(durationMs(this.#spec.stopGracePeriod, GRACE_MS), cancellation);
   }
 }
+
+const isUnhealthy = ({ Running, Health }: Inspected['State']): boolean =>
+  Running && Health?.Status === 'unhealthy';
 
 function exitError({ ExitCode, OOMKilled, Error: reason }: Inspected['State']): ExitError {
   // Docker also keeps the flag for a kill that the container has survived.

@@ -8,9 +8,13 @@ import { after, before, describe, test } from 'node:test';
 import { promisify } from 'node:util';
 import { Config, Secret, Task } from '../../../../shared/wire/gen/objects.ts';
 import type { ContainerSpec, TaskSpec } from '../../../../shared/wire/gen/specs.ts';
-import { MountType, PortConfigPublishMode } from '../../../../shared/wire/gen/types.ts';
+import { MountType, PortConfigPublishMode, TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { Init } from '../../../../shared/wire/runtime.ts';
 import { hostOfferOf, refuses } from '../../../../shared/model/placement/host-offer.ts';
+import { COMPOSE_DEFAULTS, DEFAULTS_LABEL } from '../../../../shared/model/compose-defaults.ts';
+import { SOURCE_LABEL } from '../../../../shared/model/images/built.ts';
+import { AWAITED_HEALTHY_LABEL, START_TIMEOUT_LABEL } from '../../../../shared/model/readiness.ts';
+import { TRIAL_LABEL } from '../../../../shared/model/services/succession.ts';
 import { containerOf } from '../../../../shared/spec/edit.ts';
 import { one, readCompose, withFiles } from '../../../../shared/stack/testing/compose.ts';
 import type { Dependencies } from '../../core/dependencies.ts';
@@ -20,6 +24,7 @@ import { Cancellation } from '../../../../shared/host/tasks/cancellation.ts';
 import { endOf, executorContract, logged, run, type Program } from '../contract.test.ts';
 import { CancelledError, TemporaryError } from '../../../../shared/host/tasks/errors.ts';
 import type { Controller, Executor } from '../executor.ts';
+import { outcomeOf } from '../outcome.ts';
 import { refusing } from '../refusing.ts';
 import { dockerExecutor } from './executor.ts';
 import { defaultEngineVersion } from './testing/engine-versions.ts';
@@ -135,6 +140,31 @@ const probe = (check: string, extra = {}): Init<ContainerSpec> => ({
     ...extra,
   },
 });
+
+const checkedImageTask = (labels: Record<string, string>, init: TaskInit = {}): Task => {
+  const own = { [DEFAULTS_LABEL]: COMPOSE_DEFAULTS, [SOURCE_LABEL]: 'image', ...labels };
+  const serviceAnnotations = { name: 'web', labels: { ...own, [START_TIMEOUT_LABEL]: '1s' } };
+  const program = shell('trap "exit 0" TERM; while :; do sleep 0.05; done');
+  return taskOf({ ...program, image: 'checked' }, { ...init, serviceAnnotations });
+};
+
+/** As `KIND: TEXT`. */
+const resultOf = (operation: Promise<void>): Promise<string> =>
+  operation.then(
+    () => 'done: ',
+    (error: unknown) => {
+      const outcome = outcomeOf(error);
+      return `${outcome.kind}: ${'text' in outcome ? outcome.text : ''}`;
+    },
+  );
+
+const startResultOf = async (controller: Controller): Promise<string> => {
+  await controller.prepare(go());
+  for (;;) {
+    const result = await resultOf(controller.start(go()));
+    if (!result.startsWith('temporary')) return result;
+  }
+};
 
 const network = (id: string, init: { readonly ingress?: boolean } = {}) =>
   ({
@@ -444,6 +474,50 @@ describe('docker', { skip: skip ?? false }, () => {
     const exec = await container.exec({ Cmd: ['touch', '/tmp/sick'] });
     await exec.start({});
     assert.match(String(await waiting), /dockerexec: unhealthy container/);
+  });
+
+  test("[DOC122] [DOC123] [DOC124] an image's check stops only a task that replaces a serving one", async () => {
+    const { docker } = ownEngine();
+    const Healthcheck = { Test: ['CMD', 'cat', '/tmp/fine'], Interval: 100e6, Retries: 1 };
+    const template = await docker.createContainer({ Image: IMAGE, Cmd: ['true'], Healthcheck });
+    await template.commit({ repo: 'checked' });
+    await template.remove();
+    const inside = async (controller: Controller, ...Cmd: string[]): Promise<void> => {
+      const container = docker.getContainer((await inspect(controller)).Id);
+      await (await container.exec({ Cmd })).start({});
+    };
+    const awaited = { [AWAITED_HEALTHY_LABEL]: 'true' };
+
+    await using worker = make(checkedImageTask({}));
+    assert.equal(await startResultOf(worker), 'done: ');
+    const workerEnd = resultOf(worker.wait(go()));
+
+    await using update = make(
+      checkedImageTask(awaited, { annotations: { labels: { [TRIAL_LABEL]: '' } } }),
+    );
+    assert.match(
+      await startResultOf(update),
+      /^fatal: start timeout: .*No such file.*disable: true }$/,
+    );
+
+    const task = checkedImageTask(awaited);
+    await using first = make(task);
+    const late = await startResultOf(first);
+    assert.match(late, /^done: start timeout: .*No such file.*disable: true }$/);
+    first.close();
+    const status = { ...task.status, state: TaskState.RUNNING, err: late.slice('done: '.length) };
+    await using adopted = make({ ...task, status });
+    await inside(adopted, 'touch', '/tmp/fine');
+    assert.equal(await resultOf(adopted.wait(go())), 'temporary: ');
+    await inside(adopted, 'rm', '/tmp/fine');
+    assert.match(await resultOf(adopted.wait(go())), /^temporary: dockerexec: unhealthy container/);
+    await inside(adopted, 'touch', '/tmp/fine');
+    assert.equal(await resultOf(adopted.wait(go())), 'temporary: ');
+
+    const { State } = await inspect(worker);
+    assert.deepEqual([State.Running, State.Health?.Status], [true, 'unhealthy']);
+    await worker.shutdown(go());
+    assert.doesNotMatch(await workerEnd, /unhealthy/);
   });
 
   const DEPENDENCIES: Dependencies = {

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { createServer } from 'node:net';
 import { test } from 'node:test';
-import { freePort } from '../../../../../test/support/cluster.ts';
 import type { Listener } from '../../../../shared/host/listening.ts';
 import { TemporaryError } from '../../../../shared/host/tasks/errors.ts';
 import { COMPOSE_DEFAULTS, DEFAULTS_LABEL } from '../../../../shared/model/compose-defaults.ts';
@@ -68,8 +69,19 @@ async function run(each: Case): Promise<{ end: number | string; statuses: string
   }
 }
 
+async function closedPort(): Promise<number> {
+  await using server = createServer().listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const address = server.address();
+  assert.ok(typeof address === 'object' && address !== null);
+  return address.port;
+}
+
 const endOf = async (each: Case): Promise<number | string> => (await run(each)).end;
 const errorOf = async (each: Case): Promise<string> => String(await endOf(each));
+
+const tests = (labels: Record<string, string>, hasCheck: boolean): boolean =>
+  open({ labels, taskLabels: {}, listens: () => [] }).readiness.hasPortsToTest(hasCheck);
 
 test('[DOC96] a task waits until it listens on all ports, and replies on those that replied', async () => {
   const { end, statuses } = await run({
@@ -132,7 +144,7 @@ test('[DOC96] a server that version 0.4 has labeled may speak FastCGI, and have 
 });
 
 test("[DOC95] a routed port must accept connections, with Compose's defaults also beside a health check", async () => {
-  const port = await freePort();
+  const port = await closedPort();
   const route = { [ROUTE_LABEL]: `shop.test:${port}` };
   const routed = { labels: { ...COMPOSE, ...route }, isRequired: false };
   assert.match(
@@ -140,8 +152,6 @@ test("[DOC95] a routed port must accept connections, with Compose's defaults als
     /:81, so check the route's port$/,
   );
   assert.match(await errorOf({ ...routed, listens: () => [port] }), /check the host's firewall$/);
-  const tests = (labels: Record<string, string>, hasCheck: boolean): boolean =>
-    open({ labels, taskLabels: {}, listens: () => [] }).readiness.hasPortsToTest(hasCheck);
   assert.deepEqual(
     [tests(routed.labels, true), tests(route, true), tests(route, false), tests(COMPOSE, false)],
     [true, false, true, false],

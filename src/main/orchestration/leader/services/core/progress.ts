@@ -3,7 +3,7 @@ import { hasComposeDefaults } from '../../../../../shared/model/compose-defaults
 import { supervisesFully } from '../../../../../shared/model/services/container-supervision.ts';
 import { hasHealthCheck } from '../../../../../shared/model/readiness.ts';
 import { runOutcome, RunSlots } from '../../../../../shared/model/services/run-outcome.ts';
-import { taskCause } from '../../../../../shared/model/tasks/task-cause.ts';
+import { hasStartedLate, taskCause } from '../../../../../shared/model/tasks/task-cause.ts';
 import { isServing } from '../../../../../shared/model/tasks/task-condition.ts';
 import type { Node, Service } from '../../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../../shared/wire/gen/types.ts';
@@ -35,7 +35,7 @@ function hasStarted({ spec }: Service, row: TaskRow, node: Node | undefined): bo
 }
 
 export class Progress {
-  /** Whether a task serves. */
+  /** Whether a task serves, and has passed its health check. */
   runs = false;
   /** Whether a task was started, healthy or not. */
   hasStarted = false;
@@ -60,7 +60,7 @@ export class Progress {
     if (!isWanted(row) || hasEnded(row)) return;
     this.isBusy = true;
     // Without the node: a task that is kept on an unreachable node still gets traffic.
-    if (isServing(row, undefined)) this.runs = true;
+    if (isServing(row, undefined) && !hasStartedLate(row)) this.runs = true;
     this.hasStarted ||= hasStarted(this.#service, row, node);
   }
 
