@@ -3,11 +3,15 @@ import type { ServiceSpec } from '../wire/gen/specs.ts';
 import { hasComposeDefaults } from './compose-defaults.ts';
 import { parseTimerMs } from './quantities.ts';
 import { routedPorts } from './routes/routed-ports.ts';
+import { declaredTcpPorts } from './services/declared-ports.ts';
 
 type Labels = Readonly<Record<string, string>>;
 
 /** A service label. Zero turns off the wait for the ports, and the request after a deploy. */
 export const START_TIMEOUT_LABEL = 'com.skein.start-timeout';
+
+/** A service label: another service waits for its image's health check. Not below `com.skein.`, like `EXPOSED_LABEL`. */
+export const AWAITED_HEALTHY_LABEL = 'skein.awaited-healthy';
 
 const START_TIMEOUT_MS = 300_000;
 
@@ -18,7 +22,7 @@ export const startTimeoutMsOf = (labels: Labels): number =>
 export const HEALTH_DEFAULTS = { intervalMs: 30_000, timeoutMs: 30_000, retries: 3 } as const;
 
 /** Whether the spec sets a check. An image may have one too, which only its node knows. */
-export function hasHealthCheck({ task: { runtime } }: ServiceSpec): boolean {
+export function hasHealthCheck({ task: { runtime } }: Pick<ServiceSpec, 'task'>): boolean {
   const [test] = (runtime?.case === 'container' && runtime.value.healthcheck?.test) || [];
   return test !== undefined && test !== 'NONE';
 }
@@ -31,9 +35,18 @@ export const checkTimeoutMsOf = (labels: Labels): number =>
 export const awaitedPorts = (labels: Labels): readonly number[] =>
   startTimeoutMsOf(labels) === 0 ? [] : routedPorts(labels);
 
+/** The ports of routes and of `expose`. */
+const labeledPorts = (labels: Labels): readonly number[] =>
+  declaredTcpPorts({ annotations: { labels }, endpoint: undefined });
+
 /** A task keeps the labels that it was created with, so it would still wait for a port that has been corrected. */
 export function isWaitOutdated(ofTask: Labels, ofService: Labels): boolean {
   if (checkTimeoutMsOf(ofTask) !== checkTimeoutMsOf(ofService)) return true;
+  if (
+    checkTimeoutMsOf(ofTask) > 0 &&
+    labeledPorts(ofTask).some((port) => !labeledPorts(ofService).includes(port))
+  )
+    return true;
   const ports = awaitedPorts(ofTask);
   if (ports.length === 0) return false;
   const wanted = awaitedPorts(ofService);
