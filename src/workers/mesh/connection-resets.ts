@@ -31,7 +31,7 @@ export class ConnectionResets {
 
   /** Call when the kernel has the plan's rules, so that a client's next connection reaches a running task. */
   update(plan: Members): void {
-    this.#gone.update(plan, performance.now());
+    this.#gone.update(plan);
     if (!this.#isBusy) void this.#next();
   }
 

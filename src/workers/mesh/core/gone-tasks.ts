@@ -1,10 +1,8 @@
 /** Which TCP connections lead to a task that is gone permanently (SPEC.md, rules VIP9 to VIP12). Pure. */
 import type { PlannedTask, Targets } from './virtual-ip-plan.ts';
 
-/** After a shorter outage, as in an update, connection attempts keep waiting. */
-const LONG_OUTAGE_MS = 20_000;
-/** An attempt that the kernel repeats sooner is left alone. */
-const LATE_RETRY_MS = 3000;
+/** The longest pause between the SYNs of a held connection (VIP19). */
+const LATE_RETRY_MS = 4000;
 
 type Connection = {
   readonly remoteAddress: string;
@@ -40,8 +38,8 @@ export class GoneTasks {
   readonly #unreachable = new Map<string, string>();
   /** By address: the IDs of tasks that were fenced while they answered, and would keep taking writes. */
   readonly #fenced = new Map<string, string>();
-  /** By virtual IP: since when it has had no task in place of one that has gone. */
-  readonly #outages = new Map<string, number>();
+  /** The virtual IPs that have no healthy task in place of one that has gone. */
+  readonly #outages = new Set<string>();
   #departures: Departures | undefined;
 
   /** @param stored the tasks from before this process started */
@@ -49,7 +47,7 @@ export class GoneTasks {
     this.#stored = stored;
   }
 
-  update({ tasks, virtualIps, changed }: Members, nowMs: number): void {
+  update({ tasks, virtualIps, changed }: Members): void {
     this.#listed = tasks;
     if (!this.#hasStarted) {
       // Tasks may have gone while this process was not running.
@@ -76,19 +74,11 @@ export class GoneTasks {
       this.#pending().tasks.set(address, taskId);
       if (virtualIp === undefined) continue;
       this.#pending().virtualIps.add(virtualIp);
-      // After a failover, clients must not wait for their next SYN, however short the outage was.
-      const sinceMs = this.#fenced.has(address) ? -Infinity : nowMs;
-      if (isDown(virtualIp)) this.#outages.getOrInsert(virtualIp, sinceMs);
+      if (isDown(virtualIp)) this.#outages.add(virtualIp);
       else this.#pending().serving.add(virtualIp);
     }
-    for (const virtualIp of changed?.virtualIps ?? this.#outages.keys()) {
-      const sinceMs = this.#outages.get(virtualIp);
-      if (sinceMs === undefined) continue;
-      const isShort = nowMs - sinceMs < LONG_OUTAGE_MS;
-      const hasSuccessor = isShort && virtualIps.get(virtualIp)?.kind === 'starting';
-      if (isDown(virtualIp) && !hasSuccessor) continue;
-      this.#outages.delete(virtualIp);
-      if (isShort) continue;
+    for (const virtualIp of changed?.virtualIps ?? this.#outages) {
+      if (isDown(virtualIp) || !this.#outages.delete(virtualIp)) continue;
       this.#pending().virtualIps.add(virtualIp);
       this.#pending().serving.add(virtualIp);
     }
