@@ -60,6 +60,8 @@ export type OpenTask = {
   readonly taskId: string;
   readonly serviceId: string;
   readonly ports: readonly LocalPort[];
+  /** While it is starting, in place of `ports` and `address`, so that an older traffic process ignores it (MSH21). */
+  readonly startingPorts?: readonly LocalPort[];
   /** For HTTP routes, which can be added while the task runs. */
   readonly address?: TaskAddress | undefined;
 };

@@ -408,6 +408,7 @@ export class Mesh {
     if (!this.#haveBackendsChanged) return;
     this.#haveBackendsChanged = false;
     this.#ports.update();
+    for (const id of this.#backends.unusedStartingTasks()) this.#dialler.leave(id);
     this.#dialler.retry();
   }
 

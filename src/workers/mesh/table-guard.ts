@@ -130,7 +130,8 @@ export class TableGuard {
 
   /** Through the kernel, which also has the connections of the edge thread and of an older traffic process. */
   #resetConnections(taskIds: ReadonlySet<string>): void {
-    const ports = [...taskIds].flatMap((id) => this.#open.get(id)?.ports ?? []);
+    const tasks = [...taskIds].flatMap((id) => this.#open.get(id) ?? []);
+    const ports = tasks.flatMap((task) => task.startingPorts ?? task.ports);
     const endpoints = new Set(
       [
         ...ports,

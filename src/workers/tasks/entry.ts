@@ -38,11 +38,14 @@ export async function run(start: ThreadStart<TaskThreadData>): Promise<void> {
       endingAmong: (taskIds, nextId) => node.call('endingAmong', { taskIds, nextId }),
       askForSocket: (mode) => node.call('socket', mode),
       askForImageEndpoint: () => node.call('imageEndpoint', undefined),
-      onRunning: (id, container) => void lane.send({ t: 'running', id, container }),
+      onRunning: (id, container) => {
+        lane.send({ t: 'running', id, container });
+        host.launched(id);
+      },
       onMounts: (id, facts) => void lane.send({ t: 'mounts', id, facts }),
     });
     let volumes: VolumeKeeper | undefined;
-    const host = new TaskHost({
+    const host: TaskHost = new TaskHost({
       nodeId: data.nodeId,
       executor,
       fences,

@@ -3,6 +3,8 @@
  * save memory, it does not keep the task object.
  */
 import type { OpenTask } from '../../shared/lanes/mesh.ts';
+import { hasComposeDefaults } from '../../shared/model/compose-defaults.ts';
+import { isLoopback } from '../../shared/model/nodes/engines.ts';
 import type { Task } from '../../shared/wire/gen/objects.ts';
 import { TaskState, type TaskStatus } from '../../shared/wire/gen/types.ts';
 import { NOTHING_ATTACHED, type Attached, type Operation, type Outcome } from './core/decide.ts';
@@ -39,6 +41,7 @@ export class TaskRunner {
   readonly controller: Controller;
   readonly #host: RunnerHost;
   readonly #machine: TaskMachine;
+  readonly #servesWhileStarting: boolean;
   #cancellation: Cancellation | undefined;
   /** The assignment that the controller has yet to receive. */
   #assigned: Task | undefined;
@@ -49,6 +52,7 @@ export class TaskRunner {
     this.serviceId = task.serviceId;
     this.controller = controller;
     this.#machine = machine;
+    this.#servesWhileStarting = hasComposeDefaults(task.serviceAnnotations);
   }
 
   get status(): TaskStatus {
@@ -70,6 +74,22 @@ export class TaskRunner {
 
   remove(): void {
     this.#obey(this.#machine.remove());
+  }
+
+  /** Call when the container runs. Published ports can then lead to the task before it is ready (MSH21). */
+  async launched(): Promise<void> {
+    const isStarting = (): boolean => this.status.state === TaskState.STARTING;
+    if (!this.#servesWhileStarting || !isStarting()) return;
+    try {
+      // On loopback, Docker's proxy accepts connections before the task listens.
+      const ports = await this.controller.localPorts();
+      const startingPorts = ports.filter(({ host }) => !isLoopback(host));
+      const { taskId, serviceId } = this;
+      if (isStarting() && startingPorts.length > 0)
+        this.#host.open({ taskId, serviceId, ports: [], startingPorts });
+    } catch (error) {
+      this.#warn('cannot read the ports of a task', error);
+    }
   }
 
   /** Call when the thread stops. The task keeps running. */

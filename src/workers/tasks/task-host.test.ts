@@ -24,6 +24,7 @@ import type { LogOptions, LogRecord } from '../../shared/host/tasks/output.ts';
 import type { Controller, Executor } from './executors/executor.ts';
 import { simulatedExecutor } from './executors/simulated/executor.ts';
 import { logOptions } from './logs.ts';
+import { NO_PORT_OPTIONS } from '../../shared/model/networks/port-options.ts';
 import { CAUSE_WORDS } from '../../shared/model/tasks/task-cause.ts';
 
 const S = TaskState;
@@ -140,6 +141,29 @@ test('[ENG1] statuses go out in batches, only the newest of each task', async ()
   const running = lane.statuses.filter((line) => line.endsWith(' 512'));
   assert.equal(new Set(running).size, 300);
   assert.ok(lane.take('statuses').length < 10, `${lane.take('statuses').length} messages`);
+});
+
+test("[MSH21] a launched task with Compose's defaults reports its ports while it is starting", async () => {
+  const port = { target: 80, protocol: 0, port: 80, published: 80, options: NO_PORT_OPTIONS };
+  const direct = { ...port, host: '10.0.0.5' };
+  const ports = [direct, { ...port, host: '127.0.0.1' }];
+  const started = Promise.withResolvers<void>();
+  const { engine, lane, handle } = engineWith({
+    controller: { start: () => started.promise, localPorts: async () => ports },
+  });
+  const serviceAnnotations = { labels: { 'com.skein.defaults': 'compose' } };
+  await handle(assign(taskOf('compose', { serviceAnnotations }), taskOf('swarm')));
+  const opened = () => lane.take('open').flatMap(({ tasks }) => tasks);
+  for (const id of ['compose', 'swarm']) engine.launched(id);
+  await turn();
+  const ids = { taskId: 'compose', serviceId: 'service1' };
+  assert.deepEqual(opened(), [{ ...ids, ports: [], startingPorts: [direct] }]);
+  started.resolve();
+  await turn();
+  engine.launched('compose');
+  await turn();
+  const last = opened().findLast(({ taskId }) => taskId === 'compose');
+  assert.deepEqual(last, { ...ids, ports, address: undefined });
 });
 
 test('[ENG1] a full lane holds statuses back, one for each task, and removals after them', async () => {

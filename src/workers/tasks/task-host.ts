@@ -119,6 +119,11 @@ export class TaskHost {
     for (const message of messages) this.#take(message);
   }
 
+  /** Call when a task's container is first seen running. */
+  launched(taskId: string): void {
+    void this.#runners.get(taskId)?.launched();
+  }
+
   /** Releases all resources. Tasks keep running. */
   async close(): Promise<void> {
     this.#logs.closeAll();

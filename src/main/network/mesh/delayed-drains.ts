@@ -52,7 +52,9 @@ export class DelayedDrains {
     const open = this.#openTasks();
     const serviceId = open.get(taskId)?.serviceId;
     if (serviceId === undefined) return false;
-    const local = [...open.values()].filter((task) => task.serviceId === serviceId);
+    const local = [...open.values()].filter(
+      (task) => task.serviceId === serviceId && task.startingPorts === undefined,
+    );
     return this.#backends
       .values()
       .some((backends) => listedTasks(backends, this.#nodeId, serviceId) >= local.length);

@@ -117,6 +117,39 @@ test('nodes hear where healthy tasks of published services are, and of nothing e
   assert.equal(follower.table.nodes.size, 0);
 });
 
+test("[MSH21] starting tasks with Compose's defaults are listed only while none is healthy", async () => {
+  const { store } = openMemoryStore(realEnv);
+  const serviceAnnotations = Annotations.create({ labels: { 'com.skein.defaults': 'compose' } });
+  await store.update((tx) => {
+    for (const id of ['n1', 'n2'])
+      tx.nodes.create(Node.create({ id, status: READY, description: { engine: { plugins } } }));
+    tx.services.create(service('web', 8080));
+    tx.tasks.create(task('old', 'web', 'n1'));
+    tx.tasks.create(task('swarm', 'web', 'n1', TaskState.STARTING));
+    tx.tasks.create({ ...task('new', 'web', 'n2', TaskState.STARTING), serviceAnnotations });
+  });
+  const index = indexOf(store);
+  const follower = new Follower();
+  const after = async (change: (tx: Transaction) => void) => {
+    await store.update(change);
+    follower.receive(index);
+    const { services, nodes } = follower.table;
+    assert.deepEqual([...nodes.keys()], Object.keys(follower.tasks('web') ?? {}));
+    return [follower.tasks('web'), services.get('web')?.starting];
+  };
+  assert.deepEqual(await after(() => undefined), [{ n1: 1 }, false]);
+  assert.deepEqual(await after((tx) => tx.tasks.remove('old')), [{ n2: 1 }, true]);
+  const stored = store.view((view) => view.services.get('web')) ?? assert.fail();
+  const { endpoint } = service('web', 8081);
+  assert.deepEqual(await after((tx) => tx.services.update({ ...stored, endpoint })), [
+    { n2: 1 },
+    true,
+  ]);
+  const state = TaskState.RUNNING;
+  assert.deepEqual(await after((tx) => tx.tasks.patch('new', { state })), [{ n2: 1 }, false]);
+  assert.deepEqual(await after((tx) => tx.tasks.remove('new')), [{}, false]);
+});
+
 test('a node that was away while very much went is told everything', async () => {
   const { store } = openMemoryStore(realEnv);
   const index = indexOf(store);

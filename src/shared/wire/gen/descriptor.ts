@@ -3159,6 +3159,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['name', 'name', 2, 'string', 'optional'],
     ['ports', 'ports', 3, 'skein.v1.RoutePort', 'repeated'],
     ['tasks', 'tasks', 4, 'skein.v1.RouteTasks', 'repeated'],
+    ['starting', 'starting', 5, 'bool', 'optional'],
   ],
   'skein.v1.RoutePort': [
     ['published', 'published', 1, 'uint32', 'optional'],

@@ -366,9 +366,10 @@ export type RouteService = {
   readonly name: string;
   readonly ports: readonly RoutePort[];
   readonly tasks: readonly RouteTasks[];
+  readonly starting: boolean;
 };
 
-const KNOWN_RouteService: ReadonlySet<number> = new Set([1, 2, 3, 4]);
+const KNOWN_RouteService: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
 export const RouteService: Codec<RouteService> = {
   name: 'skein.v1.RouteService',
   create(init: Init<RouteService> = {}): RouteService {
@@ -377,12 +378,17 @@ export const RouteService: Codec<RouteService> = {
       name: init.name ?? '',
       ports: (init.ports ?? []).map((v) => RoutePort.create(v)),
       tasks: (init.tasks ?? []).map((v) => RouteTasks.create(v)),
+      starting: init.starting ?? false,
     };
   },
   encode: (message) => encodeWith(RouteService.write, message),
   decode: (bytes) => decodeWith('skein.v1.RouteService', RouteService.read, bytes),
   write(w: Writer, m: RouteService): void {
     let mark = 0;
+    if (m.starting !== false) {
+      w.bool(m.starting);
+      w.varint(40);
+    }
     for (let i = m.tasks.length - 1; i >= 0; i -= 1) {
       mark = w.length;
       RouteTasks.write(w, m.tasks[i]!);
@@ -410,6 +416,7 @@ export const RouteService: Codec<RouteService> = {
     let _name: string = '';
     const _ports: RoutePort[] = [];
     const _tasks: RouteTasks[] = [];
+    let _starting: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -427,6 +434,9 @@ export const RouteService: Codec<RouteService> = {
           _tasks.push(RouteTasks.read(r, (inner = r.nested(end))));
           r.leave(inner);
           break;
+        case 40:
+          _starting = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_RouteService);
       }
@@ -436,6 +446,7 @@ export const RouteService: Codec<RouteService> = {
       name: _name,
       ports: _ports,
       tasks: _tasks,
+      starting: _starting,
     };
   },
 };

@@ -1,5 +1,6 @@
 /**
  * Indexes the backends of published ports: the services that have such ports, and their healthy tasks per node.
+ * A service without healthy tasks is listed with its starting ones (MSH21).
  * Without published ports, the cost is one check per change.
  *
  * Each entry has the edition of its last change, so that nodes receive incremental updates (FEED10). Pure.
@@ -28,12 +29,26 @@ import type { Change, TaskChange } from '../../../cluster/store/transaction.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
 import { type SidelinedTask, SidelinedTasks } from './sidelined.ts';
 import { SourceIndex } from './source-index.ts';
+import { servesWhileStarting } from './starting.ts';
+
+type PublishedService = {
+  listed: Omit<RouteService, 'tasks'>;
+  /** By node, including the tasks that are sidelined. */
+  readonly healthy: Map<string, number>;
+  /** By node: the healthy tasks that get traffic, and the last resorts. */
+  readonly serving: Map<string, number>;
+  readonly starting: Map<string, number>;
+};
+
+function kindOf(row: TaskRow): 'healthy' | 'starting' | undefined {
+  if (isBackend(row)) return 'healthy';
+  return servesWhileStarting(row) ? 'starting' : undefined;
+}
 
 export class PortIndex {
   readonly #editions = new Editions();
   readonly #table = new CountTable<Omit<RouteService, 'tasks'>, RouteNode>(this.#editions);
-  /** The healthy tasks of each published service by node, including those that are sidelined. */
-  readonly #healthy = new Map<string, Map<string, number>>();
+  readonly #services = new Map<string, PublishedService>();
   readonly #revoked = new EditionMap<true>(this.#editions);
   readonly #allowed = new EditionMap<true>(this.#editions);
   readonly #sources = new SourceIndex((source, isAllowed) =>
@@ -65,7 +80,7 @@ export class PortIndex {
   commit(changes: readonly Change[], view: View): boolean {
     const before = this.edition;
     // Tasks come first: a newly published service counts its tasks in the view, which has these changes already.
-    if (this.#healthy.size > 0)
+    if (this.#services.size > 0)
       for (const change of changes) if (change.kind === 'task') this.#task(change);
     for (const change of changes) {
       if (change.kind === 'service') this.#service(change.object.id, view);
@@ -96,7 +111,7 @@ export class PortIndex {
     const nodeIds = new Set([...this.#lastResorts.keys(), ...counts.keys()]);
     this.#lastResorts = counts;
     for (const nodeId of nodeIds) {
-      for (const serviceId of this.#healthy.keys()) this.#publish(serviceId, nodeId);
+      for (const serviceId of this.#services.keys()) this.#publish(serviceId, nodeId);
       this.#table.nodeChanged(nodeId);
     }
     this.#updateNodes(view);
@@ -144,40 +159,62 @@ export class PortIndex {
     const service = view.services.get(id);
     const ports = service === undefined ? [] : routePorts(service);
     if (service === undefined || ports.length === 0) {
-      if (this.#healthy.delete(id)) this.#table.removeService(id);
+      if (this.#services.delete(id)) this.#table.removeService(id);
       return;
     }
-    this.#table.setService({ id, name: service.spec.annotations.name, ports });
-    if (this.#healthy.has(id)) return;
-    this.#healthy.set(id, new Map());
-    for (const row of view.tasks.byService(id)) if (isBackend(row)) this.#count(row, 1);
+    const known = this.#services.get(id);
+    const { name } = service.spec.annotations;
+    const listed = { id, name, ports, starting: known?.listed.starting ?? false };
+    this.#table.setService(listed);
+    if (known !== undefined) {
+      known.listed = listed;
+      return;
+    }
+    this.#services.set(id, { listed, healthy: new Map(), serving: new Map(), starting: new Map() });
+    for (const row of view.tasks.byService(id)) this.#count(row, 1);
     for (const nodeId of this.#lastResorts.keys()) this.#publish(id, nodeId);
   }
 
   #task(change: TaskChange): void {
-    const { action, object: row } = change;
-    const old = action === 'update' ? change.old : row;
-    const wasBackend = action !== 'create' && isBackend(old);
-    const isNow = action !== 'remove' && isBackend(row);
-    if (wasBackend && isNow && old.nodeId === row.nodeId) return;
-    if (wasBackend) this.#count(old, -1);
-    if (isNow) this.#count(row, 1);
+    const row = change.object;
+    if (!this.#services.has(row.serviceId)) return;
+    if (change.action !== 'update') return this.#count(row, change.action === 'create' ? 1 : -1);
+    if (kindOf(change.old) === kindOf(row) && change.old.nodeId === row.nodeId) return;
+    this.#count(row, 1);
+    this.#count(change.old, -1);
   }
 
-  #count({ serviceId, nodeId }: TaskRow, by: 1 | -1): void {
-    const healthy = this.#healthy.get(serviceId);
-    if (healthy === undefined) return;
-    addCount(healthy, nodeId, by);
+  #count(row: TaskRow, by: 1 | -1): void {
+    const { serviceId, nodeId } = row;
+    const [service, kind] = [this.#services.get(serviceId), kindOf(row)];
+    if (service === undefined || kind === undefined) return;
+    addCount(service[kind], nodeId, by);
     this.#publish(serviceId, nodeId);
   }
 
   #publish(serviceId: string, nodeId: string): void {
-    let count = this.#healthy.get(serviceId)?.get(nodeId) ?? 0;
+    const service = this.#services.get(serviceId);
+    if (service === undefined) return;
+    let count = service.healthy.get(nodeId) ?? 0;
     for (const task of this.#sidelinedByService.get(serviceId) ?? [])
       if (task.nodeId === nodeId) count -= 1;
     const lastResorts = this.#lastResorts.get(nodeId);
     if (lastResorts !== undefined) count = lastResorts.get(serviceId) ?? 0;
-    this.#table.setCount(serviceId, nodeId, count);
+    if (count > 0) service.serving.set(nodeId, count);
+    else service.serving.delete(nodeId);
+    this.#list(service, nodeId);
+  }
+
+  /** @param nodeId the only node whose counts have changed */
+  #list(service: PublishedService, nodeId: string): void {
+    const { id } = service.listed;
+    const starting = service.serving.size === 0 && service.starting.size > 0;
+    const counts = starting ? service.starting : service.serving;
+    if (starting === service.listed.starting)
+      return this.#table.setCount(id, nodeId, counts.get(nodeId) ?? 0);
+    service.listed = { ...service.listed, starting };
+    this.#table.setService(service.listed);
+    this.#table.setCounts(id, counts);
   }
 
   #updateNodes(view: View): void {

@@ -2,7 +2,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { PortSource } from '../../../lanes/mesh.ts';
-import { portOptionsOf, portOptionsText } from '../../../model/networks/port-options.ts';
+import {
+  NO_PORT_OPTIONS,
+  portOptionsOf,
+  portOptionsText,
+} from '../../../model/networks/port-options.ts';
 import { RouteChanges } from '../../../wire/gen/routes.ts';
 import { Backends } from './backends.ts';
 
@@ -68,4 +72,27 @@ test('[MSH11] a label can name several addresses, and a wildcard among them neve
     portOptionsText(portOptionsOf({ 'com.skein.port.9090/tcp': label }, config));
   assert.equal(textOf('address=127.0.0.1 address=::1'), 'address=127.0.0.1 address=::1');
   assert.equal(textOf('address=0.0.0.0 address=::1 address=::1'), 'address=::1');
+});
+
+test('[MSH21] a starting task is a backend only while no task is known to be healthy', () => {
+  const backends = new Backends(() => 'me');
+  const options = NO_PORT_OPTIONS;
+  const ports = [{ target: 80, protocol: 0, host: '10.0.0.5', port: 80, published: 9090, options }];
+  backends.open({ taskId: 'new', serviceId: 's', ports: [], startingPorts: ports });
+  const keysWith = (starting: boolean) => {
+    const tasks = [{ nodeId: 'far', count: 1 }];
+    const services = [{ id: 's', ports: [{ published: 9090, target: 80 }], tasks, starting }];
+    const nodes = [{ id: 'far', peer: '192.0.2.2:7947' }];
+    backends.routes.merge(RouteChanges.create({ complete: true, services, nodes }));
+    const port = backends.ports()[0] ?? assert.fail('the port is not served');
+    return {
+      here: backends.here(port).map(({ key }) => key),
+      everywhere: backends.everywhere(port).map(({ key }) => key),
+      unused: backends.unusedStartingTasks(),
+    };
+  };
+  assert.deepEqual(keysWith(false), { here: [], everywhere: ['far'], unused: ['new'] });
+  assert.deepEqual(keysWith(true), { here: ['new'], everywhere: ['new', 'far'], unused: [] });
+  backends.open({ taskId: 'ready', serviceId: 's', ports });
+  assert.deepEqual(keysWith(true), { here: ['ready'], everywhere: ['ready'], unused: [] });
 });

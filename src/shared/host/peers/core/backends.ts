@@ -1,6 +1,6 @@
 /**
  * The backends for a connection: local tasks as their controllers report them, and remote tasks as the leader
- * counts them (MSH1 and MSH4). Pure.
+ * counts them (MSH1, MSH4 and MSH21). Pure.
  */
 import type { OpenTask, PortSource, ReturnPath } from '../../../lanes/mesh.ts';
 import { addressesOf } from '../../../model/networks/port-options.ts';
@@ -127,11 +127,31 @@ export class Backends {
   }
 
   /** The local tasks that accept new connections. */
-  here({ serviceId, protocol, target }: Destination): readonly Backend[] {
+  here(destination: Destination): readonly Backend[] {
+    const ready = this.#local(destination, 'ports');
+    const usesStarting = ready.length === 0 && this.#listsStarting(destination.serviceId);
+    return usesStarting ? this.#local(destination, 'startingPorts') : ready;
+  }
+
+  /** The IDs of the local starting tasks whose service the leader lists with other tasks. */
+  unusedStartingTasks(): readonly string[] {
+    return [...this.#tasks.values()]
+      .filter((task) => task.startingPorts !== undefined && !this.#listsStarting(task.serviceId))
+      .map(({ taskId }) => taskId);
+  }
+
+  #listsStarting(serviceId: string): boolean {
+    return this.source === 'routes' && this.routes.services.get(serviceId)?.starting === true;
+  }
+
+  #local(
+    { serviceId, protocol, target }: Destination,
+    kind: 'ports' | 'startingPorts',
+  ): readonly Backend[] {
     return [...(this.#byService.get(serviceId) ?? [])].flatMap((taskId): Backend[] => {
       const task = this.#tasks.get(taskId);
       if (task === undefined || task.isDraining || this.sidelined.has(taskId)) return [];
-      const port = task.ports.find((p) => p.target === target && p.protocol === protocol);
+      const port = task[kind]?.find((p) => p.target === target && p.protocol === protocol);
       if (port === undefined) return [];
       const { host, returnPath } = port;
       return [
@@ -140,9 +160,10 @@ export class Backends {
     });
   }
 
-  /** Whether the leader counts tasks of the service on this node, and no controller has reported one yet. */
+  /** Whether the leader counts healthy tasks of the service on this node, and no controller has reported one yet. */
   lacksOwnTasks(serviceId: string): boolean {
     if (this.source === 'tasks' || this.#byService.has(serviceId)) return false;
+    if (this.#listsStarting(serviceId)) return false;
     const tasks = this.routes.services.get(serviceId)?.tasks ?? [];
     return tasks.some(({ nodeId }) => nodeId === this.#nodeId());
   }
@@ -150,6 +171,9 @@ export class Backends {
   /** All backends in the cluster that accept new connections on this port. */
   everywhere(port: ServedPort): readonly Backend[] {
     if (this.source === 'tasks') return this.here(port);
+    // This node knows that its task is ready before the leader does.
+    const ready = this.#listsStarting(port.serviceId) ? this.#local(port, 'ports') : [];
+    if (ready.length > 0) return ready;
     const tasks = this.routes.services.get(port.serviceId)?.tasks ?? [];
     const elsewhere = tasks.flatMap(({ nodeId, count }): Backend[] => {
       const node = this.routes.nodes.get(nodeId);
