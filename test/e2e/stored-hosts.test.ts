@@ -37,7 +37,7 @@ function assertReadsItsFiles(host: string): void {
   assert.deepEqual(warnings, [], 'a node that cannot read one of its files warns with its path');
 }
 
-/** The check of a successful release is deleted a few minutes after its deploy (RLS93). */
+/** Version 0.4 kept the check of a successful release, which the leader removes. */
 const expires = (key: string, content: string): boolean =>
   key.startsWith('com.skein.release-check/') &&
   StoredCheck.decode(Buffer.from(content, 'hex')).hasPassed;

@@ -1,14 +1,10 @@
 /** What happens after a release's tasks have started well. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { volumeRecords } from '../../../src/main/workloads/volumes/stored.ts';
+import { CHECK, stackKey } from '../../../src/main/workloads/releases/stored.ts';
 import { planRollback } from '../../../src/shared/client/deploy/rollback/rollback.ts';
 import { followRollout } from '../../../src/shared/client/rollout/rollout.ts';
-import { timestampOf } from '../../../src/shared/model/time.ts';
-import { withContainer } from '../../../src/shared/spec/edit.ts';
-import { NodeSpecAvailability } from '../../../src/shared/wire/gen/specs.ts';
-import { VolumeRewind } from '../../../src/shared/wire/gen/volume_records.ts';
-import { JobRunner } from '../volumes/job-runner.ts';
+import type { StoredCheck } from '../../../src/shared/wire/gen/releases.ts';
 import { api, imageOf, Shop, web } from './shop.ts';
 
 const NEXT = { web: web('2'), api: api('2') };
@@ -98,171 +94,36 @@ test('[RLS17] one crash of each replica does not excuse a bad release', async ()
 
 const checked = (times: object) => ({ healthcheck: { test: 'check', ...times } });
 
-test('[RLS35] the first unhealthy task undoes the release, however slow its check', async () => {
-  for (const [check, verdictMs, undoMs] of [
-    [checked({}), 90_000, 4000],
-    [checked({ interval: '2m' }), 360_000, 4000],
-    [checked({ interval: '10s' }), 40_000, 14_000],
-    [{}, 190_000, 34_000],
-  ] as const) {
-    const shop = await Shop.open();
-    assert.equal(await shop.deploy({ ...NEXT, api: { ...api('2'), ...check } }), 'ok');
-    await shop.world.pass(verdictMs);
-    crash(shop, 'api:2', UNHEALTHY);
-    await shop.world.pass(undoMs);
-    assert.deepEqual([shop.image('api'), (await shop.problems()).length], ['api:1', 1]);
-    await shop.settle();
-    assert.deepEqual([shop.running, shop.history[1]], [['api:1', 'web:1'], 'failed (rolled back)']);
-  }
-});
-
-test('[RLS93] [RLS35] failures that begin after two minutes undo nothing', async () => {
+test('[RLS36] a crash or a failed health check after the deploy undoes nothing', async () => {
   for (const fail of [breakApi, (shop: Shop) => crash(shop, 'api:2', UNHEALTHY)]) {
     const shop = await Shop.open();
-    const check = checked({ interval: '2s', timeout: '1s' });
-    await shop.deploy({ ...NEXT, api: { ...api('2'), ...check } });
-    await shop.settle();
+    assert.equal(await shop.deploy({ ...NEXT, api: { ...api('2'), ...checked({}) } }), 'ok');
     fail(shop);
     await shop.settle();
-    assert.deepEqual(shop.history, ['succeeded', 'succeeded']);
+    assert.deepEqual([shop.history, shop.image('api')], [['succeeded', 'succeeded'], 'api:2']);
   }
 });
 
-test('[RLS93] late crashes undo the release, also through an election', async () => {
-  for (const ms of [12_000, 40_000]) {
-    const shop = await Shop.open();
-    crashApiAfter(shop, ms);
-    const result = await shop.deploy(NEXT);
-    shop.world.after(20_000, shop.nodes.stage.begin);
-    await shop.settle();
-    assert.deepEqual([shop.running, shop.history[1]], [['api:1', 'web:1'], 'failed (rolled back)']);
-    assert.equal((await shop.problems()).length, result === 'ok' ? 1 : 0);
-  }
-});
-
-test('[RLS93] one crash, or a loop while the database is down, undoes nothing', async () => {
-  for (const broken of [[], ['db:1', 'api:2']]) {
-    const shop = await Shop.open({ db });
-    assert.equal(await shop.deploy({ ...NEXT, db }), 'ok');
-    for (const image of broken) shop.broken.add(image);
-    for (const image of [...broken, 'api:2']) crash(shop, image);
-    await shop.settle();
-    assert.deepEqual(shop.history, ['succeeded', 'succeeded']);
-  }
-});
-
-test('[RLS93] with its own failure action, the release fails and stays', async () => {
+test('[RLS36] the leader removes the check that version 0.4 kept for a successful release', async () => {
   const shop = await Shop.open();
-  const paused = { ...api('2'), deploy: { update_config: { failure_action: 'pause' } } };
-  assert.equal(await shop.deploy({ ...NEXT, api: paused }), 'ok');
+  const { store } = shop.nodes.stage;
+  const checks = () => store.view((view) => CHECK.all(view));
+  let open: StoredCheck | undefined;
+  shop.world.after(3000, () => void ([open] = checks()));
+  assert.equal(await shop.deploy(NEXT), 'ok');
+  const { check, ...rest } = open ?? assert.fail();
+  const failures = [{ service: 'shop_api', cause: 'tasks' }];
+  const kept = { ...rest, check: { ...check, failures }, hasPassed: true };
+  await shop.nodes.write((tx) => CHECK.put(tx, () => 'kept', kept, stackKey('shop')));
   breakApi(shop);
   await shop.settle();
   assert.deepEqual(
-    [shop.history[1], shop.image('api'), shop.image('web')],
-    ['failed', 'api:2', 'web:2'],
+    [shop.history, shop.image('api'), checks()],
+    [['succeeded', 'succeeded'], 'api:2', []],
   );
-  assert.equal((await shop.problems()).length, 1);
-});
-
-test('[RLS93] an unchanged deploy does not end the watch', async () => {
-  const shop = await Shop.open();
-  await shop.deploy(NEXT);
-  await shop.deploy(NEXT);
-  breakApi(shop);
-  await shop.settle();
-  assert.deepEqual(shop.history, ['succeeded', 'failed (rolled back)']);
-});
-
-test('[RLS93] a service update ends the watch', async () => {
-  const shop = await Shop.open();
-  await shop.deploy(NEXT);
-  const { id, meta, spec } = shop.nodes.service('shop_web') ?? assert.fail();
-  const update = {
-    serviceId: id,
-    serviceVersion: meta.version,
-    spec: withContainer(spec, { image: 'web:3' }),
-  };
-  await shop.nodes.during(shop.connect().control.UpdateService(update));
-  breakApi(shop);
-  await shop.settle();
-  assert.deepEqual([shop.history[1], shop.image('api')], ['succeeded', 'api:2']);
 });
 
 const writer = (tag: string) => ({ web: { ...web(tag), volumes: ['data:/data'] }, api: api('1') });
-
-test('[RLS93] a drain that moves the data does not end the watch', async () => {
-  const shop = await Shop.open(writer('1'), 1n, 2);
-  const { nodes, world } = shop;
-  const runners = new Map<string, JobRunner>();
-  for (const engine of nodes.engines) runners.set(engine.id, new JobRunner(nodes, engine, runners));
-  for (const runner of runners.values()) runner.start();
-  assert.equal(await shop.deploy(writer('2')), 'ok');
-  const home = (): string => nodes.records('shop_data')[0]?.home?.nodeId ?? assert.fail();
-  const drained = home();
-  await nodes.setNode(drained, { availability: NodeSpecAvailability.DRAIN });
-  await world.pass(60_000);
-  assert.notEqual(home(), drained);
-  shop.broken.add('web:2');
-  crash(shop, 'web:2');
-  await shop.settle();
-  assert.deepEqual([shop.history[1], shop.running], ['failed (rolled back)', ['api:1', 'web:1']]);
-});
-
-test('[RLS93] a restore ends the watch', async () => {
-  const shop = await Shop.open(writer('1'));
-  assert.equal(await shop.deploy(writer('2')), 'ok');
-  await shop.world.pass(5000);
-  const rewinds = [VolumeRewind.create({ at: timestampOf(shop.nodes.stage.nowMs()) })];
-  await shop.nodes.write((tx) => {
-    for (const { id, value } of volumeRecords.all(tx))
-      volumeRecords.update(tx, id, { ...value, rewinds });
-  });
-  shop.broken.add('web:2');
-  crash(shop, 'web:2');
-  await shop.settle();
-  assert.deepEqual([shop.history[1], shop.image('web')], ['succeeded', 'web:2']);
-});
-
-const on = (id: string) => ({ deploy: { placement: { constraints: [`node.id==${id}`] } } });
-
-const placed = (tag: string) => ({
-  web: { ...web(tag), ...on('n1') },
-  api: { ...api(tag), ...on('n1') },
-  db: { ...db, ...on('n2') },
-});
-
-test("[RLS93] crashes after the loss of the database's node do not count", async () => {
-  const shop = await Shop.open(placed('1'), 1n, 2);
-  assert.equal(await shop.deploy(placed('2')), 'ok');
-  const lost = shop.nodes.engines[1] ?? assert.fail();
-  lost.isCutOff = true;
-  breakApi(shop);
-  await shop.settle();
-  assert.deepEqual([shop.history[1], shop.image('api')], ['succeeded', 'api:2']);
-});
-
-test("[RLS35] a quick check that notices the loss of the database's node first undoes nothing", async () => {
-  for (const check of [checked({ interval: '1s' }), {}]) {
-    const shop = await Shop.open(placed('1'), 1n, 2);
-    const next = placed('2');
-    assert.equal(await shop.deploy({ ...next, api: { ...next.api, ...check } }), 'ok');
-    await shop.world.pass(30_000);
-    (shop.nodes.engines[1] ?? assert.fail()).isCutOff = true;
-    await shop.world.pass(3000);
-    crash(shop, 'api:2', UNHEALTHY);
-    await shop.settle();
-    assert.deepEqual([shop.history[1], shop.image('api')], ['succeeded', 'api:2']);
-  }
-});
-
-test('[RLS93] a later release ends the watch', async () => {
-  const shop = await Shop.open();
-  await shop.deploy(NEXT);
-  await shop.deploy({ ...NEXT, web: web('3') });
-  breakApi(shop);
-  await shop.settle();
-  assert.deepEqual([shop.image('api'), shop.image('web')], ['api:2', 'web:3']);
-});
 
 test('[RLS30] a renamed API outlives its old client, with or without the command', async () => {
   for (const isDetached of [false, true]) {

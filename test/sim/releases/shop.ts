@@ -34,7 +34,6 @@ import { ServiceConditionList, ServiceCondition } from '../../../src/shared/wire
 import { alone } from '../leader/alone.ts';
 import { VolumeCluster } from '../volumes/cluster.ts';
 import { EPOCH_MS, World } from '../world.ts';
-import { isRestoredSince } from '../../../src/main/workloads/volumes/restored-data.ts';
 import { wayBack } from '../../../src/main/workloads/volumes/way-back.ts';
 
 const STACK = 'shop';
@@ -109,7 +108,6 @@ export class Shop {
     stage.leader().jobs = (term) => [
       releaseJudge(term, {
         load: async () => this.#client(this.#call, term.signal),
-        isRestoredSince,
       }),
     ];
   }

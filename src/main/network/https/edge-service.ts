@@ -71,7 +71,6 @@ export class EdgeService {
     store: Pick<Store, 'view' | 'watch'>,
     readSupply: ReadEdgeSupply,
     links: Pick<NodeLinks, 'client' | 'askAll'>,
-    clusterNowMs: () => number = Date.now,
   ) {
     this.#store = store;
     this.#readSupply = readSupply;
@@ -94,7 +93,7 @@ export class EdgeService {
         const [checked, visits, brokenRequests] = await Promise.all([
           checkRoutes(context, serviceId, signal),
           withVisits ? countVisits(context, serviceId, signal) : [],
-          withVisits ? findBroken(context, serviceId, clusterNowMs) : [],
+          withVisits ? findBroken(context, serviceId) : [],
         ]);
         return { ...checked, visits, brokenRequests, notListening: false };
       },

@@ -12,7 +12,6 @@ import {
 import { NodeStatusState, TaskState } from '../../../shared/wire/gen/types.ts';
 import { nodeName } from '../../cluster/link/no-link.ts';
 import type { NodeLinks } from '../../cluster/link/node-links.ts';
-import { withBlame } from '../../workloads/releases/blame.ts';
 import type { Store } from '../../cluster/store/transaction.ts';
 import type { View } from '../../cluster/store/view.ts';
 import { routesOf } from '../../../shared/model/routes/http-routes.ts';
@@ -108,16 +107,10 @@ const readyIds = ({ store, entryIds }: Context): string[] =>
     entryIds.filter((id) => view.nodes.get(id)?.status.state === NodeStatusState.READY),
   );
 
-export async function findBroken(
-  context: Context,
-  serviceId: string,
-  nowMs: () => number,
-): Promise<Broken[]> {
+export async function findBroken(context: Context, serviceId: string): Promise<Broken[]> {
   const wanted = { serviceIds: [serviceId], names: [] };
   const parts = await responseSamples(context.links, readyIds(context), wanted);
-  return context.store.view((view) =>
-    brokenRequests(parts, serviceId).map((each) => withBlame(view, serviceId, each, nowMs())),
-  );
+  return brokenRequests(parts, serviceId);
 }
 
 export async function countVisits(

@@ -79,7 +79,7 @@ import type { CertificatesContext } from '../../network/https/context.ts';
 import { ask } from '../../status/problems/ask.ts';
 import { releasesService } from '../../workloads/releases/component.ts';
 import { releaseJudge } from '../../workloads/releases/judge.ts';
-import { isRestoredSince, undoneJobsOf } from '../../workloads/volumes/restored-data.ts';
+import { undoneJobsOf } from '../../workloads/volumes/restored-data.ts';
 import { hasImage } from '../../workloads/images/stored.ts';
 import { runHandlers } from '../../orchestration/control/runs.ts';
 import { LEASE_CALL_MS } from '../../../shared/model/data/volume-failover.ts';
@@ -255,11 +255,9 @@ export class ManagerComponents {
 
   #releases(): Implementation {
     const { store, clusterEnv: env } = this.#context;
-    const responsesOf = (serviceIds: readonly string[]) =>
-      responseSamples(this.links, store.view(readyEntryIds), { serviceIds, names: [] });
     const backupsOf = (stack: string, timeoutMs: number) =>
       ask(this.#context, SERVICES.Backups.ListBackups, { stack }, timeoutMs);
-    const context = { store, env, restoreHolding, hasImage, responsesOf, backupsOf };
+    const context = { store, env, restoreHolding, hasImage, backupsOf };
     return releasesService(context, {
       ListUndoneJobs: ({ stack }) => ({
         names: store.view((view) => undoneJobsOf(view, stack)).map(({ name }) => name),
@@ -359,12 +357,7 @@ export class ManagerComponents {
     const authority = new CertificateAuthority({ store, clusterId, env, log });
     const broker = new LogBroker(store, clusterEnv);
     const routes = this.#mesh;
-    const edge = new EdgeService(
-      store,
-      (view) => readEdgeSupply(view, env.nowMs()),
-      this.links,
-      clusterEnv.nowMs,
-    );
+    const edge = new EdgeService(store, (view) => readEdgeSupply(view, env.nowMs()), this.links);
     routes.onLastResorts = (counts) => edge.setLastResorts(counts);
     const pusher = new TablePusher({
       store,
@@ -435,7 +428,7 @@ export class ManagerComponents {
     const options = { store, nowMs: clusterEnv.nowMs, confirmRead, next };
     const load = async () =>
       (await import('./release-client.ts')).releaseClient(options, term.signal);
-    return releaseJudge(term, { load, isRestoredSince });
+    return releaseJudge(term, { load });
   }
 
   #registries(): RegistriesContext {

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { TEST_SEED } from '../../../../test/support/seed.ts';
 import { Random } from '../../../shared/kit/random.ts';
+import { releaseText } from '../../../shared/model/monitoring/problems.ts';
 import { durationOf, timestampOf } from '../../../shared/model/time.ts';
 import { Alert, type AlertMessage, AlertState } from '../../../shared/wire/gen/alerts.ts';
 import { Problem } from '../../../shared/wire/gen/problems.ts';
@@ -88,14 +89,15 @@ test('[ALR1] problems that last are sent together and once, and so are their rec
   assert.deepEqual(world.changes.slice(1), [['-a', '-b']]);
 });
 
-test('[ALR1] failing requests are sent within a minute, unless the alert has another delay', () => {
+test('[ALR1] failing requests and a release's crashes are sent within a minute, unless the alert has another delay', () => {
   const [usual, late] = [new World(), new World({ after: durationOf(5 * MINUTE) })];
   for (const world of [usual, late]) {
     world.add('other');
     world.add('errors', { code: 'route-errors' });
+    world.add('late', { reason: releaseText(2, 'skein stack rollback shop 1') });
     world.run(45_000);
   }
-  assert.deepEqual([usual.changes, late.changes], [[['+errors']], []]);
+  assert.deepEqual([usual.changes, late.changes], [[['+errors', '+late']], []]);
 });
 
 test('[ALR13] the first message after a node has died begins with the node', () => {

@@ -97,8 +97,6 @@ async function setUp() {
   });
   const samplers = [new ResponseSampler(), new ResponseSampler()];
   const links = linksTo(samplers, env.nowMs);
-  const responsesOf = (serviceIds: readonly string[]) =>
-    responseSamples(links, ['a', 'b'], { serviceIds, names: [] });
   const site = { checkStatus: 200, isUnreachable: false, isUnchecked: false };
   const response = (path: string): Uint8Array => {
     if (path === SERVICES.Edge.ListRouteChecks.path) {
@@ -163,7 +161,7 @@ async function setUp() {
     send,
     samplers,
     problem: async () => (await source.read()).found[0] ?? assert.fail('no problem is listed'),
-    broken: () => findBroken({ store, links, entryIds: ['a', 'b'] }, 'web', env.nowMs),
+    broken: () => findBroken({ store, links, entryIds: ['a', 'b'] }, 'web'),
     samples: () => samplers[0]?.read({ serviceIds: ['web'], names: [] }, nowMs)[0]?.samples ?? [],
     addRelease: (number: number, more: Partial<Release> = {}, digest = String(number)) => {
       const running = {
@@ -175,6 +173,7 @@ async function setUp() {
         time: timestampOf(nowMs),
         outcome: 'succeeded',
         restorable: true,
+        changed: ['web'],
         ...more,
       };
       return store.update((tx) =>
@@ -188,7 +187,7 @@ async function setUp() {
     },
     /** Returns the outcomes of the earlier releases, the newest first. */
     beginRelease: async () => {
-      const context = { store, env, responsesOf, hasImage: () => false };
+      const context = { store, env, hasImage: () => false };
       const request = { stack: 'shop', lockId: 'lock', action: 'deploy', changed: ['web'] };
       await lock(context, LockStackRequest.create(request));
       await begin(context, BeginReleaseRequest.create(request));
@@ -491,29 +490,27 @@ test('[PRB51] the problem outlasts silence and a restart, until a success, an up
   }
 });
 
-test('[RLS90] a release is blamed only for failures that began with it and have not ended', async () => {
-  for (const story of ['broken', 'recovered', 'broken later']) {
-    const { run, problem, addRelease, beginRelease } = await setUp();
-    await addRelease(1);
-    await run(1, api(200));
-    await addRelease(2);
-    await run(5, story === 'broken later' ? api(200) : silence);
-    await run(1, api(500));
-    const { reason, command } = await problem();
-    assert.deepEqual(
-      [reason.includes('before release 2'), command],
-      story === 'broken later'
-        ? [false, 'skein logs --requests --status 5xx web']
-        : [true, 'skein stack rollback shop 1'],
-    );
-    // The other paths are not requested again.
-    if (story === 'recovered') await run(1, oneClient({ '/a': 200 }));
-    assert.deepEqual(
-      await beginRelease(),
-      [story === 'broken' ? 'failed' : 'succeeded', 'succeeded'],
-      story,
-    );
-  }
+test('[RLS36] failing requests name the running release, and change no outcome', async () => {
+  const { run, problem, addRelease, beginRelease } = await setUp();
+  await addRelease(1);
+  await run(1, api(200));
+  await run(1, api(500));
+  assert.doesNotMatch((await problem()).reason, /release/);
+  await addRelease(2);
+  await addRelease(3, { changed: [] }, '2');
+  await addRelease(4, { outcome: 'failed', undone: true });
+  await run(1, api(500));
+  const advice = /; release 2 is running, and "skein stack rollback shop 1" goes back$/;
+  assert.match((await problem()).reason, advice);
+  await addRelease(5, { restores: 1 }, '1');
+  assert.doesNotMatch((await problem()).reason, /release/);
+  assert.deepEqual(await beginRelease(), [
+    'succeeded',
+    'failed',
+    'succeeded',
+    'succeeded',
+    'succeeded',
+  ]);
 });
 
 const slugs =
@@ -535,47 +532,6 @@ test('[EDG91] neither a scanner nor a few new paths count against working siblin
   }
 });
 
-async function setUpBroken(second: Partial<Release> = {}) {
-  const lab = await setUp();
-  await lab.addRelease(1);
-  await lab.run(1, api(200));
-  await lab.addRelease(2, { changed: ['web'], ...second });
-  await lab.run(1, api(500));
-  return lab;
-}
-
-test('[RLS91] a release after a broken one is a rollback target only if the requests recover', async () => {
-  for (const [traffic, outcome] of [
-    [api(500), 'failed'],
-    [silence, 'unverified'],
-    [api(200), 'succeeded'],
-  ] as const) {
-    const { run, addRelease, beginRelease, broken, problem } = await setUpBroken({
-      outcome: 'failed',
-    });
-    await addRelease(3);
-    await run(1, traffic);
-    if (outcome === 'failed') {
-      const [first] = await broken();
-      assert.deepEqual([first?.release, first?.changedServices], [2, ['web']]);
-      assert.equal((await problem()).command, 'skein stack rollback shop 1');
-    }
-    assert.deepEqual(await beginRelease(), [outcome, 'failed', 'succeeded']);
-  }
-});
-
-test('[RLS90] requests that fail although the release was rolled back are not blamed on it', async () => {
-  for (const how of ['undone', 'rollback', 'revert']) {
-    const { run, addRelease, broken, problem } = await setUpBroken({ undone: how === 'undone' });
-    if (how === 'rollback') await addRelease(3, { restores: 1 });
-    if (how === 'revert') await addRelease(3, {}, '1');
-    await run(1, api(500));
-    const { reason, command } = await problem();
-    assert.doesNotMatch(`${reason} ${command}`, /release|rollback/, how);
-    assert.equal((await broken())[0]?.release, 0, how);
-  }
-});
-
 const blog =
   (pathOf: (at: number) => string, status: number): Traffic =>
   (step) => [
@@ -592,7 +548,7 @@ test('[EDG91] [EDG93] pages that each fail only once are a problem', async () =>
     await run(2, blog(pathOf, 200));
     await addRelease(2);
     assert.match(await run(2, blog(pathOf, 500)), /^-{1,3}x+$/);
-    assert.match((await problem()).reason, /before release 2 keep failing: GET \//);
+    assert.match((await problem()).reason, /before keep failing: GET \/.*; release 2 is running/);
     assert.match(await run(1, blog(pathOf, 200)), /^x?-+$/);
   }
 });
@@ -639,26 +595,6 @@ test('[PRB50] every second POST fails for visitors, or only for a scanner', asyn
     await run(1, oneClient({ 'POST /cart': 200 }));
     const half: Traffic = () => times(10, (at) => [clientOf(at), 'POST /cart', at % 2 ? 200 : 500]);
     assert.match(await run(3, half), expected);
-  }
-});
-
-test('[RLS90] a request that has worked since the old tasks stopped was not broken by the release', async () => {
-  for (const state of [TaskState.SHUTDOWN, TaskState.RUNNING]) {
-    const { store, run, send, addRelease, broken } = await setUp();
-    const old = {
-      id: 'old',
-      serviceId: 'web',
-      desiredState: TaskState.SHUTDOWN,
-      status: { state },
-    };
-    await store.update((tx) => tx.tasks.create(Task.create(old)));
-    await addRelease(1);
-    await run(1, api(200));
-    await addRelease(2, { changed: ['web'] });
-    // The other paths are next requested during the outage.
-    send([[1, '/b', 200]], 5000);
-    await run(1, api(500));
-    assert.equal((await broken())[0]?.release, state === TaskState.RUNNING ? 2 : 0);
   }
 });
 

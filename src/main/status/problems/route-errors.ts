@@ -17,7 +17,6 @@ import {
   brokenRequests,
   brokenText,
 } from '../../../shared/model/monitoring/broken-requests.ts';
-import { blameForRequest, rollbackCommand } from '../../workloads/releases/blame.ts';
 import { servicesOf } from '../../workloads/releases/snapshot.ts';
 import type { View } from '../../cluster/store/view.ts';
 import { ask } from './ask.ts';
@@ -33,6 +32,7 @@ import {
   prevailingErrors,
 } from './error-share.ts';
 import { InheritedProblems } from './inherited.ts';
+import { releaseAdvice } from './running-release.ts';
 import { aboutService } from './services/describe.ts';
 import type { Found, ProblemSource, SourceReport } from './source.ts';
 
@@ -63,20 +63,19 @@ function problemOf(service: Service, reason: string): Found {
   return { ...about, code: 'route-errors', reason, command: skeinCommand('logs', about.name) };
 }
 
-function brokenProblem(view: View, service: Service, broken: Broken[], nowMs: number): Found {
-  const stack = stackOf(service) ?? '';
-  const [blame] = broken
-    .flatMap((each) => blameForRequest(view, stack, each, nowMs) ?? [])
-    .toSorted((a, b) => a.release.number - b.release.number);
-  const since = blame ? `release ${blame.release.number} ` : '';
+function brokenProblem(service: Service, broken: Broken[]): Found {
   const named = broken.slice(0, NAMED_MAX).map(brokenText);
   const more = broken.length > NAMED_MAX ? ', and others' : '';
   const advice = broken.some(({ timedOut }) => timedOut) ? `; ${TIMEOUT_ADVICE}` : '';
-  const reason = `requests that worked before ${since}keep failing: ${named.join(', ')}${more}${advice}`;
+  const reason = `requests that worked before keep failing: ${named.join(', ')}${more}${advice}`;
   const logged = broken.some(({ status }) => status > 0) ? '5xx' : String(CLIENT_CLOSED);
-  const command = blame?.good
-    ? rollbackCommand(blame.good)
-    : skeinCommand('logs', '--requests', '--status', logged, service.spec.annotations.name);
+  const command = skeinCommand(
+    'logs',
+    '--requests',
+    '--status',
+    logged,
+    service.spec.annotations.name,
+  );
   return { ...problemOf(service, reason), command };
 }
 
@@ -233,7 +232,7 @@ export class RouteErrors implements ProblemSource {
     if (broken.length > 0 || (errors.length > 0 && (!isRepaired || goesOn))) {
       const problem =
         broken.length > 0
-          ? this.#context.store.view((view) => brokenProblem(view, service, broken, nowMs))
+          ? brokenProblem(service, broken)
           : problemOf(
               service,
               `${isDown ? 'most' : 'many'} requests get a 5xx status or no response`,
@@ -242,10 +241,12 @@ export class RouteErrors implements ProblemSource {
         broken.length > 0
           ? broken.flatMap(({ firstAgeMs, lastAgeMs }) => [firstAgeMs, lastAgeMs])
           : errors.map(({ ageMs }) => ageMs);
+      const own = checkFails ? `; Skein's own request ${failure}` : '';
+      const advice = this.#context.store.view((view) => releaseAdvice(view, problem.stack));
       const found = {
         ...problem,
         sinceMs: Math.min(nowMs - Math.max(...ages), listed?.found.sinceMs ?? Infinity),
-        ...(checkFails && { reason: `${problem.reason}; Skein's own request ${failure}` }),
+        reason: problem.reason + own + advice,
         // A route that still answers in part does not fail, so its service is only degraded.
         ...((!isDown || answersSome) && { routes: [] }),
       };

@@ -1,6 +1,5 @@
 /** What the `Releases` service needs of its manager. */
 import type { Env } from '../../../shared/kit/env.ts';
-import type { ServiceSamples } from '../../../shared/wire/gen/edge.ts';
 import type { Store } from '../../cluster/store/transaction.ts';
 import type { View } from '../../cluster/store/view.ts';
 import type { StackLockHolder } from '../../../shared/wire/gen/releases.ts';
@@ -9,8 +8,6 @@ export type ReleasesContext = {
   readonly store: Store;
   /** With the leader's clock. */
   readonly env: Pick<Env, 'nowMs' | 'newId'>;
-  /** Asks the entry nodes for their records of these services' responses. */
-  readonly responsesOf?: (serviceIds: readonly string[]) => Promise<readonly ServiceSamples[]>;
   /** The restore that a deploy of the stack must wait for. */
   readonly restoreHolding?: (view: View, stack: string) => StackLockHolder | undefined;
   /** When each stack's last deploy failed (RLS94). Only in memory. */

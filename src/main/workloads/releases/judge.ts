@@ -1,9 +1,8 @@
-/** The leader's job that finishes the check of a release whose client has gone (RLS13), and watches a successful one (RLS93). */
+/** The leader's job that finishes the check of a release whose client has gone (RLS13). */
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { RELEASES } from '../../../shared/model/services/releases.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import type { Job, JobTerm } from '../../cluster/store/controller.ts';
-import { CrashWatch, type RestoreTest, watchedCheck } from './late-crashes.ts';
 import { isLeaders, liveLock } from './locks.ts';
 import { CHECK, LOCK, stackKey } from './stored.ts';
 import type { takeOver } from './take-over.ts';
@@ -17,14 +16,12 @@ export type JudgeContext = {
     readonly takeOver: typeof takeOver;
     readonly connect: (author: string, beforeCall: () => void) => Cluster;
   }>;
-  readonly isRestoredSince: RestoreTest;
 };
 
-export function releaseJudge(term: JobTerm, { load, isRestoredSince }: JudgeContext): Job {
+export function releaseJudge(term: JobTerm, { load }: JudgeContext): Job {
   const { store, env, log, signal } = term;
   /** The stacks that are being judged, or wait for another attempt. */
   const busyUntilMs = new Map<string, number>();
-  const crashes = new CrashWatch(env, isRestoredSince);
   let ledSinceMs: number | undefined;
 
   /** A client could not renew its lock without a leader, so a new leader waits in full. */
@@ -59,10 +56,6 @@ export function releaseJudge(term: JobTerm, { load, isRestoredSince }: JudgeCont
       const stacks = store.head((view) => CHECK.all(view)).map(({ stack }) => stack);
       let nextMs = env.nowMs() + RETRY_MS;
       for (const stack of stacks) {
-        if (store.head((view) => watchedCheck(view, stack)) !== undefined) {
-          yield store.head((view) => crashes.next(view, stack));
-          continue;
-        }
         const atMs = Math.max(freeAtMs(stack), busyUntilMs.get(stack) ?? 0);
         if (atMs > env.nowMs()) nextMs = Math.min(nextMs, atMs);
         else void judge(stack);

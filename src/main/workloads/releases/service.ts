@@ -1,4 +1,17 @@
-/** Stores, lists and expires releases. A transaction writes one release at most, since each may fill a raft entry. */
+/**
+ * Stores, lists and expires releases. A transaction writes one release at most, since each may fill a raft entry.
+ *
+ * A release begins as `deploying`. The outcomes `succeeded` and `failed` are final (RLS36).
+ *
+ * | From                    | To                | When                                                          |
+ * |-------------------------|-------------------|---------------------------------------------------------------|
+ * | deploying               | succeeded, failed | The client or the leader has judged it                        |
+ * | deploying               | unverified        | The client does not wait, and leaves the check to the leader  |
+ * | deploying               | interrupted       | The client has gone before the switch                         |
+ * | unverified              | succeeded, failed | The leader has judged it                                      |
+ * | unverified, interrupted | deploying         | An unchanged deploy waits for it (RLS6)                       |
+ * | unverified, interrupted | succeeded         | It runs and answers when the next deploy begins (RLS6)        |
+ */
 import { labelledRoutes, routeName } from '../../../shared/model/routes/http-routes.ts';
 import {
   isBlameless,
@@ -27,11 +40,9 @@ import {
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import type { Transaction } from '../../cluster/store/transaction.ts';
 import type { View } from '../../cluster/store/view.ts';
-import { failBlamed } from './fail-blamed.ts';
 import { applied, changedByOthers, hasSwitched, newCheck, specsBefore } from './checks.ts';
 import type { ReleasesContext } from './context.ts';
 import { abandonJob, undoJob } from './jobs.ts';
-import { needsWatch, watchedCheck } from './late-crashes.ts';
 import { isLeaders, liveLock, requireLock } from './locks.ts';
 import { digestsOf, isRunning, payloadsOf, servicesOf, specsOf, withSnapshot } from './snapshot.ts';
 import { CHECK, checkOf, RELEASE, releaseKey, releasesOf, stackKey } from './stored.ts';
@@ -166,8 +177,6 @@ function recordPrevious(
   }
   if (newest.lockId === lockId || ['succeeded', 'failed'].includes(release.outcome)) return;
   if (unscaledDigest !== digestsOf(tx, stack).unscaledDigest || !isRunning(tx, stack)) return;
-  // Its error names requests that are not known to work (RLS91).
-  if (release.outcome === 'unverified' && release.error !== '') return;
   if (!stillAnswers(tx, release, request)) return;
   put(context, tx, { ...newest, release: { ...release, outcome: 'succeeded', error: '' } });
 }
@@ -211,14 +220,6 @@ const repeats = (view: View, request: BeginReleaseRequest, newest: StoredRelease
   newest.release.commit === request.commit &&
   newest.digest === digestsOf(view, request.stack).digest;
 
-async function endWatch({ store }: ReleasesContext, request: LockedStackRequest): Promise<void> {
-  if (store.view((view) => watchedCheck(view, request.stack)) === undefined) return;
-  await store.update((tx) => {
-    requireLock(tx, request);
-    if (watchedCheck(tx, request.stack)) CHECK.remove(tx, stackKey(request.stack));
-  });
-}
-
 export async function begin(
   context: ReleasesContext,
   request: BeginReleaseRequest,
@@ -231,8 +232,6 @@ export async function begin(
   const { commit, dirty } =
     store.view((view) => RELEASE.get(view, releaseKey({ stack, number: restores })))?.release ??
     request;
-  await endWatch(context, request);
-  await failBlamed(context, request);
   await endEarlierJobs(context, request);
   const isBegun = (stored: StoredRelease): boolean =>
     stored.lockId === lockId && stored.release.outcome === 'deploying';
@@ -306,13 +305,6 @@ function updateCheck(
   const key = stackKey(release.stack);
   if (request.outcome === 'deploying' && !open.isApplied)
     CHECK.put(tx, env.newId, applied(tx, open), key);
-  if (request.outcome === 'succeeded' && release.restores === 0 && needsWatch(tx, open))
-    CHECK.put(
-      tx,
-      env.newId,
-      { ...(open.isApplied ? open : applied(tx, open)), hasPassed: true },
-      key,
-    );
   if (request.outcome !== 'failed') return;
   const failures = request.failures.slice(0, RELEASES.jobsMax);
   const check = { ...open.check, failures, superseded: changedByOthers(tx, open) };
@@ -349,12 +341,7 @@ function updateRelease(
   };
   put(context, tx, ended);
   const awaitsRollback = outcome === 'failed' && failures.length > 0 && release.restores === 0;
-  if (
-    open !== undefined &&
-    outcome !== 'unverified' &&
-    !awaitsRollback &&
-    !watchedCheck(tx, release.stack)
-  )
+  if (open !== undefined && outcome !== 'unverified' && !awaitsRollback)
     CHECK.remove(tx, stackKey(release.stack));
   return responseOf(tx, ended);
 }

@@ -12,7 +12,6 @@ import type { JobTerm } from '../../cluster/store/controller.ts';
 import type { Transaction } from '../../cluster/store/transaction.ts';
 import type { View } from '../../cluster/store/view.ts';
 import { hasSwitched } from './checks.ts';
-import { watchedCheck } from './late-crashes.ts';
 import { isLeaders, liveLock } from './locks.ts';
 import { CHECK, checkOf, LOCK, RELEASE, releaseKey, releasesOf, stackKey } from './stored.ts';
 
@@ -21,7 +20,7 @@ const OVERDUE_MS = 3_600_000;
 
 /** Takes the lock, unless a client has it or nothing is left to check. */
 function claim({ env }: JobTerm, tx: Transaction, stack: string) {
-  if (liveLock(tx, stack, env.nowMs()) !== undefined || watchedCheck(tx, stack)) return undefined;
+  if (liveLock(tx, stack, env.nowMs()) !== undefined) return undefined;
   const key = stackKey(stack);
   const expired = LOCK.get(tx, key);
   const [newest] = releasesOf(tx, stack);

@@ -5,7 +5,7 @@ import { lacksWritesAt } from '../../../shared/model/backups/volume-rewinds.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import type { Release } from '../../../shared/wire/gen/releases.ts';
 import { TaskState } from '../../../shared/wire/gen/types.ts';
-import { VolumeOperationKind, type VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
+import type { VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
 import type { Stored } from '../../cluster/store/record-kind.ts';
 import type { View } from '../../cluster/store/view.ts';
 import { mountsOf, type ServiceMount } from './mounts.ts';
@@ -26,15 +26,6 @@ export const volumesOf = (view: View, services: readonly Service[]): Stored<Volu
   volumesBehind(
     view,
     services.flatMap((service) => mountsOf(view, service)),
-  );
-
-/** Whether a restore or revert of the stack's data is in progress, or was committed after this time. */
-export const isRestoredSince = (view: View, stack: string, sinceMs: number): boolean =>
-  volumesOf(view, servicesOf(view, stack)).some(
-    ({ value: { operation, rewinds } }) =>
-      operation?.kind === VolumeOperationKind.RESTORE ||
-      operation?.isRevert === true ||
-      rewinds.some(({ at }) => millisOf(at) > sinceMs),
   );
 
 /** The data that a job could have changed. Unless it names a service with data, it may use any that does not wait for it. */

@@ -94,10 +94,9 @@ export class RouteVerdict {
   #ofVisitors({ service }: Observation): Partial<Judgement> | undefined {
     const verdict = this.#broken && this.#visitors.judge(this.#broken.requests, this.#broken.atMs);
     if (verdict === undefined) return undefined;
-    const { outcome, message, changedServices } = verdict;
+    const { outcome, message } = verdict;
     const object = serviceObject(service);
-    const logged = changedServices.length > 0 ? changedServices : [object.name];
-    const command = skeinCommand('logs', ...logged);
+    const command = skeinCommand('logs', object.name);
     const diagnosis: Diagnosis = { code: 'requests-failing', object, message, command };
     if (outcome !== 'converged') return { outcome, problem: message, diagnosis };
     this.warning ??= diagnosis;

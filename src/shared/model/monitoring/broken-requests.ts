@@ -33,8 +33,8 @@ function judge(all: readonly KnownRequest[]): Broken | [] {
   const [method = '', path = ''] = name.split(' ');
   const ages = { goodAgeMs, firstAgeMs: failsAlways ? rowAgeMs : oldestMs, lastAgeMs };
   const confirmed = failsAlways || failsOften;
-  const unblamed = { release: 0, changedServices: [] };
-  return { name, method, path, status, timedOut, ...ages, confirmed, ...unblamed };
+  const unused = { release: 0, changedServices: [] };
+  return { name, method, path, status, timedOut, ...ages, confirmed, ...unused };
 }
 
 /** Requests that confirm each other take the name and the times of all pages, so that they also recover together. */
@@ -52,25 +52,11 @@ function judgeTogether(all: readonly Broken[]): Broken[] {
   );
 }
 
-/** A rare request that first fails during an outage of others has probably worked for as long as they did. */
-function withOutage(broken: Broken, all: readonly Broken[]): Broken {
-  const ages = all
-    .filter(
-      ({ confirmed, firstAgeMs, goodAgeMs }) =>
-        confirmed && goodAgeMs >= firstAgeMs && firstAgeMs + FAILING.ms >= broken.firstAgeMs,
-    )
-    .map(({ goodAgeMs }) => goodAgeMs);
-  return { ...broken, goodAgeMs: Math.min(broken.goodAgeMs, ...ages) };
-}
-
 /** The confirmed ones first. */
 export function brokenRequests(parts: readonly ServiceSamples[], serviceId: string): Broken[] {
   const requests = parts.flatMap((part) => (part.serviceId === serviceId ? part.requests : []));
   const judged = [...Map.groupBy(requests, ({ name }) => name).values()].flatMap(judge);
-  return judgeTogether(judged)
-    .map((each, _, all) => withOutage(each, all))
-    .toSorted(
-      (a, b) =>
-        Number(b.confirmed) - Number(a.confirmed) || (brokenText(a) < brokenText(b) ? -1 : 1),
-    );
+  return judgeTogether(judged).toSorted(
+    (a, b) => Number(b.confirmed) - Number(a.confirmed) || (brokenText(a) < brokenText(b) ? -1 : 1),
+  );
 }

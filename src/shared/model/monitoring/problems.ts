@@ -123,3 +123,13 @@ function rankOf(problem: Ranked): number {
 
 /** The order of problems in lists and alerts: outages of nodes first, and failed releases last (PRB25). */
 export const outagesFirst = (a: Ranked, b: Ranked): number => rankOf(a) - rankOf(b);
+
+/** Whether a problem's code says that a task has started and then failed. */
+export const isCrash = (code: string): boolean =>
+  code === 'crashing' || code === 'unhealthy' || code === 'out-of-memory';
+
+/** The end of the reason of a problem that a release may have caused (RLS36). */
+export const releaseText = (number: number, rollbackCommand: string): string =>
+  `; release ${number} is running, and "${rollbackCommand}" goes back`;
+
+export const namesRelease = (reason: string): boolean => /; release \d+ is running, /.test(reason);

@@ -22,7 +22,7 @@ import {
   hasDefaultRestart,
   NOT_RESTARTED,
 } from '../../../../shared/model/services/default-restart.ts';
-import type { ProblemCode } from '../../../../shared/model/monitoring/problems.ts';
+import { isCrash, type ProblemCode } from '../../../../shared/model/monitoring/problems.ts';
 import { rollbackCauseOf } from '../../../../shared/model/services/rollback-cause.ts';
 import { isServer } from '../../../../shared/model/services/servers.ts';
 import { millisOf } from '../../../../shared/model/time.ts';
@@ -40,6 +40,7 @@ import {
 import { releasesOf } from '../../../workloads/releases/stored.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
 import { downText, isDown, isDownProblem } from '../nodes/nodes.ts';
+import { releaseAdvice } from '../running-release.ts';
 import type { Found } from '../source.ts';
 import type { Finding } from './slot.ts';
 import { wasInterrupted } from '../../../../shared/model/tasks/task-cause.ts';
@@ -99,9 +100,12 @@ function describeGroup(subject: Subject, code: ProblemCode, group: readonly Find
       : group.map(({ sinceMs }) => sinceMs);
   const causes = down.length === ids.size ? down : [];
   const sinceMs = times.reduce((a, b) => Math.min(a, b), Infinity);
+  const about = aboutService(service);
+  const advice = isCrash(code) ? releaseAdvice(view, about.stack, about.name) : '';
   return {
-    ...aboutService(service),
+    ...about,
     ...words,
+    reason: words.reason + advice,
     code,
     sinceMs,
     tasks: group.length,

@@ -10,6 +10,7 @@ import { stoppedSpec } from '../../../../shared/model/stopped.ts';
 import { durationOf, millisOf, timestampOf } from '../../../../shared/model/time.ts';
 import { DOCKER_LABEL } from '../../../../shared/stack/labels.ts';
 import { StoredRelease } from '../../../../shared/wire/gen/releases.ts';
+import { digestsOf } from '../../../workloads/releases/snapshot.ts';
 import { RELEASE, releaseKey } from '../../../workloads/releases/stored.ts';
 import type { Problem } from '../../../../shared/wire/gen/problems.ts';
 import { NodeSpecAvailability, type ServiceSpec } from '../../../../shared/wire/gen/specs.ts';
@@ -161,13 +162,33 @@ for (const [err, code] of [
   ['dockerexec: unhealthy container', 'unhealthy'],
   ['task: non-zero exit (143): dockerexec: unhealthy container', 'unhealthy'],
 ] as const) {
-  test(`[PRB2] one failure with "${err}" is ${code} until the next task runs`, async () => {
+  test(`[PRB2] [RLS36] one failure with "${err}" is ${code} for a minute, and names its release`, async () => {
     const fleet = new Watched();
-    await fleet.deploy('app', replicas(1), 100_000);
+    const annotations = { name: 'web', labels: { [DOCKER_LABEL]: 'shop' } };
+    await fleet.deploy('app', { ...replicas(1), annotations }, 100_000);
     await fleet.report(TaskState.FAILED, err);
     const { reason, command } = fleet.only;
     assert.deepEqual([reason, command], [err, 'skein logs --previous web']);
-    await fleet.pass(6000);
+    for (const number of [1, 2]) {
+      const release = {
+        stack: 'shop',
+        number,
+        outcome: 'succeeded',
+        restorable: true,
+        changed: ['web'],
+      };
+      await fleet.write((tx) => {
+        const digests = number === 2 ? digestsOf(tx, 'shop') : { digest: 'earlier' };
+        const stored = StoredRelease.create({ release, ...digests });
+        RELEASE.put(tx, fleet.env.newId, stored, releaseKey(release));
+      });
+    }
+    await fleet.pass(50_000);
+    assert.equal(
+      fleet.only.reason,
+      `${err}; release 2 is running, and "skein stack rollback shop 1" goes back`,
+    );
+    await fleet.pass(16_000);
     assert.deepEqual(fleet.seen, ['', `${code} web`, '']);
   });
 }

@@ -39,6 +39,8 @@ const LOOP = {
   /** A loop is over when a task has run twice as long as the last one, within these bounds. */
   holdMinMs: 30_000,
   holdMaxMs: 600_000,
+  /** Any other failure is listed for long enough to be sent as an alert. */
+  singleHoldMs: 60_000,
 } as const;
 
 export type Finding = {
@@ -242,7 +244,7 @@ function holdMsOf([last, ...earlier]: readonly TaskRow[], before: TaskRow | unde
   if (last === undefined) return 0;
   const runMs = ranMs(last, before);
   const isLoop = runMs < (earlier.length > 0 ? LOOP.holdMaxMs : LOOP.shortRunMs);
-  return isLoop ? Math.min(Math.max(2 * runMs, LOOP.holdMinMs), LOOP.holdMaxMs) : 0;
+  return isLoop ? Math.min(Math.max(2 * runMs, LOOP.holdMinMs), LOOP.holdMaxMs) : LOOP.singleHoldMs;
 }
 
 /** Earlier tasks count too, or a server's exit soon after each deploy or reboot would go unreported (MNG15). */

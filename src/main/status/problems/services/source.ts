@@ -3,6 +3,7 @@
  * is read once, at the first read.
  */
 import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
+import { isCrash } from '../../../../shared/model/monitoring/problems.ts';
 import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
 import type { SlotKey } from '../../../orchestration/leader/services/core/ledger.ts';
 import { isGlobal } from '../../../orchestration/leader/services/core/rules.ts';
@@ -58,7 +59,7 @@ export class ServiceProblems implements ProblemSource {
           if (isMinor) this.#slotsToJudge(change.object.id);
           else this.#markService(change.object.id, () => true);
           this.#markAwaitedJobs(change.object, view);
-        } else if (change.kind === 'secret') this.#markRolledBack();
+        } else if (change.kind === 'secret') this.#markForReleases();
         else if (change.kind === 'node') {
           this.#haveNodesChanged = true;
           const isMinor = change.action === 'update' && !affectsTasks(change.old, change.object);
@@ -129,10 +130,10 @@ export class ServiceProblems implements ProblemSource {
     }
   }
 
-  /** Releases are secrets, and a successful one ends this problem. */
-  #markRolledBack(): void {
+  /** Releases are secrets. A successful one ends the problem `rolled-back`, and a crash names the one that runs. */
+  #markForReleases(): void {
     for (const [id, { found }] of this.#records)
-      if (found.some(({ code }) => code === 'rolled-back')) this.#slotsToJudge(id);
+      if (found.some(({ code }) => code === 'rolled-back' || isCrash(code))) this.#slotsToJudge(id);
   }
 
   #markDue(): void {

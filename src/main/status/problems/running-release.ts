@@ -1,0 +1,31 @@
+/** Names the release that a stack runs, and the command that goes back from it, in the reason of a problem (RLS36). */
+import { isSuccessful } from '../../../shared/client/deploy/releases.ts';
+import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
+import { releaseText } from '../../../shared/model/monitoring/problems.ts';
+import type { View } from '../../cluster/store/view.ts';
+import { digestsOf } from '../../workloads/releases/snapshot.ts';
+import { releasesOf } from '../../workloads/releases/stored.ts';
+
+/**
+ * The end of a reason. Empty if the stack runs no release, a rollback, or its first successful release.
+ *
+ * @param changed a service that the release must have changed
+ */
+export function releaseAdvice(view: View, stack: string | undefined, changed?: string): string {
+  if (stack === undefined) return '';
+  const all = releasesOf(view, stack).filter(({ release }) => !release.undone);
+  const { unscaledDigest } = digestsOf(view, stack);
+  const running = all.find(
+    (each) => each.unscaledDigest === unscaledDigest && each.release.changed.length > 0,
+  );
+  if (running === undefined) return '';
+  const { number, restores, changed: names } = running.release;
+  if (restores > 0 || (changed !== undefined && !names.includes(changed))) return '';
+  const good = all.find(
+    ({ release, digest }) =>
+      release.number < number && isSuccessful(release) && digest !== running.digest,
+  );
+  if (good === undefined) return '';
+  const command = skeinCommand('stack', 'rollback', stack, String(good.release.number));
+  return releaseText(number, command);
+}
