@@ -75,18 +75,16 @@ test('[RLS19] after a short timeout, the leader judges the release', async () =>
 });
 
 longTest(
-  '[RLS19] a service that never becomes ready is undone, unless it writes data',
+  '[RLS15] [RLS19] a service that never becomes ready is undone, unless it is a database with a new image',
   async () => {
-    const db = { image: 'db:8', volumes: ['data:/data'] };
+    const db = { image: 'db:8', volumes: ['data:/data'], expose: [5432] };
     const shop = await Shop.open({ db });
     for (const engine of shop.nodes.engines)
-      engine.staysStarting = (task) => ['db:8', 'api:slow'].includes(imageOf(task));
-    const changed = (size: string) => ({ web: web('2'), db: { ...db, environment: { size } } });
-    const result = await shop.deploy({ ...changed('1'), api: api('slow') });
-    assert.match(result, /shop_db stays on the new release: it is still starting/);
-    assert.deepEqual([shop.image('api'), shop.image('web')], OLD);
-    assert.match(await shop.deploy(changed('2')), /^timeout: service shop_db .*$/);
-    assert.equal(shop.image('web'), 'web:2');
+      engine.staysStarting = (task) => ['db:9', 'api:slow'].includes(imageOf(task));
+    assert.match(await shop.deploy({ web: web('2'), api: api('slow') }), /^rolled-back: /);
+    const result = await shop.deploy({ web: web('2'), db: { ...db, image: 'db:9' } });
+    assert.match(result, /^timeout: [^]*shop_db stays on the new release/);
+    assert.deepEqual([shop.image('api'), shop.image('web'), shop.image('db')], [...OLD, 'db:9']);
   },
 );
 

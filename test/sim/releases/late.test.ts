@@ -83,6 +83,33 @@ test('[RLS34] a wait that a slow crash loop outlasts warns while the loop is lis
   assert.equal(await warning(), undefined);
 });
 
+test('[RLS34] one crash during the deploy fails the release, also after the update has completed', async () => {
+  const slow = { ...web('2'), deploy: { update_config: { monitor: '1m' } } };
+  for (const isDetached of [false, true]) {
+    const shop = await Shop.open();
+    shop.world.after(30_000, () => crash(shop, 'api:2'));
+    await shop.deploy({ ...NEXT, web: slow }, { isDetached });
+    await shop.settle();
+    assert.deepEqual([shop.running, shop.history[1]], [['api:1', 'web:1'], 'failed (rolled back)']);
+  }
+});
+
+test('[RLS34] a crash that the update config tolerates fails no release', async () => {
+  const slow = { ...web('2'), deploy: { update_config: { monitor: '1m' } } };
+  for (const update_config of [
+    { monitor: '5s' },
+    { failure_action: 'continue' },
+    { max_failure_ratio: 1 },
+  ]) {
+    const shop = await Shop.open();
+    shop.world.after(30_000, () => crash(shop, 'api:2'));
+    assert.equal(
+      await shop.deploy({ web: slow, api: { ...api('2'), deploy: { update_config } } }),
+      'ok',
+    );
+  }
+});
+
 test('[RLS17] one crash of each replica does not excuse a bad release', async () => {
   const shop = await Shop.open({ api: { ...api('1'), scale: 2 } });
   crash(shop, 'api:1');
@@ -146,14 +173,17 @@ test('[RLS30] a renamed API outlives its old client, with or without the command
 test('[RLS30] when a rename is undone, the new API outlives its client', async () => {
   for (const atomic of [false, true]) {
     const shop = await Shop.open(FRONT);
-    assert.equal(await shop.deploy(RENAMED, { prune: true, atomic }), 'ok');
+    // MNG84 excuses exits while the old API is still new.
+    await shop.settle();
     let hasGap = false;
     for (let ms = 0; ms < 150_000; ms += 100) {
       shop.world.after(ms, () => {
         hasGap ||= shop.running.includes('web:2') && shop.image('backend') === undefined;
       });
     }
-    breakApi(shop);
+    crashApiAfter(shop, 12_000);
+    assert.match(await shop.deploy(RENAMED, { prune: true, atomic }), /^rolled-back: /);
+    assert.notEqual(shop.nodes.service('shop_web')?.previousSpec, undefined);
     await shop.settle();
     assert.deepEqual(
       [hasGap, shop.running, shop.image('backend')],

@@ -40,7 +40,11 @@ const STACK = 'shop';
 const ROUTE = { 'x-skein': { routes: [{ host: 'shop.test', port: 80, tls: 'off' }] } };
 
 export const web = (tag: string): object => ({ image: `web:${tag}`, ...ROUTE });
-export const api = (tag: string): object => ({ image: `api:${tag}`, restart: 'always' });
+export const api = (tag: string): object => ({
+  image: `api:${tag}`,
+  restart: 'always',
+  expose: [80],
+});
 
 export type DeployOptions = Partial<DriverOptions> & {
   readonly author?: string;

@@ -87,7 +87,7 @@ function updateLines(
   const config = updateConfigOf(spec, part);
   if (config === undefined) return [];
   const { parallelism, delay, failureAction, maxFailureRatio } = config;
-  const { monitor } = spec[part] ?? DEFAULT_UPDATE_CONFIG;
+  const { monitor } = spec[part] ?? withDefaults(spec)[part] ?? DEFAULT_UPDATE_CONFIG;
   return section(title, [
     ...entry(1, 'Parallelism', parallelism),
     ...entry(1, 'Delay', delay.seconds + delay.nanos === 0 ? '' : durationText(delay)),

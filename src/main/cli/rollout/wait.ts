@@ -44,10 +44,6 @@ export class NotConverged extends CommandError {
   }
 }
 
-const OVERLAP_NOTE =
-  'it answers requests, so its new task starts before the old one stops. If it must never run twice, ' +
-  'like a scheduler, set deploy.update_config to { order: stop-first }';
-
 const LOGS_COMMAND = skeinCommand('service', 'logs');
 
 /**
@@ -73,7 +69,6 @@ export async function showRollout(
   const brief = progress.brief && new BriefRollout(progress.brief);
   /** The IDs of the services whose last failed task has an empty log. */
   const silent = new Set<string>();
-  const overlapping = new Set<string>();
   const leadsToEmptyLog = ({ service, diagnosis }: Failure): boolean =>
     silent.has(service.id) && diagnosis?.command.startsWith(LOGS_COMMAND) === true;
   const hasHint = (failure: Failure): boolean =>
@@ -95,11 +90,6 @@ export async function showRollout(
       return failuresIn(events, services, (event) => {
         if (event.type === 'converged' && event.warning !== undefined)
           progress.note(`Warning: ${event.service.name}: ${event.warning.message}\n`);
-        const { name } = event.service;
-        if (event.type === 'progress' && event.progress.beginsToOverlap && !overlapping.has(name)) {
-          overlapping.add(name);
-          progress.note(`${name}: ${OVERLAP_NOTE}\n`);
-        }
         if (event.type === 'task-failed') {
           const { lines, error } = event.output;
           if (lines.length === 0 && error === undefined) silent.add(event.service.id);

@@ -426,14 +426,8 @@ test("[EDG68] visitors' requests fail a rollout if they began to fail with it, a
     [{ confirmed: true }, /^failed,.* keep failing: GET \/cart \(500\)$/],
     [{ confirmed: false }, suspected],
     [{ confirmed: true, status: 0 }, /^failed,.* GET \/cart \(no response\)$/],
-    [
-      { confirmed: true, firstAgeMs: 60_000, release: 2 },
-      /^failed,.* before release 2 keep failing/,
-    ],
-    [
-      { confirmed: true, firstAgeMs: 90_000, lastAgeMs: 60_000, release: 2 },
-      /^visitors.* release 2 have failed/,
-    ],
+    // A leader on 0.4 blames an earlier release.
+    [{ confirmed: true, firstAgeMs: 60_000, release: 2 }, /^converged$/],
     [{ confirmed: true, lastAgeMs: 60_000 }, suspected],
     [{ confirmed: true, firstAgeMs: 60_000 }, /^converged$/],
   ] as const) {
@@ -490,6 +484,15 @@ test('[EDG65] a rollback says so if the previous version fails too', async () =>
     (await lab.follow(followed)).at(-1) ?? '',
     /after the rollback, .* got 500.* may be in another service/,
   );
+});
+
+test('[EDG64] the error for a lasting 503 names a health check and maintenance, and no other service', async () => {
+  await using lab = await setUpRouted({ old: [200, 503], new: [503] });
+  const followed = await withRouteBaselines(lab.cluster, lab.web);
+  await lab.update('new');
+  const error = (await lab.follow(followed)).at(-1) ?? '';
+  assert.match(error, /add a health check .* "skein route maintenance"; after the rollback, /);
+  assert.doesNotMatch(error, /another service/);
 });
 
 test('[EDG64] a repeated deploy keeps the baseline of the killed one, and so does a further change', async () => {

@@ -244,7 +244,7 @@ describe('releases', { concurrency: 10 }, () => {
     await project.deploy(plain(1), '--prune', 'atomic');
     await assert.rejects(project.deploy(broken, '--atomic', 'atomic'), {
       exitCode: 5,
-      message: /atomic_new keeps failing[^]*rolled back to release 2$/,
+      message: /atomic_new has failed[^]*rolled back to release 2$/,
     });
     assert.equal((await containerNamed('atomic_web')).image, 'web:1');
     await assert.rejects(containerNamed('atomic_new'), /not found/);

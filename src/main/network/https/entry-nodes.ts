@@ -15,7 +15,7 @@ const POLLS_MAX = 120;
 /** Nodes report their listeners, but not which routes they have received. */
 const DELIVERY_MS = 1000;
 
-export function readyEntryIds(view: View): string[] {
+function readyEntryIds(view: View): string[] {
   const isEntry = entryNodeTest(clusterSpecIn(view));
   return [...view.nodes.all()]
     .filter(

@@ -48,7 +48,6 @@ import { homesOf } from '../../orchestration/leader/volumes/data-pin.ts';
 import { MixedImages } from '../../workloads/images/registries/mixed-images.ts';
 import { registriesJobs, registriesService } from '../../workloads/images/registries/component.ts';
 import { readEdgeSupply } from '../../network/https/supply.ts';
-import { readyEntryIds } from '../../network/https/entry-nodes.ts';
 import { responseSamples } from '../../network/https/response-samples.ts';
 import { EdgeService } from '../../network/https/edge-service.ts';
 import { TablePusher } from '../../network/mesh/table-pusher.ts';

@@ -89,7 +89,7 @@ test('[ALR1] problems that last are sent together and once, and so are their rec
   assert.deepEqual(world.changes.slice(1), [['-a', '-b']]);
 });
 
-test('[ALR1] failing requests and a release's crashes are sent within a minute, unless the alert has another delay', () => {
+test('[ALR1] failing requests and the crashes of a release are sent within a minute, unless the alert has another delay', () => {
   const [usual, late] = [new World(), new World({ after: durationOf(5 * MINUTE) })];
   for (const world of [usual, late]) {
     world.add('other');

@@ -46,9 +46,9 @@ export function failingServices(view: View, { stack, time }: Release): string[] 
     .map(({ spec }) => spec.annotations.name);
 }
 
-/** A rollback that a user asked for is never undone. */
-const isSound = ({ release, blameless }: StoredRelease): boolean =>
-  release.outcome === 'succeeded' || release.restores > 0 || blameless;
+/** A rollback that a user asked for is never undone, and nor is a release whose servers may have changed the data. */
+const isSound = ({ release, blameless, stays }: StoredRelease): boolean =>
+  release.outcome === 'succeeded' || release.restores > 0 || blameless || stays;
 
 const specNamed = ({ services }: ReleaseSpecs, name: string): ServiceSpec | undefined =>
   services.find(({ annotations }) => annotations.name === name);

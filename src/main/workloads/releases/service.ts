@@ -316,7 +316,7 @@ function updateRelease(
   tx: Transaction,
   request: UpdateReleaseRequest,
 ): ReleaseResponse {
-  const { outcome, failures, undone } = request;
+  const { outcome, failures, undone, stays } = request;
   const stored = ownRelease(tx, request);
   const { release } = stored;
   const open = checkOf(tx, release);
@@ -335,6 +335,7 @@ function updateRelease(
   const ended = {
     ...latest,
     openJobs: [],
+    stays,
     blameless: open === undefined ? latest.blameless : isBlameless(open.check),
     unattended: isLeaders(requireLock(tx, request)) && !open?.check.superseded.length,
     release: { ...latest.release, outcome, error: clipped(request.error), undone },

@@ -10,7 +10,7 @@ import { knownRisks } from '../data-notes.ts';
 import { ClientError, type ClientErrorCode, hasClientCode } from '../errors.ts';
 import { restartService } from '../operator.ts';
 import { isGone } from '../outage.ts';
-import { withoutPausedRollback } from '../rollout/rollout-failure.ts';
+import { withoutPause } from '../rollout/rollout-failure.ts';
 import { followRollout, type RolloutOptions, type RolloutTarget } from '../rollout/rollout.ts';
 import { type Applied, apply, removeKeptNetworks, requireAccepted } from './apply/apply.ts';
 import { awaitAfterRestore } from './apply/after-restore.ts';
@@ -39,7 +39,13 @@ import { isSuccessful, listReleases } from './releases.ts';
 import { resuming } from './apply/resume.ts';
 import { planRollback, type Rollback, stoppedBeforeSwitch } from './rollback/rollback.ts';
 import type { Change, DesiredStack, Plan } from './steps.ts';
-import { decisionTest, planUndo, readOnJobFiles, supersededText } from './rollback/undo.ts';
+import {
+  decisionTest,
+  planUndo,
+  readOnJobFiles,
+  staysLines,
+  supersededText,
+} from './rollback/undo.ts';
 import { letOldTasksDrain } from './apply/waits.ts';
 import { deployWarnings, updatedSpecs } from './warnings/warnings.ts';
 import { afterFailedRelease } from './rollback/way-back.ts';
@@ -77,7 +83,11 @@ export type Driven = Released & { readonly checkProtection: ProtectionCheck };
 const UNDECIDED_CODES = ['timeout', 'interrupted', 'unavailable'] as const;
 
 /** What became of a failed release. */
-type Ending = { readonly lines: readonly string[]; readonly code?: ClientErrorCode };
+type Ending = {
+  readonly lines: readonly string[];
+  readonly code?: ClientErrorCode;
+  readonly stays?: boolean;
+};
 
 /** Waits for a rollback, which need not repair what was failing before the release. Returns a line for each of those. */
 async function stillFailing(
@@ -191,10 +201,13 @@ export class ReleaseDriver {
   }
 
   async #wait(
-    services: readonly RolloutTarget[],
-    { timeoutMs = 0, onTimeLeft }: RolloutOptions,
+    targets: readonly RolloutTarget[],
+    { timeoutMs = 0, onTimeLeft, isPhase }: RolloutOptions & { readonly isPhase?: boolean },
     check?: ReleaseCheck,
   ): Promise<void> {
+    const services = targets.map((each): RolloutTarget =>
+      check && !each.acceptsRollback ? { ...each, releaseWait: isPhase ? 'phase' : 'last' } : each,
+    );
     const options = {
       timeoutMs,
       onTimeLeft,
@@ -233,7 +246,8 @@ export class ReleaseDriver {
         ...this.#options,
         ...planned,
         check: { atomic: this.#options.atomic === true },
-        awaitPhase: (phase) => this.#wait(phase.services, phase, recorder.check),
+        awaitPhase: (phase) =>
+          this.#wait(phase.services, { ...phase, isPhase: true }, recorder.check),
         verify,
       });
     const released = await (view.applying?.(planned, work) ?? work());
@@ -259,7 +273,7 @@ export class ReleaseDriver {
     if (recorder.release?.outcome === 'unverified' && isUndecided(error)) {
       if (good?.current === false) this.#view.onLeft?.(good, undefined, error);
       const text = `the update continues, and the leader judges it; see "skein stack history ${stack}"`;
-      return new ReleaseError(error.code, [...this.#linesOf(error), text]);
+      return new ReleaseError('timeout', [...this.#linesOf(error), text]);
     }
     if (
       !isAtomic &&
@@ -267,22 +281,22 @@ export class ReleaseDriver {
       recorder.check &&
       isBlameless(recorder.check)
     ) {
-      await recorder.close(false, []);
+      await recorder.close([]);
       const text = `the other services run release ${recorder.release.number}`;
       const hasOthers = recorder.release.services.length > failures.length;
       return hasOthers ? new ReleaseError(error.code, [...this.#linesOf(error), text]) : error;
     }
     const ending = isAtomic
       ? await this.#returnTo(good, recorder)
-      : good && ((await this.#undo(recorder)) ?? (await this.#putFilesBack(recorder)));
-    const { lines = [], code } = ending ?? {};
-    await recorder.close(code === 'rolled-back', lines);
-    const left = code === 'rolled-back' ? undefined : await findGood();
+      : good && ((await this.#undo(recorder, good)) ?? (await this.#putFilesBack(recorder)));
+    const { lines = [], code, stays = false } = ending ?? {};
+    await recorder.close(lines, { undone: code === 'rolled-back', stays });
+    const left = code === 'rolled-back' || stays ? undefined : await findGood();
     if (left?.current === false)
       this.#view.onLeft?.(left, ending ? undefined : recorder.release, error);
     if (lines.length === 0) return error;
     const causes = this.#linesOf(error).map((line) =>
-      code === 'rolled-back' ? withoutPausedRollback(line) : line,
+      code === 'rolled-back' ? withoutPause(line) : line,
     );
     return new ReleaseError(code ?? error.code, [...causes, ...lines]);
   }
@@ -363,20 +377,22 @@ export class ReleaseDriver {
     }
   }
 
-  async #undo({ release, check }: Recorder): Promise<Ending | undefined> {
+  async #undo({ release, check }: Recorder, good: Release): Promise<Ending | undefined> {
     if (release === undefined || check === undefined) return undefined;
     let hasChanges = false;
     try {
       const undo = await this.#resuming(async () => {
         await this.#lock.confirm();
         const planned = await planUndo(this.#cluster, release);
-        if (planned === undefined) return undefined;
+        if (planned === undefined || planned === 'stays') return planned;
         await this.#requireAllowed(planned.plan);
         if (planned.plan.steps.length > 0 && !hasChanges) this.#view.onUndo?.(planned.plan);
         hasChanges ||= planned.plan.steps.length > 0;
         const first = withoutStepsOf(planned.plan, new Set(planned.plan.retired));
         return { ...planned, ...(await apply(this.#cluster, first)) };
       });
+      if (undo === 'stays')
+        return { lines: staysLines(release, good), code: 'paused', stays: true };
       if (undo === undefined || (!hasChanges && undo.services.length + undo.left.length === 0))
         return undefined;
       const still = hasChanges

@@ -66,11 +66,16 @@ export const withOldMarked = (
 const isLate = ({ error, diagnosis }: Failure): boolean =>
   error.code === 'timeout' && diagnosis?.code !== 'update-stalled';
 
-/** Whether the wait has ended before the release has broken anything. */
+/** Whether the wait has ended too early for a verdict. What becomes of failed tasks may depend on the late services. */
 export const isUndecided = (error: unknown): boolean =>
   error instanceof RolloutError &&
   error.failures.some(isLate) &&
-  error.failures.every((each) => isLate(each) || each.isOld);
+  error.failures.every(
+    (each) =>
+      isLate(each) ||
+      each.isOld ||
+      (causeOf(each) === 'tasks' && each.error.code !== 'rolled-back'),
+  );
 
 /** A service that has ready tasks of the new version, or waits for another, is only slow. */
 function causeOfTimeout({ progress }: Failure): string {
@@ -80,9 +85,7 @@ function causeOfTimeout({ progress }: Failure): string {
 
 function causeOf(failure: Failure): string {
   const { service, diagnosis, isOld } = failure;
-  // A database may be recovering from its earlier failure.
-  if (isOld)
-    return isLate(failure) && causeOfTimeout(failure) === 'starting' ? 'starting' : 'old-tasks';
+  if (isOld) return 'old-tasks';
   const code = diagnosis?.code;
   if (code === 'requests-failing') return 'visitors';
   if (service.baseline && (code === 'route-errors' || code === 'route-unreachable'))

@@ -11,7 +11,6 @@ import type { Init } from '../../wire/runtime.ts';
 import { Convergence, type Judgement, type Observation } from './convergence.ts';
 import { taskError } from '../diagnosis/diagnose-task.ts';
 import { DEFAULTS_LABEL } from '../../model/compose-defaults.ts';
-import { successionLabels } from '../../model/services/succession.ts';
 import { EXITED_WAITING_LABEL, CAUSE_WORDS } from '../../model/tasks/task-cause.ts';
 
 const { NEW, PENDING, READY, RUNNING, COMPLETE, FAILED, REJECTED, SHUTDOWN } = TaskState;
@@ -580,34 +579,6 @@ test('[MNG84] exits during the start of another service do not count as failures
   };
   assert.equal(after(EXITED_WAITING_LABEL).outcome, 'waiting');
   assert.equal(after('other').outcome, 'failed');
-});
-
-test('[SVC91] only the first update that runs a server twice is pointed out', () => {
-  const labels = successionLabels({
-    ports: [80],
-    httpPorts: [80],
-    isAnywhere: false,
-    isRequired: false,
-  });
-  const seen = check([
-    { id: 'old', state: TaskState.RUNNING },
-    { id: 'new', state: TaskState.STARTING },
-  ]);
-  const { updateStatus } = Service.create({
-    updateStatus: { state: UpdateStatusUpdateState.UPDATING },
-  });
-  const update = {
-    ...seen,
-    service: { ...seen.service, updateStatus },
-    upToDate: new Set(['new']),
-  };
-  const begins = (...ids: string[]) => {
-    const tasks = seen.tasks.map((each) =>
-      ids.includes(each.id) ? { ...each, annotations: { ...each.annotations, labels } } : each,
-    );
-    return new Convergence().observe({ ...update, tasks }, 0).beginsToOverlap;
-  };
-  assert.deepEqual([begins(), begins('new'), begins('old', 'new')], [undefined, true, undefined]);
 });
 
 const heldBy = (err: string) => judged(check([{ id: 'a', state: READY, err }], { replicas: 1 }));

@@ -16,6 +16,7 @@ import type { Service, Task } from '../../wire/gen/objects.ts';
 import {
   RestartPolicyRestartCondition,
   TaskState,
+  UpdateConfigFailureAction,
   UpdateStatusUpdateState,
 } from '../../wire/gen/types.ts';
 import { diagnoseTask, type TaskDiagnoser } from '../diagnosis/diagnose-task.ts';
@@ -34,8 +35,7 @@ import { isServing, isUp, taskCondition } from '../../model/tasks/task-condition
 import { outliveMs, recoveryMs } from '../../model/tasks/outlive.ts';
 import { isAbandoned } from '../../model/services/job-runs.ts';
 import { isStopped } from '../../model/stopped.ts';
-import { MOVED_FROM_LABEL } from '../../model/placement/rebalance.ts';
-import { successionOf } from '../../model/services/succession.ts';
+import { defaultMonitorMsOf, isMonitoredToEnd, isUnchecked } from '../../model/services/monitor.ts';
 import { hasComposeDefaults } from '../../model/compose-defaults.ts';
 
 /** A snapshot of a service. */
@@ -91,8 +91,6 @@ export type Judgement = {
   readonly startedTask?: Task | undefined;
   /** Whether `startedTask` is older than the last change, which has not replaced it. */
   readonly isTaskKept?: boolean;
-  /** The leader has recognized a server and starts its new task first, as it did for no earlier task (SVC91). */
-  readonly beginsToOverlap?: true;
   readonly transitions: readonly Transition[];
 };
 
@@ -107,6 +105,8 @@ export type ConvergenceOptions = {
   readonly followsRun?: boolean;
   /** Judge a service that runs once as a job: it is not ready while it runs, and its update does not matter. */
   readonly awaitsCompletion?: boolean;
+  /** Set if a release has changed the service, so that one crash fails it. The last wait monitors a new service (RLS34). */
+  readonly releaseWait?: 'phase' | 'last' | undefined;
 };
 
 export const CONVERGENCE_DEFAULTS: ConvergenceOptions = { stableMs: 2000, failuresMax: 3 };
@@ -134,15 +134,20 @@ const isMeantToRun = ({ desiredState }: Task): boolean => desiredState <= TaskSt
 const isLive = (task: Task): boolean =>
   isMeantToRun(task) && task.status.state <= TaskState.RUNNING;
 
-const succeedsServer = ({ annotations: { labels } }: Task): boolean =>
-  !(MOVED_FROM_LABEL in labels) &&
-  (successionOf({ label: (key) => labels[key] })?.httpPorts.length ?? 0) > 0;
+/** An update config that names a monitor period, or tolerates failures, keeps its meaning. */
+const failsOnCrash = ({ spec }: Service): boolean =>
+  isMonitoredToEnd(spec) &&
+  spec.update?.failureAction !== UpdateConfigFailureAction.CONTINUE &&
+  (spec.update?.maxFailureRatio ?? 0) === 0;
 
-function overlapOf({ service, tasks, upToDate }: Observation): Pick<Judgement, 'beginsToOverlap'> {
-  const successors = isUpdating(service) ? tasks.filter(succeedsServer) : [];
-  const isFirst = successors.length > 0 && successors.every(({ id }) => upToDate.has(id));
-  return isFirst ? { beginsToOverlap: true } : {};
-}
+/** A new service has no update, in which the leader would monitor its tasks (SVC120). */
+const firstMonitorMsOf = ({ spec, previousSpec, updateStatus }: Service): number =>
+  previousSpec === undefined &&
+  updateStatus === undefined &&
+  isUnchecked(spec) &&
+  isMonitoredToEnd(spec)
+    ? defaultMonitorMsOf(spec)
+    : 0;
 
 export class Convergence {
   readonly #options: ConvergenceOptions;
@@ -153,6 +158,8 @@ export class Convergence {
   #earlier: ReadonlySet<string> | undefined;
   /** Of the latest failure that was counted; the task may have left the history since. */
   #lastFailure: Diagnosis | undefined;
+  /** Of a task that the change has created. */
+  #crash: Diagnosis | undefined;
   /** When each task was first seen to serve, by its node's clock. */
   readonly #servingSinceMs = new Map<string, number>();
   /** When each old task was first seen to delay its replacement. */
@@ -188,7 +195,7 @@ export class Convergence {
     const version = seen.service.specVersion?.index ?? 0;
     const isTaskKept = (startedTask?.specVersion?.index ?? version) < version;
     const tasks = { failedTask, startedTask, isTaskKept, transitions };
-    const base = { ready, wanted, older, ...cause, waitsFor, ...tasks, ...overlapOf(seen) };
+    const base = { ready, wanted, older, ...cause, waitsFor, ...tasks };
     const ended = endOfUpdate(seen, this.#options);
     if (ended !== undefined) return { ...base, ...ended };
     // Wait for an update's own outcome, which is more informative: it may be rolled back.
@@ -209,7 +216,9 @@ export class Convergence {
       return { ...base, ...drain, problem, outcome: 'waiting', recheckAtMs: blocked && giveUpAtMs };
     }
     this.#readySinceMs ??= nowMs;
-    const hold = count.isFinal ? 0 : this.#options.stableMs + this.#outliveMs;
+    const { releaseWait, stableMs } = this.#options;
+    const monitorMs = releaseWait === 'last' ? firstMonitorMsOf(seen.service) : 0;
+    const hold = count.isFinal ? 0 : Math.max(stableMs + this.#outliveMs, monitorMs);
     const outcome = nowMs - this.#readySinceMs >= hold ? 'converged' : 'waiting';
     const recheckAtMs = this.#readySinceMs + hold;
     const recoveredAtMs = this.#readySinceMs + (count.isFinal ? 0 : this.#recoveryMs);
@@ -264,6 +273,9 @@ export class Convergence {
       if (isServing(task, undefined)) this.#servingSinceMs.getOrInsert(task.id, atMs);
       if (!hasFailed(task)) continue;
       if (wasInterrupted(task.status) || EXITED_WAITING_LABEL in task.annotations.labels) continue;
+      const isOwn = task.specVersion?.index === service.specVersion?.index;
+      if (isOwn && task.status.state === TaskState.FAILED)
+        this.#crash ??= diagnoseTask(task) ?? stopped(task, 'failed');
       const slot = slotOf(task);
       if (this.#earlier?.has(task.id) === true) {
         const livedMs = millisOf(task.status.appliedAt) - millisOf(task.meta.createdAt);
@@ -290,9 +302,12 @@ export class Convergence {
       return diagnosisOf(seen, current.filter(hasFailed)) ?? this.#lastFailure;
     }
     const last = lastOfSlot(seen, current, count);
-    if (last === undefined) return undefined;
-    const hasExited = last.status.state === TaskState.COMPLETE;
     const isRun = isJob(seen.service) || this.#options.awaitsCompletion === true;
+    if (last === undefined) {
+      const isExcused = isRun || !this.#options.releaseWait || !failsOnCrash(seen.service);
+      return isExcused ? undefined : this.#crash;
+    }
+    const hasExited = last.status.state === TaskState.COMPLETE;
     const advised = (cause: Diagnosis): Diagnosis =>
       isRun ? cause : withRestartAdvice(seen.service, cause);
     if (hasExited && hasDefaultRestart(seen.service.spec))

@@ -1,5 +1,6 @@
 /** A rollout's last check: a service whose tasks have converged must also serve, as the managers judge it. */
 import { isJob } from '../../model/checks/service-checks.ts';
+import { isCrash } from '../../model/monitoring/problems.ts';
 import { startTimeoutMsOf } from '../../model/readiness.ts';
 import type { Service } from '../../wire/gen/objects.ts';
 import type { Cluster } from '../cluster.ts';
@@ -19,14 +20,12 @@ export type Candidate = { readonly service: Service; readonly judgement: Judgeme
 const isToServe = ({ service, judgement }: Candidate): boolean =>
   judgement.outcome === 'converged' && judgement.ready > 0 && !isJob(service.spec);
 
-const FAILURES: ReadonlySet<string> = new Set(['crashing', 'unhealthy', 'out-of-memory']);
-
 const isOfVisitors = ({ code }: Condition['causes'][number]): boolean => code === 'route-errors';
 
 function failureOf(service: Service, condition: Condition): Diagnosis | undefined {
   const { state, ready, endpoints, causes } = condition;
   // Its tasks have completed, unless one that ran has failed since.
-  if (ready === 0 && isOneOff(service) && !causes.some(({ code }) => FAILURES.has(code)))
+  if (ready === 0 && isOneOff(service) && !causes.some(({ code }) => isCrash(code)))
     return undefined;
   // The nodes' own settings turn routes off, which no release can change. The CLI warns about that.
   if (ready > 0 && causes.some(({ cause }) => cause === 'listeners-off')) return undefined;
@@ -78,9 +77,9 @@ function warningOf(service: Service, { causes, endpoints }: Condition): Diagnosi
   return warning;
 }
 
-/** A slow crash loop outlasts the wait. It is no failure, because it also stays listed for a while after its repair (RLS34). */
+/** For crashes that have not failed the rollout, such as those of tasks from before the change (RLS34). */
 function crashWarningOf(service: Service, { causes }: Condition): Diagnosis | undefined {
-  const crash = causes.find(({ code }) => FAILURES.has(code));
+  const crash = causes.find(({ code }) => isCrash(code));
   if (crash === undefined) return undefined;
   const message = `it runs now, but "skein problems" still lists it as ${crash.code}: ${crash.reason}`;
   return { code: 'task-failed', object: serviceObject(service), message, command: crash.command };
@@ -92,7 +91,7 @@ function recoveryOf(
   { causes }: Condition,
   nowMs: number,
 ): Judgement | undefined {
-  const crash = causes.find(({ code }) => FAILURES.has(code));
+  const crash = causes.find(({ code }) => isCrash(code));
   if (crash === undefined || nowMs >= (judgement.recoveredAtMs ?? nowMs)) return undefined;
   const problem = `its tasks have failed recently: ${crash.reason}`;
   return { ...judgement, outcome: 'waiting', problem, recheckAtMs: nowMs + CHECK_EVERY_MS };
@@ -125,7 +124,11 @@ export class LastCheck {
     for (const { service, judgement } of checked) {
       const condition = conditions?.get(service.id);
       this.warnings.set(service.id, condition && warningOf(service, condition));
-      this.crashWarnings.set(service.id, condition && crashWarningOf(service, condition));
+      const crash = condition && crashWarningOf(service, condition);
+      // The crash may be newer than the judgement of the tasks, which must then be made again.
+      if (crash !== undefined && this.crashWarnings.get(service.id) === undefined)
+        changed.set(service.id, { ...judgement, outcome: 'waiting', recheckAtMs: nowMs });
+      this.crashWarnings.set(service.id, crash);
       const diagnosis = condition && failureOf(service, condition);
       if (diagnosis === undefined) {
         const recovery = condition && recoveryOf(judgement, condition, nowMs);

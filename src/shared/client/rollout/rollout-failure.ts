@@ -1,6 +1,6 @@
 /** The errors for services whose rollout did not succeed. */
 import type { Service } from '../../wire/gen/objects.ts';
-import type { Judgement } from './convergence.ts';
+import type { ConvergenceOptions, Judgement } from './convergence.ts';
 import { diagnoseUpdate } from '../diagnosis/diagnose-update.ts';
 import { type Diagnosis, serviceObject, skeinCommand } from '../diagnosis/diagnosis.ts';
 import { ClientError } from '../errors.ts';
@@ -8,7 +8,11 @@ import { specDigest } from '../spec-digest.ts';
 
 /** Undefined if the service has converged. A service that is still waiting has timed out. */
 export function failureOf(
-  { name, awaitsCompletion }: { readonly name: string; readonly awaitsCompletion?: boolean },
+  {
+    name,
+    awaitsCompletion,
+    releaseWait,
+  }: { readonly name: string } & Pick<ConvergenceOptions, 'awaitsCompletion' | 'releaseWait'>,
   judgement: Judgement,
 ): ClientError | undefined {
   const { outcome, ready, wanted, older, problem, diagnosis } = judgement;
@@ -37,7 +41,9 @@ export function failureOf(
     return new ClientError('failed', `job ${name} has failed${because}`);
   }
   if (outcome === 'failed') {
-    const state = diagnosis?.code === 'dependency-failed' ? 'cannot start' : 'keeps failing';
+    // One failure is enough in a release.
+    const failing = releaseWait ? 'has failed' : 'keeps failing';
+    const state = diagnosis?.code === 'dependency-failed' ? 'cannot start' : failing;
     return new ClientError('failed', `service ${name} ${state}, ${count}`);
   }
   if (outcome === 'paused') {
@@ -52,10 +58,10 @@ export function failureOf(
   return new ClientError('timeout', `service ${name} did not converge in time, ${count}`);
 }
 
-/** Rewords errors after their release was undone: a service's own rollback is then no longer paused. */
-export const withoutPausedRollback = (text: string): string =>
+/** Rewords errors after their release was undone: a service's own update or rollback is then no longer paused. */
+export const withoutPause = (text: string): string =>
   text.replaceAll(
-    /^(the update of service \S+) is paused: rollback paused[^;\n]*/gm,
+    /^(the update of service \S+) is paused: (?:update|rollback) paused[^;\n]*/gm,
     '$1 has failed',
   );
 

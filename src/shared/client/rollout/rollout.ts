@@ -7,6 +7,7 @@ import type { Cluster } from '../cluster.ts';
 import {
   Convergence,
   CONVERGENCE_DEFAULTS,
+  type ConvergenceOptions,
   type Judgement,
   type Observation,
 } from './convergence.ts';
@@ -33,6 +34,7 @@ export type RolloutTarget = {
   readonly followsRun?: boolean;
   /** Whether it has converged only when its tasks have completed, even if it is not a job. */
   readonly awaitsCompletion?: boolean;
+  readonly releaseWait?: ConvergenceOptions['releaseWait'];
   /** The `specDigest` that was deployed. The rollout fails if the service converges to another. */
   readonly digest?: string;
   /** From `withRouteBaselines`. Without it, an application's 5xx is only a warning. */
@@ -214,6 +216,7 @@ class Rollout {
       acceptsRollback,
       followsRun,
       awaitsCompletion,
+      releaseWait: service.releaseWait,
     });
     const routes = new RouteVerdict(this.#cluster, {
       baseline: service.baseline,

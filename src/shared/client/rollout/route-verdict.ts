@@ -24,6 +24,9 @@ const CONFIRM = { checks: 3, ms: 5000, startingMs: 30_000 } as const;
 /** A check can miss a task on another node, so one good result does not end a run of errors. */
 const GOOD_CHECKS = 2;
 
+const UNAVAILABLE_ADVICE =
+  '; if the application starts slowly, add a health check that fails until it is ready; to close the site on purpose, use "skein route maintenance"';
+
 export type RouteVerdictOptions = {
   readonly baseline: RouteBaseline | undefined;
   /** Whether the service may be changed at all. */
@@ -150,7 +153,7 @@ export class RouteVerdict {
     if (diagnosis.code === 'route-unreachable') return worse;
     const isOld = this.#answered(worse).every(({ earlier }) => earlier) && !isNew;
     const when = isOld ? 'in an earlier release' : 'before this change';
-    const message = `${diagnosis.message}, repeatedly; it had no such error ${when}`;
+    const message = `${diagnosis.message}, repeatedly; it had no such error ${when}${check?.status === 503 ? UNAVAILABLE_ADVICE : ''}`;
     return { ...worse, diagnosis: { ...diagnosis, code: 'route-errors', message } };
   }
 
@@ -194,9 +197,9 @@ export class RouteVerdict {
     if (now.outcome === 'converged' || (now.outcome === 'rolled-back' && isBack)) {
       const { findings } = await diagnoseRoutes(this.#cluster, service, this.#options.signal);
       const [still] = findings;
-      const rest = still
-        ? `; after the rollback, ${still.diagnosis.message}, so the cause may be in another service`
-        : '';
+      // After any other status, the previous version may only be starting again.
+      const why = still?.check?.status === 500 ? ', so the cause may be in another service' : '';
+      const rest = still ? `; after the rollback, ${still.diagnosis.message}${why}` : '';
       const data = dataAfterRollback(service);
       const problem = cause.message + rest + (data && `; ${data}`);
       return { ...now, outcome: 'rolled-back', problem, diagnosis: cause, failedTask: undefined };

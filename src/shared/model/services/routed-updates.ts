@@ -177,6 +177,3 @@ export function olderDefaultsWarnings(spec: ServiceSpec): string[] {
       `to prevent that, set deploy.update_config to { ${order}failure_action: rollback }`,
   ];
 }
-
-/** The default monitor period. */
-export const MONITOR_MS = 5000;

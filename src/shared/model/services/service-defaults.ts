@@ -19,6 +19,8 @@ import {
   UpdateConfigUpdateOrder,
 } from '../../wire/gen/types.ts';
 import { Duration } from '../../wire/gen/well-known.ts';
+import { durationOf } from '../time.ts';
+import { defaultMonitorMsOf } from './monitor.ts';
 import { updateConfigOf } from './routed-updates.ts';
 
 /** Time for a container to stop by itself. */
@@ -44,8 +46,8 @@ export function withDefaults(spec: ServiceSpec): ServiceSpec {
   if (isJob) return filled;
   return {
     ...filled,
-    update: updateWithDefaults(updateConfigOf(spec, 'update')),
-    rollback: updateWithDefaults(updateConfigOf(spec, 'rollback')),
+    update: updateWithDefaults(spec, 'update'),
+    rollback: updateWithDefaults(spec, 'rollback'),
   };
 }
 
@@ -75,9 +77,10 @@ function containerWithDefaults(container: ContainerSpec): ContainerSpec {
   };
 }
 
-function updateWithDefaults(update: UpdateConfig | undefined): UpdateConfig {
+function updateWithDefaults(spec: ServiceSpec, part: 'update' | 'rollback'): UpdateConfig {
+  const update = updateConfigOf(spec, part);
   if (update === undefined) return DEFAULT_UPDATE_CONFIG;
-  return { ...update, monitor: update.monitor ?? DEFAULT_UPDATE_CONFIG.monitor };
+  return { ...update, monitor: update.monitor ?? durationOf(defaultMonitorMsOf(spec)) };
 }
 
 export const stopGraceOf = ({ runtime }: TaskSpec): Duration =>

@@ -3028,6 +3028,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['open_jobs', 'openJobs', 55, 'string', 'repeated'],
     ['unattended', 'unattended', 70, 'bool', 'optional'],
     ['blameless', 'blameless', 71, 'bool', 'optional'],
+    ['stays', 'stays', 72, 'bool', 'optional'],
   ],
   'skein.v1.StoredCheck': [
     ['stack', 'stack', 1, 'string', 'optional'],
@@ -3122,6 +3123,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['error', 'error', 5, 'string', 'optional'],
     ['failures', 'failures', 70, 'skein.v1.ReleaseFailure', 'repeated'],
     ['undone', 'undone', 71, 'bool', 'optional'],
+    ['stays', 'stays', 72, 'bool', 'optional'],
   ],
   'skein.v1.ReleaseResponse': [
     ['release', 'release', 1, 'skein.v1.Release', 'optional'],

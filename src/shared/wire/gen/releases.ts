@@ -833,9 +833,10 @@ export type StoredRelease = {
   readonly openJobs: readonly string[];
   readonly unattended: boolean;
   readonly blameless: boolean;
+  readonly stays: boolean;
 };
 
-const KNOWN_StoredRelease: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 55, 70, 71]);
+const KNOWN_StoredRelease: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 55, 70, 71, 72]);
 export const StoredRelease: Codec<StoredRelease> = {
   name: 'skein.v1.StoredRelease',
   create(init: Init<StoredRelease> = {}): StoredRelease {
@@ -848,12 +849,17 @@ export const StoredRelease: Codec<StoredRelease> = {
       openJobs: [...(init.openJobs ?? [])],
       unattended: init.unattended ?? false,
       blameless: init.blameless ?? false,
+      stays: init.stays ?? false,
     };
   },
   encode: (message) => encodeWith(StoredRelease.write, message),
   decode: (bytes) => decodeWith('skein.v1.StoredRelease', StoredRelease.read, bytes),
   write(w: Writer, m: StoredRelease): void {
     let mark = 0;
+    if (m.stays !== false) {
+      w.bool(m.stays);
+      w.varint(576);
+    }
     if (m.blameless !== false) {
       w.bool(m.blameless);
       w.varint(568);
@@ -897,6 +903,7 @@ export const StoredRelease: Codec<StoredRelease> = {
     const _openJobs: string[] = [];
     let _unattended: boolean = false;
     let _blameless: boolean = false;
+    let _stays: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -925,6 +932,9 @@ export const StoredRelease: Codec<StoredRelease> = {
         case 568:
           _blameless = r.bool();
           break;
+        case 576:
+          _stays = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_StoredRelease);
       }
@@ -938,6 +948,7 @@ export const StoredRelease: Codec<StoredRelease> = {
       openJobs: _openJobs,
       unattended: _unattended,
       blameless: _blameless,
+      stays: _stays,
     };
   },
 };
@@ -2073,9 +2084,10 @@ export type UpdateReleaseRequest = {
   readonly error: string;
   readonly failures: readonly ReleaseFailure[];
   readonly undone: boolean;
+  readonly stays: boolean;
 };
 
-const KNOWN_UpdateReleaseRequest: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 70, 71]);
+const KNOWN_UpdateReleaseRequest: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 70, 71, 72]);
 export const UpdateReleaseRequest: Codec<UpdateReleaseRequest> = {
   name: 'skein.v1.UpdateReleaseRequest',
   create(init: Init<UpdateReleaseRequest> = {}): UpdateReleaseRequest {
@@ -2087,12 +2099,17 @@ export const UpdateReleaseRequest: Codec<UpdateReleaseRequest> = {
       error: init.error ?? '',
       failures: (init.failures ?? []).map((v) => ReleaseFailure.create(v)),
       undone: init.undone ?? false,
+      stays: init.stays ?? false,
     };
   },
   encode: (message) => encodeWith(UpdateReleaseRequest.write, message),
   decode: (bytes) => decodeWith('skein.v1.UpdateReleaseRequest', UpdateReleaseRequest.read, bytes),
   write(w: Writer, m: UpdateReleaseRequest): void {
     let mark = 0;
+    if (m.stays !== false) {
+      w.bool(m.stays);
+      w.varint(576);
+    }
     if (m.undone !== false) {
       w.bool(m.undone);
       w.varint(568);
@@ -2133,6 +2150,7 @@ export const UpdateReleaseRequest: Codec<UpdateReleaseRequest> = {
     let _error: string = '';
     const _failures: ReleaseFailure[] = [];
     let _undone: boolean = false;
+    let _stays: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -2158,6 +2176,9 @@ export const UpdateReleaseRequest: Codec<UpdateReleaseRequest> = {
         case 568:
           _undone = r.bool();
           break;
+        case 576:
+          _stays = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_UpdateReleaseRequest);
       }
@@ -2170,6 +2191,7 @@ export const UpdateReleaseRequest: Codec<UpdateReleaseRequest> = {
       error: _error,
       failures: _failures,
       undone: _undone,
+      stays: _stays,
     };
   },
 };

@@ -50,7 +50,16 @@ function clientOf(fleet: Fleet, lockId = 'a') {
     },
     report: (number: number, outcome: string) =>
       done(
-        update(context, { stack, lockId, number, outcome, error: '', failures: [], undone: false }),
+        update(context, {
+          stack,
+          lockId,
+          number,
+          outcome,
+          error: '',
+          failures: [],
+          undone: false,
+          stays: false,
+        }),
       ),
   };
 }

@@ -1,6 +1,7 @@
 /** Drives an update through a service's slots, and a job through its completions. */
 import { REPLICAS_MAX } from '../../../../shared/model/limits.ts';
 import { replacesRunningTasks } from '../../../../shared/model/services/dirty.ts';
+import { reasonToStay } from '../../../../shared/model/services/going-back.ts';
 import {
   isUnroutedCompose,
   rollsBackByDefault,
@@ -19,6 +20,7 @@ import {
 } from '../../../../shared/wire/gen/types.ts';
 import type { Enqueue, Write } from '../../../cluster/store/controller.ts';
 import type { TaskRow } from '../../../cluster/store/view.ts';
+import { changedWith } from '../../../workloads/releases/stored.ts';
 import { reportedAtMs } from './core/monitor-period.ts';
 import { planRollout, type RolloutStatus } from './core/rollout.ts';
 import { hasFinished, isLost, isWanted, newestFirst } from './core/tasks.ts';
@@ -56,7 +58,7 @@ export function* leadRollout(
       running,
       reportedAtMs: allReportedAtMs(slots, record, nowMs),
       missing,
-      wouldRunAgain: wouldRunAgain(slots, service, record),
+      mustStay: mustStay(slots, service, record),
     };
     const { begin, status, againMs } = planRollout(service, record.ledger, nowMs, known);
     const waitsForTasks =
@@ -90,8 +92,6 @@ const hasFailedOnlyRun = (row: TaskRow): boolean =>
 /** Whether a rollback that nobody has asked for would repeat a run that has ended, such as the previous migration (SVC90). */
 function wouldRunAgain(slots: Slots, service: Service, { ledger }: Record): boolean {
   const { id, spec, previousSpec } = service;
-  if (ledger.failed.size === 0 || !isUnroutedCompose(spec) || !rollsBackByDefault(spec))
-    return false;
   // The history of such a service may be too short to have the replaced task.
   if (previousSpec !== undefined && givesUp(spec) && isRestartOf(previousSpec, spec)) return true;
   const { isFresh } = slots.rulesOf(service);
@@ -103,6 +103,24 @@ function wouldRunAgain(slots: Slots, service: Service, { ledger }: Record): bool
     return (
       replaced.some((row) => hasFinished(row) || hasFailedOnlyRun(row)) || isAwaited(view, service)
     );
+  });
+}
+
+/** Whether a failed update pauses instead of its default rollback. The driver of its release may still undo it (RLS15, RLS37). */
+function mustStay(slots: Slots, service: Service, record: Record): boolean {
+  const { id, spec, previousSpec: before } = service;
+  const { ledger } = record;
+  if (ledger.failed.size === 0 || !isUnroutedCompose(spec) || !rollsBackByDefault(spec))
+    return false;
+  if (wouldRunAgain(slots, service, record)) return true;
+  const { isFresh } = slots.rulesOf(service);
+  return slots.leading.store.head((view) => {
+    const tasks = [...ledger.failed.keys()]
+      .flatMap((slot) => rowsOf(view, id, slot))
+      .filter((row) => isFresh(row, view.nodes.get(row.nodeId)))
+      .map((row) => row.toTask());
+    const others = changedWith(view, service).map(() => 'open' as const);
+    return reasonToStay({ before, spec, tasks, hasFailed: true }, others) !== undefined;
   });
 }
 

@@ -1,5 +1,5 @@
 /** Waits until new services listen and have survived their monitor period. No earlier task shows their ports, so any port counts (RLS31). */
-import { MONITOR_MS } from '../../../model/services/routed-updates.ts';
+import { MONITOR_MS } from '../../../model/services/monitor.ts';
 import { wasInterrupted } from '../../../model/tasks/task-cause.ts';
 import { durationMs } from '../../../model/time.ts';
 import { RpcError } from '../../../rpc/errors.ts';

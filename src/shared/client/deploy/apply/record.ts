@@ -13,7 +13,7 @@ import type {
 import type { Cluster } from '../../cluster.ts';
 import { ClientError, hasClientCode } from '../../errors.ts';
 import { type Applied, requireAccepted } from './apply.ts';
-import { withoutPausedRollback } from '../../rollout/rollout-failure.ts';
+import { withoutPause } from '../../rollout/rollout-failure.ts';
 import type { RolloutTarget } from '../../rollout/rollout.ts';
 import { type Baseline, checkedTargets, takeBaseline } from './baseline.ts';
 import { codedFailures, isUndecided } from '../failures.ts';
@@ -145,11 +145,11 @@ export class Recorder {
   }
 
   /** Ends the check of a failed release. @param lines what has become of it */
-  async close(undone: boolean, lines: readonly string[]): Promise<void> {
+  async close(lines: readonly string[], { undone = false, stays = false } = {}): Promise<void> {
     if (this.check === undefined) return;
     const cause = this.release?.error ?? '';
-    const error = clipped(undone ? withoutPausedRollback(cause) : [cause, ...lines].join('\n'));
-    await this.update('failed', { error, undone });
+    const error = clipped(undone ? withoutPause(cause) : [cause, ...lines].join('\n'));
+    await this.update('failed', { error, undone, stays });
   }
 
   /** Whether the command's timeout has passed before the release's own, so that the leader judges the rest (RLS19). */

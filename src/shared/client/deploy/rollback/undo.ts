@@ -1,17 +1,17 @@
 /** Decides whether a failed release is undone without `--atomic`, and which of its services (RLS14, RLS15). */
 import { hasComposeDefaults } from '../../../model/compose-defaults.ts';
-import { specDataUses } from '../../../model/data/data.ts';
 import { sendsDirectories, servicesOnJobFiles } from './job-files.ts';
 import { jobTest } from '../../../model/services/releases.ts';
-import { routedPorts } from '../../../model/routes/routed-ports.ts';
-import { storedImageOf } from '../../../model/images/stored-images.ts';
+import { isDatabase } from '../../../model/services/databases.ts';
+import { reasonToStay, type ServiceChange } from '../../../model/services/going-back.ts';
+import { BRIEF } from '../../../rpc/brief.ts';
 import { isJob } from '../../../model/checks/service-checks.ts';
-import { containerOf } from '../../../spec/edit.ts';
 import { ofStack } from '../../../stack/labels.ts';
+import type { Service } from '../../../wire/gen/objects.ts';
 import type { Release, ReleaseCheck } from '../../../wire/gen/releases.ts';
 import type { ServiceSpec } from '../../../wire/gen/specs.ts';
-import { originOf } from '../../build-origin.ts';
 import type { Cluster } from '../../cluster.ts';
+import { skeinCommand } from '../../diagnosis/diagnosis.ts';
 import { ClientError } from '../../errors.ts';
 import { wantsRollback } from '../../rollout/route-rollback.ts';
 import { planRestore } from './rollback.ts';
@@ -34,8 +34,6 @@ const allowsUndo = (spec: ServiceSpec | undefined): boolean =>
   hasComposeDefaults(spec.annotations) &&
   (isJob(spec) || wantsRollback({ spec }));
 
-const writesData = (spec: ServiceSpec): boolean => specDataUses(spec).some(({ writes }) => writes);
-
 /** Whether a service's own rollback has decided the release, whatever becomes of the open ones (RLS33). */
 export function decisionTest({ changed, failing }: ReleaseCheck) {
   const isChanged = ({ annotations }: ServiceSpec): boolean => changed.includes(annotations.name);
@@ -43,28 +41,19 @@ export function decisionTest({ changed, failing }: ReleaseCheck) {
     undone.some(
       (spec) => isChanged(spec) && allowsUndo(spec) && !failing.includes(spec.annotations.name),
     ) &&
-    open.filter(isChanged).every((spec) => allowsUndo(spec) && !isJob(spec) && !writesData(spec));
+    open.filter(isChanged).every((spec) => allowsUndo(spec) && !isJob(spec) && !isDatabase(spec));
 }
-
-/** The jobs that still ran at the timeout, and the services that may have been recovering their data. */
-const stillWorking = ({ failures }: ReleaseCheck, specs: Specs): string[] =>
-  failures.flatMap(({ service, cause }) => {
-    const spec = specs.get(service);
-    return cause === 'starting' && spec && (isJob(spec) || writesData(spec)) ? service : [];
-  });
 
 /** Whether the release has caused a failure, and the failed services leave the reaction to the default. */
 function isToUndo(check: ReleaseCheck, specs: Specs): boolean {
   const { failures, changed, continues, failing } = check;
-  const excused = new Set([...failing, ...stillWorking(check, specs)]);
   const caused = failures.filter(({ service, cause }) => {
     if (cause === 'incomplete' || cause === 'new-errors') return true;
     if (cause === 'old-errors') return continues;
-    return (
-      (cause === 'tasks' || cause === 'starting') &&
-      changed.includes(service) &&
-      !excused.has(service)
-    );
+    const spec = specs.get(service);
+    // A job that still runs at the timeout has not failed.
+    const hasFailed = cause === 'tasks' || (cause === 'starting' && !(spec && isJob(spec)));
+    return hasFailed && changed.includes(service) && !failing.includes(service);
   });
   return (
     caused.length > 0 &&
@@ -73,24 +62,34 @@ function isToUndo(check: ReleaseCheck, specs: Specs): boolean {
   );
 }
 
-/** Such as a database, whose new version may have converted its files. The application is built, or has a route. */
-const mayHaveUpgradedData = (now: ServiceSpec, before: ServiceSpec): boolean =>
-  containerOf(now).image !== containerOf(before).image &&
-  writesData(now) &&
-  storedImageOf(now.task) === undefined &&
-  !originOf(now) &&
-  routedPorts(now.annotations.labels).length === 0;
+/** Visitors must not be able to undo a release, and a service that was failing before says nothing about it. */
+const failedNames = ({ failures }: ReleaseCheck): string[] =>
+  failures.flatMap(({ service, cause }) =>
+    cause === 'visitors' || cause === 'old-tasks' ? [] : service,
+  );
 
-function whyLeft(
-  now: ServiceSpec | undefined,
-  before: ServiceSpec | undefined,
-  released: ServiceSpec | undefined,
-): string | undefined {
-  if (now === undefined) return undefined;
-  if (!allowsUndo(released)) return "it has its own failure_action, or Swarm's defaults";
-  return before && mayHaveUpgradedData(now, before)
-    ? 'its earlier image may not read the data that the new one has written'
-    : undefined;
+/** An automatic rollback leaves no previous spec. */
+const isBack = ({ previousSpec, updateStatus }: Service): boolean =>
+  previousSpec === undefined && updateStatus !== undefined;
+
+/** By name. */
+async function readChanges(
+  { control }: Cluster,
+  services: readonly Service[],
+  before: Specs,
+  failed: readonly string[],
+): Promise<ReadonlyMap<string, ServiceChange>> {
+  if (services.length === 0) return new Map();
+  const filters = { serviceIds: services.map(({ id }) => id), upToDate: true };
+  const { tasks } = await control.ListTasks({ filters }, { metadata: BRIEF });
+  const tasksOf = Map.groupBy(tasks, ({ serviceId }) => serviceId);
+  return new Map(
+    services.map(({ id, spec }) => {
+      const { name } = spec.annotations;
+      const hasFailed = failed.includes(name);
+      return [name, { before: before.get(name), spec, tasks: tasksOf.get(id) ?? [], hasFailed }];
+    }),
+  );
 }
 
 /** The services that see the sent files of the release's jobs, and whether to restart them for their own (RLS95). */
@@ -110,40 +109,61 @@ const refusal = (text: string): ClientError => new ClientError('refused', text);
 export const supersededText = ({ superseded }: ReleaseCheck): string =>
   `another command has changed ${superseded.join(', ')} in the meantime`;
 
+export const staysLines = ({ stack, number }: Release, good: Release): string[] => [
+  `release ${number} stays: only workers have failed, and a server that already works may have changed the data`,
+  `deploy a fix, or go back with "${skeinCommand('stack', 'rollback', stack, String(good.number))}"`,
+];
+
 /**
- * Undefined if the release stays as it is.
+ * Undefined if nothing calls for an undo, and `stays` if only workers have failed beside a changed server.
  *
  * @throws ClientError `refused` if it should be undone, but cannot be
  */
 export async function planUndo(
   cluster: Cluster,
   { stack, number, restorable }: Release,
-): Promise<Undo | undefined> {
+): Promise<Undo | 'stays' | undefined> {
   const { specs, missing, check } = await cluster.releases.GetRelease({
     stack,
     number,
     before: true,
   });
-  const { services } = await cluster.control.ListServices({});
-  const now = byName(ofStack(stack, services).map(({ spec }) => spec));
+  const services = ofStack(stack, (await cluster.control.ListServices({})).services);
+  const now = byName(services.map(({ spec }) => spec));
   const before = byName(specs.services);
   // The release's settings decide, also for a service that has already returned to its previous spec.
   const own = restorable ? await cluster.releases.GetRelease({ stack, number }) : undefined;
   const released = new Map([...before, ...now, ...byName(own?.specs.services ?? [])]);
   if (check === undefined || !isToUndo(check, released)) return undefined;
   if (check.superseded.length > 0) throw refusal(supersededText(check));
-  if (missing.length > 0) throw refusal(`it needs ${missing.join(', ')}, which was removed`);
   const all = [...before.values(), ...now.values()];
   const jobs = byName(all.filter(jobTest(all)));
   const changed = check.changed.filter((name) => !jobs.has(name));
+  const failed = failedNames(check);
+  const involved = new Set([...changed, ...failed.filter((name) => !jobs.has(name))]);
+  const changes = await readChanges(
+    cluster,
+    services.filter(({ spec }) => involved.has(spec.annotations.name)),
+    before,
+    failed,
+  );
+  // A release does not run as a whole if a change was not stored, a job has failed, or a service is already back.
+  const isWhole =
+    restorable &&
+    failed.every((name) => changes.has(name)) &&
+    !services.filter(isBack).some(({ spec }) => failed.includes(spec.annotations.name));
   const reasons = new Map<string, string>();
-  const starting = stillWorking(check, released);
-  for (const name of changed) {
-    const reason = starting.includes(name)
-      ? 'it is still starting, and may be recovering its data'
-      : whyLeft(now.get(name), before.get(name), released.get(name));
-    if (reason !== undefined) reasons.set(name, reason);
+  for (const [name, change] of changes) {
+    if (!changed.includes(name)) continue;
+    const others = isWhole ? [...changes.values()].filter((each) => each !== change) : [];
+    const reason = reasonToStay(change, others);
+    if (reason === 'workers') return 'stays';
+    if (!allowsUndo(released.get(name)))
+      reasons.set(name, "it has its own failure_action, or Swarm's defaults");
+    else if (reason === 'database')
+      reasons.set(name, 'its earlier image may not read the data that the new one has written');
   }
+  if (missing.length > 0) throw refusal(`it needs ${missing.join(', ')}, which was removed`);
   for (;;) {
     // A service that stays may need the new ones.
     const undone = changed.filter(

@@ -38,8 +38,8 @@ export type Known = {
   readonly reportedAtMs: number;
   /** Describes what the previous spec refers to that no longer exists; empty if nothing is missing. */
   readonly missing: string;
-  /** The previous version runs once, so the update pauses instead of returning to it. */
-  readonly wouldRunAgain: boolean;
+  /** A failed update pauses instead of returning to the previous version. */
+  readonly mustStay: boolean;
 };
 
 export function planRollout(
@@ -97,7 +97,7 @@ function nextSlots(
 function failureStatus(
   service: Service,
   ledger: Ledger,
-  { missing, wouldRunAgain }: Known,
+  { missing, mustStay }: Known,
 ): RolloutStatus | undefined {
   const config = configOf(service);
   const action = config?.failureAction ?? UpdateConfigFailureAction.PAUSE;
@@ -111,7 +111,7 @@ function failureStatus(
   if (
     action !== UpdateConfigFailureAction.ROLLBACK ||
     service.previousSpec === undefined ||
-    wouldRunAgain
+    mustStay
   ) {
     return { state: PAUSED, message: `update paused ${cause}` };
   }

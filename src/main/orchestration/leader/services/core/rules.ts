@@ -1,5 +1,4 @@
 /** The rules for a service's slots, derived from its current spec. */
-import { hasComposeDefaults } from '../../../../../shared/model/compose-defaults.ts';
 import { constraintTest } from '../../../../../shared/model/placement/constraints.ts';
 import { writesSharableData } from '../../../../../shared/model/data/data.ts';
 import { dirtyTest } from '../../../../../shared/model/services/dirty.ts';
@@ -13,7 +12,11 @@ import {
   UpdateStatusUpdateState,
 } from '../../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../../cluster/store/view.ts';
-import { MONITOR_MS, updateConfigOf } from '../../../../../shared/model/services/routed-updates.ts';
+import {
+  defaultMonitorMsOf,
+  isMonitoredToEnd,
+} from '../../../../../shared/model/services/monitor.ts';
+import { updateConfigOf } from '../../../../../shared/model/services/routed-updates.ts';
 import { isAbandoned } from '../../../../../shared/model/services/job-runs.ts';
 
 const { UPDATING, PAUSED, ROLLBACK_STARTED, ROLLBACK_PAUSED } = UpdateStatusUpdateState;
@@ -78,13 +81,11 @@ export function configOf({ spec, updateStatus }: Service): UpdateConfig | undefi
 
 /** The monitor period of new tasks. A stored rollback config may have a negative one. */
 export const monitorMsOf = (service: Service): number =>
-  Math.max(0, durationMs(configOf(service)?.monitor, MONITOR_MS));
+  Math.max(0, durationMs(configOf(service)?.monitor, defaultMonitorMsOf(service.spec)));
 
 /** Whether new tasks are monitored until the update ends (SVC96). A rollback has no better version to protect. */
 export const countsLateCrashes = ({ spec, updateStatus }: Service): boolean =>
-  updateStatus?.state === UPDATING &&
-  hasComposeDefaults(spec.annotations) &&
-  spec.update?.monitor === undefined;
+  updateStatus?.state === UPDATING && isMonitoredToEnd(spec);
 
 function asSpecified(service: Service): Rules['isFresh'] {
   const isDirty = dirtyTest(service);

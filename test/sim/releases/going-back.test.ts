@@ -1,0 +1,118 @@
+/** Which failed releases and databases stay, whatever fails first and whoever judges them. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { CAUSE_WORDS } from '../../../src/shared/model/tasks/task-cause.ts';
+import { api, type DeployOptions, imageOf, Shop, web } from './shop.ts';
+
+const worker = (tag: string): object => ({ image: `worker:${tag}`, restart: 'always' });
+const db = (tag: string): object => ({
+  image: `db:${tag}`,
+  restart: 'always',
+  volumes: ['data:/data'],
+  expose: [5432],
+});
+
+/** Each container of these images ends after so many milliseconds. */
+function crashAfter({ nodes, world }: Shop, times: Record<string, number>, err?: string): void {
+  nodes.onStart = (engine, container) => {
+    const ms = times[imageOf(container.task)];
+    if (ms === undefined) return;
+    world.after(ms, () => {
+      if (container.isRunning) engine.crash(container, err);
+    });
+  };
+}
+
+const specsOf = (shop: Shop) => ['api', 'worker'].map((key) => shop.image(key));
+
+const JUDGES: Record<string, (shop: Shop) => DeployOptions> = {
+  'the command': () => ({}),
+  'the leader': () => ({ isDetached: true }),
+  'the leader after a short timeout': () => ({ timeoutMs: 4000 }),
+  'the leader after the command has ended': ({ world }) => {
+    const endMs = world.nowMs + 5000;
+    return { endsAfter: () => world.nowMs >= endMs };
+  },
+  'a new leader': ({ world, nodes }) => {
+    world.after(6000, nodes.stage.begin);
+    return { isDetached: true };
+  },
+};
+
+for (const [judge, options] of Object.entries(JUDGES)) {
+  test(`[RLS37] [SVC120] ${judge} keeps a release only if its server works`, async () => {
+    for (const [crashes, expected] of [
+      [{ 'worker:2': 300 }, ['api:2', 'worker:2', 'failed']],
+      [{ 'worker:2': 13_000 }, ['api:2', 'worker:2', 'failed']],
+      [{ 'worker:2': 300, 'api:2': 4500 }, ['api:1', 'worker:1', 'failed (rolled back)']],
+      [{ 'worker:2': 13_000, 'api:2': 300 }, ['api:1', 'worker:1', 'failed (rolled back)']],
+    ] as const) {
+      const shop = await Shop.open({ worker: worker('1') });
+      crashAfter(shop, crashes);
+      await shop.deploy({ api: api('2'), worker: worker('2') }, options(shop));
+      await shop.settle();
+      assert.deepEqual([...specsOf(shop), shop.history[1]], expected, JSON.stringify(crashes));
+    }
+  });
+}
+
+test('[RLS37] [SVC120] the error of a release that stays has the rollback command, also for a new worker', async () => {
+  for (const first of [{ worker: worker('1') }, {}]) {
+    const shop = await Shop.open(first);
+    crashAfter(shop, { 'worker:2': 13_000 });
+    assert.match(
+      await shop.deploy({ web: web('2'), worker: worker('2') }),
+      /^paused: .*shop_worker[^]*\nrelease 2 stays: [^]*"skein stack rollback shop 1"$/,
+    );
+  }
+});
+
+test('[RLS37] a release that changes only workers is undone', async () => {
+  for (const more of [{}, { beat: worker('2') }]) {
+    const shop = await Shop.open({ worker: worker('1'), beat: worker('1') });
+    const result = await shop.deploy({ worker: worker('crash'), ...more });
+    assert.match(result, /^rolled-back: /);
+    assert.doesNotMatch(result, /paused/);
+    assert.deepEqual([shop.image('worker'), shop.image('beat')], ['worker:1', 'worker:1']);
+  }
+});
+
+test('[RLS37] a chosen rollback and --atomic undo the release of a failed worker', async () => {
+  const chosen = { deploy: { update_config: { failure_action: 'rollback' } } };
+  for (const [settings, atomic] of [
+    [chosen, false],
+    [{}, true],
+  ] as const) {
+    const shop = await Shop.open({ worker: worker('1') });
+    const services = { api: api('2'), worker: { ...worker('crash'), ...settings } };
+    assert.match(await shop.deploy(services, { atomic }), /^rolled-back: /);
+    assert.deepEqual(specsOf(shop), ['api:1', 'worker:1']);
+  }
+});
+
+test('[RLS37] [RLS18] the undo of the next release returns to the one that has stayed', async () => {
+  const shop = await Shop.open({ worker: worker('1') });
+  assert.match(await shop.deploy({ api: api('2'), worker: worker('crash') }), /^paused: /);
+  for (const services of [
+    { worker: worker('crash-too') },
+    { api: api('crash'), worker: worker('3') },
+  ]) {
+    assert.notEqual(await shop.deploy(services), 'ok');
+    assert.equal(shop.image('api'), 'api:2');
+  }
+  assert.equal(await shop.deploy({ api: api('2'), worker: worker('3') }), 'ok');
+});
+
+test('[RLS15] a database with a new image goes back only if it exits', async () => {
+  for (const [err, expected] of [
+    [undefined, 'db:8'],
+    [`${CAUSE_WORDS.startTimeout}it does not listen`, 'db:9'],
+    [`${CAUSE_WORDS.unhealthyContainer} container`, 'db:9'],
+  ] as const) {
+    const shop = await Shop.open({ db: db('8') });
+    crashAfter(shop, { 'db:9': 2000 }, err);
+    assert.notEqual(await shop.deploy({ api: api('2'), db: db('9') }), 'ok');
+    await shop.settle();
+    assert.deepEqual([shop.image('db'), shop.image('api')], [expected, 'api:1']);
+  }
+});
