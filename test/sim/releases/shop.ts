@@ -34,14 +34,17 @@ import { ServiceConditionList, ServiceCondition } from '../../../src/shared/wire
 import { alone } from '../leader/alone.ts';
 import { VolumeCluster } from '../volumes/cluster.ts';
 import { EPOCH_MS, World } from '../world.ts';
-import { isRestoredSince } from '../../../src/main/workloads/volumes/restored-data.ts';
 import { wayBack } from '../../../src/main/workloads/volumes/way-back.ts';
 
 const STACK = 'shop';
 const ROUTE = { 'x-skein': { routes: [{ host: 'shop.test', port: 80, tls: 'off' }] } };
 
 export const web = (tag: string): object => ({ image: `web:${tag}`, ...ROUTE });
-export const api = (tag: string): object => ({ image: `api:${tag}`, restart: 'always' });
+export const api = (tag: string): object => ({
+  image: `api:${tag}`,
+  restart: 'always',
+  expose: [80],
+});
 
 export type DeployOptions = Partial<DriverOptions> & {
   readonly author?: string;
@@ -109,7 +112,6 @@ export class Shop {
     stage.leader().jobs = (term) => [
       releaseJudge(term, {
         load: async () => this.#client(this.#call, term.signal),
-        isRestoredSince,
       }),
     ];
   }

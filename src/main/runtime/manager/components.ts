@@ -48,7 +48,6 @@ import { homesOf } from '../../orchestration/leader/volumes/data-pin.ts';
 import { MixedImages } from '../../workloads/images/registries/mixed-images.ts';
 import { registriesJobs, registriesService } from '../../workloads/images/registries/component.ts';
 import { readEdgeSupply } from '../../network/https/supply.ts';
-import { readyEntryIds } from '../../network/https/entry-nodes.ts';
 import { responseSamples } from '../../network/https/response-samples.ts';
 import { EdgeService } from '../../network/https/edge-service.ts';
 import { TablePusher } from '../../network/mesh/table-pusher.ts';
@@ -79,7 +78,7 @@ import type { CertificatesContext } from '../../network/https/context.ts';
 import { ask } from '../../status/problems/ask.ts';
 import { releasesService } from '../../workloads/releases/component.ts';
 import { releaseJudge } from '../../workloads/releases/judge.ts';
-import { isRestoredSince, undoneJobsOf } from '../../workloads/volumes/restored-data.ts';
+import { undoneJobsOf } from '../../workloads/volumes/restored-data.ts';
 import { hasImage } from '../../workloads/images/stored.ts';
 import { runHandlers } from '../../orchestration/control/runs.ts';
 import { LEASE_CALL_MS } from '../../../shared/model/data/volume-failover.ts';
@@ -255,11 +254,9 @@ export class ManagerComponents {
 
   #releases(): Implementation {
     const { store, clusterEnv: env } = this.#context;
-    const responsesOf = (serviceIds: readonly string[]) =>
-      responseSamples(this.links, store.view(readyEntryIds), { serviceIds, names: [] });
     const backupsOf = (stack: string, timeoutMs: number) =>
       ask(this.#context, SERVICES.Backups.ListBackups, { stack }, timeoutMs);
-    const context = { store, env, restoreHolding, hasImage, responsesOf, backupsOf };
+    const context = { store, env, restoreHolding, hasImage, backupsOf };
     return releasesService(context, {
       ListUndoneJobs: ({ stack }) => ({
         names: store.view((view) => undoneJobsOf(view, stack)).map(({ name }) => name),
@@ -359,12 +356,7 @@ export class ManagerComponents {
     const authority = new CertificateAuthority({ store, clusterId, env, log });
     const broker = new LogBroker(store, clusterEnv);
     const routes = this.#mesh;
-    const edge = new EdgeService(
-      store,
-      (view) => readEdgeSupply(view, env.nowMs()),
-      this.links,
-      clusterEnv.nowMs,
-    );
+    const edge = new EdgeService(store, (view) => readEdgeSupply(view, env.nowMs()), this.links);
     routes.onLastResorts = (counts) => edge.setLastResorts(counts);
     const pusher = new TablePusher({
       store,
@@ -435,7 +427,7 @@ export class ManagerComponents {
     const options = { store, nowMs: clusterEnv.nowMs, confirmRead, next };
     const load = async () =>
       (await import('./release-client.ts')).releaseClient(options, term.signal);
-    return releaseJudge(term, { load, isRestoredSince });
+    return releaseJudge(term, { load });
   }
 
   #registries(): RegistriesContext {
