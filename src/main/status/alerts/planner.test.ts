@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { TEST_SEED } from '../../../../test/support/seed.ts';
 import { Random } from '../../../shared/kit/random.ts';
-import { releaseText } from '../../../shared/model/monitoring/problems.ts';
 import { durationOf, timestampOf } from '../../../shared/model/time.ts';
 import { Alert, type AlertMessage, AlertState } from '../../../shared/wire/gen/alerts.ts';
 import { Problem } from '../../../shared/wire/gen/problems.ts';
@@ -89,12 +88,12 @@ test('[ALR1] problems that last are sent together and once, and so are their rec
   assert.deepEqual(world.changes.slice(1), [['-a', '-b']]);
 });
 
-test('[ALR1] failing requests and the crashes of a release are sent within a minute, unless the alert has another delay', () => {
+test('[ALR1] failing requests and crashes in a stack are sent within a minute, unless the alert has another delay', () => {
   const [usual, late] = [new World(), new World({ after: durationOf(5 * MINUTE) })];
   for (const world of [usual, late]) {
     world.add('other');
     world.add('errors', { code: 'route-errors' });
-    world.add('late', { reason: releaseText(2, 'skein stack rollback shop 1') });
+    world.add('late', { code: 'crashing', stack: 'shop' });
     world.run(45_000);
   }
   assert.deepEqual([usual.changes, late.changes], [[['+errors', '+late']], []]);

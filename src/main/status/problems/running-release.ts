@@ -1,7 +1,6 @@
 /** Names the release that a stack runs, and the command that goes back from it, in the reason of a problem (RLS36). */
 import { isSuccessful } from '../../../shared/client/deploy/releases.ts';
 import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
-import { releaseText } from '../../../shared/model/monitoring/problems.ts';
 import type { View } from '../../cluster/store/view.ts';
 import { digestsOf } from '../../workloads/releases/snapshot.ts';
 import { releasesOf } from '../../workloads/releases/stored.ts';
@@ -27,5 +26,5 @@ export function releaseAdvice(view: View, stack: string | undefined, changed?: s
   );
   if (good === undefined) return '';
   const command = skeinCommand('stack', 'rollback', stack, String(good.release.number));
-  return releaseText(number, command);
+  return `; release ${number} is running, and "${command}" goes back`;
 }

@@ -127,9 +127,3 @@ export const outagesFirst = (a: Ranked, b: Ranked): number => rankOf(a) - rankOf
 /** Whether a problem's code says that a task has started and then failed. */
 export const isCrash = (code: string): boolean =>
   code === 'crashing' || code === 'unhealthy' || code === 'out-of-memory';
-
-/** The end of the reason of a problem that a release may have caused (RLS36). */
-export const releaseText = (number: number, rollbackCommand: string): string =>
-  `; release ${number} is running, and "${rollbackCommand}" goes back`;
-
-export const namesRelease = (reason: string): boolean => /; release \d+ is running, /.test(reason);

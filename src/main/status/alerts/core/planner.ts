@@ -5,8 +5,8 @@
 import { backoffMs } from '../../../../shared/kit/backoff.ts';
 import { isMuted } from '../../../../shared/model/monitoring/alerts.ts';
 import {
+  isCrash,
   isNodeOutage,
-  namesRelease,
   outagesFirst,
 } from '../../../../shared/model/monitoring/problems.ts';
 import { durationMs, millisOf } from '../../../../shared/model/time.ts';
@@ -22,7 +22,7 @@ import { clip } from './text.ts';
 
 const RETRY = { firstMs: 5000, maxMs: 300_000 } as const;
 export const AFTER_DEFAULT_MS = 120_000;
-/** Replaces the default timing for failing requests, and for the crashes of a release, which may call for a rollback. */
+/** Replaces the default timing for failing requests, and for crashes in a stack, which may call for a rollback. */
 const URGENT = { afterMs: 30_000, windowMs: 5000 } as const;
 export const GIVE_UP_MS = 86_400_000;
 export const FLAP_HOLD_MAX_MS = 1_800_000;
@@ -167,8 +167,9 @@ export class Planner {
 
   #compose(state: AlertState): Action | undefined {
     const nowMs = this.#observedMs;
-    const timingFor = ({ code, reason }: Problem): Omit<Timing, 'holdMs'> =>
-      (code === 'route-errors' || namesRelease(reason)) && this.#timing.afterMs === AFTER_DEFAULT_MS
+    const timingFor = ({ code, stack }: Problem): Omit<Timing, 'holdMs'> =>
+      (code === 'route-errors' || (isCrash(code) && stack !== '')) &&
+      this.#timing.afterMs === AFTER_DEFAULT_MS
         ? URGENT
         : this.#timing;
     const resolved = state.open.flatMap((item) => this.#recoveryOf(item) ?? []);
