@@ -1,6 +1,7 @@
 /** An application without any setting for Skein takes good and bad releases under load. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { isOrderLine } from '../../src/shared/client/deploy/plan/order-line.ts';
 import { buildBinary, lastRelease } from '../chaos/real/lab/cache.ts';
 import { WAIT_MS } from '../support/hosts.ts';
 import { LabNetwork } from '../support/lab-network.ts';
@@ -163,7 +164,10 @@ for (const variant of [UPGRADED, ...(RUNS_LONG ? LONG_VARIANTS : [])]) {
         const failures = visitors.failures.slice(before);
         subtest.diagnostic(`${failures.length} requests failed`);
         if (release !== 'erring') assert.deepEqual(failures, []);
-        const lines = output.trimEnd().split('\n');
+        const lines = output
+          .trimEnd()
+          .split('\n')
+          .filter((line) => !isOrderLine(line.trim()));
         assert.ok(lines.length <= (code === 0 ? 15 : 30), output);
         assert.match(lines.at(-1) ?? '', ends);
         assert.match(output, says);

@@ -40,8 +40,8 @@ export function briefPlanOf(changes: readonly Change[], isRollback = false): str
     builds.size > 1 && builds.has(detail) ? 'image: another build' : detail;
   const alike = grouped(shown.map((each) => ({ ...each, details: each.details.map(same) })));
   const updates = alike.filter(isUpdate);
-  const lines = updates.flatMap(({ details }) => ['', ...details]);
-  if (lines.filter((line) => !isOrderLine(line)).length <= UPDATE_LINES_MAX) return planOf(alike);
+  if (updates.flatMap((each) => ['', ...withoutOrder(each)]).length <= UPDATE_LINES_MAX)
+    return planOf(alike);
   const keys = new Set(
     updates.flatMap(({ details }) => details.flatMap((each) => keyOf(each) ?? [])),
   );
@@ -64,11 +64,24 @@ const isUpdate = ({ action, kind }: Change): boolean => action === 'updated' && 
 /** The setting of a detail such as `image: a -> b`. Undefined for a sentence. */
 const keyOf = (detail: string): string | undefined => /^(\S+): /.exec(detail)?.[1];
 
+/** Each order of a group once, with the names of its services unless it applies to all. */
+function orderLinesOf(group: readonly Detailed[]): string[] {
+  const byLine = Map.groupBy(group, ({ details }) => details.find(isOrderLine));
+  return [...byLine].flatMap(([line, members]) => {
+    if (line === undefined || members.length === group.length) return line ?? [];
+    const [order, ...cause] = line.split(':');
+    return [`${order} (${namesText(members.map(({ name }) => name))})`, ...cause].join(':');
+  });
+}
+
+const withoutOrder = ({ details }: Detailed): string[] =>
+  details.filter((detail) => !isOrderLine(detail));
+
 /** Every object that is removed keeps its name. */
 const grouped = (changes: readonly Detailed[]): readonly Detailed[] =>
   [
-    ...Map.groupBy(changes, ({ action, kind, details }) =>
-      JSON.stringify([action, kind, details]),
+    ...Map.groupBy(changes, (change) =>
+      JSON.stringify([change.action, change.kind, withoutOrder(change)]),
     ).values(),
   ].flatMap((group) =>
     group.slice(0, 1).map((first) => ({
@@ -77,6 +90,7 @@ const grouped = (changes: readonly Detailed[]): readonly Detailed[] =>
         group.map(({ name }) => name),
         first.action === 'removed' ? Infinity : NAMES_SHOWN,
       ),
+      details: [...withoutOrder(first), ...orderLinesOf(group)],
     })),
   );
 

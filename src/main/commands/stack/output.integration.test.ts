@@ -68,7 +68,8 @@ async function deploy(stack: string, services: object, ...flags: readonly string
     );
   const text = terminal.stderr + terminal.stdout + error;
   // A busy machine adds the status. A project's directory on a laptop adds the stack and the cluster.
-  const lines = text.replaceAll(/^\[\d+s\].*\n/gm, '').split('\n').length - 1 + 2;
+  const lines =
+    text.replaceAll(/^(?:\[\d+s\]| +(?:starts|stops) first).*\n/gm, '').split('\n').length - 1 + 2;
   return { text, lines };
 }
 
@@ -84,6 +85,7 @@ describe('[RLS20] the output of a deploy', { concurrency: true }, () => {
     await build('two');
     const good = await deploy('app', ordinary());
     assert.ok(good.lines < 15, good.text);
+    assert.match(good.text, /^ {4}stops first \(.*app_web, app_worker\): it declares no TCP port/m);
     assert.doesNotMatch(good.text, /a line of Docker|sha256|com\.skein|app_db|is ignored/);
     assert.deepEqual(good.text.match(/^\w+(?=\.\d: )/gm)?.toSorted(), [
       'app_migrate',

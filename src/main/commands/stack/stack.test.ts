@@ -80,6 +80,7 @@ describe('stack commands', () => {
       'update service shop_web',
       '    image: nginx:1 -> nginx:2',
       '    env: change PW',
+      '    stops first: it has no route, and the project does not build it',
     ];
     assert.deepEqual((await run('diff', NEXT)).stdout.split('\n'), [
       ...update,
