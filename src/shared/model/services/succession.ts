@@ -1,7 +1,7 @@
 /** What a new task must do to take the place of one that listened. The leader stores this in the task's labels (SVC92). */
 
 const PORTS_LABEL = 'com.skein.succession.ports';
-/** Lists the ports that must reply. Version 0.4 writes `true` for all of them, and reads any value as that. */
+/** Lists the ports that must reply. Version 0.4 writes `true` for a server, and reads any value as that. */
 const HTTP_LABEL = 'com.skein.succession.http';
 const ANYWHERE_LABEL = 'com.skein.succession.anywhere';
 const REQUIRED_LABEL = 'com.skein.succession.required';
@@ -41,10 +41,13 @@ export function successionOf(task: {
   const ports = task.label(PORTS_LABEL)?.split(',').map(Number);
   if (ports === undefined) return undefined;
   const http = task.label(HTTP_LABEL);
+  const isRequired = task.label(REQUIRED_LABEL) !== undefined;
+  // Version 0.4 includes undeclared ports, and servers that reply in HTTP/2 or FastCGI.
+  if (http === 'true') return { ports, httpPorts: [], isAnywhere: true, isRequired };
   return {
     ports,
-    httpPorts: http === 'true' ? ports : (http?.split(',').map(Number) ?? []),
+    httpPorts: http?.split(',').map(Number) ?? [],
     isAnywhere: task.label(ANYWHERE_LABEL) !== undefined,
-    isRequired: task.label(REQUIRED_LABEL) !== undefined,
+    isRequired,
   };
 }

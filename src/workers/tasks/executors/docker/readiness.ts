@@ -9,11 +9,7 @@ import { type Target, targetsOf } from '../../../../shared/lanes/edge.ts';
 import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
 import { isLoopback } from '../../../../shared/model/nodes/engines.ts';
 import { awaitedPorts, startTimeoutMsOf } from '../../../../shared/model/readiness.ts';
-import {
-  type Succession,
-  successionLabels,
-  successionOf,
-} from '../../../../shared/model/services/succession.ts';
+import { type Succession, successionOf } from '../../../../shared/model/services/succession.ts';
 import { CAUSE_WORDS } from '../../../../shared/model/tasks/task-cause.ts';
 import { durationOf, durationText } from '../../../../shared/model/time.ts';
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
@@ -55,16 +51,6 @@ const accepts = ({ host, port }: Target, isMapped: boolean): Promise<boolean> =>
     socket.on('error', () => finish(false)).on('end', () => finish(false));
   });
 
-function awaitedSuccession({ annotations: { labels } }: Task): Succession | undefined {
-  const succession = successionOf({ label: (key) => labels[key] });
-  if (succession === undefined) return undefined;
-  // Version 0.4 marks a server differently. It includes undeclared ports, and replies in HTTP/2 or FastCGI.
-  const isCurrent = Object.entries(successionLabels(succession)).every(
-    ([key, value]) => labels[key] === value,
-  );
-  return isCurrent ? succession : { ...succession, httpPorts: [], isAnywhere: true };
-}
-
 /** What the container listens on instead of the port, and the fix if that shows one. */
 function listenersText({ port, kind }: Obstacle, listeners: readonly Listener[]): string {
   if (listeners.length === 0) return '; the container listens on no port';
@@ -93,7 +79,8 @@ export class Readiness {
     this.#task = task;
     this.#options = { listenersOf, replyingPorts, ...options };
     this.#timeoutMs = startTimeoutMsOf(task.serviceAnnotations.labels);
-    this.#succession = this.#timeoutMs === 0 ? undefined : awaitedSuccession(task);
+    const label = (key: string) => task.annotations.labels[key];
+    this.#succession = this.#timeoutMs === 0 ? undefined : successionOf({ label });
     this.#sinceMs = options.clock.now();
     this.#reportAtMs = this.#sinceMs + REPORT_MS;
   }
