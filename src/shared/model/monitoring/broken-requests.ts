@@ -45,8 +45,7 @@ function judgeTogether(all: readonly Broken[]): Broken[] {
   const { name, firstAgeMs, lastAgeMs } = pages;
   const failing = single.filter((each) => each.lastAgeMs <= Math.min(firstAgeMs, each.goodAgeMs));
   if (failing.length < TOGETHER) return single;
-  const goodAgeMs = Math.min(pages.goodAgeMs, ...failing.map((each) => each.goodAgeMs));
-  const shared = { name, firstAgeMs, lastAgeMs, goodAgeMs, confirmed: true };
+  const shared = { name, firstAgeMs, lastAgeMs, confirmed: true };
   return single.map((each) =>
     failing.includes(each) && !each.confirmed ? { ...each, ...shared } : each,
   );
