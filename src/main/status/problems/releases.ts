@@ -124,7 +124,7 @@ export function failedReleases(
     notInConditions: true,
     ignoresTasks: true,
     onChanges: (changes) => {
-      if (changes.some(({ kind }) => kind === 'secret' || kind === 'resource')) found = undefined;
+      if (changes.some(({ kind }) => kind === 'secret')) found = undefined;
     },
     read: async () => {
       found = store.view((view) => {
