@@ -110,9 +110,7 @@ export class Shop {
       }),
     ];
     stage.leader().jobs = (term) => [
-      releaseJudge(term, {
-        load: async () => this.#client(this.#call, term.signal),
-      }),
+      releaseJudge(term, async () => this.#client(this.#call, term.signal)),
     ];
   }
 

@@ -427,7 +427,7 @@ export class ManagerComponents {
     const options = { store, nowMs: clusterEnv.nowMs, confirmRead, next };
     const load = async () =>
       (await import('./release-client.ts')).releaseClient(options, term.signal);
-    return releaseJudge(term, { load });
+    return releaseJudge(term, load);
   }
 
   #registries(): RegistriesContext {

@@ -3,7 +3,7 @@ import { clusterOverCalls } from '../../../shared/client/over-calls.ts';
 import { SESSION_NAME_PREFIX } from '../../../shared/model/tokens.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { SERVICES } from '../../../shared/wire/gen/services.ts';
-import type { JudgeContext } from '../../workloads/releases/judge.ts';
+import type { LoadClient } from '../../workloads/releases/judge.ts';
 import { takeOver } from '../../workloads/releases/take-over.ts';
 import { authorHeaders, tokenOfAuthor } from '../../cluster/rpc/author.ts';
 import { realClock } from '../../cluster/rpc/cluster.ts';
@@ -20,7 +20,7 @@ export function releaseClient(
   options: TokenGateOptions,
   signal: AbortSignal,
   clock = realClock,
-): Awaited<ReturnType<JudgeContext['load']>> {
+): Awaited<ReturnType<LoadClient>> {
   const gate = new TokenGate(options);
   const send = async (token: string | undefined, call: LocalCall): Promise<void> =>
     // A console session has an admin's rights.

@@ -10,15 +10,13 @@ import type { takeOver } from './take-over.ts';
 const KEY = 'checks';
 const RETRY_MS = 2000;
 
-export type JudgeContext = {
-  /** Loads the client library when it is first needed. */
-  readonly load: () => Promise<{
-    readonly takeOver: typeof takeOver;
-    readonly connect: (author: string, beforeCall: () => void) => Cluster;
-  }>;
-};
+/** Loads the client library when it is first needed. */
+export type LoadClient = () => Promise<{
+  readonly takeOver: typeof takeOver;
+  readonly connect: (author: string, beforeCall: () => void) => Cluster;
+}>;
 
-export function releaseJudge(term: JobTerm, { load }: JudgeContext): Job {
+export function releaseJudge(term: JobTerm, load: LoadClient): Job {
   const { store, env, log, signal } = term;
   /** The stacks that are being judged, or wait for another attempt. */
   const busyUntilMs = new Map<string, number>();
