@@ -99,7 +99,7 @@ test('[ALR1] failing requests and crashes in a stack are sent within a minute, u
   assert.deepEqual([usual.changes, late.changes], [[['+errors', '+late']], []]);
 });
 
-test('[ALR13] the first message after a node has died begins with the node', () => {
+test('[PRB25] the first message after a node has died begins with the node', () => {
   const world = new World();
   world.add('undone', { code: 'rolled-back' });
   world.run(10_000);

@@ -191,7 +191,7 @@ export class Planner {
     const due = lasting.filter(({ lastMs }) => lastMs === nowMs);
     if (nowMs < this.#windowEndMs || due.length + resolved.length === 0) return undefined;
     this.#windowEndMs = undefined;
-    // However new it is, a node's outage may explain the other problems, or matter more (ALR13).
+    // However new it is, a node's outage may explain the other problems, or matter more (PRB25).
     const outages = unsent.filter(
       ({ problem, lastMs }) => isNodeOutage(problem) && lastMs === nowMs,
     );
