@@ -60,7 +60,7 @@ export type OpenTask = {
   readonly taskId: string;
   readonly serviceId: string;
   readonly ports: readonly LocalPort[];
-  /** While it is starting, in place of `ports` and `address`, so that an older traffic process ignores it (MSH21). */
+  /** While it is starting, in place of `ports` and `address`, so that an older traffic process ignores it (VIP15). */
   readonly startingPorts?: readonly LocalPort[];
   /** For HTTP routes, which can be added while the task runs. */
   readonly address?: TaskAddress | undefined;

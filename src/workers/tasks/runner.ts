@@ -76,7 +76,7 @@ export class TaskRunner {
     this.#obey(this.#machine.remove());
   }
 
-  /** Call when the container runs. Published ports can then lead to the task before it is ready (MSH21). */
+  /** Call when the container runs. Published ports can then lead to the task before it is ready (VIP15). */
   async launched(): Promise<void> {
     const isStarting = (): boolean => this.status.state === TaskState.STARTING;
     if (!this.#servesWhileStarting || !isStarting()) return;

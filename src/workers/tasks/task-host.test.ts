@@ -143,7 +143,7 @@ test('[ENG1] statuses go out in batches, only the newest of each task', async ()
   assert.ok(lane.take('statuses').length < 10, `${lane.take('statuses').length} messages`);
 });
 
-test("[MSH21] a launched task with Compose's defaults reports its ports while it is starting", async () => {
+test("[VIP15] a launched task with Compose's defaults reports its ports while it is starting", async () => {
   const port = { target: 80, protocol: 0, port: 80, published: 80, options: NO_PORT_OPTIONS };
   const direct = { ...port, host: '10.0.0.5' };
   const ports = [direct, { ...port, host: '127.0.0.1' }];

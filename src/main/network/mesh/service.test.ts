@@ -117,7 +117,7 @@ test('nodes hear where healthy tasks of published services are, and of nothing e
   assert.equal(follower.table.nodes.size, 0);
 });
 
-test("[MSH21] starting tasks with Compose's defaults are listed only while none is healthy", async () => {
+test("[VIP15] starting tasks with Compose's defaults are listed only while none is healthy", async () => {
   const { store } = openMemoryStore(realEnv);
   const serviceAnnotations = Annotations.create({ labels: { 'com.skein.defaults': 'compose' } });
   await store.update((tx) => {

@@ -1,6 +1,6 @@
 /**
  * Indexes the backends of published ports: the services that have such ports, and their healthy tasks per node.
- * A service without healthy tasks is listed with its starting ones (MSH21).
+ * A service without healthy tasks is listed with its starting ones (VIP15).
  * Without published ports, the cost is one check per change.
  *
  * Each entry has the edition of its last change, so that nodes receive incremental updates (FEED10). Pure.

@@ -1,4 +1,4 @@
-/** Which tasks are reachable before they are healthy (NAM12, VIP15, MSH21). Pure. */
+/** Which tasks are reachable before they are healthy (NAM12, VIP15). Pure. */
 import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../cluster/store/view.ts';

@@ -74,7 +74,7 @@ test('[MSH11] a label can name several addresses, and a wildcard among them neve
   assert.equal(textOf('address=0.0.0.0 address=::1 address=::1'), 'address=::1');
 });
 
-test('[MSH21] a starting task is a backend only while no task is known to be healthy', () => {
+test('[VIP15] a starting task is a backend only while no task is known to be healthy', () => {
   const backends = new Backends(() => 'me');
   const options = NO_PORT_OPTIONS;
   const ports = [{ target: 80, protocol: 0, host: '10.0.0.5', port: 80, published: 9090, options }];

@@ -1,6 +1,6 @@
 /**
  * The backends for a connection: local tasks as their controllers report them, and remote tasks as the leader
- * counts them (MSH1, MSH4 and MSH21). Pure.
+ * counts them (MSH1, MSH4 and VIP15). Pure.
  */
 import type { OpenTask, PortSource, ReturnPath } from '../../../lanes/mesh.ts';
 import { addressesOf } from '../../../model/networks/port-options.ts';
