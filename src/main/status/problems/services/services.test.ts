@@ -363,7 +363,7 @@ test('[PRB5] a run that makes the schedule skip is a problem after ten minutes',
   assert.deepEqual(fleet.seen, ['', 'waiting web', '']);
 });
 
-test("[DOC124] a running task that fails its image's check is a problem until the check passes", async () => {
+test("[DOC123] a running task that fails its image's check is a problem until the check passes", async () => {
   const fleet = new Watched();
   await fleet.deploy('good', replicas(1), 60_000);
   const err = `${CAUSE_WORDS.unhealthyContainer} container; last check: "refused"`;

@@ -476,7 +476,7 @@ describe('docker', { skip: skip ?? false }, () => {
     assert.match(String(await waiting), /dockerexec: unhealthy container/);
   });
 
-  test("[DOC122] [DOC123] [DOC124] an image's check stops only a task that replaces a serving one", async () => {
+  test("[DOC122] [DOC123] an image's check stops only a task that replaces a serving one", async () => {
     const { docker } = ownEngine();
     const Healthcheck = { Test: ['CMD', 'cat', '/tmp/fine'], Interval: 100e6, Retries: 1 };
     const template = await docker.createContainer({ Image: IMAGE, Cmd: ['true'], Healthcheck });

@@ -1,4 +1,4 @@
-/** With Compose's defaults, a health check that only the image defines stops no task outside an update (DOC122 to DOC124). */
+/** With Compose's defaults, a health check that only the image defines stops no task outside an update (DOC122, DOC123). */
 import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
 import { SOURCE_LABEL } from '../../../../shared/model/images/built.ts';
 import { AWAITED_HEALTHY_LABEL, hasHealthCheck } from '../../../../shared/model/readiness.ts';
