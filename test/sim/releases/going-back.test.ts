@@ -40,7 +40,7 @@ const JUDGES: Record<string, (shop: Shop) => DeployOptions> = {
 };
 
 for (const [judge, options] of Object.entries(JUDGES)) {
-  test(`[RLS37] [SVC120] ${judge} keeps a release only if its server works`, async () => {
+  test(`[RLS37] [SVC96] ${judge} keeps a release only if its server works`, async () => {
     for (const [crashes, expected] of [
       [{ 'worker:2': 300 }, ['api:2', 'worker:2', 'failed']],
       [{ 'worker:2': 13_000 }, ['api:2', 'worker:2', 'failed']],
@@ -56,7 +56,7 @@ for (const [judge, options] of Object.entries(JUDGES)) {
   });
 }
 
-test('[RLS37] [SVC120] the error of a release that stays has the rollback command, also for a new worker', async () => {
+test('[RLS37] [SVC96] the error of a release that stays has the rollback command, also for a new worker', async () => {
   for (const first of [{ worker: worker('1') }, {}]) {
     const shop = await Shop.open(first);
     crashAfter(shop, { 'worker:2': 13_000 });

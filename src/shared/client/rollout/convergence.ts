@@ -140,7 +140,7 @@ const failsOnCrash = ({ spec }: Service): boolean =>
   spec.update?.failureAction !== UpdateConfigFailureAction.CONTINUE &&
   (spec.update?.maxFailureRatio ?? 0) === 0;
 
-/** A new service has no update, in which the leader would monitor its tasks (SVC120). */
+/** A new service has no update, in which the leader would monitor its tasks (SVC96). */
 const firstMonitorMsOf = ({ spec, previousSpec, updateStatus }: Service): number =>
   previousSpec === undefined &&
   updateStatus === undefined &&

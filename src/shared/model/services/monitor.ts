@@ -8,7 +8,7 @@ export const MONITOR_MS = 5000;
 /** Long enough for a worker to load its code. */
 const UNCHECKED_MONITOR_MS = 15_000;
 
-/** Whether nothing but its survival shows that a new task works (SVC120). */
+/** Whether nothing but its survival shows that a new task works (SVC96). */
 export const isUnchecked = (spec: ServiceSpec): boolean =>
   hasComposeDefaults(spec.annotations) && !hasHealthCheck(spec) && !declaresPort(spec);
 
