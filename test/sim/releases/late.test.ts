@@ -94,6 +94,16 @@ test('[RLS34] one crash during the deploy fails the release, also after the upda
   }
 });
 
+test('[RLS34] a crash fails the release while the deploy waits only for the visitors of an unchanged service', async () => {
+  const shop = await Shop.open();
+  shop.nodes.onStart = (engine, container) => {
+    if (imageOf(container.task) === 'api:paths')
+      shop.world.after(9500, () => container.isRunning && engine.crash(container));
+  };
+  assert.match(await shop.deploy({ web: web('1'), api: api('paths') }), /^rolled-back: /);
+  assert.deepEqual(shop.running, ['api:1', 'web:1']);
+});
+
 test('[RLS34] a crash that the update config tolerates fails no release', async () => {
   const slow = { ...web('2'), deploy: { update_config: { monitor: '1m' } } };
   for (const update_config of [

@@ -149,8 +149,9 @@ class Rollout {
   readonly #undone: ServiceSpec[] = [];
   /** By service ID. */
   readonly #open = new Map<string, Followed>();
-  /** Services that converged before the others, and are judged again after them. Undefined from then on. */
-  #early: Followed[] | undefined;
+  readonly #rechecks: boolean;
+  /** Services that have converged, and are not observed while the tasks of others start. */
+  readonly #early: Followed[] = [];
   /** The names of all services that were followed or looked up. */
   readonly #known = new Set<string>();
   /** For each service that was given up while none of its tasks ran, the name of the one that failed first. */
@@ -166,7 +167,7 @@ class Rollout {
     this.#isDecided = isDecided;
     this.#rollsBackRoutes = rollsBackRoutes;
     this.#lastCheck = new LastCheck(cluster, signal);
-    this.#early = rechecks ? [] : undefined;
+    this.#rechecks = rechecks;
     this.#deadline = new Deadline(timeoutMs, cluster.clock.nowMs());
     for (const service of services) this.#follow(service, true);
   }
@@ -200,9 +201,7 @@ class Rollout {
       const open = [...this.#open.values()].flatMap(({ seen }) => seen?.service.spec ?? []);
       if (this.#isDecided?.(this.#undone, open) === true) return;
       if (!this.#open.values().some(({ isTarget }) => isTarget)) {
-        if (this.#early === undefined || this.#early.length === 0) return;
-        for (const followed of this.#early) this.#open.set(followed.service.id, followed);
-        this.#early = undefined;
+        if (!this.#reopenEarly()) return;
         continue;
       }
       await changes.next(Math.min(wakeAtMs, this.#deadline.atMs) - clock.nowMs());
@@ -255,12 +254,17 @@ class Rollout {
     }
     const isLate = clock.nowMs() >= this.#deadline.atMs;
     const wasWaiting = judged.some(isWaiting);
-    const areLast = isLate || this.#early === undefined || !wasWaiting;
+    const areLast = isLate || !this.#rechecks || !wasWaiting;
+    if (areLast && this.#reopenEarly()) return 0;
     const routed = await this.#withRoutes(judged, areLast);
     const checked = areLast ? await this.#withLastCheck(routed) : routed;
     const { ended, waiting } = this.#withDependents(checked);
     const waits = wasWaiting || waiting.some(isWaiting);
-    const over = isLate ? [...ended, ...waiting] : waits ? this.#withoutEarly(ended) : ended;
+    // The tasks of a converged service may still fail while the rollout waits for another.
+    const isHeld = ([{ isTarget }, { outcome }]: Judged): boolean =>
+      this.#rechecks && waits && !isLate && isTarget && outcome === 'converged';
+    if (wasWaiting) for (const [followed] of ended.filter(isHeld)) this.#setAside(followed);
+    const over = isLate ? [...ended, ...waiting] : ended.filter((each) => !isHeld(each));
     yield* this.#outputs([...over, ...(isLate ? [] : waiting.filter(hasNewFailure))]);
     for (const each of over) yield* this.#end(each);
     if (isLate) return 0;
@@ -268,15 +272,16 @@ class Rollout {
     return waiting.reduce((ms, [, { recheckAtMs = ms }]) => Math.min(ms, recheckAtMs), Infinity);
   }
 
-  /** Sets aside the converged services while others are waited for: their tasks may still fail meanwhile. */
-  #withoutEarly(ended: readonly Judged[]): readonly Judged[] {
-    if (this.#early === undefined) return ended;
-    for (const [followed, { outcome }] of ended) {
-      if (!followed.isTarget || outcome !== 'converged') continue;
-      this.#open.delete(followed.service.id);
-      this.#early.push(followed);
-    }
-    return ended.filter(([{ service }]) => this.#open.has(service.id));
+  #setAside(followed: Followed): void {
+    this.#open.delete(followed.service.id);
+    this.#early.push(followed);
+  }
+
+  /** Returns whether any service had been set aside. */
+  #reopenEarly(): boolean {
+    const early = this.#early.splice(0);
+    for (const followed of early) this.#open.set(followed.service.id, followed);
+    return early.length > 0;
   }
 
   /** @param isLast whether the wait for a converged service ends now */

@@ -24,7 +24,7 @@ const routed = (host: string) => ({ image: 'a', 'x-skein': { routes: [{ host, po
 const api = { build: '.', image: 'own', expose: [8000] };
 const NOT_BUILT = 'stops first: it has no route, and the project does not build it';
 
-const CASES: Record<string, readonly [service: object, line: string]> = {
+const CASES: Record<string, readonly [service: object, line: string | undefined]> = {
   front: [routed('a.test'), 'starts first'],
   api: [api, 'starts first'],
   published: [{ image: 'own', ports: ['81:80'] }, 'starts first'],
@@ -62,6 +62,11 @@ const CASES: Record<string, readonly [service: object, line: string]> = {
     { ...api, deploy: { update_config: { order: 'stop-first' } } },
     'stops first: that is the order of its update_config, so requests wait, and fail after about 10 s',
   ],
+  migrate: [{ image: 'own' }, undefined],
+  dependent: [
+    { ...api, depends_on: { migrate: { condition: 'service_completed_successfully' } } },
+    'starts first',
+  ],
   twice: [{ image: 'a', deploy: { update_config: { order: 'start-first' } } }, 'starts first'],
 };
 
@@ -80,8 +85,8 @@ test('[SVC91] [SVC70] the plan gives the order that follows from the file', () =
     assert.deepEqual(refusals, []);
     for (const [key, [, line]] of Object.entries(CASES)) {
       const change = changes.find(({ kind, name }) => kind === 'service' && name === `s_${key}`);
-      assert.deepEqual(change?.details?.filter(isOrderLine), [line], key);
-      assert.equal(await startsFirst(cluster, key), line.startsWith('starts'), key);
+      assert.deepEqual(change?.details?.filter(isOrderLine), line ? [line] : [], key);
+      assert.equal(await startsFirst(cluster, key), line?.startsWith('starts') === true, key);
     }
   }));
 

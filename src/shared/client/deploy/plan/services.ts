@@ -285,7 +285,7 @@ class ServiceSteps {
       details.push('start again: it has ended, and its restart policy does not replace it');
     if (isChanged && details.length === 0 && this.#jobs.hasReplacedFilesOf(before))
       details.push('restart: a job has replaced its sent files');
-    if (isChanged)
+    if (isChanged && !this.#jobs.isAwaited({ ...before, spec }))
       details.push(...orderLines(this.#draft, this.#named(before.spec), this.#named(spec)));
     if (this.#released.has(id)) {
       details.push('in two steps: first release the ports that other services take over');
