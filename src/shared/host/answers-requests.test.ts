@@ -37,3 +37,10 @@ test('[DOC96] an HTTP reply counts with any status, also if it is slow, and no o
   assert.equal(requests.length, others.length);
   assert.doesNotMatch(requests.join(''), /host:|post/i, 'Redis logs these as an attack');
 });
+
+test('[DOC96] the request to a routed service names its site', async (t) => {
+  const port = await serve(t, (socket, request) =>
+    socket.end(request.includes('\r\nHost: shop.test\r\n') ? 'HTTP/1.1 200 OK\r\n\r\n' : ''),
+  );
+  assert.deepEqual(await replyingPorts('127.0.0.1', [port], 'shop.test'), [port]);
+});

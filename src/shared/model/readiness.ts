@@ -2,6 +2,7 @@
 import type { ServiceSpec } from '../wire/gen/specs.ts';
 import { hasComposeDefaults } from './compose-defaults.ts';
 import { parseTimerMs } from './quantities.ts';
+import { routesOf } from './routes/http-routes.ts';
 import { routedPorts } from './routes/routed-ports.ts';
 import { declaredTcpPorts } from './services/declared-ports.ts';
 
@@ -34,6 +35,12 @@ export const checkTimeoutMsOf = (labels: Labels): number =>
 /** The ports that must accept connections. */
 export const awaitedPorts = (labels: Labels): readonly number[] =>
   startTimeoutMsOf(labels) === 0 ? [] : routedPorts(labels);
+
+/** The Host header of the readiness probe: Django, for example, reports any other than its site's as an error. Empty without a route. */
+export const probeHostOf = (labels: Labels): string =>
+  routesOf(labels)
+    .find(({ redirect }) => redirect === '')
+    ?.host.replace('*', 'www') ?? '';
 
 /** The ports of routes and of `expose`. */
 const labeledPorts = (labels: Labels): readonly number[] =>

@@ -116,3 +116,32 @@ test('[RLS15] a database with a new image goes back only if it exits', async () 
     assert.deepEqual([shop.image('db'), shop.image('api')], [expected, 'api:1']);
   }
 });
+
+const migrating = (tag: string): object => ({
+  migrate: { image: `migrate:${tag}` },
+  web: { ...web(tag), depends_on: { migrate: { condition: 'service_completed_successfully' } } },
+});
+
+for (const [judge, options] of Object.entries(JUDGES).filter(([name]) => /command/.test(name))) {
+  test(`[RLS38] ${judge} undoes a failing route only if the old code has survived the migration`, async () => {
+    for (const [breaksOldCode, expected] of [
+      [false, ['web:1', 'failed (rolled back)']],
+      [true, ['web:500', 'failed']],
+    ] as const) {
+      const shop = new Shop(1n);
+      shop.nodes.onStart = (engine, container) => {
+        const image = imageOf(container.task);
+        if (image === 'migrate:500' && breaksOldCode) shop.erring.add('web:1');
+        if (image.startsWith('migrate')) shop.world.after(300, () => engine.complete(container));
+        if (image === 'web:crash') shop.world.after(300, () => engine.crash(container));
+      };
+      await shop.nodes.open();
+      assert.equal(await shop.deploy(migrating('1')), 'ok');
+      await shop.deploy(migrating('500'), options(shop));
+      await shop.settle();
+      assert.deepEqual([shop.image('web'), shop.history[1]], expected);
+      await shop.deploy(migrating('crash'));
+      assert.equal(shop.image('web'), expected[0], 'a later undo returns to what ran');
+    }
+  });
+}

@@ -21,7 +21,7 @@ function isOnOwnNetwork(host: string): boolean {
 
 export const taskPortsService = (probe: Pick<PortProbe, 'ownNetworkOf'>): Implementation =>
   implement('TaskPorts', {
-    InspectPorts: async ({ taskId, sendsRequests, onlyPorts }) => {
+    InspectPorts: async ({ taskId, sendsRequests, onlyPorts, host }) => {
       const network = await probe.ownNetworkOf(taskId);
       if (network === undefined) return InspectPortsResponse.create();
       const ports = reachablePorts((await readListeners(network.namespace)).found ?? []);
@@ -30,7 +30,7 @@ export const taskPortsService = (probe: Pick<PortProbe, 'ownNetworkOf'>): Implem
       if (!sendsRequests || !isOnOwnNetwork(network.host))
         return InspectPortsResponse.create({ ports });
       const named = ports.filter((port) => onlyPorts.includes(port));
-      const httpPorts = await replyingPorts(network.host, named.length > 0 ? named : ports);
+      const httpPorts = await replyingPorts(network.host, named.length > 0 ? named : ports, host);
       return InspectPortsResponse.create({ ports, httpPorts });
     },
   });

@@ -1,5 +1,6 @@
 /** Which routes answer before a change. Only on those does a later 5xx fail the change (EDG64). */
 import { awaitedPorts } from '../../model/readiness.ts';
+import { withoutWayBack } from '../../model/services/releases.ts';
 import { millisOf } from '../../model/time.ts';
 import { RpcError } from '../../rpc/errors.ts';
 import type { Service } from '../../wire/gen/objects.ts';
@@ -47,7 +48,7 @@ function inherited(
     if (each.serviceId !== service.id) return [];
     if (isRecent && mayReturnTo(each)) return { ...each, earlier: true };
     const answersNow = now.some(({ route }) => route === each.route);
-    return answersNow ? [] : { ...each, earlier: true, specVersion: 0 };
+    return answersNow ? [] : withoutWayBack([each]);
   });
 }
 

@@ -32,7 +32,7 @@ export type OrderFacts = {
 export type StopCause =
   | { readonly kind: 'data'; readonly use: DataUse }
   | { readonly kind: 'host'; readonly resource: string }
-  | { readonly kind: 'not-built' | 'no-port' | 'no-start-timeout' | 'chosen' };
+  | { readonly kind: 'older-spec' | 'not-built' | 'no-port' | 'no-start-timeout' | 'chosen' };
 
 /** Data that the new task takes over, and to which only one task may write. */
 export function exclusiveDataOf(spec: ServiceSpec, facts: OrderFacts): DataUse | undefined {
@@ -82,6 +82,7 @@ export function defaultStopCauseOf(
   if (resource !== undefined) return { kind: 'host', resource };
   const { labels } = spec.annotations;
   if (routedPorts(labels).length > 0) return undefined;
+  if (!(SOURCE_LABEL in labels)) return { kind: 'older-spec' };
   if (labels[SOURCE_LABEL] !== 'build') return { kind: 'not-built' };
   if (declaredTcpPorts(spec).length === 0) return { kind: 'no-port' };
   return startTimeoutMsOf(labels) === 0 ? { kind: 'no-start-timeout' } : undefined;

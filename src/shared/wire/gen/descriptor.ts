@@ -3388,6 +3388,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['tries_http', 'triesHttp', 2, 'bool', 'optional'],
     ['sends_requests', 'sendsRequests', 3, 'bool', 'optional'],
     ['only_ports', 'onlyPorts', 4, 'uint32', 'repeated'],
+    ['host', 'host', 5, 'string', 'optional'],
   ],
   'skein.v1.InspectPortsResponse': [
     ['ports', 'ports', 1, 'uint32', 'repeated'],

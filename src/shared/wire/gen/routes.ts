@@ -3387,9 +3387,10 @@ export type InspectPortsRequest = {
   readonly triesHttp: boolean;
   readonly sendsRequests: boolean;
   readonly onlyPorts: readonly number[];
+  readonly host: string;
 };
 
-const KNOWN_InspectPortsRequest: ReadonlySet<number> = new Set([1, 2, 3, 4]);
+const KNOWN_InspectPortsRequest: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
 export const InspectPortsRequest: Codec<InspectPortsRequest> = {
   name: 'skein.v1.InspectPortsRequest',
   create(init: Init<InspectPortsRequest> = {}): InspectPortsRequest {
@@ -3398,11 +3399,16 @@ export const InspectPortsRequest: Codec<InspectPortsRequest> = {
       triesHttp: init.triesHttp ?? false,
       sendsRequests: init.sendsRequests ?? false,
       onlyPorts: [...(init.onlyPorts ?? [])],
+      host: init.host ?? '',
     };
   },
   encode: (message) => encodeWith(InspectPortsRequest.write, message),
   decode: (bytes) => decodeWith('skein.v1.InspectPortsRequest', InspectPortsRequest.read, bytes),
   write(w: Writer, m: InspectPortsRequest): void {
+    if (m.host !== '') {
+      w.string(m.host);
+      w.varint(42);
+    }
     for (let i = m.onlyPorts.length - 1; i >= 0; i -= 1) {
       w.varint(m.onlyPorts[i]!);
       w.varint(32);
@@ -3426,6 +3432,7 @@ export const InspectPortsRequest: Codec<InspectPortsRequest> = {
     let _triesHttp: boolean = false;
     let _sendsRequests: boolean = false;
     const _onlyPorts: number[] = [];
+    let _host: string = '';
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -3446,6 +3453,9 @@ export const InspectPortsRequest: Codec<InspectPortsRequest> = {
           while (r.position < inner) _onlyPorts.push(r.uint32());
           r.leave(inner);
           break;
+        case 42:
+          _host = r.string();
+          break;
         default:
           r.skip(tag, KNOWN_InspectPortsRequest);
       }
@@ -3455,6 +3465,7 @@ export const InspectPortsRequest: Codec<InspectPortsRequest> = {
       triesHttp: _triesHttp,
       sendsRequests: _sendsRequests,
       onlyPorts: _onlyPorts,
+      host: _host,
     };
   },
 };

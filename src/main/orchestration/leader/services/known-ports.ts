@@ -41,7 +41,7 @@ export class KnownPorts {
   /** The labels that make a new task wait for the ports. */
   labelsOf(service: Service): Record<string, string> | undefined {
     const ports = this.#known.get(service.id)?.ports;
-    const succession = ports && successionOfKnown(ports, service.spec);
+    const succession = ports && successionOfKnown({ ports, httpPorts: [] }, service.spec);
     return succession && successionLabels(succession);
   }
 

@@ -175,6 +175,13 @@ test('[SVC92] the task of a rollback waits for the ports too', async () => {
   assert.deepEqual([fleet.running('good'), awaitedPorts(fleet)], [1, [6379]]);
 });
 
+test('[SVC92] the task of a rollback must reply as its version did', async () => {
+  const fleet = await running(API, PULLED);
+  await deploy(fleet, 'crash 0', PULLED);
+  const succession = fleet.store.head((view) => successionOf(view.tasks.get(fleet.wanted[0]!)!));
+  assert.deepEqual([fleet.running('good'), succession?.httpPorts], [1, [80]]);
+});
+
 test('[SVC70] an API that has no room beside its old task stops that first', async () => {
   const fleet = await running(API);
   const [old] = fleet.wanted;

@@ -1,7 +1,7 @@
 /** Asks nodes what the tasks that an update or a drain replaces serve, and derives what their successors wait for (SVC92). */
 import { whyOf } from '../../../../shared/kit/why.ts';
 import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
-import { startTimeoutMsOf } from '../../../../shared/model/readiness.ts';
+import { probeHostOf, startTimeoutMsOf } from '../../../../shared/model/readiness.ts';
 import { isDatabase } from '../../../../shared/model/services/databases.ts';
 import { declaredTcpPorts } from '../../../../shared/model/services/declared-ports.ts';
 import { type Succession, successionOf } from '../../../../shared/model/services/succession.ts';
@@ -66,6 +66,7 @@ const questionAbout = (row: TaskRow, { spec }: Service): InspectPortsRequest =>
   InspectPortsRequest.create({
     taskId: row.id,
     sendsRequests: !isDatabase(spec),
+    host: probeHostOf(row.shared().serviceAnnotations.labels),
     onlyPorts: [...new Set([spec, declarationsOf(row)].flatMap(declaredTcpPorts))],
   });
 
@@ -159,8 +160,6 @@ export class Predecessors {
       return successionAfter(answer, service.spec, declarationsOf(old));
     // After a failed stop-first update, only the failed task still shows the ports.
     const last = successionOf(newest);
-    return last === undefined || isFresh(newest)
-      ? last
-      : successionOfKnown(last.ports, service.spec);
+    return last === undefined || isFresh(newest) ? last : successionOfKnown(last, service.spec);
   }
 }

@@ -1,6 +1,11 @@
 /** Applies a plan as a release: the same steps for a deploy and a rollback, in the CLI and the console. */
 import { whyOf } from '../../../kit/why.ts';
-import { checkTimeoutMs, type Outcome, RELEASES } from '../../../model/services/releases.ts';
+import {
+  checkTimeoutMs,
+  type Outcome,
+  RELEASES,
+  withoutWayBack,
+} from '../../../model/services/releases.ts';
 import { Code, RpcError, unless } from '../../../rpc/errors.ts';
 import { ofStack } from '../../../stack/labels.ts';
 import type { Init } from '../../../wire/runtime.ts';
@@ -15,7 +20,7 @@ import { ClientError, hasClientCode } from '../../errors.ts';
 import { type Applied, requireAccepted } from './apply.ts';
 import { withoutPause } from '../../rollout/rollout-failure.ts';
 import type { RolloutTarget } from '../../rollout/rollout.ts';
-import { type Baseline, checkedTargets, takeBaseline } from './baseline.ts';
+import { type Baseline, checkedTargets, lostRoutes, takeBaseline } from './baseline.ts';
 import { codedFailures, isUndecided } from '../failures.ts';
 import { applyPhases, type PhaseOptions } from './apply-phases.ts';
 import { awaitAttempts, jobWarnings } from './attempts.ts';
@@ -23,7 +28,7 @@ import type { StackLock } from './lock.ts';
 import { pullImages, type PullOptions } from './pull-images.ts';
 import { isNewCommit, listReleases } from '../releases.ts';
 import { resuming } from './resume.ts';
-import type { Change, Plan } from '../steps.ts';
+import type { Change, Plan, PlannedService } from '../steps.ts';
 import { letOldTasksDrain } from './waits.ts';
 
 export type ReleaseOptions = Pick<PullOptions, 'display'> &
@@ -218,6 +223,11 @@ async function noteJobs(cluster: Cluster, lock: StackLock, jobs: readonly string
   }
 }
 
+const withoutRouteRollback = ({ baseline, ...service }: PlannedService): PlannedService =>
+  baseline
+    ? { ...service, baseline: { ...baseline, answered: withoutWayBack(baseline.answered) } }
+    : service;
+
 export type Released = {
   readonly applied: Applied;
   /** Undefined if none was stored. */
@@ -250,6 +260,15 @@ export async function applyRecorded(
   lock.signal.throwIfAborted();
   lock.onFirstChange?.();
   if (isChange) await recorder.begin(options, baseline);
+  let stays = false;
+  const afterJobs = async (): Promise<void> => {
+    const lost = await resuming(cluster, () => lostRoutes(cluster, baseline), lock);
+    stays = lost.length > 0;
+    if (!stays) return;
+    lock.onNote?.(
+      `Warning: the old code has failed on ${lost.join(', ')} since the migration, so a failing route will not undo this release`,
+    );
+  };
   let applied: Applied;
   try {
     const awaitPhase = isDetached ? undefined : options.awaitPhase;
@@ -257,10 +276,11 @@ export async function applyRecorded(
     applied = await applyPhases(
       cluster,
       lock,
-      { ...options, awaitPhase, onTimeLeft, retired },
+      { ...options, awaitPhase, afterJobs, onTimeLeft, retired },
       leftMs,
     );
-    await recorder.update('deploying');
+    await recorder.update('deploying', { stays });
+    if (stays) applied = { ...applied, services: applied.services.map(withoutRouteRollback) };
     if (recorder.release?.restorable === false) {
       lock.onNote?.(
         `Warning: release ${recorder.release.number} is too large to be stored, so no rollback can return to it; split the stack`,

@@ -46,6 +46,7 @@ function causeText(cause: StopCause): string {
   if (cause.kind === 'host') return `it uses ${cause.resource}`;
   return {
     'not-built': 'it has no route, and the project does not build it',
+    'older-spec': 'it has no route, and an older version of Skein has stored these settings',
     'no-port': 'it declares no TCP port',
     'no-start-timeout': 'its start_timeout is 0s',
     chosen: 'that is the order of its update_config',

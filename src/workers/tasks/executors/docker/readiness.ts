@@ -8,7 +8,7 @@ import { FatalError, TemporaryError } from '../../../../shared/host/tasks/errors
 import { type Target, targetsOf } from '../../../../shared/lanes/edge.ts';
 import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
 import { isLoopback } from '../../../../shared/model/nodes/engines.ts';
-import { awaitedPorts, startTimeoutMsOf } from '../../../../shared/model/readiness.ts';
+import { awaitedPorts, probeHostOf, startTimeoutMsOf } from '../../../../shared/model/readiness.ts';
 import { type Succession, successionOf } from '../../../../shared/model/services/succession.ts';
 import { CAUSE_WORDS } from '../../../../shared/model/tasks/task-cause.ts';
 import { durationOf, durationText } from '../../../../shared/model/time.ts';
@@ -140,7 +140,8 @@ export class Readiness {
     this.#reachesContainers ??= await this.#options.reachesContainers();
     if (!this.#reachesContainers) return undefined;
     // Some servers listen before they load the application.
-    const replying = await this.#options.replyingPorts(host, isAnywhere ? open : httpPorts);
+    const site = probeHostOf(this.#task.serviceAnnotations.labels);
+    const replying = await this.#options.replyingPorts(host, isAnywhere ? open : httpPorts, site);
     const silent = httpPorts.find((port) => !replying.includes(port));
     if (silent === undefined || (isAnywhere && replying.length > 0)) return undefined;
     return { port: silent, kind: open.includes(silent) ? 'reply' : 'listener' };

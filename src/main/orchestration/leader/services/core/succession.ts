@@ -49,10 +49,7 @@ export function successionAfter(
 }
 
 /** For a task that replaces no running one. It waits for the ports of an earlier task, but does not fail for them. */
-export function successionOfKnown(
-  ports: readonly number[],
-  spec: ServiceSpec,
-): Succession | undefined {
-  const succession = successionAfter({ ports, httpPorts: [] }, spec, spec);
+export function successionOfKnown(known: Served, spec: ServiceSpec): Succession | undefined {
+  const succession = successionAfter(known, spec, spec);
   return succession && { ...succession, isRequired: false };
 }
