@@ -223,6 +223,21 @@ async function noteJobs(cluster: Cluster, lock: StackLock, jobs: readonly string
   }
 }
 
+/** Whether a route has stopped answering before the switch, so that going back could not repair it (RLS38). */
+async function hasBrokenOldCode(
+  cluster: Cluster,
+  lock: StackLock,
+  baseline: Baseline,
+): Promise<boolean> {
+  const lost = await resuming(cluster, () => lostRoutes(cluster, baseline), lock);
+  if (lost.length > 0) {
+    lock.onNote?.(
+      `Warning: the old code has failed on ${lost.join(', ')} since the migration, so a failing route will not undo this release`,
+    );
+  }
+  return lost.length > 0;
+}
+
 const withoutRouteRollback = ({ baseline, ...service }: PlannedService): PlannedService =>
   baseline
     ? { ...service, baseline: { ...baseline, answered: withoutWayBack(baseline.answered) } }
@@ -262,12 +277,7 @@ export async function applyRecorded(
   if (isChange) await recorder.begin(options, baseline);
   let stays = false;
   const afterJobs = async (): Promise<void> => {
-    const lost = await resuming(cluster, () => lostRoutes(cluster, baseline), lock);
-    stays = lost.length > 0;
-    if (!stays) return;
-    lock.onNote?.(
-      `Warning: the old code has failed on ${lost.join(', ')} since the migration, so a failing route will not undo this release`,
-    );
+    stays = await hasBrokenOldCode(cluster, lock, baseline);
   };
   let applied: Applied;
   try {
@@ -295,11 +305,8 @@ export async function applyRecorded(
       checked.filter(({ id }) => !own.has(id)),
     );
     if (!isDetached) await awaitAttempts(cluster, lock, undoneJobs, leftMs());
-    await noteJobs(
-      cluster,
-      lock,
-      undoneJobs.map(({ name }) => name),
-    );
+    const undoneNames = undoneJobs.map(({ name }) => name);
+    await noteJobs(cluster, lock, undoneNames);
   } catch (error) {
     await (recorder.isLeftToLeader(error) ? recorder.update('unverified') : recorder.fail(error));
     if (!hasClientCode(error, 'unavailable')) await noteJobs(cluster, lock, jobs);
