@@ -117,31 +117,52 @@ test('[RLS15] a database with a new image goes back only if it exits', async () 
   }
 });
 
-const migrating = (tag: string): object => ({
+const migrating = (tag: string, more: object = {}): object => ({
   migrate: { image: `migrate:${tag}` },
-  web: { ...web(tag), depends_on: { migrate: { condition: 'service_completed_successfully' } } },
+  web: {
+    ...web(tag),
+    depends_on: { migrate: { condition: 'service_completed_successfully' } },
+    ...more,
+  },
 });
 
-for (const [judge, options] of Object.entries(JUDGES).filter(([name]) => /command/.test(name))) {
-  test(`[RLS38] ${judge} undoes a failing route only if the old code has survived the migration`, async () => {
-    for (const [breaksOldCode, expected] of [
-      [false, ['web:1', 'failed (rolled back)']],
-      [true, ['web:500', 'failed']],
-    ] as const) {
-      const shop = new Shop(1n);
-      shop.nodes.onStart = (engine, container) => {
-        const image = imageOf(container.task);
-        if (image === 'migrate:500' && breaksOldCode) shop.erring.add('web:1');
-        if (image.startsWith('migrate')) shop.world.after(300, () => engine.complete(container));
-        if (image === 'web:crash') shop.world.after(300, () => engine.crash(container));
-      };
-      await shop.nodes.open();
-      assert.equal(await shop.deploy(migrating('1')), 'ok');
-      await shop.deploy(migrating('500'), options(shop));
-      await shop.settle();
-      assert.deepEqual([shop.image('web'), shop.history[1]], expected);
-      await shop.deploy(migrating('crash'));
-      assert.equal(shop.image('web'), expected[0], 'a later undo returns to what ran');
-    }
+async function migratedShop(): Promise<Shop> {
+  const shop = new Shop(1n);
+  shop.nodes.onStart = (engine, container) => {
+    const image = imageOf(container.task);
+    if (image.startsWith('migrate')) shop.world.after(300, () => engine.complete(container));
+    if (image === 'web:crash') shop.world.after(300, () => engine.crash(container));
+  };
+  await shop.nodes.open();
+  assert.equal(await shop.deploy(migrating('1')), 'ok');
+  return shop;
+}
+
+for (const [judge, options] of Object.entries(JUDGES)) {
+  test(`[RLS38] ${judge} keeps a release whose route fails after a migration`, async () => {
+    const shop = await migratedShop();
+    await shop.deploy(migrating('500'), options(shop));
+    await shop.settle();
+    assert.deepEqual([shop.running, shop.history[1]], [['web:500'], 'failed']);
+    assert.match(await shop.deploy(migrating('crash')), /^rolled-back: /);
+    assert.deepEqual(shop.running, ['web:500'], 'a later undo returns to what ran');
+    assert.equal(await shop.deploy(migrating('3')), 'ok', 'the old task does not fail its repair');
   });
 }
+
+test('[RLS38] the error warns of the rollback, and --atomic or a failure action still undoes the release', async () => {
+  assert.match(
+    await (await migratedShop()).deploy(migrating('500')),
+    /^paused: [^]*\nrelease 2 stays: shop_migrate has run[^]*only if the old code works/,
+  );
+  const chosen = { deploy: { update_config: { failure_action: 'rollback' } } };
+  for (const [more, options] of [
+    [{}, { atomic: true }],
+    [chosen, {}],
+  ] as const) {
+    const shop = await migratedShop();
+    assert.match(await shop.deploy(migrating('500', more), options), /^rolled-back: /);
+    await shop.settle();
+    assert.deepEqual(shop.running, ['web:1']);
+  }
+});

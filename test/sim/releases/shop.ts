@@ -71,8 +71,6 @@ export class Shop {
   readonly nodes: VolumeCluster;
   /** Images that crash although their tag does not say so. */
   readonly broken = new Set<string>();
-  /** Images under which the route answers 500 although their tag does not say so. */
-  readonly erring = new Set<string>();
   /** The releases to which a rollback was advised. */
   readonly advised: number[] = [];
   /** Whether new services have yet to open a port. */
@@ -220,9 +218,7 @@ export class Shop {
   }
 
   #checkRoute(): ListRouteChecksResponse {
-    const status = this.running.some((image) => image.includes('500') || this.erring.has(image))
-      ? 500
-      : 200;
+    const status = this.running.some((image) => image.includes('500')) ? 500 : 200;
     const brokenRequests = this.#containers
       .filter(({ task }) => imageOf(task).includes('paths'))
       .map((each) => Math.round(this.#context.env.nowMs() - millisOf(each.status.timestamp)))

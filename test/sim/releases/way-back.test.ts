@@ -23,6 +23,8 @@ async function backedUpShop(): Promise<Shop> {
   nodes.onStart = (engine, container) => {
     if (imageOf(container.task).startsWith('migrate'))
       world.after(300, () => engine.complete(container));
+    else if (imageOf(container.task) === 'api:crash')
+      world.after(300, () => engine.crash(container));
   };
   await nodes.open();
   assert.equal(await shop.deploy(migrated('1')), 'ok');
@@ -38,7 +40,7 @@ async function backedUpShop(): Promise<Shop> {
 for (const options of [{}, { isDetached: true }, { atomic: true }]) {
   test(`[BAK54] [RLS16] a refused rollback has the way back, and so has the problem if no command has reported it: ${JSON.stringify(options)}`, async () => {
     const shop = await backedUpShop();
-    await shop.deploy(migrated('500'), options);
+    await shop.deploy(migrated('crash'), options);
     await shop.settle();
     assert.equal(shop.image('api'), 'api:1');
     assert.match((await shop.problems()).join(), options.isDetached ? WAY_BACK : /^$/);

@@ -18,7 +18,7 @@ export function releaseAdvice(view: View, stack: string | undefined, changed?: s
     (each) => each.unscaledDigest === unscaledDigest && each.release.changed.length > 0,
   );
   if (running === undefined) return '';
-  const { number, restores, changed: names } = running.release;
+  const { number, restores, changed: names, jobs } = running.release;
   if (restores > 0 || (changed !== undefined && !names.includes(changed))) return '';
   const good = all.find(
     ({ release, digest }) =>
@@ -26,5 +26,6 @@ export function releaseAdvice(view: View, stack: string | undefined, changed?: s
   );
   if (good === undefined) return '';
   const command = skeinCommand('stack', 'rollback', stack, String(good.release.number));
-  return `; release ${number} is running, and "${command}" goes back`;
+  const limit = jobs.length > 0 ? ', but does not undo its migration' : '';
+  return `; release ${number} is running, and "${command}" goes back${limit}`;
 }

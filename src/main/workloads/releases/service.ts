@@ -15,7 +15,6 @@
 import { labelledRoutes, routeName } from '../../../shared/model/routes/http-routes.ts';
 import {
   isBlameless,
-  withoutWayBack,
   jobsSince,
   jobTest,
   OUTCOMES,
@@ -330,15 +329,13 @@ function updateRelease(
   const latest =
     (isApplied && stored.digest === '') || hasRetired ? withSnapshot(tx, stored) : stored;
   if (outcome === 'deploying') {
-    const answered = withoutWayBack(release.answered);
-    const next = stays ? { ...latest, stays, release: { ...latest.release, answered } } : latest;
-    if (next !== stored) put(context, tx, next);
-    return responseOf(tx, next);
+    if (latest !== stored) put(context, tx, latest);
+    return responseOf(tx, latest);
   }
   const ended = {
     ...latest,
     openJobs: [],
-    stays: stays || latest.stays,
+    stays,
     blameless: open === undefined ? latest.blameless : isBlameless(open.check),
     unattended: isLeaders(requireLock(tx, request)) && !open?.check.superseded.length,
     release: { ...latest.release, outcome, error: clipped(request.error), undone },

@@ -146,7 +146,7 @@ export class ReleaseDriver {
         const isOpen = UNDECIDED_CODES.some((code) => hasClientCode(error, code)) || isGone(error);
         if (isOpen || recorder.check === undefined) throw error;
         // The error does not say which services have failed, and their failure actions decide.
-        await this.#wait([...applied.services, ...others], this.#options, recorder.check);
+        await this.#wait([...applied.services, ...others], this.#options, recorder);
         throw new ClientError('failed', whyOf(error).split('\n'));
       }
     };
@@ -181,7 +181,8 @@ export class ReleaseDriver {
     const recorder = new Recorder(this.#cluster, this.#lock, { release, check });
     try {
       if (release.outcome === 'failed') throw new ClientError('failed', release.error.split('\n'));
-      if (isApplied) await this.#wait(checkedTargets(release, check), this.#options, check);
+      if (isApplied)
+        await this.#wait(checkedTargets(release, check), this.#options, { release, check });
       else if (release.restores > 0) await this.rollBack(release.restores, release.automatic);
       else throw new ClientError('failed', 'the deploy ended before it had stored all changes');
       await recorder.update('succeeded');
@@ -203,10 +204,12 @@ export class ReleaseDriver {
   async #wait(
     targets: readonly RolloutTarget[],
     { timeoutMs = 0, onTimeLeft, isPhase }: RolloutOptions & { readonly isPhase?: boolean },
-    check?: ReleaseCheck,
+    { release, check }: Partial<Pick<Recorder, 'release' | 'check'>> = {},
   ): Promise<void> {
+    const releaseWait = isPhase ? 'phase' : 'last';
+    const hasRunJobs = (release?.jobs.length ?? 0) > 0;
     const services = targets.map((each): RolloutTarget =>
-      check && !each.acceptsRollback ? { ...each, releaseWait: isPhase ? 'phase' : 'last' } : each,
+      check && !each.acceptsRollback ? { ...each, releaseWait, hasRunJobs } : each,
     );
     const options = {
       timeoutMs,
@@ -230,7 +233,7 @@ export class ReleaseDriver {
       view.warn?.(await warnings.afterApply(applied.services.map(({ id }) => id)));
       view.warn?.(await warnings.ofEntryNodes());
       if (this.#options.isDetached) return;
-      await this.#wait([...applied.services, ...others], { timeoutMs }, recorder.check).catch(
+      await this.#wait([...applied.services, ...others], { timeoutMs }, recorder).catch(
         async (error: unknown) => {
           if (error instanceof RolloutError)
             view.warn?.(await undoneWarnings(cluster, updatedSpecs(plan)));
@@ -246,8 +249,7 @@ export class ReleaseDriver {
         ...this.#options,
         ...planned,
         check: { atomic: this.#options.atomic === true },
-        awaitPhase: (phase) =>
-          this.#wait(phase.services, { ...phase, isPhase: true }, recorder.check),
+        awaitPhase: (phase) => this.#wait(phase.services, { ...phase, isPhase: true }, recorder),
         verify,
       });
     const released = await (view.applying?.(planned, work) ?? work());

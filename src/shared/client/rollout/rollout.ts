@@ -35,6 +35,8 @@ export type RolloutTarget = {
   /** Whether it has converged only when its tasks have completed, even if it is not a job. */
   readonly awaitsCompletion?: boolean;
   readonly releaseWait?: ConvergenceOptions['releaseWait'];
+  /** Whether its release has run a job, such as a migration. */
+  readonly hasRunJobs?: boolean;
   /** The `specDigest` that was deployed. The rollout fails if the service converges to another. */
   readonly digest?: string;
   /** From `withRouteBaselines`. Without it, an application's 5xx is only a warning. */
@@ -220,6 +222,7 @@ class Rollout {
     const routes = new RouteVerdict(this.#cluster, {
       baseline: service.baseline,
       rollsBack: this.#rollsBackRoutes,
+      hasRunJobs: service.hasRunJobs === true,
       acceptsRollback,
       signal: this.#signal,
     });

@@ -1,6 +1,5 @@
 /** Which routes answer before a change. Only on those does a later 5xx fail the change (EDG64). */
 import { awaitedPorts } from '../../model/readiness.ts';
-import { withoutWayBack } from '../../model/services/releases.ts';
 import { millisOf } from '../../model/time.ts';
 import { RpcError } from '../../rpc/errors.ts';
 import type { Service } from '../../wire/gen/objects.ts';
@@ -48,7 +47,7 @@ function inherited(
     if (each.serviceId !== service.id) return [];
     if (isRecent && mayReturnTo(each)) return { ...each, earlier: true };
     const answersNow = now.some(({ route }) => route === each.route);
-    return answersNow ? [] : withoutWayBack([each]);
+    return answersNow ? [] : { ...each, earlier: true, specVersion: 0 };
   });
 }
 

@@ -1,4 +1,5 @@
 /** Decides from repeated checks of a service's routes whether its rollout has failed (EDG61, EDG64). */
+import { staysWithFailingRoute } from '../../model/services/going-back.ts';
 import { isUp } from '../../model/tasks/task-condition.ts';
 import { RpcError } from '../../rpc/errors.ts';
 import { DOCKER_LABEL } from '../../stack/labels.ts';
@@ -31,6 +32,7 @@ export type RouteVerdictOptions = {
   readonly baseline: RouteBaseline | undefined;
   /** Whether the service may be changed at all. */
   readonly rollsBack: boolean;
+  readonly hasRunJobs: boolean;
   readonly acceptsRollback: boolean;
   readonly signal: AbortSignal | undefined;
 };
@@ -74,8 +76,12 @@ export class RouteVerdict {
     this.#ready = ready;
     if (ready === 0 || (outcome !== 'converged' && outcome !== 'waiting')) return judgement;
     const isLast = outcome === 'converged' && moment.isLast;
+    const { baseline } = this.#options;
+    // A check also reaches the old tasks, so it says nothing about a repair of them until they have gone.
+    const isRepair = baseline?.answered.every(({ earlier }) => earlier) === true;
     const isWatched =
-      this.#options.baseline !== undefined &&
+      baseline !== undefined &&
+      !(isRepair && judgement.older > 0) &&
       !moment.othersChange &&
       seen.service.updateStatus?.state !== ROLLBACK_STARTED;
     if (!isLast && !isWatched) return judgement;
@@ -159,7 +165,7 @@ export class RouteVerdict {
 
   async #fail(seen: Observation, judgement: Judgement, finding: RouteFinding): Promise<Judgement> {
     const { service, tasks, upToDate } = seen;
-    const { baseline, rollsBack, acceptsRollback } = this.#options;
+    const { baseline, rollsBack, hasRunJobs, acceptsRollback } = this.#options;
     const { diagnosis } = finding;
     const failed: Judgement = {
       ...judgement,
@@ -172,7 +178,7 @@ export class RouteVerdict {
       baseline?.isRollback === false &&
       this.#answered(finding).some((each) => isPrevious(service, each));
     if (!hadAnswered && (acceptsRollback || !hasMovedPort(service))) return failed;
-    if (!rollsBack || !wantsRollback(service)) {
+    if (!rollsBack || !wantsRollback(service) || staysWithFailingRoute(service.spec, hasRunJobs)) {
       // A stack's deploy names the release to return to.
       if (DOCKER_LABEL in service.spec.annotations.labels) return failed;
       const command = skeinCommand('service', 'rollback', diagnosis.object.name);

@@ -48,8 +48,12 @@ const runsNewDatabase = ({ before, spec, tasks, hasFailed }: ServiceChange): boo
   (!hasFailed || (tasks.some(hasStarted) && !tasks.some(hasExited)));
 
 /** A failure action that the user has chosen keeps its meaning. */
-const hasDefaultAction = ({ spec }: ServiceChange): boolean =>
+const hasDefaultAction = ({ spec }: Pick<ServiceChange, 'spec'>): boolean =>
   hasComposeDefaults(spec.annotations) && rollsBackByDefault(spec);
+
+/** Whether a failing route of this service undoes nothing: the new code runs, and the old may fail on what a job has changed (RLS38). */
+export const staysWithFailingRoute = (spec: ServiceSpec, hasRunJobs: boolean): boolean =>
+  hasRunJobs && hasDefaultAction({ spec });
 
 /**
  * Undefined if the service may go back.

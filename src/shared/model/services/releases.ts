@@ -1,5 +1,5 @@
 /** What managers and clients both know about releases (docs/deploy/releases.md). */
-import type { AnsweredRoute, Release, ReleaseCheck } from '../../wire/gen/releases.ts';
+import type { Release, ReleaseCheck } from '../../wire/gen/releases.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { isJob } from '../checks/service-checks.ts';
 import { needsOf } from '../depends-on.ts';
@@ -71,10 +71,3 @@ export const jobsSince = (
   releases: readonly Release[],
 ): ReadonlySet<string> =>
   new Set(releases.flatMap((each) => (each.number > number ? each.jobs : [])));
-
-/** Not 0, which is the version of a service's first spec. */
-const NO_SPEC_VERSION = Number.MAX_SAFE_INTEGER;
-
-/** Routes that no previous spec would repair. Their failure still fails a release, but undoes nothing (RLS38). */
-export const withoutWayBack = (answered: readonly AnsweredRoute[]): AnsweredRoute[] =>
-  answered.map((each) => ({ ...each, earlier: true, specVersion: NO_SPEC_VERSION }));

@@ -30,8 +30,6 @@ export type PhaseOptions = {
    * are. Without this function all changes are stored at once.
    */
   readonly awaitPhase?: ((phase: StoredPhase) => Promise<void>) | undefined;
-  /** Runs between the last phase and the switch, if a job has run. */
-  readonly afterJobs?: () => Promise<void>;
   /** The services whose removal is left to the end of the release. */
   readonly retired?: readonly string[] | undefined;
 };
@@ -121,7 +119,6 @@ export async function applyPhases(
       throw new ClientError('interrupted', text, { cause });
     }
   }
-  if (awaitPhase && plan.phases?.some(({ jobs }) => jobs.length > 0)) await options.afterJobs?.();
   const applied = await parts.store();
   const busy = applied.changes.filter(
     ({ action, kind }) => action === 'kept' && kind === 'network',

@@ -52,18 +52,6 @@ export async function takeBaseline(
   };
 }
 
-/** The routes that answered before the release, and that the old version has stopped answering. */
-export async function lostRoutes(cluster: Cluster, { answered }: Baseline): Promise<string[]> {
-  const before = answered.filter(({ earlier }) => !earlier);
-  if (before.length === 0) return [];
-  const targets = await withRouteBaselines(
-    cluster,
-    before.map(({ serviceId: id }) => ({ id })),
-  );
-  const now = targets.flatMap(({ baseline }) => baseline?.answered ?? []).map(({ route }) => route);
-  return before.map(({ route }) => route).filter((route) => !now.includes(route));
-}
-
 /** The services of a stored check, for `followRollout`. */
 export const checkedTargets = (release: Release, check: ReleaseCheck): RolloutTarget[] =>
   check.services.map((service) => {

@@ -1,11 +1,6 @@
 /** Applies a plan as a release: the same steps for a deploy and a rollback, in the CLI and the console. */
 import { whyOf } from '../../../kit/why.ts';
-import {
-  checkTimeoutMs,
-  type Outcome,
-  RELEASES,
-  withoutWayBack,
-} from '../../../model/services/releases.ts';
+import { checkTimeoutMs, type Outcome, RELEASES } from '../../../model/services/releases.ts';
 import { Code, RpcError, unless } from '../../../rpc/errors.ts';
 import { ofStack } from '../../../stack/labels.ts';
 import type { Init } from '../../../wire/runtime.ts';
@@ -20,7 +15,7 @@ import { ClientError, hasClientCode } from '../../errors.ts';
 import { type Applied, requireAccepted } from './apply.ts';
 import { withoutPause } from '../../rollout/rollout-failure.ts';
 import type { RolloutTarget } from '../../rollout/rollout.ts';
-import { type Baseline, checkedTargets, lostRoutes, takeBaseline } from './baseline.ts';
+import { type Baseline, checkedTargets, takeBaseline } from './baseline.ts';
 import { codedFailures, isUndecided } from '../failures.ts';
 import { applyPhases, type PhaseOptions } from './apply-phases.ts';
 import { awaitAttempts, jobWarnings } from './attempts.ts';
@@ -28,7 +23,7 @@ import type { StackLock } from './lock.ts';
 import { pullImages, type PullOptions } from './pull-images.ts';
 import { isNewCommit, listReleases } from '../releases.ts';
 import { resuming } from './resume.ts';
-import type { Change, Plan, PlannedService } from '../steps.ts';
+import type { Change, Plan } from '../steps.ts';
 import { letOldTasksDrain } from './waits.ts';
 
 export type ReleaseOptions = Pick<PullOptions, 'display'> &
@@ -223,26 +218,6 @@ async function noteJobs(cluster: Cluster, lock: StackLock, jobs: readonly string
   }
 }
 
-/** Whether a route has stopped answering before the switch, so that going back could not repair it (RLS38). */
-async function hasBrokenOldCode(
-  cluster: Cluster,
-  lock: StackLock,
-  baseline: Baseline,
-): Promise<boolean> {
-  const lost = await resuming(cluster, () => lostRoutes(cluster, baseline), lock);
-  if (lost.length > 0) {
-    lock.onNote?.(
-      `Warning: the old code has failed on ${lost.join(', ')} since the migration, so a failing route will not undo this release`,
-    );
-  }
-  return lost.length > 0;
-}
-
-const withoutRouteRollback = ({ baseline, ...service }: PlannedService): PlannedService =>
-  baseline
-    ? { ...service, baseline: { ...baseline, answered: withoutWayBack(baseline.answered) } }
-    : service;
-
 export type Released = {
   readonly applied: Applied;
   /** Undefined if none was stored. */
@@ -275,10 +250,6 @@ export async function applyRecorded(
   lock.signal.throwIfAborted();
   lock.onFirstChange?.();
   if (isChange) await recorder.begin(options, baseline);
-  let stays = false;
-  const afterJobs = async (): Promise<void> => {
-    stays = await hasBrokenOldCode(cluster, lock, baseline);
-  };
   let applied: Applied;
   try {
     const awaitPhase = isDetached ? undefined : options.awaitPhase;
@@ -286,11 +257,10 @@ export async function applyRecorded(
     applied = await applyPhases(
       cluster,
       lock,
-      { ...options, awaitPhase, afterJobs, onTimeLeft, retired },
+      { ...options, awaitPhase, onTimeLeft, retired },
       leftMs,
     );
-    await recorder.update('deploying', { stays });
-    if (stays) applied = { ...applied, services: applied.services.map(withoutRouteRollback) };
+    await recorder.update('deploying');
     if (recorder.release?.restorable === false) {
       lock.onNote?.(
         `Warning: release ${recorder.release.number} is too large to be stored, so no rollback can return to it; split the stack`,
@@ -305,8 +275,11 @@ export async function applyRecorded(
       checked.filter(({ id }) => !own.has(id)),
     );
     if (!isDetached) await awaitAttempts(cluster, lock, undoneJobs, leftMs());
-    const undoneNames = undoneJobs.map(({ name }) => name);
-    await noteJobs(cluster, lock, undoneNames);
+    await noteJobs(
+      cluster,
+      lock,
+      undoneJobs.map(({ name }) => name),
+    );
   } catch (error) {
     await (recorder.isLeftToLeader(error) ? recorder.update('unverified') : recorder.fail(error));
     if (!hasClientCode(error, 'unavailable')) await noteJobs(cluster, lock, jobs);

@@ -3,7 +3,11 @@ import { hasComposeDefaults } from '../../../model/compose-defaults.ts';
 import { sendsDirectories, servicesOnJobFiles } from './job-files.ts';
 import { jobTest } from '../../../model/services/releases.ts';
 import { isDatabase } from '../../../model/services/databases.ts';
-import { reasonToStay, type ServiceChange } from '../../../model/services/going-back.ts';
+import {
+  reasonToStay,
+  type ServiceChange,
+  staysWithFailingRoute,
+} from '../../../model/services/going-back.ts';
 import { BRIEF } from '../../../rpc/brief.ts';
 import { isJob } from '../../../model/checks/service-checks.ts';
 import { ofStack } from '../../../stack/labels.ts';
@@ -63,10 +67,13 @@ function isToUndo(check: ReleaseCheck, specs: Specs): boolean {
 }
 
 /** Visitors must not be able to undo a release, and a service that was failing before says nothing about it. */
-const failedNames = ({ failures }: ReleaseCheck): string[] =>
-  failures.flatMap(({ service, cause }) =>
-    cause === 'visitors' || cause === 'old-tasks' ? [] : service,
-  );
+const failedNames = ({ failures }: ReleaseCheck, specs: Specs, hasRunJobs: boolean): string[] =>
+  failures.flatMap(({ service, cause }) => {
+    const spec = specs.get(service);
+    const isOfRoute = cause === 'new-errors' || cause === 'old-errors';
+    if (isOfRoute && spec && staysWithFailingRoute(spec, hasRunJobs)) return [];
+    return cause === 'visitors' || cause === 'old-tasks' ? [] : service;
+  });
 
 /** An automatic rollback leaves no previous spec. */
 const isBack = ({ previousSpec, updateStatus }: Service): boolean =>
@@ -109,19 +116,26 @@ const refusal = (text: string): ClientError => new ClientError('refused', text);
 export const supersededText = ({ superseded }: ReleaseCheck): string =>
   `another command has changed ${superseded.join(', ')} in the meantime`;
 
-export const staysLines = ({ stack, number }: Release, good: Release): string[] => [
-  `release ${number} stays: only workers have failed, and a server that already works may have changed the data`,
-  `deploy a fix, or go back with "${skeinCommand('stack', 'rollback', stack, String(good.number))}"`,
-];
+export function staysLines({ stack, number, jobs }: Release, good: Release): string[] {
+  const cause =
+    jobs.length > 0
+      ? `${jobs.join(', ')} has run, and the old code may fail on the changed data`
+      : 'only workers have failed, and a server that already works may have changed the data';
+  const command = skeinCommand('stack', 'rollback', stack, String(good.number));
+  return [
+    `release ${number} stays: ${cause}`,
+    `deploy a fix; only if the old code works on that data, go back with "${command}"`,
+  ];
+}
 
 /**
- * Undefined if nothing calls for an undo, and `stays` if only workers have failed beside a changed server.
+ * Undefined if nothing calls for an undo, and `stays` if the new code serves on data that it may have changed.
  *
  * @throws ClientError `refused` if it should be undone, but cannot be
  */
 export async function planUndo(
   cluster: Cluster,
-  { stack, number, restorable }: Release,
+  { stack, number, restorable, jobs: runJobs }: Release,
 ): Promise<Undo | 'stays' | undefined> {
   const { specs, missing, check } = await cluster.releases.GetRelease({
     stack,
@@ -139,7 +153,8 @@ export async function planUndo(
   const all = [...before.values(), ...now.values()];
   const jobs = byName(all.filter(jobTest(all)));
   const changed = check.changed.filter((name) => !jobs.has(name));
-  const failed = failedNames(check);
+  const failed = failedNames(check, released, runJobs.length > 0);
+  if (failed.length === 0) return 'stays';
   const involved = new Set([...changed, ...failed.filter((name) => !jobs.has(name))]);
   const changes = await readChanges(
     cluster,
