@@ -38,8 +38,13 @@ import {
   addRemovedFile,
   recoverLostData,
 } from './state-fixture/data.ts';
-import { assertHasExpected, assertHasSavedPeer, expectStored } from './state-fixture/expected.ts';
-import { addOpenChecks, addServerAndClient } from './state-fixture/releases.ts';
+import { assertHasExpected, assertHasSavedTables, expectStored } from './state-fixture/expected.ts';
+import {
+  addOpenChecks,
+  addReleaseThatStays,
+  addServerAndClient,
+  addStartingService,
+} from './state-fixture/releases.ts';
 
 const ROOT = join(import.meta.dirname, '..');
 
@@ -332,6 +337,8 @@ async function writeHost(undo: Undo, entry: string): Promise<Written> {
   const network = new LabNetwork(undo);
   const a = await StoredHost.start(undo, network, 'a', { flags: ['manager'], entry });
   await restoreItself(a);
+  await addReleaseThatStays(a);
+  await addStartingService(a);
   await addLostLog(a);
   await addSentFiles(a);
   await addCarriedArchive(a);
@@ -380,7 +387,7 @@ async function writeHost(undo: Undo, entry: string): Promise<Written> {
   assertHasExpected(join(HOME, FILES.backup));
   assert.equal((await a.daemon.stop()).code, 0);
   await a.daemon.kill(); // The traffic process outlives a stop.
-  await assertHasSavedPeer(join(HOME, 'a/state'));
+  await assertHasSavedTables(join(HOME, 'a/state'));
   await a.engine.stop();
   const stackFiles = ['compose.yaml', 'payload', 'staff', 'sent', 'created', 'early'];
   const parts = ['a/state', 'a/data/volumes', 'a/data/engine-id', 'vault', ...stackFiles];

@@ -14,7 +14,7 @@ import { unpackArchive } from '../../src/shared/host/file-archive.ts';
 import { archivesOf } from '../../src/shared/model/data/sent-archives.ts';
 import { containerOf } from '../../src/shared/spec/edit.ts';
 import { StoredCheck, StoredRelease } from '../../src/shared/wire/gen/releases.ts';
-import { NetworkChanges } from '../../src/shared/wire/gen/routes.ts';
+import { NetworkChanges, RouteChanges } from '../../src/shared/wire/gen/routes.ts';
 import { StoreSnapshot } from '../../src/shared/wire/gen/snapshot.ts';
 import type { Codec } from '../../src/shared/wire/runtime.ts';
 import { WAIT_MS } from '../../test/support/hosts.ts';
@@ -36,14 +36,19 @@ const internalSecrets = <T>({ secrets }: StoreSnapshot, kind: string, codec: Cod
     .map(({ spec }) => codec.decode(spec.data));
 
 const openChecks = (stored: StoreSnapshot) =>
-  internalSecrets(stored, 'release-check', StoredCheck).flatMap(({ check, hasPassed }) =>
-    hasPassed ? [] : check,
-  );
+  internalSecrets(stored, 'release-check', StoredCheck).map(({ check }) => check);
+
+const serviceLabel =
+  (key: string, value: string): Test =>
+  ({ services }) =>
+    services.some(({ spec }) => spec.annotations.labels[key] === value);
 
 const taskLabel =
-  (name: string): Test =>
+  (name: string, value?: string): Test =>
   ({ tasks }) =>
-    tasks.some(({ annotations }) => `com.skein.${name}` in annotations.labels);
+    tasks
+      .flatMap(({ annotations }) => annotations.labels[`com.skein.${name}`] ?? [])
+      .some((each) => value === undefined || each === value);
 
 function hasCarriedArchive({ services, secrets }: StoreSnapshot): boolean {
   const data = new Map(secrets.map(({ id, spec }) => [id, spec.data]));
@@ -82,19 +87,24 @@ const EXPECTED = {
   'an expendable stack': ({ resources }) =>
     volumePolicies.among(resources).some(({ coverage }) => coverage?.expendable === true),
   'a carried archive': hasCarriedArchive,
-  'a peer': ({ services }) =>
-    services.some(({ spec }) => 'com.skein.peer' in spec.annotations.labels),
+  'a peer': serviceLabel('com.skein.peer', 'true'),
+  "a service's source": serviceLabel('skein.source', 'image'),
+  'an exposed port': serviceLabel('skein.expose', '80'),
+  'a service that is awaited as healthy': serviceLabel('skein.awaited-healthy', 'true'),
   "a written file's state": taskLabel('state-files'),
   'an interim task': taskLabel('interim'),
   'an exit while waiting': taskLabel('exited-waiting'),
   "a predecessor's ports": taskLabel('succession.ports'),
-  "a predecessor's protocol": taskLabel('succession.http'),
-  "a predecessor's clients": taskLabel('succession.required'),
+  'a port that must reply': taskLabel('succession.http', '80'),
+  'a choice of ports': taskLabel('succession.anywhere'),
+  'a required port': taskLabel('succession.required'),
   'a retired service': (stored) => openChecks(stored).some(({ retired }) => retired.length > 0),
   'a failing service': (stored) => openChecks(stored).some(({ failing }) => failing.length > 0),
   'a continued check': (stored) => openChecks(stored).some(({ continues }) => continues),
   'an unattended release': (stored) =>
     internalSecrets(stored, 'release', StoredRelease).some(({ unattended }) => unattended),
+  'a release that stays': (stored) =>
+    internalSecrets(stored, 'release', StoredRelease).some(({ stays }) => stays),
 } satisfies Record<string, Test>;
 
 /** Resolves with the first state of the cluster that passes the test. */
@@ -119,7 +129,7 @@ export function assertHasExpected(backup: string): void {
   assert.deepEqual(missing, []);
 }
 
-export async function assertHasSavedPeer(stateDir: string): Promise<void> {
+export async function assertHasSavedTables(stateDir: string): Promise<void> {
   const key = await loadTaskKey(new KeyFiles(join(stateDir, 'certificates')));
   const directory = join(stateDir, 'worker');
   const { tables } = await MeshFile.open({ directory, key, isNewNode: false, log: silentLog });
@@ -128,4 +138,7 @@ export async function assertHasSavedPeer(stateDir: string): Promise<void> {
     virtualIps?.services.flatMap(({ services }) => services),
     [{ peer: true, singlePeer: true, keepsSource: true }],
   );
+  assert.partialDeepStrictEqual(RouteChanges.decode(tables.routes.complete()).services, [
+    { name: 'starting_web', starting: true },
+  ]);
 }

@@ -24,6 +24,32 @@ services:
 volumes: { data: {} }
 `;
 
+const STAYS_STACK = `
+x-task: &task
+  image: busybox
+  restart: always
+  stop_grace_period: 1s
+  deploy: { placement: { constraints: [node.hostname==a] } }
+services:
+  api: { <<: *task, command: [sh, -c, 'echo $RELEASE >/tmp/index.html; exec httpd -f -h /tmp'], expose: [80] }
+  worker:
+    <<: *task
+    command: [sh, -c, 'test $RELEASE = 1 && exec sleep 9999']
+    depends_on: { api: { condition: service_healthy } }
+`;
+
+const STARTING_STACK = `
+services:
+  web:
+    image: busybox
+    command: [sleep, '9999']
+    stop_grace_period: 1s
+    ports: ['18082:80']
+    healthcheck: { test: [CMD, 'false'] }
+    deploy: { replicas: 0, placement: { constraints: [node.hostname==a] } }
+    x-skein: { start_timeout: 1h }
+`;
+
 const BEFORE_PRUNING = `
 services:
   old: { image: busybox, deploy: { replicas: 0 } }
@@ -42,7 +68,7 @@ services:
   web: { image: busybox, deploy: { replicas: $REPLICAS, placement: { constraints: [node.labels.absent==true] } } }
 `;
 
-/** A client that exits once while its server starts, and an update of that server while it is in use. `a` must be the only node. */
+/** A client that exits once while its server starts, and an update of that server, which declares no port. `a` must be the only node. */
 export async function addServerAndClient(a: StoredHost): Promise<void> {
   writeFileSync(join(HOME, 'peers.yaml'), PEERS_STACK);
   await a.sh(`export RELEASE=1; ${DEPLOY} -c peers.yaml peers`);
@@ -52,8 +78,37 @@ export async function addServerAndClient(a: StoredHost): Promise<void> {
   await expectStored(
     a,
     "a predecessor's ports",
-    "a predecessor's protocol",
-    "a predecessor's clients",
+    'a port that must reply',
+    'a choice of ports',
+    'a required port',
+  );
+}
+
+/** A release whose worker fails beside a changed server. The worker is then stopped, because it would keep restarting. */
+export async function addReleaseThatStays(a: StoredHost): Promise<void> {
+  writeFileSync(join(HOME, 'stays.yaml'), STAYS_STACK);
+  await a.sh(`
+    export RELEASE=1; ${DEPLOY} -c stays.yaml stays
+    RELEASE=2; code=0; ${DEPLOY} -c stays.yaml stays || code=$?
+    test $code = 4
+    skein service stop stays_worker`);
+  await expectStored(
+    a,
+    "a service's source",
+    'an exposed port',
+    'a service that is awaited as healthy',
+    'a release that stays',
+  );
+}
+
+/** A published port whose only task never gets healthy. */
+export async function addStartingService(a: StoredHost): Promise<void> {
+  writeFileSync(join(HOME, 'starting.yaml'), STARTING_STACK);
+  await a.sh(`${DEPLOY} -c starting.yaml starting; skein service scale --detach starting_web=1`);
+  await untilStored(a, 'a starting task', ({ tasks }) =>
+    tasks
+      .filter(({ serviceAnnotations }) => serviceAnnotations.name === 'starting_web')
+      .some(({ status }) => status.state === TaskState.STARTING),
   );
 }
 
