@@ -193,6 +193,8 @@ for (const name of RUNS_LONG ? oldestFirst : oldestFirst.slice(-1)) {
       await host.sh('skein service start sqlite_db');
       await host.until('skein problems --format json | grep data-lost | grep sqlite_db');
     }
+    if (Number(/\d+/.exec(name)) >= 21)
+      await host.sh(`skein stack history stays | grep '^2 .*failed, current'`);
     assertReadsItsFiles('a');
   });
 }
