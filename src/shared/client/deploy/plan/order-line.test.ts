@@ -90,16 +90,30 @@ test('[SVC91] [SVC70] the plan gives the order that follows from the file', () =
     }
   }));
 
-test('[SVC94] a service of an older version gets its order with its next change', () =>
-  inCluster(async (cluster) => {
-    await deployFile(cluster, { services: { api } });
-    const [{ id, meta, spec } = assert.fail()] = (await cluster.control.ListServices({})).services;
+/** Stores the services as version 0.4 did. */
+async function removeFileLabels({ control }: Cluster): Promise<void> {
+  for (const { id, meta, spec } of (await control.ListServices({})).services) {
     const unlabelled = withServiceLabel(spec, SOURCE_LABEL, undefined);
-    await cluster.control.UpdateService({
+    await control.UpdateService({
       serviceId: id,
       serviceVersion: meta.version,
       spec: withServiceLabel(unlabelled, EXPOSED_LABEL, undefined),
     });
+  }
+}
+
+test('[SVC94] an unchanged deploy leaves the services of an older version that need one host', () =>
+  inCluster(async (cluster) => {
+    const services = { api, sidecar: { image: 'a', network_mode: 'service:api' } };
+    assert.deepEqual((await deployFile(cluster, { services })).refusals, []);
+    await removeFileLabels(cluster);
+    assert.deepEqual((await deployFile(cluster, { services })).steps, []);
+  }));
+
+test('[SVC94] a service of an older version gets its order with its next change', () =>
+  inCluster(async (cluster) => {
+    await deployFile(cluster, { services: { api } });
+    await removeFileLabels(cluster);
     assert.deepEqual((await deployFile(cluster, { services: { api } })).steps, []);
     assert.equal(await startsFirst(cluster, 'api'), false);
     const changed = { ...api, command: 'two' };

@@ -141,14 +141,19 @@ function transitionsOf(
       byName.set(subject.name.toLowerCase(), after);
       transitions.set(after.id, { role: 'created', before: undefined, after });
     } else if (draft.claim(subject, holder)) {
-      const asLabelled = withStoredFileLabels(withStoredDataLabels(spec, holder.spec), holder.spec);
-      const asStored = withStoredDefaults(asLabelled, holder.spec);
+      const compared = withStoredFileLabels(spec, holder.spec);
+      const asStored = withStoredDefaults(withStoredDataLabels(compared, holder.spec), holder.spec);
       const asRunning = withStoredEntrypoint(asStored, holder.spec, draft);
       const kept = updateOf(holder, withStoredVariables(asRunning, holder.spec, draft));
       const isKept = kept.role === 'unchanged' && !data.isRegrouped(spec);
       draft.warnings.push(...entrypointWarnings(isKept ? holder.spec : spec, draft));
       if (isKept) draft.warnings.push(...variableWarnings(spec, holder.spec, draft));
-      transitions.set(holder.id, jobs.withRun(isKept ? kept : updateOf(holder, labelled(spec))));
+      const grouped = isKept ? kept : updateOf(holder, labelled(compared));
+      const isChanged = grouped.role !== 'unchanged';
+      transitions.set(
+        holder.id,
+        jobs.withRun(isChanged ? updateOf(holder, labelled(spec)) : grouped),
+      );
     }
   }
   for (const stored of [...draft.owned(services), ...services]) {
