@@ -250,9 +250,9 @@ test('a task that fails while the rollout waits for another service is reported'
     await lab.addTask(web, RUNNING);
   }
   assert.deepEqual(seen, [
-    'web',
     'no such table\n',
     '1 task failed during the rollout: db.1: exit 1',
+    'web',
   ]);
 });
 
