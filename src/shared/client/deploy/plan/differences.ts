@@ -17,6 +17,7 @@ import { AWAITED_HEALTHY_LABEL } from '../../../model/readiness.ts';
 import { EXPOSED_LABEL } from '../../../model/services/declared-ports.ts';
 import { isPart } from '../../../model/data/sent-archives.ts';
 import { parseStoredImage } from '../../../model/images/stored-images.ts';
+import { withStoredFileLabels } from '../compose/file-labels.ts';
 import { VARIABLES_LABEL } from '../../variables-label.ts';
 
 /** Of a spec's parts, those that say nothing to a reader. */
@@ -47,7 +48,9 @@ const WORDS: ReadonlyMap<string, string> = new Map([
 
 /** @param before and `after` with the names of networks in the place of their ids */
 export function differencesOf(before: ServiceSpec, after: ServiceSpec): readonly string[] {
-  const [old, now] = [splitSentFiles(before), splitSentFiles(after)];
+  // A spec of an older version does not show its `expose`, which is no difference.
+  const old = splitSentFiles(withStoredFileLabels(before, after));
+  const now = splitSentFiles(withStoredFileLabels(after, before));
   return [
     ...new Set(differences('', old.rest, now.rest)),
     ...(deepEqual(old.sent, now.sent) ? [] : ['sent files: changed']),

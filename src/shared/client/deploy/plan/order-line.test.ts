@@ -117,7 +117,8 @@ test('[SVC94] a service of an older version gets its order with its next change'
     assert.deepEqual((await deployFile(cluster, { services: { api } })).steps, []);
     assert.equal(await startsFirst(cluster, 'api'), false);
     const changed = { ...api, command: 'two' };
-    await deployFile(cluster, { services: { api: changed } });
+    const next = await deployFile(cluster, { services: { api: changed } });
+    assert.deepEqual(next.changes.at(-1)?.details, ['command: nothing -> two', 'starts first']);
     assert.equal(await startsFirst(cluster, 'api'), true);
 
     const { changes } = await deployFile(cluster, {
