@@ -17,15 +17,11 @@ const redis = (host: string, more: object = {}) => ({
   ...more,
 });
 const check = (command: string) => ({ healthcheck: { test: command, interval: '2s', retries: 2 } });
-/** It begins before `late` listens, and connects again at once after a refusal. */
+/** Its one connection begins before `late` listens. */
 const client = (host: string) =>
   redis(host, {
     links: ['late'],
-    command: [
-      'sh',
-      '-c',
-      'until redis-cli -h late ping; do :; done >/tmp/log 2>&1; mv /tmp/log /tmp/answer; exec sleep 999',
-    ],
+    command: ['sh', '-c', 'redis-cli -h late ping >/tmp/answer 2>&1; exec sleep 999'],
   });
 
 const SERVICES = {
@@ -80,7 +76,7 @@ test('a project finds its names as under Compose', { skip: whyNoLaptop() }, asyn
   await deploy(SERVICES, 0);
 
   await t.test(
-    '[NAM12] [VIP15] [VIP19] [DOC120] starting tasks are reached, and clients wait for a closed port',
+    '[NAM12] [VIP15] [DOC120] starting tasks are reached, and clients wait for a closed port',
     async () => {
       for (const name of ['near', 'far']) {
         const answer = await until(
@@ -88,8 +84,7 @@ test('a project finds its names as under Compose', { skip: whyNoLaptop() }, asyn
           WAIT_MS,
           async () => (await inside(name, 'cat /tmp/answer')) || undefined,
         );
-        // Each attempt is held for at least seven seconds.
-        assert.match(answer, /^(?:.*Connection refused\n){0,3}PONG$/);
+        assert.equal(answer, 'PONG');
       }
       assert.doesNotMatch(await skein('stack', 'ps', 'app'), /failed/);
     },

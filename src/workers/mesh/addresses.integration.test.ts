@@ -132,43 +132,6 @@ test("[VIP18] a connection to the host's own address on the network is refused",
   assert.deepEqual(lines, ['ECONNREFUSED', 'ECONNREFUSED']);
 });
 
-/** Connects once to each address. The server on port 81 starts after the third SYN, the last one that is held. */
-const ATTEMPTS = `
-  const attempt = ([last, port]) => new Promise((resolve) =>
-    require('node:net').connect(port, '10.0.0.' + last).on('connect', () => resolve('served')).on('error', ({ code }) => resolve(code)));
-  Promise.all([[110, 80], [111, 80], [112, 80], [111, 81]].map(attempt)).then((all) => (console.log(all.join(' ')), process.exit()))`;
-
-test(
-  '[VIP15] [VIP19] a connection is held while its SYNs are frequent, and then served or refused',
-  { skip },
-  () => {
-    const lines = onHost(`
-    import { createServer } from 'node:net';
-    import { until } from ${from('../../../test/support/until.ts')};
-    import { kernel } from ${from('./bridge-device.ts')};
-    import { tableContent } from ${from('./core/virtual-ip-rules.ts')};
-    await once(createServer().listen(80), 'listening');
-    await kernel.filterBridge('${BRIDGE}');
-    const virtualIps = new Map([
-      ['10.0.0.110', { kind: 'none', groups: [[]] }],
-      ['10.0.0.111', { kind: 'starting', groups: [['10.0.0.11']] }],
-      ['10.0.0.112', { kind: 'starting', groups: [['10.0.0.12']] }],
-    ]);
-    const rules = { source: '10.0.0.2', attachments: ['10.0.0.2'], virtualIps, starting: new Set(['10.0.0.111', '10.0.0.112']), keepsSource: true };
-    await run('nft', 'table ip test {' + tableContent('${BRIDGE}', rules) + '; }');
-    await run('nft', 'table ip docker { chain ports { type nat hook prerouting priority -100; tcp dport 80 dnat to 10.0.0.1; }; }');
-    const server = spawn('ip', inside('near', "process.stdin.on('data', () => require('node:net').createServer().listen(81))"));
-    // As before Linux 6.5, SYNs are then repeated after 1, 3 and 7 seconds.
-    await run('ip', 'netns', 'exec', 'client', 'sysctl', '-qew', 'net.ipv4.tcp_syn_linear_timeouts=0');
-    const results = run('ip', ...inside('client', ${JSON.stringify(ATTEMPTS)}));
-    const sockets = () => run('ip', 'netns', 'exec', 'client', 'ss', '-tno', 'state', 'syn-sent');
-    await until('all four are held', 30_000, async () => (await sockets()).match(/,2\\)/g)?.length === 4);
-    server.stdin.write('listen');
-    console.log(await results)`);
-    assert.deepEqual(lines, ['ECONNREFUSED ECONNREFUSED ECONNREFUSED served']);
-  },
-);
-
 /** Prints the answer over UDP once TCP has connected too. */
 const LOOK_UP = `
   const resolver = new (require('node:dns/promises').Resolver)();

@@ -31,7 +31,7 @@ export class ConnectionResets {
 
   /** Call when the kernel has the plan's rules, so that a client's next connection reaches a running task. */
   update(plan: Members): void {
-    this.#gone.update(plan);
+    this.#gone.update(plan, performance.now());
     if (!this.#isBusy) void this.#next();
   }
 
@@ -40,10 +40,11 @@ export class ConnectionResets {
   }
 
   async #next(): Promise<void> {
-    const departures = this.#isClosed ? undefined : this.#gone.take();
-    this.#isBusy = departures !== undefined;
-    if (departures === undefined) return;
-    await this.#sweep(departures).catch(this.#onError);
+    if (this.#isClosed) return;
+    const departures = this.#gone.take(performance.now());
+    this.#isBusy = departures !== undefined || this.#gone.awaitsSuccessor;
+    if (!this.#isBusy) return;
+    if (departures !== undefined) await this.#sweep(departures).catch(this.#onError);
     setTimeout(() => void this.#next(), PAUSE_MS).unref();
   }
 

@@ -120,7 +120,7 @@ class FakeKernel implements Kernel {
 
   /** The tasks in the last rule that was written for web's virtual IP, by the last byte of their address. */
   get web(): number[] {
-    const rules = this.batches.join('').match(/vip_10_0_0_2 (?:\{ )?(?:dnat|goto no_task).*/g);
+    const rules = this.batches.join('').match(/vip_10_0_0_2 (?:\{ )?(?:dnat|drop).*/g);
     const rule = rules?.at(-1) ?? assert.fail('no rule was written');
     return Array.from(rule.matchAll(/: 10\.0\.0\.(\d+)/g), ([, last]) => Number(last));
   }
@@ -161,10 +161,7 @@ async function serving(t: TestContext) {
 test('[VIP1] a virtual IP leads to the healthy tasks of all hosts', async (t) => {
   const { kernel, virtualIps } = await serving(t);
   assert.deepEqual(kernel.web, [10, 20]);
-  assert.match(
-    kernel.batches.join(''),
-    /chain vip_10_0_0_3 \{ goto no_task; \}[^]*snat to 10\.0\.0\.101;/,
-  );
+  assert.match(kernel.batches.join(''), /chain vip_10_0_0_3 \{ drop; \}[^]*snat to 10\.0\.0\.101;/);
   assert.deepEqual(kernel.present, new Set(['10.0.0.101', '10.0.0.2', '10.0.0.3']));
   assert.equal(kernel.mac, '02:42:0a:00:00:65');
   assert.equal(virtualIps.virtualIpOf('net', 'web'), '10.0.0.2');
@@ -288,15 +285,39 @@ test('[VIP10] attempts whose next SYN is far off are reset when a gone task has 
   assert.deepEqual(await left(fromLeader([task(10)], [abandoned(task(20))])), others);
 });
 
-test('[VIP10] after an outage, attempts that are held stay, and those with a later SYN are reset', async (t) => {
+test('[VIP10] attempts wait through a start, an unhealthy spell and a short outage, but not a long one', async (t) => {
+  let nowMs = 0;
+  t.mock.method(performance, 'now', () => nowMs);
   const { kernel, left } = await serving(t);
+  const waiting = (kernel.sockets = [connection(3, undefined, 9000)]);
+  const after = (seconds: number, ...remote: NeighbourTask[]) => {
+    nowMs += seconds * 1000;
+    return left(fromLeader([task(10)], remote));
+  };
+  await after(60, task(30, true, 'db'));
+  await after(0, task(30, false, 'db'));
+  await after(60, task(30, true, 'db'));
+  await after(0);
+  await after(19, task(31, true, 'db'));
+  await after(0);
+  assert.deepEqual(await after(15, task(32, false, 'db')), waiting);
+  assert.deepEqual(await after(5, task(32, true, 'db')), []);
+});
+
+test('[VIP10] attempts wait for a slow successor, but are reset before it is healthy once the outage is long', async (t) => {
+  let nowMs = 0;
+  t.mock.method(performance, 'now', () => nowMs);
+  const { kernel, left } = await serving(t);
+  const waiting = (kernel.sockets = [connection(3, undefined, 9000)]);
   await left(fromLeader([task(10)], [task(30, true, 'db')]));
-  const held = connection(3, undefined, 4000);
-  const waiting = (kernel.sockets = [held, connection(3, undefined, 9000)]);
   await left(fromLeader([task(10)], []));
-  const successor = { ...task(31, false, 'db'), starting: true };
-  assert.deepEqual(await left(fromLeader([task(10)], [successor])), waiting);
-  assert.deepEqual(await left(fromLeader([task(10)], [task(31, true, 'db')])), [held]);
+  const starting = fromLeader([task(10)], [{ ...task(31, false, 'db'), starting: true }]);
+  nowMs += 15_000;
+  assert.deepEqual(await left(starting), waiting);
+  const [soon, translated] = [connection(3, undefined, 2000), connection(3, 31, 9000)];
+  kernel.sockets = [...waiting, soon, translated];
+  nowMs += 5000;
+  assert.deepEqual(await left(starting), [soon]);
 });
 
 test('[VIP11] a restart resets only the connections to tasks that have gone meanwhile', async (t) => {
@@ -511,7 +532,7 @@ test('[VIP15] a virtual IP leads to starting tasks only while none is healthy', 
   assert.deepEqual(new Set(kernel.web), new Set([10, 21]));
   assert.match(
     kernel.batches.at(-1) ?? '',
-    /waiting .*\{ 10\.0\.0\.2 \} tcp flags & rst == rst .* drop/,
+    /waiting .*\{ 10\.0\.0\.2 \} tcp flags & rst == rst drop/,
   );
   virtualIps.drain(['t10']);
   await virtualIps.applied();

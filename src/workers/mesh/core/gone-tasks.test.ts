@@ -17,8 +17,8 @@ const TASK: PlannedTask = {
 
 function resetsAfter(tasks: ReadonlyMap<string, PlannedTask>) {
   const gone = new GoneTasks(new Map([[ADDRESS, TASK]]));
-  gone.update({ tasks, virtualIps: new Map() });
-  const departures = gone.take() ?? assert.fail('the task has not gone');
+  gone.update({ tasks, virtualIps: new Map() }, 0);
+  const departures = gone.take(0) ?? assert.fail('the task has not gone');
   const socket = { remoteAddress: ADDRESS, synRetryMs: undefined };
   const isReset = (isAccepted: boolean): boolean =>
     gone.isStale({ ...socket, isAccepted }, departures, () => undefined);

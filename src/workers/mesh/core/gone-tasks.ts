@@ -1,8 +1,10 @@
 /** Which TCP connections lead to a task that is gone permanently (SPEC.md, rules VIP9 to VIP12). Pure. */
 import type { PlannedTask, Targets } from './virtual-ip-plan.ts';
 
-/** The longest pause between the SYNs of a held connection (VIP19). */
-const LATE_RETRY_MS = 4000;
+/** After a shorter outage, as in an update, connection attempts keep waiting. */
+const LONG_OUTAGE_MS = 20_000;
+/** An attempt that the kernel repeats sooner is left alone. */
+const LATE_RETRY_MS = 3000;
 
 type Connection = {
   readonly remoteAddress: string;
@@ -24,7 +26,7 @@ export type Departures = {
   readonly tasks: Map<string, string>;
   /** The virtual IPs whose connections are examined. */
   readonly virtualIps: Set<string>;
-  /** Those that serve again, or still, after one of their tasks has gone. */
+  /** Those that serve again, or still, or may at any moment, after one of their tasks has gone. */
   readonly serving: Set<string>;
 };
 
@@ -38,8 +40,9 @@ export class GoneTasks {
   readonly #unreachable = new Map<string, string>();
   /** By address: the IDs of tasks that were fenced while they answered, and would keep taking writes. */
   readonly #fenced = new Map<string, string>();
-  /** The virtual IPs that have no healthy task in place of one that has gone. */
-  readonly #outages = new Set<string>();
+  /** By virtual IP: since when it has had no task in place of one that has gone. */
+  readonly #outages = new Map<string, number>();
+  #virtualIps: Members['virtualIps'] = new Map();
   #departures: Departures | undefined;
 
   /** @param stored the tasks from before this process started */
@@ -47,8 +50,9 @@ export class GoneTasks {
     this.#stored = stored;
   }
 
-  update({ tasks, virtualIps, changed }: Members): void {
+  update({ tasks, virtualIps, changed }: Members, nowMs: number): void {
     this.#listed = tasks;
+    this.#virtualIps = virtualIps;
     if (!this.#hasStarted) {
       // Tasks may have gone while this process was not running.
       for (const one of virtualIps.keys()) this.#pending().virtualIps.add(one);
@@ -74,18 +78,29 @@ export class GoneTasks {
       this.#pending().tasks.set(address, taskId);
       if (virtualIp === undefined) continue;
       this.#pending().virtualIps.add(virtualIp);
-      if (isDown(virtualIp)) this.#outages.add(virtualIp);
+      // After a failover, clients must not wait for their next SYN, however short the outage was.
+      const sinceMs = this.#fenced.has(address) ? -Infinity : nowMs;
+      if (isDown(virtualIp)) this.#outages.getOrInsert(virtualIp, sinceMs);
       else this.#pending().serving.add(virtualIp);
     }
-    for (const virtualIp of changed?.virtualIps ?? this.#outages) {
-      if (isDown(virtualIp) || !this.#outages.delete(virtualIp)) continue;
-      this.#pending().virtualIps.add(virtualIp);
-      this.#pending().serving.add(virtualIp);
+    for (const virtualIp of changed?.virtualIps ?? this.#outages.keys()) {
+      const sinceMs = this.#outages.get(virtualIp);
+      if (sinceMs === undefined || isDown(virtualIp)) continue;
+      this.#outages.delete(virtualIp);
+      this.#endLongWaits(virtualIp, nowMs - sinceMs);
     }
   }
 
+  /** Whether a task is starting in place of one that has gone, so that `take` must be called again soon. */
+  get awaitsSuccessor(): boolean {
+    return this.#outages.keys().some((virtualIp) => this.#isStarting(virtualIp));
+  }
+
   /** Undefined if no sweep is needed. */
-  take(): Departures | undefined {
+  take(nowMs: number): Departures | undefined {
+    // No plan announces that a starting task listens.
+    for (const [virtualIp, sinceMs] of this.#outages)
+      if (this.#isStarting(virtualIp)) this.#endLongWaits(virtualIp, nowMs - sinceMs);
     const departures = this.#departures;
     this.#departures = undefined;
     return departures;
@@ -104,9 +119,11 @@ export class GoneTasks {
     if (isAccepted && this.#listed.has(remoteAddress)) return false;
     if (!departures.virtualIps.has(remoteAddress)) return this.hasLeft(remoteAddress, departures);
     const task = translated() ?? remoteAddress;
-    if (task !== remoteAddress) return !this.#present.has(task) || this.hasLeft(task, departures);
+    const reached = this.#present.get(task);
+    if (task !== remoteAddress && (reached === undefined || this.hasLeft(task, departures)))
+      return true;
     const isLate = synRetryMs !== undefined && synRetryMs > LATE_RETRY_MS;
-    return isLate && departures.serving.has(remoteAddress);
+    return isLate && reached?.isHealthy !== true && departures.serving.has(remoteAddress);
   }
 
   /** Also true if another task has the address now. */
@@ -134,6 +151,17 @@ export class GoneTasks {
       task === undefined || isFenced || (task.isServiceUp && (task.isAbandoned || isUnreachable));
     if (isGone) this.#present.delete(address);
     else this.#present.set(address, task);
+  }
+
+  #isStarting(virtualIp: string): boolean {
+    return this.#virtualIps.get(virtualIp)?.kind === 'starting';
+  }
+
+  /** A client's kernel repeats its SYN ever more rarely, and would miss the service's return by up to a minute. */
+  #endLongWaits(virtualIp: string, outageMs: number): void {
+    if (outageMs < LONG_OUTAGE_MS) return;
+    this.#pending().virtualIps.add(virtualIp);
+    this.#pending().serving.add(virtualIp);
   }
 
   #pending(): Departures {

@@ -33,24 +33,9 @@ function rotated(backends: readonly string[]): readonly string[] {
   return [...backends.slice(first), ...backends.slice(0, first)];
 }
 
-/**
- * A connection is held by not answering its SYN. The client's kernel repeats that with exponential backoff, and
- * would miss the service's return by up to a minute. So a hold ends with the first SYN after a pause of four seconds.
- * All SYNs of an attempt have the same sequence number, whereas its port may be used again by another.
- */
-const HOLD_SETS = [
-  'set attempts { typeof tcp sequence; flags dynamic, timeout; timeout 2m; size 65535; }',
-  'set held { type ipv4_addr . inet_service; flags dynamic, timeout; timeout 3s500ms; size 65535; }',
-];
-const SYN = 'tcp flags & (syn | ack) == syn';
-const LATE_SYN = `${SYN} tcp sequence @attempts ip saddr . tcp sport != @held`;
-const HOLD_SYN = `${SYN} update @held { ip saddr . tcp sport } update @attempts { tcp sequence }`;
-
-/** A late SYN goes to the input chain, which refuses it. NAT to the same address makes it skip Docker's NAT rules. */
-const NO_TASK_CHAIN = `chain no_task { ${LATE_SYN} dnat to ip daddr; ${HOLD_SYN}; drop; }`;
-
+/** Without a healthy task the first packet is dropped, so the client's kernel sends it again. */
 function balancing(backends: readonly string[]): string {
-  if (backends.length === 0) return 'goto no_task';
+  if (backends.length === 0) return 'drop';
   const turns = rotated(backends).map((address, turn) => `${turn} : ${address}`);
   return `dnat to numgen inc mod ${backends.length} map { ${turns.join(', ')} }`;
 }
@@ -78,16 +63,13 @@ const chained = (targets: Targets | undefined): Groups =>
 
 const WAITING_HOOK = 'type filter hook postrouting priority 0;';
 
-/** Hides that a starting task refuses a held connection or has no network yet, so the client's kernel tries again. */
+/** Hides that a starting task refuses a connection or has no network yet, so the client's kernel tries again. */
 function waitingRules({ starting }: Rules): readonly string[] {
   if (starting.size === 0) return [];
-  const toStarting = `ct original ip daddr { ${[...starting].toSorted().join(', ')} }`;
-  const reply = `ct direction reply ${toStarting}`;
+  const reply = `ct direction reply ct original ip daddr { ${[...starting].toSorted().join(', ')} }`;
   return [
     'ct status assured accept',
-    `${LATE_SYN} accept`,
-    `${toStarting} ${HOLD_SYN}`,
-    `${reply} tcp flags & rst == rst ip daddr . tcp dport @held drop`,
+    `${reply} tcp flags & rst == rst drop`,
     `${reply} icmp type destination-unreachable drop`,
   ];
 }
@@ -148,8 +130,6 @@ export function tableContent(device: string, rules: Rules): string {
   const virtualIps = [...rules.virtualIps.keys()];
   const verdicts = virtualIps.map((address) => `${address} : goto ${chainOf(address)}`);
   return [
-    ...HOLD_SETS,
-    NO_TASK_CHAIN,
     ...[...rules.virtualIps].flatMap(([address, targets]) => [
       ...chained(targets).map(
         (group, at) => `chain ${groupChainOf(address, at)} { ${balancing(group)}; }`,
@@ -167,8 +147,8 @@ export function tableContent(device: string, rules: Rules): string {
     `  iifname "${device}" ip daddr @addresses icmp type echo-request accept;`,
     // Replies to the host's own connections, such as those of `skein doctor`.
     '  ip daddr @addresses ct direction reply accept;',
-    // Ends a hold. Also, a server may try to reach a client at the address that it saw, as Redis Sentinel does.
-    `  iifname "${device}" ip daddr @addresses ${SYN} reject with tcp reset;`,
+    // A server may try to reach a client at the address that it saw. Redis Sentinel would wait for minutes.
+    `  iifname "${device}" ip daddr ${source} tcp flags & (syn | ack) == syn reject with tcp reset;`,
     '  ip daddr @addresses drop; }',
   ].join('\n');
 }

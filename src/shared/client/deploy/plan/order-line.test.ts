@@ -41,26 +41,26 @@ const CASES: Record<string, readonly [service: object, line: string | undefined]
   cache: [{ image: 'a' }, NOT_BUILT],
   bot: [
     { image: 'a', ports: ['82:80'] },
-    `${NOT_BUILT}, so requests wait, and fail after about 10 s (update_config.order: start-first avoids that)`,
+    `${NOT_BUILT}, so requests wait, and fail if it starts slowly (update_config.order: start-first avoids that)`,
   ],
   db: [{ image: 'a', volumes: ['db:/data'] }, 'stops first: it writes to volume s_db'],
   uploads: [
     { ...routed('b.test'), volumes: ['uploads:/data'] },
-    'stops first: it writes to volume s_uploads, so requests wait, and fail after about 10 s (a second replica avoids that)',
+    'stops first: it writes to volume s_uploads, so requests wait, and fail if it starts slowly (a second replica avoids that)',
   ],
   shared: [{ ...api, volumes: ['shared:/data'], deploy: { replicas: 2 } }, 'starts first'],
   anonymous: [
     { ...api, volumes: ['/data'] },
-    'stops first: it writes to /data, so requests wait, and fail after about 10 s',
+    'stops first: it writes to /data, so requests wait, and fail if it starts slowly',
   ],
   modules: [{ ...api, volumes: ['/app/node_modules'] }, 'starts first'],
   direct: [
     { image: 'own', ports: [{ target: 80, published: 83, mode: 'host' }] },
-    'stops first: it uses a port with mode: host, so requests wait, and fail after about 10 s',
+    'stops first: it uses a port with mode: host, so requests wait, and fail if it starts slowly',
   ],
   single: [
     { ...api, deploy: { update_config: { order: 'stop-first' } } },
-    'stops first: that is the order of its update_config, so requests wait, and fail after about 10 s',
+    'stops first: that is the order of its update_config, so requests wait, and fail if it starts slowly',
   ],
   migrate: [{ image: 'own' }, undefined],
   dependent: [

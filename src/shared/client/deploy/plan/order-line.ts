@@ -67,7 +67,7 @@ function stopLine(spec: ServiceSpec, cause: StopCause, facts: OrderFacts): strin
   if (cause.kind === 'no-port') return `${line} (for a server, add "expose")`;
   if (!declaresPort(spec)) return line;
   const remedy = remedyOf(spec, cause, facts);
-  return `${line}, so requests wait, and fail after about 10 s${remedy === undefined ? '' : ` (${remedy} avoids that)`}`;
+  return `${line}, so requests wait, and fail if it starts slowly${remedy === undefined ? '' : ` (${remedy} avoids that)`}`;
 }
 
 /**
