@@ -46,7 +46,8 @@ function host(t: TestContext) {
   const pool = new Pool(root);
   const [loops, mounts] = [new Array<string>(), [pool.path]];
   t.after(() => {
-    for (const path of mounts) spawnSync('umount', [path]);
+    // A mount namespace that another test creates meanwhile inherits the pool, and keeps its file's disk busy.
+    for (const path of mounts) spawnSync('umount', ['--lazy', path]);
     for (const loop of loops) sh('losetup --detach "$1"', loop);
     fs.rmSync(top, { recursive: true });
   });
