@@ -27,7 +27,7 @@ async function search({ links }: Linked, follow: boolean, count = Infinity, onLi
     ids: () => links.list().map(({ nodeId }) => nodeId),
     name: (nodeId: string) => `host-${nodeId}`,
     client: (nodeId: string) => links.client(nodeId, 'NodeLogs'),
-    nowMs: () => 0,
+    nowMs: () => 1,
   };
   const write = (response: unknown): Promise<void> => {
     const message = SearchLogsResponse.create(response ?? {});
@@ -91,8 +91,9 @@ test('[REC2] following continues after a failure and on a new node, with each li
       throw new RpcError(Code.UNAVAILABLE, 'restarting');
     }),
   );
-  const late = node(async (_request, _caller, sink) => {
-    await sink.write(page('tb', [4]));
+  const late = node(async ({ sinceUs }, _caller, sink) => {
+    // Its line 4 is older than its connection.
+    await sink.write(page('tb', [Math.max(4, sinceUs)]));
     await once(sink.signal, 'abort');
   });
   let added: Promise<unknown> | undefined;

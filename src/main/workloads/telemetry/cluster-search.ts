@@ -37,11 +37,14 @@ export class ClusterSearch {
   readonly #searches = new Map<string, NodeSearch>();
   readonly #ended = new AbortController();
   readonly #flag = new WakeFlag();
+  /** A node that answers late, as all do after a manager's restart, is read from this time. */
+  readonly #startUs: number;
 
   constructor(request: SearchLogsRequest, nodes: StoreNodes, sink: Sink<SearchLogsResponse>) {
     this.#request = request;
     this.#nodes = nodes;
     this.#sink = sink;
+    this.#startUs = request.hasTail ? nodes.nowMs() * 1000 : request.sinceUs;
   }
 
   async run(): Promise<void> {
@@ -65,7 +68,7 @@ export class ClusterSearch {
         nodeId,
         name: this.#nodes.name(nodeId),
         request: this.#request,
-        startUs: this.#nodes.nowMs() * 1000,
+        startUs: this.#startUs,
         client: () => this.#nodes.client(nodeId),
         onNotes: (notes) => this.#send({ notes }),
         signal: AbortSignal.any([this.#ended.signal, this.#sink.signal]),
