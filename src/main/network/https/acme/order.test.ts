@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CertificateOrder } from '../../../../shared/wire/gen/certificates.ts';
+import { AcmeError } from './error.ts';
 import { completeOrder, OrderFailed, type OrderRun } from './order.ts';
 
 test('a challenge that the authority retries is answered again, and then fails with its error', async ({
@@ -41,4 +42,20 @@ test('a challenge that the authority retries is answered again, and then fails w
     (error) => error instanceof OrderFailed && error.message === 'no TXT record',
   );
   assert.deepEqual(steps, ['publish t', 'answer']);
+});
+
+test('[CRT4] a 404 for a new order is retried, and a refusal is not', async ({ signal }) => {
+  const completeAfter = (...statuses: number[]) => {
+    const post = async () => {
+      const status = statuses.shift();
+      if (status !== undefined) throw new AcmeError(`status ${status}`, { status });
+      const json = { status: 'valid', certificate: 'chain' };
+      return { status: 200, text: 'PEM', json, nonce: '', location: '', retryAfterMs: 0 };
+    };
+    const solver = { type: 'dns-01', prepare: async () => {} } as const;
+    const run = { host: 'a.test', signal, solver, client: { post } };
+    return completeOrder(run, CertificateOrder.create({ url: 'order' }));
+  };
+  assert.equal(await completeAfter(404), 'PEM');
+  await assert.rejects(completeAfter(403), /status 403/);
 });

@@ -9,6 +9,7 @@ import { fieldOf, listOf, oneLine, problemText, requiredText, textOf } from './m
 import type { Solver } from './solver.ts';
 
 const POLL = { firstMs: 250, maxMs: 10_000, totalMs: 180_000 };
+const NOT_FOUND_RETRIES = 5;
 
 /** The order cannot yield a certificate any more. */
 export class OrderFailed extends AcmeError {}
@@ -54,8 +55,24 @@ async function failureOf(run: OrderRun, order: unknown): Promise<OrderFailed> {
   return new OrderFailed(`${reason || 'the order has expired or was canceled'}${resolved}`);
 }
 
+/** Let's Encrypt reads from replicas, which may not have a new order, authorization or certificate yet. */
+const retryingNotFound = ({ client, signal }: OrderRun): OrderRun['client'] => ({
+  async post(url, payload) {
+    for (let retries = 0; ; retries += 1) {
+      try {
+        return await client.post(url, payload);
+      } catch (error) {
+        const isNotFound = error instanceof AcmeError && error.status === 404;
+        if (!isNotFound || retries === NOT_FOUND_RETRIES) throw error;
+      }
+      await sleep(backoffMs(POLL, retries), undefined, { signal });
+    }
+  },
+});
+
 /** @returns the certificate chain in PEM */
-export async function completeOrder(run: OrderRun, order: CertificateOrder): Promise<string> {
+export async function completeOrder(given: OrderRun, order: CertificateOrder): Promise<string> {
+  const run = { ...given, client: retryingNotFound(given) };
   const { cleanUp } = run.solver;
   if (cleanUp === undefined) return pollOrder(run, order);
   // It is read whatever the order's state, because an earlier leader may have published the answer.
