@@ -26,7 +26,9 @@ test("[DOC60] only an unbounded default is replaced, and it is checked again aft
   await assert.rejects(limit.create({}, () => Promise.reject(new Error('no such image'))));
   assert.deepEqual(await Promise.all([create(), create()]), [[undefined, BOUNDED], [BOUNDED]]);
   const own = { Type: 'json-file', Config: {} };
-  assert.deepEqual(await create({ HostConfig: { LogConfig: own } }), [own]);
+  assert.deepEqual(await create({ HostConfig: { LogConfig: own } }), [own, BOUNDED]);
+  const other = { Type: 'syslog', Config: {} };
+  assert.deepEqual(await create({ HostConfig: { LogConfig: other } }), [other]);
   const sized = { Type: '', Config: { 'max-size': '1g' } };
   assert.deepEqual(await create({ HostConfig: { LogConfig: sized } }), [sized]);
   const tagged = { Type: '', Config: { tag: 'web' } };
@@ -37,5 +39,5 @@ test("[DOC60] only an unbounded default is replaced, and it is checked again aft
     connection = {};
     assert.deepEqual([await create(), await create()], [[undefined], [undefined]]);
   }
-  assert.equal(engine.requests.filter((line) => line.startsWith('DELETE')).length, 1);
+  assert.equal(engine.requests.filter((line) => line.startsWith('DELETE')).length, 2);
 });

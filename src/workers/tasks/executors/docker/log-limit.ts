@@ -1,6 +1,6 @@
 /**
- * Bounds the log of a container whose task names no log driver, if the engine's default is `json-file` without a
- * size limit. The engine's API does not show its default log options, except in a container that has got them. So
+ * Bounds a container's `json-file` log, if neither its task nor the engine sets a size limit.
+ * The engine's API does not show its default log options, except in a container that has got them. So
  * the first container after each start of the engine is inspected, and created again if its log is unbounded.
  */
 import type Docker from 'dockerode';
@@ -16,13 +16,16 @@ const FIRST_MS = 5000;
 type Settings = Docker.ContainerCreateOptions;
 type LogConfig = { readonly Type: string; readonly Config?: Record<string, string> | null };
 type Create = (settings: Settings) => Promise<Docker.Container>;
+/** `answer` is whether the default is unbounded; undefined if the first container failed. */
+type Known = { readonly connection: unknown; readonly answer: Promise<boolean | undefined> };
 
 const isUnbounded = (config: LogConfig | undefined): boolean =>
   config?.Type === 'json-file' && config.Config?.['max-size'] === undefined;
 
 /** Other options, such as a tag, leave the size to the engine's default. */
 const decidesSize = (config: LogConfig | undefined): boolean =>
-  config !== undefined && (config.Type !== '' || config.Config?.['max-size'] !== undefined);
+  config !== undefined &&
+  (!['', BOUNDED.Type].includes(config.Type) || config.Config?.['max-size'] !== undefined);
 
 function bounded(settings: Settings): Settings {
   const own: LogConfig | undefined = settings.HostConfig?.LogConfig;
@@ -32,10 +35,8 @@ function bounded(settings: Settings): Settings {
 
 export class LogLimit {
   readonly #events: Pick<EngineEvents, 'connection'>;
-  /** Whether the default is unbounded; undefined if the first container failed. */
-  #known:
-    | { readonly connection: unknown; readonly answer: Promise<boolean | undefined> }
-    | undefined;
+  /** By the driver that the task names: the engine's default options apply only to its default driver. */
+  readonly #known = new Map<string, Known>();
 
   constructor(events: Pick<EngineEvents, 'connection'>) {
     this.#events = events;
@@ -45,7 +46,8 @@ export class LogLimit {
   async create(settings: Settings, create: Create): Promise<Docker.Container> {
     if (decidesSize(settings.HostConfig?.LogConfig)) return await create(settings);
     const connection = await this.#events.connection();
-    const known = this.#known;
+    const driver = settings.HostConfig?.LogConfig?.Type ?? '';
+    const known = this.#known.get(driver);
     if (known !== undefined && connection !== undefined && known.connection === connection) {
       const needsLimit = await within(FIRST_MS, known.answer).catch((error: unknown) => {
         if (!(error instanceof SilenceError)) throw error;
@@ -53,7 +55,7 @@ export class LogLimit {
       if (needsLimit !== undefined) return await create(needsLimit ? bounded(settings) : settings);
     }
     const { promise: answer, resolve } = Promise.withResolvers<boolean | undefined>();
-    this.#known = { connection, answer };
+    this.#known.set(driver, { connection, answer });
     try {
       const container = await create(settings);
       const { HostConfig } = await call(() => container.inspect());
@@ -64,7 +66,7 @@ export class LogLimit {
       return await create(bounded(settings));
     } catch (error) {
       resolve(undefined);
-      if (this.#known?.answer === answer) this.#known = undefined;
+      if (this.#known.get(driver)?.answer === answer) this.#known.delete(driver);
       throw error;
     }
   }
