@@ -283,9 +283,7 @@ function typed(
 ): Promise<unknown> {
   const err = (text: string): void =>
     text
-      .match(
-        /^(?:Warning|Note): (?!unlike Compose: a service without|.*replicas share one address).*/gm,
-      )
+      .match(/^(?:Warning|Note): (?!unlike Compose: a service|.*replicas share one address).*/gm)
       ?.forEach(warn);
   return run(name, argv, Object.assign(new FakeTerminal({ input: JSON.stringify(file) }), { err }));
 }

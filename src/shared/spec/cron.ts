@@ -1,7 +1,7 @@
 /** Reads cron's syntax, and computes when a time comes next: nothing is timed here. */
 import { Cron } from 'croner';
 import { isJob } from '../model/checks/service-checks.ts';
-import { scheduleOf } from '../model/services/schedule.ts';
+import { scheduleOf, zoneOf } from '../model/services/schedule.ts';
 import type { ServiceSpec } from '../wire/gen/specs.ts';
 
 /** What is wrong with a schedule, in words. */
@@ -29,7 +29,7 @@ export type Times = (afterMs: number) => number | undefined;
  */
 export function timesOf(text: string): Times {
   const words = text.split(/\s+/).filter((word) => word !== '');
-  const named = /^(?:CRON_)?TZ=(.*)/.exec(words[0] ?? '')?.[1];
+  const named = zoneOf(text);
   const zone = named ?? 'UTC';
   const fields = words.length - (named === undefined ? 0 : 1);
   const pattern = words

@@ -41,6 +41,7 @@ export class Draft {
   readonly changes: Change[] = [];
   readonly refusals: Refusal[] = [];
   readonly warnings: string[] = [];
+  readonly notes: string[] = [];
   readonly differences: ComposeDifference[] = [];
   /** What the plan does to services, for the check of their data. */
   change = PlannedChange.create();

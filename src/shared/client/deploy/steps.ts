@@ -173,7 +173,7 @@ export type Plan = {
   readonly undoneJobs?: readonly Target[];
   /** To be shown before the plan is applied. Absent if there are none. */
   readonly warnings?: readonly string[];
-  /** Where new bind mounts find their directories. Absent if there is nothing to say. */
+  /** Such as where new bind mounts find their directories. Absent if there is nothing to say. */
   readonly notes?: readonly string[];
   /** Absent if there are none. */
   readonly differences?: readonly ComposeDifference[];

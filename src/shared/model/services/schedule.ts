@@ -8,6 +8,10 @@ export const SCHEDULE_LABEL = 'com.skein.schedule';
 export const scheduleOf = ({ annotations }: Pick<ServiceSpec, 'annotations'>): string | undefined =>
   annotations.labels[SCHEDULE_LABEL];
 
+/** The time zone that a schedule names. Without one, it is in UTC. */
+export const zoneOf = (schedule: string): string | undefined =>
+  /^\s*(?:CRON_)?TZ=(\S*)/.exec(schedule)?.[1];
+
 /** Whether a job with a schedule waits for its first run. */
 export const awaitsFirstRun = ({ spec, jobStatus }: Pick<Service, 'spec' | 'jobStatus'>): boolean =>
   jobStatus !== undefined &&

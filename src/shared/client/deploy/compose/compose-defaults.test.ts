@@ -62,6 +62,17 @@ test('[MNG3] a difference is named by the deploy that brings it about', () =>
     assert.equal(await named('b'), undefined);
   }));
 
+test('[MNG92] the plan names the time zone of a new schedule that has none', () =>
+  inCluster(async (cluster) => {
+    const notes = async (schedule: string, image: string) => {
+      const report = { image, environment: { TZ: 'Asia/Tokyo' }, 'x-skein': { schedule } };
+      return (await deployFile(cluster, { services: { report } })).notes;
+    };
+    assert.match(String(await notes('0 3 * * *', 'a')), /schedule of s_report is in UTC/);
+    assert.equal(await notes('0 3 * * *', 'b'), undefined);
+    assert.equal(await notes('CRON_TZ=Asia/Tokyo 0 3 * * *', 'b'), undefined);
+  }));
+
 test('[MNG3] the plan says once that replicas share an address', () =>
   inCluster(async (cluster) => {
     await cluster.control.CreateNetwork({ spec: { annotations: { name: 'host' } } });

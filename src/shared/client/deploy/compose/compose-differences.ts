@@ -1,5 +1,5 @@
 /** The ways in which a service will not run as under Docker Compose, for the plan (MNG3). */
-import { DEFAULTS_LABEL } from '../../../model/compose-defaults.ts';
+import { DEFAULTS_LABEL, hasComposeDefaults } from '../../../model/compose-defaults.ts';
 import { constraintTest } from '../../../model/placement/constraints.ts';
 import { supervisesPartly } from '../../../model/services/container-supervision.ts';
 import { fixedAddressesOf } from '../../../model/networks/fixed-addresses.ts';
@@ -31,7 +31,7 @@ export type Difference = {
   /** What happens, and how to avoid it. It is the same for every service. */
   readonly text: string;
   readonly applies: (spec: ServiceSpec, draft: Draft) => boolean;
-  /** It is true of most stacks, so it shares one line with others of its kind, and a stack gets it only once. */
+  /** It is true of most stacks, so its line names no services, and a stack gets it only once. */
   readonly isGeneral?: true;
 };
 
@@ -46,6 +46,17 @@ const hasVirtualIp = ({ endpoint, task }: ServiceSpec): boolean =>
 /** By code. */
 export const DIFFERENCES = {
   ...RESTART_DIFFERENCES,
+  'source-address': {
+    text: `a service connects from another address than its name resolves to; if one trusts another by name, add ${PEER_LABEL}=true to deploy.labels of both`,
+    applies: (spec) => hasComposeDefaults(spec.annotations) && hasVirtualIp(spec),
+    isGeneral: true,
+  },
+  'outgoing-address': {
+    text: "a service's outgoing address is its node's, and changes when it moves; to keep it, add a constraint such as node.hostname == NAME",
+    applies: (spec, { current }) =>
+      hasComposeDefaults(spec.annotations) && current.nodes.length > 1,
+    isGeneral: true,
+  },
   'client-address': {
     text: 'visitors of published ports can appear with a private address; use "mode: host", or fix the cause that "skein doctor --production" names',
     applies: losesClientAddress,
@@ -176,9 +187,14 @@ export function composeDifferences(
 }
 
 export function differenceLines(differences: readonly ComposeDifference[]): readonly string[] {
-  const general = differences.flatMap(({ isGeneral, text }) => (isGeneral ? text : []));
-  const others = differences.flatMap(({ isGeneral, services, text }) =>
-    isGeneral ? [] : `unlike Compose (${services.join(', ')}): ${text}`,
+  const restarts = differences.filter(
+    ({ code, isGeneral }) => isGeneral && code in RESTART_DIFFERENCES,
   );
-  return general.length === 0 ? others : [`unlike Compose: ${general.join('; ')}`, ...others];
+  const others = differences
+    .filter((each) => !restarts.includes(each))
+    .map(({ isGeneral, services, text }) =>
+      isGeneral ? `unlike Compose: ${text}` : `unlike Compose (${services.join(', ')}): ${text}`,
+    );
+  if (restarts.length === 0) return others;
+  return [`unlike Compose: ${restarts.map(({ text }) => text).join('; ')}`, ...others];
 }

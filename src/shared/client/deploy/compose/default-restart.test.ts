@@ -73,7 +73,7 @@ test('[MNG16] a stack gets one line about restarts, once', () =>
   inCluster(async (cluster) => {
     const general = async (services: object) =>
       ((await deployFile(cluster, { services })).differences ?? []).filter(
-        (each) => each.isGeneral,
+        (each) => each.isGeneral && each.code !== 'source-address',
       );
     const first = await general({ web: { image, restart: 'always' } });
     assert.deepEqual(
@@ -88,6 +88,25 @@ test('[MNG16] a stack gets one line about restarts, once', () =>
     assert.equal(differenceLines([...first, ...second]).length, 1);
     assert.deepEqual(await general({ seed: { image: 'b' }, other: { image } }), []);
   }));
+
+for (const [nodes, count] of [
+  [['a'], 1],
+  [['a', 'b'], 2],
+] as const) {
+  test(`[MNG16] only the first plan on ${nodes.length} nodes has the lines about addresses`, () =>
+    inCluster(async (cluster, { store }) => {
+      for (const id of nodes) await store.update((tx) => tx.nodes.create(Node.create({ id })));
+      const lines = async (services: object) =>
+        differenceLines((await deployFile(cluster, { services })).differences ?? []).flatMap(
+          (line) => /^unlike Compose: .*(com\.skein\.peer|outgoing address)/.exec(line)?.[1] ?? [],
+        );
+      assert.deepEqual(
+        await lines({ web: { image } }),
+        ['com.skein.peer', 'outgoing address'].slice(0, count),
+      );
+      assert.deepEqual(await lines({ web: { image: 'b' }, api: { image } }), []);
+    }));
+}
 
 test('[MNG12] the plan names the services that a Docker Engine node may run again', () =>
   inCluster(async (cluster, { store }) => {

@@ -85,6 +85,7 @@ function finished({ draft, planned, ofFiles }: Drafted, checked: readonly Conseq
     if (severity === 'refusal') refusals.push({ code: 'conflict', kind: 'service', name, text });
   const notes = found.filter(({ code, severity }) => code === 'bind-source' && severity === 'note');
   warnings.push(...warningsAmong(found.filter((each) => !notes.includes(each))).map(warningText));
+  draft.notes.push(...notes.map(({ text }) => text));
   const dangers = found.flatMap(({ dangerous, code, service, text }) =>
     dangerous ? { code, service, text } : [],
   );
@@ -97,7 +98,7 @@ function finished({ draft, planned, ofFiles }: Drafted, checked: readonly Conseq
         services: planned,
         ...draft.runs,
         ...(warnings.length > 0 && { warnings }),
-        ...(notes.length > 0 && { notes: notes.map(({ text }) => text) }),
+        ...(draft.notes.length > 0 && { notes: draft.notes }),
         ...(differences.length > 0 && { differences }),
         ...(dangers.length > 0 && { dangers }),
       };

@@ -13,6 +13,7 @@ import { withStoredOrigin } from '../../build-origin.ts';
 import { withNetworkTargets } from '../../references.ts';
 import { specDigest } from '../../spec-digest.ts';
 import { withComposeDefaults } from '../compose/compose-defaults.ts';
+import { timeZoneNotes } from '../warnings/time-zone.ts';
 import { composeDifferences } from '../compose/compose-differences.ts';
 import { ignoredMountOptions } from '../compose/compose-mounts.ts';
 import { DataDefaults, withStoredDataLabels } from '../compose/data-defaults.ts';
@@ -75,6 +76,7 @@ export function planServices(
     draft.warnings.push(...ignoredMountOptions(after.spec, draft));
   }
   if (!isRollback) draft.differences.push(...composeDifferences(draft, transitions));
+  draft.notes.push(...timeZoneNotes(transitions));
   const writer = new ServiceSteps(draft, objects, data, jobs);
   for (const { old, awaitsTasks } of earlierWriters(transitions))
     writer.remove(old, awaitsTasks ? { awaitsTasks } : undefined);
