@@ -25,6 +25,8 @@ const STALL = { toleratedShare: 0.4, excessMaxMs: 5000 } as const;
 const INTERVAL_MAX_MS = 2000;
 /** The victim's memory is freed, and the others read their code again. */
 const RECOVERY_MS = 10_000;
+/** Not `pgscan_direct`: newer kernels also count a cgroup's reclaim at its own limit there. */
+const HOST_SCANS = ['pgscan_kswapd', 'allocstall_dma32', 'allocstall_normal', 'allocstall_movable'];
 
 type Sample = {
   readonly atMs: number;
@@ -95,7 +97,7 @@ export class MemoryGuard {
       isInReserve: availableBytes < RESERVE.availableBytes && cacheBytes < RESERVE.cacheBytes,
       kills: field(counters, 'oom_kill'),
       stalledMs: field(this.#readOptional('pressure/memory'), 'full') / 1000,
-      hostScans: field(counters, 'pgscan_kswapd') + field(counters, 'pgscan_direct'),
+      hostScans: HOST_SCANS.reduce((sum, name) => sum + field(counters, name), 0),
       majorFaults: field(counters, 'pgmajfault'),
     };
   }

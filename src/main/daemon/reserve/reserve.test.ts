@@ -33,7 +33,11 @@ const THRASHING = {
 type Second = Partial<typeof THRASHING>;
 
 /** The seconds, of the first 35, in which the guard starts the OOM killer. */
-function killsOn(t: TestContext, hostAt: (second: number) => Second): number[] {
+function killsOn(
+  t: TestContext,
+  hostAt: (second: number) => Second,
+  counter = 'pgscan_kswapd',
+): number[] {
   const { proc, write } = fakeProc(t);
   const guard = new MemoryGuard(silentLog, proc);
   const trigger = join(proc, 'sysrq-trigger');
@@ -54,7 +58,7 @@ function killsOn(t: TestContext, hostAt: (second: number) => Second): number[] {
       'vmstat',
       `oom_kill ${host.kills}`,
       `pgmajfault ${total.faults}`,
-      `pgscan_kswapd ${total.scans}`,
+      `${counter} ${total.scans}`,
     );
     write('pressure/memory', `full avg10=0.00 avg60=0.00 total=${total.stalledMs * 1000}`);
     guard.check(second * 1000);
@@ -81,6 +85,12 @@ test('[OOM7] short breaks in the thrashing do not prevent the kill', (t) => {
 test('[OOM7] a leak is killed when it reaches the reserve, before anything waits', (t) => {
   const kills = killsOn(t, (second) => ({ availableMib: 56 - second, stalledMs: 0, faults: 0 }));
   assert.deepEqual(kills, [27]);
+});
+
+test("[OOM7] direct reclaim counts only if it is the host's, not that of a task at its limit", (t) => {
+  const killsBy = (counter: string): number[] => killsOn(t, () => ({}), counter);
+  assert.deepEqual(killsBy('allocstall_movable'), [10, 30]);
+  assert.deepEqual(killsBy('pgscan_direct'), []);
 });
 
 const HEALTHY: Readonly<Record<string, (second: number) => Second>> = {
