@@ -281,7 +281,7 @@ export class Edge {
       serviceId,
       port,
       isH2c: h2c,
-      timeoutMs: timeoutMs || this.#context.limits.responseMs,
+      timeoutMs: timeoutMs || this.#context.limits[h2c ? 'h2cResponseMs' : 'responseMs'],
       method,
       path,
       headers: routedHeaders(requestHeaders(client.rawHeaders, head, sender), route, admission),

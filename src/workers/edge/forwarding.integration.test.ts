@@ -266,6 +266,14 @@ for (const place of PLACES) {
     },
   );
 
+  test(`[EDG44] an h2c stream on ${place} may begin late`, options, async () => {
+    const limits = { responseMs: 1 };
+    await using edge = await TestEdge.start(cluster, { place, limits, route: { h2c: true } });
+    const server = createH2cServer((_, response) => setTimeout(() => response.end('late'), 50));
+    edge.targets({ a: await edge.listen(server) });
+    assert.equal((await edge.client('HTTP/2').fetch('/')).text, 'late');
+  });
+
   test(`[EDG7] h2c to a task on ${place} keeps trailers and empty responses`, options, async () => {
     await using edge = await TestEdge.start(cluster, { place, route: { h2c: true } });
     const server = createH2cServer().on('stream', (stream: ServerHttp2Stream, headers) => {

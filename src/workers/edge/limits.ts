@@ -1,6 +1,7 @@
 /** The proxy's limits on clients. docs/reference/limits.md and docs/contributing/internal-limits.md list them. */
 import { hostLimits } from '../../shared/host/peers/port-limits.ts';
 import { budgetBytes } from '../../shared/host/memory-budget.ts';
+import { ROUTE_LIMITS } from '../../shared/model/routes/route-syntax.ts';
 
 export type EdgeLimits = Readonly<ReturnType<typeof edgeLimits>>;
 
@@ -16,6 +17,8 @@ export function edgeLimits() {
     stallMs: 60_000,
     /** A task's response headers, unless the route has a timeout. */
     responseMs: 60_000,
+    /** A gRPC stream sends its headers with its first message, and gRPC clients set their own deadlines. */
+    h2cResponseMs: ROUTE_LIMITS.timeoutHours * 3_600_000,
     /** A request that no task can take yet. */
     holdMs: 10_000,
     held: 5000,
