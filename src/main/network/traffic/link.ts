@@ -34,6 +34,7 @@ export class Link {
   phase: Phase | 'ended' = 'starting';
   threads: readonly NamedThreadStats[] = [];
   hasHung = false;
+  lacksDescriptors = false;
   onReport: ((report: Report) => void) | undefined;
   readonly #connection: Connection<ToProcess, FromProcess>;
   readonly #greeted = Promise.withResolvers<void>();
@@ -145,6 +146,7 @@ export class Link {
         break;
       case 'pong':
         this.threads = message.threads;
+        this.lacksDescriptors = message.lacksDescriptors === true;
         break;
       case 'reply':
         this.calls.receive(message);

@@ -4,6 +4,7 @@ import { rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { longTest } from '../../../../test/support/long.ts';
+import { run } from '../../../shared/host/run.ts';
 import { identityMessage } from '../../../shared/lanes/common.ts';
 import { NodeEdge } from '../https/node.ts';
 import { silentLog as log } from '../../log.ts';
@@ -117,3 +118,16 @@ longTest(
     await eventually('it has exited', () => readProcessFile(pid, 'cmdline') === '');
   },
 );
+
+test('[TRF13] a process without descriptors is a problem until the advised command replaces it', async (t) => {
+  const site = await openSite(t);
+  const traffic = await site.start(['port', 'task']);
+  await site.serves();
+  const [pid = assert.fail()] = site.pids();
+  await run('prlimit', [`--pid=${pid}`, '--nofile=3:'], { timeoutMs: 60_000 });
+  await eventually('it is a problem', () => traffic.problem.includes(`"kill ${pid}"`));
+  assert.deepEqual(site.pids(), [pid]);
+  process.kill(pid);
+  await eventually('the problem ends', () => traffic.problem === '');
+  await site.serves();
+});

@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { chmod, readdir, rm, stat } from 'node:fs/promises';
 import { createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
+import { lacksDescriptors } from '../../../shared/host/descriptor-limit.ts';
 import { ifExists } from '../../../shared/host/files.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
 import { Responder, threadStopped } from '../../../shared/lanes/calls.ts';
@@ -134,7 +135,8 @@ export class TrafficProcess {
   }
 
   #handle(daemon: Daemon, message: ToProcess): void {
-    if (message.t === 'ping') daemon.send({ t: 'pong', threads: runningThreads() });
+    if (message.t === 'ping')
+      daemon.send({ t: 'pong', threads: runningThreads(), lacksDescriptors: lacksDescriptors() });
     else if (this.#isEnding) return;
     else if (message.t === 'change') this.#threads?.send(message.change);
     else if (message.t === 'start') this.#start(message);

@@ -68,7 +68,11 @@ export type FromProcess =
   | Report
   | ReplyMessage
   | LogLine
-  | { readonly t: 'pong'; readonly threads: readonly NamedThreadStats[] }
+  | {
+      readonly t: 'pong';
+      readonly threads: readonly NamedThreadStats[];
+      readonly lacksDescriptors?: boolean;
+    }
   | { readonly t: 'serving' };
 
 const LENGTH_BYTES = 4;

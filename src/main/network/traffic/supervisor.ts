@@ -96,6 +96,9 @@ export class TrafficSupervisor implements Traffic {
     const reason = this.#failures.at(-1)?.reason;
     if (this.#fallback !== undefined)
       return `cannot start the traffic process, so ports and routes stop with the daemon: ${reason}`;
+    // It is not replaced: a flood could then reset everybody's connections again and again.
+    if (this.#current?.lacksDescriptors === true)
+      return `the traffic process has too many open files, so new connections to ports and routes fail; if this lasts, run "kill ${this.#current.pid}" on the host, and the node starts another`;
     const keepsFailing = this.#recentFailures().length >= FAILURES.count;
     const isLate = performance.now() - this.#startedMs > 2 * WAIT_MS;
     if (this.#oldIn('serving').length > 0 && (keepsFailing || isLate))
