@@ -2,6 +2,7 @@
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { isIP } from 'node:net';
+import { readText, writeFileAtomic } from '../../../shared/host/files.ts';
 import { codeOf } from '../../../shared/kit/why.ts';
 import type { Component } from '../../base/kit/components.ts';
 import type { Log } from '../../log.ts';
@@ -40,6 +41,8 @@ export function usedAddresses(options: NodeOptions, role: Role): readonly UsedAd
 
 export type AddressWatchOptions = {
   readonly addresses: () => readonly UsedAddress[];
+  /** Lists the advertised addresses that the host has had, because an address often changes at a reboot. */
+  readonly file: string;
   /** The file with the flags of the packaged service. */
   readonly optionsFile: string | undefined;
   readonly onChange: () => void;
@@ -65,13 +68,20 @@ export class AddressWatch implements Component {
   readonly #options: AddressWatchOptions;
   /** For each address that was checked, whether the host has ever had it. */
   readonly #wasPresent = new Map<string, boolean>();
+  #saved = '';
   #timer: NodeJS.Timeout | undefined;
 
   constructor(options: AddressWatchOptions) {
     this.#options = options;
   }
 
-  start(): Promise<void> {
+  async start(): Promise<void> {
+    const { file, log } = this.#options;
+    const saved = await readText(file).catch((error: unknown) =>
+      log.warn({ error }, "cannot read this host's earlier addresses"),
+    );
+    this.#saved = saved ?? '';
+    for (const host of this.#saved.split('\n')) this.#wasPresent.set(host, true);
     this.#timer = setInterval(() => void this.check(), PERIOD_MS).unref();
     return this.check();
   }
@@ -92,11 +102,25 @@ export class AddressWatch implements Component {
     for (const address of addresses()) {
       if (await this.#isLost(address)) problem ??= this.#text(address);
     }
+    await this.#save();
     if (problem === this.problem) return;
     this.problem = problem;
     if (problem === undefined) log.info({}, 'this host has the addresses of its node again');
     else log.error({}, problem);
     onChange();
+  }
+
+  async #save(): Promise<void> {
+    const { addresses, file, log } = this.#options;
+    const text = addresses()
+      .filter(({ host, mayBeForwarded }) => mayBeForwarded && this.#wasPresent.get(host))
+      .map(({ host }) => host)
+      .join('\n');
+    if (text === this.#saved) return;
+    this.#saved = text;
+    await writeFileAtomic(file, text).catch((error: unknown) =>
+      log.warn({ error }, "cannot save this host's addresses"),
+    );
   }
 
   async #isLost({ host, flag, mayBeForwarded = false }: UsedAddress): Promise<boolean> {

@@ -93,6 +93,7 @@ export class Node {
     this.#availability = new StartAvailability({ requested, hasExecutor, log });
     this.#addresses = new AddressWatch({
       addresses: () => usedAddresses(options, membership.security.identity.role),
+      file: join(options.stateDir, 'worker', 'addresses'),
       optionsFile: options.optionsFile,
       onChange: () => this.#worker?.agent?.reconnect(),
       log,
