@@ -77,7 +77,7 @@ export function openSocket(protocol: number, groups = 0) {
 export type Socket = ReturnType<typeof openSocket>;
 
 /** A socket stays in the network namespace in which it was opened. Only this thread enters it, and only for that call. */
-export function openSocketIn(namespaceFd: number, protocol: number): Socket {
+export function openIn<T>(namespaceFd: number, open: () => T): T | undefined {
   const libc = (opened ??= openLibc());
   if (libc === false) return undefined;
   const own = openSync('/proc/thread-self/ns/net', 'r');
@@ -85,13 +85,18 @@ export function openSocketIn(namespaceFd: number, protocol: number): Socket {
   try {
     // The first call shows that the thread may return.
     if (!enter(own) || !enter(namespaceFd)) return undefined;
-    const socket = openSocket(protocol);
-    if (!enter(own)) throw new Error("cannot return to the host's network namespace");
-    return socket;
+    using entered = new DisposableStack();
+    entered.defer(() => {
+      if (!enter(own)) throw new Error("cannot return to the host's network namespace");
+    });
+    return open();
   } finally {
     closeSync(own);
   }
 }
+
+export const openSocketIn = (namespaceFd: number, protocol: number): Socket =>
+  openIn(namespaceFd, () => openSocket(protocol));
 
 /** A `nlmsghdr`, followed by the parts. */
 export function netlinkRequest(type: number, flags: number, ...parts: readonly Buffer[]): Buffer {

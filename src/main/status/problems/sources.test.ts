@@ -142,6 +142,15 @@ test('[LEASE14] without a leader, a fenced volume is a problem that names the wa
   assert.doesNotMatch(await lab.after(1000), /fenced/);
 });
 
+test('[DOC170] a node that blocks its containers is listed, with only plain names of chains', async () => {
+  const plugins = [{ type: 'ForwardBlocked', name: "inet filter forward,ip it's odd,iptables" }];
+  const lab = await new Lab().withNode({ description: { engine: { plugins } } });
+  assert.match(
+    await lab.after(1000),
+    /^forward-blocked\/node\/a: .*"inet filter forward" or iptables;/m,
+  );
+});
+
 test("[DOC90] a node without Docker's firewall rules is advised to enable forwarding, then restart Docker", async () => {
   const description = { hostname: 'h1', engine: { plugins: [LOST_DOCKER_RULES_PLUGIN] } };
   const lab = await new Lab().withNode({ description });

@@ -75,6 +75,7 @@ export const PROBLEM_CODES = [
   'watchdog',
   'nftables',
   'docker-firewall',
+  'forward-blocked',
   'resolver',
   'network-route',
   'network-split',

@@ -6,6 +6,8 @@ export const ADDRESS_LOST_PLUGIN = 'AddressLost';
 export const TRAFFIC_PLUGIN = 'TrafficFault';
 /** Some of the node's containers cannot use its DNS server. */
 export const RESOLVER_PLUGIN = 'ResolverFault';
+/** The host's firewall drops traffic within a network. The name lists where that can happen, separated by commas. */
+export const FORWARD_PLUGIN = 'ForwardBlocked';
 
 export const faultOf = (
   description: NodeDescription | undefined,

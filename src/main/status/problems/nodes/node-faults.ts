@@ -1,8 +1,9 @@
-/** Nodes that report that their manager has stopped, that their traffic process or DNS server fails, or that their host has lost its address. */
+/** Nodes that report that their manager has stopped, that their traffic process or DNS server fails, or that their host has lost its address or blocks its containers. */
 import { nodeName, skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
 import {
   ADDRESS_LOST_PLUGIN,
   faultOf,
+  FORWARD_PLUGIN,
   MANAGER_STOPPED_PLUGIN,
   RESOLVER_PLUGIN,
   TRAFFIC_PLUGIN,
@@ -11,6 +12,7 @@ import { printable } from '../../../../shared/restic/output.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import { NodeRole, NodeStatusState } from '../../../../shared/wire/gen/types.ts';
 import type { ProblemsContext } from '../context.ts';
+import { forwardFinding } from '../network/forward-blocked.ts';
 import type { Found, ProblemSource, SourceReport } from '../source.ts';
 
 /** The description of a node that is down may be out of date. */
@@ -24,13 +26,15 @@ function* problemsOf(node: Node, lostAddress: string | undefined): Generator<Fou
   const stopped = whyManagerStopped(node);
   const traffic = reported(node, TRAFFIC_PLUGIN);
   const resolver = reported(node, RESOLVER_PLUGIN);
-  if ((stopped ?? lostAddress ?? traffic ?? resolver) === undefined) return;
+  const forward = reported(node, FORWARD_PLUGIN);
+  if ((stopped ?? lostAddress ?? traffic ?? resolver ?? forward) === undefined) return;
   const command = skeinCommand('cluster', 'status');
   const about = { kind: 'node', objectId: node.id, name: nodeName(node), command } as const;
   if (stopped !== undefined)
     yield { ...about, code: 'quorum', cause: 'manager-stopped', reason: printable(stopped) };
   if (lostAddress !== undefined)
     yield { ...about, code: 'address', reason: printable(lostAddress) };
+  if (forward !== undefined) yield { ...about, ...forwardFinding(forward) };
   if (resolver !== undefined) {
     const reason = `some containers lack the node's DNS server, so service names may not resolve: ${printable(resolver)}; remove the cause, and drain the node once if the problem stays`;
     yield {

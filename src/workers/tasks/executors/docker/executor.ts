@@ -159,6 +159,7 @@ class DockerExecutor implements Executor {
     const platform = { architecture: info.Architecture, os: info.OSType };
     const { docker, networks } = this.#parts;
     const areRulesLost = networks.rules.areLost(info.Containers > 0);
+    const forwardFaults = networks.forwarding.plugins(info.ContainersRunning);
     const misrouted = networks.host.misrouted();
     // Cloned hosts have the same engine ID.
     const host = ((await hasBridgesHere(docker)) ? machineId() : undefined) ?? info.ID;
@@ -201,7 +202,7 @@ class DockerExecutor implements Executor {
           ...unreachable,
           ...offer,
           ...abilities.map((name) => ({ type: MOUNTS_PLUGIN, name })),
-          ...((await areRulesLost) ? [LOST_DOCKER_RULES_PLUGIN] : []),
+          ...((await areRulesLost) ? [LOST_DOCKER_RULES_PLUGIN] : await forwardFaults),
           ...(this.#options.askForImageEndpoint === undefined ? [] : [IMAGE_ENDPOINT_PLUGIN]),
         ],
       },
@@ -279,6 +280,7 @@ type EngineInfo = HostInfo & {
   readonly OSType: string;
   readonly DockerRootDir: string;
   readonly Containers: number;
+  readonly ContainersRunning: number;
   readonly MemTotal: number;
   readonly Labels: readonly string[] | null;
   readonly Plugins: Readonly<Record<string, readonly string[] | null>>;

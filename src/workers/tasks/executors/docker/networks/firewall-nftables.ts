@@ -25,6 +25,9 @@ type Listing = { readonly nftables: readonly { readonly chain?: Chain; readonly 
 const RESTRICTING = ['drop', 'reject', 'jump', 'goto', 'vmap', 'xt'];
 const IPTABLES_TABLES = ['filter', 'mangle', 'nat', 'security'];
 
+const isOfIptables = ({ family, table, name, hook }: Chain): boolean =>
+  family === 'ip' && name === hook?.toUpperCase() && IPTABLES_TABLES.includes(table);
+
 const commentOf = ({ subnet, gateway }: Door): string => `skein: DNS at ${gateway} for ${subnet}`;
 
 /** The rule in nft syntax, for the operator. */
@@ -40,10 +43,8 @@ export async function openNftables(
   doors: readonly Door[],
   usesIptablesNft: boolean,
 ): Promise<void> {
-  for (const chain of await inputChains()) {
-    const isOfIptables =
-      chain.family === 'ip' && chain.name === 'INPUT' && IPTABLES_TABLES.includes(chain.table);
-    if (isOfIptables && usesIptablesNft) continue;
+  for (const chain of await chainsAt('input')) {
+    if (isOfIptables(chain) && usesIptablesNft) continue;
     const rules = await rulesOf(chain);
     const isRestricting = rules.some(({ expr }) =>
       expr.some((statement) => RESTRICTING.some((key) => key in statement)),
@@ -58,7 +59,7 @@ export async function openNftables(
 }
 
 export async function closeNftables(door: Door): Promise<void> {
-  for (const chain of await inputChains()) {
+  for (const chain of await chainsAt('input')) {
     for (const { comment, handle } of await rulesOf(chain)) {
       if (comment !== commentOf(door)) continue;
       await command({ delete: { rule: { ...placeOf(chain), handle } } });
@@ -66,13 +67,19 @@ export async function closeNftables(door: Door): Promise<void> {
   }
 }
 
+/** The host's own native chains, as `FAMILY TABLE CHAIN`. An accept in Docker's would join its networks. */
+export const forwardChains = async (): Promise<readonly string[]> =>
+  (await chainsAt('forward'))
+    .filter((chain) => !isOfIptables(chain) && chain.table !== 'docker-bridges')
+    .map(({ family, table, name }) => `${family} ${table} ${name}`);
+
 /** Without Skein's tables, and without firewalld's, in which Docker opens its bridges. */
-async function inputChains(): Promise<readonly Chain[]> {
+async function chainsAt(wanted: 'input' | 'forward'): Promise<readonly Chain[]> {
   // Without nft or without root there are no chains to see.
   const text = await runNft(['-j', 'list', 'chains']).catch(() => '');
   return entriesOf(text)
     .flatMap(({ chain }) => chain ?? [])
-    .filter(({ family, hook }) => hook === 'input' && (family === 'ip' || family === 'inet'))
+    .filter(({ family, hook }) => hook === wanted && (family === 'ip' || family === 'inet'))
     .filter(({ table }) => table !== 'firewalld' && !table.startsWith('skein_'));
 }
 

@@ -25,6 +25,7 @@ import {
 import { DnsFirewall } from './dns-firewall.ts';
 import { type DnsBridge, type Doors, withoutAliases } from './dns-settings.ts';
 import { EngineRules, rulesHostOf } from './engine-rules.ts';
+import { ForwardCheck } from './forward-check.ts';
 import type { EngineEvents } from '../events.ts';
 import { HostNetworks } from './host-networks.ts';
 import { type InspectedNetwork as Inspected, KnownNetworks } from './known-networks.ts';
@@ -70,6 +71,7 @@ export class EngineNetworks {
   readonly host: HostNetworks;
   readonly known: KnownNetworks;
   readonly rules: EngineRules;
+  readonly forwarding: ForwardCheck;
   readonly #parts: NetworkParts;
   readonly #firewall: DnsFirewall;
   readonly #tunnels: TunnelWatch;
@@ -92,6 +94,7 @@ export class EngineNetworks {
     this.rules = new EngineRules(rulesHostOf(parts.docker), (problem) =>
       parts.log.warn({ problem }, "cannot check Docker's firewall rules"),
     );
+    this.forwarding = new ForwardCheck(parts.docker, parts.log);
     this.#firewall = new DnsFirewall({ log: parts.log, hasInterface });
     this.#tunnels = new TunnelWatch(parts.log);
   }
