@@ -12,7 +12,7 @@ import { printable } from '../../../../shared/restic/output.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import { NodeRole, NodeStatusState } from '../../../../shared/wire/gen/types.ts';
 import type { ProblemsContext } from '../context.ts';
-import { forwardFinding } from '../network/forward-blocked.ts';
+import { forwardFinding } from './forward-blocked.ts';
 import type { Found, ProblemSource, SourceReport } from '../source.ts';
 
 /** The description of a node that is down may be out of date. */

@@ -11,7 +11,7 @@ const PRELUDE = `
   import assert from 'node:assert/strict';
   import { execSync } from 'node:child_process';
   import { until } from '../../../../../../test/support/until.ts';
-  import { forwardFinding } from '../../../../../main/status/problems/network/forward-blocked.ts';
+  import { forwardFinding } from '../../../../../main/status/problems/nodes/forward-blocked.ts';
   import { filterBridge } from '../../../../mesh/bridge-netfilter.ts';
   import { areCutApart } from './bridge-probe.ts';
   import { ForwardCheck } from './forward-check.ts';
