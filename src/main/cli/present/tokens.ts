@@ -1,9 +1,10 @@
 /** API tokens in tables and as JSON. */
+import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import { type Json, timeText } from '../../../shared/spec/message-json.ts';
 import type { ApiToken } from '../../../shared/wire/gen/tokens.ts';
 import { ageText, daysText } from './age.ts';
-import type { Column } from './table.ts';
+import { type Column, tableOf } from './table.ts';
 
 export const tokenJson = (token: ApiToken): Readonly<Record<string, Json>> => ({
   name: token.name,
@@ -31,3 +32,20 @@ export const tokenColumns = (nowMs: number): readonly Column<ApiToken>[] => [
   { title: 'CREATED', cell: ({ createdAt }) => `${ageText(nowMs - millisOf(createdAt))} ago` },
   { title: 'EXPIRES', cell: (token) => expiryText(token, nowMs) },
 ];
+
+/** The tokens that work after a restore or a new root CA, for review (TOK28). Empty if there are none. */
+export function validTokensText(tokens: readonly ApiToken[], nowMs: number): string {
+  const valid = tokens
+    .filter(({ expiresAt }) => expiresAt === undefined || millisOf(expiresAt) > nowMs)
+    .toSorted((a, b) => (a.name < b.name ? -1 : 1));
+  if (valid.length === 0) return '';
+  const key: Column<ApiToken> = { title: 'SSH KEY', cell: ({ sshKey }) => sshKey };
+  return `
+These API tokens and their SSH keys are valid:
+
+${tableOf(valid, [...tokenColumns(nowMs), key], undefined)}
+Remove any that you do not know, had removed before, or that may have leaked. This removes all:
+
+    ${skeinCommand('token', 'rm', ...valid.map(({ name }) => name))}
+`;
+}

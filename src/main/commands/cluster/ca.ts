@@ -14,8 +14,10 @@ import { EXTERNAL_CA, externalCasOf } from '../../cli/flags/external-cas.ts';
 import { theCluster } from '../../../shared/client/lookup.ts';
 import { waitFlags } from '../../cli/service/flags.ts';
 import { timeoutMsOf } from '../../cli/rollout/wait.ts';
-import { RpcError } from '../../../shared/rpc/errors.ts';
+import { Code, RpcError, unless } from '../../../shared/rpc/errors.ts';
 import { pemFile } from '../../cli/keys/secret-file.ts';
+import { validTokensText } from '../../cli/present/tokens.ts';
+import { realEnv } from '../../env.ts';
 
 const POLL_MS = 500;
 const CALL = { timeoutMs: 5000 } as const;
@@ -28,7 +30,8 @@ export class ClusterCaCommand extends ClientCommand {
   static override description =
     'With --rotate, every node gets a certificate from a new root CA while the cluster keeps ' +
     'running. The old root CA and the join tokens are then invalid. Workers that are down get ' +
-    'their certificates when they return. A manager that is down blocks the rotation.';
+    'their certificates when they return. A manager that is down blocks the rotation. ' +
+    'API tokens and their SSH keys stay valid, and are listed.';
 
   static override examples = [
     '<%= config.bin %> <%= command.id %> > root.pem',
@@ -70,11 +73,13 @@ export class ClusterCaCommand extends ClientCommand {
       signingCaKey: Buffer.from(key === undefined ? '' : await pemFile('ca-key', key)),
       ...(flags['external-ca'] && { externalCas: externalCasOf(flags['external-ca']) }),
     };
-    await withCluster(flags.socket, async ({ control }) => {
+    await withCluster(flags.socket, async ({ control, tokens }) => {
       if (flags.rotate) {
         await begin(control, given);
+        if (!flags.detach) await this.#untilRotated(control, timeoutMs, flags.quiet);
+        const listed = await unless(Code.UNIMPLEMENTED, tokens.ListTokens({}));
+        this.terminal.err(validTokensText(listed?.tokens ?? [], realEnv.nowMs()));
         if (flags.detach) return;
-        await this.#untilRotated(control, timeoutMs, flags.quiet);
       }
       if (!flags.quiet) this.print(pemOf(await theCluster(control)));
     });

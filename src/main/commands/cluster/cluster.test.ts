@@ -8,7 +8,16 @@ import { BackupFile } from '../../cluster/backup/backup-file.ts';
 import { CommandError, ExitCode } from '../../cli/command-error.ts';
 import { FakeTerminal } from '../../cli/testing/control-socket.ts';
 import { COMMANDS } from '../index.ts';
-import { config, directory, fails, json, lines, run, useCluster } from '../testing/typed.ts';
+import {
+  config,
+  directory,
+  fails,
+  json,
+  lines,
+  run,
+  socket,
+  useCluster,
+} from '../testing/typed.ts';
 
 const create = (name: string, label: string): Promise<unknown> =>
   run('service:create', ['-d', '--name', name, '--label', label, 'alpine']);
@@ -28,6 +37,15 @@ describe('commands for the cluster and what it holds', () => {
     const asJson = new FakeTerminal();
     await assert.rejects(run('cluster:status', ['--format', 'json'], asJson), { message: '' });
     assert.partialDeepStrictEqual(JSON.parse(asJson.stdout), { quorum: false, needed: 2 });
+  });
+
+  test('[TOK29] a join token that the manager withholds is an error', async () => {
+    await socket.store.update((tx) => {
+      const cluster = tx.clusters.get('cluster1') ?? assert.fail();
+      const joinTokens = { worker: '', manager: '' };
+      tx.clusters.update({ ...cluster, rootCa: { ...cluster.rootCa, joinTokens } });
+    });
+    await fails('cluster:token', ['-q', 'worker'], /not permitted/);
   });
 
   test('the cluster: a backup, sealed or with a warning, and never over another file', async () => {

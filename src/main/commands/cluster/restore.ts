@@ -20,6 +20,7 @@ import { credentialsFlag, credentialsOf, targetPassphraseOf } from '../../cli/ba
 import { CommandError, ExitCode } from '../../cli/command-error.ts';
 import { availabilityOf } from '../../cli/flags/availability.ts';
 import { passphraseFlag, passphrasesOf } from '../../cli/keys/passphrase.ts';
+import { validTokensText } from '../../cli/present/tokens.ts';
 import { givenIn, localContextFlag, requireLocal } from '../../cli/remote/selection.ts';
 import { processTerminal, type Terminal } from '../../cli/terminal/terminal.ts';
 import { realEnv } from '../../env.ts';
@@ -127,6 +128,7 @@ export class ClusterRestoreCommand extends Command {
       if (flags.from !== undefined && flags.format !== 'json') this.terminal.out(VOLUMES_HINT);
       if (!resumesBackups && flags.format !== 'json') this.terminal.out(READ_ONLY_HINT);
       if (flags.format !== 'json') this.terminal.out(DNS_HINT);
+      this.terminal.err(validTokensText(restored.tokens, realEnv.nowMs()));
     } catch (error) {
       if (!(error instanceof BackupError)) throw error;
       throw new CommandError(`${args.file ?? `the backup in ${flags.from}`} ${error.message}`);

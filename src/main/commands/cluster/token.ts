@@ -3,6 +3,7 @@ import { Args, Flags } from '@oclif/core';
 import { NodeRole } from '../../../shared/wire/gen/types.ts';
 import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import type { Control } from '../../../shared/client/cluster.ts';
+import { CommandError } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { theCluster } from '../../../shared/client/lookup.ts';
 
@@ -58,6 +59,10 @@ export class ClusterTokenCommand extends ClientCommand {
         cluster = await theCluster(control);
       }
       const token = cluster.rootCa.joinTokens[role];
+      if (token === '')
+        throw new CommandError(
+          'cannot read the join token: not permitted; it needs the role admin',
+        );
       const address = await managerAddress(control);
       if (flags.format === 'json') this.print(JSON.stringify({ role, token, address }));
       else if (flags.quiet) this.print(token);

@@ -4,6 +4,7 @@ import { mkdir, mkdtemp, readdir, readFile, symlink, rm, writeFile } from 'node:
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
+import { Config } from '@oclif/core';
 import { Webhook } from '../../../../test/support/webhook.ts';
 import type { Cluster } from '../../../shared/wire/gen/objects.ts';
 import { BackupHeader } from '../../../shared/wire/gen/operations.ts';
@@ -22,6 +23,10 @@ import { putTarget } from '../../workloads/volumes/backups/stored.ts';
 import { BackupFile, writeBackup } from '../../cluster/backup/backup-file.ts';
 import { BackupError } from '../../cluster/backup/records.ts';
 import { volumeRecords } from '../../workloads/volumes/stored.ts';
+import { FakeTerminal } from '../../cli/testing/control-socket.ts';
+import { ClusterCaCommand } from '../../commands/cluster/ca.ts';
+import { ClusterRestoreCommand } from '../../commands/cluster/restore.ts';
+import { newBearer, secretFor } from '../tokens/stored.ts';
 import { restore } from './restore.ts';
 import { writeFrom } from '../../cluster/backup/testing/write-from.ts';
 
@@ -132,6 +137,37 @@ describe('restore', () => {
     assert.deepEqual(nodes.map(({ id }) => id).toSorted(), [nodeId, lost.nodeId].toSorted());
     await control.RemoveNode({ nodeId: lost.nodeId, force: true });
     await control.CreateSecret({ spec: { annotations: { name: 'new' }, data: Buffer.from('x') } });
+  });
+
+  test('[TOK28] a restore and a new root CA list the valid tokens', async (t) => {
+    const node = await startIn(scratch('tokens'));
+    t.after(() => node.stop());
+    const path = `${scratch('tokens')}.sock`;
+    using channel = new Channel({ to: 'socket', path });
+    const sshKey = `SHA256:${'A'.repeat(43)}`;
+    await node.manager?.store.update((tx) => {
+      for (const token of [
+        { name: 'ci' },
+        { name: 'ana', sshKey },
+        { name: 'old', expiresAt: { seconds: 1 } },
+      ])
+        tx.secrets.create(secretFor(newBearer(), { role: 'admin', ...token }).secret);
+    });
+    await writeFrom(channel.service('Operations').Backup({}), scratch('tokens.backup'));
+    const config = await Config.load(join(import.meta.dirname, '../../../..'));
+    for (const command of [
+      new ClusterRestoreCommand(
+        [scratch('tokens.backup'), '--state-dir', scratch('again')],
+        config,
+      ),
+      new ClusterCaCommand(['--socket', path, '--rotate', '--detach'], config),
+    ]) {
+      const terminal = new FakeTerminal();
+      command.terminal = terminal;
+      await command.run();
+      assert.match(terminal.stderr, new RegExp(`^ana +admin .* ${sshKey}$`, 'm'));
+      assert.match(terminal.stderr, /skein token rm ana ci\n/);
+    }
   });
 
   test('[BAK5] a directory that holds anything is left alone, an empty one is taken', async () => {

@@ -14,6 +14,7 @@ import type { BackupHeader } from '../../../shared/wire/gen/operations.ts';
 import { RaftMember } from '../../../shared/wire/gen/raft.ts';
 import { Entry } from '../../../shared/wire/gen/raftpb.ts';
 import type { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
+import type { ApiToken } from '../../../shared/wire/gen/tokens.ts';
 import { WireError } from '../../../shared/wire/runtime.ts';
 import { CertificateError, certificateRequest, newKey } from '../../base/x509/certificates.ts';
 import { KeyFiles } from '../../cluster/ca/key-files.ts';
@@ -39,6 +40,7 @@ import type { BackupFile } from '../../cluster/backup/backup-file.ts';
 import { holdBackups, isHeld, resumeBackups } from '../../workloads/volumes/backups/hold.ts';
 import { BackupError } from '../../cluster/backup/records.ts';
 import { dnsProviders, holdProviders } from '../../network/dns/stored.ts';
+import { allTokens } from '../tokens/stored.ts';
 
 export class StateDirectoryTakenError extends Error {
   override readonly name = 'StateDirectoryTakenError';
@@ -63,6 +65,8 @@ export type RestoreOptions = {
 export type Restored = {
   readonly nodeId: string;
   readonly counts: ReadonlyMap<Kind, number>;
+  /** Includes expired tokens. */
+  readonly tokens: readonly ApiToken[];
 };
 
 /**
@@ -81,11 +85,11 @@ export async function restore(options: RestoreOptions): Promise<Restored> {
     try {
       const raftId = unusedId(options.file.header);
       const identity = await makeIdentity(building, { cluster, root, raftId, env: options.env });
-      await makeLog(building, { identity, raftId }, options);
+      const tokens = await makeLog(building, { identity, raftId }, options);
       await install(building).catch((error: unknown) => {
         throw isCode(error, 'ENOTEMPTY', 'EEXIST') ? new StateDirectoryTakenError(stateDir) : error;
       });
-      return { nodeId: identity.nodeId, counts };
+      return { nodeId: identity.nodeId, counts, tokens };
     } finally {
       await rm(building, { recursive: true, force: true });
     }
@@ -184,12 +188,15 @@ async function makeIdentity(
   return readIdentity({ certificatePem, keyPem, rootPem: root.certificatePem }, nowMs);
 }
 
-/** A log that begins with the backup as its snapshot, and whose entries hold the volumes and add this manager's node. */
+/**
+ * A log that begins with the backup as its snapshot, and whose entries hold the volumes and add this manager's node.
+ * @returns the API tokens in it
+ */
 async function makeLog(
   directory: string,
   { identity, raftId }: { readonly identity: NodeIdentity; readonly raftId: bigint },
   { file, availability, env, resumesBackups }: RestoreOptions,
-): Promise<void> {
+): Promise<readonly ApiToken[]> {
   const { index, term: lastTerm } = file.header;
   const removed = [...idsBefore(file.header)];
   // Its address is recorded when the next manager joins.
@@ -197,20 +204,24 @@ async function makeLog(
   const term = lastTerm + 1;
   const confState = toConfState([raftId]);
   const metadata = { index, term: lastTerm, confState };
-  const held = await entriesAfter(file.pieces(), index + 1, env, (view) => [
-    ...volumeRecords.all(view).map(
-      ({ id }) =>
-        (tx: Transaction) =>
-          markUnconfirmed(tx, env, id),
-    ),
-    ...(dnsProviders.all(view).some(({ provider }) => !provider.held)
-      ? [(tx: Transaction) => void holdProviders(tx, env.newId, true)]
-      : []),
-    // The backup may be of a restored cluster.
-    ...(resumesBackups === true && isHeld(view)
-      ? [(tx: Transaction) => void resumeBackups(tx)]
-      : []),
-  ]);
+  const tokens: ApiToken[] = [];
+  const held = await entriesAfter(file.pieces(), index + 1, env, (view) => {
+    tokens.push(...allTokens(view));
+    return [
+      ...volumeRecords.all(view).map(
+        ({ id }) =>
+          (tx: Transaction) =>
+            markUnconfirmed(tx, env, id),
+      ),
+      ...(dnsProviders.all(view).some(({ provider }) => !provider.held)
+        ? [(tx: Transaction) => void holdProviders(tx, env.newId, true)]
+        : []),
+      // The backup may be of a restored cluster.
+      ...(resumesBackups === true && isHeld(view)
+        ? [(tx: Transaction) => void resumeBackups(tx)]
+        : []),
+    ];
+  });
   const lastIndex = index + held.length + 1;
   const data = await loneEntry(lastIndex, env, (tx) => {
     tx.nodes.create(newNode({ identity, availability }));
@@ -238,6 +249,7 @@ async function makeLog(
     },
   );
   await log.saveMember(self);
+  return tokens;
 }
 
 /** The raft IDs of all former members, which must not be reused. */

@@ -61,7 +61,7 @@ test('[OWN1] a volume keeps its stack after stack rm', () =>
     await removeStack(cluster, 'shop');
     await assert.rejects(
       deployStack(cluster, stack('shop_test', 'data')),
-      /belongs to stack shop, which no longer mounts it/,
+      /belongs to stack shop; give this volume another name/,
     );
     await deployStack(cluster, stack('shop', 'test_data'));
   }));

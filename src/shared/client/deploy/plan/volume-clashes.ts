@@ -37,11 +37,10 @@ export function checkVolumeOwners(draft: Draft): ReadonlyMap<string, string> {
           'declare it with "external: true" in every other stack; otherwise give it another name there',
       );
     } else if (owner !== stack) {
-      const state = others.length > 0 ? '' : ', which no longer mounts it';
       draft.refuseThat(
         'name-taken',
         { kind: 'volume', name },
-        `belongs to stack ${owner}${state}; give this volume another name, or declare it with ` +
+        `belongs to stack ${owner}; give this volume another name, or declare it with ` +
           `"external: true" and "name: ${name}" to use that stack's data`,
       );
     }
