@@ -106,5 +106,5 @@ test("a rollback's summary names the flag that previews it", () => {
     name: `s${at}`,
     details: [`replicas: ${at} -> 10`],
   }));
-  assert.match(briefPlanOf(changes, true), /; --dry-run shows the values before a rollback\n$/);
+  assert.match(briefPlanOf(changes, true), /; --dry-run shows the details before a rollback\n$/);
 });

@@ -21,6 +21,7 @@ type PlanFlags = BuildFlags & {
   readonly prune: boolean;
   readonly 'resolve-image': Resolving | undefined;
   readonly 'dry-run': boolean;
+  readonly 'show-values'?: boolean;
   readonly quiet?: boolean;
   /** Whether the cluster is reached over SSH. */
   readonly isRemote: boolean;
@@ -83,7 +84,10 @@ export async function planStack(
   terminal: Terminal,
 ): Promise<{ readonly desired: DesiredStack; readonly plan: Plan }> {
   const { desired, warnings, describe } = await preparedStack(cluster, files, flags, terminal);
-  const plan = await planDeploy(cluster, desired, { prune: flags.prune });
+  const plan = await planDeploy(cluster, desired, {
+    prune: flags.prune,
+    showValues: flags['show-values'] === true,
+  });
   requireAccepted(plan);
   if (flags.isRemote) await requireApproved(cluster, plan);
   const cautions = await deployWarnings(cluster, desired).beforeApply(plan);

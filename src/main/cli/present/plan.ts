@@ -51,8 +51,8 @@ export function briefPlanOf(changes: readonly Change[], isRollback = false): str
       : each,
   );
   const preview = isRollback
-    ? '--dry-run shows the values before a rollback'
-    : '"skein stack diff" shows the values before a deploy';
+    ? '--dry-run shows the details before a rollback'
+    : '"skein stack diff" shows the details before a deploy';
   const summary = `The updates change ${namesText([...keys])}; ${preview}`;
   return planOf(grouped(withoutKeys)) + printedLines(keys.size === 0 ? [] : [summary]);
 }

@@ -28,6 +28,10 @@ export class StackDiffCommand extends ClientCommand {
     build: Flags.boolean({
       description: 'Compare with a deploy that has --build or --push; builds nothing',
     }),
+    'show-values': Flags.boolean({
+      description:
+        'Print the values of changed commands, entry points, health checks, labels and driver options, which may contain passwords',
+    }),
     ...refuseDangerousFlag,
     format: Flags.string({
       description: 'Output format; json prints one change per line',

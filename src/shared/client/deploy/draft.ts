@@ -45,6 +45,7 @@ export class Draft {
   /** What the plan does to services, for the check of their data. */
   change = PlannedChange.create();
   runs: Pick<Plan, 'jobs' | 'phases' | 'retired'> = {};
+  showsValues = false;
   #created = 0;
 
   constructor(

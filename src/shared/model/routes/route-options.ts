@@ -93,3 +93,9 @@ export const splitOptions = (text: string): string[] =>
     `${text},`.matchAll(/(?:\s*"((?:[^"]|"")*)"\s*|([^,]*)),/gy),
     ([, quoted, plain = '']) => quoted?.replaceAll('""', '"') ?? plain.trim(),
   );
+
+/** A route's text for output: without the values of headers, and the query of an authentication service. */
+export const withoutPrivateValues = (text: string): string =>
+  splitOptions(text)
+    .map((option) => option.replace(/^(header=[^:]*:|auth[-_]forward=[^?]*\?).+/, '$1...'))
+    .join(',');

@@ -201,7 +201,11 @@ export function routeFrom(options: Iterable<readonly [string, string]>): Route |
     const values = given.getOrInsert(option, []);
     if (values.length > 0 && !option.isList) return `route option ${name} is given twice`;
     const value = text.length > ROUTE_LIMITS.withOptions ? undefined : option.read(text);
-    if (value === undefined) return `invalid ${name} ${shown(text)}; use ${option.expected}`;
+    if (value === undefined) {
+      const isPrivate = option.key === 'headers' || option.key === 'authForward';
+      const quoted = shown(isPrivate ? text.replace(/:.+/s, ':...') : text);
+      return `invalid ${name} ${quoted}; use ${option.expected}`;
+    }
     values.push(value);
     if (value !== option.unset)
       Object.assign(route, { [option.key]: option.isList ? values : value });
@@ -232,7 +236,7 @@ export function parseRoute(text: string): Route | string {
     return `invalid route ${shown(address)}; leave out the scheme, and add ",tls=off" for plain HTTP`;
   }
   if (/:\d+\//.test(address ?? '')) {
-    return `invalid route ${shown(text)}; the container port comes last, as in shop.example.com/api:9000`;
+    return `invalid route ${shown(address ?? '')}; the container port comes last, as in shop.example.com/api:9000`;
   }
   const parts = /^(?<host>[^/:]*)(?<path>\/[^:]*)?(?::(?<port>.*))?$/s.exec(address ?? '')?.groups;
   const named = Object.entries<string | undefined>(address === undefined ? {} : (parts ?? {}));

@@ -28,7 +28,7 @@ export function shellWords(text: string): readonly string[] {
       word = `${word ?? ''}${char}`;
     }
   }
-  if (quote !== '') throw new SyntaxProblem(`${text}: missing closing quote`);
+  if (quote !== '') throw new SyntaxProblem(`missing closing quote (${quote}) in the command`);
   if (word !== undefined) words.push(word);
   return words;
 }

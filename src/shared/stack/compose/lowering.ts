@@ -5,7 +5,7 @@
 import { PULL_LABEL, type PullPolicy } from '../../model/images/pull-policy.ts';
 import { IMAGE_LABEL } from '../labels.ts';
 import { type Budget, sizeOf } from '../source/limits.ts';
-import { colonHint } from '../source/shapes.ts';
+import { asWritten, colonHint } from '../source/shapes.ts';
 import type { Entry, Tree } from '../source/tree.ts';
 import { SECURITY_OPTION } from '../../spec/privileges.ts';
 import { joinsContainer } from './host-keys.ts';
@@ -120,7 +120,7 @@ class Lowering {
 
   #service(name: string, { place, value }: Entry): Tree {
     if (value.kind !== 'entries') {
-      const hint = value.kind === 'text' ? colonHint(value.text) : undefined;
+      const hint = value.kind === 'text' ? colonHint(asWritten(value)) : undefined;
       const text = `"${name}": expected keys such as image and ports, with their values`;
       this.#diagnostics.wrong(place, hint === undefined ? text : `${text}; ${hint}`);
       return textsAt(place, { image: name });

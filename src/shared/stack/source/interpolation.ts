@@ -128,7 +128,7 @@ export function withVariables(
   if (!tree.text.includes('$')) return tree;
   try {
     const here = typeof variables === 'function' ? variables(tree) : variables;
-    return { ...tree, text: interpolated(tree.text, here) };
+    return { ...tree, text: interpolated(tree.text, here), written: tree.text };
   } catch (error) {
     if (!(error instanceof SyntaxProblem)) throw error;
     const { place } = tree;

@@ -4,7 +4,7 @@
  */
 import { nearest } from '../../spec/syntax/words.ts';
 import { needsQuotes } from './syntax.ts';
-import type { SourcePosition, Problem, Tree } from './tree.ts';
+import type { SourcePosition, Problem, Text, Tree } from './tree.ts';
 
 /** What is read: the key that it stands behind, if any, and where to tell problems. */
 export type Spot = {
@@ -21,9 +21,12 @@ export type Output<S> = S extends Shape<infer T> ? T : never;
 
 const SHOWN_MAX = 200;
 
+/** Errors quote this, because a variable's value may be a password (VAL2). */
+export const asWritten = (tree: Text): string => tree.written ?? tree.text;
+
 function described(tree: Exclude<Tree, { kind: 'wrong' }>): string {
   if (tree.kind === 'text') {
-    const { text: all } = tree;
+    const all = asWritten(tree);
     return JSON.stringify(all.length > SHOWN_MAX ? `${all.slice(0, SHOWN_MAX)}...` : all);
   }
   return { nothing: 'nothing', list: 'a list', entries: 'a mapping' }[tree.kind];
@@ -59,7 +62,7 @@ function refuse(
 
 /** Where keys with values were expected. */
 const refuseEntries = (spot: Spot, expected: string, tree: Tree): undefined =>
-  refuse(spot, expected, tree, tree.kind === 'text' ? colonHint(tree.text) : undefined);
+  refuse(spot, expected, tree, tree.kind === 'text' ? colonHint(asWritten(tree)) : undefined);
 
 /** A text as it is written, with whatever `read` makes of it. */
 export function written<T>(expected: string, read: (text: string) => T | undefined): Shape<T> {
@@ -153,7 +156,7 @@ export const notPair = <T>(
     const [[key, entry] = [], ...others] = tree.kind === 'entries' ? tree.entries : [];
     if (key === undefined || others.length > 0 || known.includes(key)) return item.read(tree, spot);
     if (entry?.value.kind !== 'text') return item.read(tree, spot);
-    spot.problems.push({ ...spot.place, text: meant(key, entry.value.text) });
+    spot.problems.push({ ...spot.place, text: meant(key, asWritten(entry.value)) });
     return undefined;
   },
 });

@@ -18,6 +18,8 @@ export type Text = {
   readonly kind: 'text';
   readonly place: SourcePosition;
   readonly text: string;
+  /** The text before its variables were replaced. */
+  readonly written?: string;
 };
 
 /** Nothing behind a key, `null` or `~`. */

@@ -12,7 +12,8 @@ import { secretPrefixOf, stackOf } from '../../../stack/labels.ts';
 import { ServiceSpec } from '../../../wire/gen/specs.ts';
 import { type Json, messageJson } from '../../../spec/message-json.ts';
 import { BUILD_LABEL, SOURCE_LABEL } from '../../../model/images/built.ts';
-import { isFallbackLabel } from '../../../model/routes/http-routes.ts';
+import { withoutPrivateValues } from '../../../model/routes/route-options.ts';
+import { isFallbackLabel, ROUTE_LABEL_PREFIX } from '../../../model/routes/http-routes.ts';
 import { AWAITED_HEALTHY_LABEL } from '../../../model/readiness.ts';
 import { EXPOSED_LABEL } from '../../../model/services/declared-ports.ts';
 import { isPart } from '../../../model/data/sent-archives.ts';
@@ -46,13 +47,26 @@ const WORDS: ReadonlyMap<string, string> = new Map([
   [`labels.${AWAITED_HEALTHY_LABEL}`, 'awaited as healthy'],
 ]);
 
+/** Text that Skein only passes on to a program, and into which files put passwords (VAL1). */
+const PASSED_ON = [
+  /^(?:args|command|healthcheck\.test)$/,
+  /(?:^|\.)labels\.(?!(?:com\.skein|skein|com\.docker\.stack)\.)/,
+  /(?:logDriver\.options|driverConfig\.options|driverAttachmentOpts|pullOptions)\./,
+];
+
+const isPassedOn = (name: string): boolean => PASSED_ON.some((each) => each.test(name));
+
 /** @param before and `after` with the names of networks in the place of their ids */
-export function differencesOf(before: ServiceSpec, after: ServiceSpec): readonly string[] {
+export function differencesOf(
+  before: ServiceSpec,
+  after: ServiceSpec,
+  showsValues = false,
+): readonly string[] {
   // A spec of an older version does not show its `expose`, which is no difference.
   const old = splitSentFiles(withStoredFileLabels(before, after));
   const now = splitSentFiles(withStoredFileLabels(after, before));
   return [
-    ...new Set(differences('', old.rest, now.rest)),
+    ...new Set(differences('', old.rest, now.rest, !showsValues)),
     ...(deepEqual(old.sent, now.sent) ? [] : ['sent files: changed']),
   ];
 }
@@ -86,7 +100,12 @@ const withoutDefaults = (fields: Fields): Fields =>
 const hasSettings = (value: Json): value is Fields =>
   isFields(value) && Object.keys(withoutDefaults(value)).length > 0;
 
-function* differences(path: string, before: Json, after: Json): Generator<string, void> {
+function* differences(
+  path: string,
+  before: Json,
+  after: Json,
+  hides: boolean,
+): Generator<string, void> {
   if (deepEqual(before, after)) return;
   const name = path.replace(ABOVE, '');
   const words = WORDS.get(name);
@@ -95,15 +114,30 @@ function* differences(path: string, before: Json, after: Json): Generator<string
     for (const key of new Set([...Object.keys(before), ...Object.keys(after)])) {
       if (FOLLOWING.has(key) || isFallbackLabel(key)) continue;
       const below = path === '' ? key : `${path}.${key}`;
-      yield* differences(below, before[key] ?? null, after[key] ?? null);
+      yield* differences(below, before[key] ?? null, after[key] ?? null, hides);
     }
   } else if (before === null && hasSettings(after))
-    yield* differences(path, {}, withoutDefaults(after));
+    yield* differences(path, {}, withoutDefaults(after), hides);
   else if (after === null && hasSettings(before))
-    yield* differences(path, withoutDefaults(before), {});
+    yield* differences(path, withoutDefaults(before), {}, hides);
+  else if (hides && isPassedOn(name)) yield `${words ?? name}: ${verbOf(before, after)}`;
+  else if (hides && name.startsWith(`labels.${ROUTE_LABEL_PREFIX}`))
+    yield routeChange(name, before, after);
   else if (words !== undefined) yield `${words}: ${lineOf(before)} -> ${lineOf(after)}`;
-  else if (isList(before) && isList(after)) yield* itemsBetween(name, before, after);
+  else if (isList(before) && isList(after)) yield* itemsBetween(name, before, after, hides);
   else yield changeText(name, before, after);
+}
+
+function verbOf(before: Json, after: Json): string {
+  if (before === null || deepEqual(before, [])) return 'added';
+  return after === null || deepEqual(after, []) ? 'removed' : 'changed';
+}
+
+function routeChange(name: string, before: Json, after: Json): string {
+  const [old = null, now = null] = [before, after].map((text) =>
+    typeof text === 'string' ? withoutPrivateValues(text) : text,
+  );
+  return old === now ? `${name}: changed` : changeText(name, old, now);
 }
 
 function changeText(name: string, before: Json, after: Json): string {
@@ -120,16 +154,25 @@ function* itemsBetween(
   name: string,
   before: readonly Json[],
   after: readonly Json[],
+  hides: boolean,
 ): Generator<string, void> {
   const gone = before.filter((item) => !after.some((other) => deepEqual(item, other)));
   const come = after.filter((item) => !before.some((other) => deepEqual(item, other)));
   if (gone.length > 0 && gone.length === come.length && gone.every(isFields)) {
-    for (const [at, item] of gone.entries()) yield* differences(name, item, come[at] ?? null);
+    for (const [at, item] of gone.entries())
+      yield* differences(name, item, come[at] ?? null, hides);
     return;
   }
-  for (const item of gone) yield `${name}: remove ${shown(item)}`;
-  for (const item of come) yield `${name}: add ${shown(item)}`;
+  for (const item of gone) yield `${name}: remove ${shown(hides ? masked(name, item) : item)}`;
+  for (const item of come) yield `${name}: add ${shown(hides ? masked(name, item) : item)}`;
   if (gone.length + come.length === 0) yield `${name}: order changed`;
+}
+
+function masked(name: string, value: Json): Json {
+  if (!isFields(value)) return isPassedOn(name) ? '...' : value;
+  return Object.fromEntries(
+    Object.entries(value).map(([key, item]) => [key, masked(`${name}.${key}`, item)]),
+  );
 }
 
 /** Their values may be secret. */

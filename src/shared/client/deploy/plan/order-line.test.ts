@@ -118,7 +118,7 @@ test('[SVC94] a service of an older version gets its order with its next change'
     assert.equal(await startsFirst(cluster, 'api'), false);
     const changed = { ...api, command: 'two' };
     const next = await deployFile(cluster, { services: { api: changed } });
-    assert.deepEqual(next.changes.at(-1)?.details, ['command: nothing -> two', 'starts first']);
+    assert.deepEqual(next.changes.at(-1)?.details, ['command: added', 'starts first']);
     assert.equal(await startsFirst(cluster, 'api'), true);
 
     const { changes } = await deployFile(cluster, {

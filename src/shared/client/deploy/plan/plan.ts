@@ -32,6 +32,8 @@ export type PlanOptions = {
   readonly keep?: ReadonlySet<string>;
   /** The desired stack is an earlier release, so its older images are intended. */
   readonly isRollback?: boolean;
+  /** The changes include the values of commands, health checks, labels and driver options. */
+  readonly showValues?: boolean;
 };
 
 type Drafted = {
@@ -43,10 +45,11 @@ type Drafted = {
 function draftOf(
   desired: DesiredStack,
   current: ClusterState,
-  { prune = false, keep, isRollback = false }: PlanOptions = {},
+  { prune = false, keep, isRollback = false, showValues = false }: PlanOptions = {},
 ): Drafted {
   const shared = isRollback ? undefined : new SharedParts(desired, current);
   const draft = new Draft(shared?.desired ?? desired, current, prune !== false, keep);
+  draft.showsValues = showValues;
   draft.refusals.push(...(shared?.refusals ?? []));
   draft.warnings.push(...(shared?.warnings ?? []));
   // A service's first task must find the mode of its volume in place.

@@ -277,6 +277,7 @@ class ServiceSteps {
           ...differencesOf(
             this.#named(starts ? startedSpec(before.spec) : before.spec),
             this.#named(withTask(spec, { forceUpdate: before.spec.task.forceUpdate })),
+            this.#draft.showsValues,
           ),
           ...this.#data.details(spec),
         ]

@@ -1,4 +1,5 @@
 /** Rewrites the short forms of a Compose file as long ones, so that two files can be merged key by key. */
+import { asWritten } from '../../source/shapes.ts';
 import type { Entry, SourcePosition, Tree } from '../../source/tree.ts';
 import { entriesAt, itemsOf, listAt, textAt, textsAt, wordOf } from '../trees.ts';
 
@@ -11,7 +12,7 @@ export function pairsOf(tree: Tree): Tree {
       const { place } = item;
       if (item.kind === 'entries') {
         return [...item.entries].map(([key, { value }]) => {
-          const pair = `${key}=${value.kind === 'text' ? value.text : ''}`;
+          const pair = `${key}=${value.kind === 'text' ? asWritten(value) : ''}`;
           const problem = `remove the dash before "${key}" on this and the other lines, or use ${pair}`;
           return [key, { place, value: { kind: 'wrong', place, problem } }];
         });
