@@ -138,6 +138,50 @@ test('[SENT3] a written file outlasts its deletion from the project, and the rol
   assert.deepEqual([(await rollback()).dangers, volume.files()], [[], { a: 'real' }]);
 });
 
+test("[REM17] a new ignored file is held back beside a container's ignored file", async (t) => {
+  const { laptop, clone, volume } = await openSentLab(t);
+  laptop.write({ '../.gitignore': '*.yaml\ndist\n', 'sent.yaml': '1', 'lib/a': '1' });
+  laptop.commit();
+  await laptop.deploy();
+  const written = { 'owner.yaml': 'real', 'lib/cache': 'not ignored' };
+  volume.write(written);
+  laptop.write({ 'lib/a': '2' });
+  laptop.commit();
+  await clone().deploy();
+  const following = { 'sent.yaml': '2', 'dist/a': '2', 'lib/new.yaml': '2', 'lib/a': '2' };
+  laptop.write({ ...following, 'test.yaml': 'test' });
+  assert.match((await laptop.deploy()).text, /hold back.*: \.\/app\/test\.yaml\n/);
+  assert.equal((await laptop.deploy()).isChanged, false);
+  assert.deepEqual(volume.files(), { ...written, ...following });
+});
+
+test('[REM33] a repository without commits deploys, and one that Git cannot read does not', async (t) => {
+  const { laptop } = await openSentLab(t);
+  laptop.write({ a: '1' });
+  laptop.git('init');
+  assert.deepEqual((await laptop.deploy()).dangers, []);
+  laptop.write({ '../.git/config': '[' });
+  await assert.rejects(laptop.deploy(), /cannot read the Git repository .*config/);
+});
+
+test('[CHG16] LFS pointers and a sparse checkout are dangerous only in what is sent', async (t) => {
+  const { laptop } = await openSentLab(t);
+  const pointer = 'version https://git-lfs.github.com/spec/v1\n';
+  laptop.write({ 'a.png': 'image', 'about.txt': pointer, 'css/a': '1' });
+  laptop.write({ '../b.png': pointer, '../docs/a': '1' });
+  laptop.commit();
+  laptop.git('update-index', '--skip-worktree', 'docs/a', 'app/css/a');
+  laptop.write({ '../.gitattributes': '*.png filter=lfs\n' });
+  laptop.remove('../docs');
+  assert.deepEqual((await laptop.deploy()).dangers, []);
+  laptop.write({ 'a.png': pointer });
+  laptop.remove('css');
+  assert.match(
+    (await laptop.deploy()).dangers.join(),
+    /LFS.*: a\.png\. .*sparse checkout: css\/a\. /,
+  );
+});
+
 test('[CHG16] a clone without its submodule is dangerous', async (t) => {
   const { laptop, clone } = await openSentLab(t);
   laptop.write({ 'theme/css/a': '1' });

@@ -23,9 +23,12 @@ test('[CHG11] a checkout lacks a commit that it has not pulled, and none that it
   commit('ana', 'first');
   git('.', 'clone', '-q', 'ana', 'bob');
   git('.', 'clone', '-q', '--depth=1', `file://${at('ana')}`, 'ci');
+  git('ana', 'config', 'uploadpack.allowFilter', 'true');
+  git('.', 'clone', '-q', '--filter=blob:none', `file://${at('ana')}`, 'partial');
   const running = commit('ana', 'feature');
   const lacks = (name: string) => lacksCommit(at(name), running);
   assert.deepEqual([await lacks('ci'), await lacks('.')], [false, false]);
+  await assert.doesNotReject(lacks('partial'));
 
   commit('bob', 'typo');
   assert.equal(await lacks('bob'), true, 'not fetched');

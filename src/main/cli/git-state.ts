@@ -3,40 +3,30 @@ import { isAbsolute } from 'node:path';
 import { originOf } from '../../shared/client/build-origin.ts';
 import type { Cluster } from '../../shared/client/cluster.ts';
 import type { DesiredStack } from '../../shared/client/deploy/steps.ts';
-import { run, RunError } from '../../shared/host/run.ts';
 import { isJob } from '../../shared/model/checks/service-checks.ts';
 import type { Build } from '../../shared/stack/build.ts';
+import { askGit } from './git.ts';
 
 export type GitState = { readonly commit: string; readonly dirty: boolean };
 
-/** Undefined without Git, outside a repository, and before the first commit. Untracked files are no change. */
+const STATUS = [
+  '--no-optional-locks',
+  'status',
+  '--porcelain=v2',
+  '--branch',
+  '--untracked-files=no',
+];
+
+/** Undefined outside a repository, and before the first commit. Untracked files are no change. */
 export async function gitState(directory: string): Promise<GitState | undefined> {
-  const args = [
-    '--no-optional-locks',
-    'status',
-    '--porcelain=v2',
-    '--branch',
-    '--untracked-files=no',
-  ];
-  try {
-    const output = await run('git', args, { cwd: directory, timeoutMs: 10_000 });
-    const commit = /^# branch\.oid ([\da-f]+)$/m.exec(output)?.[1];
-    return commit === undefined ? undefined : { commit, dirty: /^[^#\n]/m.test(output) };
-  } catch (error) {
-    if (error instanceof RunError) return undefined;
-    throw error;
-  }
+  const output = (await askGit(directory, STATUS)) ?? '';
+  const commit = /^# branch\.oid ([\da-f]+)$/m.exec(output)?.[1];
+  return commit === undefined ? undefined : { commit, dirty: /^[^#\n]/m.test(output) };
 }
 
-/** When the commit was made; 0 if Git cannot say. */
 export async function commitTimeMs(directory: string, commit: string): Promise<number> {
-  const args = ['show', '--no-patch', '--no-show-signature', '--format=%ct', commit, '--'];
-  try {
-    return Number(await run('git', args, { cwd: directory, timeoutMs: 10_000 })) * 1000 || 0;
-  } catch (error) {
-    if (error instanceof RunError) return 0;
-    throw error;
-  }
+  const args = ['log', '-1', '--no-show-signature', '--format=%ct', commit, '--'];
+  return Number(await askGit(directory, args)) * 1000 || 0;
 }
 
 /**
@@ -59,29 +49,21 @@ export function runningCommit(
 
 /**
  * Whether the checkout has missed this commit: a complete repository does not know it, or it is on the branch's
- * upstream and has never been on the branch. False if Git cannot say.
+ * upstream and has never been on the branch. False outside a repository.
  */
 export async function lacksCommit(directory: string, commit: string): Promise<boolean> {
-  // A partial clone would fetch an unknown commit.
-  const env = { ...process.env, GIT_NO_LAZY_FETCH: '1' };
-  const git = (...args: string[]) => run('git', args, { cwd: directory, env, timeoutMs: 10_000 });
-  const holds = (...args: string[]): Promise<boolean> =>
-    git(...args).then(
-      () => true,
-      (error: unknown) =>
-        error instanceof RunError && error.exitCode === 1 ? false : Promise.reject(error),
-    );
-  try {
-    if (!(await holds('rev-parse', '--verify', '--quiet', `${commit}^{commit}`)))
-      return (await git('rev-parse', '--is-shallow-repository')).trim() === 'false';
-    if (await holds('merge-base', '--is-ancestor', commit, 'HEAD')) return false;
-    if (!(await holds('merge-base', '--is-ancestor', commit, '@{upstream}'))) return false;
-    // A pushed commit that was amended or rebased here is in the branch's reflog.
-    return !(await git('rev-list', '--walk-reflogs', '@{0}', '--')).includes(commit);
-  } catch (error) {
-    if (error instanceof RunError) return false;
-    throw error;
-  }
+  const git = async (...args: string[]): Promise<string> => (await askGit(directory, args)) ?? '';
+  const holds = async (...args: string[]): Promise<boolean> =>
+    (await askGit(directory, args, { isTest: true })) !== undefined;
+  if (!(await holds('rev-parse', '--verify', '--quiet', `${commit}^{commit}`)))
+    return (await git('rev-parse', '--is-shallow-repository')).trim() === 'false';
+  // Only a branch whose upstream exists has the line "branch.ab".
+  const branch = /^# branch\.head (.+)\n.*\n# branch\.ab /m.exec(await git(...STATUS))?.[1];
+  if (branch === undefined || (await holds('merge-base', '--is-ancestor', commit, 'HEAD')))
+    return false;
+  if (!(await holds('merge-base', '--is-ancestor', commit, '@{upstream}'))) return false;
+  // A pushed commit that was amended or rebased here is in the branch's reflog.
+  return !(await git('rev-list', '--walk-reflogs', `refs/heads/${branch}`, '--')).includes(commit);
 }
 
 /** The services that run a commit which the checkout of their build lacks (CHG11). */

@@ -1,5 +1,6 @@
 /** The plan of `stack deploy` and `stack diff`. */
 import type { Cluster, WithUploads } from '../../../shared/client/cluster.ts';
+import type { Finding } from '../../../shared/client/consequences/facts.ts';
 import { requireAccepted } from '../../../shared/client/deploy/apply/apply.ts';
 import { requireApproved } from '../../../shared/client/deploy/apply/approval.ts';
 import { planDeploy } from '../../../shared/client/deploy/plan/plan.ts';
@@ -15,6 +16,7 @@ import { planBinds } from '../sent-files/files.ts';
 import { withPwdBinds } from '../sent-files/bind-sources.ts';
 import { type Resolving, withDigests } from '../service/image-digests.ts';
 import type { Terminal } from '../terminal/terminal.ts';
+import { unfetchedInBuild } from '../unfetched-files.ts';
 import { deployWarnings } from '../../../shared/client/deploy/warnings/warnings.ts';
 
 type PlanFlags = BuildFlags & {
@@ -47,10 +49,12 @@ export async function preparedStack(
     warnings,
     describe,
   } = await planBinds(cluster, await withPwdBinds(cluster, files), flags.isRemote);
+  const imageDangers: Finding[] = [];
   const options = {
     which: flags['resolve-image'],
     registries: cluster.registries,
     warn: (text: string) => terminal.err(text),
+    onDanger: (danger: Finding) => imageDangers.push(danger),
   };
   const building = {
     terminal,
@@ -59,13 +63,17 @@ export async function preparedStack(
     isDryRun: flags['dry-run'],
     ...(flags.signal && { signal: flags.signal }),
   };
-  const services = await withBuiltImages(cluster, written, building, (others) =>
-    withDigests(control, others, options),
-  );
+  const services = await withBuiltImages(cluster, written, building, async (others) => {
+    const pulled = new Set(others.map(({ annotations }) => annotations.name));
+    for (const build of flags['no-build'] ? [] : (files.builds ?? []))
+      if (!pulled.has(build.service)) imageDangers.push(...(await unfetchedInBuild(build)));
+    return withDigests(control, others, options);
+  });
   const desired = {
     ...written,
     services: await withRunningImageNames(cluster, services),
     building: flags['no-build'] ? [] : (files.builds ?? []).map(({ service }) => service),
+    imageDangers,
     aheadOfCheckout: await servicesAhead(cluster, files.builds ?? []),
   };
   return { desired, warnings, describe };

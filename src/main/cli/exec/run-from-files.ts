@@ -141,6 +141,7 @@ export class FileRun {
       { ...PLAN_FLAGS, ...this.#flags },
       terminal,
     );
+    for (const { text } of desired.imageDangers) terminal.err(`Warning: ${text}\n`);
     const plan = await planDeploy(cluster, desired);
     requireAccepted(plan);
     const steps = plan.steps.filter((step) => step.op === 'create' && step.kind !== 'service');

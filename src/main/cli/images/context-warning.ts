@@ -2,6 +2,7 @@
 import { existsSync, lstatSync, readdirSync, readFileSync } from 'node:fs';
 import { isAbsolute, join, matchesGlob } from 'node:path';
 import type { Recipe } from '../../../shared/stack/build.ts';
+import { ignoreFileOf } from './dockerignore.ts';
 
 /** The usual patterns that exclude `.skein`. */
 const EXCLUDES_STATE = /^\s*(?:\*\*\/|\.?\/)?(?:\.skein\*?|\.\*|\*\*?)(?:\/\*{0,2})?\s*$/;
@@ -34,11 +35,11 @@ function mayHoldState(path: string): boolean {
 }
 
 /** Empty if the context has no such state, or ignores it. */
-export function contextWarning({ context, dockerfile }: Recipe): string {
+export function contextWarning(recipe: Recipe): string {
+  const { context } = recipe;
   if (!isAbsolute(context) || !mayHoldState(join(context, '.skein'))) return '';
   const general = join(context, '.dockerignore');
-  const own = `${dockerfile ?? join(context, 'Dockerfile')}.dockerignore`;
-  const file = [own, general].find((path) => existsSync(path));
+  const file = ignoreFileOf(recipe);
   if (file !== undefined && ignoresState(readFileSync(file, 'utf8'))) return '';
   return (
     'Warning: the build context contains .skein, which holds the keys and secrets of "skein up"; ' +

@@ -48,11 +48,14 @@ export class Origins {
     build: Build,
     work: () => Promise<readonly LocalImage[]>,
   ): Promise<readonly LocalImage[]> {
-    const origin = await this.ofSources(build);
+    const sources = this.ofSources(build);
+    // Git is asked before the build. Its failure stops only a deploy, which needs the commit.
+    await Promise.allSettled([sources]);
     const images = await work();
-    if (origin.commit === '') return images;
     const file = fileOf(build);
     try {
+      const origin = await sources;
+      if (origin.commit === '') return images;
       await mkdir(dirname(file), { recursive: true });
       await writeFileAtomic(file, originText(origin, idsOf(images)), {
         uniqueSuffix: randomUUID(),

@@ -70,6 +70,22 @@ async function sparedPaths(
   return absent.filter((path) => directories.has(path) || isBelowAny(path, ignored));
 }
 
+/** What the nodes hold back, and each new ignored file beside one that a container has written. */
+async function heldPaths(
+  tree: LocalTree,
+  git: GitIgnores | undefined,
+  deployed: Outline,
+  changes: readonly SentChanges[],
+): Promise<Set<string>> {
+  const written = (await git?.ignored(pathsIn(changes, 'writtenBeside'))) ?? [];
+  const directories = new Set(Array.from(written, parentOf));
+  const sent = new Set(deployed.flatMap(({ path, about }) => [path, ...(about?.spared ?? [])]));
+  const further = tree.ignored
+    .keys()
+    .filter((path) => directories.has(parentOf(path)) && !sent.has(path) && tree.isFile(path));
+  return new Set([...pathsIn(changes, 'heldBack'), ...further]);
+}
+
 /** A placeholder alone is not sent, because Postgres and others refuse a directory that is not empty. */
 const hasContent = (entries: readonly ArchiveEntry[], withDirectories: boolean): boolean =>
   entries
@@ -149,7 +165,7 @@ async function planContent(
   ]);
   const lacksGit = git === undefined && stored.hasWriter(source);
   const found = git && (await stored.preview(source, sourceOutlineOf(tree), [...ignored]));
-  const held = new Set(pathsIn(found?.changes ?? [], 'heldBack'));
+  const held = await heldPaths(tree, git, deployed, found?.changes ?? []);
   const warnings = addIgnored(tree, held, found?.failures[0], mayWait);
   const { entries } = tree;
   warnings.push(...staleWarnings(tree, found?.changes ?? []));
@@ -200,10 +216,7 @@ export async function contentOf(
 ): Promise<Content> {
   const [wasSent, exists] = [stored.hasArchive(source), stored.hasVolume(source)];
   if (kind === 'missing' && !wasSent) return {};
-  const warnings: string[] = [];
-  const git = stored.hasWriter(source)
-    ? await GitIgnores.of(source, (text) => warnings.push(text))
-    : undefined;
+  const git = stored.hasWriter(source) ? await GitIgnores.of(source) : undefined;
   const deployed = stored.archives.of(source).flatMap(({ outline }) => outline);
   const files = deployed.filter(
     (entry) => entry.kind !== 'directory' && !isPlaceholder(entry.path),
@@ -219,12 +232,9 @@ export async function contentOf(
   const mayWait = (path: string): boolean =>
     exists && (!wasSent || (deployed.length > 0 && !hasFiles.has(path)));
   try {
-    const content = await planContent(source, { stored, archives, git, kind }, mayWait);
-    return { ...content, warnings: [...warnings, ...(content.warnings ?? [])] };
+    return await planContent(source, { stored, archives, git, kind }, mayWait);
   } catch (error) {
     if (!(error instanceof Unsendable) || wasSent || !exists) throw error;
-    return {
-      warnings: [...warnings, `the files in ${source.name} are not sent: ${error.message}`],
-    };
+    return { warnings: [`the files in ${source.name} are not sent: ${error.message}`] };
   }
 }

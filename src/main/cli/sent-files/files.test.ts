@@ -240,7 +240,8 @@ test('[REM6] the plan names what changes in a read-only directory, and .git is n
   write('large/blob', Buffer.alloc(600_000));
   for (const path of ['a', 'b', 'c']) writeBoth(path, '1');
   await deploy(text);
-  writeBoth('.git/HEAD', 'x');
+  for (const path of ['HEAD', 'objects/a', 'refs/.keep'])
+    writeBoth(`.git/${path}`, 'ref: refs/heads/main\n');
   assert.equal(await deploy(text), UP_TO_DATE);
   writeBoth('a', '2');
   for (const path of ['small/b', 'large/b']) fs.rmSync(pathOf(path));

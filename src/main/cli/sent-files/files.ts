@@ -13,6 +13,7 @@ import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
 import { type Mount, MountType } from '../../../shared/wire/gen/types.ts';
 import { CommandError } from '../command-error.ts';
 import { namesText } from '../present/plan.ts';
+import { unfetchedFiles } from '../unfetched-files.ts';
 import { groupWarnings, privacyNotes } from './access-notes.ts';
 import { type BindSource, bindSources, isWithin, isWriter, placeOf } from './bind-sources.ts';
 import { withDirectoryCopies } from './directory-copies.ts';
@@ -28,6 +29,7 @@ import {
   sendText,
 } from './local-archives.ts';
 import {
+  isPlaceholder,
   kindOf,
   type LocalEntry,
   LocalFiles,
@@ -142,15 +144,16 @@ class Binds {
     let single: SingleFile | undefined;
     try {
       const kind = kindOf(source.path, source.name);
-      if (kind !== 'content')
-        single = await SingleFile.of(source, kind === 'file', this.#stored, (text) =>
-          this.warnings.push(text),
-        );
+      if (kind !== 'content') single = await SingleFile.of(source, kind === 'file', this.#stored);
       if (single === undefined) await this.#decideDirectory(source, kind);
       else if (isRemote && this.#keepsData(source)) {
         this.#send(source, 'file', single);
         this.dangers.push(...(await hiddenFileDangers(source, all, this.#stored)));
       }
+      const { uses } = source;
+      const isLeftOut = (path: string): boolean =>
+        isPlaceholder(path) || uses.every((use) => isCovered(use, path));
+      this.dangers.push(...(await unfetchedFiles(source, uses[0]?.service ?? '', isLeftOut)));
     } catch (error) {
       if (!(error instanceof Unsendable)) throw error;
       this.refusals.push(
@@ -248,7 +251,7 @@ class Binds {
   async #sendDirectory(source: BindSource, kind: SourceKind): Promise<void> {
     const deleted = this.#send(source, kind);
     if (deleted.length === 0) return;
-    const git = await GitIgnores.of(source, (text) => this.warnings.push(text));
+    const git = await GitIgnores.of(source);
     if (git !== undefined) this.dangers.push(...(await incompleteCheckout(source, git, deleted)));
   }
 

@@ -1,38 +1,13 @@
 /** Asks Git which paths of a relative bind mount it ignores (REM17). */
-import { existsSync, lstatSync, statSync } from 'node:fs';
+import { existsSync, lstatSync } from 'node:fs';
 import { dirname, join, posix, relative } from 'node:path';
 import { parentOf } from '../../../shared/host/file-archive.ts';
-import { run, RunError } from '../../../shared/host/run.ts';
+import { listFromGit, nearestDirectory, repositoryOf } from '../git.ts';
 import { type BindSource, projectOf } from './bind-sources.ts';
-import { reading, Unsendable } from './local-files.ts';
-
-const TIMEOUT_MS = 60_000;
-
-/** A hook's variables would make Git take each directory for the top of the repository. */
-const UNSET = { GIT_DIR: undefined, GIT_WORK_TREE: undefined, GIT_INDEX_FILE: undefined };
-
-async function git(cwd: string, args: readonly string[], input = ''): Promise<readonly string[]> {
-  const env = { ...process.env, ...UNSET };
-  try {
-    return (await run('git', args, { cwd, env, input, timeoutMs: TIMEOUT_MS }))
-      .split('\0')
-      .slice(0, -1);
-  } catch (error) {
-    // check-ignore has found nothing.
-    if (error instanceof RunError && error.exitCode === 1) return [];
-    throw error;
-  }
-}
+import { reading } from './local-files.ts';
 
 /** A sibling that no pattern names. Git ignores it only in a directory whose new files are all ignored, as with `uploads/*`. */
 export const probeOf = (path: string): string => posix.join(parentOf(path), 'q7x0k2');
-
-const hasRepository = (directory: string): boolean =>
-  existsSync(join(directory, '.git')) ||
-  (dirname(directory) !== directory && hasRepository(dirname(directory)));
-
-const nearestDirectory = (path: string): string =>
-  existsSync(path) && statSync(path).isDirectory() ? path : nearestDirectory(dirname(path));
 
 /** Paths are relative to the source, which is the empty path. They need not exist on this machine. */
 export class GitIgnores {
@@ -51,37 +26,27 @@ export class GitIgnores {
 
   /**
    * Undefined outside a repository, and in one that ignores the whole project, as a repository of dotfiles may.
-   * @param warn is called if there is a repository, but Git is missing or refuses to read it
+   * @throws CommandError if there is a repository, but Git is missing or refuses to read it
    */
-  static async of(
-    source: Pick<BindSource, 'name' | 'path'>,
-    warn: (text: string) => void,
-  ): Promise<GitIgnores | undefined> {
-    const { name, path } = source;
+  static async of(source: Pick<BindSource, 'name' | 'path'>): Promise<GitIgnores | undefined> {
+    const { path } = source;
     const project = projectOf(source);
-    try {
-      const isTop = existsSync(join(project, '.git'));
-      if (!isTop && (await GitIgnores.#at(dirname(project), project))?.ignoresSource === true)
-        return undefined;
-      const outer = path === project ? undefined : await GitIgnores.#at(dirname(path), path);
-      if (outer !== undefined && outer.#isMatched) return outer;
-      // The source may be a link, or a repository of its own.
-      return await GitIgnores.#at(path, path);
-    } catch (error) {
-      if (!(error instanceof RunError)) throw error;
-      const [cause] = error.message.split('\n');
-      warn(`cannot ask Git what it ignores in ${name}, so it is sent as without Git: ${cause}`);
+    const isTop = existsSync(join(project, '.git'));
+    if (!isTop && (await GitIgnores.#at(dirname(project), project))?.ignoresSource === true)
       return undefined;
-    }
+    const outer = path === project ? undefined : await GitIgnores.#at(dirname(path), path);
+    if (outer !== undefined && outer.#isMatched) return outer;
+    // The source may be a link, or a repository of its own.
+    return await GitIgnores.#at(path, path);
   }
 
   static async #at(near: string, path: string): Promise<GitIgnores | undefined> {
     const directory = nearestDirectory(near);
-    if (!hasRepository(directory)) return undefined;
+    if (repositoryOf(directory) === undefined) return undefined;
     const found = new GitIgnores(directory, path);
     const prefix = found.#prefix;
     const list = ['--literal-pathspecs', 'ls-files', '-z', '--recurse-submodules', '--'];
-    for (const file of await git(directory, [...list, prefix || '.'])) {
+    for (const file of await listFromGit(directory, [...list, prefix || '.'])) {
       const below = prefix === '' ? file : file.slice(prefix.length + 1);
       for (let at = below; !found.#tracked.has(at); at = parentOf(at)) found.#tracked.add(at);
     }
@@ -104,12 +69,7 @@ export class GitIgnores {
   async ignored(paths: readonly string[]): Promise<ReadonlySet<string>> {
     const untracked = paths.filter((path) => !this.isTracked(path));
     if (this.#isMatched) return new Set(untracked);
-    try {
-      return new Set(await this.#matching(untracked));
-    } catch (error) {
-      if (!(error instanceof RunError)) throw error;
-      throw new Unsendable(`cannot ask Git what it ignores: ${error.message}`, { cause: error });
-    }
+    return new Set(await this.#matching(untracked));
   }
 
   async #matching(paths: readonly string[]): Promise<readonly string[]> {
@@ -121,7 +81,8 @@ export class GitIgnores {
     );
     const input = [...asked.keys(), ''].join('\0');
     const args = ['check-ignore', '--no-index', '-z', '--stdin'];
-    return (await git(this.#directory, args, input)).flatMap((each) => asked.get(each) ?? []);
+    const matched = await listFromGit(this.#directory, args, { input, isTest: true });
+    return matched.flatMap((each) => asked.get(each) ?? []);
   }
 
   /** Git refuses a path that leads through a link, so it is asked about the link. */

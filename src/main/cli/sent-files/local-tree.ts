@@ -113,6 +113,11 @@ export class LocalTree {
     }
   }
 
+  /** @throws Unsendable */
+  isFile(path: string): boolean {
+    return reading(this.shown(path), () => fs.lstatSync(join(this.source.path, path)).isFile());
+  }
+
   shown(path: string): string {
     return path === '' ? this.source.name : `${this.source.name}/${path}`;
   }

@@ -106,7 +106,6 @@ export class SingleFile {
     source: BindSource,
     isHere: boolean,
     { files }: Pick<StoredBinds, 'files'>,
-    warn: (text: string) => void,
   ): Promise<SingleFile | undefined> {
     const { name, path, uses } = source;
     const isMounted = ({ service, target }: StoredFile): boolean =>
@@ -118,7 +117,7 @@ export class SingleFile {
           Number(b.isWritten) - Number(a.isWritten) || Number(isMounted(b)) - Number(isMounted(a)),
       );
     if (!isHere && stored === undefined) return undefined;
-    const git = await GitIgnores.of(source, warn);
+    const git = await GitIgnores.of(source);
     // A copy of the project without its repository relies on the last answer.
     const isIgnored =
       git?.ignoresSource ?? stored?.secret.spec.annotations.labels[IGNORED_LABEL] === 'true';

@@ -88,6 +88,21 @@ describe('image digests', () => {
     assert.doesNotMatch((await run('service:ls', [])).stdout, /sha256/);
   });
 
+  test('[REG5] a failed lookup is an error with "always", and otherwise dangerous for a pinned service', async () => {
+    const always = '--resolve-image=always';
+    await deploy('f', 'image: nginx');
+    digest = undefined;
+    const earlier = versions();
+    await assert.rejects(deploy('f', 'image: nginx', always), /cannot resolve image/);
+    await assert.rejects(deploy('f', 'image: nginx, pull_policy: always'), /cannot resolve image/);
+    await assert.rejects(deploy('f', 'image: other.test/app', always), /cannot resolve image/);
+    await assert.rejects(deploy('f', 'image: nginx', '--refuse-dangerous'), /dangerous/);
+    await deploy('f', 'image: nginx', '--refuse-dangerous', '--resolve-image=changed');
+    assert.equal(versions(), earlier);
+    for (const local of ['image: loaded', 'image: other.test/app, pull_policy: missing'])
+      assert.equal(await deploy('g', local, always, '--refuse-dangerous'), true);
+  });
+
   test('a service that runs by its tag is pinned only on request, with its platforms', async () => {
     await deploy('b', 'image: nginx', '--resolve-image=never');
     assert.equal(await deploy('b', 'image: nginx'), false);

@@ -5,6 +5,7 @@
 import { Flags } from '@oclif/core';
 import { hostPullPolicy, pullPolicyOf } from '../../../shared/model/images/pull-policy.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
+import { singleLine } from '../../../shared/kit/message-lines.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
 import { containerOf, withContainer, withPlacement } from '../../../shared/spec/edit.ts';
 import {
@@ -14,10 +15,12 @@ import {
   withTag,
 } from '../../../shared/spec/image-names.ts';
 import type { Cluster, Control } from '../../../shared/client/cluster.ts';
+import { type Finding, warning } from '../../../shared/client/consequences/facts.ts';
+import { CommandError } from '../command-error.ts';
 import { type Engine, findEngine } from '../docker/engine.ts';
 import { Logins } from './registry-auth.ts';
 import type { Manifest } from './registry-lookup.ts';
-import { registryOfImage } from '../../../shared/model/images/registries.ts';
+import { DOCKER_HUB, registryOfImage } from '../../../shared/model/images/registries.ts';
 import { IMAGE_STORE } from '../../../shared/model/images/stored-images.ts';
 import { Code, unless } from '../../../shared/rpc/errors.ts';
 import { hasDockerNode, hasOnlyProcesses } from '../../../shared/client/runnable.ts';
@@ -35,6 +38,8 @@ export type ResolveOptions = {
   /** Undefined for the default. */
   readonly which: Resolving | undefined;
   readonly warn: (text: string) => void;
+  /** Is called instead of `warn` for a service that keeps a digest which may be outdated. */
+  readonly onDanger?: (danger: Finding) => void;
   /** Without it, only this host's engine is asked. */
   readonly registries?: Cluster['registries'];
   /** As `--engine-addr`; by default the engine that Docker's client would use. */
@@ -57,6 +62,11 @@ const tagOf = (spec: ServiceSpec): string => withTag(unpinned(imageOf(spec)));
 const isSameTag = (a: ServiceSpec, b: ServiceSpec): boolean =>
   canonicalImage(tagOf(a)) === canonicalImage(tagOf(b));
 const platformsOf = (spec: ServiceSpec | undefined) => spec?.task.placement?.platforms ?? [];
+
+/** Whether the registry has answered that it lacks the image. Docker Hub denies access to a repository that does not exist. */
+const isUnknownImage = (image: string, cause: string): boolean =>
+  /no such image|(?:manifest|name) unknown/.test(cause) ||
+  (registryOfImage(image) === DOCKER_HUB && cause.includes('denied'));
 
 /** The stored spec, if it pins the candidate's tag. */
 function pinOf({ spec, stored }: Candidate): ServiceSpec | undefined {
@@ -102,7 +112,8 @@ class Resolver {
   readonly #options: ResolveOptions;
   readonly #logins: Logins;
   /** By tag: services that share an image share one request and one warning. */
-  readonly #manifests = new Map<string, Promise<Manifest | undefined>>();
+  readonly #manifests = new Map<string, Promise<Manifest | string>>();
+  readonly #warnings = new Set<string>();
   #engine: Promise<Engine | undefined> | undefined;
   /** The registries for which the cluster has a login; undefined if the manager cannot resolve tags. */
   #clusterLogins: Promise<readonly string[] | undefined> | undefined;
@@ -129,10 +140,13 @@ class Resolver {
     const engine = await this.#engine;
     if (engine === undefined) return spec;
     const tag = tagOf(spec);
-    const lookup = this.#manifests.get(tag) ?? this.#lookUp(engine, candidate);
+    const lookup = this.#manifests.get(tag) ?? this.#ask(engine, candidate);
     this.#manifests.set(tag, lookup);
     const manifest = await lookup;
-    if (manifest === undefined) return pin === undefined ? spec : likePin(spec, pin);
+    if (typeof manifest === 'string') {
+      await this.#reportFailure(engine, candidate, manifest);
+      return pin === undefined ? spec : likePin(spec, pin);
+    }
     const image = `${tag}@${manifest.digest}`;
     if (pin !== undefined && imageOf(pin).endsWith(manifest.digest)) return likePin(spec, pin);
     const pinned = withContainer(spec, { image });
@@ -178,20 +192,31 @@ class Resolver {
     return hosts?.includes(registryOfImage(image) ?? '') === true;
   }
 
-  async #lookUp(engine: Engine, candidate: Candidate): Promise<Manifest | undefined> {
-    const answer = await this.#ask(engine, candidate);
-    if (typeof answer !== 'string') return answer;
-    const { which, warn } = this.#options;
-    const image = tagOf(candidate.spec);
+  /** @throws CommandError if the user has asked for the registry's current image (REG5) */
+  async #reportFailure(engine: Engine, candidate: Candidate, cause: string): Promise<void> {
+    const { which, warn, onDanger } = this.#options;
+    const { name, labels } = candidate.spec.annotations;
+    const [image, policy] = [tagOf(candidate.spec), pullPolicyOf(labels)];
+    const failure = `cannot resolve image ${image}: ${singleLine(cause)}`;
     const isPinned = pinOf(candidate) !== undefined;
+    const isLocal = !isPinned && (policy === 'missing' || isUnknownImage(image, cause));
+    if (policy === 'always' || (which === 'always' && !isLocal)) {
+      const setting = policy === 'always' ? 'pull_policy: always' : '--resolve-image always';
+      throw new CommandError([failure, `  Try again, or leave out "${setting}"`]);
+    }
+    if (isPinned && onDanger !== undefined) {
+      const text = `${failure}; service ${name} keeps its current digest. If that is intended, deploy with "--resolve-image changed"`;
+      return onDanger(warning('tag-unresolved', name, '', text));
+    }
     const isExpected = which !== undefined || isPinned || (await this.#hasLogin(image));
     // A host without an engine is normal, and so is an image that only the nodes have.
-    if (!engine.isThere && !isExpected) return undefined;
+    if (!engine.isThere && !isExpected) return;
     const effect = isPinned
       ? 'the service keeps its current digest'
       : 'each node pulls the tag or uses its local copy';
-    warn(`Warning: cannot resolve image ${image}: ${answer}; ${effect}\n`);
-    return undefined;
+    const text = `Warning: ${failure}; ${effect}\n`;
+    if (!this.#warnings.has(text)) warn(text);
+    this.#warnings.add(text);
   }
 
   /**

@@ -96,7 +96,11 @@ test('a private registry', { skip: (await whyNoEngine()) ?? false }, async (t) =
     const { spec } = (await services())[0] ?? assert.fail();
     registry.intercept = (_, response) => Boolean(response.writeHead(503).end());
     const words = '-d --resolve-image=always --label-add=a=b pinned';
-    const { stderr } = await run(ServiceUpdateCommand, words);
+    await assert.rejects(run(ServiceUpdateCommand, words), /cannot resolve image .* 503/);
+    const { stderr } = await run(
+      ServiceUpdateCommand,
+      `-d --image=${image} --label-add=a=b pinned`,
+    );
     assert.match(stderr, /HTTP status 503; the service keeps its current digest/);
     assert.deepEqual((await services())[0]?.spec.task, spec.task);
     assert.match((await login(registry.password)).stderr, /stored, but not verified: .* 503/);

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
-import { mkdtempDisposable, rm } from 'node:fs/promises';
+import { mkdir, mkdtempDisposable, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
@@ -219,4 +219,28 @@ longTest('[CHG6] a terminal is asked, and the lock outlasts the question', { ski
     assert.rejects(project.deploy(site('b.test:80'), '--timeout=25s', 'asked'), /cannot lock/);
   assert.equal(await answer('y\n', staysLocked), 0);
   assert.equal(await allowOf('asked_web'), undefined);
+});
+
+test('[CHG16] [REM33] a build needs the files of its context, and a repository that Git can read', async () => {
+  await using project = await openProject(socket);
+  const git = (...args: string[]) => execFileSync('git', args, { cwd: project.path });
+  const deploy = (...flags: string[]) =>
+    project.deploy('services: { web: { build: . } }', '--dry-run', ...flags, 'sparse');
+  await project.write('Dockerfile', 'FROM scratch\n');
+  await mkdir(join(project.path, 'docs'));
+  await project.write('docs/a.txt', 'text');
+  git('init', '-q');
+  git('add', '.');
+  git('update-index', '--skip-worktree', 'docs/a.txt');
+  await rm(join(project.path, 'docs/a.txt'));
+  for (const lines of ['', '*.txt', 'doc', '*\n!docs']) {
+    await project.write('.dockerignore', lines);
+    assert.match((await deploy()).stderr, /sparse checkout: docs\/a\.txt/, lines);
+  }
+  for (const lines of ['/docs/\r\n', '**/*.txt', '[a-d]oc?']) {
+    await project.write('.dockerignore', lines);
+    await deploy('--refuse-dangerous');
+  }
+  await project.write('.git/config', '[');
+  await assert.rejects(deploy(), /cannot read the Git repository/);
 });

@@ -73,6 +73,7 @@ export type Finding = Consequence & {
     | 'bind-source'
     | 'emptied'
     | 'tag-moved'
+    | 'tag-unresolved'
     | 'unprotected-data'
     | 'older-build';
   readonly severity: 'note' | 'warning' | 'refusal' | 'failure';

@@ -29,6 +29,8 @@ export type DesiredStack = Pick<
   readonly building?: readonly string[];
   /** The built services that run a commit which the deploying checkout lacks. */
   readonly aheadOfCheckout?: readonly string[];
+  /** The dangers that were found while the images were built and pinned. */
+  readonly imageDangers?: readonly Finding[];
   /** The dangers of sending files. One with a volume as its `data` counts only if that volume gets other files. */
   readonly sentFileDangers?: readonly Finding[];
   /** Set if the deploy is limited to some services of the files. */

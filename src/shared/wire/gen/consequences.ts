@@ -720,9 +720,10 @@ export type SentChanges = {
   readonly hasWrites: boolean;
   readonly intact: Readonly<Record<string, string>>;
   readonly leftovers: readonly string[];
+  readonly writtenBeside: readonly string[];
 };
 
-const KNOWN_SentChanges: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8]);
+const KNOWN_SentChanges: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9]);
 export const SentChanges: Codec<SentChanges> = {
   name: 'skein.v1.SentChanges',
   create(init: Init<SentChanges> = {}): SentChanges {
@@ -735,11 +736,16 @@ export const SentChanges: Codec<SentChanges> = {
       hasWrites: init.hasWrites ?? false,
       intact: { ...init.intact },
       leftovers: [...(init.leftovers ?? [])],
+      writtenBeside: [...(init.writtenBeside ?? [])],
     };
   },
   encode: (message) => encodeWith(SentChanges.write, message),
   decode: (bytes) => decodeWith('skein.v1.SentChanges', SentChanges.read, bytes),
   write(w: Writer, m: SentChanges): void {
+    for (let i = m.writtenBeside.length - 1; i >= 0; i -= 1) {
+      w.string(m.writtenBeside[i]!);
+      w.varint(74);
+    }
     for (let i = m.leftovers.length - 1; i >= 0; i -= 1) {
       w.string(m.leftovers[i]!);
       w.varint(66);
@@ -788,6 +794,7 @@ export const SentChanges: Codec<SentChanges> = {
     let _hasWrites: boolean = false;
     const _intact: Record<string, string> = {};
     const _leftovers: string[] = [];
+    const _writtenBeside: string[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -826,6 +833,9 @@ export const SentChanges: Codec<SentChanges> = {
         case 66:
           _leftovers.push(r.string());
           break;
+        case 74:
+          _writtenBeside.push(r.string());
+          break;
         default:
           r.skip(tag, KNOWN_SentChanges);
       }
@@ -839,6 +849,7 @@ export const SentChanges: Codec<SentChanges> = {
       hasWrites: _hasWrites,
       intact: _intact,
       leftovers: _leftovers,
+      writtenBeside: _writtenBeside,
     };
   },
 };

@@ -1997,6 +1997,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['has_writes', 'hasWrites', 6, 'bool', 'optional'],
     ['intact', 'intact', 7, 'map<string,string>', 'map'],
     ['leftovers', 'leftovers', 8, 'string', 'repeated'],
+    ['written_beside', 'writtenBeside', 9, 'string', 'repeated'],
   ],
   'skein.v1.SentPreview': [
     ['changes', 'changes', 1, 'skein.v1.SentChanges', 'repeated'],

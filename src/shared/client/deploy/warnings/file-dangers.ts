@@ -46,6 +46,7 @@ export function* fileDangers(draft: Draft, objects: PlannedObjects): Iterable<Fi
   for (const danger of desired.sentFileDangers ?? [])
     if (danger.data === '' || directories.some(({ source }) => source === danger.data))
       yield danger;
+  yield* desired.imageDangers ?? [];
   const variables = variablesOf(desired);
   const ofStack = recordOf(draft.owned(current.services).map(({ spec }) => spec));
   for (const spec of services) {

@@ -25,6 +25,9 @@ const MOUNT_POINTS_MAX = 100;
 
 const INTACT_MAX = 2000;
 
+/** For each directory. */
+const WRITTEN_MAX = 200;
+
 export const childrenOf = (paths: Iterable<string>): ReadonlyMap<string, readonly string[]> =>
   Map.groupBy(
     Iterator.from(paths).filter((path) => path !== ''),
@@ -106,6 +109,23 @@ export class ContainerWrites {
       if (!known.has(line)) await fs.appendFile(this.#memory, `\n${line}`, { mode: 0o600 });
     }
     return held;
+  }
+
+  /** The written files in the directories to which these paths are new. Only the client knows which of them Git ignores. */
+  async beside(paths: readonly string[]): Promise<string[]> {
+    const written: string[] = [];
+    for (const parent of childrenOf(paths.filter((path) => !this.#sent.has(path))).keys()) {
+      await using directory = await this.#root.descend(parent);
+      if (directory === undefined) continue;
+      const max = Math.min(written.length + WRITTEN_MAX, ARCHIVE_LIMITS.entries);
+      for await (const found of await fs.opendir(directory.at('.'))) {
+        if (written.length >= max) break;
+        const path = posix.join(parent, found.name);
+        if (found.isFile() && !this.#wanted.has(path) && (await this.existAt(path)))
+          written.push(path);
+      }
+    }
+    return written;
   }
 
   /** The sent files that stay although the archive lacks them, in those of its ignored paths that are not held back. */

@@ -222,6 +222,7 @@ export class SentVolume implements AsyncDisposable {
       hasWrites,
       intact,
       leftovers: writes.leftovers(heldBack, merge.after),
+      writtenBeside: await writes.beside(ignoredPaths),
     };
   }
 
