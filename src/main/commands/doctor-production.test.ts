@@ -297,6 +297,14 @@ test('too few managers and silent alerts are reported', async () => {
   assert.deepEqual((await pair.find('managers')).hosts, ['a', 'b']);
 });
 
+test("[VAL2] the advice for a route does not repeat its headers' values", async () => {
+  await using cluster = await openCluster();
+  await cluster.service('web', '--route shop.example.com:80,header=X-Key:marker', 'a', 'b');
+  const finding = JSON.stringify(await cluster.find('dns'));
+  assert.match(finding, /dns=managed/);
+  assert.doesNotMatch(finding, /marker/);
+});
+
 test('a route needs two entry nodes, and records that can follow them', async () => {
   await using cluster = await openCluster();
   await cluster.service('web', '--route shop.example.com/api:3000', 'a', 'b');

@@ -10,6 +10,7 @@ import {
   type Route,
   routeText,
 } from '../../../../shared/model/routes/route-syntax.ts';
+import { withoutPrivateValues } from '../../../../shared/model/routes/route-options.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
 import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
 import type { Facts } from './facts.ts';
@@ -40,20 +41,19 @@ const staleText = (name: string): string => `DNS keeps sending visitors of ${nam
 function ofUnmanaged({ dnsProviders }: Facts, { spec }: Service, route: Route): Verdict {
   const { host: name } = route;
   const hasProvider = dnsProviders.some(({ zone }) => `.${name}`.endsWith(`.${zone}`));
+  const managed = routeText({ ...route, dns: 'managed' });
+  // The command would repeat the route's headers, which can hold a password (VAL2).
+  const isPrivate = withoutPrivateValues(managed) !== managed;
   return {
     code: 'dns',
     severity: 'risk',
     text: `${staleText(name)}, unless a load balancer is in front`,
-    advice: `Let Skein replace its address records${hasProvider ? '' : '; the other providers are rfc2136 and command'}`,
+    advice: `${isPrivate ? 'Add dns=managed to the route, and let' : 'Let'} Skein replace its address records${hasProvider ? '' : '; the other providers are rfc2136 and command'}`,
     commands: [
       ...(hasProvider ? [] : [ADD_PROVIDER]),
-      skeinCommand(
-        'service',
-        'update',
-        '--route-add',
-        routeText({ ...route, dns: 'managed' }),
-        spec.annotations.name,
-      ),
+      ...(isPrivate
+        ? []
+        : [skeinCommand('service', 'update', '--route-add', managed, spec.annotations.name)]),
       skeinCommand('dns', 'adopt', name),
     ],
     compose: `x-skein: { routes: [{ host: ${JSON.stringify(name)}, dns: managed }] }`,
