@@ -6,13 +6,11 @@ import type { VolumeBackup } from '../../../shared/wire/gen/backups.ts';
 import { CommandError } from '../command-error.ts';
 import { backupTime } from './present.ts';
 
-export class EmptiedVolumeError extends CommandError {}
-
 /**
  * @param points the oldest first
  * @param names the volumes that a point must have
  * @param words the command's arguments
- * @throws EmptiedVolumeError if the chosen backups pass over newer data, because another volume was empty then
+ * @throws CommandError if the chosen backups pass over newer data, because another volume was empty then
  */
 export function refuseEmptied(
   chosen: readonly VolumeBackup[],
@@ -34,7 +32,7 @@ export function refuseEmptied(
   const [older] = emptied;
   if (older === undefined) return;
   const command = (id: string): string => skeinCommand('backup', 'restore', ...words, '--id', id);
-  throw new EmptiedVolumeError(
+  throw new CommandError(
     `cannot choose a restore point: the newest, of ${secondText(newest.timeMs)}, has no data in ` +
       `${emptied.map(({ name }) => name).join(', ')}. If that is expected, run "${command(newest.id)}". ` +
       `If the data was lost, take all volumes back to ${backupTime(older)} with "${command(pointIdOf(older))}"`,

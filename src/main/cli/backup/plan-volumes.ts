@@ -11,7 +11,7 @@ import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
 import { CommandError } from '../command-error.ts';
 import { listVolumes } from '../volume/lookup.ts';
 import { isLost, placeNotes } from '../volume/notes.ts';
-import { EmptiedVolumeError, refuseEmptied } from './emptied.ts';
+import { refuseEmptied } from './emptied.ts';
 import { type Selected, selectBackups } from './lookup.ts';
 import {
   type Choice,
@@ -20,7 +20,13 @@ import {
   type PlannedRestore,
   targetWords,
 } from './plan.ts';
-import { chooseAround, choosePause, hasData, type History } from './same-pause.ts';
+import {
+  chooseAround,
+  choosePause,
+  hasData,
+  type History,
+  NoCommonPauseError,
+} from './same-pause.ts';
 import { planStack, withOlderParts } from './whole-stack.ts';
 import { escapeNewlines } from '../../../shared/kit/message-lines.ts';
 import { referenceOf } from '../../../shared/model/data/volume-reference.ts';
@@ -194,11 +200,12 @@ async function planParts(cluster: Cluster, parts: readonly Part[], choice: Choic
   for (const own of byStack(parts)) {
     const together: Plan = { planned: [], failures: [] };
     await collect(together, () => planGroup(cluster, own, choice));
-    const needsId = together.failures.some((each) => each instanceof EmptiedVolumeError);
-    if (together.planned.length > 0 || needsId || own.length === 1 || choice.id !== undefined) {
+    if (own.length > 1 && together.failures[0] instanceof NoCommonPauseError) {
+      for (const part of own) await collect(plan, () => planGroup(cluster, [part], choice));
+    } else {
       plan.planned.push(...together.planned);
       plan.failures.push(...together.failures);
-    } else for (const part of own) await collect(plan, () => planGroup(cluster, [part], choice));
+    }
   }
   return plan;
 }

@@ -63,6 +63,8 @@ export type PauseChoice = {
   readonly notes: readonly string[];
 };
 
+export class NoCommonPauseError extends CommandError {}
+
 const SEPARATELY = 'add --separately to restore backups of different times';
 
 function choiceById(all: readonly History[], id: string, refuse: (cause: string) => Error) {
@@ -94,8 +96,8 @@ function howToRestore(volumes: readonly History[], backup: VolumeBackup | undefi
  */
 export function choosePause(volumes: readonly History[], id: string | undefined): PauseChoice {
   const names = volumes.map(({ name }) => name).join(', ');
-  const refuse = (cause: string): Error =>
-    new CommandError(`cannot restore volumes ${names} together: ${cause}`);
+  const refuse = (cause: string, Kind = CommandError): Error =>
+    new Kind(`cannot restore volumes ${names} together: ${cause}`);
   const assumed = (backups: readonly VolumeBackup[]): readonly string[] =>
     backups.some(({ pauseId, isEmpty }) => pauseId === '' && !isEmpty)
       ? [
@@ -118,12 +120,15 @@ export function choosePause(volumes: readonly History[], id: string | undefined)
   const backups = sets.findLast((set) => set !== undefined);
   const [first] = backups ?? [];
   if (backups === undefined || first === undefined)
-    throw refuse(`they have no backups from one pause. To use the newest of each, ${SEPARATELY}`);
+    throw refuse(
+      `they have no backups from one pause. To use the newest of each, ${SEPARATELY}`,
+      NoCommonPauseError,
+    );
   const ahead = all.filter((each, at) => hasData(each) && each.backups.at(-1) !== backups[at]);
   if (ahead.length > 0 && ahead.length === all.filter(hasData).length) {
     throw refuse(
       `each has a newer backup than their last common pause, of ${backupTime(first)}. ` +
-        `Use that pause with --id ${first.id}, or ${SEPARATELY}`,
+        `To use that pause, name the volumes and add --id ${first.id}; or ${SEPARATELY}`,
     );
   }
   const skipped = ahead.map(

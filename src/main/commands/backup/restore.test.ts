@@ -85,6 +85,13 @@ test('[BAK50] several volumes of a stack get one point, or a warning if they hav
   assert.match(await restore('db media', untagged), /^db1\+media2\n.*different restore points/);
 });
 
+test('[BAK50] newer backups of single volumes do not hide their common point', async () => {
+  const listed = [...point(1), ...point(2, ['db']), ...point(3, ['media'])];
+  await assert.rejects(restore('db media', listed), /each has a newer backup.*--id db1/);
+  assert.match(await restore('db media --id db1', listed), /^db1\+media1\n/);
+  assert.match(await restore('db media --separately', listed), /^db2.media3\n/);
+});
+
 test('[BAK50] a stack whose volumes were backed up separately is refused, with a command for all', async () => {
   const older = [...point(1, ['db']), ...point(17, ['media'])];
   const untagged = older.map((each) => ({ ...each, point: undefined }));
