@@ -38,6 +38,10 @@ export class KnownPorts {
     this.#inspect = inspect;
   }
 
+  of(serviceId: string): readonly number[] {
+    return this.#known.get(serviceId)?.ports ?? [];
+  }
+
   /** The labels that make a new task wait for the ports. */
   labelsOf(service: Service): Record<string, string> | undefined {
     const ports = this.#known.get(service.id)?.ports;

@@ -129,6 +129,25 @@ test('[SVC92] a new task must reply where the old one did, unless it is a databa
   }
 });
 
+test('[SVC92] if the node does not answer, a new task must serve the last known ports', async () => {
+  const failures: InspectPorts[] = [() => undefined, () => Promise.reject(new Error('timeout'))];
+  for (const failure of failures) {
+    for (const hasNewLeader of [false, true]) {
+      let inspect = API;
+      const fleet = await running((...call) => inspect(...call));
+      if (hasNewLeader) await deploy(fleet, 'second');
+      inspect = failure;
+      if (hasNewLeader) fleet.begin();
+      await deploy(fleet, 'next');
+      assert.equal(fleet.running('next'), 1);
+      assert.deepEqual(
+        fleet.store.head((view) => successionOf(view.tasks.get(fleet.wanted[0]!)!)),
+        { ports: [80], httpPorts: hasNewLeader ? [80] : [], isAnywhere: false, isRequired: true },
+      );
+    }
+  }
+});
+
 test('[SVC92] a rollback does not wait for a port that only the failed release had', async () => {
   let inspect = WORKER;
   const update = {

@@ -7,7 +7,10 @@ import { declaredTcpPorts } from '../../../../shared/model/services/declared-por
 import { type Succession, successionOf } from '../../../../shared/model/services/succession.ts';
 import { isServing } from '../../../../shared/model/tasks/task-condition.ts';
 import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
-import { InspectPortsRequest, InspectPortsResponse } from '../../../../shared/wire/gen/routes.ts';
+import {
+  InspectPortsRequest,
+  type InspectPortsResponse,
+} from '../../../../shared/wire/gen/routes.ts';
 import { UpdateStatusUpdateState } from '../../../../shared/wire/gen/types.ts';
 import type { Leading } from '../../../cluster/store/controller.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
@@ -16,7 +19,12 @@ import type { SlotKey } from './core/ledger.ts';
 import type { Order } from './core/move.ts';
 import type { Rules } from './core/rules.ts';
 import { isDead, isWanted, newestFirst } from './core/tasks.ts';
-import { type Declaring, successionAfter, successionOfKnown } from './core/succession.ts';
+import {
+  type Declaring,
+  type Served,
+  successionAfter,
+  successionOfKnown,
+} from './core/succession.ts';
 import type { Record } from './records.ts';
 
 /** Returns undefined for a node that is disconnected or lacks the call. */
@@ -25,6 +33,8 @@ export type InspectPorts = (
   request: InspectPortsRequest,
 ) => Promise<InspectPortsResponse> | undefined;
 
+type PortsOf = (serviceId: string) => readonly number[];
+
 type Update = {
   readonly service: Service;
   readonly rules: Rules;
@@ -32,7 +42,7 @@ type Update = {
 };
 
 /** By task ID; undefined while the node has not answered. */
-type Answers = Map<string, InspectPortsResponse | undefined>;
+type Answers = Map<string, Served | undefined>;
 
 /** How long a drain waits for a node's answer, or for the node to connect to a new leader. */
 const ANSWER_MS = 10_000;
@@ -73,14 +83,16 @@ const questionAbout = (row: TaskRow, { spec }: Service): InspectPortsRequest =>
 export class Predecessors {
   readonly #leading: Leading;
   readonly #inspect: InspectPorts | undefined;
+  readonly #knownPorts: PortsOf;
   /** Each update asks again. */
   readonly #answers = new WeakMap<Record, Answers>();
   /** Each drain gives its node a new spec. */
   readonly #drains = new WeakMap<Node['spec'], Drain>();
 
-  constructor(leading: Leading, inspect: InspectPorts | undefined) {
+  constructor(leading: Leading, inspect: InspectPorts | undefined, knownPorts: PortsOf) {
     this.#leading = leading;
     this.#inspect = inspect;
+    this.#knownPorts = knownPorts;
   }
 
   /** Asks about each slot's running task once, and returns whether all have answered. @param wake called after each answer */
@@ -93,7 +105,8 @@ export class Predecessors {
       if (old === undefined || node === undefined || isDead(node)) return true;
       if (answers.has(old.id)) return answers.get(old.id) !== undefined;
       const call = this.#inspect?.(node.id, questionAbout(old, service));
-      if (call !== undefined) void this.#receive(answers, old.id, call).then(wake);
+      if (call === undefined) answers.set(old.id, this.#lastKnown(old));
+      else void this.#receive(answers, old, call).then(wake);
       return call === undefined;
     };
     return this.#leading.store
@@ -109,7 +122,7 @@ export class Predecessors {
     const { answers, sinceMs } = this.#drainOf(node);
     if (!answers.has(row.id)) {
       const call = this.#inspect?.(node.id, questionAbout(row, service));
-      if (call !== undefined) void this.#receive(answers, row.id, call);
+      if (call !== undefined) void this.#receive(answers, row, call);
     }
     const answer = answers.get(row.id);
     if (answer === undefined) return nowMs < sinceMs + ANSWER_MS ? undefined : { startsFirst };
@@ -131,18 +144,21 @@ export class Predecessors {
     }));
   }
 
-  async #receive(
-    answers: Answers,
-    taskId: string,
-    call: Promise<InspectPortsResponse>,
-  ): Promise<void> {
+  /** Replaces a node's answer, because an update must not depend on any one host. */
+  #lastKnown(row: TaskRow): Served {
+    return successionOf(row) ?? { ports: this.#knownPorts(row.serviceId), httpPorts: [] };
+  }
+
+  async #receive(answers: Answers, row: TaskRow, call: Promise<Served>): Promise<void> {
+    // The row is invalid by the time of the answer.
+    const [taskId, lastKnown] = [row.id, this.#lastKnown(row)];
     answers.set(taskId, undefined);
     try {
       answers.set(taskId, await call);
     } catch (error) {
-      const text = "cannot read a task's ports; its replacement may get traffic before it listens";
+      const text = "cannot read a task's ports; using the last known ones";
       this.#leading.log.warn({ taskId, error: whyOf(error) }, text);
-      answers.set(taskId, InspectPortsResponse.create());
+      answers.set(taskId, lastKnown);
     }
   }
 

@@ -80,8 +80,8 @@ export class Slots {
   constructor(leading: Leading, waits: Waits, calls: NodeCalls = {}, early?: EarlyPlacement) {
     this.early = early;
     this.pulls = new SlotPulls(calls.puller);
-    this.predecessors = new Predecessors(leading, calls.inspectPorts);
     this.ports = new KnownPorts(leading, calls.inspectPorts);
+    this.predecessors = new Predecessors(leading, calls.inspectPorts, (id) => this.ports.of(id));
     this.leading = leading;
     this.#waits = waits;
     this.startGate = new StartGate(leading.store);

@@ -9,7 +9,7 @@ import type { ServiceSpec } from '../../../../../shared/wire/gen/specs.ts';
 import { PortConfigProtocol } from '../../../../../shared/wire/gen/types.ts';
 
 export type Declaring = Parameters<typeof declaredTcpPorts>[0];
-type Served = Pick<InspectPortsResponse, 'ports' | 'httpPorts'>;
+export type Served = Pick<InspectPortsResponse, 'ports' | 'httpPorts'>;
 
 const fixedTcpPorts = ({ endpoint }: Declaring) =>
   (endpoint?.ports ?? []).filter(
