@@ -328,7 +328,7 @@ test('[EDG63] a new port that does not respond is rolled back, if that is the fa
 
 /** A routed service. Its checks get the next of `statuses` for its image, and the last one from then on. */
 async function setUpRouted(
-  statuses: Record<string, number[]>,
+  statuses: Record<string, (number | RpcError)[]>,
   failureAction: UpdateConfigFailureAction = UpdateConfigFailureAction.ROLLBACK,
 ) {
   const lab = await setUp();
@@ -355,6 +355,7 @@ async function setUpRouted(
   const ListRouteChecks = async () => {
     const left = statuses[image()] ?? [];
     const status = (left.length > 1 ? left.shift() : left[0]) ?? assert.fail();
+    if (status instanceof RpcError) throw status;
     const error = status === 504 ? 'no response' : '';
     if (status === 504) await lab.cluster.clock.sleep(10_000);
     const checks = [{ route: 'shop.test', status, error, redirectedTo: site.redirectedTo }];
@@ -409,6 +410,18 @@ test('[EDG64] [EDG68] a lasting 5xx fails a change only if the route answered be
     await lab.update('new');
     assert.deepEqual([await lab.follow(followed), lab.image()], [expected, image]);
   }
+});
+
+test('[EDG64] a check that cannot be made is not a good one', async () => {
+  const silent = new RpcError(Code.FAILED_PRECONDITION, 'node h2: timeout');
+  const busy = new RpcError(Code.RESOURCE_EXHAUSTED, 'too many calls');
+  const unanswered = Array.from({ length: 30 }, () => silent);
+  await using lab = await setUpRouted({ old: [silent, busy, 200], new: [500, ...unanswered, 500] });
+  assert.deepEqual(await withRouteBaselines(lab.cluster, lab.web), lab.web);
+  await assert.rejects(withRouteBaselines(lab.cluster, lab.web), busy);
+  const followed = await withRouteBaselines(lab.cluster, lab.web);
+  await lab.update('new');
+  assert.deepEqual(await lab.follow(followed), UNDONE);
 });
 
 test('[EDG64] a release that hangs is rolled back, and the error names the path', async () => {

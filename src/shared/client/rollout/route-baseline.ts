@@ -1,7 +1,7 @@
 /** Which routes answer before a change. Only on those does a later 5xx fail the change (EDG64). */
 import { awaitedPorts } from '../../model/readiness.ts';
 import { millisOf } from '../../model/time.ts';
-import { RpcError } from '../../rpc/errors.ts';
+import { Code, hasCode } from '../../rpc/errors.ts';
 import type { Service } from '../../wire/gen/objects.ts';
 import type { AnsweredRoute, Release } from '../../wire/gen/releases.ts';
 import { UpdateStatusUpdateState } from '../../wire/gen/types.ts';
@@ -10,6 +10,14 @@ import { isGone } from '../outage.ts';
 
 /** For how long a repeated command may roll back what an earlier one has changed. */
 const REPEAT_MS = 3_600_000;
+
+/** No entry node answers, the service is gone, or the leader does not offer the call. */
+const NO_BASELINE = [
+  Code.FAILED_PRECONDITION,
+  Code.NOT_FOUND,
+  Code.UNIMPLEMENTED,
+  Code.PERMISSION_DENIED,
+];
 
 export type RouteBaseline = {
   readonly answered: readonly AnsweredRoute[];
@@ -64,8 +72,8 @@ async function answeredNow({ edge }: Cluster, service: Service): Promise<Answere
         earlier: false,
       }));
   } catch (error) {
-    if (isGone(error) || !(error instanceof RpcError)) throw error;
-    // The check after the change warns if it cannot be made either.
+    if (isGone(error) || !NO_BASELINE.some((code) => hasCode(error, code))) throw error;
+    // The check after the change still warns of a 5xx.
     return [];
   }
 }

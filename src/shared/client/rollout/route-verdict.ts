@@ -146,6 +146,8 @@ export class RouteVerdict {
     this.#broken = { requests: brokenRequests, atMs: nowMs };
     this.warning = first?.diagnosis ?? this.#doubt(seen);
     if (isLast && first?.diagnosis.code === 'route-unreachable') return first;
+    // A check that could not be made does not end a run of errors.
+    if (first !== undefined && first.check === undefined) return undefined;
     if (worse === undefined) {
       if (this.#errors !== undefined && (this.#errors.goodChecks += 1) >= GOOD_CHECKS)
         this.#errors = undefined;
