@@ -204,6 +204,15 @@ test('--no-build uses the last build, or keeps the deployed image', async (t) =>
   assert.deepEqual([await service(), docker.takeCalls(/^build/)], [deployed, []]);
 });
 
+test('[CHG11] --no-build fails if Docker does not answer, but needs no Docker', async (t) => {
+  const { directory, docker, deploy } = await setUp(t);
+  await deploy(WEB);
+  docker.write('docker', '#!/bin/sh\necho permission denied >&2; exit 1');
+  await assert.rejects(deploy(WEB, '--no-build'), /cannot look for the local .*permission denied/);
+  process.env['PATH'] = join(directory, 'empty');
+  assert.match((await deploy(WEB, '--no-build')).stderr, /service web keeps its image/);
+});
+
 test("an image is built for the platforms of the service's nodes", async (t) => {
   const { docker, deploy, service } = await setUp(t, ['x86_64', 'aarch64']);
   await docker.prepare([SECOND], 'arm64');

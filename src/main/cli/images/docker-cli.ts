@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
-import { whyOf } from '../../../shared/kit/why.ts';
+import { codeOf, whyOf } from '../../../shared/kit/why.ts';
 import { briefOf } from '../brief-terminal.ts';
 import { CommandError } from '../command-error.ts';
 import { field } from '../docker/docker-config.ts';
@@ -49,6 +49,8 @@ export type LocalImage = {
 
 /** The Docker CLI is missing, or failed. The message is the cause alone. */
 export class DockerError extends Error {}
+
+export class NoDockerError extends DockerError {}
 
 /** The failure of a command whose output was shown as progress. */
 export class ProgressError extends DockerError {
@@ -214,10 +216,9 @@ async function failureOf(
     await once(child, 'close');
   } catch (error) {
     if (!(error instanceof Error) || error.name === 'AbortError') throw error;
-    throw new DockerError(
-      'code' in error && error.code === 'ENOENT'
-        ? 'the docker command is not installed on this machine; install Docker Engine or Docker Desktop'
-        : `cannot run docker: ${whyOf(error)}`,
+    if (codeOf(error) !== 'ENOENT') throw new DockerError(`cannot run docker: ${whyOf(error)}`);
+    throw new NoDockerError(
+      'the docker command is not installed on this machine; install Docker Engine or Docker Desktop',
     );
   }
   if (child.exitCode === 0) return undefined;

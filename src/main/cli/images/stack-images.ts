@@ -20,7 +20,7 @@ import { briefOf, withStatus } from '../brief-terminal.ts';
 import { CommandError } from '../command-error.ts';
 import { namesText } from '../present/plan.ts';
 import { Builder } from './builder.ts';
-import { DockerError, type DockerOptions, type LocalImage } from './docker-cli.ts';
+import { DockerError, type DockerOptions, type LocalImage, NoDockerError } from './docker-cli.ts';
 import type { BuildFlags } from './flags.ts';
 import { serviceKey } from '../../../shared/model/stack-names.ts';
 import { withLocalImage } from './local-images.ts';
@@ -236,7 +236,10 @@ class StackImages {
       return await this.#builder.find(build, platforms);
     } catch (error) {
       if (!(error instanceof DockerError)) throw error;
-      terminal.err(`Warning: cannot look for the local image ${build.image}: ${error.message}\n`);
+      const text = `cannot look for the local image ${build.image}: ${error.message}`;
+      // An engine that does not answer may have a newer build than the deployed one.
+      if (!(error instanceof NoDockerError)) throw new CommandError(text.split('\n'));
+      terminal.err(`Warning: ${text}\n`);
       return undefined;
     }
   }
