@@ -55,6 +55,9 @@ test('credentials come from the file or from the program that keeps them, as eng
     assert.equal(warnings.length, 0);
     assert.deepEqual([logins.of('gcr.io/a'), logins.of('gcr.io/b')], [undefined, undefined]);
     assert.match(warnings.join(''), /^Warning: cannot read the login for gcr.io: [^\n]*\n$/);
+    writeFileSync(join(folder, 'config.json'), 'secret');
+    assert.equal(logins.of('a.test/web'), undefined);
+    assert.match(warnings[1] ?? '', /login for a.test: config.json (?!.*secret)/);
   } finally {
     rmSync(folder, { recursive: true });
   }

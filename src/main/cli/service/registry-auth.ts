@@ -1,7 +1,7 @@
 /** The credentials that `docker login` stored, encoded as Docker's API expects them. */
 import { runSync } from '../../../shared/host/run.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
-import { whyOf } from '../../../shared/kit/why.ts';
+import { codeOf, whyOf } from '../../../shared/kit/why.ts';
 import { dockerFile, field } from '../docker/docker-config.ts';
 import { containerOf, withContainer } from '../../../shared/spec/edit.ts';
 
@@ -59,8 +59,8 @@ function knownAuth(server: string, env: Environment): string | undefined {
   let config: unknown;
   try {
     config = dockerFile(env, 'config.json');
-  } catch {
-    config = undefined; // no login yet
+  } catch (error) {
+    if (codeOf(error) !== 'ENOENT') throw error;
   }
   const helper =
     textOf(field(field(config, 'credHelpers'), server)) || textOf(field(config, 'credsStore'));
@@ -94,9 +94,11 @@ export class Logins {
     try {
       return knownAuth(server, this.#env);
     } catch (error) {
-      // The message of a syntax error quotes the helper's output, which may hold the secret.
+      // The message of a syntax error quotes the input, which may hold the secret.
       const why =
-        error instanceof SyntaxError ? 'its credential helper did not print JSON' : whyOf(error);
+        error instanceof SyntaxError
+          ? 'config.json or its credential helper gave no JSON'
+          : whyOf(error);
       this.#warn(`Warning: cannot read the login for ${server}: ${why}; continuing without it\n`);
       return undefined;
     }
