@@ -11,6 +11,11 @@ export const ifExists = <T>(read: Promise<T>): Promise<T | undefined> =>
     throw error;
   });
 
+const OUT_OF_REACH: ReadonlySet<unknown> = new Set(['ENOENT', 'ENOTDIR', 'EACCES', 'EPERM']);
+
+/** The engine has another view of the file system, or this user may not enter its directory. */
+export const isOutOfReach = (error: unknown): boolean => OUT_OF_REACH.has(codeOf(error));
+
 export const readText = (path: string): Promise<string | undefined> =>
   ifExists(readFile(path, 'utf8'));
 

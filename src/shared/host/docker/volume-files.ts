@@ -1,13 +1,14 @@
 /** What a worker reads from a volume's directory, where it can reach the engine's files. */
 import { lstat, opendir, readFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { isDiskFailure, whyOf } from '../../kit/why.ts';
+import { whyOf } from '../../kit/why.ts';
 import {
   MARKER_FILE,
   memoryFileOf,
   parseMarker,
   type VolumeMarker,
 } from '../../model/data/volume-marker.ts';
+import { isOutOfReach } from '../files.ts';
 
 /** A volume with more files and directories than this is not measured. */
 const MEASURED_ENTRIES_MAX = 5000;
@@ -17,7 +18,7 @@ export const isFileError = (error: unknown): error is Error & { readonly code: u
 
 /**
  * Undefined if there is none, or the directory is out of reach.
- * @throws Error if the disk has failed
+ * @throws Error if it cannot be read for another reason
  */
 export const readMarker = (dataPath: string): Promise<VolumeMarker | undefined> =>
   markerIn(join(dirname(dataPath), MARKER_FILE));
@@ -32,10 +33,8 @@ async function markerIn(file: string): Promise<VolumeMarker | undefined> {
   try {
     return parseMarker(await readFile(file, 'utf8'));
   } catch (error) {
-    if (isDiskFailure(error))
-      throw new Error(`cannot read ${file}: ${whyOf(error)}`, { cause: error });
-    if (isFileError(error)) return undefined;
-    throw error;
+    if (isOutOfReach(error)) return undefined;
+    throw new Error(`cannot read ${file}: ${whyOf(error)}`, { cause: error });
   }
 }
 

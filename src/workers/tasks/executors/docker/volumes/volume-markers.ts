@@ -5,7 +5,7 @@
 import { randomUUID } from 'node:crypto';
 import { mkdir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { readText, writeFileAtomic } from '../../../../../shared/host/files.ts';
+import { isOutOfReach, readText, writeFileAtomic } from '../../../../../shared/host/files.ts';
 import { codeOf } from '../../../../../shared/kit/why.ts';
 import {
   MARKER_FILE,
@@ -16,14 +16,7 @@ import {
 } from '../../../../../shared/model/data/volume-marker.ts';
 import type { ExecutorLog } from '../../../../../shared/host/tasks/output.ts';
 
-/** The engine has another view of the file system, or this user may not enter its directory. */
-const OUT_OF_REACH: ReadonlySet<unknown> = new Set([
-  'ENOENT',
-  'ENOTDIR',
-  'EACCES',
-  'EPERM',
-  'EROFS',
-]);
+const isUnusable = (error: unknown): boolean => isOutOfReach(error) || codeOf(error) === 'EROFS';
 
 async function read(path: string): Promise<VolumeMarker | undefined> {
   const text = await readText(path);
@@ -36,7 +29,7 @@ export async function exists(path: string): Promise<boolean | undefined> {
     await stat(path);
     return true;
   } catch (error) {
-    if (!OUT_OF_REACH.has(codeOf(error))) throw error;
+    if (!isUnusable(error)) throw error;
     return codeOf(error) === 'ENOENT' ? false : undefined;
   }
 }
@@ -85,7 +78,7 @@ export class VolumeMarkers {
       await stat(path);
       return !covers(await read(join(dirname(path), MARKER_FILE)), marker);
     } catch (error) {
-      if (OUT_OF_REACH.has(codeOf(error))) return false;
+      if (isUnusable(error)) return false;
       throw error;
     }
   }
@@ -100,7 +93,7 @@ export class VolumeMarkers {
       await mkdir(this.#directory, { recursive: true, mode: 0o700 });
       await write(this.#memoryOf(name), marker);
     } catch (error) {
-      if (OUT_OF_REACH.has(codeOf(error))) return;
+      if (isUnusable(error)) return;
       // A full disk must not keep a task from starting on its own data.
       this.#log.warn({ volume: name, error: String(error) }, 'cannot write the marker of a volume');
     }
