@@ -44,6 +44,7 @@ export const LONG_FILES: ReadonlySet<string> = new Set([
   'test/e2e/exit-zero.test.ts',
   'test/e2e/follow-logs.test.ts',
   'test/e2e/host-networks.test.ts',
+  'test/e2e/restricted-ports.test.ts',
   'test/e2e/pool-snapshots.test.ts',
   'test/e2e/pool-host.test.ts',
   'test/e2e/guides.test.ts',

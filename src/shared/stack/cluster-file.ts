@@ -130,8 +130,12 @@ export type ComposeOnly = {
   readonly domainName: string | undefined;
   /** Its `ipv4_address` on each network that has one. */
   readonly addresses: readonly string[];
-  /** The ranges of published ports whose address is `0.0.0.0`, unless the service also names an IPv6 address. */
-  readonly ipv4Ports: readonly (readonly [first: number, last: number])[];
+  /** The published ports whose address is `0.0.0.0`. */
+  readonly ipv4Ports: PortRanges;
+  /** The same for `::`. */
+  readonly ipv6Ports?: PortRanges;
+  /** The `host_binding_ipv4` of the file's networks. */
+  readonly hostBindings?: readonly (readonly [network: string, address: string])[];
   /** The items of `expose`. */
   readonly exposed: readonly string[];
   /** It has `build`, or the image that another service builds. */
@@ -563,3 +567,5 @@ function driverOf(payload: PayloadShape): Driver | undefined {
   const options = [...(payload.driver_opts ?? [])].map(([key, value = '']) => [key, value]);
   return Driver.create({ name: payload.driver, options: Object.fromEntries(options) });
 }
+
+export type PortRanges = readonly (readonly [first: number, last: number])[];

@@ -108,7 +108,7 @@ export class NodeMesh {
   readonly #options: NodeMeshOptions;
   readonly #thread: MeshThread;
   readonly #networks: NetworkStream;
-  readonly #firewall = new FirewallWatch(REAL_TURNS);
+  readonly #firewall: FirewallWatch;
   readonly #unwatch: () => void;
   /** Tasks that are draining, until their controllers have received the stop. */
   readonly #ending = new Map<string, Promise<void>>();
@@ -124,6 +124,8 @@ export class NodeMesh {
   constructor(options: NodeMeshOptions) {
     const { settings, security, file, log } = options;
     this.#options = options;
+    const routes = [...(settings.edge?.http ?? []), ...(settings.edge?.https ?? [])];
+    this.#firewall = new FirewallWatch(REAL_TURNS, { publish: settings.publish, routes });
     this.#thread = new MeshThread({
       ...settings,
       runsContainers: options.runsContainers ?? false,
@@ -365,6 +367,7 @@ export class NodeMesh {
           ports: this.#ports,
           silentPaths: this.#thread.peers.silentPaths,
           blocked: this.#firewall.blocked,
+          dockerUser: this.#firewall.dockerUser,
           publishesNothing: this.#options.settings.publish.every((host) => isLoopback(host)),
         }),
         send: routes.Report,

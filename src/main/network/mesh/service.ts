@@ -24,6 +24,7 @@ import { NeighbourIndex } from './core/neighbours.ts';
 import { SidelinedTasks } from './core/sidelined.ts';
 import { isFenced } from './failed-over.ts';
 import { NetworkFeed } from './network-feed.ts';
+import { entryNodeTest } from '../../../shared/model/routes/https-settings.ts';
 
 /** Changes are gathered for this long, and for a millisecond per node in a large cluster: at most a twentieth of a core. */
 const GATHER_MS = 100;
@@ -175,13 +176,13 @@ export class MeshService {
 
   #report(
     { nodeId }: Caller,
-    { ports, silentPaths, blocked, publishesNothing }: ReportPortsRequest,
+    { ports, silentPaths, blocked, dockerUser, publishesNothing }: ReportPortsRequest,
   ): Record<string, never> {
     this.#routes.requireLeader();
     this.#paths.set(nodeId, silentPaths, performance.now());
-    const isEmpty = [ports, blocked].every(({ length }) => length === 0);
+    const isEmpty = [ports, blocked, dockerUser].every(({ length }) => length === 0);
     if (isEmpty && !publishesNothing) this.#reported.delete(nodeId);
-    else this.#reported.set(nodeId, { nodeId, ports, blocked, publishesNothing });
+    else this.#reported.set(nodeId, { nodeId, ports, blocked, dockerUser, publishesNothing });
     return {};
   }
 
@@ -192,7 +193,17 @@ export class MeshService {
         if (state === undefined) this.#reported.delete(nodeId);
         return state === NodeStatusState.READY;
       });
-      return { nodes: nodes.map(([, report]) => report) };
+      return { nodes: nodes.map(([, report]) => withServedRoutes(report, view)) };
     });
   }
+}
+
+/** Only entry nodes serve routes, and a token for one stack cannot read which they are. */
+function withServedRoutes(report: NodePorts, view: View): NodePorts {
+  if (report.dockerUser.length === 0) return report;
+  const [cluster] = view.clusters.all();
+  const node = view.nodes.get(report.nodeId);
+  if (cluster === undefined || node === undefined || entryNodeTest(cluster.spec)(node))
+    return report;
+  return { ...report, dockerUser: report.dockerUser.map((each) => ({ ...each, routePorts: [] })) };
 }

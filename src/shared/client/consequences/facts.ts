@@ -67,6 +67,7 @@ export type Finding = Consequence & {
     | 'replaced'
     | 'second-writer'
     | 'unprotected'
+    | 'port-exposed'
     | 'started'
     | 'job-rollback'
     | 'rerun'

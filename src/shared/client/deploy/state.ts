@@ -4,14 +4,14 @@ import { serviceNeeds } from '../../model/features.ts';
 import { labelledRoutes } from '../../model/routes/http-routes.ts';
 import { isProtected } from '../../model/routes/route-options.ts';
 import { BRIEF } from '../../rpc/brief.ts';
-import { Code, hasCode, isOutOfSequence } from '../../rpc/errors.ts';
+import { Code, hasCode, isOutOfSequence, unless } from '../../rpc/errors.ts';
 import { ofStack } from '../../stack/labels.ts';
 import type { Config, Network, Node, Secret, Service, Task } from '../../wire/gen/objects.ts';
 import type { ManagerFeatures } from '../../wire/gen/operations.ts';
 import { TaskState } from '../../wire/gen/types.ts';
 import type { SetVolumeSettingsResponse } from '../../wire/gen/volumes.ts';
 import type { VolumeMode } from '../../wire/gen/volume_records.ts';
-import { visitedPorts } from '../client-address.ts';
+import type { NodePorts } from '../../wire/gen/routes.ts';
 import type { Cluster, Control } from '../cluster.ts';
 import { listServiceData } from '../data-notes.ts';
 import type { ServiceData } from '../../wire/gen/mounts.ts';
@@ -48,8 +48,10 @@ export type ClusterState = KnownVolumes & {
   readonly services: readonly Service[];
   /** One-off commands, which are not among `services`. */
   readonly runs?: readonly Service[];
-  /** Empty if every desired service exists and has a command, and none writes data, has mount options or publishes a port. */
+  /** Empty if every desired service exists and has a command, and none writes data, or has mount options, a port or a route. */
   readonly nodes: readonly Node[];
+  /** What the nodes report of their firewalls. Empty if no desired service has a port or a route. */
+  readonly ports?: readonly NodePorts[];
   /** The nodes on which the stack's services run, by service ID. Absent if none may need one host. */
   readonly taskNodes?: ReadonlyMap<string, readonly string[]>;
   /** Empty if no desired service is new or uses a feature that an older manager may lack. */
@@ -100,12 +102,14 @@ export async function readState(cluster: Cluster, desired: DesiredStack): Promis
   const usesFeatures =
     hasData || isGrowing || desired.services.some((spec) => serviceNeeds(spec).length > 0);
   const hasLinks = desired.services.some(mayBeLinked);
-  const needsNodes =
-    hasLinks ||
-    hasData ||
-    isGrowing ||
-    desired.services.some((spec) => !hasCommand(spec) || visitedPorts(spec).length > 0);
   const routes = desired.services.flatMap(({ annotations }) => labelledRoutes(annotations.labels));
+  const listens =
+    routes.length > 0 || desired.services.some(({ endpoint }) => endpoint?.ports.length);
+  const needsNodes =
+    hasLinks || hasData || isGrowing || listens || !desired.services.every(hasCommand);
+  const reported = listens
+    ? await unless(Code.UNIMPLEMENTED, cluster.routes.ListPorts({}))
+    : undefined;
   return {
     networks,
     secrets,
@@ -113,6 +117,7 @@ export async function readState(cluster: Cluster, desired: DesiredStack): Promis
     services: services.filter(({ spec }) => !isRun(spec.annotations)),
     runs: services.filter(({ spec }) => isRun(spec.annotations)),
     nodes: needsNodes ? (await control.ListNodes({})).nodes : [],
+    ports: reported?.nodes ?? [],
     managers: usesFeatures ? await managerFeatures(cluster) : [],
     ...(hasLinks && { taskNodes: await taskNodes(control, ofStack(stack, services)) }),
     oldTasks: mayRemove ? await oldTasks(control, ofStack(stack, services)) : [],

@@ -37,7 +37,10 @@ const meshPorts = (service: Service): readonly PortConfig[] =>
   portsOfService(service).filter(isMeshPort);
 
 /** The addresses of each node on which a port is published; one empty string for all. */
-export function portAddresses({ spec }: Service, port: PortConfig): readonly string[] {
+export function portAddresses(
+  { spec }: Pick<Service, 'spec'>,
+  port: PortConfig,
+): readonly string[] {
   const addresses = addressesOf(portOptionsOf(spec.annotations.labels, port));
   return addresses.length === 0 ? [''] : addresses;
 }

@@ -20,6 +20,7 @@ export const PROBLEM_CODES = [
   'registry-login',
   'port-not-served',
   'port-blocked',
+  'port-exposed',
   'port-closed',
   'port-at-limit',
   'listener-closed',

@@ -155,7 +155,7 @@ test('no key of volumes, networks and mounts falls silently', () => {
     ],
     [whole('{ x-cluster-spec: {} }'), /"x-cluster-spec" is ignored/],
     [
-      whole('', '{ driver: bridge, driver_opts: { com.docker.network.bridge.enable_icc: false } }'),
+      whole('', '{ driver: bridge, driver_opts: { com.docker.network.bridge.name: br0 } }'),
       /^[^\n]*"driver_opts" is ignored; the network is an overlay, not a bridge$/,
     ],
     [whole('', '{ ipam: { driver: dhcp } }'), /"ipam.driver" is ignored/],

@@ -1,22 +1,28 @@
 /** The keys that apply only to a service with Compose's defaults, which the plan decides (MNG20, MNG23, MNG73). */
 import { scopedName } from '../../model/stack-names.ts';
 import { canonicalImage } from '../../spec/image-names.ts';
-import type { ComposeOnly } from '../cluster-file.ts';
+import type { ComposeOnly, PortRanges } from '../cluster-file.ts';
 import { type Tree, treeAt } from '../source/tree.ts';
 import { entriesOf, itemsOf, textOf, wordOf } from './trees.ts';
+import { networkName } from './objects.ts';
+import { HOST_BINDING } from '../../model/networks/default-address.ts';
 
 /** `ADDRESS:PUBLISHED` of a port in either syntax. */
 const hostSideOf = (item: Tree): string =>
   wordOf(item)?.replace(/:[^:]*$/, '') ?? `${textOf(item, 'host_ip')}:${textOf(item, 'published')}`;
 
-function ipv4PortsOf(service: Tree): ComposeOnly['ipv4Ports'] {
-  const sides = itemsOf(treeAt(service, ['ports'])).map(hostSideOf);
-  if (sides.some((side) => side.split(':').length > 2)) return [];
-  return sides.flatMap((side) => {
-    const [, first, last = first] = /^0\.0\.0\.0:(\d+)(?:-(\d+))?$/.exec(side) ?? [];
-    return first === undefined ? [] : [[Number(first), Number(last)] as const];
+const portsOn = (service: Tree, wildcard: string): PortRanges =>
+  itemsOf(treeAt(service, ['ports'])).flatMap((item) => {
+    const [, address, first, last = first] =
+      /^\[?(.*?)\]?:(\d+)(?:-(\d+))?$/.exec(hostSideOf(item)) ?? [];
+    return address === wildcard && first !== '0' ? [[Number(first), Number(last)] as const] : [];
   });
-}
+
+const hostBindingsIn = (file: Tree, stack: string): NonNullable<ComposeOnly['hostBindings']> =>
+  [...entriesOf(treeAt(file, ['networks']))].flatMap(([key, { value }]) => {
+    const address = wordOf(treeAt(value, ['driver_opts', HOST_BINDING]));
+    return address ? [[networkName(value, key, stack), address] as const] : [];
+  });
 
 /** Unlike null, which leaves the image's. */
 const isEmptyCommand = (tree: Tree | undefined): boolean =>
@@ -32,10 +38,11 @@ const unsetVariablesOf = (service: Tree): readonly string[] =>
 /** @param services by their names in the cluster */
 export function composeOnlyIn(
   services: ReadonlyMap<string, Tree>,
-  stack: string,
+  { tree, stack }: { readonly tree: Tree; readonly stack: string },
   builtImages: readonly string[],
 ): Readonly<Record<string, ComposeOnly>> {
   const built = new Set(builtImages.map(canonicalImage));
+  const hostBindings = hostBindingsIn(tree, stack);
   const found = new Map<string, ComposeOnly>();
   for (const [name, service] of services) {
     const links = itemsOf(treeAt(service, ['links'])).map((item) =>
@@ -46,7 +53,8 @@ export function composeOnlyIn(
       ({ value }) => textOf(value, 'ipv4_address') || [],
     );
     const exposed = itemsOf(treeAt(service, ['expose'])).flatMap((item) => wordOf(item) ?? []);
-    const ipv4Ports = ipv4PortsOf(service);
+    const ipv4Ports = portsOn(service, '0.0.0.0');
+    const ipv6Ports = portsOn(service, '::');
     const image = textOf(service, 'image');
     const isBuilt =
       image === undefined ? entriesOf(service).has('build') : built.has(canonicalImage(image));
@@ -62,7 +70,9 @@ export function composeOnlyIn(
       unsetVariables.length > 0 ||
       omitsFailureAction ||
       omitsOrder ||
-      links.length + addresses.length + exposed.length + ipv4Ports.length > 0 ||
+      [links, addresses, exposed, ipv4Ports, ipv6Ports, hostBindings].some(
+        ({ length }) => length > 0,
+      ) ||
       (domainName ?? platform) !== undefined
     )
       found.set(name, {
@@ -71,6 +81,8 @@ export function composeOnlyIn(
         addresses,
         exposed,
         ipv4Ports,
+        ipv6Ports,
+        hostBindings,
         platform,
         omitsFailureAction,
         omitsOrder,

@@ -47,6 +47,11 @@ export class Diagnostics {
     this.note(place, `"${key}" is ignored; ${instead}`);
   }
 
+  /** For a restriction that cannot be applied: ignoring it would allow more than the file does. */
+  unenforced(place: SourcePosition, setting: string, instead: string): void {
+    this.wrong(place, `cannot enforce "${setting}": it is not supported; ${instead}`);
+  }
+
   /** The keys of a part that the cluster file's reader never sees; it may be left empty. */
   entries(tree: Tree | undefined, expected: string): Entries {
     if (tree?.kind === 'text' || tree?.kind === 'list') this.wrong(tree.place, expected);

@@ -182,7 +182,7 @@ export const SERVICE_KEYS: Readonly<Record<string, KeySupport>> = {
   shm_size: rule({ note: 'Mounts a tmpfs at `/dev/shm`' }),
   security_opt: rule(
     differs(
-      '`no-new-privileges`, `seccomp`, `apparmor:unconfined` and SELinux `label` options. Others are ignored with a warning',
+      '`no-new-privileges`, `seccomp`, `apparmor:unconfined` and SELinux `label` options. A custom AppArmor profile is refused. Others are ignored with a warning',
     ),
   ),
   secrets: rule(see('secrets and configs', '../deploy/secrets.md')),

@@ -231,8 +231,15 @@ class Lowering {
   #privileges(service: Tree, parts: Map<string, Entry>): void {
     const options = entriesOf(service).get('security_opt');
     const kept = itemsOf(options?.value).filter((item) => {
-      const isOwn = SECURITY_OPTION.test(wordOf(item) ?? '');
-      if (!isOwn)
+      const option = wordOf(item) ?? '';
+      const isOwn = SECURITY_OPTION.test(option);
+      if (!isOwn && /^apparmor[:=](?!docker-default$)/.test(option))
+        this.#diagnostics.unenforced(
+          item.place,
+          option,
+          "remove it to use Docker's default profile",
+        );
+      else if (!isOwn)
         this.#diagnostics.lost(
           item.place,
           'security_opt',

@@ -17,6 +17,7 @@ import {
   wordOf,
 } from './trees.ts';
 import { withStackKeys } from './stack-data.ts';
+import { HOST_BINDING } from '../../model/networks/default-address.ts';
 
 export { STACK_LABEL };
 
@@ -114,6 +115,8 @@ export class Objects {
       entries.set(name, { place: where, value: textsAt(where, { external: 'true' }) });
     }
     const objects = [...entries].map(([name, entry]) => {
+      if (kind === 'networks' && this.#usedNetworks.has(name))
+        this.#refuseRestrictions(entry.value);
       const value = this.#object(kind, entry);
       return { name, entry: { place: entry.place, value } };
     });
@@ -186,6 +189,21 @@ export class Objects {
     return entriesAt(place, [...kept, ['labels', { place, value: labels }]]);
   }
 
+  /** Docker's other drivers ignore these settings too. */
+  #refuseRestrictions(network: Tree): void {
+    if (isExternal(network) || (textOf(network, 'driver') ?? 'bridge') !== 'bridge') return;
+    const keys = entriesOf(network);
+    for (const [name, { place, value }] of [
+      ...keys,
+      ...entriesOf(keys.get('driver_opts')?.value),
+    ]) {
+      const setting = `${name}: ${wordOf(value)}`;
+      const instead = RESTRICTIONS.find(([pattern]) => pattern.test(setting))?.[1];
+      if (instead !== undefined)
+        this.#diagnostics.unenforced(place, setting, `remove it, and ${instead}`);
+    }
+  }
+
   /** The first IPv4 subnet of a network. */
   #addresses(ipam: Tree): readonly (readonly [string, Entry])[] {
     const parts = this.#diagnostics.entries(
@@ -226,8 +244,20 @@ export class Objects {
   ];
 }
 
-/** Options of a bridge that ask for what an overlay network does anyway. */
+/** Settings by which Docker's bridge driver restricts access, and what to do instead. */
+const RESTRICTIONS: readonly (readonly [RegExp, string])[] = [
+  [/\.enable_icc: [0f]/i, 'give each service a network of its own'],
+  [/\.enable_ip_masquerade: [0f]/i, 'set "internal: true" to block outgoing connections'],
+  [/\.gateway_mode_ipv4: routed|\benable_ipv4: [0f]/i, 'give each published port an address'],
+  [
+    /\.gateway_mode_ipv4: isolated|\.inhibit_ipv4: [1t]/i,
+    "filter input from Docker's bridges in the host's firewall",
+  ],
+];
+
+/** Options of a bridge that ask for what an overlay network does anyway, or that the plan applies. */
 const isIdleOption = (name: string, { value }: Entry): boolean =>
+  name === HOST_BINDING ||
   /\.(?:enable_ipv6=false|enable_(?:icc|ip_masquerade)=true)$/.test(`${name}=${wordOf(value)}`);
 
 const RANGE_KEYS = ['subnet', 'gateway', 'ip_range'];

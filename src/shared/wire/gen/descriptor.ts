@@ -3193,6 +3193,30 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['silent_paths', 'silentPaths', 2, 'skein.v1.SilentPath', 'repeated'],
     ['blocked', 'blocked', 3, 'skein.v1.BlockedPort', 'repeated'],
     ['publishes_nothing', 'publishesNothing', 5, 'bool', 'optional'],
+    ['docker_user', 'dockerUser', 20, 'skein.v1.DockerUserRules', 'repeated'],
+  ],
+  'skein.v1.DockerUserRules': [
+    ['ipv6', 'ipv6', 1, 'bool', 'optional'],
+    ['legacy', 'legacy', 2, 'bool', 'optional'],
+    ['addresses', 'addresses', 3, 'string', 'repeated'],
+    ['route_ports', 'routePorts', 4, 'uint32', 'repeated'],
+    ['inputs', 'inputs', 5, 'string', 'repeated'],
+    ['rules', 'rules', 6, 'skein.v1.FilterRule', 'repeated'],
+  ],
+  'skein.v1.FilterRule': [
+    ['chain', 'chain', 1, 'string', 'optional'],
+    ['action', 'action', 2, 'string', 'optional'],
+    ['target', 'target', 3, 'string', 'optional'],
+    ['protocols', 'protocols', 4, 'uint32', 'repeated'],
+    ['ports', 'ports', 5, 'skein.v1.PortRange', 'repeated'],
+    ['original_ports', 'originalPorts', 6, 'skein.v1.PortRange', 'repeated'],
+    ['only_forwarded', 'onlyForwarded', 7, 'bool', 'optional'],
+    ['clients', 'clients', 8, 'string', 'optional'],
+    ['condition', 'condition', 9, 'uint32', 'optional'],
+  ],
+  'skein.v1.PortRange': [
+    ['first', 'first', 1, 'uint32', 'optional'],
+    ['last', 'last', 2, 'uint32', 'optional'],
   ],
   'skein.v1.BlockedPort': [
     ['port', 'port', 1, 'uint32', 'optional'],
@@ -3225,6 +3249,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['ports', 'ports', 2, 'skein.v1.PortState', 'repeated'],
     ['blocked', 'blocked', 3, 'skein.v1.BlockedPort', 'repeated'],
     ['publishes_nothing', 'publishesNothing', 5, 'bool', 'optional'],
+    ['docker_user', 'dockerUser', 20, 'skein.v1.DockerUserRules', 'repeated'],
   ],
   'skein.v1.ProbeResult': [
     ['open', 'open', 1, 'uint32', 'repeated'],

@@ -746,9 +746,10 @@ export type ReportPortsRequest = {
   readonly silentPaths: readonly SilentPath[];
   readonly blocked: readonly BlockedPort[];
   readonly publishesNothing: boolean;
+  readonly dockerUser: readonly DockerUserRules[];
 };
 
-const KNOWN_ReportPortsRequest: ReadonlySet<number> = new Set([1, 2, 3, 5]);
+const KNOWN_ReportPortsRequest: ReadonlySet<number> = new Set([1, 2, 3, 5, 20]);
 export const ReportPortsRequest: Codec<ReportPortsRequest> = {
   name: 'skein.v1.ReportPortsRequest',
   create(init: Init<ReportPortsRequest> = {}): ReportPortsRequest {
@@ -757,12 +758,19 @@ export const ReportPortsRequest: Codec<ReportPortsRequest> = {
       silentPaths: (init.silentPaths ?? []).map((v) => SilentPath.create(v)),
       blocked: (init.blocked ?? []).map((v) => BlockedPort.create(v)),
       publishesNothing: init.publishesNothing ?? false,
+      dockerUser: (init.dockerUser ?? []).map((v) => DockerUserRules.create(v)),
     };
   },
   encode: (message) => encodeWith(ReportPortsRequest.write, message),
   decode: (bytes) => decodeWith('skein.v1.ReportPortsRequest', ReportPortsRequest.read, bytes),
   write(w: Writer, m: ReportPortsRequest): void {
     let mark = 0;
+    for (let i = m.dockerUser.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      DockerUserRules.write(w, m.dockerUser[i]!);
+      w.close(mark);
+      w.varint(162);
+    }
     if (m.publishesNothing !== false) {
       w.bool(m.publishesNothing);
       w.varint(40);
@@ -792,6 +800,7 @@ export const ReportPortsRequest: Codec<ReportPortsRequest> = {
     const _silentPaths: SilentPath[] = [];
     const _blocked: BlockedPort[] = [];
     let _publishesNothing: boolean = false;
+    const _dockerUser: DockerUserRules[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -810,6 +819,10 @@ export const ReportPortsRequest: Codec<ReportPortsRequest> = {
         case 40:
           _publishesNothing = r.bool();
           break;
+        case 162:
+          _dockerUser.push(DockerUserRules.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_ReportPortsRequest);
       }
@@ -819,6 +832,298 @@ export const ReportPortsRequest: Codec<ReportPortsRequest> = {
       silentPaths: _silentPaths,
       blocked: _blocked,
       publishesNothing: _publishesNothing,
+      dockerUser: _dockerUser,
+    };
+  },
+};
+
+export type DockerUserRules = {
+  readonly ipv6: boolean;
+  readonly legacy: boolean;
+  readonly addresses: readonly string[];
+  readonly routePorts: readonly number[];
+  readonly inputs: readonly string[];
+  readonly rules: readonly FilterRule[];
+};
+
+const KNOWN_DockerUserRules: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6]);
+export const DockerUserRules: Codec<DockerUserRules> = {
+  name: 'skein.v1.DockerUserRules',
+  create(init: Init<DockerUserRules> = {}): DockerUserRules {
+    return {
+      ipv6: init.ipv6 ?? false,
+      legacy: init.legacy ?? false,
+      addresses: [...(init.addresses ?? [])],
+      routePorts: [...(init.routePorts ?? [])],
+      inputs: [...(init.inputs ?? [])],
+      rules: (init.rules ?? []).map((v) => FilterRule.create(v)),
+    };
+  },
+  encode: (message) => encodeWith(DockerUserRules.write, message),
+  decode: (bytes) => decodeWith('skein.v1.DockerUserRules', DockerUserRules.read, bytes),
+  write(w: Writer, m: DockerUserRules): void {
+    let mark = 0;
+    for (let i = m.rules.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      FilterRule.write(w, m.rules[i]!);
+      w.close(mark);
+      w.varint(50);
+    }
+    for (let i = m.inputs.length - 1; i >= 0; i -= 1) {
+      w.string(m.inputs[i]!);
+      w.varint(42);
+    }
+    for (let i = m.routePorts.length - 1; i >= 0; i -= 1) {
+      w.varint(m.routePorts[i]!);
+      w.varint(32);
+    }
+    for (let i = m.addresses.length - 1; i >= 0; i -= 1) {
+      w.string(m.addresses[i]!);
+      w.varint(26);
+    }
+    if (m.legacy !== false) {
+      w.bool(m.legacy);
+      w.varint(16);
+    }
+    if (m.ipv6 !== false) {
+      w.bool(m.ipv6);
+      w.varint(8);
+    }
+  },
+  read(r: Reader, end: number): DockerUserRules {
+    let inner = 0;
+    let _ipv6: boolean = false;
+    let _legacy: boolean = false;
+    const _addresses: string[] = [];
+    const _routePorts: number[] = [];
+    const _inputs: string[] = [];
+    const _rules: FilterRule[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 8:
+          _ipv6 = r.bool();
+          break;
+        case 16:
+          _legacy = r.bool();
+          break;
+        case 26:
+          _addresses.push(r.string());
+          break;
+        case 32:
+          _routePorts.push(r.uint32());
+          break;
+        case 34:
+          inner = r.nested(end);
+          while (r.position < inner) _routePorts.push(r.uint32());
+          r.leave(inner);
+          break;
+        case 42:
+          _inputs.push(r.string());
+          break;
+        case 50:
+          _rules.push(FilterRule.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        default:
+          r.skip(tag, KNOWN_DockerUserRules);
+      }
+    }
+    return {
+      ipv6: _ipv6,
+      legacy: _legacy,
+      addresses: _addresses,
+      routePorts: _routePorts,
+      inputs: _inputs,
+      rules: _rules,
+    };
+  },
+};
+
+export type FilterRule = {
+  readonly chain: string;
+  readonly action: string;
+  readonly target: string;
+  readonly protocols: readonly number[];
+  readonly ports: readonly PortRange[];
+  readonly originalPorts: readonly PortRange[];
+  readonly onlyForwarded: boolean;
+  readonly clients: string;
+  readonly condition: number;
+};
+
+const KNOWN_FilterRule: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9]);
+export const FilterRule: Codec<FilterRule> = {
+  name: 'skein.v1.FilterRule',
+  create(init: Init<FilterRule> = {}): FilterRule {
+    return {
+      chain: init.chain ?? '',
+      action: init.action ?? '',
+      target: init.target ?? '',
+      protocols: [...(init.protocols ?? [])],
+      ports: (init.ports ?? []).map((v) => PortRange.create(v)),
+      originalPorts: (init.originalPorts ?? []).map((v) => PortRange.create(v)),
+      onlyForwarded: init.onlyForwarded ?? false,
+      clients: init.clients ?? '',
+      condition: init.condition ?? 0,
+    };
+  },
+  encode: (message) => encodeWith(FilterRule.write, message),
+  decode: (bytes) => decodeWith('skein.v1.FilterRule', FilterRule.read, bytes),
+  write(w: Writer, m: FilterRule): void {
+    let mark = 0;
+    if (m.condition !== 0) {
+      w.varint(m.condition);
+      w.varint(72);
+    }
+    if (m.clients !== '') {
+      w.string(m.clients);
+      w.varint(66);
+    }
+    if (m.onlyForwarded !== false) {
+      w.bool(m.onlyForwarded);
+      w.varint(56);
+    }
+    for (let i = m.originalPorts.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      PortRange.write(w, m.originalPorts[i]!);
+      w.close(mark);
+      w.varint(50);
+    }
+    for (let i = m.ports.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      PortRange.write(w, m.ports[i]!);
+      w.close(mark);
+      w.varint(42);
+    }
+    for (let i = m.protocols.length - 1; i >= 0; i -= 1) {
+      w.varint(m.protocols[i]!);
+      w.varint(32);
+    }
+    if (m.target !== '') {
+      w.string(m.target);
+      w.varint(26);
+    }
+    if (m.action !== '') {
+      w.string(m.action);
+      w.varint(18);
+    }
+    if (m.chain !== '') {
+      w.string(m.chain);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): FilterRule {
+    let inner = 0;
+    let _chain: string = '';
+    let _action: string = '';
+    let _target: string = '';
+    const _protocols: number[] = [];
+    const _ports: PortRange[] = [];
+    const _originalPorts: PortRange[] = [];
+    let _onlyForwarded: boolean = false;
+    let _clients: string = '';
+    let _condition: number = 0;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _chain = r.string();
+          break;
+        case 18:
+          _action = r.string();
+          break;
+        case 26:
+          _target = r.string();
+          break;
+        case 32:
+          _protocols.push(r.uint32());
+          break;
+        case 34:
+          inner = r.nested(end);
+          while (r.position < inner) _protocols.push(r.uint32());
+          r.leave(inner);
+          break;
+        case 42:
+          _ports.push(PortRange.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        case 50:
+          _originalPorts.push(PortRange.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        case 56:
+          _onlyForwarded = r.bool();
+          break;
+        case 66:
+          _clients = r.string();
+          break;
+        case 72:
+          _condition = r.uint32();
+          break;
+        default:
+          r.skip(tag, KNOWN_FilterRule);
+      }
+    }
+    return {
+      chain: _chain,
+      action: _action,
+      target: _target,
+      protocols: _protocols,
+      ports: _ports,
+      originalPorts: _originalPorts,
+      onlyForwarded: _onlyForwarded,
+      clients: _clients,
+      condition: _condition,
+    };
+  },
+};
+
+export type PortRange = {
+  readonly first: number;
+  readonly last: number;
+};
+
+const KNOWN_PortRange: ReadonlySet<number> = new Set([1, 2]);
+export const PortRange: Codec<PortRange> = {
+  name: 'skein.v1.PortRange',
+  create(init: Init<PortRange> = {}): PortRange {
+    return {
+      first: init.first ?? 0,
+      last: init.last ?? 0,
+    };
+  },
+  encode: (message) => encodeWith(PortRange.write, message),
+  decode: (bytes) => decodeWith('skein.v1.PortRange', PortRange.read, bytes),
+  write(w: Writer, m: PortRange): void {
+    if (m.last !== 0) {
+      w.varint(m.last);
+      w.varint(16);
+    }
+    if (m.first !== 0) {
+      w.varint(m.first);
+      w.varint(8);
+    }
+  },
+  read(r: Reader, end: number): PortRange {
+    let _first: number = 0;
+    let _last: number = 0;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 8:
+          _first = r.uint32();
+          break;
+        case 16:
+          _last = r.uint32();
+          break;
+        default:
+          r.skip(tag, KNOWN_PortRange);
+      }
+    }
+    return {
+      first: _first,
+      last: _last,
     };
   },
 };
@@ -1186,9 +1491,10 @@ export type NodePorts = {
   readonly ports: readonly PortState[];
   readonly blocked: readonly BlockedPort[];
   readonly publishesNothing: boolean;
+  readonly dockerUser: readonly DockerUserRules[];
 };
 
-const KNOWN_NodePorts: ReadonlySet<number> = new Set([1, 2, 3, 5]);
+const KNOWN_NodePorts: ReadonlySet<number> = new Set([1, 2, 3, 5, 20]);
 export const NodePorts: Codec<NodePorts> = {
   name: 'skein.v1.NodePorts',
   create(init: Init<NodePorts> = {}): NodePorts {
@@ -1197,12 +1503,19 @@ export const NodePorts: Codec<NodePorts> = {
       ports: (init.ports ?? []).map((v) => PortState.create(v)),
       blocked: (init.blocked ?? []).map((v) => BlockedPort.create(v)),
       publishesNothing: init.publishesNothing ?? false,
+      dockerUser: (init.dockerUser ?? []).map((v) => DockerUserRules.create(v)),
     };
   },
   encode: (message) => encodeWith(NodePorts.write, message),
   decode: (bytes) => decodeWith('skein.v1.NodePorts', NodePorts.read, bytes),
   write(w: Writer, m: NodePorts): void {
     let mark = 0;
+    for (let i = m.dockerUser.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      DockerUserRules.write(w, m.dockerUser[i]!);
+      w.close(mark);
+      w.varint(162);
+    }
     if (m.publishesNothing !== false) {
       w.bool(m.publishesNothing);
       w.varint(40);
@@ -1230,6 +1543,7 @@ export const NodePorts: Codec<NodePorts> = {
     const _ports: PortState[] = [];
     const _blocked: BlockedPort[] = [];
     let _publishesNothing: boolean = false;
+    const _dockerUser: DockerUserRules[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1247,6 +1561,10 @@ export const NodePorts: Codec<NodePorts> = {
         case 40:
           _publishesNothing = r.bool();
           break;
+        case 162:
+          _dockerUser.push(DockerUserRules.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_NodePorts);
       }
@@ -1256,6 +1574,7 @@ export const NodePorts: Codec<NodePorts> = {
       ports: _ports,
       blocked: _blocked,
       publishesNothing: _publishesNothing,
+      dockerUser: _dockerUser,
     };
   },
 };

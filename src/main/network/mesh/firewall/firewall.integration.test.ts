@@ -22,6 +22,8 @@ const PRELUDE = `
   import { until } from '../../../../../test/support/until.ts';
   import { REAL_TURNS } from '../../../base/kit/turns.ts';
   import { firewallCommand } from '../../../status/problems/network/firewall-commands.ts';
+  import { closingTarget } from '../../../../shared/model/networks/docker-user.ts';
+  import { dockerUserRules } from './docker-user.ts';
   import { readLegacyIptables, readNftables } from './read.ts';
   import { blockedBy } from './rules.ts';
   import { FirewallWatch } from './watch.ts';
@@ -70,6 +72,11 @@ for (const backend of ['nft', 'legacy']) {
       sh('ufw --force enable');
       await expect(tcp(22, 81, 82, 445, 8080), [445, 8080]);
       await followAdvice('ufw');
+      sh('iptables -N DOCKER-USER; iptables -A DOCKER-USER -j DROP');
+      const filters = [...(await readNftables()), ...(await readLegacyIptables())];
+      const [host] = dockerUserRules(filters, { publish: ['::'], routes: [] }, []);
+      const isExposed = (port) => closingTarget(host, { protocol: 0, publishedPort: port, targetPort: 80 });
+      assert.deepEqual([22, 81, 8080, 9000].filter(isExposed), [22, 9000]);
       sh('ufw allow in on wg0; ufw allow from 203.0.113.7');
       assert.deepEqual((await blocked(tcp(8080)))[0].exceptions.toSorted(), ['203.0.113.7', 'wg0']);
     `),
@@ -114,7 +121,7 @@ test(
   { skip: whyNot() },
   () =>
     onHost(`
-    const firewall = new FirewallWatch({ every: (_, run) => REAL_TURNS.every(50, run) });
+    const firewall = new FirewallWatch({ every: (_, run) => REAL_TURNS.every(50, run) }, { publish: [], routes: [] });
     const stop = new AbortController();
     let reported;
     sh('iptables-nft -A INPUT -p tcp --dport 22 -j ACCEPT');
@@ -132,6 +139,37 @@ test(
     await until('the exception', 60_000, () => firewall.blocked[0]?.exceptions[0] === 'wan');
     sh('ip route add default dev wan');
     await until('the report', 60_000, () => reported === 0);
+    stop.abort();
+    await assert.rejects(watching);
+  `),
+);
+
+test(
+  '[FWL3] a node without ports reads DOCKER-USER, and the advised rule closes the port',
+  { skip: whyNot() },
+  () =>
+    onHost(`
+    import { createServer } from 'node:net';
+    import { exposuresOf } from '../../../../shared/client/diagnosis/exposed-ports.ts';
+    import { Node, Service } from '../../../../shared/wire/gen/objects.ts';
+    sh('mount -t tmpfs none /run; ip netns add client; ip link add wan up type veth peer eth0 netns client');
+    sh('ip address add 192.0.2.1/24 dev wan; ip -n client link set eth0 up; ip -n client address add 192.0.2.9/24 dev eth0');
+    sh('iptables -N DOCKER-USER; iptables -A DOCKER-USER -i wan -p tcp ! -s 192.0.2.2 -j REJECT');
+    createServer((socket) => socket.destroy()).listen(8081).unref();
+    const connect = () => sh('ip netns exec client bash -c ": </dev/tcp/192.0.2.1/8081"');
+    const firewall = new FirewallWatch({ every: (_, run) => REAL_TURNS.every(50, run) }, { publish: ['::'], routes: [] });
+    const stop = new AbortController();
+    const watching = firewall.watch({ signal: stop.signal }, () => {});
+    const { spec } = Service.create({ spec: { endpoint: { ports: [{ publishedPort: 8081, targetPort: 80 }] } } });
+    const exposures = () => exposuresOf(spec, spec.endpoint.ports, {
+      nodes: [Node.create({ id: 'a' })],
+      reported: [{ nodeId: 'a', dockerUser: firewall.dockerUser }],
+    });
+    await until('the report', 60_000, () => exposures().length === 1);
+    connect();
+    sh(exposures()[0].command);
+    assert.throws(connect, /refused/);
+    await until('its end', 60_000, () => exposures().length === 0);
     stop.abort();
     await assert.rejects(watching);
   `),

@@ -1,7 +1,7 @@
 /** Parses the output of `iptables-save` and `nft list table`. What is not understood may let a client in (FWL1). Pure. */
 import { isDockerBridge } from '../../../../shared/model/networks/tunnels.ts';
 import { PortConfigProtocol } from '../../../../shared/wire/gen/types.ts';
-import type { Filter, Rule } from './rules.ts';
+import type { Filter, Rule, Statement } from './rules.ts';
 
 /** `never`: no new connection from another host meets the condition. Undefined: some may. */
 type Meaning = Pick<Rule, 'protocols' | 'ports' | 'clients'> | 'never' | undefined;
@@ -14,11 +14,15 @@ function protocols(names: readonly string[]): Meaning {
   return { protocols: [...tcp, ...udp] };
 }
 
-function ports(ranges: readonly string[]): Meaning {
-  if (!ranges.every((range) => /^\d+(?:[-:]\d+)?$/.test(range))) return undefined;
-  const ends = ranges.map((range) => range.split(/[-:]/).map(Number));
-  return { ports: ends.map(([first = 0, last = first]) => [first, last]) };
-}
+export const rangesOf = (ranges: readonly string[]): NonNullable<Rule['ports']> =>
+  ranges
+    .map((range) => range.split(/[-:]/).map(Number))
+    .map(([first = 0, last = first]) => [first, last]);
+
+const ports = (ranges: readonly string[]): Meaning =>
+  ranges.every((range) => /^\d+(?:[-:]\d+)?$/.test(range))
+    ? { ports: rangesOf(ranges) }
+    : undefined;
 
 const states = (names: readonly string[]): Meaning =>
   names.some((name) => name.toLowerCase() === 'new') ? {} : 'never';
@@ -69,21 +73,28 @@ const NFT: readonly Condition[] = [
 /** Skein's rules let only containers in. */
 const OWN_RULE = /comment "skein: /;
 
-function ruleOf(
-  text: string,
-  conditions: readonly Condition[],
-  verdict: Pick<Rule, 'action' | 'target'>,
-): Rule[] {
-  let rest = text;
-  let rule: Omit<Rule, 'isConditional'> = verdict;
-  for (const [pattern, meaningOf] of conditions) {
+/** `rest` is the text that is not understood. */
+type Conditions = Pick<Rule, 'protocols' | 'ports' | 'clients'> & { readonly rest: string };
+
+/** Undefined if no new connection from another host meets them. */
+export function conditionsOf({ text, syntax }: Statement): Conditions | undefined {
+  let read: Conditions = { rest: text };
+  for (const [pattern, meaningOf] of syntax === 'nft' ? NFT : IPTABLES) {
+    const { rest } = read;
     const values = pattern.exec(rest)?.[1]?.match(/[^\s{},"]+/g);
     const meaning = values ? meaningOf(values) : undefined;
-    if (meaning === 'never') return [];
-    if (meaning === undefined) continue;
-    rule = { ...rule, ...meaning };
-    rest = rest.replace(pattern, '');
+    if (meaning === 'never') return undefined;
+    if (meaning !== undefined) read = { ...read, ...meaning, rest: rest.replace(pattern, '') };
   }
+  return read;
+}
+
+function ruleOf(statement: Statement): Rule[] {
+  const { action, target = '' } = statement;
+  const read = conditionsOf(statement);
+  if (read === undefined) return [];
+  const { rest, ...conditions } = read;
+  let rule: Omit<Rule, 'isConditional'> = { ...conditions, action, target };
   const isConditional = rest.trim() !== '' || rule.clients !== undefined;
   // The unknown condition may name a port.
   if (rest.includes('dport')) rule = { ...rule, clients: undefined };
@@ -97,7 +108,7 @@ function actionOf(word: string): Rule['action'] {
   return word === 'return' || word === 'jump' || word === 'goto' ? word : 'accept';
 }
 
-function iptablesRule(line: string): Rule[] {
+function iptablesRule(line: string): Statement[] {
   if (OWN_RULE.test(line)) return [];
   const bare = line
     .replaceAll(/"(?:[^"\\]|\\.)*"/g, 'text')
@@ -106,50 +117,62 @@ function iptablesRule(line: string): Rule[] {
   // ufw uses this chain to keep some ports, such as Samba's, out of its log.
   if (target === undefined || /^(?:LOG|NFLOG|ufw6?-skip-to-policy-input)$/.test(target)) return [];
   if (/^(?:ACCEPT|DROP|REJECT|RETURN)$/.test(target))
-    return ruleOf(text, IPTABLES, { action: actionOf(target.toLowerCase()) });
-  return ruleOf(text, IPTABLES, { action: flag === 'g' ? 'goto' : 'jump', target });
+    return [{ text, syntax: 'iptables', action: actionOf(target.toLowerCase()) }];
+  return [{ text, syntax: 'iptables', action: flag === 'g' ? 'goto' : 'jump', target }];
 }
 
 /** @param listing of the table `filter` */
 export function iptablesFilters(listing: string, family: string, program: string): Filter[] {
-  const chains = new Map<string, Rule[]>();
-  for (const [, name = ''] of listing.matchAll(/^:(\S+)/gm)) chains.set(name, []);
-  if (!chains.has('INPUT')) return [];
+  const statements = new Map<string, Statement[]>();
+  for (const [, name = ''] of listing.matchAll(/^:(\S+)/gm)) statements.set(name, []);
+  if (!statements.has('INPUT')) return [];
   for (const [, name = '', line = ''] of listing.matchAll(/^-A (\S+)(.*)/gm))
-    chains.get(name)?.push(...iptablesRule(line));
+    statements.get(name)?.push(...iptablesRule(line));
+  const chains = new Map(Array.from(statements, ([name, own]) => [name, own.flatMap(ruleOf)]));
   // A disabled ufw leaves other chains behind.
   const ufw = chains.has('ufw-user-input') ? 'ufw' : undefined;
   const firewall = ufw ?? (chains.has('INPUT_ZONES') ? 'firewalld' : program);
   const dropsByDefault = /^:INPUT DROP/m.test(listing);
-  return [{ firewall, table: `${family} filter`, input: 'INPUT', dropsByDefault, chains }];
+  const [table, isLegacy] = [`${family} filter`, program === 'iptables-legacy'];
+  return [{ firewall, table, input: 'INPUT', dropsByDefault, chains, statements, isLegacy }];
 }
 
 const NFT_REMARKS =
   / (?:comment|prefix) "[^"]*"| counter(?: packets \d+ bytes \d+)?(?!\S)|(?<!jump|goto) log(?!\S)/g;
 const NFT_VERDICT = /^(.*?) (accept|drop|reject|return|jump|goto|queue|vmap|xt target)(?: (\S+)|$)/;
 
-function nftRules(line: string): Rule[] {
+function nftRules(line: string): Statement[] {
   if (OWN_RULE.test(line)) return [];
   const bare = line.replaceAll(NFT_REMARKS, '');
   const [, key, entries] = /^(.*) vmap \{ (.*) \}$/.exec(bare) ?? [];
   if (entries !== undefined)
     return entries.split(', ').flatMap((entry) => nftRules(`${key} ${entry.replace(' : ', ' ')}`));
   const [, text = '', word, target = ''] = NFT_VERDICT.exec(bare) ?? [];
-  return word === undefined ? [] : ruleOf(text, NFT, { action: actionOf(word), target });
+  return word === undefined ? [] : [{ text, syntax: 'nft', action: actionOf(word), target }];
 }
 
 export function nftFilters(listing: string, table: string): Filter[] {
   if (/^\tflags .*dormant/m.test(listing)) return [];
   const firewall = table.endsWith(' firewalld') ? 'firewalld' : 'nft';
   const chains = new Map<string, Rule[]>();
+  const statements = new Map<string, Statement[]>();
   const filters: Filter[] = [];
   for (const [, name = '', body = ''] of listing.matchAll(/^\tchain (\S+) \{$(.*?)^\t\}/gms)) {
     // Deeper lines belong to an anonymous chain, which counts as unknown.
     const lines = Array.from(body.matchAll(/^\t\t(\S.*)/gm), ([, line = '']) => ` ${line.trim()}`);
-    chains.set(name, lines.flatMap(nftRules));
+    const own = lines.flatMap(nftRules);
+    statements.set(name, own);
+    chains.set(name, own.flatMap(ruleOf));
     const policy = /^\t\ttype filter hook input .* policy (\w+);/m.exec(body)?.[1];
     if (policy !== undefined)
-      filters.push({ firewall, table, input: name, dropsByDefault: policy === 'drop', chains });
+      filters.push({
+        firewall,
+        table,
+        input: name,
+        dropsByDefault: policy === 'drop',
+        chains,
+        statements,
+      });
   }
   return filters;
 }

@@ -1,9 +1,11 @@
-/** Reads the host's input rules from nftables and from both backends of iptables. It changes nothing. */
+/** Reads the host's input rules and DOCKER-USER from nftables and from both backends of iptables. It changes nothing. */
 import { readFileSync } from 'node:fs';
+import { networkInterfaces } from 'node:os';
 import { hasLegacyTable } from '../../../../shared/host/firewall-changes.ts';
 import { run, RunError } from '../../../../shared/host/run.ts';
 import { iptablesFilters, nftFilters } from './listings.ts';
 import type { Filter } from './rules.ts';
+import type { HostAddress } from './docker-user.ts';
 
 const FAMILIES = ['ip', 'ip6'];
 
@@ -41,9 +43,10 @@ export async function readNftables(): Promise<Filter[]> {
   const filters: Filter[] = [];
   const tables = chains.matchAll(/^table (ip6?|inet) (?!skein_)(\S+) \{(.*?)^\}/gms);
   for (const [, family = '', name, body = ''] of tables) {
-    if (!body.includes('type filter hook input ')) continue;
     // Neither program can print all rules of the other.
-    const isOfIptables = family !== 'inet' && name === 'filter' && body.includes('chain INPUT {');
+    const isOfIptables =
+      family !== 'inet' && name === 'filter' && /chain (?:INPUT|DOCKER-USER) \{/.test(body);
+    if (!isOfIptables && !body.includes('type filter hook input ')) continue;
     const found = isOfIptables ? await readIptables(family, 'nft') : [];
     filters.push(...(found.length > 0 ? found : await readTable(`${family} ${name}`)));
   }
@@ -53,6 +56,11 @@ export async function readNftables(): Promise<Filter[]> {
 /** The interfaces that have an IPv4 default route: the destination and the mask are zero. */
 export const readUplinks = (): string[] =>
   readFileSync('/proc/net/route', 'utf8').match(/^\S+(?=\t0{8}(?:\t\S+){5}\t0{8}\t)/gm) ?? [];
+
+export const readAddresses = (): HostAddress[] =>
+  Object.entries(networkInterfaces()).flatMap(([device, own = []]) =>
+    own.map(({ address, cidr }) => ({ device, address, cidr: cidr ?? '' })),
+  );
 
 export async function readLegacyIptables(): Promise<Filter[]> {
   // Listing a table that does not exist would create it.

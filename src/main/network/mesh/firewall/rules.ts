@@ -16,6 +16,12 @@ export type Rule = {
   readonly target?: string;
 };
 
+/** A rule whose conditions are still text. */
+export type Statement = Pick<Rule, 'action' | 'target'> & {
+  readonly text: string;
+  readonly syntax: 'iptables' | 'nft';
+};
+
 /** A chain that gets all incoming packets, with the other chains of its table. */
 export type Filter = {
   /** As in `BlockedPort`. */
@@ -25,6 +31,8 @@ export type Filter = {
   readonly input: string;
   readonly dropsByDefault: boolean;
   readonly chains: ReadonlyMap<string, readonly Rule[]>;
+  readonly statements: ReadonlyMap<string, readonly Statement[]>;
+  readonly isLegacy?: boolean;
   /** The host's interfaces that have a default route, through which any client can arrive. */
   readonly uplinks?: readonly string[];
 };
@@ -59,7 +67,7 @@ const namesPort = ({ filter, port }: Walk): boolean =>
   );
 
 /** A name that ends with `+` or `*` is a prefix. */
-const isUplink = ({ uplinks = [] }: Filter, name: string): boolean =>
+export const isUplink = ({ uplinks = [] }: Filter, name: string): boolean =>
   uplinks.some((uplink) =>
     /[+*]$/.test(name) ? uplink.startsWith(name.slice(0, -1)) : uplink === name,
   );

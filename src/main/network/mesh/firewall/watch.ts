@@ -1,14 +1,16 @@
-/** Keeps track of the ports of this node that the host's firewall blocks (FWL2). */
+/** Keeps track of the ports of this node that the host's firewall blocks (FWL2), and of DOCKER-USER (FWL3). */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { KernelTables } from '../../../../shared/host/netlink.ts';
 import { whyOf } from '../../../../shared/kit/why.ts';
-import type { BlockedPort } from '../../../../shared/wire/gen/routes.ts';
+import type { BlockedPort, DockerUserRules } from '../../../../shared/wire/gen/routes.ts';
 import type { Turns } from '../../../base/kit/turns.ts';
 import { WakeFlag } from '../../../base/kit/wake-flag.ts';
 import type { FeedScope } from '../../../cluster/link/feed.ts';
-import { readLegacyIptables, readNftables, readUplinks } from './read.ts';
+import { readAddresses, readLegacyIptables, readNftables, readUplinks } from './read.ts';
 import { blockedBy, type Filter, type Port } from './rules.ts';
+import { dockerUserRules, type Listeners } from './docker-user.ts';
+import { isLoopback } from '../../../../shared/model/nodes/engines.ts';
 
 const PERIOD_MS = 10_000;
 /** A firewall blocks every port for a moment while it loads its rules. */
@@ -18,6 +20,7 @@ const PAUSE_MS = 1000;
 
 export class FirewallWatch {
   blocked: readonly BlockedPort[] = [];
+  dockerUser: readonly DockerUserRules[] = [];
   #ports: readonly Port[] = [];
   /** Undefined while the rules have not been read. */
   #filters: readonly Filter[] | undefined;
@@ -27,8 +30,10 @@ export class FirewallWatch {
   #due: WakeFlag | undefined;
   readonly #logged = new Set<string>();
   readonly #turns: Pick<Turns, 'every'>;
+  readonly #listeners: Listeners;
 
-  constructor(turns: Pick<Turns, 'every'>) {
+  constructor(turns: Pick<Turns, 'every'>, listeners: Listeners) {
+    this.#listeners = listeners;
     this.#turns = turns;
   }
 
@@ -56,6 +61,7 @@ export class FirewallWatch {
         }
         signal.throwIfAborted();
         this.#filters = filters;
+        this.dockerUser = dockerUserRules(filters ?? [], this.#listeners, readAddresses());
         this.#judge();
         onChange();
       }
@@ -75,7 +81,8 @@ export class FirewallWatch {
 
   /** Rules that cannot be read block nothing. */
   async #read(kernel: KernelTables, { log }: FeedScope): Promise<readonly Filter[] | undefined> {
-    if (this.#ports.length === 0 || process.getuid?.() !== 0) return undefined;
+    const isPrivate = this.#ports.length === 0 && this.#listeners.publish.every(isLoopback);
+    if (isPrivate || process.getuid?.() !== 0) return undefined;
     const orNone = (error: unknown): readonly Filter[] => {
       const reason = whyOf(error);
       if (!this.#logged.has(reason))

@@ -49,8 +49,10 @@ function problemsOf(
   const ofHosts = hostProblems.filter(({ name }) =>
     routes.some(({ host }) => coversHost(name, host)),
   );
-  // Neither is a firewall, which `wayCauses` judges by the current reports.
-  const own = (problems.get(id) ?? []).filter(({ code }) => code !== 'port-blocked');
+  // Neither is a firewall, which `wayCauses` judges by the current reports, or a port that is too open.
+  const own = (problems.get(id) ?? []).filter(
+    ({ code }) => code !== 'port-blocked' && code !== 'port-exposed',
+  );
   return [...own, ...ofHosts].map((found) => ({ ...found, isProblem: true }));
 }
 

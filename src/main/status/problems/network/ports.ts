@@ -1,4 +1,4 @@
-/** Published ports that a host or every task fails to serve, that firewalls block, or that have reached a limit. The nodes report them to the leader. */
+/** Published ports that a host or every task fails to serve, that firewalls block, that are too open, or that have reached a limit. The nodes report them to the leader. */
 import {
   diagnosePorts,
   PortMesh,
@@ -22,6 +22,11 @@ import { eachInTurns } from '../in-turns.ts';
 import { isDown } from '../nodes/nodes.ts';
 import { aboutService } from '../services/describe.ts';
 import type { Found, ProblemSource, SourceReport } from '../source.ts';
+import {
+  exposuresOf,
+  exposuresText,
+  type Hosts,
+} from '../../../../shared/client/diagnosis/exposed-ports.ts';
 
 /** How long nodes may take to report a port after the service or a node has changed. */
 const REPORT_MS = 30_000;
@@ -66,7 +71,7 @@ export class Ports implements ProblemSource {
     const services = store.view(
       (view) =>
         new Set([
-          ...[...view.services.all()].filter(hasMeshPort),
+          ...[...view.services.all()].filter((service) => portsOfService(service).length > 0),
           ...view.services.find('route', ANY_ROUTE),
         ]),
     );
@@ -77,8 +82,8 @@ export class Ports implements ProblemSource {
       const isAnyBlocked = reported.some(({ blocked }) => blocked.length > 0);
       const entryNodes = isAnyBlocked ? await reportedEntryNodes(this.#context) : [];
       const firewalls = store.view((view) => new Firewalls(view, reported, entryNodes));
-      const nodesChangedMs = store
-        .view((view) => [...view.nodes.all()])
+      const nodes = store.view((view) => [...view.nodes.all()]);
+      const nodesChangedMs = nodes
         .filter(({ status }) => status.state !== NodeStatusState.DOWN)
         .reduce((last, { meta }) => Math.max(last, millisOf(meta.updatedAt)), 0);
       await eachInTurns(this.#context, services, (service, view) => {
@@ -86,9 +91,14 @@ export class Ports implements ProblemSource {
         const isUnknown =
           nowMs() - changedMs < REPORT_MS &&
           portsOfService(service).some((port) => mesh.problemOf(service, port) === '');
+        const hosts: Hosts = { nodes, reported, networkOf: (id) => view.networks.get(id)?.spec };
         const found = isUnknown
           ? this.#byService.get(service.id)
-          : [...problemsOf(service, mesh, view), ...blocksOf(service, firewalls, view)];
+          : [
+              ...problemsOf(service, mesh, view),
+              ...blocksOf(service, firewalls, view),
+              ...exposureOf(service, hosts, view),
+            ];
         if (found !== undefined) byService.set(service.id, found);
       });
     }
@@ -116,4 +126,11 @@ function blocksOf(service: Service, firewalls: Firewalls, view: View): readonly 
   const finding = firewalls.findingOf(service);
   if (finding === undefined || !view.tasks.byService(service.id).some(isBackend)) return [];
   return [{ ...aboutService(service), ...finding }];
+}
+
+function exposureOf(service: Service, hosts: Hosts, view: View): readonly Found[] {
+  const all = exposuresOf(service.spec, portsOfService(service), hosts);
+  if (all[0] === undefined || !view.tasks.byService(service.id).some(isBackend)) return [];
+  const { command } = all[0];
+  return [{ ...aboutService(service), code: 'port-exposed', reason: exposuresText(all), command }];
 }

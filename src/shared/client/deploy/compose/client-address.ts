@@ -1,12 +1,6 @@
-/** Where a plan's services lose the client's address (MNG31), and the ports that avoid it with IPv4 alone (MNG33). */
+/** Where a plan's services lose the client's address (MNG31). */
 import { keepsClientAddress } from '../../../model/networks/client-address.ts';
-import {
-  addressesOf,
-  ALL_IPV4,
-  portLabel,
-  portOptionsOf,
-  portOptionsText,
-} from '../../../model/networks/port-options.ts';
+import { addressesOf, portOptionsOf } from '../../../model/networks/port-options.ts';
 import { publicAddresses } from '../../../model/networks/public-addresses.ts';
 import type { NetworkSpec, ServiceSpec } from '../../../wire/gen/specs.ts';
 import { addressLoss, visitedPorts } from '../../client-address.ts';
@@ -30,18 +24,4 @@ export function losesIpv6Address(spec: ServiceSpec, draft: Draft): boolean {
     return addresses.length === 0 || addresses.some((address) => address.includes(':'));
   });
   return listensOnIpv6 && draft.current.nodes.some((node) => publicAddresses(node).ipv6.length > 0);
-}
-
-export function withIpv4Ports(spec: ServiceSpec, { desired }: Draft): ServiceSpec {
-  const { annotations, endpoint } = spec;
-  const ranges = desired.composeOnly?.[annotations.name]?.ipv4Ports ?? [];
-  const labels = { ...annotations.labels };
-  for (const port of ranges.length === 0 ? [] : (endpoint?.ports ?? [])) {
-    const { publishedPort } = port;
-    const options = portOptionsOf(annotations.labels, port);
-    const isNamed = ranges.some(([first, last]) => publishedPort >= first && publishedPort <= last);
-    if (isNamed && options.address === '')
-      labels[portLabel(port)] = portOptionsText({ ...options, address: ALL_IPV4 });
-  }
-  return { ...spec, annotations: { ...annotations, labels } };
 }

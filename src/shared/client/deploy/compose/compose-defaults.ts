@@ -9,7 +9,7 @@ import { withImpliedOrder, withImpliedRollback } from '../../../model/services/r
 import { DOCKER_LABEL } from '../../../stack/labels.ts';
 import type { ManagerFeatures } from '../../../wire/gen/operations.ts';
 import type { ServiceSpec } from '../../../wire/gen/specs.ts';
-import { withIpv4Ports } from './client-address.ts';
+import { withPortAddresses } from './port-addresses.ts';
 import { withDomainName, withLinkedNeeds, withStableHostname } from './default-names.ts';
 import { withDefaultRestart } from './default-restart.ts';
 import { withComposeMounts } from './compose-mounts.ts';
@@ -21,7 +21,7 @@ import { withFixedAddresses } from './fixed-addresses.ts';
 import { withLiteralBraces } from './own-templates.ts';
 import { withUnsetVariables } from './unset-variables.ts';
 
-/** Keeps what the file sets. It must not depend on the cluster's state, or an unchanged deploy would restart tasks. */
+/** Keeps what the file sets. The task must not depend on the cluster's state, or an unchanged deploy would restart tasks. */
 type Default = (spec: ServiceSpec, draft: Draft) => ServiceSpec;
 
 const withDefaultAction: Default = (spec, { desired }) =>
@@ -46,7 +46,7 @@ const DEFAULTS: readonly Default[] = [
   withFixedAddresses,
   withProxyNetwork,
   withProxyDefaults,
-  withIpv4Ports,
+  withPortAddresses,
   withComposeMounts,
 ];
 

@@ -24,6 +24,7 @@ import { startedWarning } from '../../consequences/started.ts';
 import { type Consequence, PlannedDeploy } from '../../../wire/gen/consequences.ts';
 import { SharedParts } from '../compose/shared-parts.ts';
 import { planStackPolicy } from './stack-policy.ts';
+import { portDangers } from '../warnings/port-dangers.ts';
 
 export type PlanOptions = {
   /** Whether to remove what the stack has and the files do not, or only such services. */
@@ -71,10 +72,16 @@ function draftOf(
   const started = (current.scaledToZero ?? []).map((name) =>
     startedWarning(name, 'was scaled to 0', !isRollback),
   );
+  const ofPorts = portDangers(draft, objects.networks);
   return {
     draft,
     planned,
-    ofFiles: [...started, ...ofPolicy, ...(isRollback ? [] : fileDangers(draft, objects))],
+    ofFiles: [
+      ...started,
+      ...ofPolicy,
+      ...ofPorts,
+      ...(isRollback ? [] : fileDangers(draft, objects)),
+    ],
   };
 }
 

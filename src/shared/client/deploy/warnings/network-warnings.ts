@@ -2,6 +2,7 @@
 import { stackOf } from '../../../stack/labels.ts';
 import type { Network, Service } from '../../../wire/gen/objects.ts';
 import { type Draft, nameOf } from '../draft.ts';
+import { hasComposeDefaults } from '../../../model/compose-defaults.ts';
 
 type Attachment = { readonly network: Network; readonly aliases: readonly string[] };
 type Holder = { readonly service: Service; readonly alias: string };
@@ -26,6 +27,8 @@ export function networkWarnings(
       .toSorted(byPrecedence);
   const attached = new Map(services.map((service) => [service, attachmentsOf(service)]));
   const published = draft.owned(services).filter((service) => {
+    // With Compose's defaults, this is a dangerous change.
+    if (hasComposeDefaults(service.spec.annotations)) return false;
     const own = attached.get(service) ?? [];
     const hasPorts = (service.spec.endpoint?.ports.length ?? 0) > 0;
     return hasPorts && own.length > 0 && own.every(({ network }) => network.spec.internal);

@@ -55,6 +55,7 @@ import { ARCHIVES_LABEL } from '../../../../shared/model/data/sent-archives.ts';
 import { canUnpack } from './sent/task-archives.ts';
 import { RunController } from './run-controller.ts';
 import { usesOfMounts } from './volumes/foreign-containers.ts';
+import { engineBindings } from './networks/engine-process.ts';
 
 export type DockerOptions = {
   readonly socketPath: string | undefined;
@@ -197,6 +198,7 @@ class DockerExecutor implements Executor {
           ...plugins(info),
           { type: HOST_PLUGIN, name: host },
           ...tunnels,
+          ...((await hasBridgesHere(docker)) ? await engineBindings() : []),
           ...subnets,
           ...unreachable,
           ...offer,

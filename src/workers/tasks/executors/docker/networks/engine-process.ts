@@ -1,24 +1,42 @@
-/** Whether Docker Engine is set to write firewall rules. Its API does not say, so this reads its flags and its configuration file. */
+/** Settings of Docker Engine that its API does not show, read from its flags and its configuration file. */
 import { existsSync } from 'node:fs';
 import { readdir, readFile, readlink } from 'node:fs/promises';
+import {
+  BRIDGE_BINDING_PLUGIN,
+  HOST_BINDING_PLUGIN,
+} from '../../../../../shared/model/networks/default-address.ts';
+import { ALL_IPV4 } from '../../../../../shared/model/networks/port-options.ts';
+import type { Plugin } from '../../../../../shared/model/nodes/plugins.ts';
 
-/** @param read resolves with the text of one of the engine's files, or with '' if there is none */
-export async function writesRules(
-  words: readonly string[],
-  read: (path: string) => Promise<string>,
-): Promise<boolean> {
+/** Resolves with the text of one of the engine's files, or with '' if there is none. */
+type Read = (path: string) => Promise<string>;
+
+const configFileOf = (words: readonly string[]): string =>
+  /^--config-file[=\n](.+)/m.exec(words.join('\n'))?.[1] ?? '/etc/docker/daemon.json';
+
+export async function writesRules(words: readonly string[], read: Read): Promise<boolean> {
   if (words.some((word) => /^--iptables=(?:0|f|false)$/i.test(word))) return false;
-  const [, path = '/etc/docker/daemon.json'] =
-    /^--config-file[=\n](.+)/m.exec(words.join('\n')) ?? [];
-  return !/"iptables"\s*:\s*false/i.test(await read(path));
+  return !/"iptables"\s*:\s*false/i.test(await read(configFileOf(words)));
 }
+
+/** The default addresses of published ports. */
+export async function bindingsOf(words: readonly string[], read: Read): Promise<readonly Plugin[]> {
+  const settings = [...words, await read(configFileOf(words))].join('\n');
+  const addressBy = (pattern: RegExp): string => pattern.exec(settings)?.[1] ?? ALL_IPV4;
+  return [
+    { type: HOST_BINDING_PLUGIN, name: addressBy(/\.host_binding_ipv4(?:=|"\s*:\s*")([\w.:]+)/) },
+    { type: BRIDGE_BINDING_PLUGIN, name: addressBy(/(?:^--ip[=\n]|"ip"\s*:\s*")([\w.:]+)/m) },
+  ];
+}
+
+type Engine = { readonly writesRules: boolean; readonly bindings: readonly Plugin[] };
 
 /** A process may end at any time, and only root may look at another user's. */
 const orEmpty = (text: Promise<string>): Promise<string> => text.catch(() => '');
 
 /** For each engine in this network namespace, by its directory in /proc. */
-async function findEngines(): Promise<ReadonlyMap<string, boolean>> {
-  const engines = new Map<string, boolean>();
+async function findEngines(): Promise<ReadonlyMap<string, Engine>> {
+  const engines = new Map<string, Engine>();
   const namespace = await readlink('/proc/self/ns/net');
   for (const pid of (await readdir('/proc')).filter((name) => /^\d+$/.test(name))) {
     const read = (name: string): Promise<string> =>
@@ -27,16 +45,30 @@ async function findEngines(): Promise<ReadonlyMap<string, boolean>> {
     if ((await orEmpty(readlink(`/proc/${pid}/ns/net`))) !== namespace) continue;
     const readOwn = (path: string): Promise<string> =>
       read(`${path.startsWith('/') ? 'root' : 'cwd'}/${path}`);
-    engines.set(`/proc/${pid}`, await writesRules((await read('cmdline')).split('\0'), readOwn));
+    const words = (await read('cmdline')).split('\0');
+    engines.set(`/proc/${pid}`, {
+      writesRules: await writesRules(words, readOwn),
+      bindings: await bindingsOf(words, readOwn),
+    });
   }
   return engines;
 }
 
-let known: ReadonlyMap<string, boolean> = new Map();
+let known: ReadonlyMap<string, Engine> = new Map();
 
-/** False if it is not certain, as when this process is in a container and cannot see the engine's. */
-export async function engineWritesRules(): Promise<boolean> {
-  if (process.getuid?.() !== 0) return false;
+/** Empty if this process cannot see the engine's, as in a container. */
+async function visibleEngines(): Promise<readonly Engine[]> {
+  if (process.getuid?.() !== 0) return [];
   if (known.size === 0 || !known.keys().every(existsSync)) known = await findEngines();
-  return known.size > 0 && known.values().every(Boolean);
+  return [...known.values()];
 }
+
+/** False if it is not certain. */
+export async function engineWritesRules(): Promise<boolean> {
+  const engines = await visibleEngines();
+  return engines.length > 0 && engines.every((engine) => engine.writesRules);
+}
+
+export const engineBindings = async (): Promise<readonly Plugin[]> =>
+  (await visibleEngines())[0]?.bindings ??
+  bindingsOf([], (path) => orEmpty(readFile(path, 'utf8')));

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { call } from '../../../../../shared/host/docker/calls.ts';
-import { writesRules } from './engine-process.ts';
+import { bindingsOf, writesRules } from './engine-process.ts';
 import { EngineRules, type RulesHost } from './engine-rules.ts';
 
 const FILTER =
@@ -119,4 +119,20 @@ test('[DOC90] a busy host reports the loss at its first check', async () => {
     await rulesWith({ 'iptables-save': '' }, { pause: () => sleep(2100) }).areLost(true),
     true,
   );
+});
+
+test("[MNG34] the engine's default addresses are read from its flags and its file", async () => {
+  const option = 'com.docker.network.bridge.host_binding_ipv4';
+  for (const [flags, file, expected] of [
+    [['--ipv6'], { bip: '10.0.0.1/24' }, '0.0.0.0,0.0.0.0'],
+    [['--ip', '::1', `--default-network-opt=bridge=${option}=127.0.0.2`], {}, '127.0.0.2,::1'],
+    [
+      [],
+      { ip: '::1', 'default-network-opts': { bridge: { [option]: '127.0.0.2' } } },
+      '127.0.0.2,::1',
+    ],
+  ] as const) {
+    const found = await bindingsOf(['dockerd', ...flags], async () => JSON.stringify(file));
+    assert.equal(found.map(({ name }) => name).join(), expected);
+  }
 });

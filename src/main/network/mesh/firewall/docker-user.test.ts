@@ -1,0 +1,94 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { closingTarget } from '../../../../shared/model/networks/docker-user.ts';
+import { dockerUserRules } from './docker-user.ts';
+import { iptablesFilters, nftFilters } from './listings.ts';
+import type { Filter } from './rules.ts';
+
+const PORT = { protocol: 0, publishedPort: 8081, targetPort: 80 };
+const ONE_CLIENT = 'DOCKER-USER ! -s 192.0.2.2/32 -i eth0 -j DROP';
+const BAN = 'other -s 192.0.2.9/32 -j REJECT';
+const UFW_DOCKER = [
+  'DOCKER-USER -s 10.0.0.0/8 -j RETURN',
+  'DOCKER-USER -d 172.16.0.0/12 -p tcp -m tcp --tcp-flags FIN,SYN,RST,ACK SYN -j other',
+  'other -j DROP',
+];
+
+const filtersOf = (rules: readonly string[], policy = 'ACCEPT', family = 'ip'): Filter[] =>
+  iptablesFilters(
+    `:INPUT ${policy}\n:DOCKER-USER -\n:other -\n-A ${rules.join('\n-A ')}`,
+    family,
+    'iptables',
+  );
+
+const reportOf = (filters: readonly Filter[], host = '::') =>
+  dockerUserRules(
+    filters.map((filter) => ({ ...filter, uplinks: ['eth0'] })),
+    { publish: [host], routes: [{ host, port: 443 }] },
+    [
+      { device: 'eth0', address: '10.1.0.2', cidr: '10.1.0.2/24' },
+      { device: 'wg0', address: '10.2.0.2', cidr: '10.2.0.2/24' },
+    ],
+  );
+
+const advice = (filters: readonly Filter[]): string =>
+  reportOf(filters)
+    .flatMap((host) => closingTarget(host, PORT) ?? [])
+    .join();
+
+test('[FWL3] a drop counts if it would apply to the port under Docker', () => {
+  for (const [expected, ...rules] of [
+    ['DOCKER-USER', 'DOCKER-USER -m state --state RELATED,ESTABLISHED -j ACCEPT', ONE_CLIENT],
+    ['DOCKER-USER', 'DOCKER-USER -i eth0 -m iprange ! --src-range 192.0.2.1-192.0.2.3 -j DROP'],
+    ['DOCKER-USER', 'DOCKER-USER -m set --match-set friends src -j RETURN', 'DOCKER-USER -j DROP'],
+    [
+      'DOCKER-USER',
+      'DOCKER-USER -p tcp -m conntrack --ctorigdstport 8081 --ctdir ORIGINAL -j DROP',
+    ],
+    ['DOCKER-USER', 'DOCKER-USER -p tcp -m multiport ! --dports 443,22 -j DROP'],
+    ['DOCKER-USER', 'DOCKER-USER -j other', BAN],
+    ['DROP', 'DOCKER-USER -p tcp --dport 80 -j DROP'],
+    ['DROP', 'DOCKER-USER -o br-+ -m conntrack --ctstate DNAT -j DROP'],
+    ['DROP', ...UFW_DOCKER],
+    ['DROP', 'DOCKER-USER -d 172.18.0.2/32 -p tcp --dport 80 -j ACCEPT', ...UFW_DOCKER],
+    ['', 'DOCKER-USER -p tcp --dport 80 -j ACCEPT', ...UFW_DOCKER],
+    ['', 'DOCKER-USER -p tcp -m conntrack --ctorigdstport 8081 -j RETURN', ONE_CLIENT],
+    ['', 'DOCKER-USER -p tcp --dport 8081 -j DROP', 'DOCKER-USER -p udp -j DROP'],
+    ['', 'DOCKER-USER -p tcp -m multiport ! --dports 443,80 -j DROP'],
+    ['', 'DOCKER-USER -d 192.0.2.7/32 -j DROP', 'DOCKER-USER -s 172.18.0.0/16 -j DROP'],
+    ['', 'DOCKER-USER -o eth0 -j DROP', 'DOCKER-USER -i docker0 -j DROP'],
+    ['', 'DOCKER-USER -m conntrack --ctstate INVALID -j DROP'],
+  ])
+    assert.equal(advice(filtersOf(rules)), expected, rules.join('\n'));
+});
+
+test('[FWL3] input rules that drop the same clients raise nothing', () => {
+  for (const [expected, policy, ...rules] of [
+    ['', 'DROP', ONE_CLIENT],
+    ['', 'DROP', ONE_CLIENT, 'INPUT -s 192.0.2.2/32 -p tcp --dport 8081 -j ACCEPT'],
+    ['', 'ACCEPT', ONE_CLIENT, 'INPUT ! -i lo -p tcp --dport 8081 -j DOCKER-USER'],
+    ['', 'ACCEPT', 'DOCKER-USER -j other', 'INPUT -j other', BAN],
+    ['DOCKER-USER', 'DROP', ONE_CLIENT, 'INPUT -p tcp --dport 8081 -j ACCEPT'],
+    ['DOCKER-USER', 'DROP', ONE_CLIENT, 'INPUT -m limit --limit 5/sec -j ACCEPT'],
+    ['DOCKER-USER', 'ACCEPT', ONE_CLIENT, 'INPUT -s 192.0.2.9/32 -j other', 'other -j DROP'],
+  ])
+    assert.equal(advice(filtersOf(rules, policy)), expected, rules.join('\n'));
+  const native = '\tchain in {\n\t\ttype filter hook input priority 0; policy drop;\n\t}\n';
+  assert.equal(advice([...filtersOf([ONE_CLIENT]), ...nftFilters(native, 'inet host')]), '');
+  const ipv6 = filtersOf(['DOCKER-USER -j DROP'], 'ACCEPT', 'ip6');
+  assert.equal(advice([...filtersOf([ONE_CLIENT], 'DROP'), ...ipv6]), 'DOCKER-USER');
+});
+
+test('[FWL3] a report is small, names no client, and has only the listeners that outsiders reach', () => {
+  const bans = Array.from({ length: 250 }, (_, at) => `DOCKER-USER -s 192.0.2.${at}/32 -j DROP`);
+  const [report = assert.fail()] = reportOf(filtersOf(bans));
+  assert.ok(report.rules.length < 50);
+  assert.doesNotMatch(JSON.stringify(report), /192\.0/);
+  assert.deepEqual(
+    [report.addresses, report.routePorts],
+    [['::', '', '0.0.0.0', '10.1.0.2'], [443]],
+  );
+  const [onVpn] = reportOf(filtersOf(bans), '10.2.0.2');
+  assert.deepEqual([onVpn?.addresses, onVpn?.routePorts], [['::', '10.1.0.2'], []]);
+  assert.deepEqual(reportOf(filtersOf(['DOCKER-USER -j RETURN'])), []);
+});

@@ -1,0 +1,126 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { withCluster } from '../../../../main/cli/connection.ts';
+import { openControlSocket } from '../../../../main/cli/testing/control-socket.ts';
+import { HOST_BINDING, HOST_BINDING_PLUGIN } from '../../../model/networks/default-address.ts';
+import { TUNNEL_PLUGIN } from '../../../model/nodes/engines.ts';
+import { readStack } from '../../../stack/in-memory.ts';
+import { Node } from '../../../wire/gen/objects.ts';
+import { NodePorts } from '../../../wire/gen/routes.ts';
+import { NodeStatusState } from '../../../wire/gen/types.ts';
+import { apply } from '../apply/apply.ts';
+import { plan } from '../plan/plan.ts';
+import { type ClusterState, readState } from '../state.ts';
+import { storedSpec } from '../testing/compose-project.ts';
+
+/** One node for each default address. The empty one stands for version 0.4. */
+const engines = (...addresses: string[]): Partial<ClusterState> => ({
+  nodes: addresses.map((name, at) => {
+    const plugins = [
+      { type: TUNNEL_PLUGIN },
+      ...(name ? [{ type: HOST_BINDING_PLUGIN, name }] : []),
+    ];
+    const description = { hostname: `h${at}`, engine: { plugins } };
+    return Node.create({ id: `h${at}`, status: { state: NodeStatusState.READY }, description });
+  }),
+});
+
+const bound = (address: string) => ({ driver_opts: { [HOST_BINDING]: address } });
+const LOCAL = bound('127.0.0.1');
+
+const file = (ports: readonly unknown[], network = {}, keys = {}) => ({
+  services: { web: { image: 'a', ports, ...keys } },
+  networks: { default: network, other: {} },
+});
+
+const stackOf = (content: object) =>
+  readStack({ name: 's', files: { 'compose.yaml': JSON.stringify(content) } });
+
+/** Deploys each file. Returns the last one's refusals, or else its dangers, or else the label of port 81. */
+async function outcome(state: Partial<ClusterState>, ...files: object[]): Promise<string> {
+  await using socket = await openControlSocket();
+  return await withCluster(socket.path, async (cluster) => {
+    let found = '';
+    for (const desired of files.map(stackOf)) {
+      const planned = plan(desired, { ...(await readState(cluster, desired)), ...state });
+      if (planned.refusals[0]) return `refused: ${planned.refusals[0].text}`;
+      await apply(cluster, planned);
+      found = (planned.dangers ?? []).map(({ code, text }) => `${code}: ${text}`).join();
+    }
+    const { labels } = (await storedSpec(cluster, 'web')).annotations;
+    return found || (labels['com.skein.port.81/tcp'] ?? '');
+  });
+}
+
+test("[MNG34] a port without an address gets its network's, or else the engines'", async () => {
+  for (const [engine, content, label] of [
+    ['0.0.0.0', file(['81:80']), ''],
+    ['0.0.0.0', file(['81:80'], LOCAL), 'address=127.0.0.1'],
+    ['0.0.0.0', file(['81:80'], { driver: 'bridge', ...bound('::1') }), 'address=::1'],
+    ['0.0.0.0', file(['0.0.0.0:81:80', '[::1]:82:80'], LOCAL), 'address=0.0.0.0'],
+    ['0.0.0.0', file(['0.0.0.0:81:80', '[::]:81:80'], LOCAL), 'all-addresses'],
+    ['127.0.0.2', file(['81:80']), 'address=127.0.0.2'],
+    ['127.0.0.2', file(['81:80'], bound('0.0.0.0')), ''],
+    ['127.0.0.2', file(['81:80'], LOCAL, { deploy: { labels: ['com.skein.defaults=swarm'] } }), ''],
+  ] as const)
+    assert.equal(await outcome(engines(engine), content), label, JSON.stringify(content));
+});
+
+test('[MNG34] a default address that cannot be applied is refused', async () => {
+  for (const [state, content, refusal] of [
+    [engines('127.0.0.1', '0.0.0.0'), file(['81:80']), /^refused.*differ/],
+    [
+      engines('0.0.0.0'),
+      file(['81:80'], LOCAL, { networks: ['default', 'other'] }),
+      /^refused.*differ/,
+    ],
+    [{}, file(['80'], LOCAL), /^refused.*needs a published port/],
+    [{}, file(['81:80'], bound('localhost')), /^refused.*not an IP address/],
+    [{}, file(['81:80'], bound('::')), /^refused.*IPv6 alone/],
+    [{}, file(['[::]:81:80']), /^refused.*IPv6 alone/],
+  ] as const)
+    assert.match(await outcome(state, content), refusal);
+});
+
+test('[MNG35] a change that exposes a port is dangerous, and a later change is not', async () => {
+  const rules = [{ chain: 'DOCKER-USER', action: 'drop', protocols: [0], clients: 'all' }];
+  const dockerUser = [{ addresses: [''], routePorts: [443], rules }];
+  const filtered = {
+    ...engines('0.0.0.0'),
+    ports: [NodePorts.create({ nodeId: 'h0', dockerUser })],
+  };
+  const open = file(['81:80']);
+  assert.match(await outcome(filtered, open), /^port-exposed.*--dport 81 -j DOCKER-USER/);
+  assert.match(
+    await outcome(filtered, file([], {}, { 'x-skein': { routes: ['a.test:80'] } })),
+    /port 443/,
+  );
+  assert.match(await outcome(engines(''), open), /^port-exposed.*h0 runs an older version/);
+  assert.match(await outcome({}, file(['81:80'], { internal: true })), /^port-exposed.*internal/);
+  const direct = { target: 80, published: 81, mode: 'host' };
+  for (const state of [filtered, engines('')]) {
+    assert.equal(await outcome(state, open, file(['81:80'], {}, { image: 'b' })), '');
+    assert.equal(await outcome(state, file(['81:80'], LOCAL)), 'address=127.0.0.1');
+    assert.equal(await outcome(state, file([direct])), '');
+  }
+  const closed = file([{ ...direct, host_ip: '127.0.0.1' }]);
+  assert.match(await outcome({}, file([direct]), closed), /^port-exposed.*service restart s_web/);
+});
+
+test('[MNG36] a restriction that Skein cannot enforce is an error in the file', () => {
+  for (const [name, value] of [
+    ['enable_icc', false],
+    ['enable_ip_masquerade', 0],
+    ['gateway_mode_ipv4', 'routed'],
+    ['gateway_mode_ipv4', 'isolated'],
+    ['inhibit_ipv4', true],
+  ]) {
+    const network = { driver_opts: { [`com.docker.network.bridge.${name}`]: value } };
+    assert.throws(() => stackOf(file([], network)), /cannot enforce/);
+    assert.throws(() => stackOf(file([], { ...network, driver: 'bridge' })), /cannot enforce/);
+    assert.doesNotThrow(() => stackOf(file([], { ...network, driver: 'overlay' })));
+    assert.doesNotThrow(() => stackOf(file([], network, { networks: ['other'] })));
+  }
+  assert.throws(() => stackOf(file([], { enable_ipv4: false })), /cannot enforce/);
+  assert.throws(() => stackOf(file([], {}, { security_opt: ['apparmor=web'] })), /cannot enforce/);
+});
