@@ -109,7 +109,7 @@ async function checkDockerUser(hosts: RentedHosts): Promise<void> {
     ${rule} 8022 -d 172.16.0.0/12 -j deny; ${rule} 8023 -j DROP`);
   await composeUp(hosts, { filtered: web(on('open'), ...ports.map((port) => `${port}:80`)) });
   await until('the danger', WAIT_MS, async () =>
-    (await skein(`${DEPLOY} --dry-run`)).includes('--dport 8023'),
+    (await skein(`${DEPLOY} --dry-run`)).includes('and 2 more'),
   );
   assert.match(await skein(`${DEPLOY} --refuse-dangerous`, 1), /DOCKER-USER/);
   await skein(DEPLOY);
@@ -118,11 +118,15 @@ async function checkDockerUser(hosts: RentedHosts): Promise<void> {
   await until('the problem', WAIT_MS, async () => (await problems()).includes('port-exposed'));
   assert.deepEqual(await admitted(hosts, SKEIN, ports), ports);
 
-  const text = await problems();
-  const commands = (pattern: RegExp): string =>
-    (text.match(pattern) ?? assert.fail(text)).join('\n');
-  await one.sh(commands(/iptables -I INPUT[^"]* 802[012] -j [A-Z-]+/g));
-  await onBoth(commands(/iptables -I DOCKER-USER[^"]* 8023 -j RETURN/g));
+  const advised = (pattern: string) =>
+    until(
+      pattern,
+      WAIT_MS,
+      async () => new RegExp(pattern).exec(await problems())?.[0] ?? assert.fail('not advised'),
+    );
+  for (const port of [8020, 8021, 8022])
+    await one.sh(await advised(`iptables -I INPUT[^"]* ${port} -j [A-Z-]+`));
+  await onBoth(await advised('iptables -I DOCKER-USER[^"]* 8023 -j RETURN'));
   for (const server of [COMPOSE, SKEIN]) {
     assert.deepEqual(await admitted(hosts, server, ports), [8023], server);
     assert.deepEqual(await admitted(hosts, server, ports, FRIEND), [8020, 8021, 8023], server);

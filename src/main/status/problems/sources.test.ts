@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LOST_DOCKER_RULES_PLUGIN } from '../../../shared/model/nodes/engines.ts';
 import { millisOf } from '../../../shared/model/time.ts';
-import { Cluster, Node, Service, Task } from '../../../shared/wire/gen/objects.ts';
+import { Cluster, Network, Node, Service, Task } from '../../../shared/wire/gen/objects.ts';
 import type { ProblemList } from '../../../shared/wire/gen/problems.ts';
 import { ListPortsResponse } from '../../../shared/wire/gen/routes.ts';
 import { SERVICES } from '../../../shared/wire/gen/services.ts';
@@ -24,6 +24,7 @@ import { RELEASE, releaseKey } from '../../workloads/releases/stored.ts';
 import { failedReleases } from './releases.ts';
 import { ProblemTracker } from './tracker.ts';
 import type { HostReport } from '../../workloads/telemetry/usage/core/answers.ts';
+import { HOST_BINDING } from '../../../shared/model/networks/default-address.ts';
 
 const DAY_MS = 86_400_000;
 const diskWith = (percent: number): DiskUsage[] => [
@@ -187,6 +188,26 @@ test('[VND15] a low disk names the mirror that is on it', async () => {
   ];
   lab.disks.set('a', diskWith(9));
   assert.match(await lab.after(31_000), /The local mirror of volume data takes 40.0 GiB/);
+});
+
+test("[PRB95] a port that an older version opened despite its network's address is a problem", async () => {
+  const lab = await new Lab().withNode();
+  lab.port = '';
+  const spec = {
+    annotations: { name: 'web', labels: { 'com.skein.defaults': 'compose' } },
+    endpoint: { ports: [{ targetPort: 80, publishedPort: 8080 }] },
+    task: { networks: [{ target: 'n' }] },
+  };
+  await lab.write((tx) => {
+    const driverConfig = { options: { [HOST_BINDING]: '127.0.0.1' } };
+    tx.networks.create(
+      Network.create({ id: 'n', spec: { annotations: { name: 'n' }, driverConfig } }),
+    );
+    tx.services.create(Service.create({ id: 's', spec }));
+    const running = { desiredState: TaskState.RUNNING, status: { state: TaskState.RUNNING } };
+    tx.tasks.create(Task.create({ id: 't', serviceId: 's', slot: 1, nodeId: 'a', ...running }));
+  });
+  assert.match(await lab.after(5000), /^port-exposed.* port 8080\/tcp is open on all addresses/);
 });
 
 test('[PRB9] [PRB12] a port is not served if nodes say so, or say nothing for 30 seconds', async () => {

@@ -101,8 +101,8 @@ export const exposuresOf = (
   ...bypassesOf(spec, ports, hosts),
 ];
 
-/** The next ones are named when these are closed. */
-const NAMED_MAX = 4;
+/** A problem's reason is limited in length. The next ones are named when these are closed. */
+const NAMED_MAX = 2;
 
 export function exposuresText(exposures: readonly Exposure[]): string {
   const named = exposures.slice(0, NAMED_MAX).map(({ reason }) => reason);
