@@ -5,7 +5,7 @@ import { dockerUserRules } from './docker-user.ts';
 import { iptablesFilters, nftFilters } from './listings.ts';
 import type { Filter } from './rules.ts';
 
-const PORT = { protocol: 0, publishedPort: 8081, targetPort: 80 };
+const PORT = { protocol: 0, publishedPort: 8081, targetPort: 80 } as const;
 const ONE_CLIENT = 'DOCKER-USER ! -s 192.0.2.2/32 -i eth0 -j DROP';
 const BAN = 'other -s 192.0.2.9/32 -j REJECT';
 const UFW_DOCKER = [
