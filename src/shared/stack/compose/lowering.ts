@@ -55,6 +55,9 @@ const linksIn = (file: Tree): readonly Link[] =>
       return alias === undefined ? [] : [{ to, alias: textAt(item.place, alias) }];
     });
 
+/** Any other runtime may be a sandbox, as gVisor's is (MNG36). */
+const PLAIN_RUNTIME = /^(?:runc|nvidia)$/;
+
 class Lowering {
   readonly #file: Tree;
   readonly #diagnostics: Diagnostics;
@@ -153,7 +156,10 @@ class Lowering {
       const support = Object.hasOwn(SERVICE_KEYS, path) ? SERVICE_KEYS[path] : undefined;
       if (support?.kind === 'same') parts.set(support.key, entry);
       else if (support?.kind === 'lost') {
-        if (!isBlank(entry.value)) this.#diagnostics.lost(entry.place, path, support.instead);
+        if (isBlank(entry.value)) continue;
+        if (path === 'runtime' && !PLAIN_RUNTIME.test(wordOf(entry.value) ?? ''))
+          this.#diagnostics.unenforced(entry.place, path, `remove it, ${support.instead}`);
+        else this.#diagnostics.lost(entry.place, path, support.instead);
       } else if (support === undefined && isAbove(path) && entry.value.kind !== 'text') {
         this.#keys(entry.value, `${path}.`, parts);
       } else if (support === undefined) {

@@ -121,6 +121,8 @@ test('[MNG36] a restriction that Skein cannot enforce is an error in the file', 
     assert.doesNotThrow(() => stackOf(file([], { ...network, driver: 'overlay' })));
     assert.doesNotThrow(() => stackOf(file([], network, { networks: ['other'] })));
   }
+  assert.throws(() => stackOf(file([], {}, { runtime: 'runsc' })), /cannot enforce/);
+  assert.doesNotThrow(() => stackOf(file([], {}, { runtime: 'nvidia' })));
   assert.throws(() => stackOf(file([], { enable_ipv4: false })), /cannot enforce/);
   assert.throws(() => stackOf(file([], {}, { security_opt: ['apparmor=web'] })), /cannot enforce/);
 });
