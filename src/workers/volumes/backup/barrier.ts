@@ -10,7 +10,7 @@ import {
 type Progress = {
   request?: AdvanceBackupRequest;
   reached?: BackupStep;
-  /** A wait has timed out, so the capture continues without the other nodes. */
+  /** A wait has timed out or the capture is repeated, so it continues without the other nodes. */
   isAlone: boolean;
 };
 
@@ -40,6 +40,10 @@ export class Barriers {
     };
     return {
       reach: async (step, signal, maxMs) => {
+        if (step < (progress.reached ?? step)) {
+          [progress.isAlone, progress.reached] = [true, BackupStep.PAUSED];
+          this.#notify();
+        }
         progress.isAlone ||= !(await waitAt(step, signal, maxMs));
       },
       tags: async (signal) => {

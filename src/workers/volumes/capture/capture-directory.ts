@@ -127,6 +127,7 @@ export class CaptureDirectory {
 
   /** Does all that can be done while the volume is written to. */
   async prepare(source: string, signal: AbortSignal): Promise<void> {
+    this.#unverified = undefined;
     this.#mark = await markAndFlush(source, signal);
     // `docker volume prune` may have removed the directory.
     if (await isEmpty(this.directory.path)) this.#baseline = undefined;

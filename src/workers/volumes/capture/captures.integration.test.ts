@@ -6,7 +6,7 @@ import { existsSync, readdirSync, statfsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { Duplex } from 'node:stream';
 import { describe, test, type TestContext } from 'node:test';
-import { setTimeout as sleep } from 'node:timers/promises';
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { TEST_SEED } from '../../../../test/support/seed.ts';
 import { until } from '../../../../test/support/until.ts';
 import { tryEnter } from '../../../shared/host/docker/pause-gate.ts';
@@ -22,6 +22,7 @@ import { type Disk, FakeEngine, FILE_SYSTEMS, whyNoDisk } from '../testing/fake-
 import { RandomWriter } from '../testing/random-writer.ts';
 import { describeTree, fill, shell, whyNoCopies } from '../testing/trees.ts';
 import type { Capture, CaptureRequest } from '../tools.ts';
+import { BackupStep } from '../../../shared/wire/gen/backups.ts';
 
 const WAIT_MS = 120_000;
 
@@ -199,8 +200,36 @@ describe('captures', { skip: whyNoCopies(), concurrency: true }, () => {
     const { engine, capture } = await setUp(t);
     engine.onCall = (call) => void (call === 'pause db' && engine.run('db', 'data'));
     await assert.rejects(capture(), /was unpaused or stopped during the capture/);
-    engine.onCall = (call) => void (call === 'pause db' && engine.run('second', 'data'));
+    assert.equal(engine.calls.filter((call) => call === 'pause db').length, 3);
+    engine.onCall = (call) =>
+      void (call === 'pause db' && engine.run(`new${engine.calls.length}`, 'data'));
     await assert.rejects(capture(), /started to write to the volume during the capture/);
+  });
+
+  test('[VND7] a capture that meets a restart is repeated, with its hooks', async (t) => {
+    const { engine, capture } = await setUp(t);
+    engine.containers.clear();
+    engine.run('old', 'data');
+    const reach = async (step: BackupStep): Promise<void> => {
+      if (step === BackupStep.ARMED) engine.containers.delete('old');
+      else if (engine.containers.size === 0) engine.run('db', 'data');
+    };
+    await using _ = await capture({ reach, onHookSkipped: () => assert.fail('the hooks ran') });
+    assert.deepEqual(engine.calls, ['exec before', ...ALL_CALLS]);
+  });
+
+  test('[VND7] a capture is repeated if a container has started, written and exited during it', async (t) => {
+    const { engine, path, capture } = await setUp(t, 8 << 20);
+    engine.containers.clear();
+    shell(path, 'echo 1 >table');
+    const reach = async (step: BackupStep): Promise<void> => {
+      if (step !== BackupStep.PAUSED || existsSync(join(path, 'pid'))) return;
+      // After the survey, and before rsync.
+      await nextTurn();
+      shell(path, 'echo 2 | tee pid >>table');
+    };
+    await using made = await capture({ reach });
+    assert.equal(treeOf(made), describeTree(path));
   });
 
   test('[VND9] a mirror that does not fit is refused before the pause, or undone', async (t) => {

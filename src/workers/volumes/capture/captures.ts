@@ -1,6 +1,7 @@
 /** Captures: copies of volumes as they were at one instant, for standby copies and backups. */
 import { addAbortListener } from 'node:events';
 import { dirname } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { whyOf } from '../../../shared/kit/why.ts';
 import { DEFAULT_MAX_PAUSE_MS } from '../../../shared/model/data/volumes.ts';
 import { PAUSE_EXCEEDED } from '../../../shared/model/data/volume-moves.ts';
@@ -12,15 +13,17 @@ import { CaptureStore, type CaptureStoreOptions, type Turn } from './capture-sto
 import type { EngineVolume } from '../engine.ts';
 import { Locks } from '../locks.ts';
 import { type Home, ownData } from '../own-data.ts';
-import { type Pauses, PauseTooLongError } from './pause.ts';
+import { type Pauses, PauseTooLongError, UnpausedWriterError } from './pause.ts';
 import { syncFileSystem } from '../programs.ts';
 import { Audits } from '../snapshots/audits.ts';
 import { VolumeSnapshot } from '../snapshots/capture.ts';
 import { SnapshotStore } from '../snapshots/store.ts';
-import type { Baseline, Survey } from '../survey.ts';
+import { type Baseline, markNow, type Survey, survey } from '../survey.ts';
 import type { Capture, CaptureRequest, HookPlace, VolumeRef } from '../tools.ts';
 
 const HOOK_MS_MAX = 3_600_000;
+/** A restart can spoil two attempts: one as the container stops, and one as the next starts. */
+const RETRY = { attempts: 3, delayMs: 1000 } as const;
 const NEVER = new AbortController().signal;
 
 /** Unless it has `pause: false`, it has the snapshot of each pooled volume, and a survey of each other at that instant. */
@@ -117,7 +120,9 @@ export class Captures {
     const sources: EngineVolume[] = [];
     for (const volume of volumes) sources.push(await ownData(this.#options, volume));
     const result = await (request.pause
-      ? this.#withPause(request, sources, { held, baselines }, signal)
+      ? retrying(request, signal, (each) =>
+          this.#withPause(each, sources, { held, baselines }, signal),
+        )
       : this.#withoutPause(request, sources, held, signal));
     const kept = held.move();
     return { ...result, [Symbol.asyncDispose]: () => kept.disposeAsync() };
@@ -251,10 +256,16 @@ export class Captures {
     if (snapshot !== undefined) await syncFileSystem(snapshot.source, signal);
     await request.reach?.(BackupStep.READY, signal);
     const onArmed = () => request.reach?.(BackupStep.ARMED, signal);
-    const workAndWait = async (inPause: AbortSignal): Promise<void> => {
+    const workAndWait = async (inPause: AbortSignal, idle: readonly string[]): Promise<void> => {
       // Half of the limit, so that a late node does not fail this capture.
       const waiting = request.reach?.(BackupStep.PAUSED, inPause, maxMs / 2);
-      for (const result of await Promise.allSettled([work(inPause), waiting]))
+      const watched = parts.filter(
+        (part, index) => !isSnapshot(part) && idle.includes(volumes[index] ?? ''),
+      );
+      for (const result of await Promise.allSettled([
+        whileUnchanged(watched, inPause, work),
+        waiting,
+      ]))
         if (result.status === 'rejected') throw result.reason;
     };
     const atMs = Date.now();
@@ -305,6 +316,51 @@ export class Captures {
       });
     }
   }
+}
+
+/** The hooks are repeated too, because they may have run in a container that is gone. */
+async function retrying(
+  request: CaptureRequest,
+  signal: AbortSignal,
+  capture: (request: CaptureRequest) => Promise<Result>,
+): Promise<Result> {
+  for (let attempt = 1; ; attempt += 1) {
+    const skipped: string[] = [];
+    try {
+      const result = await capture({
+        ...request,
+        onHookSkipped: (name) => void skipped.push(name),
+      });
+      for (const name of skipped) request.onHookSkipped?.(name);
+      return result;
+    } catch (error) {
+      if (!(error instanceof UnpausedWriterError) || attempt === RETRY.attempts) throw error;
+    }
+    // Returning to the first step ends the other nodes' wait.
+    await request.reach?.(BackupStep.COPIED, signal);
+    await sleep(RETRY.delayMs, undefined, { signal });
+  }
+}
+
+/** A container in a crash loop can start, write and exit during the work, so only the files show that it ran. */
+async function whileUnchanged(
+  parts: readonly Part[],
+  signal: AbortSignal,
+  work: (signal: AbortSignal) => Promise<void>,
+): Promise<void> {
+  const ctimes = async (): Promise<bigint> => {
+    let sum = 0n;
+    for (const { source } of parts) sum += (await survey(source, markNow(), [], signal)).ctimeSum;
+    return sum;
+  };
+  const before = await ctimes();
+  const [result] = await Promise.allSettled([work(signal)]);
+  if ((await ctimes()) !== before) {
+    throw new UnpausedWriterError(
+      'the volume changed during the capture; check for a container that keeps restarting, or a program on the host that writes to it',
+    );
+  }
+  if (result.status === 'rejected') throw result.reason;
 }
 
 async function prepare(parts: readonly Copied[], signal: AbortSignal): Promise<void> {

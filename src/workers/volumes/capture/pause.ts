@@ -18,6 +18,9 @@ export class PauseTooLongError extends Error {
   }
 }
 
+/** A writer was not paused throughout, as when its container restarts. Another attempt may succeed. */
+export class UnpausedWriterError extends Error {}
+
 type Pause = {
   readonly volumes: readonly string[];
   readonly maxMs: number;
@@ -48,24 +51,29 @@ export class Pauses {
    * Runs the work while nothing writes to the volumes. The engine is asked nothing else meanwhile,
    * because Docker 20.10 may hang on a paused container.
    *
+   * @param work gets the volumes that have no writer to pause. One may start and stop again unseen
    * @returns how many milliseconds the containers were paused; 0 if none writes to the volumes
-   * @throws PauseTooLongError after `maxMs`, or another error if a writer was not paused throughout
+   * @throws PauseTooLongError after `maxMs`, or UnpausedWriterError
    */
   async during(
     pause: Pause,
     signal: AbortSignal,
-    work: (signal: AbortSignal) => Promise<void>,
+    work: (signal: AbortSignal, idle: readonly string[]) => Promise<void>,
   ): Promise<number> {
     using _ = await this.#locks.take(['pause'], signal);
     const { volumes } = pause;
-    const ids = await this.#writers(volumes);
+    const writers = await Promise.all(volumes.map((name) => this.#writers([name])));
+    const ids = [...new Set(writers.flat())];
+    const idle = volumes.filter((_name, index) => writers[index]?.length === 0);
     let pausedMs = 0;
     if (ids.length === 0) {
       await pause.onArmed?.();
-      await work(signal);
-    } else pausedMs = await this.#paused(ids, pause, signal, work);
+      await work(signal, idle);
+    } else pausedMs = await this.#paused(ids, pause, signal, (inPause) => work(inPause, idle));
     if ((await this.#writers(volumes)).some((id) => !ids.includes(id))) {
-      throw new Error('a container started to write to the volume during the capture');
+      throw new UnpausedWriterError(
+        'a container started to write to the volume during the capture',
+      );
     }
     return pausedMs;
   }
@@ -93,7 +101,8 @@ export class Pauses {
     const startedAt = performance.now();
     const pausing = ids.map((id) => pauseContainer(this.#socket, id, signal));
     const working = Promise.all(pausing).then(async (paused) => {
-      if (paused.includes(false)) throw new Error('a container stopped before it could be paused');
+      if (paused.includes(false))
+        throw new UnpausedWriterError('a container stopped before it could be paused');
       return work(signal);
     });
     // The containers do not wait for a program that is slow to stop.
@@ -111,7 +120,7 @@ export class Pauses {
     if (wasAborted) throw signal.reason;
     await working;
     if (unpaused.some((result) => result.status === 'fulfilled' && !result.value)) {
-      throw new Error('a container was unpaused or stopped during the capture');
+      throw new UnpausedWriterError('a container was unpaused or stopped during the capture');
     }
     return pausedMs;
   }

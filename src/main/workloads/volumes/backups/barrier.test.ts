@@ -9,14 +9,18 @@ import {
   NodeBackupRequest,
   NodeBackupResponse,
 } from '../../../../shared/wire/gen/backups.ts';
-import { Barriers } from '../../../../workers/volumes/backup/barrier.ts';
+import { type Barrier, Barriers } from '../../../../workers/volumes/backup/barrier.ts';
 import { realEnv } from '../../../env.ts';
 import { captureTogether, Participant, type Span } from './barrier.ts';
 import { KeyedQueue } from './term.ts';
 
 const { COPIED, HOOKED, READY, ARMED, PAUSED } = BackupStep;
 
-type Behaviour = { beforePause?: () => Promise<unknown>; onResume?: () => void; holdMs?: number };
+type Behaviour = {
+  beforePause?: (barrier: Barrier) => Promise<unknown>;
+  onResume?: () => void;
+  holdMs?: number;
+};
 
 async function capture(...nodes: Behaviour[]) {
   const { signal } = new AbortController();
@@ -27,7 +31,7 @@ async function capture(...nodes: Behaviour[]) {
       Backup: async () => {
         using barrier = barriers.open('id');
         for (const step of [COPIED, HOOKED, READY, ARMED]) await barrier.reach(step, signal);
-        await beforePause?.();
+        await beforePause?.(barrier);
         events.push('pause');
         await barrier.reach(PAUSED, signal, holdMs);
         events.push('resume');
@@ -61,7 +65,7 @@ async function capture(...nodes: Behaviour[]) {
 }
 
 test('[BAK31] no node resumes before all have paused', async () => {
-  assert.deepEqual(await capture({}, { beforePause: nextTurn }), [
+  assert.deepEqual(await capture({}, { beforePause: () => nextTurn() }), [
     'pause pause resume resume',
     'instant',
     'instant',
@@ -74,6 +78,16 @@ test('[BAK31] [BAK32] a node resumes by itself if another is late, and claims no
     await capture({ holdMs: 1, onResume: resolve }, { beforePause: () => promise }),
     ['pause resume pause resume', 'span', 'instant'],
   );
+});
+
+test('[BAK31] a node that repeats its capture holds up no other, and claims no common instant', async (t) => {
+  const { promise, resolve } = Promise.withResolvers<void>();
+  const beforePause = ({ reach }: Barrier) => reach(COPIED, t.signal).then(() => promise);
+  assert.deepEqual(await capture({ onResume: resolve }, { beforePause }), [
+    'pause resume pause resume',
+    'instant',
+    'span',
+  ]);
 });
 
 test('[BAK33] a node that fails holds up no other', async () => {
