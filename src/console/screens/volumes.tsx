@@ -99,7 +99,7 @@ const Row = ({ volume }: { readonly volume: VolumeRow }): VNode => (
   <tr>
     <th scope="row" class="c-name">
       <span class="name clipped" title={visible(volume.name)}>
-        {visible(volume.name)}
+        {visible(volume.title ?? volume.name)}
       </span>
       <div class="muted detail">{volume.mode}</div>
     </th>

@@ -45,7 +45,7 @@ const Problem = ({ problem }: { readonly problem: ProblemRow }): VNode => (
     <div class="what">
       <div class="line">
         <Link class="name" to={addressOf(problem)}>
-          {visible(problem.name) || 'Cluster'}
+          {visible(problem.title ?? problem.name) || 'Cluster'}
         </Link>
         <span class="sr-only">{problem.severity}</span>
         <span class="tag">{problem.code}</span>

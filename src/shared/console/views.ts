@@ -52,6 +52,8 @@ export type ProblemRow = {
   /** Such as `service`, `node`, `volume` or `cluster`. */
   readonly kind: string;
   readonly name: string;
+  /** Shown in place of an anonymous volume's name. */
+  readonly title?: string;
   readonly stack: string;
   readonly since: number | null;
   /** How many tasks it affects. */
@@ -299,6 +301,8 @@ export type Safeguard = {
 export type VolumeRow = {
   readonly id: string;
   readonly name: string;
+  /** Shown in place of an anonymous volume's name. */
+  readonly title?: string;
   /** Empty while it has none, and for a volume of which each node has its own. */
   readonly node: string;
   /** These two are the columns of `skein volume ls`. */

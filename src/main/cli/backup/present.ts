@@ -9,12 +9,16 @@ import { millisOf, secondText } from '../../../shared/model/time.ts';
 import type { VolumeBackup } from '../../../shared/wire/gen/backups.ts';
 import { ageText } from '../present/age.ts';
 import type { Column } from '../present/table.ts';
+import { titleAmong } from '../../../shared/model/data/volume-titles.ts';
 
 export const backupTime = (backup: VolumeBackup): string =>
   secondText(millisOf(dataTimeOf(backup)));
 
 export const backupAge = (backup: VolumeBackup, nowMs: number): string =>
   `${ageText(nowMs - millisOf(dataTimeOf(backup)))} ago`;
+
+export const backupTitle = ({ name, point }: VolumeBackup): string =>
+  titleAmong(name, point?.anonymousMounts);
 
 export const backupColumns = (nowMs: number): readonly Column<VolumeBackup>[] => [
   { title: 'id', cell: ({ id }) => id },
@@ -24,7 +28,11 @@ export const backupColumns = (nowMs: number): readonly Column<VolumeBackup>[] =>
   { title: 'node', cell: ({ node }) => node },
 ];
 
-export const VOLUME_COLUMN: Column<VolumeBackup> = { title: 'volume', cell: ({ name }) => name };
+export const VOLUME_COLUMN: Column<VolumeBackup> = {
+  title: 'volume',
+  cell: ({ name }) => name,
+  shown: backupTitle,
+};
 
 export const backupJson = (backup: VolumeBackup) => ({
   id: backup.id,
@@ -52,14 +60,15 @@ export const POINT_OF_BACKUP_COLUMNS: readonly Column<VolumeBackup>[] = [
   { title: 'release', cell: ({ point }) => releaseText(point) },
 ];
 
-const namesOf = (volumes: readonly { readonly name: string }[]): string =>
+/** With their point, anonymous volumes get their titles. */
+const namesOf = (volumes: readonly { readonly name: string }[], point?: RestorePoint): string =>
   volumes
-    .map(({ name }) => name)
+    .map(({ name }) => titleAmong(name, point?.backups[0]?.point?.anonymousMounts))
     .toSorted()
     .join(', ');
 
 const stateText = (point: RestorePoint): string =>
-  point.isComplete ? apartText(point) : `incomplete, without ${namesOf(point.missing)}`;
+  point.isComplete ? apartText(point) : `incomplete, without ${namesOf(point.missing, point)}`;
 
 export const isRunning = (
   { id, isComplete }: RestorePoint,
@@ -78,7 +87,11 @@ export const pointColumns = (
     title: 'captured',
     cell: (point) => (isRunning(point, runningIds) ? 'in progress' : stateText(point)),
   },
-  { title: 'volumes', cell: ({ backups }) => namesOf(backups) },
+  {
+    title: 'volumes',
+    cell: ({ backups }) => namesOf(backups),
+    shown: (point) => namesOf(point.backups, point),
+  },
 ];
 
 export function pointLine(point: RestorePoint): string {

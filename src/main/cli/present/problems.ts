@@ -7,7 +7,8 @@ import { singleLine } from '../terminal/terminal-text.ts';
 import { ageText } from './age.ts';
 import type { Column } from './table.ts';
 
-const objectText = ({ kind, name }: Problem): string => (kind === name ? kind : `${kind} ${name}`);
+const objectText = ({ kind, name, title }: Problem): string =>
+  kind === name ? kind : `${kind} ${title || name}`;
 
 export const problemColumns = (nowMs: number): readonly Column<Problem>[] => [
   { title: 'code', cell: ({ code }) => code },
@@ -18,7 +19,9 @@ export const problemColumns = (nowMs: number): readonly Column<Problem>[] => [
 ];
 
 export const adviceLines = (problems: readonly Problem[]): readonly string[] => [
-  ...new Set(problems.map(({ name, command }) => singleLine(`${name}: try: ${command}`))),
+  ...new Set(
+    problems.map(({ name, title, command }) => singleLine(`${title || name}: try: ${command}`)),
+  ),
 ];
 
 const STALE =

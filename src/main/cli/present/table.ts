@@ -9,6 +9,8 @@ import { padded, piecesOf, widthOf } from './text-width.ts';
 export type Column<Row> = {
   readonly title: string;
   readonly cell: (row: Row) => string;
+  /** Replaces `cell` in a table, but not in a `--format` template. */
+  readonly shown?: (row: Row) => string;
   /**
    * The cell may be longer than the terminal is wide. It wraps in its column, or stands below its line where
    * there is little room: so do texts that say by themselves what they are.
@@ -90,7 +92,9 @@ export function tableOf<Row>(
   shape: readonly Column<Row>[],
   columns: number | undefined,
 ): string {
-  const cells = rows.map((row) => shape.map(({ cell }) => singleLine(cell(row)).trim()));
+  const cells = rows.map((row) =>
+    shape.map(({ cell, shown = cell }) => singleLine(shown(row)).trim()),
+  );
   const titles = shape.map(({ title }) => title.toUpperCase());
   // No spread: there may be a million rows.
   const natural = titles.map((title, at) =>

@@ -5,6 +5,7 @@ import type { Cluster } from '../../../shared/client/cluster.ts';
 import { requireFeature } from '../../../shared/client/features.ts';
 import { byAlphabet } from '../../../shared/kit/alphabet.ts';
 import { referenceOf } from '../../../shared/model/data/volume-reference.ts';
+import { volumeTitle } from '../../../shared/model/data/volume-titles.ts';
 
 /** All volumes, sorted. @throws RpcError with the reason if the leader keeps no volume records */
 export async function listVolumes(cluster: Cluster): Promise<readonly NamedVolume[]> {
@@ -15,6 +16,10 @@ export async function listVolumes(cluster: Cluster): Promise<readonly NamedVolum
   );
 }
 
+/** The name of the anonymous volume with this title. Any other reference is returned as it is. */
+export const resolveTitle = (reference: string, all: readonly NamedVolume[]): string =>
+  all.find((volume) => volumeTitle(volume) === reference)?.name ?? reference;
+
 const isMeant = (reference: string, { id, name, hostname, record }: NamedVolume): boolean =>
   reference === name ||
   (record !== undefined &&
@@ -23,7 +28,8 @@ const isMeant = (reference: string, { id, name, hostname, record }: NamedVolume)
 /** @throws CommandError if the reference names no volume, or several */
 export async function findVolume(cluster: Cluster, reference: string): Promise<NamedVolume> {
   const all = await listVolumes(cluster);
-  const found = all.filter((volume) => isMeant(reference, volume));
+  const resolved = resolveTitle(reference, all);
+  const found = all.filter((volume) => isMeant(resolved, volume));
   const [first] = found;
   if (first === undefined) {
     throw new CommandError(`volume "${reference}" not found; list volumes with "skein volume ls"`);

@@ -33,6 +33,7 @@ import {
   isFailoverReady,
 } from '../../../shared/model/data/volume-failover.ts';
 import { ANONYMOUS } from '../../../shared/model/data/node-data.ts';
+import { volumeTitle } from '../../../shared/model/data/volume-titles.ts';
 
 /** A volume, or with `kept` one of its directories on other nodes. */
 export type VolumeRow = NamedVolume & {
@@ -137,7 +138,7 @@ export const separateRows = ({ name, split }: NamedVolume): readonly VolumeRow[]
   }));
 
 export const VOLUME_COLUMNS: readonly Column<VolumeRow>[] = [
-  { title: 'name', cell: ({ name }) => name },
+  { title: 'name', cell: ({ name }) => name, shown: volumeTitle },
   { title: 'node', cell: ({ hostname }) => hostname },
   { title: 'mode', cell: ({ mode }) => modeName(mode) },
   { title: 'size', cell: ({ size }) => (size === undefined ? '' : sizeText(size.bytes)) },

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { CreateBackupResponse } from '../../../shared/wire/gen/backups.ts';
+import { CreateBackupResponse, ListBackupsResponse } from '../../../shared/wire/gen/backups.ts';
 import { FakeTerminal, openControlSocket } from '../../cli/testing/control-socket.ts';
 import { implement } from '../../cluster/rpc/service.ts';
 import { nodeWithDocker, runAnonymous } from '../testing/anonymous-stack.ts';
@@ -33,4 +33,36 @@ test('[ANON15] a backup waits for the report of a first write, and names what it
   assert.deepEqual(counts, [2]);
   assert.match(stderr, /some replicas of service shop_cache is not in this backup/);
   assert.doesNotMatch(stderr, /shop_db/);
+});
+
+test('[ANON17] an anonymous volume is shown and found by its service and path', async () => {
+  const name = 'a'.repeat(64);
+  const anonymousMounts = [{ volume: name, service: 'shop_cache', slot: 1, target: '/data' }];
+  const backup = { id: 'b1', name, point: { stack: 'shop', parts: [{ name }], anonymousMounts } };
+  const backups = implement('Backups', {
+    CreateBackup: () =>
+      CreateBackupResponse.create({
+        backups: [{ backup }],
+        warnings: [`volume ${name} is empty; see "skein volume inspect ${name}"`],
+      }),
+    ListBackups: (request) =>
+      ListBackupsResponse.create({ backups: request.name === 'shop' ? [] : [backup] }),
+  });
+  await using own = await openControlSocket({ nodes: [nodeWithDocker('28')], services: [backups] });
+  const write = await runAnonymous(own.store, 'shop_cache');
+  await write(name);
+  const output = async (command: Parameters<typeof run>[0], ...argv: string[]): Promise<string> => {
+    const { stdout, stderr } = await run(command, argv, new FakeTerminal(), own);
+    return stdout + stderr;
+  };
+  await output('volume:update', '--mode=pinned', 'shop_cache:/data');
+  assert.match(await output('volume:ls'), /^shop_cache:\/data .*pinned/m);
+  for (const flag of ['-q', '--format={{.Name}}'])
+    assert.equal(await output('volume:ls', flag), `${name}\n`);
+  const created = await output('backup:create', 'shop_cache:/data');
+  assert.match(created, /^Backed up volume shop_cache:\/data /);
+  assert.match(created, /volume shop_cache:\/data is empty; see "skein volume inspect a{64}"/);
+  for (const argv of [[], ['shop']])
+    assert.match(await output('backup:ls', ...argv), / shop_cache:\/data/);
+  assert.match(await output('backup:ls', '--format=json', 'shop_cache:/data'), /"volume":"a{64}"/);
 });

@@ -2,7 +2,7 @@
 import { Flags } from '@oclif/core';
 import { requireFeature } from '../../../shared/client/features.ts';
 import { partialBackupWarnings } from '../../cli/backup/plan-volumes.ts';
-import { backupJson, pointLine } from '../../cli/backup/present.ts';
+import { backupJson, backupTitle, pointLine } from '../../cli/backup/present.ts';
 import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { combined, CommandError, ExitCode } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
@@ -18,6 +18,7 @@ import { stackVolumes } from '../../cli/backup/stack-volumes.ts';
 import { awaitFirstWrites } from '../../cli/backup/first-writes.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';
 import { resuming } from '../../../shared/client/deploy/apply/resume.ts';
+import { mountsInUse, volumeTitle, withTitles } from '../../../shared/model/data/volume-titles.ts';
 
 export class BackupCreateCommand extends ClientCommand {
   static override summary = "Back up stacks or volumes, and the cluster's state, now";
@@ -55,9 +56,9 @@ export class BackupCreateCommand extends ClientCommand {
       throw new CommandError(text, ExitCode.USAGE);
     }
     let namesStack = false;
+    const volumes: NamedVolume[] = [];
     const { backups, errors, warnings } = await withCluster(flags.socket, async (cluster) => {
       await requireFeature(cluster, 'backups');
-      const volumes = [];
       for (const word of argv.map(String)) {
         const ofStack = await this.#ofStack(cluster, word, flags.target !== undefined);
         namesStack ||= ofStack.length > 0;
@@ -80,9 +81,9 @@ export class BackupCreateCommand extends ClientCommand {
     const points = restorePoints(backups.map(({ backup }) => backup).filter(({ point }) => point));
     const printsPointIds = flags.quiet && namesStack && points.length > 0;
     for (const { backup, bytes, addedBytes } of printsPointIds ? [] : backups) {
-      const { id, name, target } = backup;
+      const { id, target } = backup;
       const sizes = `${sizeText(bytes)}, of which ${sizeText(addedBytes)} new`;
-      const text = `Backed up volume ${name} to ${target} as ${id} (${sizes}).`;
+      const text = `Backed up volume ${backupTitle(backup)} to ${target} as ${id} (${sizes}).`;
       const json = JSON.stringify({ ...backupJson(backup), bytes, addedBytes });
       this.print(flags.quiet ? id : flags.format === 'json' ? json : text);
     }
@@ -94,8 +95,9 @@ export class BackupCreateCommand extends ClientCommand {
       this.terminal.err(
         'Warning: the leader runs an older version of Skein, so these backups may be from different times.\n',
       );
-    for (const warning of warnings) this.terminal.err(`Warning: ${warning}\n`);
-    if (errors.length > 0) throw combined(errors.map((error) => new CommandError(error)));
+    const titled = (text: string): string => withTitles(text, mountsInUse(volumes));
+    for (const warning of warnings) this.terminal.err(`Warning: ${titled(warning)}\n`);
+    if (errors.length > 0) throw combined(errors.map((error) => new CommandError(titled(error))));
   }
 
   async #ofStack(
@@ -114,12 +116,11 @@ export class BackupCreateCommand extends ClientCommand {
     const configured = current.filter(({ settings }) => settings?.backup !== undefined);
     const chosen = takesAll || configured.length === 0 ? current : configured;
     for (const volume of all.filter((each) => !chosen.includes(each))) {
-      const { name, record } = volume;
       const ifTracked = current.includes(volume)
         ? 'it has no backup settings'
         : 'no service mounts it';
-      const cause = record ? ifTracked : 'the cluster does not track where its data is';
-      this.terminal.err(`Warning: volume ${name} is left out, because ${cause}.\n`);
+      const cause = volume.record ? ifTracked : 'the cluster does not track where its data is';
+      this.terminal.err(`Warning: volume ${volumeTitle(volume)} is left out, because ${cause}.\n`);
     }
     if (chosen.length === 0 && own.length > 0) {
       throw new CommandError(

@@ -27,7 +27,7 @@ type Listing = ListBackupsResponse & { readonly points?: readonly RestorePoint[]
 async function listOfStack(cluster: Cluster, stack: string, target: string) {
   await requireFeature(cluster, 'backups');
   const isVolume =
-    stack.includes('@') ||
+    /[@:]/.test(stack) ||
     (await listVolumes(cluster)).some(({ name, id }) => name === stack || id === stack);
   if (isVolume) return undefined;
   const ids = new Set((await stackVolumes(cluster, stack)).map(({ id }) => id));

@@ -21,9 +21,11 @@ import {
 import { looseHint, protectionNotes } from '../../../shared/client/data-notes.ts';
 import { warningsOf } from '../../cli/present/plan.ts';
 import { referenceOf } from '../../../shared/model/data/volume-reference.ts';
+import { mountsInUse, volumeTitle, withTitles } from '../../../shared/model/data/volume-titles.ts';
 
 const FILTERS: Readonly<Record<string, (volume: NamedVolume, value: string) => boolean>> = {
-  name: ({ name }, value) => name.startsWith(value),
+  name: (volume, value) =>
+    [volume.name, volumeTitle(volume)].some((each) => each.startsWith(value)),
   node: ({ hostname, nodeIds }, value) => hostname === value || nodeIds.includes(value),
   mode: ({ mode }, value) => modeName(mode) === value,
   service: ({ usedBy }, value) => usedBy.includes(value),
@@ -77,6 +79,7 @@ export class VolumeLsCommand extends ClientCommand {
     if (!isTable) return;
     const notes = [looseHint, splitNote, placeNotes, workNotes, protectionNotes];
     const found = rows.flatMap((row) => notes.flatMap((note) => note(row, volumes) ?? []));
-    this.terminal.err([...new Set(found.map((each) => warningsOf([each])))].join(''));
+    const text = [...new Set(found.map((each) => warningsOf([each])))].join('');
+    this.terminal.err(withTitles(text, mountsInUse(volumes)));
   }
 }

@@ -16,6 +16,7 @@ import { listVolumes } from '../../cli/volume/lookup.ts';
 import { reasonText } from '../../cli/volume/present.ts';
 import { volumeWaitFlags } from '../../cli/volume/wait-flags.ts';
 import { timeoutMsOf } from '../../cli/rollout/wait.ts';
+import { volumeTitle } from '../../../shared/model/data/volume-titles.ts';
 
 type Found = { readonly volume: NamedVolume; readonly data: SetAsideData; readonly name: string };
 
@@ -28,7 +29,7 @@ function findSetAside(volumes: readonly NamedVolume[], reference: string): Found
         name: directoryVolumeName(volume.name, data.directory),
       })),
     )
-    .filter(({ volume, name }) => name === reference || volume.name === reference);
+    .filter(({ volume, name }) => [name, volume.name, volumeTitle(volume)].includes(reference));
   const [first] = found;
   if (first !== undefined && found.length === 1) return first;
   const cause =

@@ -8,7 +8,7 @@ import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { CommandError, ExitCode } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { eachReference } from '../../cli/base-commands/each-reference.ts';
-import { listVolumes } from '../../cli/volume/lookup.ts';
+import { listVolumes, resolveTitle } from '../../cli/volume/lookup.ts';
 import {
   alsoTurnedOff,
   checkFlags,
@@ -89,7 +89,8 @@ export class VolumeUpdateCommand extends ClientCommand {
         await requireFeature(cluster, 'drills');
       if (!(flags['copy-pause'] ?? true)) await requireFeature(cluster, 'live-copies');
       if (flags.failover === 'auto') await requireFeature(cluster, 'auto-failover');
-      await eachReference('volume', argv, async (name) => {
+      await eachReference('volume', argv, async (reference) => {
+        const name = resolveTitle(reference, known);
         const hasNewSettings =
           hasSettings &&
           (await updateSettings(cluster, name, flags, (text) => this.terminal.err(text)));
@@ -107,7 +108,7 @@ export class VolumeUpdateCommand extends ClientCommand {
             volume.name === name || (name.includes('{{') && mayExpandTo(name, volume.name)),
         );
         this.terminal.err(warningsOf(affected.flatMap(protectionNotes)));
-        this.print(name);
+        this.print(reference);
       });
     });
   }

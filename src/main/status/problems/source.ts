@@ -11,6 +11,7 @@ export type Found = {
   /** Becomes part of the key, so that alerts report an event that happens again while it is still listed. */
   readonly occurrence?: number;
   readonly name: string;
+  readonly title?: string;
   readonly stack?: string | undefined;
   /** By default, when this manager first saw it. It never moves forward while the problem lasts. */
   readonly sinceMs?: number;

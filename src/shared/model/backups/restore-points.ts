@@ -2,6 +2,7 @@
 import type { BackupPointPart, VolumeBackup } from '../../wire/gen/backups.ts';
 import { shortBackupId } from './backups.ts';
 import { millisOf } from '../time.ts';
+import { titleAmong } from '../data/volume-titles.ts';
 
 export type RestorePoint = {
   readonly id: string;
@@ -84,7 +85,9 @@ export const restorePoints = (backups: readonly VolumeBackup[]): readonly Restor
 /** How far apart the parts are, such as "one instant" or "up to 16s apart". */
 export function apartText({ apartMs, backups }: RestorePoint): string {
   const seconds = Math.ceil(apartMs / 1000);
-  const live = backups.filter(({ point }) => point?.isLive).map(({ name }) => name);
+  const live = backups
+    .filter(({ point }) => point?.isLive)
+    .map(({ name, point }) => titleAmong(name, point?.anonymousMounts));
   if (live.length === 0) return apartMs === 0 ? 'one instant' : `up to ${seconds}s apart`;
   return backups.length === 1
     ? 'without a pause'

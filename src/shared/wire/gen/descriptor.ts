@@ -2824,6 +2824,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['command', 'command', 10, 'string', 'optional'],
     ['cause', 'cause', 11, 'string', 'optional'],
     ['down_node_ids', 'downNodeIds', 12, 'string', 'repeated'],
+    ['title', 'title', 13, 'string', 'optional'],
   ],
   'skein.v1.ListProblemsRequest': [['stack', 'stack', 1, 'string', 'optional']],
   'skein.v1.ProblemList': [

@@ -22,9 +22,10 @@ export type Problem = {
   readonly command: string;
   readonly cause: string;
   readonly downNodeIds: readonly string[];
+  readonly title: string;
 };
 
-const KNOWN_Problem: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12]);
+const KNOWN_Problem: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13]);
 export const Problem: Codec<Problem> = {
   name: 'skein.v1.Problem',
   create(init: Init<Problem> = {}): Problem {
@@ -41,12 +42,17 @@ export const Problem: Codec<Problem> = {
       command: init.command ?? '',
       cause: init.cause ?? '',
       downNodeIds: [...(init.downNodeIds ?? [])],
+      title: init.title ?? '',
     };
   },
   encode: (message) => encodeWith(Problem.write, message),
   decode: (bytes) => decodeWith('skein.v1.Problem', Problem.read, bytes),
   write(w: Writer, m: Problem): void {
     let mark = 0;
+    if (m.title !== '') {
+      w.string(m.title);
+      w.varint(106);
+    }
     for (let i = m.downNodeIds.length - 1; i >= 0; i -= 1) {
       w.string(m.downNodeIds[i]!);
       w.varint(98);
@@ -110,6 +116,7 @@ export const Problem: Codec<Problem> = {
     let _command: string = '';
     let _cause: string = '';
     const _downNodeIds: string[] = [];
+    let _title: string = '';
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -150,6 +157,9 @@ export const Problem: Codec<Problem> = {
         case 98:
           _downNodeIds.push(r.string());
           break;
+        case 106:
+          _title = r.string();
+          break;
         default:
           r.skip(tag, KNOWN_Problem);
       }
@@ -167,6 +177,7 @@ export const Problem: Codec<Problem> = {
       command: _command,
       cause: _cause,
       downNodeIds: _downNodeIds,
+      title: _title,
     };
   },
 };

@@ -56,6 +56,7 @@ export function problemRows(
       code,
       kind,
       name,
+      ...(problem.title !== '' && { title: problem.title }),
       stack,
       tasks,
       command,

@@ -11,6 +11,7 @@ import { type ListQuery, Problems } from './list-views.ts';
 import { problemRows } from './problem-rows.ts';
 import { clipped, timeOf } from './rows.ts';
 import type { ViewContext, ViewSource } from './shared-view.ts';
+import { volumeTitle } from '../../../shared/model/data/volume-titles.ts';
 
 const USERS_MAX = 20;
 const SEPARATE_MAX = 10;
@@ -24,6 +25,7 @@ function volumeRow(volume: NamedVolume, codes: readonly string[]): VolumeRow {
   return {
     id: id || `name:${name}`,
     name,
+    ...(volume.anonymousMount && { title: volumeTitle(volume) }),
     node: volume.hostname,
     mode: modeName(volume.mode),
     size: volume.size?.bytes ?? null,
@@ -77,8 +79,8 @@ export function volumesView(
         problems.follow(cluster),
       ]);
       const matching = volumes
-        .filter(({ name, hostname, usedBy }) => matches([name, hostname, ...usedBy]))
-        .toSorted((a, b) => byAlphabet(a.name, b.name) || byAlphabet(a.id, b.id));
+        .filter((each) => matches([each.name, volumeTitle(each), each.hostname, ...each.usedBy]))
+        .toSorted((a, b) => byAlphabet(volumeTitle(a), volumeTitle(b)) || byAlphabet(a.id, b.id));
       const { rows, paging } = pageOf(matching, offset);
       return () => {
         const own = problems.last?.problems.filter(({ kind }) => kind === 'volume') ?? [];

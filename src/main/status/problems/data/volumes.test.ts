@@ -29,6 +29,8 @@ import { VolumeProblems } from './volumes.ts';
 import { labContext } from '../testing/context.ts';
 import { silentLog } from '../../../log.ts';
 import { TrackedSource } from '../tracked-source.ts';
+import { AnonymousRecord } from '../../../../shared/wire/gen/mounts.ts';
+import { anonymousRecords } from '../../../workloads/volumes/node-data/kept-volumes.ts';
 
 const HOME = { nodeId: 'a', hostname: 'a' };
 
@@ -113,6 +115,25 @@ test('[VMOV9] the advice to fail over says that the copy is from before a restor
     failoverObstacle: { error: 'no fence' },
   });
   assert.match((await lab.after(1)).join(), /no fence\. A failover undoes the restore of shop_db/);
+});
+
+test("[ANON17] a problem has an anonymous volume's service and path, and its command has the name", async () => {
+  const lab = await new Lab().begin();
+  const name = 'a'.repeat(64);
+  const kept = AnonymousRecord.create({ serviceId: 'db', slot: 2, target: '/data', volume: name });
+  await lab.write((tx) => anonymousRecords.create(tx, 'kept', kept));
+  await lab.record({
+    name,
+    outcome: { at: lab.now, cause: VolumeOperationCause.USER, error: `volume ${name} is busy` },
+  });
+  assert.partialDeepStrictEqual(lab.source.read().found, [
+    {
+      name,
+      title: 'db.2:/data',
+      reason: 'cannot move the volume: volume db.2:/data is busy',
+      command: `skein volume inspect ${name}`,
+    },
+  ]);
 });
 
 test('[PRB14] a backup that has failed or is overdue', async () => {

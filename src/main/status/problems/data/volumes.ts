@@ -53,6 +53,8 @@ import {
   recentFailoverOf,
 } from '../../../../shared/model/data/volume-failover.ts';
 import { knownVolumes } from '../../../workloads/volumes/known-volumes.ts';
+import { titleAmong, withTitles } from '../../../../shared/model/data/volume-titles.ts';
+import { anonymousMounts } from '../../../workloads/volumes/node-data/kept-volumes.ts';
 
 /** In addition to two intervals, for a copy that takes longer than a short interval. */
 const COPY_GRACE_MS = 5 * 60_000;
@@ -281,6 +283,18 @@ const problemsOf = (view: View, volume: Volume, nowMs: number): Found[] =>
       stack: stackOfUsers(view, volume.value),
     }));
 
+function titled(view: View, all: readonly Found[]): readonly Found[] {
+  const mounts = [...anonymousMounts(view).values()];
+  return all.map((found) => {
+    const title = titleAmong(found.name, mounts);
+    return {
+      ...found,
+      ...(title !== found.name && { title }),
+      reason: withTitles(found.reason, mounts),
+    };
+  });
+}
+
 export class VolumeProblems implements ProblemSource {
   readonly subject = 'the volumes';
   readonly ignoresTasks = true;
@@ -301,10 +315,12 @@ export class VolumeProblems implements ProblemSource {
   read(): SourceReport {
     const nowMs = this.#context.nowMs();
     if (nowMs < this.#againMs) return this.#report;
-    const found = this.#context.store.view((view) => [
-      ...volumeRecords.all(view).flatMap((volume) => problemsOf(view, volume, nowMs)),
-      ...protectionProblems(view, nowMs),
-    ]);
+    const found = this.#context.store.view((view) =>
+      titled(view, [
+        ...volumeRecords.all(view).flatMap((volume) => problemsOf(view, volume, nowMs)),
+        ...protectionProblems(view, nowMs),
+      ]),
+    );
     this.#againMs = nowMs + REREAD_MS;
     return (this.#report = { found });
   }
