@@ -71,6 +71,11 @@ async function database(reader: Reader): Promise<void> {
   await reader.run('backup target create');
   await reader.type('rm s3.env passphrase.txt');
   await reader.run('select * from orders', { prints: /tea/ });
+  await reader.type("skein exec db -- psql -U shop -c 'drop table orders; create table today ()'");
+  await reader.run('volume rm');
+  await reader.type("skein exec db -- psql -U shop -c 'table today; table orders'", {
+    prints: /tea/,
+  });
   await reader.run('volume ls', { prints: /shop_db +\d+ \w+ ago/, waits: true });
 }
 
@@ -79,6 +84,9 @@ async function uploads(reader: Reader): Promise<void> {
   await reader.run('stack deploy');
   await reader.type("skein exec web -- sh -c 'echo green > /app/uploads/tea.txt'");
   await reader.run('backup create', { prints: /shop_uploads[^]*one instant/ });
+  await reader.type('skein exec web -- mv /app/uploads/tea.txt /app/uploads/today.txt');
+  await reader.run('volume rm');
+  await reader.type('skein exec web -- cmp /app/uploads/tea.txt /app/uploads/today.txt');
 }
 
 async function ci(reader: Reader): Promise<void> {

@@ -185,6 +185,9 @@ async function firstCluster(t: TestContext, vault: Vault): Promise<Backup> {
     );
     const data = await engine.docker('volume', 'inspect', '--format={{.Mountpoint}}', 'copy');
     assert.ok(existsSync(join(data, 'PG_VERSION')));
+    const run = ['run', '-v', 'copy:/var/lib/postgresql/data', '--entrypoint=touch', 'shop_db'];
+    await hosts.skein(...run, '--', '/var/lib/postgresql/data/from-run');
+    assert.ok(existsSync(join(data, 'from-run')));
     // It would be lost with the hosts, and has no backup.
     await hosts.skein('volume', 'rm', '--yes', 'copy');
   });

@@ -1,6 +1,7 @@
 /** `skein run`: a command in a new task of a service. */
 import { Flags } from '@oclif/core';
 import { hasClientCode } from '../../shared/client/errors.ts';
+import { requireFeature } from '../../shared/client/features.ts';
 import { findService } from '../../shared/client/lookup.ts';
 import { runCommand, type RunOptions } from '../../shared/client/runs.ts';
 import { deployedFilesNotes } from '../cli/sent-files/run-files.ts';
@@ -20,12 +21,27 @@ import type { Clients } from '../cli/connection.ts';
 import { projectFlags } from '../cli/project.ts';
 import { ProjectCommand } from '../cli/base-commands/project-command.ts';
 import type { FileRunFlags } from '../cli/exec/run-from-files.ts';
+import { withVolume } from '../cli/exec/run-volumes.ts';
+import { listVolumes } from '../cli/volume/lookup.ts';
+import type { ServiceSpec } from '../../shared/wire/gen/specs.ts';
 import { readProject } from '../cli/short-names.ts';
 import { attempt } from '../cli/exec/task-target.ts';
 import { untilInterrupted } from '../cli/rollout/wait.ts';
 
 /** An empty one clears the image's entrypoint, as in Docker. */
 const entrypointOf = (text: string): readonly string[] => (text === '' ? [''] : shellWords(text));
+
+async function withVolumes(
+  cluster: Clients,
+  spec: ServiceSpec,
+  texts: readonly string[],
+): Promise<Pick<RunOptions, 'spec'>> {
+  if (texts.length === 0) return {};
+  // An older leader ignores a run's spec, and would mount the live data.
+  await requireFeature(cluster, 'compose-defaults');
+  const volumes = await listVolumes(cluster);
+  return { spec: texts.reduce((changed, text) => withVolume(changed, text, volumes), spec) };
+}
 
 export class RunCommand extends ProjectCommand {
   static override summary = 'Run a one-off command in a new task of a service';
@@ -39,6 +55,7 @@ export class RunCommand extends ProjectCommand {
     '<%= config.bin %> run shop_web -- ./manage.py migrate',
     '<%= config.bin %> run --build web -- ./manage.py migrate',
     '<%= config.bin %> run --entrypoint sh shop_web',
+    '<%= config.bin %> run -v shop_old:/old shop_web -- ls /old',
   ];
   static override strict = false;
   static override flags = {
@@ -50,6 +67,14 @@ export class RunCommand extends ProjectCommand {
     }),
     entrypoint: Flags.string({
       description: "Command line to run instead of the service's entrypoint",
+    }),
+    volume: Flags.string({
+      char: 'v',
+      description:
+        "Mount an existing volume as VOLUME:PATH[:ro], in place of the service's mount at that path; repeatable",
+      multiple: true,
+      multipleNonGreedy: true,
+      default: [],
     }),
     'write-volumes': Flags.boolean({
       description: 'Keep volumes and bind mounts writable even if another task writes to them',
@@ -89,9 +114,15 @@ export class RunCommand extends ProjectCommand {
         const spec = settings.spec ?? stored?.spec;
         for (const text of spec ? await deployedFilesNotes(cluster.control, spec) : [])
           this.terminal.err(printedLines([`Note: ${text}`]));
+        const mounted = spec && (await withVolumes(cluster, spec, flags.volume));
         const serviceId = stored?.id ?? '';
         return await attached(this.terminal, mode, (streams) =>
-          this.#start(cluster, serviceId, { ...options, ...settings, ...streams }, mode.json),
+          this.#start(
+            cluster,
+            serviceId,
+            { ...options, ...settings, ...mounted, ...streams },
+            mode.json,
+          ),
         );
       }),
     );

@@ -421,6 +421,22 @@ test('[BAK46] the stack waits for each after_restore, also after a failure and a
   assert.equal(cluster.errorOf('api'), '');
 });
 
+test("[RUN8] a backup under a new name goes to its original's node", async () => {
+  const cluster = await MovingCluster.withDb({}, 1n);
+  cluster.accept('old', (data) => data === 'monday');
+  const snapshot = VolumeSnapshot.create({
+    id: 'monday',
+    name: 'data',
+    recordId: cluster.record('data').id,
+  });
+  await cluster.write((tx) => {
+    const recordId = createRestoredRecord(tx, cluster.env, 'old');
+    beginRestore(tx, cluster.env, { recordId, snapshot, dataAt: timestampOf(1000), nodeId: '' });
+  });
+  await cluster.pass(30);
+  assert.equal(cluster.home('old').engine.id, cluster.home().engine.id);
+});
+
 /** The volume `dump` is restored before it has settings or services. */
 async function withRestoredDump() {
   const cluster = await MovingCluster.withDb({}, 1n);

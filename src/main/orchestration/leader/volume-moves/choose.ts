@@ -149,8 +149,12 @@ export function routeOf(
   const sourceId = source?.place.nodeId;
   const siblings = siblingNodeIds(view, first, volumes);
   const failed = first.value.outcome?.failedNodeIds ?? [];
+  // A backup that is restored under a new name prefers its original's node, where one task can mount both (RUN8).
+  const original = volumeRecords.get(view, first.value.operation?.snapshot?.recordId ?? '');
   const hasData = ({ id }: Node): boolean =>
-    kind === MOVE ? spareOn(first, id) !== undefined : id === sourceId;
+    kind === MOVE
+      ? spareOn(first, id) !== undefined
+      : id === (sourceId ?? original?.value.home?.nodeId);
   const checks = currentChecks(view, first);
   const mayStart = (node: Node): boolean => {
     const state = checkOn(checks, node.id)?.state;
