@@ -21,7 +21,7 @@ import type { Clients } from '../cli/connection.ts';
 import { projectFlags } from '../cli/project.ts';
 import { ProjectCommand } from '../cli/base-commands/project-command.ts';
 import type { FileRunFlags } from '../cli/exec/run-from-files.ts';
-import { withVolume } from '../cli/exec/run-volumes.ts';
+import { withVolumes } from '../cli/exec/run-volumes.ts';
 import { listVolumes } from '../cli/volume/lookup.ts';
 import type { ServiceSpec } from '../../shared/wire/gen/specs.ts';
 import { readProject } from '../cli/short-names.ts';
@@ -31,7 +31,7 @@ import { untilInterrupted } from '../cli/rollout/wait.ts';
 /** An empty one clears the image's entrypoint, as in Docker. */
 const entrypointOf = (text: string): readonly string[] => (text === '' ? [''] : shellWords(text));
 
-async function withVolumes(
+async function volumeOptions(
   cluster: Clients,
   spec: ServiceSpec,
   texts: readonly string[],
@@ -39,8 +39,7 @@ async function withVolumes(
   if (texts.length === 0) return {};
   // An older leader ignores a run's spec, and would mount the live data.
   await requireFeature(cluster, 'compose-defaults');
-  const volumes = await listVolumes(cluster);
-  return { spec: texts.reduce((changed, text) => withVolume(changed, text, volumes), spec) };
+  return { spec: withVolumes(spec, texts, await listVolumes(cluster)) };
 }
 
 export class RunCommand extends ProjectCommand {
@@ -114,7 +113,7 @@ export class RunCommand extends ProjectCommand {
         const spec = settings.spec ?? stored?.spec;
         for (const text of spec ? await deployedFilesNotes(cluster.control, spec) : [])
           this.terminal.err(printedLines([`Note: ${text}`]));
-        const mounted = spec && (await withVolumes(cluster, spec, flags.volume));
+        const mounted = spec && (await volumeOptions(cluster, spec, flags.volume));
         const serviceId = stored?.id ?? '';
         return await attached(this.terminal, mode, (streams) =>
           this.#start(
