@@ -67,12 +67,14 @@ export type Finding = Consequence & {
     | 'replaced'
     | 'second-writer'
     | 'unprotected'
+    | 'port-exposed'
     | 'started'
     | 'job-rollback'
     | 'rerun'
     | 'bind-source'
     | 'emptied'
     | 'tag-moved'
+    | 'tag-unresolved'
     | 'unprotected-data'
     | 'older-build';
   readonly severity: 'note' | 'warning' | 'refusal' | 'failure';
