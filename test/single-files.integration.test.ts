@@ -357,7 +357,11 @@ test('[BIND17] a restore names a written file, and the first step of its advice 
   const volume = NamedVolume.create({ usedBy: ['shop_web'] });
   const planned = [{ name: 'data', volume, backup: VolumeBackup.create() }];
   const notes = () =>
-    withCluster(socketPath, (cluster) => Array.fromAsync(stackNotes(cluster, planned, undefined)));
+    withCluster(socketPath, (cluster) =>
+      Array.fromAsync(
+        stackNotes(cluster, planned, { id: undefined, target: '', separately: false }),
+      ),
+    );
   await deploy();
   assert.deepEqual(await notes(), []);
   await reportWrite();

@@ -63,8 +63,11 @@ async function follow(output: string): Promise<void> {
   }
 }
 
-const restore = async (): Promise<void> =>
-  assert.match(await skein('backup', 'restore', '--yes', 'shop'), /belongs to release 1/);
+async function restore(): Promise<void> {
+  const output = await skein('backup', 'restore', '--yes', 'shop');
+  assert.match(output, /belongs to release 1/);
+  assert.doesNotMatch(output, /^\w+: \d+\/\d+ ready$/m, 'the services get no progress lines');
+}
 
 const lacksMigration = async (): Promise<boolean> =>
   (await lab.skein('problems')).stdout.includes('migration-missing');

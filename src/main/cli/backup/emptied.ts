@@ -4,26 +4,22 @@ import { pointIdOf, type RestorePoint } from '../../../shared/model/backups/rest
 import { secondText } from '../../../shared/model/time.ts';
 import type { VolumeBackup } from '../../../shared/wire/gen/backups.ts';
 import { CommandError } from '../command-error.ts';
-import { backupTime } from './present.ts';
+import { backupTime, backupTitle } from './present.ts';
 
 /**
- * @param points the oldest first
- * @param names the volumes that a point must have
+ * @param points the complete ones, the oldest first
  * @param words the command's arguments
  * @throws CommandError if the chosen backups pass over newer data, because another volume was empty then
  */
 export function refuseEmptied(
   chosen: readonly VolumeBackup[],
   points: readonly RestorePoint[],
-  names: readonly string[],
   words: readonly string[],
 ): void {
   const filled = chosen.filter(({ isEmpty }) => !isEmpty);
   const recordIds = new Set(chosen.map(({ recordId }) => recordId));
-  const newest = points.findLast(
-    ({ backups }) =>
-      names.every((name) => backups.some((each) => each.name === name && !each.isIncomplete)) &&
-      backups.some(({ recordId, isEmpty }) => !isEmpty && recordIds.has(recordId)),
+  const newest = points.findLast(({ backups }) =>
+    backups.some(({ recordId, isEmpty }) => !isEmpty && recordIds.has(recordId)),
   );
   if (newest === undefined) return;
   const emptied = filled.filter(({ name }) =>
@@ -34,7 +30,7 @@ export function refuseEmptied(
   const command = (id: string): string => skeinCommand('backup', 'restore', ...words, '--id', id);
   throw new CommandError(
     `cannot choose a restore point: the newest, of ${secondText(newest.timeMs)}, has no data in ` +
-      `${emptied.map(({ name }) => name).join(', ')}. If that is expected, run "${command(newest.id)}". ` +
+      `${emptied.map(backupTitle).join(', ')}. If that is expected, run "${command(newest.id)}". ` +
       `If the data was lost, take all volumes back to ${backupTime(older)} with "${command(pointIdOf(older))}"`,
   );
 }

@@ -1,7 +1,6 @@
 /** Chooses the volumes that `skein backup restore` restores, and keeps those of one task together (BAK20, BAK21). */
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { requireFeature } from '../../../shared/client/features.ts';
-import { restorePoints } from '../../../shared/model/backups/restore-points.ts';
 import { millisOf } from '../../../shared/model/time.ts';
 import { shareTask, tiedGroups } from '../../../shared/model/data/volume-siblings.ts';
 import { canBeRefilled } from '../../../shared/model/data/volume-place.ts';
@@ -11,27 +10,24 @@ import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
 import { CommandError } from '../command-error.ts';
 import { listVolumes } from '../volume/lookup.ts';
 import { isLost, placeNotes } from '../volume/notes.ts';
-import { refuseEmptied } from './emptied.ts';
 import { type Selected, selectBackups } from './lookup.ts';
+import { type Choice, chooseBackup, nodesSettled, type PlannedRestore } from './plan.ts';
+import { defaultsOf, hasData, type History, nearestTo, pointsOf } from './same-pause.ts';
 import {
-  type Choice,
-  chooseBackup,
-  nodesSettled,
-  type PlannedRestore,
-  targetWords,
-} from './plan.ts';
-import {
-  chooseAround,
-  choosePause,
-  hasData,
-  type History,
-  NoCommonPauseError,
-} from './same-pause.ts';
-import { planStack, withOlderParts } from './whole-stack.ts';
+  choosePoint,
+  neededOf,
+  noCommonPoint,
+  planStack,
+  restoreCommand,
+  withOlderParts,
+} from './whole-stack.ts';
 import { escapeNewlines } from '../../../shared/kit/message-lines.ts';
 import { referenceOf } from '../../../shared/model/data/volume-reference.ts';
 import { restoreAdvice } from '../../../shared/model/data/restore-advice.ts';
 import { intoSuccessors } from './anonymous.ts';
+import type { RestorePoint } from '../../../shared/model/backups/restore-points.ts';
+import { volumeTitle } from '../../../shared/model/data/volume-titles.ts';
+import { backupTitle } from './present.ts';
 
 export type Plan = { readonly planned: PlannedRestore[]; readonly failures: CommandError[] };
 
@@ -116,50 +112,93 @@ async function wholeTask(
   choice: Choice,
 ): Promise<readonly Selected[]> {
   const others = choice.separately ? [] : await othersWithBackups(cluster, group);
-  for (const { name } of others)
+  for (const other of others)
     choice.note(
-      `Note: volume ${name} is restored too, because the same task uses it. --separately leaves it as it is.`,
+      `Note: volume ${volumeTitle(other)} is restored too, because the same task uses it. --separately leaves it as it is.`,
     );
   return [...group.chosen, ...others.map((each) => selected(each, choice.target))];
 }
 
-async function planGroup(
+type Scope = {
+  readonly all: readonly NamedVolume[];
+  /** Selects the volumes that their point must have. */
+  readonly needs: typeof neededOf;
+};
+
+const wordFor = ({ volume, selector }: Selected, all: readonly NamedVolume[]): string =>
+  volume === undefined ? selector.name : referenceOf(volume, all);
+
+/** @throws CommandError if there is none */
+function commonPoint(
+  histories: ReadonlyMap<Selected, History>,
+  { all, needs }: Scope,
+  choice: Choice,
+): RestorePoint {
+  const volumes = needs([...histories.keys()].flatMap(({ volume }) => volume ?? []));
+  const needed = new Map(
+    [...histories].filter(([{ volume }]) => !volume || volumes.includes(volume)),
+  );
+  const words = [...needed.keys()].map((each) => wordFor(each, all));
+  const wanted = [...needed.values()].map(({ name }) => name);
+  const title = `volumes ${wanted.join(', ')}`;
+  const points = pointsOf([...histories.values()], [...needed.values()]);
+  const point = choosePoint(points, { title, words, volumes, wanted }, choice);
+  if (point === undefined) {
+    throw choice.id === undefined
+      ? noCommonPoint(title, words, choice)
+      : new CommandError(
+          `cannot restore ${title}: none of them has a backup ${choice.id}; see "skein backup ls"`,
+        );
+  }
+  if (point.backups.some(({ pauseId, isEmpty }) => pauseId === '' && !isEmpty))
+    choice.note(
+      'Note: an older version made these backups. They are matched by their times, and may be from different pauses.',
+    );
+  return point;
+}
+
+/** Plans the volumes of one stack, or of one task outside a stack. */
+async function planTogether(
   cluster: Cluster,
-  parts: readonly Part[],
-  { id, separately, note, target }: Choice,
+  chosen: readonly Selected[],
+  scope: Scope,
+  choice: Choice,
 ): Promise<Plan> {
-  const chosen = parts.flat();
+  const { id, separately, note } = choice;
   const histories = new Map<Selected, History>();
   for (const each of chosen.length > 1 && (!separately || id !== undefined) ? chosen : []) {
     const history = await historyOf(cluster, each, note);
-    if (history.backups.length > 0) histories.set(each, history);
+    if ((id === undefined ? defaultsOf(history) : history.backups).length > 0)
+      histories.set(each, history);
   }
-  const together = histories.size > 1 ? [...histories.keys()] : [];
-  const tasks = (separately ? chosen.map((each) => [each]) : parts)
-    .map((part) => part.flatMap((each) => histories.get(each) ?? []))
-    .filter(({ length }) => length > 0);
-  const choose = () =>
-    id === undefined ? choosePause(tasks.flat(), id) : chooseAround(tasks, id, separately);
-  const pause = together.length > 0 ? choose() : undefined;
-  if (pause !== undefined && id === undefined && parts.length > 1) {
-    const points = restorePoints([...histories.values()].flatMap(({ backups }) => backups));
-    const names = together.map(({ selector }) => selector.name);
-    const all = await listVolumes(cluster);
-    const references = together.map(({ volume, selector }) =>
-      volume === undefined ? selector.name : referenceOf(volume, all),
-    );
-    refuseEmptied(pause.backups, points, names, [...references, ...targetWords(target)]);
-  }
-  for (const line of pause?.notes ?? []) note(line);
+  const point = histories.size > 1 ? commonPoint(histories, scope, choice) : undefined;
+  const backupOf = async (each: Selected): Promise<PlannedRestore['backup']> => {
+    const history = histories.get(each);
+    if (point === undefined || history === undefined)
+      return chooseBackup(cluster, each.selector, choice);
+    const mayDiffer = separately || each.volume?.usedBy.length === 0;
+    const backup =
+      point.backups.find((part) => history.backups.includes(part)) ??
+      (mayDiffer ? nearestTo(point, history) : undefined);
+    if (backup === undefined) {
+      const command = restoreCommand([wordFor(each, scope.all), '--separately'], {
+        ...choice,
+        id: undefined,
+      });
+      throw new CommandError(
+        `cannot restore volume ${history.name}: it is not in restore point ${point.id}. To use its own newest backup, run: ${command}`,
+      );
+    }
+    if (backup.isEmpty && hasData(history))
+      note(`Note: volume ${backupTitle(backup)} was empty in that backup.`);
+    return backup;
+  };
   const plan: Plan = { planned: [], failures: [] };
   for (const each of chosen) {
-    const { selector, volume } = each;
-    await collect(plan, async () => {
-      const backup =
-        pause?.backups[together.indexOf(each)] ??
-        (await chooseBackup(cluster, selector, { id, note }));
-      return { planned: [{ backup, volume, name: selector.name }], failures: [] };
-    });
+    await collect(plan, async () => ({
+      planned: [{ backup: await backupOf(each), volume: each.volume, name: each.selector.name }],
+      failures: [],
+    }));
   }
   // An older leader would restore them one after the other, and start the task in between.
   if (plan.planned.length > 1 && !separately) await requireFeature(cluster, 'volume-recovery');
@@ -193,22 +232,6 @@ type Part = readonly Selected[];
 const byStack = (parts: readonly Part[]): Part[][] => [
   ...Map.groupBy(parts, (part) => part[0]?.volume?.record?.stack || part).values(),
 ];
-
-/** A stack's tasks get one restore point. If they have none in common, each gets its own, which the command warns of. */
-async function planParts(cluster: Cluster, parts: readonly Part[], choice: Choice): Promise<Plan> {
-  const plan: Plan = { planned: [], failures: [] };
-  for (const own of byStack(parts)) {
-    const together: Plan = { planned: [], failures: [] };
-    await collect(together, () => planGroup(cluster, own, choice));
-    if (own.length > 1 && together.failures[0] instanceof NoCommonPauseError) {
-      for (const part of own) await collect(plan, () => planGroup(cluster, [part], choice));
-    } else {
-      plan.planned.push(...together.planned);
-      plan.failures.push(...together.failures);
-    }
-  }
-  return plan;
-}
 
 /** Plans a stack, or all of the named volumes, or nothing. */
 export async function planNamed(
@@ -244,7 +267,11 @@ export async function planNamed(
         'Restore them one after the other',
     );
   }
-  const plan = await planParts(cluster, parts, choice);
+  const plan: Plan = { planned: [], failures: [] };
+  for (const own of byStack(parts))
+    await collect(plan, () =>
+      planTogether(cluster, own.flat(), { all, needs: (named) => named }, choice),
+    );
   if (plan.failures.length > 0) return { ...plan, planned: [] };
   return { ...plan, planned: await intoSuccessors(cluster, plan.planned, all, choice) };
 }
@@ -311,6 +338,7 @@ export async function planLost(cluster: Cluster, choice: Choice): Promise<Plan> 
       plan.failures.push(error);
     }
   }
-  await collect(plan, () => planParts(cluster, parts, choice));
+  for (const own of byStack(parts))
+    await collect(plan, () => planTogether(cluster, own.flat(), { all, needs: neededOf }, choice));
   return plan;
 }

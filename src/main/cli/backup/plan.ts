@@ -8,14 +8,15 @@ import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
 import { CommandError, ExitCode } from '../command-error.ts';
 import { isUnavailable } from '../volume/notes.ts';
-import { backupAge, backupTime } from './present.ts';
+import { backupAge, backupTime, backupTitle } from './present.ts';
 import { defaultsOf, isNamedBy } from './same-pause.ts';
 import { dataTimeOf } from '../../../shared/model/backups/restore-points.ts';
 import { isJob } from '../../../shared/model/checks/service-checks.ts';
 import { isStopped } from '../../../shared/model/stopped.ts';
 import { shareTask, tiedGroups } from '../../../shared/model/data/volume-siblings.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';
-import type { Service } from '../../../shared/wire/gen/objects.ts';
+import type { Node, Service } from '../../../shared/wire/gen/objects.ts';
+import { volumeTitle } from '../../../shared/model/data/volume-titles.ts';
 
 export type Choice = {
   readonly id: string | undefined;
@@ -86,8 +87,18 @@ export async function nodesSettled(
   }
 }
 
+export function plannedTitle({ backup, volume, name }: PlannedRestore): string {
+  if (volume !== undefined) return volumeTitle(volume);
+  return name === backup.name ? backupTitle(backup) : name;
+}
+
 /** What the user confirms. */
-export function consequenceOf({ backup, volume, name }: PlannedRestore, nowMs: number): string {
+export function consequenceOf(
+  restore: PlannedRestore,
+  nodes: readonly Node[],
+  nowMs: number,
+): string {
+  const { backup, volume, name } = restore;
   const when = `${backupTime(backup)} (${backupAge(backup, nowMs)})`;
   const isOfAnother = backup.recordId !== volume?.id;
   const other =
@@ -96,13 +107,15 @@ export function consequenceOf({ backup, volume, name }: PlannedRestore, nowMs: n
       : 'the anonymous volume that its service had then';
   const origin = isOfAnother ? `, which is of ${other}` : '';
   const hasNewerCopy = volume?.record?.standbys.some(
-    ({ capturedAt }) => millisOf(capturedAt) > millisOf(dataTimeOf(backup)),
+    ({ capturedAt, place }) =>
+      nodes.some(({ id }) => id === place?.nodeId) &&
+      millisOf(capturedAt) > millisOf(dataTimeOf(backup)),
   );
   const hint =
     hasNewerCopy === true && volume !== undefined && isUnavailable(volume)
       ? ` It has a newer standby copy, which "skein volume failover ${name}" would use.`
       : '';
-  return `Volume ${name} will go back to backup ${backup.id} of ${when}${origin}.${hint}`;
+  return `Volume ${plannedTitle(restore)} will go back to backup ${backup.id} of ${when}${origin}.${hint}`;
 }
 
 /** A target that refuses deletions still lists the snapshot of a failed backup. An older node has not marked it. */

@@ -1,10 +1,13 @@
 /** Finds the backups of some volumes that are from one restore point, or from one pause of an older version (BAK20). */
 import { shortBackupId } from '../../../shared/model/backups/backups.ts';
-import { dataTimeOf, pointIdOf } from '../../../shared/model/backups/restore-points.ts';
-import { durationOf, durationText, millisOf } from '../../../shared/model/time.ts';
+import {
+  dataTimeOf,
+  pointIdOf,
+  type RestorePoint,
+  restorePoints,
+} from '../../../shared/model/backups/restore-points.ts';
+import { millisOf } from '../../../shared/model/time.ts';
 import type { VolumeBackup } from '../../../shared/wire/gen/backups.ts';
-import { CommandError } from '../command-error.ts';
-import { backupTime } from './present.ts';
 
 /** Older versions stored the volumes of a pause one after the other, without saying that they belong together. */
 const UNTAGGED_APART_MS = 10 * 60_000;
@@ -34,19 +37,12 @@ const nearest = (to: VolumeBackup, among: readonly VolumeBackup[]): VolumeBackup
     .toSorted((a, b) => a.apartMs - b.apartMs)[0]?.backup;
 
 function partnerOf(anchor: VolumeBackup, own: History, other: History): VolumeBackup | undefined {
-  if (other === own) return anchor;
-  const found =
-    anchor.pauseId === ''
-      ? nearest(anchor, other.backups)
-      : other.backups.findLast(({ pauseId }) => pauseId === anchor.pauseId);
-  const isMutual = found && (found.pauseId !== '' || nearest(found, own.backups) === anchor);
-  if (isMutual) return found;
-  return hasData(other) ? undefined : other.backups.at(-1);
-}
-
-function setOf(anchor: VolumeBackup, own: History, all: readonly History[]) {
-  const set = all.flatMap((each) => partnerOf(anchor, own, each) ?? []);
-  return set.length === all.length ? set : undefined;
+  const ofPause = other.backups.filter((each) => pointIdOf(each) === pointIdOf(anchor));
+  const same = ofPause.findLast(({ recordId }) => recordId === other.recordId) ?? ofPause.at(-1);
+  if (same !== undefined) return same;
+  const near = anchor.pauseId === '' ? nearest(anchor, other.backups) : undefined;
+  if (near !== undefined && nearest(near, own.backups) === anchor) return near;
+  return defaultsOf(other).findLast(({ isEmpty }) => isEmpty);
 }
 
 /** What is restored unless an ID says otherwise: preferably the volume's own backups, and none that is empty or incomplete. */
@@ -57,145 +53,26 @@ export function defaultsOf({ recordId, backups }: History): readonly VolumeBacku
   return [complete(own), own, complete(filled), filled].find(({ length }) => length > 0) ?? backups;
 }
 
-export type PauseChoice = {
-  /** In the order of the volumes. */
-  readonly backups: readonly VolumeBackup[];
-  readonly notes: readonly string[];
-};
-
-export class NoCommonPauseError extends CommandError {}
-
-const SEPARATELY = 'add --separately to restore backups of different times';
-
-function choiceById(all: readonly History[], id: string, refuse: (cause: string) => Error) {
-  for (const own of all) {
-    const anchor = own.backups.find((each) => isNamedBy(each, id));
-    if (anchor === undefined) continue;
-    const set = setOf(anchor, own, all);
-    if (set !== undefined) return set;
-    const lacking = all.filter((each) => partnerOf(anchor, own, each) === undefined);
-    throw refuse(
-      `no backup of ${lacking.map(({ name }) => name).join(', ')} is from the same pause as backup ` +
-        `${anchor.id}. Choose another ID, or ${SEPARATELY}`,
-    );
-  }
-  throw refuse(`none of them has a backup ${id}; see "skein backup ls ${all[0]?.name ?? ''}"`);
-}
-
-function howToRestore(volumes: readonly History[], backup: VolumeBackup | undefined): string {
-  const own = volumes.find(({ backups }) => backups.some((each) => each === backup));
-  if (own === undefined || backup === undefined) return 'see "skein backup ls"';
-  return setOf(backup, own, volumes) === undefined
-    ? `restore only ${own.name}, with --separately --id ${backup.id}`
-    : `add --id ${backup.id}`;
-}
-
-/**
- * The backups of the newest pause that captured all the volumes, or of the pause of one backup.
- * @throws CommandError if there is none
- */
-export function choosePause(volumes: readonly History[], id: string | undefined): PauseChoice {
-  const names = volumes.map(({ name }) => name).join(', ');
-  const refuse = (cause: string, Kind = CommandError): Error =>
-    new Kind(`cannot restore volumes ${names} together: ${cause}`);
-  const assumed = (backups: readonly VolumeBackup[]): readonly string[] =>
-    backups.some(({ pauseId, isEmpty }) => pauseId === '' && !isEmpty)
-      ? [
-          `Note: an older version made these backups of ${names}. They are matched by their times, ` +
-            'and may be from different pauses.',
-        ]
-      : [];
-  if (id !== undefined) {
-    const backups = choiceById(volumes, id, refuse);
-    const emptied = backups.flatMap(({ name, isEmpty }, at) =>
-      isEmpty && volumes[at] !== undefined && hasData(volumes[at])
-        ? `Note: volume ${name} was empty in that backup.`
-        : [],
-    );
-    return { backups, notes: [...emptied, ...assumed(backups)] };
-  }
-  const all = volumes.map((each) => ({ ...each, backups: defaultsOf(each) }));
-  const own = all.find(hasData) ?? all[0];
-  const sets = own?.backups.map((anchor) => setOf(anchor, own, all)) ?? [];
-  const backups = sets.findLast((set) => set !== undefined);
-  const [first] = backups ?? [];
-  if (backups === undefined || first === undefined)
-    throw refuse(
-      `they have no backups from one pause. To use the newest of each, ${SEPARATELY}`,
-      NoCommonPauseError,
-    );
-  const ahead = all.filter((each, at) => hasData(each) && each.backups.at(-1) !== backups[at]);
-  if (ahead.length > 0 && ahead.length === all.filter(hasData).length) {
-    throw refuse(
-      `each has a newer backup than their last common pause, of ${backupTime(first)}. ` +
-        `To use that pause, name the volumes and add --id ${first.id}; or ${SEPARATELY}`,
-    );
-  }
-  const skipped = ahead.map(
-    ({ name, backups: newer }) =>
-      `Note: volume ${name} has a newer backup, which is not used because the others have none, or only empty ones, ` +
-      `from its pause. To use it, ${howToRestore(volumes, newer.at(-1))}`,
-  );
-  return { backups, notes: [...skipped, ...assumed(backups)] };
-}
-
-const offsetMs = (backup: VolumeBackup, from: VolumeBackup): number =>
-  millisOf(dataTimeOf(backup)) - millisOf(dataTimeOf(from));
-
-/** The backups of the task's pause that is nearest to another task's backup. */
-function nearestSet(anchor: VolumeBackup, task: readonly History[]) {
-  const usable = task.map((each) => {
-    const complete = each.backups.filter(({ isIncomplete }) => !isIncomplete);
-    const inTarget = complete.filter(({ target }) => target === anchor.target);
-    return { ...each, backups: inTarget.length > 0 ? inTarget : complete };
-  });
-  const own = usable.find(hasData) ?? usable[0];
-  return own?.backups
-    .toSorted((a, b) => Math.abs(offsetMs(a, anchor)) - Math.abs(offsetMs(b, anchor)))
-    .map((backup) => setOf(backup, own, usable))
-    .find((set) => set !== undefined);
-}
-
-function nearestNote(backup: VolumeBackup, anchor: VolumeBackup): string {
-  const ms = offsetMs(backup, anchor);
-  const apart = durationText(durationOf(Math.ceil(Math.abs(ms) / 1000) * 1000));
-  return (
-    `Note: volume ${backup.name} was not backed up together with ${anchor.name}. Its nearest backup, ` +
-    `${backup.id}, is ${apart} ${ms < 0 ? 'older' : 'newer'}${backup.isEmpty ? ' and empty' : ''}.`
-  );
-}
-
-/**
- * The pause of one backup, and the nearest pause of each task that was backed up apart from it (BAK59).
- * @param fillsGaps also replaces a part that the backup's restore point should have had
- * @throws CommandError if a task has no such pause
- */
-export function chooseAround(
-  tasks: readonly (readonly History[])[],
-  id: string,
-  fillsGaps: boolean,
-): PauseChoice {
-  const all = tasks.flat();
-  const anchor = all.flatMap(({ backups }) => backups).find((each) => isNamedBy(each, id));
-  if (anchor === undefined) return choosePause(all, id);
-  const isInPoint = ({ name, backups }: History): boolean =>
-    backups.some((each) => pointIdOf(each) === pointIdOf(anchor)) ||
-    (!fillsGaps && anchor.point?.parts.some((part) => part.name === name) === true);
-  const inPoint = tasks.filter((task) => task.some(isInPoint)).flat();
-  const pause = choosePause(inPoint, id);
-  const notes = [...pause.notes];
-  const backups = tasks.flatMap((task) => {
-    if (task.some(isInPoint))
-      return task.flatMap((each) => pause.backups[inPoint.indexOf(each)] ?? []);
-    const set = nearestSet(anchor, task);
-    if (set === undefined) {
-      const names = task.map(({ name }) => name).join(', ');
-      throw new CommandError(
-        `cannot restore ${names} with backup ${anchor.id}: there are no complete backups from one pause; see "skein backup ls"`,
-      );
+/** The restore points as far as they concern these volumes, the oldest first. One is complete if it has those that are needed. */
+export function pointsOf(volumes: readonly History[], needed: readonly History[]): RestorePoint[] {
+  const points = new Map<string, RestorePoint>();
+  for (const own of volumes) {
+    for (const anchor of own.backups) {
+      const [point] = restorePoints([anchor]);
+      if (point === undefined || points.has(point.id)) continue;
+      const parts = new Map(volumes.map((each) => [each, partnerOf(anchor, own, each)]));
+      const backups = [...parts.values()].filter((each) => each !== undefined);
+      const missing = needed.filter((each) => parts.get(each)?.isIncomplete !== false);
+      points.set(point.id, { ...point, backups, missing, isComplete: missing.length === 0 });
     }
-    notes.push(...set.map((each) => nearestNote(each, anchor)));
-    return set;
-  });
-  return { backups, notes };
+  }
+  return [...points.values()].toSorted((a, b) => a.timeMs - b.timeMs);
+}
+
+/** What `--separately` takes for a volume that the point lacks (BAK59). */
+export function nearestTo(point: RestorePoint, history: History): VolumeBackup | undefined {
+  const all = defaultsOf(history);
+  const inTarget = all.filter(({ target }) => target === point.backups[0]?.target);
+  const apartMs = (each: VolumeBackup) => Math.abs(millisOf(dataTimeOf(each)) - point.timeMs);
+  return (inTarget.length > 0 ? inTarget : all).toSorted((a, b) => apartMs(a) - apartMs(b))[0];
 }

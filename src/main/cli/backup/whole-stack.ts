@@ -1,9 +1,8 @@
-/** What a restore means for a whole stack: its restore point, the volumes left out, and its release (BAK50, BAK51). */
+/** The restore point that several volumes return to, and what that means for their stack and its release (BAK50, BAK51). */
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import { singleFileNotes } from '../../../shared/client/data-notes.ts';
 import { stepsText } from '../../../shared/client/deploy/rollback/way-back.ts';
 import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
-import { shortBackupId } from '../../../shared/model/backups/backups.ts';
 import { defaultPoint, hasVolume } from '../../../shared/model/backups/default-point.ts';
 import {
   apartText,
@@ -17,77 +16,115 @@ import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
 import { CommandError } from '../command-error.ts';
 import { listVolumes } from '../volume/lookup.ts';
 import { refuseEmptied } from './emptied.ts';
-import { type Choice, type PlannedRestore, targetWords } from './plan.ts';
+import { type Choice, type PlannedRestore, plannedTitle, targetWords } from './plan.ts';
 import { stackVolumes } from './stack-volumes.ts';
 import { referenceOf } from '../../../shared/model/data/volume-reference.ts';
 import { anonymousNotes, intoSuccessors, latestNameOf } from './anonymous.ts';
-
-const usedVolumesOf = (stack: string, all: readonly NamedVolume[]): NamedVolume[] =>
-  all.filter(
-    ({ record, usedBy }) =>
-      record?.stack === stack && !record.hasOnlySentFiles && usedBy.length > 0,
-  );
+import { isNamedBy } from './same-pause.ts';
+import { dataOfStack } from '../../../shared/model/data/failover-mismatch.ts';
+import { volumeTitle } from '../../../shared/model/data/volume-titles.ts';
+import { ANONYMOUS } from '../../../shared/model/data/node-data.ts';
 
 const namesOf = (some: readonly { readonly name: string }[]): string =>
   some.map(({ name }) => name).join(', ');
 
-const refusal = (stack: string, cause: string): Error =>
-  new CommandError(`cannot restore stack ${stack}: ${cause}`);
+/** A volume that is no longer used, or whose backups were turned off, must not hold the others at its last point. */
+export function neededOf(backedUp: readonly NamedVolume[]): readonly NamedVolume[] {
+  const used = backedUp.filter(({ usedBy }) => usedBy.length > 0);
+  const regular = used.filter(({ settings }) => settings?.backup !== undefined);
+  return [regular, used].find(({ length }) => length > 0) ?? backedUp;
+}
 
-function choosePoint(
-  points: readonly RestorePoint[],
-  volumes: readonly NamedVolume[],
-  { id, note, target }: Choice,
-  stack: string,
-): RestorePoint | undefined {
-  if (id !== undefined)
-    return points.find((point) =>
-      [point, ...point.backups].some((each) => each.id === shortBackupId(id)),
-    );
-  // The target may also have the points of a removed stack of this name, or of another cluster's.
+/** The target may also have the points of a removed stack of this name, or of another cluster's. */
+function preferOwn(points: readonly RestorePoint[], volumes: readonly NamedVolume[]) {
   const own = points.filter(({ backups }) =>
     backups.some(({ recordId, isEmpty }) => !isEmpty && volumes.some((v) => v.id === recordId)),
   );
-  const among = own.length > 0 ? own : points;
-  const listed = new Set(among.flatMap(({ backups }) => backups.map(({ name }) => name)));
-  const backedUp = volumes.filter(
-    ({ name, backupAt }) => backupAt !== undefined || listed.has(name),
-  );
-  // A volume whose backups were turned off must not hold the stack at its last point.
-  const regular = backedUp.filter(({ settings }) => settings?.backup !== undefined);
-  const names = (regular.length > 0 ? regular : backedUp).map(({ name }) => name);
-  const point = defaultPoint(among, names) ?? defaultPoint(among, []);
-  // Without services, nothing tells which of its volumes the stack needs.
-  const wanted = names.length > 0 ? names : [...listed];
-  if (point !== undefined && !wanted.every((name) => hasVolume(point, name))) {
-    throw refusal(
-      stack,
-      `its volumes were backed up separately, and restore point ${point.id} has only ${namesOf(point.backups)}. ` +
-        `To restore only that, as when the stack no longer uses the others, add --separately --id ${point.id}. To restore all in one operation, with data that may not match, ` +
-        `upgrade any older managers and run: ${skeinCommand('backup', 'restore', ...wanted)}`,
+  return own.length > 0 ? own : points;
+}
+
+type Subject = {
+  /** Such as "stack shop". */
+  readonly title: string;
+  /** The arguments that name it in a printed command. */
+  readonly words: readonly string[];
+  readonly volumes: readonly NamedVolume[];
+  /** The names of the volumes that the default point must have. */
+  readonly wanted: readonly string[];
+};
+
+export const restoreCommand = (
+  words: readonly string[],
+  { target, id }: Pick<Choice, 'target' | 'id'>,
+): string => skeinCommand('backup', 'restore', ...words, ...targetWords(target), ...idWords(id));
+
+/**
+ * The point with the chosen ID, or else the newest complete one, whether the user has named a stack, its volumes or `--lost`.
+ * @throws CommandError if the user has to decide
+ */
+export function choosePoint(
+  points: readonly RestorePoint[],
+  { title, words, volumes, wanted }: Subject,
+  choice: Choice,
+): RestorePoint | undefined {
+  const { id, note, target, separately } = choice;
+  if (id !== undefined) {
+    const named = points.find((point) =>
+      point.backups.some((each) => isNamedBy(each, id) && pointIdOf(each) === point.id),
+    );
+    if (named === undefined || named.isComplete || separately) return named;
+    throw new CommandError(
+      `cannot restore ${title}: restore point ${named.id} has no complete backup of ${namesOf(named.missing)}. ` +
+        `Choose another, or accept data of different times with: ${restoreCommand([...words, '--separately'], choice)}`,
     );
   }
+  const among = preferOwn(points, volumes);
+  const point = defaultPoint(among, wanted);
   if (point === undefined) return undefined;
-  const complete = among.filter(({ isComplete }) => isComplete);
-  refuseEmptied(point.backups, complete, wanted, [stack, ...targetWords(target)]);
-  const newest = points.findLast((each) => wanted.some((name) => hasVolume(each, name)));
+  const isWhole = (each: RestorePoint): boolean =>
+    each.isComplete && wanted.every((name) => hasVolume(each, name));
+  refuseEmptied(point.backups, among.filter(isWhole), [...words, ...targetWords(target)]);
+  const last = among.findLast((each) => wanted.some((name) => hasVolume(each, name)));
+  if (last !== undefined && !isWhole(last))
+    note(`Note: restore point ${last.id} is newer, but does not have all the volumes`);
+  const newest = points.findLast(isWhole);
   if (newest !== undefined && point !== newest) {
     note(
       `Note: restore point ${newest.id} is newer, but lacks data of this stack's volumes. To use it, add --id ${newest.id}`,
     );
   }
   const former = points.findLast(
-    ({ isComplete, backups }) =>
-      isComplete &&
-      backups.some(({ name, isEmpty }) => !isEmpty && wanted.includes(name)) &&
-      backups.every(({ recordId }) => volumes.every((each) => each.id !== recordId)),
+    (other) =>
+      isWhole(other) &&
+      other.backups.some(({ name, isEmpty }) => !isEmpty && wanted.includes(name)) &&
+      other.backups.every(({ recordId }) => volumes.every((each) => each.id !== recordId)),
   );
-  if (own.length > 0 && former !== undefined && former !== newest) {
+  if (among !== points && former !== undefined && former !== newest) {
     note(
       `Note: removed volumes of these names, or another cluster's, have restore points too. To use their newest, add --id ${former.id}`,
     );
   }
   return point;
+}
+
+export const noCommonPoint = (
+  title: string,
+  references: readonly string[],
+  choice: Choice,
+): Error =>
+  new CommandError(
+    `cannot restore ${title}: no complete restore point has all the volumes. Choose a point with --id, or give each volume ` +
+      `its newest backup, whose data may not match: ${restoreCommand([...references, '--separately'], choice)}`,
+  );
+
+/** The names of the volumes that the stack's default point must have. */
+function wantedOf(points: readonly RestorePoint[], used: readonly NamedVolume[]): string[] {
+  const listed = new Set(
+    preferOwn(points, used).flatMap(({ backups }) => backups.map(({ name }) => name)),
+  );
+  const backedUp = used.filter(({ name, backupAt }) => backupAt !== undefined || listed.has(name));
+  // Without services, nothing tells which of its volumes the stack needs.
+  return backedUp.length > 0 ? neededOf(backedUp).map(({ name }) => name) : [...listed];
 }
 
 /** The parts of a stack's restore point. Undefined if the name is a volume's, or no stack's. */
@@ -119,20 +156,24 @@ export async function planStack(
   );
   if (points.length + own.length === 0) return undefined;
   for (const warning of warnings) note(`Warning: ${warning}`);
-  const refuse = (cause: string): Error => refusal(stack, cause);
-  const used = [...usedVolumesOf(stack, all), ...external];
+  const title = `stack ${stack}`;
+  const refuse = (cause: string): Error => new CommandError(`cannot restore ${title}: ${cause}`);
+  const used = [...dataOfStack(stack, all), ...external];
   const canChoose = errors.length === 0 || id !== undefined;
-  const point = canChoose ? choosePoint(points, used, choice, stack) : undefined;
+  const subject = { title, words: [stack], volumes: used, wanted: wantedOf(points, used) };
+  const point = canChoose ? choosePoint(points, subject, choice) : undefined;
+  const last = canChoose && id === undefined ? defaultPoint(points, []) : undefined;
+  if (last && !point) throw noCommonPoint(title, subject.wanted, choice);
+  // A removed stack may have stopped using the volumes that its last point lacks.
+  if (used.length === 0 && point && last && last.timeMs > point.timeMs)
+    throw refuse(
+      `its last restore point has only ${namesOf(last.backups)}. Add --id ${last.id} for that, or --id ${point.id} for the last with all volumes`,
+    );
   if (errors.length > 0 && point?.isComplete !== true)
     throw refuse(`${errors[0]}. Choose another target with --target`);
   if (point === undefined) {
     const wanted = id === undefined ? 'complete restore point' : `restore point ${id}`;
     throw refuse(`it has no ${wanted}; see "skein backup ls"`);
-  }
-  if (!point.isComplete && !choice.separately) {
-    throw refuse(
-      `restore point ${point.id} has no complete backup of ${namesOf(point.missing)}. Choose another, or add --separately`,
-    );
   }
   const parts = point.backups.map((renamed) => {
     const backup = originals.get(renamed) ?? renamed;
@@ -144,11 +185,13 @@ export async function planStack(
     return { backup, name, volume: same ?? namesakes[0] };
   });
   const planned = await intoSuccessors(cluster, parts, all, choice);
-  const lacking = usedVolumesOf(stack, all).filter(
+  const lacking = dataOfStack(stack, all).filter(
     (each) => each.backupAt === undefined && planned.every(({ volume }) => volume !== each),
   );
   if (lacking.length > 0)
-    note(`Warning: these volumes have no backups, and keep their data: ${namesOf(lacking)}`);
+    note(
+      `Warning: these volumes have no backups, and keep their data: ${lacking.map(volumeTitle).join(', ')}`,
+    );
   return planned;
 }
 
@@ -161,7 +204,7 @@ export function withOlderParts(
   const isOlder = planned.every(
     ({ backup, volume }) => backup.point === undefined && volume?.record?.stack === stack,
   );
-  const rest = (isOlder ? usedVolumesOf(stack, all) : []).filter(
+  const rest = (isOlder ? dataOfStack(stack, all) : []).filter(
     (each) => each.backupAt !== undefined && planned.every(({ volume }) => volume !== each),
   );
   return [...referencesOf(planned, all), ...rest.map((each) => referenceOf(each, all))];
@@ -183,37 +226,45 @@ function fellowParts(
 
 const idWords = (id: string | undefined): string[] => (id === undefined ? [] : ['--id', id]);
 
-function* mixtureNotes(
-  stack: string,
+async function* mixtureNotes(
+  cluster: Cluster,
+  { stack, target }: { readonly stack: string; readonly target: string },
   planned: readonly PlannedRestore[],
   all: readonly NamedVolume[],
-  chosenId: string | undefined,
-): Iterable<string> {
+): AsyncIterable<string> {
   const [point, ...others] = restorePoints(planned.map(({ backup }) => backup));
   if (point === undefined) return;
   const lastMs = Math.max(...[point, ...others].map(({ timeMs, apartMs }) => timeMs + apartMs));
   const apart = durationText(durationOf(Math.ceil((lastMs - point.timeMs) / 1000) * 1000));
+  const titles = planned.map(plannedTitle).join(', ');
   if (others.length > 0)
-    yield `Warning: the backups of ${namesOf(planned)} are from different restore points, so their data may not match (${apart} apart)`;
+    yield `Warning: the backups of ${titles} are from different restore points, so their data may not match (${apart} apart)`;
   else if (planned.length > 1)
-    yield `${point.apartMs > 0 ? 'Warning' : 'Note'}: restore point ${point.id} has ${namesOf(planned)} (${apartText(point)})`;
+    yield `${point.apartMs > 0 ? 'Warning' : 'Note'}: restore point ${point.id} has ${titles} (${apartText(point)})`;
   const isInPoint = ({ name }: NamedVolume): boolean =>
     point.missing.some((part) => part.name === name);
   const fellows = fellowParts(planned, all);
   const waiting = fellows.filter(({ record }) => record?.operation !== undefined);
   if (waiting.length > 0)
     yield `Note: stack ${stack} also waits for the restore of ${namesOf(waiting)}; see "skein volume ls"`;
-  const rest = usedVolumesOf(stack, all)
+  const rest = dataOfStack(stack, all)
     .filter((volume) => !fellows.includes(volume))
     .filter(({ id }) => planned.every(({ volume }) => volume?.id !== id))
     .filter((volume) => volume.backupAt !== undefined || isInPoint(volume));
+  const unused = planned.filter(
+    ({ volume, name }) => !volume?.usedBy.length && !ANONYMOUS.test(name),
+  );
+  if (unused.length > 0 && dataOfStack(stack, all).length > 0)
+    yield `Warning: no service mounts ${namesOf(unused)}, so stack ${stack} will not see that restored data until a release mounts it`;
   if (rest.length === 0) return;
   const names = [...referencesOf(planned, all), ...rest.map((each) => referenceOf(each, all))];
-  const id = idWords(others.length === 0 && rest.every(isInPoint) ? point.id : chosenId);
-  yield (
-    `Warning: this leaves out ${namesOf(rest)} of stack ${stack}, whose data may then not match. ` +
-    `To restore all, run: ${skeinCommand('backup', 'restore', ...names, ...id)}`
-  );
+  const points = restorePoints((await cluster.backups.ListBackups({ stack, target })).backups);
+  const wanted = [...planned, ...rest].map(({ name }) => name);
+  const same = points.filter(({ id }) => id === point.id);
+  const whole = defaultPoint(same, wanted) ?? defaultPoint(points, wanted);
+  const words = whole === undefined ? [...names, '--separately'] : names;
+  const command = restoreCommand(words, { target, id: (whole ?? point).id });
+  yield `Warning: this leaves out ${rest.map(volumeTitle).join(', ')} of stack ${stack}, whose data may then not match. To restore all, run: ${command}`;
 }
 
 const referencesOf = (planned: readonly PlannedRestore[], all: readonly NamedVolume[]): string[] =>
@@ -252,7 +303,7 @@ async function* releaseNotes(
 export async function* stackNotes(
   cluster: Cluster,
   planned: readonly PlannedRestore[],
-  chosenId: string | undefined,
+  choice: Omit<Choice, 'note'>,
 ): AsyncIterable<string> {
   const all = await listVolumes(cluster);
   const byStack = Map.groupBy(
@@ -261,15 +312,27 @@ export async function* stackNotes(
   );
   byStack.delete('');
   yield* anonymousNotes(planned);
-  for (const [stack, own] of byStack) {
-    yield* mixtureNotes(stack, own, all, chosenId);
+  for (const [stack, parts] of byStack) {
+    yield* mixtureNotes(cluster, { stack, target: choice.target }, parts, all);
+    // The older backup of an unused volume says nothing about the release of the data in use.
+    const inUse = parts.flatMap(({ volume, backup }) =>
+      volume?.usedBy.length ? pointIdOf(backup) : [],
+    );
+    const own = parts.filter(
+      ({ backup }) => inUse.length === 0 || inUse.includes(pointIdOf(backup)),
+    );
     const [pointId, ...others] = new Set(own.map(({ backup }) => pointIdOf(backup)));
-    const id = idWords(others.length === 0 ? pointId : chosenId);
+    const id = idWords(others.length === 0 ? pointId : choice.id);
+    const flags = [
+      ...(choice.separately ? ['--separately'] : []),
+      ...targetWords(choice.target),
+      ...id,
+    ];
     // The backups of an earlier anonymous volume are not listed under its successor's name.
     const names = own.some(({ backup, name }) => backup.name !== name)
       ? [stack]
       : referencesOf(own, all);
-    yield* releaseNotes(cluster, stack, own, [...names, ...id]);
+    yield* releaseNotes(cluster, stack, own, [...names, ...flags]);
   }
   const volumes = planned.flatMap(({ volume }) => volume ?? []);
   for (const text of await singleFileNotes(cluster, volumes)) yield `Warning: ${text}`;

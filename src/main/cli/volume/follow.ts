@@ -23,6 +23,7 @@ import type { Terminal } from '../terminal/terminal.ts';
 import { untilInterrupted, waitForServices } from '../rollout/wait.ts';
 import { boundServices } from '../../../shared/client/consequences/facts.ts';
 import { resuming } from '../../../shared/client/deploy/apply/resume.ts';
+import { volumeTitle } from '../../../shared/model/data/volume-titles.ts';
 
 /** Between two lines about the same step, where lines are not redrawn. */
 const LINE_MS = 10_000;
@@ -212,12 +213,13 @@ function requireSuccess(name: string, outcome: VolumeOutcome): void {
     throw new CommandError(`cannot ${operationVerb(outcome)} volume ${name}: ${outcome.error}`);
 }
 
-function lineOf({ name, record, progress }: NamedVolume): string {
+function lineOf(volume: NamedVolume): string {
+  const { record, progress } = volume;
   const error = record?.outcome?.error ?? '';
   const waiting = record?.trial ? 'waiting for its tasks to start' : 'waiting for its turn';
   const idle = error === '' ? waiting : `trying again, because ${error}`;
   return escapeNewlines(
-    `${name}: ${record?.operation === undefined ? idle : operationText(record, progress)}`,
+    `${volumeTitle(volume)}: ${record?.operation === undefined ? idle : operationText(record, progress)}`,
   );
 }
 

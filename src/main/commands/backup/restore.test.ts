@@ -31,8 +31,12 @@ const POINTS = [
   ...point(4, ['db']),
 ];
 
-/** Returns the backups of each request, and the messages. The node of `media` is down. */
-async function restore(words: string, listed = POINTS, isStuck = false): Promise<string> {
+/** Returns the backups of each request, and the messages. */
+async function restore(
+  words: string,
+  listed = POINTS,
+  { isStuck = false, lost = ['media'], unused = '' } = {},
+): Promise<string> {
   const calls: string[] = [];
   const backups = implement('Backups', {
     ListBackups: ({ name }) =>
@@ -48,8 +52,8 @@ async function restore(words: string, listed = POINTS, isStuck = false): Promise
         volumes: ['db', 'media', 'cache'].map((name) => ({
           id: name,
           name,
-          usedBy: [name],
-          status: name === 'media' ? NamedVolumeStatus.NODE_DOWN : NamedVolumeStatus.READY,
+          usedBy: name === unused ? [] : [name],
+          status: lost.includes(name) ? NamedVolumeStatus.NODE_DOWN : NamedVolumeStatus.READY,
           record: {
             name,
             stack: 'shop',
@@ -77,26 +81,42 @@ test('[BAK50] a stack returns to its newest whole point, or to the named one', a
   await assert.rejects(restore('shop', []), /has no complete restore point/);
 });
 
-test('[BAK50] several volumes of a stack get one point, or a warning if they have none', async () => {
-  assert.match(await restore('db media'), /^db2\+media2\n/);
-  assert.match(await restore('db media --id p1'), /^db1\+media1\n/);
-  const older = [...point(1, ['db']), ...point(2, ['media'])];
-  const untagged = older.map((each) => ({ ...each, point: undefined }));
-  assert.match(await restore('db media', untagged), /^db1\+media2\n.*different restore points/);
+const WAYS = ['shop', 'db media', '--lost'];
+const REBUILT = { lost: ['db', 'media'] };
+
+test('[BAK50] a stack, its volumes and --lost get the same point, although each volume has a newer backup', async () => {
+  const failed = [point(2, ['db'], ['db', 'media']), point(3, ['media'], ['db', 'media'])];
+  for (const newer of [failed, [point(2, ['db']), point(3, ['media'])]]) {
+    const listed = [point(0), point(1), ...newer].flat();
+    for (const words of WAYS) {
+      assert.match(await restore(words, listed, REBUILT), /^db1\+media1\n.*p3 is newer/);
+      assert.match(await restore(`${words} --id p0`, listed, REBUILT), /^db0\+media0\n/);
+    }
+    assert.match(await restore('db media --separately', listed), /^db2.media3\n/);
+  }
 });
 
-test('[BAK50] newer backups of single volumes do not hide their common point', async () => {
-  const listed = [...point(1), ...point(2, ['db']), ...point(3, ['media'])];
-  await assert.rejects(restore('db media', listed), /each has a newer backup.*--id db1/);
-  assert.match(await restore('db media --id db1', listed), /^db1\+media1\n/);
-  assert.match(await restore('db media --separately', listed), /^db2.media3\n/);
-});
-
-test('[BAK50] a stack whose volumes were backed up separately is refused, with a command for all', async () => {
+test('[BAK50] volumes without a common point are refused, with a command for all', async () => {
   const older = [...point(1, ['db']), ...point(17, ['media'])];
   const untagged = older.map((each) => ({ ...each, point: undefined }));
-  await assert.rejects(restore('shop', untagged), /only media.*: skein backup restore db media$/);
-  assert.match(await restore('db media', untagged), /^db1\+media17\n.*16s apart/);
+  for (const words of WAYS)
+    await assert.rejects(
+      restore(words, untagged, REBUILT),
+      /: skein backup restore db media --separately$/,
+    );
+  for (const words of ['db media', '--lost'])
+    assert.match(
+      await restore(`${words} --separately`, untagged, REBUILT),
+      /^db1\+media17\n.*16s apart/,
+    );
+});
+
+test('[BAK50] [BAK51] a renamed volume does not hold --lost back, and a restore says that nothing mounts it', async () => {
+  const listed = [...point(1, ['cache', 'media']), ...point(2)];
+  const renamed = { lost: ['db', 'media', 'cache'], unused: 'cache' };
+  assert.match(await restore('--lost', listed, renamed), /^cache1\+db2\+media2\n.*release 2/s);
+  assert.match(await restore('shop --id p1', listed, renamed), /no service mounts cache/);
+  assert.doesNotMatch(await restore('shop', listed, renamed), /no service mounts/);
 });
 
 test('[BAK50] the backups of a volume that the stack no longer uses do not count', async () => {
@@ -108,12 +128,13 @@ test('[BAK50] the backups of a volume that the stack no longer uses do not count
 test('[BAK51] restoring a part names the rest, with the command', async () => {
   assert.match(await restore('db --id p1'), /^db1\n.*: skein backup restore db media --id p1\n/);
   assert.match(await restore('--lost'), /^media2\n.*: skein backup restore media db --id p2\n/);
-  assert.match(await restore('shop --id p4'), /^db4\n.*: skein backup restore db media --id p4\n/s);
+  for (const words of ['shop --id p4', 'db --id p3'])
+    assert.match(await restore(words), /^db\d\n.*: skein backup restore db media --id p2\n/s);
 });
 
 test('[BAK42] completing a stuck restore does not warn about its other parts', async () => {
-  assert.doesNotMatch(await restore('media --id p1', POINTS, true), /leaves out/);
-  assert.match(await restore('media --id p2', POINTS, true), /leaves out db/);
+  assert.doesNotMatch(await restore('media --id p1', POINTS, { isStuck: true }), /leaves out/);
+  assert.match(await restore('media --id p2', POINTS, { isStuck: true }), /leaves out db/);
 });
 
 test('the parts of one instant have one time, although they were stored one after the other', async () => {
@@ -152,22 +173,32 @@ test('[BAK58] a volume that has become empty leaves the choice of the point to t
   }
 });
 
-test("[BAK59] an older version's backup is restored with the nearest of the other volumes", async () => {
+test("[BAK59] an older version's backup is restored with the nearest of the other volumes only with --separately", async () => {
   const listed = [point(10, ['db']), point(15, ['media']), point(60, ['media']), point(64, ['db'])]
     .flat()
     .map((each) => ({ ...each, point: undefined }));
-  for (const words of ['shop', 'db media', 'db media --separately'])
-    assert.match(await restore(`${words} --id db10`, listed), /^db10\+media15\n.*5s newer/s);
-  assert.match(await restore('db media --id p60', listed), /^db64\+media60\n.*4s apart/s);
+  for (const words of ['shop', 'db media'])
+    await assert.rejects(
+      restore(`${words} --id db10`, listed),
+      /restore db media --separately --id db10$/,
+    );
+  assert.match(
+    await restore('db media --separately --id db10', listed),
+    /^db10\+media15\n.*5s apart/s,
+  );
+  assert.match(
+    await restore('db media --separately --id p60', listed),
+    /^db64\+media60\n.*4s apart/s,
+  );
   for (const words of ['db', 'shop --separately'])
     assert.match(
       await restore(`${words} --id p10`, listed),
-      /^db10\n.*restore db media --id p10\n/s,
+      /^db10\n.*restore db media --separately --id p10\n/s,
     );
 });
 
 test('[BAK59] a part that has failed is replaced only with --separately', async () => {
-  await assert.rejects(restore('db media --id p3'), /no backup of media.*--separately/);
+  await assert.rejects(restore('db media --id p3'), /no complete backup of media.*--separately/);
   assert.match(await restore('db media --id p3 --separately'), /^db3\+media2\n/);
 });
 
@@ -229,7 +260,7 @@ async function restoreAnonymous(
               name: String(slot).padStart(64, 'f'),
               usedBy: ['shop_db'],
               record: { stack: 'shop' },
-              anonymousMount: { ...MOUNT, slot },
+              anonymousMount: { ...MOUNT, slot, volume: String(slot).padStart(64, 'f') },
             })),
       }),
   });
@@ -253,7 +284,10 @@ async function restoreAnonymous(
 test('[ANON13] a backup fills the anonymous volume that its slot has now, or returns under its own name', async () => {
   const listed = [anonymousBackup(1), anonymousBackup(2)];
   assert.match(await restoreAnonymous('shop', listed, [2, 1]), /^2+>slot1\n/);
-  assert.match(await restoreAnonymous('shop --id p1', listed, [1]), /^1+>slot1\n/);
+  assert.match(
+    await restoreAnonymous('shop --id p1', listed, [1]),
+    /^1+>slot1\n.*Volume shop_db:\/data will/s,
+  );
   assert.match(await restoreAnonymous('1'.repeat(64), listed, [1]), /^1+>slot1\n/);
   assert.match(await restoreAnonymous('shop', listed), /^2+>2+\n.*shop_db\.1 will start with/s);
   assert.match(await restoreAnonymous('shop --id p1', listed), /^1+>1+\n/);

@@ -15,6 +15,7 @@ import {
   hookWarnings,
   incompleteWarnings,
   type PlannedRestore,
+  plannedTitle,
 } from '../../cli/backup/plan.ts';
 import { stackNotes } from '../../cli/backup/whole-stack.ts';
 import { ClientCommand } from '../../cli/base-commands/client-command.ts';
@@ -29,6 +30,7 @@ import { shareTask, tiedGroups } from '../../../shared/model/data/volume-sibling
 import { timeoutMsOf } from '../../cli/rollout/wait.ts';
 import { beginRestores, type Started } from '../../cli/backup/begin-restores.ts';
 import { resuming } from '../../../shared/client/deploy/apply/resume.ts';
+import { BriefTerminal } from '../../cli/brief-terminal.ts';
 
 async function planOf(
   cluster: Cluster,
@@ -49,7 +51,7 @@ export class BackupRestoreCommand extends ClientCommand {
   static override description =
     'The backup is downloaded while the tasks keep running. Then they are stopped, and start again on the ' +
     'restored data. The replaced data is set aside, not deleted. The restore continues if the command is interrupted. ' +
-    'A stack returns to its newest complete restore point. The volumes of a task that have backups are restored together, from the same pause. A volume is a ' +
+    'A stack, several of its volumes, or its lost volumes return to their newest complete restore point. The volumes of a task that have backups are restored together, from the same pause. A volume is a ' +
     'name, or NAME@NODE if several volumes have the name.';
 
   static override examples = [
@@ -76,7 +78,7 @@ export class BackupRestoreCommand extends ClientCommand {
     lost: Flags.boolean({
       description:
         'Restore every volume whose node is down or removed, or whose data is missing or was left behind',
-      exclusive: ['id', 'as'],
+      exclusive: ['as'],
     }),
     separately: Flags.boolean({
       description:
@@ -100,15 +102,16 @@ export class BackupRestoreCommand extends ClientCommand {
       await requireFeature(cluster, 'backups', 'managers');
       const nodeId =
         flags.to === undefined ? '' : (await findLiveNode(cluster.control, flags.to)).id;
-      const { planned, failures } = await planOf(cluster, argv.map(String), flags.as, {
+      const choice: Choice = {
         id: flags.id,
         target: flags.target ?? '',
         separately: flags.separately,
         note: (line) => this.terminal.err(`${line}\n`),
-      });
+      };
+      const { planned, failures } = await planOf(cluster, argv.map(String), flags.as, choice);
       if (planned.length + failures.length === 0) this.print('No volume is lost.');
       if (flags.as === undefined)
-        for await (const line of stackNotes(cluster, planned, flags.id))
+        for await (const line of stackNotes(cluster, planned, choice))
           this.terminal.err(printedLines([line]));
       const started = await this.#begin(cluster, planned, { nodeId, yes: flags.yes });
       const endMs = cluster.clock.nowMs() + timeoutMs;
@@ -120,7 +123,7 @@ export class BackupRestoreCommand extends ClientCommand {
         try {
           if (operation && !flags.detach) await this.#follow(cluster, operation, wait);
           const verb = flags.detach ? 'Restoring' : 'Restored';
-          this.print(`${verb} volume ${restore.name} from backup ${restore.backup.id}.`);
+          this.print(`${verb} volume ${plannedTitle(restore)} from backup ${restore.backup.id}.`);
         } catch (error) {
           const failure = asCommandError(error);
           if (failure === undefined || failure.exitCode === ExitCode.INTERRUPTED) throw error;
@@ -142,9 +145,10 @@ export class BackupRestoreCommand extends ClientCommand {
     // An older leader would restore a stack's parts one by one (BAK45).
     if (new Set(stacks).size < stacks.length)
       await requireFeature(cluster, 'stack-restores', 'managers');
+    const { nodes } = await cluster.control.ListNodes({});
     const consequences = planned
       .filter(({ volume }) => volume !== undefined)
-      .map((restore) => consequenceOf(restore, cluster.clock.nowMs()));
+      .map((restore) => consequenceOf(restore, nodes, cluster.clock.nowMs()));
     for (const line of incompleteWarnings(planned)) this.terminal.err(`${line}\n`);
     if (consequences.length > 0) {
       for (const line of hookWarnings(planned, await listVolumes(cluster)))
@@ -163,7 +167,12 @@ export class BackupRestoreCommand extends ClientCommand {
     { recordId: volumeId, operationId }: Started,
     wait: WaitFlags,
   ): Promise<void> {
-    const watch = new VolumeWatch(cluster, this.terminal, wait);
+    // The services' progress is a status, not a line for each step of each task.
+    const watch = new VolumeWatch(
+      cluster,
+      new BriefTerminal(this.terminal, cluster.clock, wait.quiet),
+      wait,
+    );
     const followed = { volumeId, operationId, waitsForServices: false, ...wait };
     const volume = await followOperation(cluster, this.terminal, followed);
     const lost = (await resuming(cluster, () => listVolumes(cluster))).find(
