@@ -289,7 +289,7 @@ describe('commands for moves and copies', () => {
   test('[VAPI7] a node that is down may be removed once its volumes have copies elsewhere', async () => {
     await addRecord('bare', { home: DOWN });
     await addRecord('lost', { home: DOWN, standbys: [COPY] });
-    await fails('node:rm', ['w1'], /only copy of volume bare\./);
+    await fails('node:rm', ['w1'], /only copy of volume bare\..*skein volume failover/);
   });
 
   test('backup restore --lost leaves out a volume that is already being restored', async () => {

@@ -57,7 +57,7 @@ export const imageOf = ({ spec: { runtime } }: Task): string =>
   runtime?.case === 'container' ? runtime.value.image : '';
 
 export function stackWith(services: object): DesiredStack {
-  const text = JSON.stringify({ services, volumes: { data: {} } });
+  const text = JSON.stringify({ services, volumes: { data: {}, files: {} } });
   const stack = readStack({ name: STACK, files: { 'compose.yaml': text } });
   // The simulated engines have no network drivers.
   const plain = stack.services.map((spec) => ({ ...spec, task: { ...spec.task, networks: [] } }));

@@ -2,10 +2,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { changeBackupState } from '../../../src/main/workloads/volumes/backup-state.ts';
-import { volumeRecords } from '../../../src/main/workloads/volumes/stored.ts';
+import { updatePolicy, volumeRecords } from '../../../src/main/workloads/volumes/stored.ts';
 import { planRollback } from '../../../src/shared/client/deploy/rollback/rollback.ts';
 import { timestampOf } from '../../../src/shared/model/time.ts';
 import { api, imageOf, Shop, web } from './shop.ts';
+import { VolumeSettings } from '../../../src/shared/wire/gen/volume_records.ts';
 
 const db = { image: 'db:1', volumes: ['data:/data'] };
 const WAY_BACK = /skein backup restore shop --id monday && skein stack rollback shop 1$/;
@@ -17,7 +18,7 @@ const migrated = (tag: string): object => ({
   api: { ...api(tag), depends_on: { migrate: { condition: 'service_completed_successfully' } } },
 });
 
-async function backedUpShop(): Promise<Shop> {
+async function backedUpShop(more: object = {}, without = ''): Promise<Shop> {
   const shop = new Shop(1n);
   const { nodes, world } = shop;
   nodes.onStart = (engine, container) => {
@@ -27,11 +28,11 @@ async function backedUpShop(): Promise<Shop> {
       world.after(300, () => engine.crash(container));
   };
   await nodes.open();
-  assert.equal(await shop.deploy(migrated('1')), 'ok');
+  assert.equal(await shop.deploy({ ...migrated('1'), ...more }), 'ok');
   await nodes.write((tx) => {
     const lastPoint = { id: 'monday', release: 1, apartMs: 0, isComplete: true, backupId: 'b' };
     const lastAt = timestampOf(nodes.stage.nowMs());
-    for (const volume of volumeRecords.all(tx))
+    for (const volume of volumeRecords.all(tx).filter(({ value }) => value.name !== without))
       changeBackupState(tx, volume, () => ({ lastAt, lastId: 'b', lastPoint }));
   });
   return shop;
@@ -49,3 +50,29 @@ for (const options of [{}, { isDetached: true }, { atomic: true }]) {
     assert.deepEqual(await shop.problems(), []);
   });
 }
+
+for (const [without, isConfigured, advice] of [
+  ['shop_data', false, /has no complete restore point/],
+  ['shop_files', true, /has no complete restore point/],
+  ['shop_files', false, WAY_BACK],
+] as const) {
+  test(`[BAK54] the way back needs the migrated data and all configured backups: without ${without}, configured ${isConfigured}`, async () => {
+    const more = { files: { image: 'files:1', volumes: ['files:/files'] } };
+    const shop = await backedUpShop(more, without);
+    await shop.deploy({ ...migrated('crash'), ...more });
+    await shop.settle();
+    const settings = VolumeSettings.create({ backup: { to: 'vault' } });
+    if (isConfigured)
+      await shop.nodes.write((tx) => updatePolicy(tx, without, { settings }, () => 'policy'));
+    await shop.nodes.during(assert.rejects(planRollback(shop.connect(), 'shop'), advice));
+  });
+}
+
+test("[BAK54] a service's rollback names the database among the data that stays", async () => {
+  const volumes = ['files:/files'];
+  const shop = await backedUpShop({ api: { ...api('1'), volumes } });
+  assert.match(
+    await shop.deploy({ ...migrated('1'), api: { ...api('crash'), volumes } }),
+    /its data was not rolled back \(volume shop_files, volume shop_data\)/,
+  );
+});

@@ -148,6 +148,8 @@ const VOLUMES_HINT = `
 Once the nodes that should run the tasks have joined, restore the volumes with:
 
     skein backup restore --lost
+
+Then deploy each stack again, because the backup lacks any later deploy.
 `;
 
 const READ_ONLY_HINT = `

@@ -53,7 +53,8 @@ export const heldBy = (view: View, nodeId: string): readonly string[] => [
 
 const volumesText = (names: readonly string[]): string =>
   `it has the only copy of ${names.length === 1 ? 'volume' : 'volumes'} ${names.join(', ')}. ` +
-  'Move the data with "skein node drain", or copy it and run "skein volume adopt", ' +
+  'Standby copies count only once the node is down, and "skein volume failover" then uses them. ' +
+  'Otherwise move the data with "skein node drain", or copy it and run "skein volume adopt", ' +
   'delete it with "skein volume rm", or use --force';
 
 const filesText = (names: readonly string[]): string =>

@@ -14,13 +14,13 @@ import {
   WayBack,
 } from '../../../shared/wire/gen/releases.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
-import type { VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
+import { type VolumeRecord, VolumeRecordState } from '../../../shared/wire/gen/volume_records.ts';
 import type { Stored } from '../../cluster/store/record-kind.ts';
 import type { View } from '../../cluster/store/view.ts';
 import { backupStateOf, lastPointOf } from './backup-state.ts';
 import { settingsOf, volumeRecords } from './stored.ts';
 import type { ReleasesContext } from '../releases/context.ts';
-import { originOf, releaseAt, volumesOf } from './restored-data.ts';
+import { dataOfJob, originOf, releaseAt, volumesOf } from './restored-data.ts';
 import { get } from '../releases/service.ts';
 import { serviceDigests, servicesOf } from '../releases/snapshot.ts';
 import { releasesOf } from '../releases/stored.ts';
@@ -159,6 +159,24 @@ function dataOf(view: View, stack: string) {
   };
 }
 
+/** Whether these parts have every volume that should have been backed up before the release, and some of the data of its jobs. */
+function canUndo(view: View, { stack, time, jobs }: Release, parts: readonly string[]): boolean {
+  const services = servicesOf(view, stack);
+  const earlier = volumesOf(view, services)
+    .filter(({ id }) => millisOf(view.resources.get(id)?.meta.createdAt) < millisOf(time))
+    .map(({ value }) => value)
+    .filter(({ state, hasOnlySentFiles }) => state !== VolumeRecordState.NEW && !hasOnlySentFiles);
+  const isPart = ({ name }: VolumeRecord): boolean => parts.includes(name);
+  // A database may be backed up through a dump in another of its volumes.
+  const changed = services
+    .filter(({ spec }) => jobs.includes(nameOf(spec)))
+    .flatMap((job) => dataOfJob(view, job, services));
+  return (
+    earlier.every((each) => isPart(each) || settingsOf(view, each)?.backup === undefined) &&
+    (changed.length === 0 || changed.some(isPart))
+  );
+}
+
 async function ofRollback(
   context: Context,
   { stack, number, isFailed, waitMs }: GetWayBackRequest,
@@ -195,6 +213,7 @@ async function ofRollback(
     own !== undefined &&
     !runs.some((each) => each.number > own.number && each.number <= target.number);
   const parts = point.backups.map(({ name }) => name);
+  if (!context.store.view((view) => canUndo(view, first, parts))) return known;
   const steps = stepsTo(context, stack, fitsTarget ? target : own);
   return {
     ...known,

@@ -2,7 +2,7 @@
 import { dataText, specDataUses } from '../../model/data/data.ts';
 import { migrationTest } from '../../model/services/releases.ts';
 import { stallOf } from '../../model/services/update-stall.ts';
-import { DOCKER_LABEL } from '../../stack/labels.ts';
+import { DOCKER_LABEL, stackOf } from '../../stack/labels.ts';
 import type { Service } from '../../wire/gen/objects.ts';
 import { UpdateStatusUpdateState } from '../../wire/gen/types.ts';
 import type { Control } from '../cluster.ts';
@@ -10,12 +10,19 @@ import { type Diagnosis, serviceObject, skeinCommand } from './diagnosis.ts';
 
 const { PAUSED, ROLLBACK_PAUSED, ROLLBACK_COMPLETED } = UpdateStatusUpdateState;
 
-/** What a rollback of the service has left as it is; empty if it writes to no data. */
-export function dataAfterRollback({ spec }: Service): string {
-  const [first, ...more] = specDataUses(spec).filter(({ writes }) => writes);
-  if (first === undefined) return '';
-  const others = more.length === 0 ? '' : ` and ${more.length} more`;
-  return `its data was not rolled back (${dataText(first)}${others})`;
+const writtenBy = ({ spec }: Service) => specDataUses(spec).filter(({ writes }) => writes);
+
+/** What a rollback of the service has left as it is, with its stack's named volumes, such as a database's. Empty if it writes to no data. */
+export function dataAfterRollback(service: Service, all: Iterable<Service> = []): string {
+  const own = writtenBy(service);
+  if (own.length === 0) return '';
+  const stack = stackOf(service);
+  const ofStack = [...all]
+    .filter((each) => stack !== undefined && stackOf(each) === stack)
+    .flatMap(writtenBy)
+    .filter(({ kind }) => kind === 'volume');
+  const texts = new Set([...own.map(dataText), ...ofStack.map(dataText).toSorted()]);
+  return `its data was not rolled back (${[...texts].join(', ')})`;
 }
 
 /** The IDs of those services whose update is paused only because a migration has failed, which no rollback fixes. */

@@ -53,6 +53,8 @@ export type Observation = {
   readonly downNodes: ReadonlyMap<string, string>;
   /** By id; at least those of `downNodes`. */
   readonly nodeNames?: ReadonlyMap<string, string>;
+  /** Listed only after a rollback, whose message names the stack's data. */
+  readonly allServices?: readonly Service[];
   /** Without it, tasks are diagnosed from their status alone. */
   readonly diagnose?: TaskDiagnoser;
 };
@@ -584,7 +586,7 @@ function whyEnded(seen: Observation): Pick<Judgement, 'problem' | 'failedTask'> 
   // The error already says that the service was rolled back.
   const isRedundant = status === 'rollback completed' && problem !== '';
   const isRolledBack = updateStatus?.state === UpdateStatusUpdateState.ROLLBACK_COMPLETED;
-  const data = isRolledBack ? dataAfterRollback(seen.service) : '';
+  const data = isRolledBack ? dataAfterRollback(seen.service, seen.allServices) : '';
   const texts = [isRedundant ? '' : status, problem, data].filter((text) => text !== '');
   return { problem: texts.join('; '), failedTask: exited ?? failedTaskOf(failed) };
 }

@@ -4,11 +4,12 @@ import { isNodeDown, isUp } from '../../model/tasks/task-condition.ts';
 import { BRIEF } from '../../rpc/brief.ts';
 import type { Node } from '../../wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../wire/gen/specs.ts';
-import { NodeStatusState, TaskState } from '../../wire/gen/types.ts';
+import { NodeStatusState, TaskState, UpdateStatusUpdateState } from '../../wire/gen/types.ts';
 import type { Control } from '../cluster.ts';
 import type { Observation } from './convergence.ts';
 import { isUnplaced, taskDiagnoser } from '../diagnosis/diagnose-task.ts';
 import { nodeName } from '../diagnosis/diagnosis.ts';
+import { dataAfterRollback } from '../diagnosis/diagnose-update.ts';
 
 /** Limits the manager's work for one request, and the responses that are in memory at once. */
 const SERVICES_PER_READ = 100;
@@ -51,6 +52,12 @@ async function observeBatch(
   );
   const needsNodes = isAnyGlobal || mayBeDown || mayBeLost || tasks.some(isUnplaced);
   const { nodes } = needsNodes ? await control.ListNodes({}) : { nodes: [] };
+  const namesData = services.some(
+    (each) =>
+      each.updateStatus?.state === UpdateStatusUpdateState.ROLLBACK_COMPLETED &&
+      dataAfterRollback(each) !== '',
+  );
+  const allServices = namesData ? (await control.ListServices({})).services : [];
   const diagnose = await taskDiagnoser(control, tasks, nodes);
   const paused = nodes.filter(({ spec }) => spec.availability === NodeSpecAvailability.PAUSE);
   const pausedNodes = new Set(paused.map(({ id }) => id));
@@ -70,6 +77,7 @@ async function observeBatch(
       pausedNodes: service.spec.mode?.case === 'global' ? pausedNodes : new Set(),
       downNodes,
       nodeNames,
+      allServices,
       diagnose,
     },
   ]);

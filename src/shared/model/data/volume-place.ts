@@ -99,6 +99,10 @@ export function unconfirmedDoubt(
       `${restoreAdvice(record, volumes()).text}. To see their state`;
     return { cause, purpose, command: ['node', 'ls'] };
   }
+  if (home !== undefined && awaited.some(({ nodeId }) => nodeId === home.nodeId)) {
+    const purpose = `Start node ${home.hostname}, or if it is lost, run "skein backup restore --lost". To see its state`;
+    return { cause, purpose, command: ['node', 'ls'] };
+  }
   const now = home === undefined ? 'start without it' : `use the data on node ${home.hostname} now`;
   const purpose = `Wait for that, or to ${now}`;
   return { cause, purpose, command: ['volume', 'confirm', name] };

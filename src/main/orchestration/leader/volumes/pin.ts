@@ -2,7 +2,6 @@
 import { constraintTest } from '../../../../shared/model/placement/constraints.ts';
 import type { Claimant } from '../../../../shared/model/data/data.ts';
 import {
-  fallbacksOf,
   isHalted,
   operationText,
   undoWarning,
@@ -30,6 +29,7 @@ import {
   isLost,
   mayMove,
   outlastsDrain,
+  remainingCopies,
 } from '../../../workloads/volumes/moves/wishes.ts';
 import { settingsOf } from '../../../workloads/volumes/stored.ts';
 import {
@@ -170,7 +170,7 @@ function stillServingHint(view: View, { home, state, operation }: VolumeRecord):
 }
 
 function failoverHint(view: View, record: VolumeRecord): string {
-  const [copy] = fallbacksOf(record);
+  const [copy] = remainingCopies(view, record);
   const isRecovering = record.operation !== undefined && record.operation.error === '';
   if (copy === undefined || isRecovering || !isLost(view, record)) return '';
   const after = isFailoverReady(record) ? record.lease?.after : undefined;
@@ -229,7 +229,8 @@ function whyNot(view: View, record: Homed, matches: (node: Node) => boolean): st
   const { copies, backup } = settingsOf(view, record) ?? {};
   if (canBeRefilled(record, settingsOf(view, record)))
     return `${status}. It holds only sent files, so it is filled again on another node unless the task's other data is there too`;
-  if (copies !== undefined) return waits;
+  if (copies !== undefined && (backup === undefined || remainingCopies(view, record).length > 0))
+    return waits;
   const serving = mayStillRunTasks(node) ? '. The old task may still be serving' : '';
   return backup !== undefined || record.receivesFiles
     ? `${waits}${serving}. ${recoveryAdvice(view, record)}`

@@ -232,6 +232,10 @@ test('[VAPI19] [VAPI21] a volume whose node may not have the newest data is a pr
     /^volume-unconfirmed \(skein volume confirm shop_db\) .*node b may have newer data/,
   );
   assert.match(
+    await listed({ unconfirmed: { awaited: [HOME] } }),
+    /^volume-unconfirmed \(skein node ls\) .*restore --lost/,
+  );
+  assert.match(
     await listed({ home: other, unconfirmed: { awaited: [other] } }),
     /^volume-unconfirmed \(skein backup restore --lost\)/,
   );
@@ -279,4 +283,23 @@ test('the failover of a volume that no service uses is no problem', async () => 
   assert.match((await lab.after(2)).join(), /^failover-unready: .*failover-pending: /);
   await lab.write((tx) => tx.services.remove('db'));
   assert.deepEqual(await lab.after(1), []);
+});
+
+test('[BAK55] a copy on a removed node is not offered', async () => {
+  const lab = await new Lab().begin();
+  await lab.mount();
+  await lab.settings({ backup: { to: 'vault' } });
+  for (const [nodeId, command] of [
+    ['a', 'volume failover'],
+    ['removed', 'backup restore'],
+  ] as const) {
+    await lab.record({
+      home: { nodeId: 'gone' },
+      users: [{ service: 'db', slot: 1 }],
+      standbys: [{ place: { nodeId }, directory: 'copy', capturedAt: lab.now }],
+      failoverObstacle: { error: 'no standby has a current copy' },
+    });
+    const blocked = lab.source.read().found.find(({ code }) => code === 'failover-blocked');
+    assert.equal(blocked?.command, `skein ${command} shop_db`);
+  }
 });

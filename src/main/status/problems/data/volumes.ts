@@ -7,7 +7,6 @@ import { isRestarting, NODE_MESSAGE } from '../../../../shared/model/nodes/node-
 import { durationMs, millisOf } from '../../../../shared/model/time.ts';
 import {
   CANCELED,
-  fallbacksOf,
   longStopText,
   newestCopyOf,
   operationText,
@@ -40,7 +39,7 @@ import {
   backupHealthOf,
   drillHealthOf,
 } from '../../../workloads/volumes/backup-state.ts';
-import { causeToMove, isLost } from '../../../workloads/volumes/moves/wishes.ts';
+import { causeToMove, isLost, remainingCopies } from '../../../workloads/volumes/moves/wishes.ts';
 import { settingsOf, volumeRecords } from '../../../workloads/volumes/stored.ts';
 import { configuredMs } from '../../../workloads/volumes/untracked.ts';
 import type { StoreContext } from '../context.ts';
@@ -55,6 +54,7 @@ import {
 import { knownVolumes } from '../../../workloads/volumes/known-volumes.ts';
 import { titleAmong, withTitles } from '../../../../shared/model/data/volume-titles.ts';
 import { anonymousMounts } from '../../../workloads/volumes/node-data/kept-volumes.ts';
+import { restoreAdvice } from '../../../../shared/model/data/restore-advice.ts';
 
 /** In addition to two intervals, for a copy that takes longer than a short interval. */
 const COPY_GRACE_MS = 5 * 60_000;
@@ -156,6 +156,14 @@ const isPulling = (record: VolumeRecord, nowMs: number): boolean =>
 /** A volume that no service uses does not fail over. */
 const isUsed = (view: View, volume: Volume): boolean => slotsOf(view, volume).length > 0;
 
+function recoveryCommand(view: View, record: VolumeRecord): string {
+  if (remainingCopies(view, record).length > 0)
+    return skeinCommand('volume', 'failover', record.name);
+  return settingsOf(view, record)?.backup === undefined
+    ? skeinCommand('volume', 'inspect', record.name)
+    : skeinCommand(...restoreAdvice(record, knownVolumes(view)).command);
+}
+
 function* ofFailover(view: View, volume: Volume, nowMs: number): Iterable<Finding> {
   const { value: record } = volume;
   const { name, failoverObstacle: obstacle, operation } = record;
@@ -175,12 +183,7 @@ function* ofFailover(view: View, volume: Volume, nowMs: number): Iterable<Findin
   if (isLost(view, record)) {
     const warning = undoWarning(record);
     const reason = `it does not fail over automatically: ${obstacle.error}${warning && `. ${warning}`}`;
-    yield {
-      code: 'failover-blocked',
-      sinceMs,
-      reason,
-      command: skeinCommand('volume', 'failover', name),
-    };
+    yield { code: 'failover-blocked', sinceMs, reason, command: recoveryCommand(view, record) };
   } else if (nowMs >= sinceMs + UNREADY_MS && !isPulling(record, nowMs)) {
     const reason = `it would not fail over automatically: ${obstacle.error}`;
     yield {
@@ -204,7 +207,7 @@ function* ofHome(view: View, volume: Volume, nowMs: number): Iterable<Finding> {
   const outage = engineOutageOf(node.description);
   if (outage?.isDisk === true) {
     const pending = isUsed(view, volume) ? pendingFailoverText(record) : undefined;
-    const isManual = pending === undefined && fallbacksOf(record).length > 0;
+    const isManual = pending === undefined && remainingCopies(view, record).length > 0;
     yield {
       code: 'volume-unreadable',
       sinceMs: changedMs,

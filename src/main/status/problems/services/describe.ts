@@ -265,7 +265,7 @@ export function describeUpdate(subject: Subject, nowMs: number): Found | undefin
   }
   const sinceMs = millisOf(service.updateStatus?.completedAt);
   if (rolledBackUntilMs(service) <= nowMs || isDeployedAfter(subject, sinceMs)) return undefined;
-  const data = dataAfterRollback(service);
+  const data = dataAfterRollback(service, subject.view.services.all());
   const reason = `the last update failed and was rolled back${updateError(subject)}${data && `; ${data}`}`;
   return { ...common, code: 'rolled-back', sinceMs, reason };
 }

@@ -2,7 +2,11 @@
 import { constraintTest } from '../../../../shared/model/placement/constraints.ts';
 import { concurrencyOf, sharesData } from '../../../../shared/model/data/data-sharing.ts';
 import { claimantOfSlot } from '../../../../shared/model/data/data.ts';
-import { isHalted } from '../../../../shared/model/data/volume-moves.ts';
+import {
+  type Fallback,
+  fallbacksOf,
+  isHalted,
+} from '../../../../shared/model/data/volume-moves.ts';
 import { isSticky } from '../../../../shared/model/data/volumes.ts';
 import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../../shared/wire/gen/specs.ts';
@@ -36,6 +40,10 @@ export function isHomeDrained(view: View, record: VolumeRecord): boolean {
 /** Whether the data cannot be reached: its node is down or removed, or no longer has it. A node whose disk has failed is down. */
 export const isLost = (view: View, record: VolumeRecord): boolean =>
   record.state === VolumeRecordState.MISSING || !homeNodesOf(view, record).some(isUp);
+
+/** The copies that a message may offer. The record of a lost volume also lists those on removed nodes. */
+export const remainingCopies = (view: View, record: VolumeRecord): readonly Fallback[] =>
+  fallbacksOf(record).filter(({ place }) => view.nodes.get(place.nodeId) !== undefined);
 
 const follows = ({ mode, state }: VolumeRecord): boolean =>
   mode === VolumeMode.FOLLOW && state === VolumeRecordState.BOUND;
