@@ -29,6 +29,8 @@ import { VolumeProblems } from './volumes.ts';
 import { labContext } from '../testing/context.ts';
 import { silentLog } from '../../../log.ts';
 import { TrackedSource } from '../tracked-source.ts';
+import { AnonymousRecord } from '../../../../shared/wire/gen/mounts.ts';
+import { anonymousRecords } from '../../../workloads/volumes/node-data/kept-volumes.ts';
 
 const HOME = { nodeId: 'a', hostname: 'a' };
 
@@ -113,6 +115,25 @@ test('[VMOV9] the advice to fail over says that the copy is from before a restor
     failoverObstacle: { error: 'no fence' },
   });
   assert.match((await lab.after(1)).join(), /no fence\. A failover undoes the restore of shop_db/);
+});
+
+test("[ANON17] a problem has an anonymous volume's service and path, and its command has the name", async () => {
+  const lab = await new Lab().begin();
+  const name = 'a'.repeat(64);
+  const kept = AnonymousRecord.create({ serviceId: 'db', slot: 2, target: '/data', volume: name });
+  await lab.write((tx) => anonymousRecords.create(tx, 'kept', kept));
+  await lab.record({
+    name,
+    outcome: { at: lab.now, cause: VolumeOperationCause.USER, error: `volume ${name} is busy` },
+  });
+  assert.partialDeepStrictEqual(lab.source.read().found, [
+    {
+      name,
+      title: 'db.2:/data',
+      reason: 'cannot move the volume: volume db.2:/data is busy',
+      command: `skein volume inspect ${name}`,
+    },
+  ]);
 });
 
 test('[PRB14] a backup that has failed or is overdue', async () => {
@@ -211,6 +232,10 @@ test('[VAPI19] [VAPI21] a volume whose node may not have the newest data is a pr
     /^volume-unconfirmed \(skein volume confirm shop_db\) .*node b may have newer data/,
   );
   assert.match(
+    await listed({ unconfirmed: { awaited: [HOME] } }),
+    /^volume-unconfirmed \(skein node ls\) .*restore --lost/,
+  );
+  assert.match(
     await listed({ home: other, unconfirmed: { awaited: [other] } }),
     /^volume-unconfirmed \(skein backup restore --lost\)/,
   );
@@ -258,4 +283,23 @@ test('the failover of a volume that no service uses is no problem', async () => 
   assert.match((await lab.after(2)).join(), /^failover-unready: .*failover-pending: /);
   await lab.write((tx) => tx.services.remove('db'));
   assert.deepEqual(await lab.after(1), []);
+});
+
+test('[BAK55] a copy on a removed node is not offered', async () => {
+  const lab = await new Lab().begin();
+  await lab.mount();
+  await lab.settings({ backup: { to: 'vault' } });
+  for (const [nodeId, command] of [
+    ['a', 'volume failover'],
+    ['removed', 'backup restore'],
+  ] as const) {
+    await lab.record({
+      home: { nodeId: 'gone' },
+      users: [{ service: 'db', slot: 1 }],
+      standbys: [{ place: { nodeId }, directory: 'copy', capturedAt: lab.now }],
+      failoverObstacle: { error: 'no standby has a current copy' },
+    });
+    const blocked = lab.source.read().found.find(({ code }) => code === 'failover-blocked');
+    assert.equal(blocked?.command, `skein ${command} shop_db`);
+  }
 });
