@@ -75,12 +75,25 @@ const MESSAGE_LENGTH_MAX = 400;
 export const printable = (text: string): string =>
   text.replaceAll(/\p{Cc}+/gu, ' ').slice(0, MESSAGE_LENGTH_MAX);
 
+/** Servers word a full disk, a quota and a revoked key in many ways, so it names both fixes. The result is printable. */
+export function withTargetRemedy(cause: string): string {
+  const remedy =
+    '. If the target is full, enlarge it. If its key or address has changed, repeat "skein backup target create"';
+  return (
+    printable(cause)
+      .slice(0, MESSAGE_LENGTH_MAX - remedy.length)
+      .replace(/\.$/, '') + remedy
+  );
+}
+
 /** Whether `restic snapshots` has left one out. A retention that runs meanwhile may delete some, which is no error. */
 export const isUnreadSnapshot = (text: string): boolean =>
   /(?:could not|failed to) load snapshot/.test(text) && !/no such file|does not exist/.test(text);
 
 const ABSENT =
   /repository does not exist|unable to open config file.*(?:no such file or directory|(?:key|bucket) does not exist)/i;
+
+const UNWRITTEN = /unable to (?:save snapshot|create lock)/;
 
 const DAMAGED = /Error loading snapshot ([\da-f]+): .*invalid data returned/;
 
@@ -106,5 +119,8 @@ export function errorOf(exit: number | string, messages: readonly string[]): Res
   const ending = typeof exit === 'number' ? `exited with code ${exit}` : `was killed by ${exit}`;
   const cause =
     text === undefined ? `restic ${ending}` : `restic: ${text.replace(/^(?:Fatal: )+/, '')}`;
-  return new ResticError('other', printable(cause));
+  return new ResticError(
+    'other',
+    UNWRITTEN.test(cause) ? withTargetRemedy(cause) : printable(cause),
+  );
 }

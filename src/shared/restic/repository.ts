@@ -24,6 +24,7 @@ import {
   printable,
   ResticError,
   textIn,
+  withTargetRemedy,
 } from './output.ts';
 import { UnreadFiles } from './unread-files.ts';
 
@@ -76,6 +77,9 @@ type Limit = { readonly ms: number; readonly text: string; readonly retries: num
 const SHORT: Limit = { ms: 180_000, text: 'did not finish within 3 minutes', retries: 3 };
 const STALLED: Limit = { ms: 3_600_000, text: 'made no progress for an hour', retries: Infinity };
 const LONG: Limit = { ms: 86_400_000, text: 'did not finish within a day', retries: Infinity };
+
+/** A write that still fails after this time and this many attempts was no passing fault (BAK72). */
+const REFUSED_WRITE = { ms: 90_000, attempts: 5 };
 
 /** Nothing else is inherited: RESTIC_PASSWORD_FILE or AWS_PROFILE would override the target's settings. */
 const INHERITED = /^(?:PATH|TMPDIR|SSL_CERT_(?:FILE|DIR)|(?:HTTPS?|NO)_PROXY)$/i;
@@ -411,12 +415,23 @@ export class Repository {
     const giveUp = (text: string): void => given.abort(new ResticError('other', printable(text)));
     const timer = setTimeout(() => giveUp(`access to the target ${limit.text}`), limit.ms);
     let retries = 0;
+    const failedWrites = new Map<string, { readonly sinceMs: number; count: number }>();
+    const isRefused = (text: string): boolean => {
+      const file = /Save\(<.*?>\)/.exec(text)?.[0];
+      if (file === undefined) return false;
+      const failed = failedWrites.getOrInsert(file, { sinceMs: Date.now(), count: 0 });
+      failed.count += 1;
+      return (
+        failed.count >= REFUSED_WRITE.attempts && Date.now() - failed.sinceMs >= REFUSED_WRITE.ms
+      );
+    };
     const onMessage = (message: Message): void => {
       const { text } = message;
       if (text.startsWith('Warning: at least')) return;
       const retried = /returned error, retrying after [^:]*: (.*)/.exec(text)?.[1];
       if (retried !== undefined) {
-        if ((retries += 1) >= limit.retries) giveUp(`restic: ${retried}`);
+        if ((retries += 1) >= limit.retries || isRefused(text))
+          giveUp(withTargetRemedy(`restic: ${retried}`));
         return;
       }
       call.onMessage?.(message);

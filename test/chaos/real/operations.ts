@@ -17,6 +17,7 @@ import { FAULTS } from './faults.ts';
 import { HAZARDS } from './hazards.ts';
 import type { Host } from './lab/host.ts';
 import { POOL_PATH, VOLUME } from './observations.ts';
+import { RETURN_OLD_SERVER } from './old-server.ts';
 import { DEPLOY_FILES } from './sent-files.ts';
 import { SCALE_SHARED } from './shared-volume.ts';
 import type { Operation, Scene, StepRun } from './step.ts';
@@ -409,6 +410,7 @@ export const OPERATIONS = {
         });
     },
   },
+  'return-old-server': RETURN_OLD_SERVER,
   ...FAILOVER_OPERATIONS,
   ...HAZARDS,
   ...TRAFFIC_OPERATIONS,

@@ -190,7 +190,13 @@ function openingOf(seed: number, dice: Dice): string[] {
     `app-restore-${inTurn(seed, RESTORE_VICTIMS)}-${inTurn(seed, RESTORE_LAYOUTS)}@follower`,
     `traffic-${inTurn(seed, ['kill', 'freeze'])}-daemon@${inTurn(seed, ['db', 'leader', 'follower'])}`,
     `traffic-${inTurn(seed, ['freeze', 'kill'])}-proxy@${inTurn(seed, TARGETS.slice(1))}`,
-    ...inTurn(seed, [['traffic-failover@db'], [], ['traffic-restore@db'], [], []]),
+    ...inTurn(seed, [
+      ['traffic-failover@db'],
+      ['return-old-server@h1'],
+      ['traffic-restore@db'],
+      [],
+      [],
+    ]),
   ];
 }
 

@@ -52,6 +52,10 @@ export async function chooseBackup(
       ? defaultsOf({ ...selector, backups }).at(-1)
       : undefined;
   if (newest !== undefined) return newest;
+  if (id === undefined && errors.length === 0 && backups.length > 0)
+    throw new CommandError(
+      `cannot restore volume ${name}: it has only backups of another cluster; choose one with --id from "skein backup ls ${name}"`,
+    );
   const other =
     id === undefined && backups.length > 0 ? '; choose another target with --target' : '';
   const cause =

@@ -1,6 +1,7 @@
 /** Backups as table rows and as JSON. */
 import {
   apartText,
+  isOfOtherCluster,
   pointIdOf,
   type RestorePoint,
   dataTimeOf,
@@ -26,6 +27,12 @@ export const backupColumns = (nowMs: number): readonly Column<VolumeBackup>[] =>
 
 export const VOLUME_COLUMN: Column<VolumeBackup> = { title: 'volume', cell: ({ name }) => name };
 
+/** None if all rows are this cluster's. */
+export const clusterColumns = <T>(rows: readonly T[], isOther: (row: T) => boolean): Column<T>[] =>
+  rows.some(isOther)
+    ? [{ title: 'cluster', cell: (row) => (isOther(row) ? 'another' : 'this') }]
+    : [];
+
 export const backupJson = (backup: VolumeBackup) => ({
   id: backup.id,
   volume: backup.name,
@@ -35,6 +42,7 @@ export const backupJson = (backup: VolumeBackup) => ({
   node: backup.node,
   empty: backup.isEmpty,
   incomplete: backup.isIncomplete,
+  otherCluster: backup.isOfOtherCluster,
   ...(backup.point && {
     point: pointIdOf(backup),
     stack: backup.point.stack,
@@ -95,6 +103,7 @@ export const pointJson = (point: RestorePoint) => ({
   unfinishedRelease: point.unfinishedRelease || null,
   apartMs: point.apartMs,
   complete: point.isComplete,
+  otherCluster: isOfOtherCluster(point),
   missing: point.missing.map(({ name }) => name),
   backups: point.backups.map(backupJson),
 });

@@ -50,7 +50,8 @@ function setOf(anchor: VolumeBackup, own: History, all: readonly History[]) {
 }
 
 /** What is restored unless an ID says otherwise: preferably the volume's own backups, and none that is empty or incomplete. */
-export function defaultsOf({ recordId, backups }: History): readonly VolumeBackup[] {
+export function defaultsOf({ recordId, backups: all }: History): readonly VolumeBackup[] {
+  const backups = all.filter(({ isOfOtherCluster }) => !isOfOtherCluster);
   const filled = backups.filter(({ isEmpty }) => !isEmpty);
   const own = filled.filter((each) => each.recordId === recordId);
   const complete = (list: typeof own) => list.filter(({ isIncomplete }) => !isIncomplete);

@@ -73,7 +73,7 @@ function choosePoint(
   const newest = points.findLast((each) => wanted.some((name) => hasVolume(each, name)));
   if (newest !== undefined && point !== newest) {
     note(
-      `Note: restore point ${newest.id} is newer, but lacks data of this stack's volumes. To use it, add --id ${newest.id}`,
+      `Note: restore point ${newest.id} is newer, but ${newest.backups.some((each) => each.isOfOtherCluster) ? 'another cluster made it' : "lacks data of this stack's volumes"}. To use it, add --id ${newest.id}`,
     );
   }
   const former = points.findLast(
@@ -127,7 +127,9 @@ export async function planStack(
     throw refuse(`${errors[0]}. Choose another target with --target`);
   if (point === undefined) {
     const wanted = id === undefined ? 'complete restore point' : `restore point ${id}`;
-    throw refuse(`it has no ${wanted}; see "skein backup ls"`);
+    throw refuse(
+      `it has no ${wanted}; see "skein backup ls"${id === undefined && backups.some((each) => each.isOfOtherCluster) ? ". Another cluster's needs --id" : ''}`,
+    );
   }
   if (!point.isComplete && !choice.separately) {
     throw refuse(

@@ -5,6 +5,7 @@ import { selectBackups, targetFlag } from '../../cli/backup/lookup.ts';
 import {
   backupColumns,
   backupJson,
+  clusterColumns,
   POINT_OF_BACKUP_COLUMNS,
   pointColumns,
   pointJson,
@@ -16,7 +17,11 @@ import { combined, CommandError } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { realEnv } from '../../env.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import { type RestorePoint, restorePoints } from '../../../shared/model/backups/restore-points.ts';
+import {
+  isOfOtherCluster,
+  type RestorePoint,
+  restorePoints,
+} from '../../../shared/model/backups/restore-points.ts';
 import { stackVolumes } from '../../cli/backup/stack-volumes.ts';
 import { listVolumes } from '../../cli/volume/lookup.ts';
 import type { ListBackupsResponse } from '../../../shared/wire/gen/backups.ts';
@@ -45,7 +50,7 @@ export class BackupLsCommand extends ClientCommand {
   static override summary =
     "List a stack's restore points or the backups of volumes, the oldest first";
   static override description =
-    'The list is read from the targets. It includes the backups of removed volumes, and of volumes of other clusters, that have the same name.';
+    'The list is read from the targets. It includes the backups of removed volumes, and of volumes of other clusters, that have the same name. Those of another cluster are marked, and are restored only with --id.';
   static override names = { volume: 'backup' } as const;
   static override args = {
     volume: Args.string({
@@ -76,7 +81,10 @@ export class BackupLsCommand extends ClientCommand {
       this.list(options, {
         rows: points,
         id: ({ id }) => id,
-        columns: () => pointColumns(realEnv.nowMs(), runningPointIds),
+        columns: () => [
+          ...pointColumns(realEnv.nowMs(), runningPointIds),
+          ...clusterColumns(points, isOfOtherCluster),
+        ],
         json: (point) => ({ ...pointJson(point), inProgress: isRunning(point, runningPointIds) }),
       });
     else
@@ -87,6 +95,7 @@ export class BackupLsCommand extends ClientCommand {
           ...backupColumns(realEnv.nowMs()),
           ...(args.volume === undefined ? [VOLUME_COLUMN] : []),
           ...(backups.some(({ point }) => point) ? POINT_OF_BACKUP_COLUMNS : []),
+          ...clusterColumns(backups, (each) => each.isOfOtherCluster),
         ],
         json: backupJson,
       });

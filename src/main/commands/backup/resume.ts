@@ -4,10 +4,11 @@ import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
 
 export class BackupResumeCommand extends ClientCommand {
-  static override summary = 'Let a restored cluster write to its backup targets again';
+  static override summary = 'Make this cluster the only writer of its backups';
   static override description =
     'After "skein cluster restore" the targets are read-only, so that a copy of a cluster cannot add to or ' +
-    'delete the backups of the original. Run this only if the original is gone. Missed backups start at once.';
+    'delete the backups of the original. This command makes them read-only for the original instead, unless that runs version 0.4 or older. ' +
+    'Missed backups start at once. To give the targets back, run it on the original.';
 
   async run(): Promise<void> {
     const { flags } = await this.parse(BackupResumeCommand);

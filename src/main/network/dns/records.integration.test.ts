@@ -151,6 +151,19 @@ describe('address records', { skip: knotMissing(), concurrency: true }, () => {
     assert.deepEqual(await resolved(knot, host), [A, B]);
   });
 
+  test("[DNS3] a replaced cluster that returns leaves its successor's records, and says why", async () => {
+    const host = `rebuilt.${ZONE}`;
+    using old = await cluster(host, knotProvider(knot));
+    await old.host(host, 'ok', [A, B]);
+    using rebuilt = await cluster(host, knotProvider(knot));
+    await Promise.all([rebuilt.node(A, DOWN), rebuilt.node(V6)]);
+    await adoptHost(await rebuilt.dns.records(), host);
+    await rebuilt.host(host, 'ok', [B, V6]);
+    old.lead();
+    assert.match((await old.host(host, 'conflict')).error, /cluster that has replaced this one/);
+    assert.deepEqual(await resolved(knot, host), [B, V6]);
+  });
+
   test('[DNS1] a server or key that cannot work is refused with the cause', async () => {
     using bench = await cluster(`refused.${ZONE}`);
     await using altering = createServer((client) => {

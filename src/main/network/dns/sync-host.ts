@@ -26,7 +26,7 @@ export function conflictIn(
   const foreign = addressesIn(records).filter((each) => !owned.includes(each));
   return foreign.length === 0
     ? undefined
-    : `it has records that this cluster did not create (${foreign.slice(0, 5).join(', ')}); to replace them, run "${skeinCommand('dns', 'adopt', host)}"`;
+    : `it has records that this cluster did not create (${foreign.slice(0, 5).join(', ')}); unless they are of a cluster that has replaced this one, replace them with "${skeinCommand('dns', 'adopt', host)}"`;
 }
 
 /** A family that loses all its records comes last, so that the name always has an address. */

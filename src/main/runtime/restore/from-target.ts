@@ -3,6 +3,8 @@ import { BackupRepository } from '../../../shared/wire/gen/backups.ts';
 import { CLUSTER_REPOSITORY } from '../../../shared/model/backups/backups.ts';
 import { hasFailure } from '../../../shared/restic/output.ts';
 import type { Snapshot } from '../../../shared/restic/repository.ts';
+import { claimFilesOf } from '../../workloads/volumes/backups/claim-files.ts';
+import { isInHistory, parseClaims } from '../../workloads/volumes/backups/core/claims.ts';
 import { localRepository } from '../../workloads/volumes/backups/local-restic.ts';
 
 export type TargetSource = Pick<BackupRepository, 'location' | 'password' | 'credentials'> & {
@@ -33,13 +35,33 @@ function choose(snapshots: readonly Snapshot[], id: string | undefined): Snapsho
   throw new Error(`it has backups of several clusters; choose one with --id: ${listing(newest)}`);
 }
 
+/** Without the states that a cluster saved after it was replaced (BAK71). A snapshot's host is its cluster's ID. */
+async function ofWriters(
+  access: BackupRepository,
+  snapshots: readonly Snapshot[],
+  signal: AbortSignal,
+) {
+  const kept: Snapshot[] = [];
+  for (const [clusterId, all] of Map.groupBy(snapshots, ({ host }) => host)) {
+    const claims = parseClaims(await claimFilesOf(clusterId).list(access, signal));
+    const own = all.filter((each) => isInHistory(claims, each));
+    if (own.length === 0)
+      throw new Error(
+        `only a replaced cluster has saved its state; choose one with --id: ${listing(snapshots.slice(-5))}`,
+      );
+    kept.push(...own);
+  }
+  return kept;
+}
+
 /** Fills the directory with the snapshot's files. @throws Error with the cause */
 export async function fetchClusterBackup(
   { id, ...target }: TargetSource,
   directory: string,
 ): Promise<void> {
   const access = BackupRepository.create({ ...target, path: CLUSTER_REPOSITORY });
-  const repository = localRepository(access, new AbortController().signal);
+  const { signal } = new AbortController();
+  const repository = localRepository(access, signal);
   let unread = '';
   const onUnread = ({ message }: Error): void => void (unread = message);
   const snapshots = await repository.snapshots(onUnread).catch((error: unknown) => {
@@ -48,5 +70,6 @@ export async function fetchClusterBackup(
   if (unread !== '' && snapshots.length === 0) throw new Error(unread);
   if (unread !== '' && id === undefined)
     throw new Error(`${unread}; choose another with --id: ${listing(snapshots.slice(-5))}`);
-  await repository.restore(choose(snapshots, id).id, directory);
+  const among = id === undefined ? await ofWriters(access, snapshots, signal) : snapshots;
+  await repository.restore(choose(among, id).id, directory);
 }

@@ -36,7 +36,7 @@ import type { Kind } from '../../cluster/store/view.ts';
 import { volumeRecords } from '../../workloads/volumes/stored.ts';
 import { markUnconfirmed } from '../../workloads/volumes/unconfirmed.ts';
 import type { BackupFile } from '../../cluster/backup/backup-file.ts';
-import { holdBackups, isHeld, resumeBackups } from '../../workloads/volumes/backups/hold.ts';
+import { holdBackups, resumeBackups } from '../../workloads/volumes/backups/hold.ts';
 import { BackupError } from '../../cluster/backup/records.ts';
 import { dnsProviders, holdProviders } from '../../network/dns/stored.ts';
 
@@ -206,10 +206,7 @@ async function makeLog(
     ...(dnsProviders.all(view).some(({ provider }) => !provider.held)
       ? [(tx: Transaction) => void holdProviders(tx, env.newId, true)]
       : []),
-    // The backup may be of a restored cluster.
-    ...(resumesBackups === true && isHeld(view)
-      ? [(tx: Transaction) => void resumeBackups(tx)]
-      : []),
+    ...(resumesBackups === true ? [(tx: Transaction) => resumeBackups(tx, env)] : []),
   ]);
   const lastIndex = index + held.length + 1;
   const data = await loneEntry(lastIndex, env, (tx) => {

@@ -1,11 +1,11 @@
 /** The restore point that a stack returns to unless a user names one (BAK50). */
-import type { RestorePoint } from './restore-points.ts';
+import { isOfOtherCluster, type RestorePoint } from './restore-points.ts';
 
 export const hasVolume = ({ backups }: RestorePoint, name: string): boolean =>
   backups.some((each) => each.name === name);
 
 /**
- * The newest complete point with all these volumes, preferably one in which no volume has lost its data.
+ * This cluster's newest complete point with all these volumes, preferably one in which no volume has lost its data.
  * @param points the oldest first
  */
 export function defaultPoint(
@@ -13,7 +13,8 @@ export function defaultPoint(
   names: readonly string[],
 ): RestorePoint | undefined {
   const whole = points.filter(
-    (point) => point.isComplete && names.every((name) => hasVolume(point, name)),
+    (point) =>
+      point.isComplete && !isOfOtherCluster(point) && names.every((name) => hasVolume(point, name)),
   );
   const filled = new Set(
     whole.flatMap(({ backups }) => backups.flatMap(({ name, isEmpty }) => (isEmpty ? [] : name))),

@@ -25,6 +25,10 @@ export type RestorePoint = {
 /** The earliest versions did not tag their backups, so each of those is a point of its own. */
 export const pointIdOf = ({ pauseId, id }: VolumeBackup): string => shortBackupId(pauseId || id);
 
+/** Such a point is restored only if a user names it (BAK71). */
+export const isOfOtherCluster = ({ backups }: RestorePoint): boolean =>
+  backups.some((backup) => backup.isOfOtherCluster);
+
 /** When the data was captured. The parts of one instant are stored one after the other, so their snapshots' times differ. */
 export const dataTimeOf = ({ point, createdAt }: VolumeBackup): VolumeBackup['createdAt'] =>
   point?.earliest ?? createdAt;

@@ -224,6 +224,158 @@ export const BackupHold: Codec<BackupHold> = {
   },
 };
 
+export type BackupClaim = {
+  readonly number: number;
+  readonly timeMs: number;
+  readonly writerId: string;
+};
+
+const KNOWN_BackupClaim: ReadonlySet<number> = new Set([1, 2, 3]);
+export const BackupClaim: Codec<BackupClaim> = {
+  name: 'skein.v1.BackupClaim',
+  create(init: Init<BackupClaim> = {}): BackupClaim {
+    return {
+      number: init.number ?? 0,
+      timeMs: init.timeMs ?? 0,
+      writerId: init.writerId ?? '',
+    };
+  },
+  encode: (message) => encodeWith(BackupClaim.write, message),
+  decode: (bytes) => decodeWith('skein.v1.BackupClaim', BackupClaim.read, bytes),
+  write(w: Writer, m: BackupClaim): void {
+    if (m.writerId !== '') {
+      w.string(m.writerId);
+      w.varint(26);
+    }
+    if (m.timeMs !== 0) {
+      w.varint(m.timeMs);
+      w.varint(16);
+    }
+    if (m.number !== 0) {
+      w.varint(m.number);
+      w.varint(8);
+    }
+  },
+  read(r: Reader, end: number): BackupClaim {
+    let _number: number = 0;
+    let _timeMs: number = 0;
+    let _writerId: string = '';
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 8:
+          _number = r.uint32();
+          break;
+        case 16:
+          _timeMs = r.varint();
+          break;
+        case 26:
+          _writerId = r.string();
+          break;
+        default:
+          r.skip(tag, KNOWN_BackupClaim);
+      }
+    }
+    return {
+      number: _number,
+      timeMs: _timeMs,
+      writerId: _writerId,
+    };
+  },
+};
+
+export type BackupClaims = {
+  readonly claims: readonly BackupClaim[];
+};
+
+const KNOWN_BackupClaims: ReadonlySet<number> = new Set([1]);
+export const BackupClaims: Codec<BackupClaims> = {
+  name: 'skein.v1.BackupClaims',
+  create(init: Init<BackupClaims> = {}): BackupClaims {
+    return {
+      claims: (init.claims ?? []).map((v) => BackupClaim.create(v)),
+    };
+  },
+  encode: (message) => encodeWith(BackupClaims.write, message),
+  decode: (bytes) => decodeWith('skein.v1.BackupClaims', BackupClaims.read, bytes),
+  write(w: Writer, m: BackupClaims): void {
+    let mark = 0;
+    for (let i = m.claims.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      BackupClaim.write(w, m.claims[i]!);
+      w.close(mark);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): BackupClaims {
+    let inner = 0;
+    const _claims: BackupClaim[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _claims.push(BackupClaim.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        default:
+          r.skip(tag, KNOWN_BackupClaims);
+      }
+    }
+    return {
+      claims: _claims,
+    };
+  },
+};
+
+export type BackupWriter = {
+  readonly id: string;
+  readonly sinceMs: number;
+};
+
+const KNOWN_BackupWriter: ReadonlySet<number> = new Set([1, 2]);
+export const BackupWriter: Codec<BackupWriter> = {
+  name: 'skein.v1.BackupWriter',
+  create(init: Init<BackupWriter> = {}): BackupWriter {
+    return {
+      id: init.id ?? '',
+      sinceMs: init.sinceMs ?? 0,
+    };
+  },
+  encode: (message) => encodeWith(BackupWriter.write, message),
+  decode: (bytes) => decodeWith('skein.v1.BackupWriter', BackupWriter.read, bytes),
+  write(w: Writer, m: BackupWriter): void {
+    if (m.sinceMs !== 0) {
+      w.varint(m.sinceMs);
+      w.varint(16);
+    }
+    if (m.id !== '') {
+      w.string(m.id);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): BackupWriter {
+    let _id: string = '';
+    let _sinceMs: number = 0;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _id = r.string();
+          break;
+        case 16:
+          _sinceMs = r.varint();
+          break;
+        default:
+          r.skip(tag, KNOWN_BackupWriter);
+      }
+    }
+    return {
+      id: _id,
+      sinceMs: _sinceMs,
+    };
+  },
+};
+
 export type BackupRepository = {
   readonly location: string;
   readonly targetId: string;
@@ -959,9 +1111,10 @@ export type VolumeBackup = {
   readonly pauseId: string;
   readonly isIncomplete: boolean;
   readonly point: BackupPoint | undefined;
+  readonly isOfOtherCluster: boolean;
 };
 
-const KNOWN_VolumeBackup: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 10]);
+const KNOWN_VolumeBackup: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11]);
 export const VolumeBackup: Codec<VolumeBackup> = {
   name: 'skein.v1.VolumeBackup',
   create(init: Init<VolumeBackup> = {}): VolumeBackup {
@@ -976,12 +1129,17 @@ export const VolumeBackup: Codec<VolumeBackup> = {
       pauseId: init.pauseId ?? '',
       isIncomplete: init.isIncomplete ?? false,
       point: init.point === undefined ? undefined : BackupPoint.create(init.point),
+      isOfOtherCluster: init.isOfOtherCluster ?? false,
     };
   },
   encode: (message) => encodeWith(VolumeBackup.write, message),
   decode: (bytes) => decodeWith('skein.v1.VolumeBackup', VolumeBackup.read, bytes),
   write(w: Writer, m: VolumeBackup): void {
     let mark = 0;
+    if (m.isOfOtherCluster !== false) {
+      w.bool(m.isOfOtherCluster);
+      w.varint(88);
+    }
     if (m.point !== undefined) {
       mark = w.length;
       BackupPoint.write(w, m.point);
@@ -1039,6 +1197,7 @@ export const VolumeBackup: Codec<VolumeBackup> = {
     let _pauseId: string = '';
     let _isIncomplete: boolean = false;
     let _point: BackupPoint | undefined;
+    let _isOfOtherCluster: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1074,6 +1233,9 @@ export const VolumeBackup: Codec<VolumeBackup> = {
           _point = BackupPoint.read(r, (inner = r.nested(end)));
           r.leave(inner);
           break;
+        case 88:
+          _isOfOtherCluster = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_VolumeBackup);
       }
@@ -1089,6 +1251,7 @@ export const VolumeBackup: Codec<VolumeBackup> = {
       pauseId: _pauseId,
       isIncomplete: _isIncomplete,
       point: _point,
+      isOfOtherCluster: _isOfOtherCluster,
     };
   },
 };

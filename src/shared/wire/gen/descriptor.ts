@@ -1572,6 +1572,16 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['credentials', 'credentials', 3, 'map<string,string>', 'map'],
   ],
   'skein.v1.BackupHold': [['own_target_ids', 'ownTargetIds', 1, 'string', 'repeated']],
+  'skein.v1.BackupClaim': [
+    ['number', 'number', 1, 'uint32', 'optional'],
+    ['time_ms', 'timeMs', 2, 'uint64', 'optional'],
+    ['writer_id', 'writerId', 3, 'string', 'optional'],
+  ],
+  'skein.v1.BackupClaims': [['claims', 'claims', 1, 'skein.v1.BackupClaim', 'repeated']],
+  'skein.v1.BackupWriter': [
+    ['id', 'id', 1, 'string', 'optional'],
+    ['since_ms', 'sinceMs', 2, 'uint64', 'optional'],
+  ],
   'skein.v1.BackupRepository': [
     ['location', 'location', 1, 'string', 'optional'],
     ['target_id', 'targetId', 2, 'string', 'optional'],
@@ -1638,6 +1648,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['pause_id', 'pauseId', 8, 'string', 'optional'],
     ['is_incomplete', 'isIncomplete', 9, 'bool', 'optional'],
     ['point', 'point', 10, 'skein.v1.BackupPoint', 'optional'],
+    ['is_of_other_cluster', 'isOfOtherCluster', 11, 'bool', 'optional'],
   ],
   'skein.v1.BackupPoint': [
     ['stack', 'stack', 1, 'string', 'optional'],

@@ -89,6 +89,7 @@ class Backups implements JobScenario {
       log: silentLog,
       open: async () => ({ snapshots: async () => [], remove: () => assert.fail() }),
       queue: new KeyedQueue(),
+      claimFiles: { list: async () => [], add: () => assert.fail() },
       clusterId: 'cluster',
       imagesDirectory: '',
       hostname: () => 'm',

@@ -82,7 +82,7 @@ export class VolumeBackups {
     if (targets.some(({ target, isReadOnly }) => isReadOnly && target.name === backup?.to))
       yield {
         ...stale('its target is read-only'),
-        advice: 'Make sure that the original cluster is off',
+        advice: 'Make sure that no other copy of this cluster is in use',
         commands: [skeinCommand('backup', 'resume')],
       };
     else if (!backup?.schedule) yield { ...stale('it has no schedule'), ...this.#setUp() };

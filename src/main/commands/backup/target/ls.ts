@@ -40,7 +40,7 @@ export class BackupTargetLsCommand extends ClientCommand {
     );
     for (const { target } of targets.filter(({ isReadOnly }) => isReadOnly && !flags.quiet)) {
       this.terminal.err(
-        `Note: ${target.name} is read-only since the cluster was restored; see "skein backup resume --help"\n`,
+        `Note: ${target.name} is read-only since the cluster was restored or replaced; see "skein backup resume --help"\n`,
       );
     }
   }

@@ -1,7 +1,8 @@
 /** Backups and standby copies that settings ask for and that cannot be made, or are not what they should be. */
 import { skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
 import { Gaps } from '../../../workloads/volumes/backups/gaps.ts';
-import { readOnlyTargets } from '../../../workloads/volumes/backups/hold.ts';
+import { existingTarget } from '../../../workloads/volumes/backups/stored.ts';
+import { isHeld, readOnlyTargets, whyReadOnly } from '../../../workloads/volumes/backups/hold.ts';
 import type { View } from '../../../cluster/store/view.ts';
 import { listVolumes } from '../../../workloads/volumes/listing.ts';
 import { fileProtectionText } from '../../../../shared/client/data-notes.ts';
@@ -37,11 +38,13 @@ export function stackOfServices(view: View, names: readonly string[]): string | 
 
 function ofReadOnlyTargets(view: View): Found[] {
   const targets = readOnlyTargets(view);
-  if (targets.length === 0) return [];
-  const reason =
-    `no backups are made to ${targets.join(', ')}, because this cluster was restored from a backup. ` +
-    'Resume them if the original cluster is gone, but not in a drill';
-  const command = skeinCommand('backup', 'resume');
+  if (targets[0] === undefined) return [];
+  const cause = isHeld(view)
+    ? 'this cluster was restored from a backup. Resume them if the original cluster is gone, but not in a drill'
+    : whyReadOnly(view, existingTarget(view, targets[0]));
+  const reason = `no backups are made to ${targets.join(', ')}, because ${cause}`;
+  // On a replaced cluster, resuming is seldom the right step.
+  const command = isHeld(view) ? skeinCommand('backup', 'resume') : skeinCommand('backup', 'ls');
   return [
     {
       code: 'backup-read-only',

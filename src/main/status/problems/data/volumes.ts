@@ -86,15 +86,16 @@ const failureText = ({ error, count }: VolumeFailure): string =>
 function* ofBackups(view: View, volume: Volume, nowMs: number): Iterable<Finding> {
   const health = backupHealthOf(view, volume);
   if (health === undefined) return;
+  // A read-only target and an unfinished restore have problems of their own, which "backup create" would not solve.
+  const target = targetNamed(view, health.target);
+  if (target && isReadOnly(view, target)) return;
   const { failure, dueMs, overdueMs = Infinity, lastSuccessMs } = health;
   const command = backupCommand(view, volume);
   if (failure !== undefined) {
     const sinceMs = millisOf(failure.since);
     yield { code: 'backup-failed', sinceMs, reason: failureText(failure), command };
   }
-  // These have problems of their own, which "backup create" would not solve.
-  const target = targetNamed(view, health.target);
-  if ((target && isReadOnly(view, target)) || awaitsAfterRestore(view, volume)) return;
+  if (awaitsAfterRestore(view, volume)) return;
   if (dueMs !== undefined && nowMs >= overdueMs) {
     const reason = `a backup was due at ${minuteText(dueMs)}; ${lastText('backup', lastSuccessMs)}`;
     yield { code: 'backup-overdue', sinceMs: overdueMs, reason, command };

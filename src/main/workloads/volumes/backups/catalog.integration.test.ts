@@ -5,14 +5,21 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { needsRestic } from '../../../../../test/support/backup-programs.ts';
-import { CreateBackupTargetRequest } from '../../../../shared/wire/gen/backups.ts';
+import {
+  CreateBackupTargetRequest,
+  StoredBackupTarget,
+} from '../../../../shared/wire/gen/backups.ts';
 import { VolumeBackupSettings, VolumeRecord } from '../../../../shared/wire/gen/volume_records.ts';
 import { fetchClusterBackup } from '../../../runtime/restore/from-target.ts';
 import { Repository } from '../../../../shared/restic/repository.ts';
 import { backupStateOf, changeBackupState } from '../backup-state.ts';
-import { holdBackups, readOnlyTargets } from './hold.ts';
+import { defaultPoint } from '../../../../shared/model/backups/default-point.ts';
+import { restorePoints } from '../../../../shared/model/backups/restore-points.ts';
+import { claimFilesOf } from './claim-files.ts';
+import { holdBackups, readOnlyTargets, writerTags } from './hold.ts';
+import { requireWriter, resume } from './writer.ts';
 import { localRepository } from './local-restic.ts';
-import { existingTarget, volumeAccess } from './stored.ts';
+import { existingTarget, putTarget, volumeAccess } from './stored.ts';
 import { benchTerm } from './testing/term.ts';
 import { backupKeys, checkBackups, listBackups } from './catalog.ts';
 import { ClusterState } from './cluster-state.ts';
@@ -152,3 +159,55 @@ test('a target with the backups of another cluster', needsRestic, async (t) => {
     assert.deepEqual(await readdir(at('out')), ['file']);
   });
 });
+
+test(
+  '[BAK70] [BAK71] a rebuilt cluster, its original and an unrelated cluster in one directory',
+  needsRestic,
+  async (t) => {
+    await using root = await mkdtempDisposable(join(tmpdir(), 'skein-catalog-'));
+    const { signal } = t;
+    const location = root.path;
+    await mkdir(join(location, 'volumes/data-r'), { recursive: true });
+    await writeFile(join(location, 'skein-target-id'), 't');
+    const target = StoredBackupTarget.create({ target: { name: 'vault', id: 't', location } });
+    const [old, rebuilt] = [benchTerm(), benchTerm()];
+    const staging = { ...benchTerm(), clusterId: 'staging', claimFiles: claimFilesOf('staging') };
+    for (const { store } of [old, rebuilt, staging])
+      await store.update((tx) => putTarget(tx, { ...target, secretId: 's' }));
+    await rebuilt.store.update((tx) => holdBackups(tx, 'hold'));
+    await resume(rebuilt, signal);
+    await assert.rejects(requireWriter(old, 'vault', signal), /another copy of this cluster/);
+    await requireWriter(staging, 'vault', signal);
+
+    const snapshots = [
+      { id: 'before', timeMs: 0, tags: [] },
+      {
+        id: 'rebuilt',
+        timeMs: Date.now(),
+        tags: rebuilt.store.view((view) => writerTags(view, 'cluster')),
+      },
+      { id: 'late', timeMs: Date.now() + 1000, tags: [] },
+    ].map((each) => ({ ...each, host: 'cluster', isIncomplete: false }));
+    t.mock.method(Repository.prototype, 'snapshots', async () => snapshots);
+    const of = { name: 'data', recordId: 'r', target: '', stack: '' };
+    const { backups } = await listBackups(rebuilt, of, signal);
+    assert.deepEqual(
+      backups.map((each) => each.isOfOtherCluster),
+      [false, false, true],
+    );
+    assert.equal(defaultPoint(restorePoints(backups), ['data'])?.id, 'rebuilt');
+    const ofStaging = await listBackups(staging, { ...of, recordId: '' }, signal);
+    assert.deepEqual(
+      ofStaging.backups.map((each) => each.isOfOtherCluster),
+      [true, true, true],
+    );
+
+    const restore = t.mock.method(Repository.prototype, 'restore', async () => true);
+    for (const id of [undefined, 'late'])
+      await fetchClusterBackup({ location, password: '', credentials: {}, id }, location);
+    assert.deepEqual(
+      restore.mock.calls.map((call) => call.arguments[0]),
+      ['rebuilt', 'late'],
+    );
+  },
+);

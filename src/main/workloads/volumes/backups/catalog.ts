@@ -2,7 +2,7 @@
 import { whyOf } from '../../../../shared/kit/why.ts';
 import { millisOf } from '../../../../shared/model/time.ts';
 import { hasFailure } from '../../../../shared/restic/output.ts';
-import { addressOf } from '../../../../shared/restic/repository.ts';
+import { addressOf, type Snapshot } from '../../../../shared/restic/repository.ts';
 import { failedPrecondition, invalidArgument } from '../../../../shared/rpc/refusals.ts';
 import type {
   BackupRepository,
@@ -18,7 +18,9 @@ import { settingsOf, volumeRecords, stackOfVolume } from '../stored.ts';
 import { failedAgain } from './core/due.ts';
 import { backupOf } from './tags.ts';
 import { applicationOf } from './members.ts';
-import { isReadOnly } from './hold.ts';
+import { CLUSTER_TAG } from './core/claims.ts';
+import { isOwnSnapshot, isReadOnly } from './hold.ts';
+import { readClaims } from './writer.ts';
 import { listRepositories } from './listing.ts';
 import { openRepository } from './local-restic.ts';
 import { allTargets, clusterAccess, existingTarget, type Target, volumeAccess } from './stored.ts';
@@ -47,6 +49,7 @@ async function repositoriesIn(
   const { id: targetId, name: target } = stored.target;
   let failure: string | undefined;
   const listed = await openRepository(clusterAccess(stored), signal)
+    .then(() => readClaims(term, stored, signal))
     .then(() => listRepositories(stored, signal))
     .catch((error: unknown) => {
       signal.throwIfAborted();
@@ -125,6 +128,18 @@ function stackTest({ store }: Term, stack: string): (recordId: string) => boolea
   });
 }
 
+/** BAK71. The snapshots of version 0.4 do not name their cluster. */
+function isOfOtherCluster({ store, clusterId }: Term, found: Found, snapshot: Snapshot): boolean {
+  return store.view((view) => {
+    // A volume that was restored from it counts as having it (BAK56).
+    if (backupStates.find(view, found.name).some(({ value }) => value.lastId === snapshot.id))
+      return false;
+    const tag = snapshot.tags.find((each) => each.startsWith(CLUSTER_TAG));
+    const isUnrelated = tag === undefined ? found.isForeign : tag !== CLUSTER_TAG + clusterId;
+    return isUnrelated || !isOwnSnapshot(view, existingTarget(view, found.target), snapshot);
+  });
+}
+
 export async function listBackups(
   term: Term,
   selector: BackupSelector,
@@ -135,7 +150,8 @@ export async function listBackups(
   const { found, unread } = await repositoriesOf(term, selector, signal);
   const { stack } = selector;
   const isOfStack = stackTest(term, stack);
-  for (const { access, isForeign, target, name, recordId } of found) {
+  for (const each of found) {
+    const { access, isForeign, target, name, recordId } = each;
     if (isOfStack(recordId) === false) continue;
     try {
       const repository = await openRepository(access, signal);
@@ -144,7 +160,10 @@ export async function listBackups(
       });
       for (const snapshot of snapshots) {
         const isIncomplete = term.store.view((view) => mayLackFiles(view, recordId, snapshot));
-        listed.push(backupOf(snapshot, { target, name, recordId, isIncomplete }));
+        listed.push({
+          ...backupOf(snapshot, { target, name, recordId, isIncomplete }),
+          isOfOtherCluster: isOfOtherCluster(term, each, snapshot),
+        });
       }
       for (const backup of listed.filter(({ pauseId }) => term.queue.isBusy(pauseId)))
         running.add(pointIdOf(backup));

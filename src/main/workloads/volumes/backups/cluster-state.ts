@@ -15,7 +15,8 @@ import { backupStateOf, backupStates } from '../backup-state.ts';
 import { volumeRecords } from '../stored.ts';
 import { contentOf, writeBackup } from '../../../cluster/backup/backup-file.ts';
 import { failedAgain, MAINTENANCE_INTERVAL_MS } from './core/due.ts';
-import { writableTarget } from './hold.ts';
+import { writerTags } from './hold.ts';
+import { requireWriter } from './writer.ts';
 import { openRepository } from './local-restic.ts';
 import { clusterAccess, type Target } from './stored.ts';
 import type { Term } from './term.ts';
@@ -110,7 +111,7 @@ export class ClusterState {
     let error: string | undefined;
     let warning: string | undefined;
     try {
-      const target = store.view((view) => writableTarget(view, name));
+      const target = await requireWriter(this.#term, name, signal);
       const cause = await queue.run([target.target.id], () => this.#save(target, when, signal));
       warning = cause && `cannot remove old backups of the cluster's state from ${name}: ${cause}`;
     } catch (cause) {
@@ -157,10 +158,12 @@ export class ClusterState {
     const { present, absent } = await this.#imageFiles();
     await writeFile(join(scratch.path, IMAGE_LIST), present.map((path) => `${path}\0`).join(''));
     const files = { directory: scratch.path, paths: [CLUSTER_FILE], pathsFile: IMAGE_LIST };
-    const { id: snapshotId } = await repository.backup({ ...files, host });
+    const tags = store.view((view) => writerTags(view, host));
+    const { id: snapshotId } = await repository.backup({ ...files, host, tags });
     // No older backup is removed for one that is incomplete. Restic skips a path that is gone when it starts.
     if (absent > 0 || (await existing(present)).length < present.length)
       throw new Error('the manager lacks layers of stored images; see "skein image ls"');
+    await requireWriter(this.#term, target.target.name, signal);
     let cause = await repository.forget(host, RETENTION).then(() => undefined, whyOf);
     let prunedMs = saved?.prunedMs ?? 0;
     if (saved !== undefined && env.nowMs() >= prunedMs + MAINTENANCE_INTERVAL_MS) {

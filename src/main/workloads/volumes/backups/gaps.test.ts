@@ -29,6 +29,7 @@ import { listVolumes } from '../listing.ts';
 import { updateMountsRecord } from '../node-data/stored.ts';
 import { updatePolicy, volumeRecords } from '../stored.ts';
 import { Gaps } from './gaps.ts';
+import { realEnv } from '../../../env.ts';
 import { holdBackups, resumeBackups } from './hold.ts';
 import { putTarget } from './stored.ts';
 
@@ -287,7 +288,7 @@ test('[BAK19] read-only targets are one problem, which names the command', async
     /^backup-read-only: no backups are made to vault.* > skein backup resume$/,
   );
   assert.match(lab.notes, /vault is read-only/);
-  await lab.write((tx) => void resumeBackups(tx));
+  await lab.write((tx) => resumeBackups(tx, realEnv));
   assert.deepEqual([lab.notes, lab.problems], ['', '']);
 });
 

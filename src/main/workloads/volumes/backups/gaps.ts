@@ -29,7 +29,7 @@ import { homeNodesOf, isLost, isUp } from '../moves/wishes.ts';
 import { nestedVolumeCause } from '../node-data/listing.ts';
 import { placeOf } from '../stored.ts';
 import { configuredMs, overriddenSettings, scatteredCause, untrackedCause } from '../untracked.ts';
-import { isReadOnly, READ_ONLY_CAUSE } from './hold.ts';
+import { whyReadOnly } from './hold.ts';
 import { targetNamed } from './stored.ts';
 import { backupCommand } from './members.ts';
 
@@ -89,6 +89,7 @@ export function whyNodeCannot(
 
 function* ofTarget(view: View, to: string): Iterable<Gap> {
   const target = targetNamed(view, to);
+  const cause = target && whyReadOnly(view, target);
   if (target === undefined) {
     const reason = `it gets no backups: backup target ${to} does not exist`;
     const command = skeinCommand(
@@ -101,8 +102,8 @@ function* ofTarget(view: View, to: string): Iterable<Gap> {
       'FILE',
     );
     yield { code: 'backup-missing', reason, command };
-  } else if (isReadOnly(view, target)) {
-    const reason = `it gets no backups, because target ${to} is read-only: ${READ_ONLY_CAUSE}`;
+  } else if (cause !== undefined) {
+    const reason = `it gets no backups, because target ${to} is read-only: ${cause}`;
     yield { code: 'backup-missing', reason, command: '', fromMs: Infinity };
   }
 }

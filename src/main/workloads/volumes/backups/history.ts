@@ -1,9 +1,10 @@
-/** Reads the backups that one volume has in one target. */
+/** Reads the backups that one volume has in one target, without those of other clusters. */
 import { hasFailure } from '../../../../shared/restic/output.ts';
 import type { Repository } from '../../../../shared/restic/repository.ts';
 import type { BackupRepository, VolumeBackup } from '../../../../shared/wire/gen/backups.ts';
 import type { Store } from '../../../cluster/store/transaction.ts';
 import { mayLackFiles } from '../backup-state.ts';
+import { claimsOf, isOwnSnapshot } from './hold.ts';
 import { backupOf } from './tags.ts';
 import { existingTarget, volumeAccess } from './stored.ts';
 
@@ -23,10 +24,17 @@ export async function readHistory<R extends Pick<Repository, 'snapshots'>>(
     if (hasFailure(error, 'no-repository')) return [];
     throw error;
   });
+  const { own = [], others = [] } = store.view((view) =>
+    Object.groupBy(snapshots, (each) => (isOwnSnapshot(view, target, each) ? 'own' : 'others')),
+  );
   const backups = store.view((view) =>
-    snapshots.map((each) =>
+    own.map((each) =>
       backupOf(each, { ...of, isIncomplete: mayLackFiles(view, of.recordId, each) }),
     ),
   );
-  return { of, repository, backups };
+  const claimedMs = store.view((view) => claimsOf(view, target).at(-1)?.timeMs ?? 0);
+  // Only since the backup before the newest, so that the problem ends when the other cluster stops.
+  const sinceMs = Math.max(claimedMs, own.at(-2)?.timeMs ?? 0);
+  const hasSecondWriter = others.some(({ timeMs }) => timeMs > sinceMs);
+  return { of, repository, backups, hasSecondWriter };
 }

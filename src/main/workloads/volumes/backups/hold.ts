@@ -1,16 +1,30 @@
 /**
  * A restored cluster has the identity and the targets of the original, which may still run. It does not write
- * to those targets until a user says so.
+ * to those targets until a user says so. From then on, the original does not.
  */
 import { failedPrecondition } from '../../../../shared/rpc/refusals.ts';
-import { BackupHold } from '../../../../shared/wire/gen/backups.ts';
+import type { Env } from '../../../../shared/kit/env.ts';
+import { secondText } from '../../../../shared/model/time.ts';
+import type { Snapshot } from '../../../../shared/restic/repository.ts';
+import {
+  type BackupClaim,
+  BackupClaims,
+  BackupHold,
+  BackupWriter,
+} from '../../../../shared/wire/gen/backups.ts';
 import { SecretKind } from '../../../cluster/store/secret-kind.ts';
 import type { Transaction } from '../../../cluster/store/transaction.ts';
 import type { View } from '../../../cluster/store/view.ts';
+import { CLUSTER_TAG, hasClaimed, isInHistory, ORIGINAL, WRITER_TAG } from './core/claims.ts';
 import { allTargets, existingTarget, type Target } from './stored.ts';
 
 const NAME_PREFIX = 'com.skein.backup-hold/';
 const holds = new SecretKind(NAME_PREFIX, BackupHold);
+const writers = new SecretKind('com.skein.backup-writer/', BackupWriter);
+/** By target ID. */
+const knownClaims = new SecretKind('com.skein.backup-claims/', BackupClaims);
+
+type Named = Pick<Target, 'target'>;
 
 export const READ_ONLY_CAUSE =
   'this cluster was restored from a backup, and the original may still use the target. ' +
@@ -22,8 +36,51 @@ export const holdBackups = (tx: Transaction, id: string): void =>
 
 export const isHeld = (view: View): boolean => holds.all(view).length > 0;
 
-export const isReadOnly = (view: View, { target }: Pick<Target, 'target'>): boolean =>
+const isHeldIn = (view: View, { target }: Named): boolean =>
   holds.all(view).some(({ ownTargetIds }) => !ownTargetIds.includes(target.id));
+
+export const writerOf = (view: View): BackupWriter =>
+  writers.get(view) ?? { id: ORIGINAL, sinceMs: 0 };
+
+export const writerTags = (view: View, clusterId: string): string[] => [
+  CLUSTER_TAG + clusterId,
+  WRITER_TAG + writerOf(view).id,
+];
+
+export const claimsOf = (view: View, { target }: Named): readonly BackupClaim[] =>
+  knownClaims.get(view, target.id)?.claims ?? [];
+
+export const putClaims = (
+  tx: Transaction,
+  env: Env,
+  { target }: Named,
+  claims: BackupClaim[],
+): void => knownClaims.put(tx, env.newId, { claims }, target.id);
+
+/** Until a restored cluster has claimed the target, it has the history of the target's writer. */
+export function isOwnSnapshot(view: View, target: Named, snapshot: Snapshot): boolean {
+  const claims = claimsOf(view, target);
+  const { id } = writerOf(view);
+  const hasHistory = !isHeldIn(view, target) && hasClaimed(claims, id);
+  return isInHistory(claims, snapshot, hasHistory ? id : undefined);
+}
+
+export function whyReadOnly(view: View, target: Named): string | undefined {
+  if (isHeldIn(view, target)) return READ_ONLY_CAUSE;
+  const claims = claimsOf(view, target);
+  const last = claims.at(-1);
+  const { id, sinceMs } = writerOf(view);
+  if (last === undefined || last.writerId === id) return undefined;
+  // This cluster was resumed later, and has yet to add its claim.
+  if (!hasClaimed(claims, id) && sinceMs > last.timeMs) return undefined;
+  return (
+    `another copy of this cluster took over its backups at ${secondText(last.timeMs)}. ` +
+    'If that copy is in use, shut this one down. Otherwise take the backups back with "skein backup resume"'
+  );
+}
+
+export const isReadOnly = (view: View, target: Named): boolean =>
+  whyReadOnly(view, target) !== undefined;
 
 export const readOnlyTargets = (view: View): string[] =>
   allTargets(view)
@@ -38,16 +95,16 @@ export function exemptTarget(tx: Transaction, targetId: string): void {
   }
 }
 
-/** Returns the targets that were read-only. */
-export function resumeBackups(tx: Transaction): string[] {
-  const targets = readOnlyTargets(tx);
+/** Ends the hold, and gives the cluster a writer ID that the original does not have. */
+export function resumeBackups(tx: Transaction, env: Env): void {
   for (const { id } of holds.entries(tx)) tx.secrets.remove(id);
-  return targets;
+  writers.put(tx, env.newId, { id: env.newId(), sinceMs: Math.floor(env.nowMs()) });
 }
 
 /** Every write to a target gets it here. @throws RpcError if it does not exist or is read-only */
 export function writableTarget(view: View, name: string): Target {
   const target = existingTarget(view, name);
-  if (!isReadOnly(view, target)) return target;
-  throw failedPrecondition(`backup target ${target.target.name} is read-only: ${READ_ONLY_CAUSE}`);
+  const cause = whyReadOnly(view, target);
+  if (cause === undefined) return target;
+  throw failedPrecondition(`backup target ${target.target.name} is read-only: ${cause}`);
 }

@@ -1,6 +1,7 @@
 /** Finds the repositories of volumes in a target. Restic cannot list anything but one repository. */
 import { run, RunError } from '../../../../shared/host/run.ts';
 import {
+  type Credentials,
   isS3,
   volumeOfRepository,
   VOLUMES_DIRECTORY,
@@ -24,22 +25,29 @@ async function listDirectory(path: string, signal: AbortSignal): Promise<string[
   }
 }
 
-/** A directory that is not mounted looks empty, so verify the target first. */
-export async function listRepositories(
-  stored: StoredBackupTarget,
+export async function listDirectories(
+  path: string,
+  credentials: Credentials,
   signal: AbortSignal,
-): Promise<{ name: string; recordId: string }[]> {
-  const { location } = stored.target;
-  const path = `${location}/${VOLUMES_DIRECTORY}`;
+): Promise<string[]> {
   const timeout = AbortSignal.timeout(TIMEOUT_MS);
   const limited = AbortSignal.any([signal, timeout]);
   try {
-    const entries = isS3(location)
-      ? await listS3Directories(path, stored.credentials, limited)
+    return isS3(path)
+      ? await listS3Directories(path, credentials, limited)
       : await listDirectory(path, limited);
-    return entries.flatMap((entry) => volumeOfRepository(entry) ?? []);
   } catch (error) {
     if (!timeout.aborted) throw error;
     throw new Error(`cannot list ${path}: no answer within a minute`, { cause: error });
   }
+}
+
+/** A directory that is not mounted looks empty, so verify the target first. */
+export async function listRepositories(
+  { target, credentials }: StoredBackupTarget,
+  signal: AbortSignal,
+): Promise<{ name: string; recordId: string }[]> {
+  const path = `${target.location}/${VOLUMES_DIRECTORY}`;
+  const entries = await listDirectories(path, credentials, signal);
+  return entries.flatMap((entry) => volumeOfRepository(entry) ?? []);
 }

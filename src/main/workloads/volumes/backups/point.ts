@@ -8,6 +8,7 @@ import {
   BackupPoint,
   type CreatedBackup,
   NodeBackupResponse,
+  type VolumeBackup,
 } from '../../../../shared/wire/gen/backups.ts';
 import { VolumeRecordState } from '../../../../shared/wire/gen/volume_records.ts';
 import type { Release } from '../../../../shared/wire/gen/releases.ts';
@@ -17,6 +18,8 @@ import type { View } from '../../../cluster/store/view.ts';
 import { captureTogether, hasBarriers, Participant } from './barrier.ts';
 import { failedAgain } from './core/due.ts';
 import { captureGroups, nodeGroups } from './core/groups.ts';
+import { writerTags } from './hold.ts';
+import { requireWriter } from './writer.ts';
 import { pointTags } from './tags.ts';
 import { stackOfVolume } from '../stored.ts';
 import { applyRetention } from './retention.ts';
@@ -129,6 +132,7 @@ class PointRun {
 
   async #ifReady(member: Member): Promise<readonly Member[]> {
     try {
+      await requireWriter(this.#term, member.backup.to, this.#signal);
       const record = this.#term.store.view((view) => readyRecord(view, member));
       const ready = { ...member, record };
       if (!(await hasBarriers(homeClient(this.#term, record), this.#signal)))
@@ -187,7 +191,7 @@ class PointRun {
         isLive: participant.request.noPause,
       };
       points.set(participant, point);
-      return pointTags(point);
+      return this.#tags(point);
     });
     const endings = Array.from(running, ([participant, group]) =>
       participant.response.then(
@@ -220,13 +224,18 @@ class PointRun {
       isLive: group[0].backup.noPause,
     };
     // It passes the ID to restic's --tag, which takes a list.
-    const pauseId = [this.#attempt.pauseId, ...pointTags(point)].join(',');
+    const pauseId = [this.#attempt.pauseId, ...this.#tags(point)].join(',');
     await prepareCall(this.#term, group, this.#attempt, signal)
       .then(({ client, request }) => client.Backup({ ...request, pauseId }, { signal }))
       .then(
         (response) => this.#store(group, response, { ...point, latest: timestampOf(env.nowMs()) }),
         (error: unknown) => this.#fail(group, error),
       );
+  }
+
+  #tags(point: BackupPoint): readonly string[] {
+    const { store, clusterId } = this.#term;
+    return [...pointTags(point), ...store.view((view) => writerTags(view, clusterId))];
   }
 
   async #fail(group: Group, error: unknown): Promise<void> {
@@ -241,16 +250,25 @@ class PointRun {
     );
   }
 
+  /** Another cluster may have taken a target over during the backup. */
+  async #retain(backups: readonly VolumeBackup[]): Promise<string | undefined> {
+    for (const name of new Set(backups.map(({ target }) => target)))
+      await requireWriter(this.#term, name, this.#signal);
+    return applyRetention(this.#term, this.#order.group, this.#signal);
+  }
+
   /** Applies the retention, and stores its outcome and the point's summary. Resolves with the warnings. */
   async #finish(created: readonly CreatedBackup[]): Promise<readonly string[]> {
     const { store, env } = this.#term;
     const { group } = this.#order;
     const [point] = restorePoints(created.map(({ backup }) => backup));
     if (point === undefined) return [];
-    const cause = await applyRetention(this.#term, group, this.#signal).then(() => '', whyOf);
-    this.#signal.throwIfAborted();
     const names = point.backups.map(({ name }) => name).join(', ');
-    const text = `cannot remove old backups of volume ${names}: ${printable(cause)}`;
+    const text = await this.#retain(point.backups).catch(
+      (error: unknown) =>
+        `cannot remove old backups of volume ${names}: ${printable(whyOf(error))}`,
+    );
+    this.#signal.throwIfAborted();
     const { id, release, apartMs, isComplete } = point;
     const lastPoint = { id, release, apartMs: Math.ceil(apartMs), isComplete };
     const done = new Set(point.backups.map(({ recordId }) => recordId));
@@ -259,11 +277,11 @@ class PointRun {
         changeState(tx, member, ({ retentionFailure, lastId }) => ({
           lastPoint: { ...lastPoint, backupId: lastId },
           retentionFailure:
-            cause === '' ? undefined : failedAgain(retentionFailure, text, env.nowMs()),
+            text === undefined ? undefined : failedAgain(retentionFailure, text, env.nowMs()),
         }));
       }
     });
-    return cause === '' ? [] : [text];
+    return text === undefined ? [] : [text];
   }
 }
 

@@ -63,6 +63,7 @@ class World {
   broken = '';
   /** Of the last backup. */
   tags: readonly string[] = [];
+  readonly claims: string[] = [];
   isDamaged = false;
   /** The node ignores the service of a hook. */
   isOld = false;
@@ -75,6 +76,10 @@ class World {
     store: this.bench.context.store,
     open: async () => ({ snapshots: async () => [], remove: () => assert.fail() }),
     queue: new KeyedQueue(),
+    claimFiles: {
+      list: async () => this.claims,
+      add: async (_, name) => void this.claims.push(name),
+    },
     env: { ...realEnv, nowMs: () => this.#nowMs },
     log: silentLog,
     clusterId: 'cluster',
@@ -594,8 +599,18 @@ test('[BAK19] a restored cluster makes no backup and prunes nothing until it is 
     [0, [], undefined],
   );
   await assert.rejects(world.create(), /vault is read-only: .*skein backup resume/);
-  await world.bench.write((tx) => void resumeBackups(tx));
+  await world.bench.write((tx) => resumeBackups(tx, realEnv));
   assert.deepEqual([await world.at(9 * DAY), world.calls], [1, ['cluster', 'maintain']]);
+});
+
+test('[BAK70] a replaced cluster makes no backup and prunes nothing', async () => {
+  for (const timeMs of [MINUTE, DAY]) {
+    const world = await World.create();
+    await world.setState({ lastAt: timestampOf(MIDNIGHT), maintainedAt: timestampOf(0) });
+    world.claims.push('1-0-rebuilt');
+    assert.deepEqual([await world.at(timeMs), world.calls], [0, []]);
+    await assert.rejects(world.create(), /vault is read-only: another copy of this cluster/);
+  }
 });
 
 test('[BAK25] the snapshot of an attempt without a reported success stays in doubt', async () => {

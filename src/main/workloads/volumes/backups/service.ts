@@ -7,7 +7,8 @@ import type {
 } from '../../../../shared/wire/gen/backups.ts';
 import type { TermStore } from '../../../cluster/store/term-store.ts';
 import type { BackupsContext } from './context.ts';
-import { resumeBackups } from './hold.ts';
+import { claimFilesOf } from './claim-files.ts';
+import { checkWriters, resume } from './writer.ts';
 import { finishRestore } from './after-restore.ts';
 import { backupKeys, checkBackups, listBackups } from './catalog.ts';
 import { ClusterState } from './cluster-state.ts';
@@ -21,10 +22,17 @@ import { openRepository } from './local-restic.ts';
 export type BackupLeader = ReturnType<typeof leadBackups>;
 
 export function leadBackups(context: BackupsContext, store: TermStore) {
-  const term: Term = { ...context, store, open: openRepository, queue: new KeyedQueue() };
+  const term: Term = {
+    ...context,
+    store,
+    claimFiles: claimFilesOf(context.clusterId),
+    open: openRepository,
+    queue: new KeyedQueue(),
+  };
   const cluster = new ClusterState(term);
   const stopped = new AbortController();
   const ended = AbortSignal.any([store.signal, stopped.signal]);
+  checkWriters(term, ended);
   /** A call that is also cancelled when the term ends. */
   const call =
     <R, T>(run: (term: Term, request: R, signal: AbortSignal) => Promise<T>) =>
@@ -52,6 +60,6 @@ export function leadBackups(context: BackupsContext, store: TermStore) {
     finishRestore: call((_, request: FinishRestoreRequest, signal) =>
       finishRestore(term, request, signal).then(() => ({})),
     ),
-    resume: async () => ({ targets: await store.update(resumeBackups) }),
+    resume: () => resume(term, ended),
   };
 }

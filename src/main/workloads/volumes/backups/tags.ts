@@ -73,6 +73,7 @@ export function backupOf(
   };
   return {
     ...known,
+    isOfOtherCluster: false,
     id,
     createdAt: timestampOf(timeMs),
     node: text(NODE_TAG),

@@ -6,6 +6,7 @@ import { NodeStatusState } from '../../../../shared/wire/gen/types.ts';
 import type { VolumeRecord } from '../../../../shared/wire/gen/volume_records.ts';
 import type { Store } from '../../../cluster/store/transaction.ts';
 import { nodesOfMachine } from '../machines.ts';
+import type { ClaimFiles } from './claim-files.ts';
 import type { BackupsContext } from './context.ts';
 
 /** Runs work in order where its keys overlap. Restic refuses a repository that another run has locked. */
@@ -32,6 +33,7 @@ export class KeyedQueue {
 
 export type Term = BackupsContext & {
   readonly store: Store;
+  readonly claimFiles: ClaimFiles;
   /** For the retention. */
   readonly open: (
     access: BackupRepository,

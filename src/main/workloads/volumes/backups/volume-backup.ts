@@ -34,6 +34,7 @@ import { captureGroups } from './core/groups.ts';
 import { writableTarget } from './hold.ts';
 import { volumeAccess } from './stored.ts';
 import { homeClient, type Term } from './term.ts';
+import { requireWriter } from './writer.ts';
 import { isInFailedPool } from '../failed-pool.ts';
 
 /** A volume with the settings of one backup. */
@@ -232,6 +233,7 @@ export async function storeOutcome(
         node,
         pauseId,
         isIncomplete: false,
+        isOfOtherCluster: false,
         point,
       };
       const backup = { ...of, id, createdAt: timestampOf(startedMs), isEmpty: bytes === 0 };
@@ -250,7 +252,7 @@ export async function maintain(term: Term, member: Member, signal: AbortSignal):
   const { id: recordId, record, backup } = member;
   let cause: string | undefined;
   try {
-    const target = term.store.view((view) => writableTarget(view, backup.to));
+    const target = await requireWriter(term, backup.to, signal);
     const access = volumeAccess(target, { recordId, name: record.name });
     // Another sample would probably miss the damage that the last check has found.
     const readAll = term.store.view(

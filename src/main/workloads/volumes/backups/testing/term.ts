@@ -3,12 +3,14 @@ import { BackupPart } from '../../../../../shared/wire/gen/operations.ts';
 import { Bench } from '../../../../orchestration/control/testing/bench.ts';
 import { realEnv } from '../../../../env.ts';
 import { silentLog } from '../../../../log.ts';
+import { claimFilesOf } from '../claim-files.ts';
 import { KeyedQueue, type Term } from '../term.ts';
 import { openRepository } from '../local-restic.ts';
 
 /** A leader's term without nodes, whose cluster state is an empty backup file. */
 export const benchTerm = (bench = new Bench()): Term => ({
   store: bench.context.store,
+  claimFiles: claimFilesOf('cluster'),
   open: openRepository,
   queue: new KeyedQueue(),
   env: realEnv,

@@ -1,0 +1,111 @@
+/** Copies of one cluster that share a target. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Snapshot } from '../../../../shared/restic/repository.ts';
+import { StoredBackupTarget } from '../../../../shared/wire/gen/backups.ts';
+import { realEnv } from '../../../env.ts';
+import { readHistory } from './history.ts';
+import { holdBackups, resumeBackups, writerTags } from './hold.ts';
+import { putTarget } from './stored.ts';
+import type { Term } from './term.ts';
+import { benchTerm } from './testing/term.ts';
+import { readClaims, requireWriter, resume } from './writer.ts';
+
+const { signal } = new AbortController();
+const TARGET = {
+  ...StoredBackupTarget.create({ target: { name: 'vault', id: 't' } }),
+  secretId: 's',
+};
+const REPLACED = /read-only: another copy of this cluster took over .*skein backup resume/;
+
+class Vault {
+  readonly claims: string[] = [];
+  isFull = false;
+  readonly #snapshots: Snapshot[] = [];
+  #nowMs = 0;
+
+  async cluster(kind: 'original' | 'restored' | 'resumed at its restore'): Promise<Term> {
+    const term: Term = {
+      ...benchTerm(),
+      env: { ...realEnv, nowMs: () => (this.#nowMs += 1) },
+      open: async () => ({ snapshots: async () => this.#snapshots, remove: () => assert.fail() }),
+      claimFiles: {
+        list: async () => this.claims,
+        add: async (_, name) => {
+          if (this.isFull) throw new Error('no space');
+          this.claims.push(name);
+        },
+      },
+    };
+    await term.store.update((tx) => {
+      putTarget(tx, TARGET);
+      if (kind === 'restored') holdBackups(tx, 'hold');
+      if (kind === 'resumed at its restore') resumeBackups(tx, term.env);
+    });
+    return term;
+  }
+
+  /** Without a term, as version 0.4 does. */
+  async backUp(id: string, term?: Term): Promise<void> {
+    if (term !== undefined) await requireWriter(term, 'vault', signal);
+    const tags = term?.store.view((view) => writerTags(view, 'cluster')) ?? [];
+    this.#snapshots.push({ id, tags, timeMs: (this.#nowMs += 1), host: '', isIncomplete: false });
+  }
+}
+
+async function historyOf(term: Term): Promise<string> {
+  await readClaims(term, TARGET, signal);
+  const of = { target: 'vault', recordId: 'r', name: 'data' };
+  const { backups, hasSecondWriter } = await readHistory(term, of, signal);
+  return backups.map(({ id }) => id).join(' ') + (hasSecondWriter ? ', and a second writer' : '');
+}
+
+test('[BAK70] [BAK71] the cluster that has resumed last is the only writer, and has the backups of those that it replaced', async () => {
+  const vault = new Vault();
+  const [a, b, c] = [
+    await vault.cluster('original'),
+    await vault.cluster('restored'),
+    await vault.cluster('restored'),
+  ];
+  await assert.rejects(vault.backUp('b', b), /was restored from a backup/);
+  await vault.backUp('a', a);
+  assert.deepEqual([await resume(a, signal), vault.claims], [{ targets: [] }, []]);
+  assert.deepEqual(await resume(b, signal), { targets: ['vault'] });
+  await vault.backUp('b', b);
+  assert.equal(await historyOf(c), 'a b');
+  await resume(c, signal);
+  await vault.backUp('c', c);
+  for (const old of [a, b]) await assert.rejects(vault.backUp('late', old), REPLACED);
+  assert.deepEqual(await Promise.all([a, b, c].map(historyOf)), ['a', 'a b', 'a b c']);
+
+  await resume(a, signal);
+  await vault.backUp('a2', a);
+  await assert.rejects(vault.backUp('late', c), REPLACED);
+  for (const term of [a, await vault.cluster('restored')])
+    assert.equal(await historyOf(term), 'a a2');
+});
+
+test('[BAK70] a missing claim is added before the first write, unless another cluster has resumed since', async () => {
+  const vault = new Vault();
+  const [b, c] = [await vault.cluster('resumed at its restore'), await vault.cluster('restored')];
+  vault.isFull = true;
+  await assert.rejects(resume(c, signal), /no space.*enlarge it.*repeat "skein backup resume"/);
+  await assert.rejects(vault.backUp('c', c), /no space/);
+  vault.isFull = false;
+  await vault.backUp('c', c);
+  await assert.rejects(vault.backUp('b', b), REPLACED);
+  await vault.backUp('d', await vault.cluster('resumed at its restore'));
+  await assert.rejects(vault.backUp('late', c), REPLACED);
+});
+
+test('[BAK71] what version 0.4 writes after it was replaced is left out, and reported until it stops', async () => {
+  const vault = new Vault();
+  const b = await vault.cluster('restored');
+  await vault.backUp('a');
+  await resume(b, signal);
+  await vault.backUp('late');
+  await vault.backUp('b', b);
+  assert.equal(await historyOf(b), 'a b, and a second writer');
+  await vault.backUp('b2', b);
+  assert.equal(await historyOf(b), 'a b b2');
+});
