@@ -120,6 +120,22 @@ test('the parts of one instant have one time, although they were stored one afte
   );
 });
 
+test("[BAK71] another cluster's point is marked, and restored only by its ID", async () => {
+  const other = point(2).map((each) => ({ ...each, isOfOtherCluster: true }));
+  const listed = [...point(1), ...other];
+  for (const words of ['shop', 'db media', 'db', '--lost'])
+    assert.match(await restore(words, listed), /^(?:\+?[a-z]+1)+\n/);
+  assert.match(await restore('shop --id p2', listed), /^db2\+media2\n/);
+  for (const words of ['shop', 'db'])
+    await assert.rejects(restore(words, other), /another cluster.*--id/i);
+  const backups = implement('Backups', {
+    ListBackups: ({ name }) => ListBackupsResponse.create({ backups: name ? [] : listed }),
+  });
+  await using own = await openControlSocket({ services: [backups] });
+  const { stdout } = await run('backup:ls', ['shop'], new FakeTerminal(), own);
+  assert.match(stdout, /CLUSTER\np1 .* this\np2 .* another\n/);
+});
+
 test('backup ls tells a point that is being made from one that has failed', async () => {
   const listed = [1, 2].flatMap((number) => point(number, ['db'], ['db', 'media']));
   const backups = implement('Backups', {

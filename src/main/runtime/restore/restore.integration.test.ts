@@ -1,6 +1,15 @@
 /** A cluster that is backed up while it works, lost, and restored at another address. */
 import assert from 'node:assert/strict';
-import { mkdir, mkdtemp, readdir, readFile, symlink, rm, writeFile } from 'node:fs/promises';
+import {
+  mkdir,
+  mkdtemp,
+  mkdtempDisposable,
+  readdir,
+  readFile,
+  symlink,
+  rm,
+  writeFile,
+} from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
@@ -121,7 +130,11 @@ describe('restore', () => {
 
     const isReadOnly = async () =>
       (await channel.service('Backups').ListTargets({})).targets.map((each) => each.isReadOnly);
-    const target = StoredBackupTarget.create({ target: { name: 'vault', id: 't' } });
+    await using vault = await mkdtempDisposable(join(tmpdir(), 'skein-vault-'));
+    await writeFile(join(vault.path, 'skein-target-id'), 't');
+    const target = StoredBackupTarget.create({
+      target: { name: 'vault', id: 't', location: vault.path },
+    });
     await node.manager?.store.update((tx) => putTarget(tx, { ...target, secretId: 's' }));
     assert.deepEqual(await isReadOnly(), [true]);
     assert.deepEqual((await channel.service('Backups').Resume({})).targets, ['vault']);
