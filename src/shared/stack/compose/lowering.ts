@@ -5,7 +5,7 @@
 import { PULL_LABEL, type PullPolicy } from '../../model/images/pull-policy.ts';
 import { IMAGE_LABEL } from '../labels.ts';
 import { type Budget, sizeOf } from '../source/limits.ts';
-import { colonHint } from '../source/shapes.ts';
+import { asWritten, colonHint } from '../source/shapes.ts';
 import type { Entry, Tree } from '../source/tree.ts';
 import { SECURITY_OPTION } from '../../spec/privileges.ts';
 import { joinsContainer } from './host-keys.ts';
@@ -54,6 +54,9 @@ const linksIn = (file: Tree): readonly Link[] =>
       const [to = '', alias] = (wordOf(item) ?? '').split(':');
       return alias === undefined ? [] : [{ to, alias: textAt(item.place, alias) }];
     });
+
+/** Any other runtime may be a sandbox, as gVisor's is (MNG36). */
+const PLAIN_RUNTIME = /^(?:runc|nvidia)$/;
 
 class Lowering {
   readonly #file: Tree;
@@ -120,7 +123,7 @@ class Lowering {
 
   #service(name: string, { place, value }: Entry): Tree {
     if (value.kind !== 'entries') {
-      const hint = value.kind === 'text' ? colonHint(value.text) : undefined;
+      const hint = value.kind === 'text' ? colonHint(asWritten(value)) : undefined;
       const text = `"${name}": expected keys such as image and ports, with their values`;
       this.#diagnostics.wrong(place, hint === undefined ? text : `${text}; ${hint}`);
       return textsAt(place, { image: name });
@@ -153,7 +156,10 @@ class Lowering {
       const support = Object.hasOwn(SERVICE_KEYS, path) ? SERVICE_KEYS[path] : undefined;
       if (support?.kind === 'same') parts.set(support.key, entry);
       else if (support?.kind === 'lost') {
-        if (!isBlank(entry.value)) this.#diagnostics.lost(entry.place, path, support.instead);
+        if (isBlank(entry.value)) continue;
+        if (path === 'runtime' && !PLAIN_RUNTIME.test(wordOf(entry.value) ?? ''))
+          this.#diagnostics.unenforced(entry.place, path, `remove it, ${support.instead}`);
+        else this.#diagnostics.lost(entry.place, path, support.instead);
       } else if (support === undefined && isAbove(path) && entry.value.kind !== 'text') {
         this.#keys(entry.value, `${path}.`, parts);
       } else if (support === undefined) {
@@ -231,8 +237,15 @@ class Lowering {
   #privileges(service: Tree, parts: Map<string, Entry>): void {
     const options = entriesOf(service).get('security_opt');
     const kept = itemsOf(options?.value).filter((item) => {
-      const isOwn = SECURITY_OPTION.test(wordOf(item) ?? '');
-      if (!isOwn)
+      const option = wordOf(item) ?? '';
+      const isOwn = SECURITY_OPTION.test(option);
+      if (!isOwn && /^apparmor[:=](?!docker-default$)/.test(option))
+        this.#diagnostics.unenforced(
+          item.place,
+          option,
+          "remove it to use Docker's default profile",
+        );
+      else if (!isOwn)
         this.#diagnostics.lost(
           item.place,
           'security_opt',

@@ -24,6 +24,7 @@ import { startedWarning } from '../../consequences/started.ts';
 import { type Consequence, PlannedDeploy } from '../../../wire/gen/consequences.ts';
 import { SharedParts } from '../compose/shared-parts.ts';
 import { planStackPolicy } from './stack-policy.ts';
+import { portDangers } from '../warnings/port-dangers.ts';
 
 export type PlanOptions = {
   /** Whether to remove what the stack has and the files do not, or only such services. */
@@ -32,6 +33,8 @@ export type PlanOptions = {
   readonly keep?: ReadonlySet<string>;
   /** The desired stack is an earlier release, so its older images are intended. */
   readonly isRollback?: boolean;
+  /** The changes include the values of commands, health checks, labels and driver options. */
+  readonly showValues?: boolean;
 };
 
 type Drafted = {
@@ -43,10 +46,11 @@ type Drafted = {
 function draftOf(
   desired: DesiredStack,
   current: ClusterState,
-  { prune = false, keep, isRollback = false }: PlanOptions = {},
+  { prune = false, keep, isRollback = false, showValues = false }: PlanOptions = {},
 ): Drafted {
   const shared = isRollback ? undefined : new SharedParts(desired, current);
   const draft = new Draft(shared?.desired ?? desired, current, prune !== false, keep);
+  draft.showsValues = showValues;
   draft.refusals.push(...(shared?.refusals ?? []));
   draft.warnings.push(...(shared?.warnings ?? []));
   // A service's first task must find the mode of its volume in place.
@@ -71,10 +75,16 @@ function draftOf(
   const started = (current.scaledToZero ?? []).map((name) =>
     startedWarning(name, 'was scaled to 0', !isRollback),
   );
+  const ofPorts = portDangers(draft, objects.networks);
   return {
     draft,
     planned,
-    ofFiles: [...started, ...ofPolicy, ...(isRollback ? [] : fileDangers(draft, objects))],
+    ofFiles: [
+      ...started,
+      ...ofPolicy,
+      ...ofPorts,
+      ...(isRollback ? [] : fileDangers(draft, objects)),
+    ],
   };
 }
 

@@ -55,6 +55,7 @@ import { ARCHIVES_LABEL } from '../../../../shared/model/data/sent-archives.ts';
 import { canUnpack } from './sent/task-archives.ts';
 import { RunController } from './run-controller.ts';
 import { usesOfMounts } from './volumes/foreign-containers.ts';
+import { engineBindings } from './networks/engine-process.ts';
 
 export type DockerOptions = {
   readonly socketPath: string | undefined;
@@ -159,6 +160,7 @@ class DockerExecutor implements Executor {
     const platform = { architecture: info.Architecture, os: info.OSType };
     const { docker, networks } = this.#parts;
     const areRulesLost = networks.rules.areLost(info.Containers > 0);
+    const forwardFaults = networks.forwarding.plugins(info.ContainersRunning);
     const misrouted = networks.host.misrouted();
     // Cloned hosts have the same engine ID.
     const host = ((await hasBridgesHere(docker)) ? machineId() : undefined) ?? info.ID;
@@ -197,11 +199,12 @@ class DockerExecutor implements Executor {
           ...plugins(info),
           { type: HOST_PLUGIN, name: host },
           ...tunnels,
+          ...((await hasBridgesHere(docker)) ? await engineBindings() : []),
           ...subnets,
           ...unreachable,
           ...offer,
           ...abilities.map((name) => ({ type: MOUNTS_PLUGIN, name })),
-          ...((await areRulesLost) ? [LOST_DOCKER_RULES_PLUGIN] : []),
+          ...((await areRulesLost) ? [LOST_DOCKER_RULES_PLUGIN] : await forwardFaults),
           ...(this.#options.askForImageEndpoint === undefined ? [] : [IMAGE_ENDPOINT_PLUGIN]),
         ],
       },
@@ -279,6 +282,7 @@ type EngineInfo = HostInfo & {
   readonly OSType: string;
   readonly DockerRootDir: string;
   readonly Containers: number;
+  readonly ContainersRunning: number;
   readonly MemTotal: number;
   readonly Labels: readonly string[] | null;
   readonly Plugins: Readonly<Record<string, readonly string[] | null>>;
