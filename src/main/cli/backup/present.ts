@@ -1,6 +1,7 @@
 /** Backups as table rows and as JSON. */
 import {
   apartText,
+  isOfOtherCluster,
   pointIdOf,
   type RestorePoint,
   dataTimeOf,
@@ -34,6 +35,12 @@ export const VOLUME_COLUMN: Column<VolumeBackup> = {
   shown: backupTitle,
 };
 
+/** None if all rows are this cluster's. */
+export const clusterColumns = <T>(rows: readonly T[], isOther: (row: T) => boolean): Column<T>[] =>
+  rows.some(isOther)
+    ? [{ title: 'cluster', cell: (row) => (isOther(row) ? 'another' : 'this') }]
+    : [];
+
 export const backupJson = (backup: VolumeBackup) => ({
   id: backup.id,
   volume: backup.name,
@@ -43,6 +50,7 @@ export const backupJson = (backup: VolumeBackup) => ({
   node: backup.node,
   empty: backup.isEmpty,
   incomplete: backup.isIncomplete,
+  otherCluster: backup.isOfOtherCluster,
   ...(backup.point && {
     point: pointIdOf(backup),
     stack: backup.point.stack,
@@ -108,6 +116,7 @@ export const pointJson = (point: RestorePoint) => ({
   unfinishedRelease: point.unfinishedRelease || null,
   apartMs: point.apartMs,
   complete: point.isComplete,
+  otherCluster: isOfOtherCluster(point),
   missing: point.missing.map(({ name }) => name),
   backups: point.backups.map(backupJson),
 });
