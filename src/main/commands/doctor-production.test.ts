@@ -500,3 +500,44 @@ test("a stack's block does not repeat a target that is on the host of its data",
   cluster.outside.targets = [{ ...VAULT, localTo: 'a' }];
   assert.match(await block(), /to: TARGET/);
 });
+
+test("[VMOV14] a stack's volumes on two hosts are a risk, and the smaller one moves if constraints allow it", async () => {
+  await using cluster = await openCluster();
+  const services = {
+    db: { image: 'db', volumes: ['data:/data'] },
+    web: { image: 'web', volumes: ['files:/files'] },
+  };
+  const file = { 'x-skein': { copies: 1 }, services, volumes: { data: {}, files: {} } };
+  await cluster.type('skein stack deploy -d --resolve-image=never -c - shop', JSON.stringify(file));
+  const capturedAt = timestampOf(Date.now());
+  const store = (name: string, service: string, nodeId: string, bytes: number) =>
+    cluster.store.update((tx) => {
+      const place = { nodeId: 'c' };
+      const record = VolumeRecord.create({
+        name,
+        source: name,
+        stack: 'shop',
+        mode: VolumeMode.FOLLOW,
+        state: VolumeRecordState.BOUND,
+        home: { nodeId },
+        users: [{ service, slot: 1 }],
+        standbys: [{ place, directory: 'copy', capturedAt, bytes }],
+        startChecks: [{ place, state: StartCheckState.PASSED }],
+      });
+      volumeRecords[volumeRecords.get(tx, name) ? 'update' : 'create'](tx, name, record);
+    });
+  await store('shop_data', 'shop_db', 'b', 9);
+  await store('shop_files', 'shop_web', 'b', 1);
+  assert.doesNotMatch((await cluster.codes()).join(), /volumes-apart/);
+  await store('shop_files', 'shop_web', 'a', 1);
+  assert.deepEqual((await cluster.find('volumes-apart')).commands, [
+    'skein volume move shop_files b',
+  ]);
+  await cluster.type('skein service update --constraint-add node.id!=b shop_web');
+  const { commands = [] } = await cluster.find('volumes-apart');
+  await cluster.type(`${commands[0]} --detach`);
+  const moving = cluster.store.view((view) => volumeRecords.get(view, 'shop_data'));
+  assert.equal(moving?.value.operation?.target?.nodeId, 'a');
+  await cluster.type('skein service update --constraint-add node.id!=a shop_db');
+  assert.equal((await cluster.find('volumes-apart')).severity, 'note');
+});

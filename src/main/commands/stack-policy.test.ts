@@ -152,6 +152,31 @@ describe("a stack's backups and copies", () => {
     );
   });
 
+  test('[DATA7] the plan says once where new volumes start', async () => {
+    const shop = (settings: object, own: object = {}): object => ({
+      'x-skein': { copies: 1 },
+      services: { app: { ...DB, volumes: ['files:/files'] }, db: { ...DB, deploy: settings } },
+      volumes: { data: {}, files: { 'x-skein': own } },
+    });
+    const constrained = shop({ placement: { constraints: ['node.labels.disk!=slow'] } });
+    assert.deepEqual((await deploy('one', constrained)).match(/volumes one_.*/g), [
+      'volumes one_data, one_files fail over together, so their services run on one node if it can take them all',
+    ]);
+    assert.partialDeepStrictEqual(
+      socket.store.view((view) => view.services.byName('one_app')?.spec.annotations.labels),
+      { 'com.skein.data-group.constraints': 'node.labels.disk!=slow' },
+    );
+    const version = versionOf('one_app');
+    await Promise.all([addRecord('one'), addRecord('one', 'one_files')]);
+    assert.doesNotMatch(await deploy('one', constrained), /together/);
+    assert.equal(versionOf('one_app'), version);
+    await addRecord('old');
+    assert.match(await deploy('old', shop({})), /their services run on node m1/);
+    assert.doesNotMatch(await deploy('two', shop({}, { copies: 1 })), /together/);
+    const large = shop({ resources: { reservations: { memory: '900G' } } });
+    assert.match(await deploy('big', large), /cannot all be copied together.*reservations/);
+  });
+
   test('[VAPI42] the plan names the data that they miss', async () => {
     const volumes = ['/srv/up:/up', '/srv/ro:/ro:ro', 'share:/share', 'cache:/cache'];
     const output = await deploy('miss', {

@@ -25,6 +25,8 @@ export type Options = {
   readonly isJob?: boolean;
   readonly readonly?: boolean;
   readonly constraints?: readonly string[];
+  /** What each task reserves. */
+  readonly memoryBytes?: number;
   /** Of the volume; a stack's label unless given. */
   readonly labels?: Readonly<Record<string, string>>;
   readonly serviceLabels?: Readonly<Record<string, string>>;
@@ -35,7 +37,11 @@ export type Options = {
 
 export function specOf(name: string, options: Options): ServiceSpec {
   const { volume: source = 'data', image = 'db', replicas = 1, readonly = false } = options;
-  const { labels = { 'com.docker.stack.namespace': 'shop' }, constraints = [] } = options;
+  const {
+    labels = { 'com.docker.stack.namespace': 'shop' },
+    constraints = [],
+    memoryBytes,
+  } = options;
   const first = {
     type: MountType.VOLUME,
     source,
@@ -54,7 +60,11 @@ export function specOf(name: string, options: Options): ServiceSpec {
   return ServiceSpec.create({
     annotations: { name, labels: options.serviceLabels ?? {} },
     mode: replicas === 'global' ? { case: 'global', value: {} } : numbered,
-    task: { runtime: { case: 'container', value: { image, mounts } }, placement: { constraints } },
+    task: {
+      runtime: { case: 'container', value: { image, mounts } },
+      placement: { constraints },
+      ...(memoryBytes && { resources: { reservations: { memoryBytes } } }),
+    },
     update: options.update,
   });
 }

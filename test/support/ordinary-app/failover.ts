@@ -3,19 +3,22 @@ import assert from 'node:assert/strict';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { inspect } from 'node:util';
-import { hostTemplate } from '../../chaos/real/lab/cache.ts';
-import { joinCgroup } from '../../chaos/real/lab/cgroups.ts';
-import { createNetwork, Host, type RunPaths } from '../../chaos/real/lab/host.ts';
-import { shell } from '../../chaos/real/lab/shell.ts';
-import { HOST_NAMES } from '../../chaos/real/observations.ts';
-import { imagesDirectory } from '../images.ts';
+import type { Host } from '../../chaos/real/lab/host.ts';
+import {
+  homeOf,
+  hosts,
+  options,
+  print,
+  runScenario,
+  sendCommandsTo,
+  skein,
+  WAIT_MS,
+} from '../three-hosts/scenario.ts';
 import { run } from '../run.ts';
 import { until } from '../until.ts';
 import { copyApp } from './app.ts';
 import { Visitors } from './visitors.ts';
 
-const WAIT_MS = 300_000;
 /** Unlike the stream of `Visitors`, these uploads do not wait for each other, so they fill the pool. */
 const UPLOAD_PERIOD_MS = 500;
 const DEPLOY = ['stack', 'deploy', '--resolve-image=never', '-c', 'app/compose.yaml'];
@@ -23,62 +26,16 @@ const COPIED = { 'x-skein': { copies: { count: 1, every: '1m', failover: 'auto',
 const VOLUMES = { pgdata: COPIED, queue: COPIED, uploads: COPIED };
 
 /** Each calls `recover` while the fault lasts. */
-const FAULTS = {
+const FAULTS: Record<string, (host: Host, recover: () => Promise<void>) => Promise<void>> = {
   power: (host, recover) => host.cutPower().then(recover),
   stall: (host, recover) => host.stallDisk(recover),
   errors: (host, recover) => {
     host.failDisk();
     return recover();
   },
-} satisfies Record<string, (host: Host, recover: () => Promise<void>) => Promise<void>>;
-
-const options: RunPaths & { readonly binary: string; readonly fault: keyof typeof FAULTS } =
-  JSON.parse(process.argv[2] ?? '');
-assert.equal(process.ppid, 1, 'cannot run outside a namespace');
-joinCgroup(options.cgroup);
-await createNetwork();
-const hosts = HOST_NAMES.map((name) => new Host(name, options, options.binary));
-/** The host that takes the commands. */
-let manager = hosts[0] ?? assert.fail();
-
-const skein = (...words: readonly string[]): Promise<string> =>
-  manager.shell(
-    `cd '${options.work}'; timeout ${WAIT_MS / 1000} '${options.binary}' ${words.join(' ')}`,
-  );
+};
 
 const seconds = (ms: number): string => `${(ms / 1000).toFixed(1)} s`;
-const print = (line: string): boolean => process.stdout.write(`${line}\n`);
-
-async function startCluster(): Promise<void> {
-  const template = await hostTemplate(manager);
-  await Promise.all(
-    hosts.map(async (host) => {
-      await shell(`cp ${template}/*.ext4 '${host.directory}'`);
-      await host.powerOn();
-      await host.shell(
-        `for image in node redis; do docker load -i ${imagesDirectory()}/$image.tar; done`,
-      );
-    }),
-  );
-  manager.flags = ['--default-addr-pool=10.64.128.0/17'];
-  manager.skein.start();
-  const token = await until('the cluster exists', WAIT_MS, () => skein('cluster token -q manager'));
-  for (const host of hosts.slice(1)) {
-    host.flags = [`--join-addr=${manager.address}:2377`, `--join-token=${token}`];
-    host.skein.start();
-  }
-  await until(
-    'all nodes are ready',
-    WAIT_MS,
-    async () => (await skein('node ls')).match(/ ready /g)?.length === hosts.length,
-  );
-}
-
-async function homeOf(volume: string): Promise<Host> {
-  const name = await skein(`volume ls --filter=name=app_${volume} --format={{.Node}}`);
-  return hosts.find((host) => host.name === name) ?? assert.fail(`${volume} is on "${name}"`);
-}
-
 async function write(path: string, text: string): Promise<void> {
   await mkdir(dirname(path), { recursive: true });
   await writeFile(path, text);
@@ -89,8 +46,8 @@ async function deploy(): Promise<void> {
   await copyApp({ write, sh: async (script, ...args) => run('sh', '-ec', script, 'sh', ...args) });
   await skein(...DEPLOY);
   // An API that fails together with the database would start with a new pool.
-  const api = await homeOf('uploads');
-  if ((await homeOf('pgdata')) === api)
+  const api = await homeOf('app_uploads');
+  if ((await homeOf('app_pgdata')) === api)
     await skein(`volume move app_pgdata ${hosts.find((host) => host !== api)?.name}`);
   await write('app/compose.override.yaml', JSON.stringify({ volumes: VOLUMES }));
   await skein(...DEPLOY, '-c app/compose.override.yaml');
@@ -118,11 +75,11 @@ async function startOfDatabase(
 }
 
 async function failDatabase(): Promise<void> {
-  const victim = await homeOf('pgdata');
+  const victim = await homeOf('app_pgdata');
   const survivors = hosts.filter((host) => host !== victim);
   const addresses = survivors.map(({ address }) => address);
-  manager = survivors[0] ?? assert.fail();
-  const api = await homeOf('uploads');
+  sendCommandsTo(survivors[0] ?? assert.fail());
+  const api = await homeOf('app_uploads');
   const clients = () =>
     Promise.all(['app_api', 'app_worker'].map(async (name) => (await api.inspect(name)).Id));
   const before = await clients();
@@ -130,7 +87,8 @@ async function failDatabase(): Promise<void> {
   await Promise.all(Array.from({ length: 4 }, () => visitors.assertServed()));
   await visitors.assertProcessed();
 
-  await FAULTS[options.fault](victim, async () => {
+  const fail = FAULTS[options.fault] ?? assert.fail(options.fault);
+  await fail(victim, async () => {
     const failedMs = Date.now();
     const successesMs: number[] = [];
     const upload = (): Promise<unknown> =>
@@ -170,16 +128,7 @@ async function failDatabase(): Promise<void> {
   });
 }
 
-try {
-  await startCluster();
+await runScenario('app', async () => {
   await deploy();
   await failDatabase();
-} catch (error) {
-  print(inspect(error));
-  for (const table of ['node ls', 'stack ps --no-trunc app', 'volume ls', 'problems']) {
-    const { stdout, stderr } = await manager.command(...table.split(' '));
-    print(stdout + stderr);
-  }
-  process.exitCode = 1;
-}
-process.exit();
+});

@@ -22,7 +22,8 @@ export class VolumeMoveCommand extends ClientCommand {
   static override summary = 'Move a volume to another node, or into or out of a pool';
   static override description =
     'Copies the data while the tasks run, stops them, sends the last changes, and starts them on the new ' +
-    'node. Other volumes of the same tasks move too. If the move fails, the tasks stay where they are. If they ' +
+    'node. Other volumes of the same tasks move too, as do those on its node that share the copies of its stack. ' +
+    'If the move fails, the tasks stay where they are. If they ' +
     'cannot start on the new node, the volume moves back.';
 
   static override examples = [
@@ -69,7 +70,7 @@ export class VolumeMoveCommand extends ClientCommand {
       else if (operationId === '')
         this.terminal.err(`Node ${args.node ?? ''} already has the data of volume ${name}\n`);
       else if (others.length > 0)
-        this.terminal.err(`Also moving ${others.join(', ')}, which the same tasks use\n`);
+        this.terminal.err(`Also moving ${others.join(', ')}, which must stay with it\n`);
       if (operationId !== '' && !flags.detach)
         await followOperation(cluster, this.terminal, {
           volumeId: id,

@@ -1,7 +1,7 @@
 /** The stored records of named volumes, and the policies that users set for them. */
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
 import { timestampOf } from '../../../shared/model/time.ts';
-import type { Node } from '../../../shared/wire/gen/objects.ts';
+import type { Node, Service } from '../../../shared/wire/gen/objects.ts';
 import {
   VolumeDiscard,
   type VolumeFailoverSettings,
@@ -15,6 +15,7 @@ import { RecordKind, type Stored } from '../../cluster/store/record-kind.ts';
 import type { Transaction } from '../../cluster/store/transaction.ts';
 import type { View } from '../../cluster/store/view.ts';
 import { stackPolicyName, withInherited } from '../../../shared/model/data/stack-policy.ts';
+import { stackCopiedVolumes } from '../../../shared/model/data/stack-copies.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';
 
 export const volumeRecords = new RecordKind('volume', VolumeRecord, ({ name }) => name);
@@ -50,6 +51,12 @@ export function stackPolicyOf(view: View, volume: Volume): Stored<VolumePolicy> 
   return policy && policyModeOf(view, volume.name, volume.source) !== VolumeMode.LOOSE
     ? policy
     : undefined;
+}
+
+/** The names of the service's volumes that the `copies` block of its stack keeps on one node. */
+export function stackCopiedVolumesOf(view: View, service: Service): readonly string[] {
+  const [policy] = volumePolicies.find(view, stackPolicyName(stackOf(service) ?? ''));
+  return stackCopiedVolumes(service.spec, policy?.value, (name) => policyModeOf(view, name, name));
 }
 
 /** The settings under the volume's own name, or else under its template. */

@@ -9,6 +9,7 @@ import { type Finding, SEVERITIES, type Fix } from './finding.ts';
 import { ofRoutes } from './routes.ts';
 import { ofServices } from './services.ts';
 import { ofVolumes } from './volumes.ts';
+import { ofVolumesApart } from './volumes-apart.ts';
 import { withStackPolicy } from './stacks.ts';
 
 const HOSTS_SHOWN = 5;
@@ -16,7 +17,7 @@ const HOSTS_SHOWN = 5;
 const rankOf = ({ severity }: Finding): number => SEVERITIES.indexOf(severity);
 
 export const findingsOf = (facts: Facts): readonly Finding[] =>
-  [ofManagers, ofAlerts, ofVolumes, ofServices, ofRoutes, ofClientAddresses]
+  [ofManagers, ofAlerts, ofVolumes, ofVolumesApart, ofServices, ofRoutes, ofClientAddresses]
     .flatMap((find) => [...find(facts)])
     .map((finding) => withStackPolicy(facts, finding))
     .toSorted(

@@ -89,7 +89,8 @@ function sourceOf({ view, env, ledger, volume, group }: Subject): VolumePlace | 
   const copies = currentCopiesOf(volume.value).filter(({ place, capturedAt }) =>
     group.every(({ value }) => place && deepEqual(copyOn(value, place)?.capturedAt, capturedAt)),
   );
-  if (copies.length === 0) return 'no standby has a current copy of all the volumes of its tasks';
+  if (copies.length === 0)
+    return 'no standby has a current copy of all the volumes that fail over together';
   const { place: source, capturedAt } =
     copies.find(({ place }) => isUp(view.nodes.get(place?.nodeId ?? ''))) ?? {};
   if (source === undefined)

@@ -1,4 +1,5 @@
 /** Standby copies: their nodes, their schedule, and what counts as a copy (VMOV7, VMOV8). */
+import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
 import { constraintTest } from '../../../../shared/model/placement/constraints.ts';
 import { durationMs, timestampOf } from '../../../../shared/model/time.ts';
 import { completeCopiesOf } from '../../../../shared/model/data/volume-moves.ts';
@@ -269,13 +270,13 @@ function schedule(context: Context, plan: Schedule): Action {
   const everyMs = Math.min(
     ...volumes.map(({ value }) => durationMs(settingsOf(view, value)?.copies?.every)),
   );
-  // A volume that has just got copies does not wait for the schedule of the others, nor does an unverified copy.
-  const lacksOne = ({ place, failingSince }: VolumeStandby): boolean =>
+  // A volume that has just got copies or joined the group does not wait for the schedule of the others, nor does an unverified copy.
+  const lacksOne = ({ place, failingSince, capturedAt }: VolumeStandby): boolean =>
     failingSince === undefined &&
     volumes.some(
       ({ value }) =>
         !(failoverOf(view, value) ? currentCopiesOf : completeCopiesOf)(value).some(
-          (copy) => copy.verified && isOn(copy, place),
+          (copy) => copy.verified && isOn(copy, place) && deepEqual(copy.capturedAt, capturedAt),
         ),
     );
   const changedMs = pastChangeMs(
@@ -307,7 +308,7 @@ function schedule(context: Context, plan: Schedule): Action {
   return noteProblem(context, volumes, `no node can keep another copy: ${added.problem}`) ?? wait;
 }
 
-/** The volumes of a task that have copies get them together, on the same nodes. The one with the lowest id acts. */
+/** The volumes of a group that have copies get them together, on the same nodes. The one with the lowest id acts. */
 export function keepCopies(context: Context, volume: Volume): Action {
   const { view, env } = context;
   const { value: record } = volume;

@@ -177,17 +177,17 @@ function slotsComingTo(view: View, nodeId: string): readonly BoundSlot[] {
   );
 }
 
-/** The placement rules, for all the tasks that would come with the volumes. */
-class Fit {
+/** The placement rules, for tasks that would come to a node together. */
+export class Fit {
   readonly #view: View;
   readonly #hosts = new Hosts();
   readonly #home: Node | undefined;
   readonly #tasks;
 
-  constructor(view: View, volumes: readonly Volume[]) {
+  constructor(view: View, slots: readonly Omit<BoundSlot, 'volumes'>[], homeId = '') {
     this.#view = view;
-    this.#home = view.nodes.get(volumes[0]?.value.home?.nodeId ?? '');
-    this.#tasks = slotsMovingWith(view, volumes).map(({ service: { id, spec }, slot }) => {
+    this.#home = view.nodes.get(homeId);
+    this.#tasks = slots.map(({ service: { id, spec }, slot }) => {
       const rows = view.tasks.byService(id);
       const last = newestFirst(rows.filter((row) => row.slot === slot && row.allocated))[0];
       const sample = last?.toTask() ?? Task.create();
@@ -234,13 +234,16 @@ class Fit {
   }
 }
 
+const fitOf = (view: View, volumes: readonly Volume[]): Fit =>
+  new Fit(view, slotsMovingWith(view, volumes), volumes[0]?.value.home?.nodeId);
+
 /** Completes "node NAME ..." if the volumes' tasks could not be placed there, even with the data. */
 export function whyUnfit(
   { view }: Context,
   volumes: readonly Volume[],
   node: Node,
 ): string | undefined {
-  const rank = new Fit(view, volumes).rank(node);
+  const rank = fitOf(view, volumes).rank(node);
   const occupied = volumes.map((each) => whyOccupied(view, node, each));
   const found = 'problem' in rank ? rank : occupied.find((each) => each?.isBrief === false);
   return whyTiedElsewhere(view, volumes, node.id) ?? found?.cause;
@@ -248,7 +251,7 @@ export function whyUnfit(
 
 export function findTarget(context: Context, search: Search): End | Refusal {
   const { view } = context;
-  const fit = new Fit(view, search.volumes);
+  const fit = fitOf(view, search.volumes);
   const homeId = search.volumes[0]?.value.home?.nodeId ?? '';
   const refusals: Refusal[] = [];
   const fitting: { readonly end: End; readonly rank: readonly number[] }[] = [];

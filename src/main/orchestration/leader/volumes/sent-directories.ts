@@ -19,7 +19,7 @@ import type {
 import type { View } from '../../../cluster/store/view.ts';
 import type { VolumeInventory } from '../../../workloads/volumes/inventory.ts';
 import { volumeOf } from '../../../workloads/volumes/moves/begin.ts';
-import { groupOf, slotsOfAll, type Volume } from '../../../workloads/volumes/moves/groups.ts';
+import { taskGroupOf, slotsOfAll, type Volume } from '../../../workloads/volumes/moves/groups.ts';
 import { homeNodesOf, isUp } from '../../../workloads/volumes/moves/wishes.ts';
 import { reset } from '../../../workloads/volumes/operations.ts';
 import { settingsOf, volumeRecords } from '../../../workloads/volumes/stored.ts';
@@ -56,7 +56,7 @@ function isRefillDue(view: View, volume: Volume, timing: Timing): boolean {
     homeNodesOf(view, record).every(({ status }) => status.state === NodeStatusState.DOWN) &&
     // The hosts of a restored cluster may be about to join it.
     timing.nowMs >= millisOf(record.unconfirmed?.since) + SILENCE_MS &&
-    groupOf(view, volume).every(({ value }) => value.operation === undefined) &&
+    taskGroupOf(view, volume).every(({ value }) => value.operation === undefined) &&
     slots.some((slot) => mayLeaveHome(view, slot, record, timing))
   );
 }

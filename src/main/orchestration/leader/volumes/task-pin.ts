@@ -11,6 +11,7 @@ import { narrow, NO_PIN, type Pin } from './pin.ts';
 import { mayRun } from './stopping-writers.ts';
 import { withComposeData } from './compose-pin.ts';
 import { withSources } from './source-pin.ts';
+import { withStackVolumes } from './stack-pin.ts';
 import { withKeptFiles } from './file-pin.ts';
 import type { VolumeInventory } from '../../../workloads/volumes/inventory.ts';
 
@@ -47,6 +48,8 @@ const RULES: readonly Rule[] = [
   ({ view, row, inventory }, pin) => inventory && withComposeData(view, inventory, row, pin),
   ({ view, row, inventory }, pin) => inventory && withSources(view, inventory.paths, row, pin),
   ({ view, row, inventory }, pin) => inventory && withKeptFiles(view, row, pin),
+  // Without the inventory, it could contradict the three rules above.
+  ({ view, row, inventory }, pin) => inventory && withStackVolumes(view, row, pin),
 ];
 
 /**

@@ -17,6 +17,7 @@ import {
 } from '../../../workloads/volumes/node-data/stored.ts';
 import { volumePolicies, volumeRecords } from '../../../workloads/volumes/stored.ts';
 import { hasAnonymousVolumes } from './anonymous.ts';
+import { copiedVolumeOf } from './stack-pin.ts';
 import { taskPinOf } from './task-pin.ts';
 import { NO_PIN, type Pin } from './pin.ts';
 import { writesSharableData } from '../../../../shared/model/data/data.ts';
@@ -75,21 +76,27 @@ export class WaitingTasks {
     );
   }
 
-  /** False if the task's bind sources or kept files now lead to another node. Otherwise records the node for them. */
+  /** False if the task's bind sources, its kept files or other tasks now lead to another node. Otherwise records the node for the sources. */
   claim(tx: Transaction, row: TaskRow, node: Node, newId: () => string): boolean {
-    if (this.#tasks.get(row.id)?.hasBinds !== true) return true;
+    const { hasBinds = false, followsTasks = false } = this.#tasks.get(row.id) ?? {};
+    if (!hasBinds && !followsTasks) return true;
     const pin = taskPinOf(tx, row, this.#inventory);
     if (pin.homes?.includes(node.id) === false) return false;
+    if (!hasBinds) return true;
     return claimSources(tx, this.#inventory.paths, { row, node, pin: taskPinOf(tx, row) }, newId);
   }
 
   /** A task may be older than its service's group. */
   #followsTasks(row: Model): boolean {
-    const service = this.#store.view((view) => view.services.get(row.serviceId));
-    return (
-      (service !== undefined && needsOneHost(service.spec)) ||
-      joinsOf(containerLabelsOf(row.shared().spec)).length > 0
-    );
+    const { spec } = row.shared();
+    if (joinsOf(containerLabelsOf(spec)).length > 0) return true;
+    return this.#store.view((view) => {
+      const service = view.services.get(row.serviceId);
+      if (service === undefined) return false;
+      const isCopied =
+        localVolumesOf(spec).length > 0 && copiedVolumeOf(view, service) !== undefined;
+      return isCopied || needsOneHost(service.spec);
+    });
   }
 
   #followsPredecessor({ serviceId }: Model): boolean {

@@ -32,7 +32,7 @@ import type { MoveVolumeRequest, MoveVolumeResponse } from '../../../../shared/w
 import type { Store, Transaction } from '../../../cluster/store/transaction.ts';
 import type { View } from '../../../cluster/store/view.ts';
 import type { StorageOf } from '../inventory.ts';
-import { isSameMachine } from '../machines.ts';
+import { isSameMachine, nodesOfMachine } from '../machines.ts';
 import { whyTiedDown } from './bind-ties.ts';
 import { placeOf, volumeRecords } from '../stored.ts';
 import { groupOf, isBoundTo, membersOf, slotsOfAll, type Volume, writersOn } from './groups.ts';
@@ -62,6 +62,11 @@ export function startOperation(
 ): string {
   const id = env.newId();
   const startedAt = timestampOf(env.nowMs());
+  // A standby copy must not continue for only some of its volumes.
+  const runs = new Set(volumes.map((volume) => volumeOf(tx, volume.id).value.copyRun?.id));
+  for (const { id: recordId, value } of volumeRecords.all(tx))
+    if (value.copyRun !== undefined && runs.has(value.copyRun.id))
+      volumeRecords.update(tx, recordId, { ...value, copyRun: undefined });
   for (const volume of volumes) {
     const record = volumeOf(tx, volume.id).value;
     const { home: from, epoch } = record;
@@ -70,7 +75,7 @@ export function startOperation(
     // The stack keeps waiting for this volume.
     const inherited = unswapped && { stack: unswapped.stack, otherNames: unswapped.otherNames };
     const operation = { ...base, ...inherited, ...fieldsOf(volume) };
-    const next = { ...record, operation, unswapped, copyRun: undefined, trial: undefined };
+    const next = { ...record, operation, unswapped, trial: undefined };
     volumeRecords.update(tx, volume.id, next);
   }
   return id;
@@ -113,7 +118,7 @@ export function whyImmovable(
 ): string | undefined {
   for (const { id, value: record } of group) {
     const { name, home, mode, state } = record;
-    const it = group.length === 1 ? 'it' : `volume ${name}, which the same tasks use,`;
+    const it = group.length === 1 ? 'it' : `volume ${name}, which moves with it,`;
     if (!allowsMove(mode, staysOnNode)) {
       return `${it} has mode ${modeName(mode)}; change that with "skein volume update --mode follow ${name}"`;
     }
@@ -167,9 +172,10 @@ export function beginMove(
   const volume = volumeOf(tx, id);
   const choosesStorage = storage !== VolumeStorage.UNCHANGED;
   const target = targetOf(tx, nodeId) ?? (choosesStorage ? volume.value.home : undefined);
-  const group = groupOf(tx, volume);
   const isThere = ({ value }: Volume): boolean =>
     target !== undefined && isSameMachine(tx, target.nodeId, value.home?.nodeId ?? '');
+  const targets = target === undefined || isThere(volume) ? undefined : nodesOfMachine(tx, nodeId);
+  const group = groupOf(tx, volume, targets);
   const staysOnNode = choosesStorage && isThere(volume);
   const names = group.map(({ value }) => value.name);
   const [busy] = group.flatMap(({ value: { name, operation } }) =>
@@ -216,9 +222,6 @@ function moveWithinNode(
   };
   const moved = group.filter((each) => storageNow(each) !== storage);
   if (moved.length === 0) return { operationId: '', names: group.map(({ value }) => value.name) };
-  // A standby copy must not continue for only some volumes of a task.
-  for (const { id, value } of group)
-    if (value.copyRun !== undefined) volumeRecords.update(tx, id, { ...value, copyRun: undefined });
   const operationId = startOperation(tx, env, moved, (each) => ({
     kind: MOVE,
     from: target,

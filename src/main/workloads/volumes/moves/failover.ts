@@ -15,7 +15,7 @@ import type {
 import type { Transaction } from '../../../cluster/store/transaction.ts';
 import type { View } from '../../../cluster/store/view.ts';
 import { makeWay, refuseBusy, startOperation, targetOf, volumeOf } from './begin.ts';
-import { failoverGroupOf, type Volume } from './groups.ts';
+import { failoverGroupOf, taskGroupOf, type Volume } from './groups.ts';
 import { checkOn, currentChecks, whyNotPassed } from './start-checks.ts';
 import { isLost, isUp } from './wishes.ts';
 import { restoreAdvice } from '../../../../shared/model/data/restore-advice.ts';
@@ -80,12 +80,18 @@ export function planFailover(view: View, { id, nodeId }: FailOverVolumeRequest):
     refuseBusy(view, each, FAILOVER);
     copies.set(each, copy);
   }
+  // Another volume of the stack may have a copy elsewhere, and these tasks do not wait for it.
+  const needed = new Set(
+    [...copies.keys()].flatMap((each) => taskGroupOf(view, each)).map((each) => each.id),
+  );
   const summary = {
     operationId: '',
     names: [...copies.keys()].map(({ value }) => value.name),
     source,
     dataAt: timestampOf(Math.min(...[...copies.values()].map(({ atMs }) => atMs))),
-    uncopiedNames: lost.filter((each) => !copies.has(each)).map(({ value }) => value.name),
+    uncopiedNames: lost
+      .filter((each) => needed.has(each.id) && !copies.has(each))
+      .map(({ value }) => value.name),
     unverified: [...copies.values()].some(({ isUnverified }) => isUnverified),
     startProblem: startProblemOf(view, volume, source.nodeId, nodeId),
   };

@@ -1,19 +1,29 @@
-/** Which volumes and tasks have to be on one node (VMOV6). */
+/** Which volumes and tasks have to be on one node (VMOV6, VMOV14). */
 import { claimantOfSlot } from '../../../../shared/model/data/data.ts';
 import { volumeNameOf } from '../../../../shared/model/data/volume-names.ts';
 import { isSticky } from '../../../../shared/model/data/volumes.ts';
-import type { Service } from '../../../../shared/wire/gen/objects.ts';
-import { TaskState } from '../../../../shared/wire/gen/types.ts';
-import type { VolumeRecord } from '../../../../shared/wire/gen/volume_records.ts';
+import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
+import { NodeSpecAvailability } from '../../../../shared/wire/gen/specs.ts';
+import { NodeStatusState, TaskState } from '../../../../shared/wire/gen/types.ts';
+import { VolumeMode, type VolumeRecord } from '../../../../shared/wire/gen/volume_records.ts';
 import type { Stored } from '../../../cluster/store/record-kind.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
 import { bindingsOf, claimantOf, writtenNamesOf } from '../bindings.ts';
 import { isSameMachine, nodesOfMachine } from '../machines.ts';
-import { volumeRecords } from '../stored.ts';
+import {
+  failoverOf,
+  stackCopiedVolumesOf,
+  stackOfVolume,
+  stackPolicyOf,
+  volumeRecords,
+} from '../stored.ts';
 import { isOperated, type Operated, partIdOf } from './transitions.ts';
 import { constraintTest } from '../../../../shared/model/placement/constraints.ts';
 import { hostGroupOf } from '../host-groups.ts';
 import { tiesOf } from '../node-data/binds.ts';
+import { fileTiesOf } from '../node-data/file-copies.ts';
+import { nodesForAll } from '../../../../shared/model/data/stack-copies.ts';
+import { isRun } from '../../../../shared/model/services/runs.ts';
 import { isExpendable } from '../node-data/kept-volumes.ts';
 
 export type Volume = Stored<VolumeRecord>;
@@ -70,7 +80,7 @@ export function slotsMovingWith(view: View, volumes: readonly Volume[]): readonl
 }
 
 /** The volume, and those that tasks tie to it directly or through others; ordered by id. */
-export function groupOf(view: View, volume: Volume): readonly Volume[] {
+export function taskGroupOf(view: View, volume: Volume): readonly Volume[] {
   const group = new Map([[volume.id, volume]]);
   for (const member of group.values()) {
     for (const other of slotsMovingWith(view, [member]).flatMap(({ volumes }) => volumes)) {
@@ -78,6 +88,79 @@ export function groupOf(view: View, volume: Volume): readonly Volume[] {
     }
   }
   return [...group.values()].toSorted(byId);
+}
+
+/** Volumes that tasks tie together, and the services that move with them. */
+type TaskGroup = { readonly volumes: readonly Volume[]; readonly services: readonly Service[] };
+
+/** The task groups of the stack whose volumes are all on this one's node, and in its state. */
+function* taskGroupsBeside(view: View, { value: record }: Volume): Iterable<TaskGroup> {
+  const stack = stackOfVolume(view, record);
+  const isNear = ({ value }: Volume): boolean =>
+    isSameMachine(view, record.home?.nodeId ?? '', value.home?.nodeId ?? '') &&
+    value.state === record.state;
+  const seen = new Set<string>();
+  for (const volume of volumeRecords.all(view)) {
+    if (seen.has(volume.id) || stackOfVolume(view, volume.value) !== stack || !isNear(volume))
+      continue;
+    const volumes = taskGroupOf(view, volume);
+    for (const { id } of volumes) seen.add(id);
+    const services = [...new Set(slotsMovingWith(view, volumes).map(({ service }) => service))];
+    if (volumes.every(isNear))
+      yield { volumes, services: services.filter(({ spec }) => !isRun(spec.annotations)) };
+  }
+}
+
+/** Whether the stack's `copies` apply to it, and nothing of its own would hold the other volumes back or pull them away. */
+function followsStack(view: View, { volumes, services }: TaskGroup, isAutomatic: boolean): boolean {
+  const home = view.nodes.get(volumes[0]?.value.home?.nodeId ?? '');
+  const isFree = (service: Service): boolean =>
+    tiesOf(view, claimantOfSlot(service, 1)).length + fileTiesOf(view, service.spec).length === 0 &&
+    (home === undefined || constraintTest(service.spec.task.placement?.constraints ?? [])(home));
+  const canFollow = ({ value }: Volume): boolean =>
+    value.mode === VolumeMode.FOLLOW && (failoverOf(view, value) !== undefined) === isAutomatic;
+  return (
+    services.some((service) => stackCopiedVolumesOf(view, service).length > 0) &&
+    services.every(isFree) &&
+    volumes.every(canFollow)
+  );
+}
+
+/**
+ * The volumes that are copied, moved and failed over together: the volume's task group, and the others on its node
+ * under the stack's `copies` block, if one of the targets could run them all. Ordered by id.
+ */
+export function groupOf(view: View, volume: Volume, targets?: readonly Node[]): readonly Volume[] {
+  const copies = stackPolicyOf(view, volume.value)?.value.settings?.copies;
+  if (!copies?.count) return taskGroupOf(view, volume);
+  const homeId = volume.value.home?.nodeId ?? '';
+  const nodes =
+    targets ??
+    [...view.nodes.all()].filter(
+      ({ id, spec, status }) =>
+        !isSameMachine(view, id, homeId) &&
+        spec.availability !== NodeSpecAvailability.DRAIN &&
+        status.state !== NodeStatusState.DOWN,
+    );
+  const tasksOn = ({ id }: Node) =>
+    view.tasks
+      .byNode(id)
+      .flatMap((row) =>
+        Math.max(row.state, row.desiredState) <= TaskState.RUNNING ? row.shared().spec : [],
+      );
+  const canLeave = (services: readonly Service[]): boolean =>
+    nodesForAll(
+      services.map(({ spec }) => spec),
+      nodes,
+      tasksOn,
+    ).length > 0;
+  const groups = [...taskGroupsBeside(view, volume)].filter(
+    (group) => followsStack(view, group, copies.failover !== undefined) && canLeave(group.services),
+  );
+  const members = new Map(groups.flatMap(({ volumes }) => volumes).map((each) => [each.id, each]));
+  return members.has(volume.id) && canLeave(groups.flatMap(({ services }) => services))
+    ? [...members.values()].toSorted(byId)
+    : taskGroupOf(view, volume);
 }
 
 /** Those of the group that a failover needs: an anonymous volume without copies does not prevent one (ANON9). */

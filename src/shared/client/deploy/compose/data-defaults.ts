@@ -32,6 +32,7 @@ import { type Draft, nameOf } from '../draft.ts';
 import { getsComposeDefaults } from './compose-defaults.ts';
 import { withComposeMounts } from './compose-mounts.ts';
 import { groupable, type HostLink, hostLinks, mergedSets, whyApart } from './host-links.ts';
+import { StackPlacement } from './stack-placement.ts';
 
 type Labels = Readonly<Record<string, string>>;
 
@@ -69,6 +70,7 @@ export class DataDefaults {
   readonly #groups = new Map<string, readonly ServiceSpec[]>();
   /** The members of groups that need one host share the lines that are not printed yet. */
   readonly #hostLines = new Map<string, string[]>();
+  readonly #stack: StackPlacement;
 
   constructor(draft: Draft) {
     const { desired, current } = draft;
@@ -81,6 +83,7 @@ export class DataDefaults {
     // A limited deploy must keep its services in the groups that they share with the others, also with later ones.
     const { others = [], pending = [] } = desired.selection ?? {};
     const services = [...desired.services, ...others, ...pending];
+    this.#stack = new StackPlacement(draft, services, this.#modes);
     const uses = services.flatMap((spec) => specDataUses(spec));
     this.#written = new Set(uses.filter(writesOnNode).map(({ key }) => key));
     if (desired.owner.label !== DOCKER_LABEL) return;
@@ -209,7 +212,14 @@ export class DataDefaults {
   }
 
   labelled(spec: ServiceSpec): ServiceSpec {
-    return withLabels(spec, this.#labels.get(spec.annotations.name) ?? {});
+    const labels = this.#labels.get(spec.annotations.name) ?? {};
+    const ofStack =
+      DATA_LABEL in labels && !this.isRegrouped(spec) ? this.#stack.constraintsFor(spec) : [];
+    // The constraints of a group that shares data come first.
+    return withLabels(spec, {
+      ...(ofStack.length > 0 && { [GROUP_CONSTRAINTS_LABEL]: ofStack.join(',') }),
+      ...labels,
+    });
   }
 
   /** The plan's lines for a service that is created or changed, unless they were true before. */
@@ -217,6 +227,7 @@ export class DataDefaults {
     const stored = this.#stored.get(spec.annotations.name);
     const before = stored === undefined ? [] : this.#replicaLines(startedSpec(stored));
     const lines = this.#replicaLines(spec).filter((line) => !before.includes(line));
+    lines.push(...this.#stack.details(spec));
     const was = stored !== undefined && needsOneHost(stored);
     const ofHost = this.#hostLines.get(spec.annotations.name);
     if (ofHost !== undefined) {
