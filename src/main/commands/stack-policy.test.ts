@@ -26,6 +26,12 @@ const file = (block: object, own: object = {}): object => ({
   volumes: { data: { 'x-skein': own } },
 });
 
+const shop = (ofDb: object, own: object = {}): object => ({
+  'x-skein': { copies: 1 },
+  services: { app: { ...DB, volumes: ['files:/files'] }, db: { ...DB, deploy: ofDb } },
+  volumes: { data: {}, files: { 'x-skein': own } },
+});
+
 async function deploy(stack: string, content: object, ...flags: string[]): Promise<string> {
   const args = ['-d', '--resolve-image=never', ...flags, '-c', '-', stack];
   const { stdout, stderr } = await run(
@@ -153,11 +159,6 @@ describe("a stack's backups and copies", () => {
   });
 
   test('[DATA7] the plan says once where new volumes start', async () => {
-    const shop = (settings: object, own: object = {}): object => ({
-      'x-skein': { copies: 1 },
-      services: { app: { ...DB, volumes: ['files:/files'] }, db: { ...DB, deploy: settings } },
-      volumes: { data: {}, files: { 'x-skein': own } },
-    });
     const constrained = shop({ placement: { constraints: ['node.labels.disk!=slow'] } });
     assert.deepEqual((await deploy('one', constrained)).match(/volumes one_.*/g), [
       'volumes one_data, one_files fail over together, so their services run on one node if it can take them all',

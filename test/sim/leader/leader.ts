@@ -15,6 +15,7 @@ import { controllersOf } from '../../../src/main/orchestration/leader/leader.ts'
 import { LeaderLoop } from '../../../src/main/orchestration/leader/loop.ts';
 import { Placement } from '../../../src/main/orchestration/leader/placement/placement.ts';
 import { DRAFTS } from '../../../src/main/orchestration/leader/services/early-placement.ts';
+import { canTake } from '../../../src/main/orchestration/leader/volume-moves/targets.ts';
 import { NO_VOLUME_WORK } from '../../../src/main/orchestration/leader/volume-moves/volume-moves.ts';
 import type { Log } from '../../../src/main/log.ts';
 import { secretDrivers } from '../../../src/main/base/plugins/secret-drivers.ts';
@@ -202,6 +203,8 @@ export class SimulatedLeader {
     const placement = new Placement(
       partOf('placement'),
       openPlacement(world, this.#threads, clockErrorMs),
+      undefined,
+      canTake,
     );
     const nodes = new WitnessedNodes(partOf('nodes'), world, this.#host.name);
     const loop = new LeaderLoop({ store, clock: this.#host.clock(), turns, log });

@@ -23,6 +23,7 @@ import { NO_VOLUME_WORK, VolumeMoves } from './volume-moves/volume-moves.ts';
 import { Volumes } from './volumes/volumes.ts';
 import { runs } from './runs/runs.ts';
 import { releases } from '../../workloads/releases/controller.ts';
+import { canTake } from './volume-moves/targets.ts';
 import { followGroups } from './volumes/follow-groups.ts';
 import { sentDirectories } from './volumes/sent-directories.ts';
 import { type Hosts, lostAnonymousVolumes } from './volumes/lost-anonymous.ts';
@@ -71,7 +72,7 @@ export type ManagerControllers = {
 export function managerControllers(leading: Leading, outside: Outside): ManagerControllers {
   const sharing = new ThreadSharing(leading);
   const allocation = new Allocation(leading, sharing.openAllocator);
-  const placement = new Placement(leading, sharing.openPlacement, outside.inventory);
+  const placement = new Placement(leading, sharing.openPlacement, outside.inventory, canTake);
   const nodes = new Nodes(leading, outside.reachability);
   const early = { placement, allocation: allocation.drafts };
   const all = [

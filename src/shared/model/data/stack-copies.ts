@@ -5,7 +5,6 @@ import { VolumeMode } from '../../wire/gen/volume_records.ts';
 import { constraintSubject, constraintTest } from '../placement/constraints.ts';
 import { HOST_FILTERS } from '../placement/host-filters.ts';
 import { hostNeedsOf } from '../placement/host-needs.ts';
-import { isRun } from '../services/runs.ts';
 import { concurrencyOf, keepsReplicasApart } from './data-sharing.ts';
 import { specDataUses } from './data.ts';
 import { inherits, type StackPolicy } from './stack-policy.ts';
@@ -17,8 +16,7 @@ export function stackCopiedVolumes(
   policy: StackPolicy | undefined,
   modeOf: (name: string) => VolumeMode | undefined,
 ): readonly string[] {
-  if (!policy?.settings?.copies?.count || keepsReplicasApart(spec) || isRun(spec.annotations))
-    return [];
+  if (!policy?.settings?.copies?.count || keepsReplicasApart(spec)) return [];
   return specDataUses(spec)
     .filter(({ kind, writes, scope }) => kind === 'volume' && writes && scope === 'service')
     .flatMap(({ mount }) => (mount && isLocalVolume(mount) ? mount.source : []))

@@ -37,6 +37,7 @@ import { hasData } from '../volumes/task-pin.ts';
 import { VolumeClaims } from '../volumes/claim.ts';
 import type { Pin } from '../volumes/pin.ts';
 import { claimOwnNode } from '../volumes/source-pin.ts';
+import type { CanTake } from '../volumes/stack-pin.ts';
 import { WaitingTasks } from '../volumes/waiting-tasks.ts';
 import type { NodeReservation, TaskModel } from '../mirror/drafts.ts';
 import { PlacementDrafts } from './drafts.ts';
@@ -96,10 +97,11 @@ export class Placement implements Controller {
     leading: Leading,
     open: OpenThreads<ToPlacement, FromPlacement> = (options) => new ThreadPool(options),
     inventory: VolumeInventory = NO_INVENTORY,
+    canTake?: CanTake,
   ) {
     this.#leading = leading;
     this.#leaving = new LeavingTasks(leading.store);
-    this.#withVolumes = new WaitingTasks(leading.store, inventory);
+    this.#withVolumes = new WaitingTasks(leading.store, inventory, canTake);
     const repin = (): void => {
       if (this.#isStopped) return;
       this.#withVolumes.refresh('all', (row) => this.#mirror.repin(row));

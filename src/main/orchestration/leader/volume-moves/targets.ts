@@ -27,10 +27,11 @@ import {
 } from '../../../workloads/volumes/moves/groups.ts';
 import { homeNodesOf, isUp } from '../../../workloads/volumes/moves/wishes.ts';
 import { placeOf, volumeRecords } from '../../../workloads/volumes/stored.ts';
-import { profileOf } from '../placement/facts.ts';
+import { canRunTasks, profileOf } from '../placement/facts.ts';
 import { compareRanks, Spread } from '../rebalance/core/spread.ts';
 import { Hosts, networkOf } from '../rebalance/read.ts';
 import { isWanted, newestFirst } from '../services/core/tasks.ts';
+import type { CanTake } from '../volumes/stack-pin.ts';
 import type { Context } from './context.ts';
 
 /** How long after an election or a lost connection a node may take to report. */
@@ -178,7 +179,7 @@ function slotsComingTo(view: View, nodeId: string): readonly BoundSlot[] {
 }
 
 /** The placement rules, for tasks that would come to a node together. */
-export class Fit {
+class Fit {
   readonly #view: View;
   readonly #hosts = new Hosts();
   readonly #home: Node | undefined;
@@ -233,6 +234,9 @@ export class Fit {
     return this.#tasks[0]?.spread.rank(host, from) ?? [host.tasks];
   }
 }
+
+export const canTake: CanTake = (view, node, slots) =>
+  canRunTasks(node) && !('problem' in new Fit(view, slots).rank(node));
 
 const fitOf = (view: View, volumes: readonly Volume[]): Fit =>
   new Fit(view, slotsMovingWith(view, volumes), volumes[0]?.value.home?.nodeId);

@@ -10,19 +10,22 @@ import type { TaskRow, View } from '../../../cluster/store/view.ts';
 import { claimantOf } from '../../../workloads/volumes/bindings.ts';
 import { groupMembersOf } from '../../../workloads/volumes/host-groups.ts';
 import { stackCopiedVolumesOf } from '../../../workloads/volumes/stored.ts';
-import { canRunTasks } from '../placement/facts.ts';
 import { isWanted } from '../services/core/tasks.ts';
-import { Fit } from '../volume-moves/targets.ts';
 import { homesOf } from './data-pin.ts';
 import { narrow, type Pin } from './pin.ts';
+
+type Slot = { readonly service: Service; readonly slot: number };
+
+/** Whether the placement rules let a node run all these tasks beside those that it has. */
+export type CanTake = (view: View, node: Node, slots: readonly Slot[]) => boolean;
 
 /** One of these volumes, if the service or its group writes to any. */
 export const copiedVolumeOf = (view: View, service: Service): string | undefined =>
   groupMembersOf(view, service).flatMap((member) => stackCopiedVolumesOf(view, member))[0];
 
-/** Whether the node can take all tasks of these services that have no node yet. */
-function takesAll(view: View, services: readonly Service[], node: Node): boolean {
-  const slots = [...new Set(services.flatMap((service) => groupMembersOf(view, service)))]
+/** The tasks of these services and their groups that have no node yet. */
+function unplaced(view: View, services: readonly Service[]): readonly Slot[] {
+  return [...new Set(services.flatMap((service) => groupMembersOf(view, service)))]
     .filter(({ spec }) => concurrencyOf(spec) < Infinity)
     .flatMap((service) => {
       const rows = view.tasks.byService(service.id);
@@ -30,11 +33,10 @@ function takesAll(view: View, services: readonly Service[], node: Node): boolean
       const length = concurrencyOf(service.spec) - placed;
       return Array.from({ length }, (_, at) => ({ service, slot: placed + at + 1 }));
     });
-  return !('problem' in new Fit(view, slots).rank(node));
 }
 
 /** It chooses only among the nodes that can take the task, so it never makes a task wait. */
-export function withStackVolumes(view: View, row: TaskRow, pin: Pin): Pin {
+export function withStackVolumes(view: View, row: TaskRow, pin: Pin, canTake: CanTake): Pin {
   const service = view.services.get(row.serviceId);
   const name = service && copiedVolumeOf(view, service);
   if (service === undefined || name === undefined) return pin;
@@ -46,14 +48,16 @@ export function withStackVolumes(view: View, row: TaskRow, pin: Pin): Pin {
   const writersOn = ({ id }: Node): Service[] =>
     writers.filter((each) => homes.get(each)?.includes(id));
   const able = [...view.nodes.all()]
-    .filter((node) => canRunTasks(node) && pin.homes?.includes(node.id) !== false)
-    .filter((node) => takesAll(view, [service, ...writersOn(node)], node));
+    .filter((node) => pin.homes?.includes(node.id) !== false)
+    .filter((node) => canTake(view, node, unplaced(view, [service, ...writersOn(node)])));
   const most = Math.max(1, ...able.map((node) => writersOn(node).length));
   // The label stands for the services that the deploy has yet to create.
   const constraints = service.spec.annotations.labels[GROUP_CONSTRAINTS_LABEL]?.split(',') ?? [];
   const near = [
     able.filter((node) => writersOn(node).length === most),
-    able.filter(constraintTest(constraints)).filter((node) => takesAll(view, writers, node)),
+    able
+      .filter(constraintTest(constraints))
+      .filter((node) => canTake(view, node, unplaced(view, writers))),
   ].find(({ length }) => length > 0);
   const lead = `${CAUSE_WORDS.volume}${name}, which starts on the node of its stack's other volumes`;
   return near === undefined ? pin : narrow(pin, near.map(({ id }) => id).toSorted(), lead);

@@ -11,7 +11,7 @@ import { narrow, NO_PIN, type Pin } from './pin.ts';
 import { mayRun } from './stopping-writers.ts';
 import { withComposeData } from './compose-pin.ts';
 import { withSources } from './source-pin.ts';
-import { withStackVolumes } from './stack-pin.ts';
+import { type CanTake, withStackVolumes } from './stack-pin.ts';
 import { withKeptFiles } from './file-pin.ts';
 import type { VolumeInventory } from '../../../workloads/volumes/inventory.ts';
 
@@ -20,6 +20,7 @@ type Subject = {
   readonly row: TaskRow;
   /** What the nodes have reported outside the store. */
   readonly inventory: VolumeInventory | undefined;
+  readonly canTake: CanTake | undefined;
 };
 
 /** Gets what the earlier rules allow. Undefined leaves that as it is. */
@@ -48,16 +49,21 @@ const RULES: readonly Rule[] = [
   ({ view, row, inventory }, pin) => inventory && withComposeData(view, inventory, row, pin),
   ({ view, row, inventory }, pin) => inventory && withSources(view, inventory.paths, row, pin),
   ({ view, row, inventory }, pin) => inventory && withKeptFiles(view, row, pin),
-  // Without the inventory, it could contradict the three rules above.
-  ({ view, row, inventory }, pin) => inventory && withStackVolumes(view, row, pin),
+  ({ view, row, canTake }, pin) => canTake && withStackVolumes(view, row, pin, canTake),
 ];
 
 /**
  * The pin of a task that waits for a node.
  * @param inventory without it, only the recorded data and the task's group count
+ * @param canTake without it, the other volumes of the task's stack do not count
  */
-export function taskPinOf(view: View, row: TaskRow, inventory?: VolumeInventory): Pin {
-  const subject = { view, row, inventory };
+export function taskPinOf(
+  view: View,
+  row: TaskRow,
+  inventory?: VolumeInventory,
+  canTake?: CanTake,
+): Pin {
+  const subject = { view, row, inventory, canTake };
   let pin = NO_PIN;
   for (const rule of RULES) if (pin.problem === '') pin = rule(subject, pin) ?? pin;
   return pin;

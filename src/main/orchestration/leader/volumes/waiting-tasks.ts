@@ -17,7 +17,7 @@ import {
 } from '../../../workloads/volumes/node-data/stored.ts';
 import { volumePolicies, volumeRecords } from '../../../workloads/volumes/stored.ts';
 import { hasAnonymousVolumes } from './anonymous.ts';
-import { copiedVolumeOf } from './stack-pin.ts';
+import { type CanTake, copiedVolumeOf } from './stack-pin.ts';
 import { taskPinOf } from './task-pin.ts';
 import { NO_PIN, type Pin } from './pin.ts';
 import { writesSharableData } from '../../../../shared/model/data/data.ts';
@@ -43,9 +43,11 @@ type Waiting = {
 export class WaitingTasks {
   readonly #store: Store;
   readonly #inventory: VolumeInventory;
+  readonly #canTake: CanTake | undefined;
   readonly #tasks = new Map<string, Waiting>();
 
-  constructor(store: Store, inventory: VolumeInventory) {
+  constructor(store: Store, inventory: VolumeInventory, canTake?: CanTake) {
+    this.#canTake = canTake;
     this.#inventory = inventory;
     this.#store = store;
   }
@@ -60,7 +62,7 @@ export class WaitingTasks {
     const followsTasks = this.#followsTasks(row) || files.some(({ isState }) => isState);
     const claimant = claimantOf(row);
     const names = mounts.flatMap(({ source }) => [source, volumeNameOf(source, claimant).name]);
-    const pin = this.#store.view((view) => taskPinOf(view, row, this.#inventory));
+    const pin = this.#store.view((view) => taskPinOf(view, row, this.#inventory, this.#canTake));
     this.#tasks.set(row.id, { serviceId: row.serviceId, names, hasBinds, followsTasks, pin });
     return pin;
   }
@@ -80,7 +82,7 @@ export class WaitingTasks {
   claim(tx: Transaction, row: TaskRow, node: Node, newId: () => string): boolean {
     const { hasBinds = false, followsTasks = false } = this.#tasks.get(row.id) ?? {};
     if (!hasBinds && !followsTasks) return true;
-    const pin = taskPinOf(tx, row, this.#inventory);
+    const pin = taskPinOf(tx, row, this.#inventory, this.#canTake);
     if (pin.homes?.includes(node.id) === false) return false;
     if (!hasBinds) return true;
     return claimSources(tx, this.#inventory.paths, { row, node, pin: taskPinOf(tx, row) }, newId);
@@ -160,7 +162,7 @@ export class WaitingTasks {
           (mountsRecordOf(view, waiting.serviceId)?.writtenTargets.length ?? 0) > 0 ||
           waiting.names.some((name) => names.has(name));
         const row = isConcerned ? view.tasks.get(id) : undefined;
-        const pin = row && taskPinOf(view, row, this.#inventory);
+        const pin = row && taskPinOf(view, row, this.#inventory, this.#canTake);
         if (row === undefined || pin === undefined || deepEqual(pin, waiting.pin)) continue;
         waiting.pin = pin;
         changed(row);
