@@ -17,6 +17,7 @@ import {
 } from '../../../workloads/volumes/node-data/stored.ts';
 import { volumePolicies, volumeRecords } from '../../../workloads/volumes/stored.ts';
 import { hasAnonymousVolumes } from './anonymous.ts';
+import { type CanTake, copiedVolumeOf } from './stack-pin.ts';
 import { taskPinOf } from './task-pin.ts';
 import { NO_PIN, type Pin } from './pin.ts';
 import { writesSharableData } from '../../../../shared/model/data/data.ts';
@@ -42,9 +43,11 @@ type Waiting = {
 export class WaitingTasks {
   readonly #store: Store;
   readonly #inventory: VolumeInventory;
+  readonly #canTake: CanTake | undefined;
   readonly #tasks = new Map<string, Waiting>();
 
-  constructor(store: Store, inventory: VolumeInventory) {
+  constructor(store: Store, inventory: VolumeInventory, canTake?: CanTake) {
+    this.#canTake = canTake;
     this.#inventory = inventory;
     this.#store = store;
   }
@@ -59,7 +62,7 @@ export class WaitingTasks {
     const followsTasks = this.#followsTasks(row) || files.some(({ isState }) => isState);
     const claimant = claimantOf(row);
     const names = mounts.flatMap(({ source }) => [source, volumeNameOf(source, claimant).name]);
-    const pin = this.#store.view((view) => taskPinOf(view, row, this.#inventory));
+    const pin = this.#store.view((view) => taskPinOf(view, row, this.#inventory, this.#canTake));
     this.#tasks.set(row.id, { serviceId: row.serviceId, names, hasBinds, followsTasks, pin });
     return pin;
   }
@@ -75,21 +78,27 @@ export class WaitingTasks {
     );
   }
 
-  /** False if the task's bind sources or kept files now lead to another node. Otherwise records the node for them. */
+  /** False if the task's bind sources, its kept files or other tasks now lead to another node. Otherwise records the node for the sources. */
   claim(tx: Transaction, row: TaskRow, node: Node, newId: () => string): boolean {
-    if (this.#tasks.get(row.id)?.hasBinds !== true) return true;
-    const pin = taskPinOf(tx, row, this.#inventory);
+    const { hasBinds = false, followsTasks = false } = this.#tasks.get(row.id) ?? {};
+    if (!hasBinds && !followsTasks) return true;
+    const pin = taskPinOf(tx, row, this.#inventory, this.#canTake);
     if (pin.homes?.includes(node.id) === false) return false;
+    if (!hasBinds) return true;
     return claimSources(tx, this.#inventory.paths, { row, node, pin: taskPinOf(tx, row) }, newId);
   }
 
   /** A task may be older than its service's group. */
   #followsTasks(row: Model): boolean {
-    const service = this.#store.view((view) => view.services.get(row.serviceId));
-    return (
-      (service !== undefined && needsOneHost(service.spec)) ||
-      joinsOf(containerLabelsOf(row.shared().spec)).length > 0
-    );
+    const { spec } = row.shared();
+    if (joinsOf(containerLabelsOf(spec)).length > 0) return true;
+    return this.#store.view((view) => {
+      const service = view.services.get(row.serviceId);
+      if (service === undefined) return false;
+      const isCopied =
+        localVolumesOf(spec).length > 0 && copiedVolumeOf(view, service) !== undefined;
+      return isCopied || needsOneHost(service.spec);
+    });
   }
 
   #followsPredecessor({ serviceId }: Model): boolean {
@@ -153,7 +162,7 @@ export class WaitingTasks {
           (mountsRecordOf(view, waiting.serviceId)?.writtenTargets.length ?? 0) > 0 ||
           waiting.names.some((name) => names.has(name));
         const row = isConcerned ? view.tasks.get(id) : undefined;
-        const pin = row && taskPinOf(view, row, this.#inventory);
+        const pin = row && taskPinOf(view, row, this.#inventory, this.#canTake);
         if (row === undefined || pin === undefined || deepEqual(pin, waiting.pin)) continue;
         waiting.pin = pin;
         changed(row);
