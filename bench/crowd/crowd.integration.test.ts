@@ -10,6 +10,7 @@ import { realEnv } from '../../src/main/env.ts';
 import { REAL_TURNS } from '../../src/main/base/kit/turns.ts';
 import { readHello } from '../../src/main/cluster/link/hello.ts';
 import { silentLog } from '../../src/main/log.ts';
+import { OwnDisk } from '../../src/main/runtime/node/own-disk.ts';
 import { WorkerPart } from '../../src/main/runtime/node/worker-part.ts';
 import { Channel } from '../../src/main/cluster/rpc/client.ts';
 import { frame, FrameReader } from '../../src/main/cluster/rpc/frames.ts';
@@ -112,6 +113,7 @@ function realWorker(address: string, { directory, socketPath }: MockEngine): Wor
     joinAddress: address,
     clusterHosts: [],
     taskKey: randomBytes(32),
+    disk: new OwnDisk({ stateDir: directory, log: silentLog, onVerdict: () => undefined }),
     isNewNode: true,
     isRemoved: false,
     faults: () => [],

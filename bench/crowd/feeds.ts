@@ -23,7 +23,7 @@ import type { CrowdSession } from './session.ts';
 import { isJournal, readConfirmToken } from './wire.ts';
 import { Witness } from './witness.ts';
 
-const { Routes, Edge, NodeVolumes, VolumeJobs } = SERVICES;
+const { Disks, Routes, Edge, NodeVolumes, VolumeJobs } = SERVICES;
 
 type Method<T> = { readonly path: string; readonly request: Codec<T> };
 
@@ -90,6 +90,7 @@ export class Feeds {
         if (stream === 'jobs') this.#send(VolumeJobs.ReportJobs, { abilities: ABILITIES });
       });
     }
+    this.#send(Disks.ClaimDisk, {});
     this.#send(NodeVolumes.Report, {});
     report(scope, 'ports', {
       watch: (changed) => (this.#onChanged.ports = changed),

@@ -331,6 +331,7 @@ export class SimulatedManager {
       raftId,
       members: known,
       meet,
+      isCopy: () => Promise.resolve(false),
       seek: (sought, nodeId) => void outsiders.seek(sought, nodeId).catch(this.#group.world.fail),
       isRemoved: (id) => driver.isRemoved(id),
       isHealthy: (id) => links.isHealthy(id),

@@ -40,6 +40,7 @@ export function membershipOf(
     allowsEngines: () => true,
     nameOf: (nodeId) => nodeId,
     newId: () => BigInt(100 + world.random.below(1_000_000)),
+    isCopy: () => Promise.resolve(false),
     dialBack: async (address) => {
       const answer = await life().links.call(address, askWhetherUp, DIAL_BACK_MS);
       if (answer === undefined) throw new RpcError(Code.UNKNOWN, `nobody answers at ${address}`);

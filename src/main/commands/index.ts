@@ -83,6 +83,7 @@ export const COMMANDS = {
   'network:inspect': () => import('./network/inspect.ts').then((m) => m.NetworkInspectCommand),
   'network:ls': () => import('./network/ls.ts').then((m) => m.NetworkLsCommand),
   'network:rm': () => import('./network/rm.ts').then((m) => m.NetworkRmCommand),
+  'node:accept-disk': () => import('./node/accept-disk.ts').then((m) => m.NodeAcceptDiskCommand),
   'node:add': () => import('./node/add.ts').then((m) => m.NodeAddCommand),
   'node:demote': () => import('./node/demote.ts').then((m) => m.NodeDemoteCommand),
   'node:drain': () => import('./node/drain.ts').then((m) => m.NodeDrainCommand),

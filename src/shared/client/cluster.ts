@@ -21,6 +21,7 @@ export type Cluster = {
   /** The companions of Docker Engine nodes. Older managers answer Unimplemented. */
   readonly companions: ServiceClient<'Companions'>;
   /** What a change would do to data; `checkChange` uses it. Older managers answer Unimplemented. */
+  readonly disks: ServiceClient<'Disks'>;
   readonly consequences: ServiceClient<'Consequences'>;
   /** Logins to the web console. */
   readonly logins: ServiceClient<'Console'>;

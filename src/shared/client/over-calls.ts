@@ -82,6 +82,7 @@ export const clusterOverCalls = (calls: Calls, clock: Clock): Cluster => ({
   storedLogs: client(calls, 'StoredLogs'),
   tokens: client(calls, 'Tokens'),
   usage: client(calls, 'Usage'),
+  disks: client(calls, 'Disks'),
   consequences: client(calls, 'Consequences'),
   mounts: client(calls, 'Mounts'),
   volumes: client(calls, 'Volumes'),

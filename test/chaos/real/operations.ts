@@ -14,6 +14,7 @@ import type { Cluster } from './cluster.ts';
 import { assertRecorded, assertRelease, DEPLOYS } from './deploys.ts';
 import { FAILOVER_OPERATIONS } from './failovers.ts';
 import { FAULTS } from './faults.ts';
+import { DISK_COPIES } from './disk-copies.ts';
 import { HAZARDS } from './hazards.ts';
 import type { Host } from './lab/host.ts';
 import { POOL_PATH, VOLUME } from './observations.ts';
@@ -411,6 +412,7 @@ export const OPERATIONS = {
   },
   ...FAILOVER_OPERATIONS,
   ...HAZARDS,
+  ...DISK_COPIES,
   ...TRAFFIC_OPERATIONS,
   ...APP_DEPLOYS,
   ...APP_RESTORES,

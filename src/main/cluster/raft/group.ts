@@ -10,7 +10,7 @@ import type { Credentials } from '../rpc/listener.ts';
 import type { Records } from '../rpc/authorise.ts';
 import type { Implementation } from '../rpc/service.ts';
 import { type Adoption, adoptionOf, type Joiner } from './adoption.ts';
-import { askStatus } from './ask-status.ts';
+import { askManager, askStatus } from './ask-status.ts';
 import { dialBack } from './dial-back.ts';
 import { type DriverOptions, RAFT, RaftDriver } from './driver.ts';
 import { type Candidate, handOver } from './handover.ts';
@@ -33,6 +33,9 @@ const JOIN = {
 
 /** Timeout for a member to resolve another member's address. */
 const ASK_ADDRESS_MS = 2000;
+
+/** Less than the timeout of the raft message that waits for the answer. */
+const ASK_ORIGINAL_MS = 1000;
 
 const HANDOVER = {
   timeoutMs: 25_000,
@@ -127,6 +130,7 @@ export class RaftGroup {
       change: (change) => driver.changeMembership(change),
       newId: newRaftId,
       dialBack: (given) => dialBack(connect, given),
+      isCopy: (member, announced) => this.#isCopy(member, announced),
       mayJoin: options.mayJoin,
       allowsEngines: options.allowsEngines,
       nameOf: options.nameOf,
@@ -140,6 +144,7 @@ export class RaftGroup {
       raftId: () => this.#raftId,
       members: () => this.known(),
       meet: (member: RaftMember) => this.#meet(member),
+      isCopy: (member: RaftMember, announced: string) => this.#isCopy(member, announced),
       seek: (raftId: bigint, nodeId: string) => void this.#unknownPeers.seek(raftId, nodeId),
       isRemoved: (raftId: bigint) => driver.isRemoved(raftId),
       isHealthy: (raftId: bigint) => this.#transport.isHealthy(raftId),
@@ -300,6 +305,18 @@ export class RaftGroup {
     const connect = (other: string): Channel => this.connect(other);
     const answering = await askStatus(addresses, connect, { log, signal, listensAt: address() });
     return answering.flatMap(({ report }) => report ?? []);
+  }
+
+  /** A manager that has moved may still be reached at its old address, but then reports the new one. */
+  async #isCopy({ raftId, addr }: RaftMember, announced: string): Promise<boolean> {
+    try {
+      using channel = this.connect(addr);
+      const report = await askManager(channel, { timeoutMs: ASK_ORIGINAL_MS });
+      return report?.raftId === raftId && report.addr !== announced;
+    } catch (error) {
+      this.#options.logger.debug({ error, addr }, 'a manager has left its previous address');
+      return false;
+    }
   }
 
   /** Records the address that a calling manager announced, if it is a member. */

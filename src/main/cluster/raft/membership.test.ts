@@ -38,6 +38,7 @@ function bench(
       if (change.type === ConfChangeType.ConfChangeRemoveNode) members.delete(change.nodeId);
     },
     newId: newRaftId,
+    isCopy: () => Promise.resolve(false),
     dialBack: (address) => dialBack(connect, address),
     mayJoin: () => state.wanted,
     allowsEngines: () => state.engines,

@@ -23,6 +23,8 @@ export type Group = {
   readonly newId: () => bigint;
   /** Identifies the manager at an address. @throws RpcError Unknown unless it is ready to join. */
   readonly dialBack: (address: string) => Promise<Make>;
+  /** Whether the member still runs at its known address, so that a caller with this other one is a copy. */
+  readonly isCopy: (member: RaftMember, announced: string) => Promise<boolean>;
   /** Whether a node should be a manager. A demoted node must not rejoin on its own. */
   readonly mayJoin: (nodeId: string) => boolean;
   /** Whether a Docker Engine may join. */
@@ -57,6 +59,9 @@ const noEngines = (): RpcError =>
     'a Docker Engine cannot be a manager of this cluster unless it is allowed: join it with the worker ' +
       `token, or allow it (${HOW_TO_ALLOW})`,
   );
+
+export const stillRuns = ({ addr }: RaftMember): RpcError =>
+  new RpcError(Code.FAILED_PRECONDITION, `this manager is already running at ${addr}`);
 
 type HostPort = { readonly host: string; readonly port: string };
 
@@ -145,6 +150,7 @@ export class Membership {
     // A retry after a lost response. Any member may answer, since two cannot elect without it.
     if (joined?.addr === addr) return this.#welcome(joined.raftId);
     this.#assertLeads();
+    if (joined !== undefined && (await this.#group.isCopy(joined, given))) throw stillRuns(joined);
     const make = await this.#group.dialBack(addr);
     this.#assertLeads();
     await this.#announceOwnAddress();

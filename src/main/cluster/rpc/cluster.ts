@@ -26,6 +26,7 @@ const SERVICE_NAMES = {
   imageBlobs: 'ImageBlobs',
   logs: 'Logs',
   metrics: 'Metrics',
+  disks: 'Disks',
   consequences: 'Consequences',
   mounts: 'Mounts',
   operations: 'Operations',

@@ -66,6 +66,7 @@ export type AgentOptions = {
   readonly isUrgent?: () => boolean;
   /** Called when the set of managers changes. */
   readonly onRemotes: (peers: readonly Peer[]) => Promise<void>;
+  readonly before?: SessionParts['before'];
   /** Other streams to run alongside each session. */
   readonly beside?: SessionParts['beside'];
   /** Called with this node's stored object. */
@@ -238,6 +239,7 @@ export class Agent {
     const session = new Session(channel, this.#sessionId, {
       assignments: this.#assignments,
       logs: this.#logs,
+      before: this.#options.before,
       beside: this.#options.beside,
       onMessage: (message) => this.#onMessage(message),
       onManagers: (managers) => this.#onManagers(managers),

@@ -57,6 +57,8 @@ export type SessionParts = {
   readonly onManagers: (managers: readonly Peer[]) => Promise<void>;
   /** Called after each heartbeat. */
   readonly onReconnectWindow: (windowMs: number) => void;
+  /** Runs before the node registers. Its failure ends the attempt. */
+  readonly before?: ((channel: Channel, signal: AbortSignal) => Promise<void>) | undefined;
   /** Runs alongside the session until the signal aborts. Its failure does not end the session. */
   readonly beside?: ((channel: Channel, signal: AbortSignal) => Promise<void>) | undefined;
   /** Called when the manager has registered this node. */
@@ -90,10 +92,8 @@ export class Session {
   async run(description: NodeDescription): Promise<never> {
     const { signal } = this.#controller;
     const dispatcher = this.#channel.service('Dispatcher');
-    const stream = dispatcher.Session({ description, sessionId: this.#id }, { signal });
-    const messages = stream[Symbol.asyncIterator]();
     try {
-      await this.#first(messages);
+      const messages = await this.#open(dispatcher, description);
       this.#isRegistered = true;
       this.#parts.onRegistered(this.#id, dispatcher);
       void this.#parts.beside?.(this.#channel, signal);
@@ -130,7 +130,10 @@ export class Session {
     }
   }
 
-  async #first(messages: AsyncIterator<SessionMessage>): Promise<void> {
+  async #open(
+    dispatcher: ServiceClient<'Dispatcher'>,
+    description: NodeDescription,
+  ): Promise<AsyncIterator<SessionMessage>> {
     const { signal } = this.#controller;
     const answered = new AbortController();
     void this.#findManagers(AbortSignal.any([signal, answered.signal]));
@@ -139,11 +142,15 @@ export class Session {
       SESSION.initiationMs,
     );
     try {
+      await Promise.race([aborted(signal), this.#parts.before?.(this.#channel, signal)]);
+      const stream = dispatcher.Session({ description, sessionId: this.#id }, { signal });
+      const messages = stream[Symbol.asyncIterator]();
       const { value, done } = await Promise.race([messages.next(), aborted(signal)]);
       answered.abort();
       if (done === true) throw new Error('the manager ended the session');
       this.#id = value.sessionId;
       await this.#parts.onMessage(value);
+      return messages;
     } finally {
       answered.abort();
       clearTimeout(timer);

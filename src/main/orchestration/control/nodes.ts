@@ -1,4 +1,5 @@
 /** Nodes: get, list, update, remove (CTL20 to CTL26). They are created by joining. */
+import { DISK_RECORDS, diskRecordId } from '../../cluster/store/disk-records.ts';
 import { X509Certificate } from 'node:crypto';
 import { RUNTIME_PLUGIN } from '../../../shared/model/nodes/plugins.ts';
 import { labelsProblems } from '../../../shared/model/checks/name-checks.ts';
@@ -191,6 +192,7 @@ function removeIn(context: ControlContext, tx: Transaction, id: string, force: b
   handOverDirectories(tx, id);
   for (const task of liveTasks(tx, id)) orphan(context, tx, task);
   bar(tx, node);
+  DISK_RECORDS.remove(tx, diskRecordId(id));
   tx.nodes.remove(id);
 }
 

@@ -42,6 +42,7 @@ import type { View } from '../../cluster/store/view.ts';
 import { assignmentsMessage } from './assignment-message.ts';
 import { type Delta, isNothing, NodeAssignments } from './core/assignments.ts';
 import { withDoubtedExit } from './core/engine-exits.ts';
+import { DiskClaims } from './disk-claims.ts';
 import { type Asking, DrivenSecrets } from './driven-secrets.ts';
 import { WakeFlag } from '../../base/kit/wake-flag.ts';
 import { REAL_TURNS, type Turns } from '../../base/kit/turns.ts';
@@ -113,6 +114,7 @@ export class Dispatcher {
   readonly #registeredMs = new Map<string, number>();
   /** Present while this manager leads. */
   #nodes: Nodes | undefined;
+  #diskClaims: DiskClaims | undefined;
   #unwatch: () => void = () => undefined;
 
   constructor(options: DispatcherOptions) {
@@ -142,13 +144,32 @@ export class Dispatcher {
       Depart: (request, caller) => this.#depart(request, caller),
       AnnounceStop: (request, caller) => this.#announceStop(request, caller),
     });
-    this.implementations = [dispatcher, nodes];
+    const disks = implement('Disks', {
+      ClaimDisk: (request, { nodeId, remoteAddress }) =>
+        this.#disks.claim({ nodeId, address: hostOf(remoteAddress) }, request),
+      ListDiskCopies: () => ({ copies: this.#disks.copies() }),
+      AcceptDisk: (request) => this.#disks.accept(request).then(() => ({})),
+    });
+    this.implementations = [dispatcher, nodes, disks];
+  }
+
+  get #disks(): DiskClaims {
+    if (this.#diskClaims === undefined) throw stopped();
+    return this.#diskClaims;
   }
 
   /** Starts serving, with this term's nodes controller. */
   start(nodes: Nodes): void {
+    const { store, nodeId, managers, turns = REAL_TURNS } = this.#options;
     this.#nodes = nodes;
-    this.#unwatch = this.#options.store.watch((commit) => this.#commit(commit, nodes));
+    this.#diskClaims = new DiskClaims({
+      store,
+      nodeId,
+      isOnlyManager: () => managers().length === 1,
+      hasSession: (id) => this.#streams.sessions.has(id),
+      nowMs: turns.nowMs,
+    });
+    this.#unwatch = store.watch((commit) => this.#commit(commit, nodes));
   }
 
   /**
@@ -159,6 +180,7 @@ export class Dispatcher {
     const nodes = this.#nodes;
     if (nodes === undefined) return;
     this.#nodes = undefined;
+    this.#diskClaims = undefined;
     this.#unwatch();
     this.#registeredMs.clear();
     this.#streams.endAll(mustDisconnect());
@@ -209,6 +231,7 @@ export class Dispatcher {
   async #register(request: SessionRequest, caller: Caller, nodes: Nodes): Promise<string> {
     const { env, store } = this.#options;
     const { nodeId } = caller;
+    this.#disks.checkSession({ nodeId, address: hostOf(caller.remoteAddress) });
     if (!nodes.admit(nodeId)) {
       const text = `node ${nodeId} exceeded rate limit count of registrations`;
       throw new RpcError(Code.UNAVAILABLE, text);

@@ -95,9 +95,11 @@ type Running = { readonly manager: Manager; readonly stop: () => Promise<void> }
 const asError = (error: unknown): Error =>
   error instanceof Error ? error : new Error(String(error));
 
+class Suspension extends Error {}
+
 function problemText(failure: Error): string {
   const text = `this node's manager has stopped: ${failure.message}`;
-  if (failure instanceof PermanentError) return text;
+  if (failure instanceof PermanentError || failure instanceof Suspension) return text;
   const fix = lacksSpace(failure) ? ' once you free space on that disk' : '';
   return `${text}. Its tasks, ports and routes keep working; the manager restarts by itself${fix}`;
 }
@@ -118,6 +120,7 @@ export class ManagerPart {
   #fatal: Error | undefined;
   /** Why a member of the raft group has no manager. */
   #failure: Error | undefined;
+  #suspension: Error | undefined;
   #startedAtMs = 0;
   #retry: NodeJS.Timeout | undefined;
   /** The cluster has removed the whole node. */
@@ -160,6 +163,12 @@ export class ManagerPart {
     this.#isRetired = true;
     this.#failure = undefined;
     this.#wantedAgain.abort();
+    this.#flag.set();
+  }
+
+  /** Stops the manager and keeps its files, until this is called without a cause. */
+  suspend(cause: string | undefined): void {
+    this.#suspension = cause === undefined ? undefined : new Suspension(cause);
     this.#flag.set();
   }
 
@@ -351,6 +360,7 @@ export class ManagerPart {
     if (this.#running !== undefined) {
       if (this.#removed || !isManager) await this.#end(this.#running);
       else if (this.#fatal !== undefined) await this.#fail(this.#running, this.#fatal);
+      else if (this.#suspension !== undefined) await this.#fail(this.#running, this.#suspension);
       return;
     }
     if (!isManager) {
@@ -361,6 +371,7 @@ export class ManagerPart {
   }
 
   async #mayStart(): Promise<boolean> {
+    if (this.#suspension !== undefined) return false;
     if (this.#failure === undefined) return true;
     if (this.#failure instanceof PermanentError || this.#retry !== undefined) return false;
     if (await this.#reserve.makeRoom()) return true;

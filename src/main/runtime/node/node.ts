@@ -13,6 +13,10 @@ import {
 } from '../../../shared/model/nodes/node-faults.ts';
 import type { StopReason } from '../../../shared/model/nodes/node-status.ts';
 import { failedPrecondition } from '../../../shared/rpc/refusals.ts';
+import {
+  type ClaimDiskResponse,
+  ClaimDiskResponseVerdict as Verdict,
+} from '../../../shared/wire/gen/disks.ts';
 import { Peer } from '../../../shared/wire/gen/types.ts';
 import { Remotes } from '../../orchestration/agent/core/remotes.ts';
 import type { TaskThreads } from '../../orchestration/agent/tasks.ts';
@@ -33,8 +37,9 @@ import { HttpThread } from './http/http-thread.ts';
 import { forgetCluster, stepDown } from './leaving.ts';
 import { Membership } from './membership.ts';
 import type { NodeOptions } from './options.ts';
+import { OwnDisk } from './own-disk.ts';
 import { readPeers } from './peers-file.ts';
-import { isRemovedAt, provesRemoval, recordRemoval, wasRemoved } from './removal.ts';
+import { deleteCaches, isRemovedAt, provesRemoval, recordRemoval, wasRemoved } from './removal.ts';
 import { RoleMachine } from './role.ts';
 import { lockStateDir, makeStateDir } from './state-lock.ts';
 import { loadTaskKey } from './task-key.ts';
@@ -44,6 +49,8 @@ export type { NodeOptions };
 
 /** How long a leaving node waits for its tasks to end. */
 const LEAVE_TIMEOUT_MS = 30_000;
+/** How often a refused node asks whether its disk has been accepted. */
+const DISK_RETRY_MS = 2000;
 
 export class Node {
   /** Undefined with `--listen-docker-api none`. */
@@ -61,8 +68,13 @@ export class Node {
   readonly #availability: StartAvailability;
   readonly #addresses: AddressWatch;
   #isRemoved = false;
-  /** Resolves when a node that has learned of its removal has replaced its worker part. */
-  #retiring: Promise<void> | undefined;
+  #isEnding = false;
+  readonly #disk: OwnDisk;
+  #diskVerdict: Verdict = Verdict.CURRENT;
+  #diskRetry: NodeJS.Timeout | undefined;
+  /** Resolves when the worker part has been replaced. */
+  #replacing = Promise.resolve();
+  #restartWorker: (() => Promise<void>) | undefined;
   #sockets: NodeSockets | undefined;
   #worker: WorkerPart | undefined;
   /** Released after everything has stopped. */
@@ -73,6 +85,10 @@ export class Node {
     this.#options = options;
     this.#remotes = remotes;
     this.#components = new Components(log);
+    this.#disk = new OwnDisk({
+      ...options,
+      onVerdict: (response) => this.#onDiskVerdict(response),
+    });
     const membership = (this.#membership = new Membership(options, this.#stopping.signal));
     this.#role = new RoleMachine({
       ...options,
@@ -202,7 +218,11 @@ export class Node {
     const found = await membership.establish((signal) => this.#role.untilUnlocked(signal));
     this.#isRemoved =
       membership.identity !== undefined && wasRemoved(this.#options.stateDir, this.nodeId);
+    await this.#components.start(this.#disk);
+    if (membership.identity !== undefined && this.#otherManager() === undefined)
+      await this.#disk.assertNoOriginal((address) => membership.targetAt(address));
     await this.#startManager();
+    await this.#disk.noteManagerAddress(this.manager?.address);
     await this.#components.start(this.#addresses);
     if (this.console !== undefined) await this.#components.start(this.console);
     if (this.manager !== undefined) await this.#availability.applyIfNew(this.manager, this.nodeId);
@@ -211,8 +231,11 @@ export class Node {
     else await this.#role.startRenewal(taskKey, (attempt) => this.#approach(attempt));
     // The expired certificate's key was reused, so replace it soon.
     if (found === 'expired') this.#role.renew();
-    await this.#startWorker(taskKey, found === 'none', await this.#startSockets());
+    const sockets = await this.#startSockets();
+    this.#restartWorker = () => this.#startWorker(taskKey, false, sockets);
+    await this.#startWorker(taskKey, found === 'none', sockets);
     this.#role.supervise();
+    if (this.manager !== undefined) void this.#claimDisk();
   }
 
   async #startManager(): Promise<void> {
@@ -271,14 +294,17 @@ export class Node {
       ],
       taskKey,
       isNewNode,
-      isRemoved: this.#isRemoved,
+      disk: this.#disk,
+      isRemoved: this.#isRemoved || this.#diskVerdict !== Verdict.CURRENT,
       faults: () =>
         [
           { type: MANAGER_STOPPED_PLUGIN, name: this.problem ?? '' },
           { type: ADDRESS_LOST_PLUGIN, name: this.#addresses.problem ?? '' },
         ].filter(({ name }) => name !== ''),
-      onNoSession: (error) =>
-        void this.#checkRemoval(error, () => this.#startWorker(taskKey, false, sockets)),
+      onNoSession: (error) => {
+        void this.#checkRemoval(error);
+        if (this.manager !== undefined) void this.#claimDisk();
+      },
       connect: (peer) => new Channel(this.#target(peer)),
       ownManager: () => this.manager && this.#options.manager.controlSocket,
       onNode: (node) => {
@@ -320,29 +346,72 @@ export class Node {
   }
 
   /** A manager that was removed while it was away does not have that in its own store, so it asks another. */
-  async #checkRemoval(reason: Error, startWorker: () => Promise<void>): Promise<void> {
+  async #checkRemoval(reason: unknown): Promise<void> {
     const other = this.manager && this.#otherManager();
     const isRemoved =
       provesRemoval(reason, this.nodeId) ||
       (other !== undefined &&
         (await isRemovedAt(this.#membership.targetAt(other.addr), this.nodeId)));
-    if (isRemoved) this.#retiring ??= this.#retire(startWorker).catch(this.#options.onFatal);
-  }
-
-  /** Replaces the worker part with one that has no listeners and no secrets, and only stops the tasks. */
-  async #retire(startWorker: () => Promise<void>): Promise<void> {
+    if (!isRemoved || this.#isRemoved || this.#isEnding) return;
     const { stateDir, log } = this.#options;
     this.#isRemoved = true;
-    if (this.#worker?.networking.mesh !== undefined)
-      this.#worker.networking.mesh.stopReason = 'leave';
-    await Promise.all([this.#role.retire(), this.#worker?.stop()]);
-    await recordRemoval(stateDir, this.nodeId, log);
-    await startWorker();
+    const retired = this.#role.retire().catch(this.#options.onFatal);
+    this.#replaceWorker(async () => {
+      await retired;
+      await recordRemoval(stateDir, this.nodeId, log);
+    });
   }
 
-  /** Waits for a removal in progress, and keeps a later one from replacing the worker part during a stop. */
-  #settleRemoval(): Promise<void> {
-    return (this.#retiring ??= Promise.resolve());
+  /** Shows the disk without a session. A manager asks another, because raft may have a copy in its place. Never rejects. */
+  async #claimDisk(): Promise<void> {
+    const other = this.#otherManager();
+    if (this.#isRemoved) return;
+    try {
+      using channel = new Channel(
+        other ? this.#membership.targetAt(other.addr) : this.#target(other),
+      );
+      await this.#disk.claim(channel.service('Disks'), this.#stopping.signal);
+    } catch (error) {
+      this.#options.log.debug({ error }, "this node's disk was not admitted");
+      if (provesRemoval(error, this.nodeId)) await this.#checkRemoval(error);
+    }
+  }
+
+  /** An older copy keeps its manager, because accepting it may need its vote (DSK6). */
+  #onDiskVerdict({ verdict, reason }: ClaimDiskResponse): void {
+    const { stateDir, log } = this.#options;
+    if (verdict === this.#diskVerdict || this.#isEnding) return;
+    const wasRefused = this.#diskVerdict !== Verdict.CURRENT;
+    this.#diskVerdict = verdict;
+    this.#role.suspendManager(verdict === Verdict.DUPLICATE ? reason : undefined);
+    if (verdict === Verdict.CURRENT) {
+      log.info({}, "the cluster has accepted this node's disk");
+      clearInterval(this.#diskRetry);
+      this.#replaceWorker();
+    } else if (!wasRefused) {
+      log.warn({ reason }, 'the cluster refuses this disk; see "skein problems" on a manager');
+      this.#diskRetry = setInterval(() => void this.#claimDisk(), DISK_RETRY_MS);
+      this.#replaceWorker(() => deleteCaches(stateDir));
+    }
+  }
+
+  /** On a removed or refused node, the new worker part has no listeners and no secrets, and only stops the tasks. */
+  #replaceWorker(meanwhile?: () => Promise<void>): void {
+    const replace = async (): Promise<void> => {
+      const mesh = this.#worker?.networking.mesh;
+      if (mesh !== undefined) mesh.stopReason = 'leave';
+      await this.#worker?.stop();
+      await meanwhile?.();
+      await this.#restartWorker?.();
+    };
+    this.#replacing = this.#replacing.then(replace).catch(this.#options.onFatal);
+  }
+
+  /** Waits for a replacement of the worker part, and prevents further ones during a stop. */
+  #settleWorker(): Promise<void> {
+    this.#isEnding = true;
+    clearInterval(this.#diskRetry);
+    return this.#replacing;
   }
 
   async #onRootCa(pem: Uint8Array): Promise<void> {
@@ -356,7 +425,7 @@ export class Node {
 
   /** Reports the reason to the leader, then stops. The node's tasks keep running. */
   async stopFor(reason: StopReason): Promise<void> {
-    await this.#settleRemoval();
+    await this.#settleWorker();
     await Promise.all([this.#http.drain(), this.#worker?.beforeStop(reason)]);
     await this.#worker?.agent?.announceStop(reason);
     await this.#stopGracefully(reason);
@@ -364,7 +433,7 @@ export class Node {
 
   /** Stops this node's tasks, then the node. */
   async leave(): Promise<void> {
-    await this.#settleRemoval();
+    await this.#settleWorker();
     await this.#worker?.agent?.leave(LEAVE_TIMEOUT_MS);
     await this.#stopGracefully('leave');
   }
@@ -382,7 +451,8 @@ export class Node {
   async forget(): Promise<void> {
     const { stateDir, log, manager } = this.#options;
     await this.#sockets?.withdraw();
-    if (this.manager !== undefined) {
+    // A copy would demote the original.
+    if (this.manager !== undefined && this.#diskVerdict === Verdict.CURRENT) {
       const isWorker = (): boolean => this.manager === undefined;
       await stepDown({ socket: manager.controlSocket, nodeId: this.nodeId, isWorker, log });
     }
@@ -396,7 +466,7 @@ export class Node {
   /** Stops the node. Its tasks keep running if their runtime allows it. */
   async stop(): Promise<void> {
     this.#stopping.abort();
-    await this.#settleRemoval();
+    await this.#settleWorker();
     const lock = this.#lock;
     this.#lock = undefined;
     await using parts = new AsyncDisposableStack();

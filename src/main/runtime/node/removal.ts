@@ -44,10 +44,15 @@ const markerOf = (stateDir: string, nodeId: string): string =>
 export const wasRemoved = (stateDir: string, nodeId: string): boolean =>
   existsSync(markerOf(stateDir, nodeId));
 
+/** Keeps a later start from serving before a leader has responded. The worker part must be stopped. */
+export async function deleteCaches(stateDir: string): Promise<void> {
+  for (const name of CACHES) await rm(join(stateDir, 'worker', name), { force: true });
+}
+
 /** Records the removal for later starts, and deletes the saved keys. The worker part must be stopped. */
 export async function recordRemoval(stateDir: string, nodeId: string, log: Log): Promise<void> {
   const directory = join(stateDir, 'worker');
-  for (const name of CACHES) await rm(join(directory, name), { force: true });
+  await deleteCaches(stateDir);
   try {
     await writeFile(markerOf(stateDir, nodeId), '', { mode: 0o600 });
     await syncDirectory(directory);

@@ -154,6 +154,10 @@ export class RoleMachine {
     this.#options.onState();
   }
 
+  suspendManager(cause: string | undefined): void {
+    this.#part?.suspend(cause);
+  }
+
   /** Requests a new certificate if the cluster's record of this node asks for another role or a rotation. */
   receive({ certificate, spec, role }: Node): void {
     this.#part?.receive(roleOf(spec.desiredRole));

@@ -181,7 +181,7 @@ export class WorkerPart implements Component {
 
   async #startAgent(database: RetryingStorage, controllers: AgentControllers): Promise<void> {
     const { stateDir, hostname, security, remotes, joinAddress, env, log } = this.#options;
-    const { connect, onNode, onRootCa, onReady, isRemoved } = this.#options;
+    const { connect, onNode, onRootCa, onReady, isRemoved, disk } = this.#options;
     const peersFile = new PeersFile(stateDir, log);
     const agent = new Agent({
       env,
@@ -206,7 +206,9 @@ export class WorkerPart implements Component {
         this.managersChanged();
         return peersFile.save(peers);
       },
+      before: (channel, signal) => disk.admit(channel.service('Disks'), signal),
       beside: async (channel, signal) => {
+        void disk.follow(channel.service('Disks'), signal);
         if (channel.address === joinAddress) this.#usedJoinAddress = joinAddress;
         this.managersChanged();
         await Promise.all(this.#components.all.map(async (part) => part.follow?.(channel, signal)));

@@ -14,6 +14,7 @@ import { storedImages } from './stored-images.ts';
 import { missingMigrations } from './data/missing-migrations.ts';
 import { networkRoutes } from './network/network-routes.ts';
 import { nodeFaults } from './nodes/node-faults.ts';
+import { diskCopies } from './nodes/disk-copies.ts';
 import { DownNodes } from './nodes/nodes.ts';
 import { oomKills } from './services/oom-kills.ts';
 import { brokenPaths } from './network/paths.ts';
@@ -46,6 +47,7 @@ const sourcesOf = (context: ProblemsContext, hosts: Hosts): readonly ProblemSour
   new DownNodes(context),
   brokenPaths(context),
   nodeFaults(context),
+  diskCopies(context),
   mixedVersions(context),
   new Certificates(context, hosts.agreedMs),
   new RouteCertificates(context, hosts.agreedMs),

@@ -62,6 +62,7 @@ export const PROBLEM_CODES = [
   'group-apart',
   'node-down',
   'node-unreachable',
+  'disk-copy',
   'address',
   'traffic',
   'disk-low',

@@ -2040,6 +2040,40 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['history', 'history', 4, 'docker.swarmkit.v1.Task', 'repeated'],
     ['history_total', 'historyTotal', 5, 'uint32', 'optional'],
   ],
+  'skein.v1.DiskMark': [
+    ['count', 'count', 1, 'uint64', 'optional'],
+    ['writer', 'writer', 2, 'string', 'optional'],
+  ],
+  'skein.v1.DiskRecord': [
+    ['node_id', 'nodeId', 1, 'string', 'optional'],
+    ['mark', 'mark', 2, 'skein.v1.DiskMark', 'optional'],
+    ['address', 'address', 3, 'string', 'optional'],
+    ['accepted', 'accepted', 4, 'skein.v1.DiskMark', 'optional'],
+  ],
+  'skein.v1.ClaimDiskRequest': [
+    ['mark', 'mark', 1, 'skein.v1.DiskMark', 'optional'],
+    ['instance', 'instance', 2, 'string', 'optional'],
+    ['is_probe', 'isProbe', 3, 'bool', 'optional'],
+  ],
+  'skein.v1.ClaimDiskResponse': [
+    ['verdict', 'verdict', 1, 'skein.v1.ClaimDiskResponse.Verdict', 'optional'],
+    ['next_count', 'nextCount', 2, 'uint64', 'optional'],
+    ['period_ms', 'periodMs', 3, 'uint32', 'optional'],
+    ['reason', 'reason', 4, 'string', 'optional'],
+  ],
+  'skein.v1.DiskCopy': [
+    ['node_id', 'nodeId', 1, 'string', 'optional'],
+    ['address', 'address', 2, 'string', 'optional'],
+    ['is_duplicate', 'isDuplicate', 3, 'bool', 'optional'],
+    ['reason', 'reason', 4, 'string', 'optional'],
+  ],
+  'skein.v1.ListDiskCopiesRequest': [],
+  'skein.v1.ListDiskCopiesResponse': [['copies', 'copies', 1, 'skein.v1.DiskCopy', 'repeated']],
+  'skein.v1.AcceptDiskRequest': [
+    ['node_id', 'nodeId', 1, 'string', 'optional'],
+    ['address', 'address', 2, 'string', 'optional'],
+  ],
+  'skein.v1.AcceptDiskResponse': [],
   'skein.v1.DnsProvider': [
     ['zone', 'zone', 1, 'string', 'optional'],
     ['type', 'type', 2, 'string', 'optional'],
@@ -4479,6 +4513,7 @@ export const ENUMS: Readonly<Record<string, Readonly<Record<string, number>>>> =
     CAPTURED: 5,
     STORING: 6,
   },
+  'skein.v1.ClaimDiskResponse.Verdict': { CURRENT: 0, UNDECIDED: 1, OLDER: 2, DUPLICATE: 3 },
   'skein.v1.TransferKind': { LIVE: 0, FINAL: 1, CAPTURE: 2, DIRECTORY: 3 },
   'skein.v1.VolumeJobStatus.State': { RUNNING: 0, DONE: 1, FAILED: 2 },
   'skein.v1.VolumeMode': { UNSET: 0, FOLLOW: 1, PINNED: 2, LOOSE: 3, PER_NODE: 4 },

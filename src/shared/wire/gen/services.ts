@@ -234,6 +234,14 @@ import {
   RedeemLoginCodeResponse,
 } from './console.ts';
 import {
+  AcceptDiskRequest,
+  AcceptDiskResponse,
+  ClaimDiskRequest,
+  ClaimDiskResponse,
+  ListDiskCopiesRequest,
+  ListDiskCopiesResponse,
+} from './disks.ts';
+import {
   AdoptDnsHostRequest,
   AdoptDnsHostResponse,
   CreateDnsProviderRequest,
@@ -1563,6 +1571,34 @@ export const SERVICES = {
       responseStream: false,
       roles: ['swarm-manager'],
       access: 'viewer',
+    },
+  },
+  Disks: {
+    ClaimDisk: {
+      path: '/skein.v1.Disks/ClaimDisk',
+      request: ClaimDiskRequest,
+      response: ClaimDiskResponse,
+      requestStream: false,
+      responseStream: false,
+      roles: ['swarm-worker', 'swarm-manager'],
+    },
+    ListDiskCopies: {
+      path: '/skein.v1.Disks/ListDiskCopies',
+      request: ListDiskCopiesRequest,
+      response: ListDiskCopiesResponse,
+      requestStream: false,
+      responseStream: false,
+      roles: ['swarm-manager'],
+      access: 'viewer',
+    },
+    AcceptDisk: {
+      path: '/skein.v1.Disks/AcceptDisk',
+      request: AcceptDiskRequest,
+      response: AcceptDiskResponse,
+      requestStream: false,
+      responseStream: false,
+      roles: ['swarm-manager'],
+      access: 'admin',
     },
   },
   Dns: {

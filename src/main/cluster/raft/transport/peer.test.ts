@@ -45,6 +45,7 @@ before(async () => {
     members: () => [RaftMember.create({ raftId: 1n, nodeId: 'n1', addr: 'h:1' })],
     isRemoved: () => false,
     isHealthy: () => Promise.resolve(true),
+    isCopy: () => Promise.resolve(false),
     meet: () => undefined,
     seek: () => undefined,
     receive: ({ type }: Message) => {

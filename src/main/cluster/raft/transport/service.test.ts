@@ -27,6 +27,7 @@ function bench() {
     raftId: () => 1n,
     members: () => members,
     isRemoved: (raftId) => raftId === 9n,
+    isCopy: () => Promise.resolve(false),
     meet: (member) => members.push(member),
     seek: (raftId, nodeId) => sought.push([raftId, nodeId]),
     isHealthy: async (raftId) => healthy.has(raftId),

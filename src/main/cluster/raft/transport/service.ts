@@ -6,7 +6,7 @@ import type { Log } from '../../../log.ts';
 import type { Caller } from '../../rpc/authorise.ts';
 import { Code, RpcError } from '../../../../shared/rpc/errors.ts';
 import { implement, type Implementation } from '../../rpc/service.ts';
-import { reachableAddress } from '../membership.ts';
+import { reachableAddress, stillRuns } from '../membership.ts';
 import { join } from './chunks.ts';
 import { REMOVED_TEXT } from './peer.ts';
 
@@ -18,6 +18,8 @@ export type Receiver = {
   readonly isRemoved: (raftId: bigint) => boolean;
   /** Records the announced address of a member that is unknown or has moved. */
   readonly meet: (member: RaftMember) => void;
+  /** Whether the member still runs at its known address, so that a sender with this other one is a copy. */
+  readonly isCopy: (member: RaftMember, announced: string) => Promise<boolean>;
   /** Looks up the address of an unknown member that announces none. */
   readonly seek: (raftId: bigint, nodeId: string) => void;
   /** Runs a health check against the member. */
@@ -73,6 +75,14 @@ export async function take(
 ): Promise<void> {
   if (message === undefined) return;
   if (receiver.isRemoved(message.from)) throw new RpcError(Code.NOT_FOUND, REMOVED_TEXT);
+  const { listensAt } = sender;
+  const known = receiver.members().find(({ raftId }) => raftId === message.from);
+  const hasMoved =
+    known !== undefined &&
+    listensAt !== undefined &&
+    known.addr !== listensAt &&
+    known.addr !== reachableAddress(listensAt, sender.remoteAddress);
+  if (hasMoved && (await receiver.isCopy(known, listensAt))) throw stillRuns(known);
   meetSender(receiver, message, sender);
   if (!(await isWelcome(receiver, message))) {
     const { type, from, to } = message;

@@ -11,6 +11,7 @@ import type { Component, Components } from '../../../base/kit/components.ts';
 import type { Channel } from '../../../cluster/rpc/client.ts';
 import type { Implementation } from '../../../cluster/rpc/service.ts';
 import type { NodeOptions } from '../options.ts';
+import type { OwnDisk } from '../own-disk.ts';
 import type { Reboot } from '../../../orchestration/agent/reboot.ts';
 
 export const DEFAULT_ENGINE_SOCKET = '/var/run/docker.sock';
@@ -23,8 +24,9 @@ export type WorkerOptions = Omit<NodeOptions, 'join' | 'availability' | 'manager
   readonly clusterHosts: readonly string[];
   /** Encrypts the task database and the mesh file. */
   readonly taskKey: Uint8Array;
+  readonly disk: OwnDisk;
   readonly isNewNode: boolean;
-  /** The cluster has removed the node: it stops its tasks, listens nowhere and calls no manager. */
+  /** The cluster has removed the node, or refuses its disk: it stops its tasks, listens nowhere and calls no manager. */
   readonly isRemoved: boolean;
   /** Added to the node's description. */
   readonly faults: () => readonly PluginDescription[];

@@ -26,7 +26,7 @@ const IMAGE_LIST = 'images';
 
 /** Records that change by themselves. */
 const STATUS_KINDS = new Set(
-  ['volume', 'volume-backup', 'alert-state'].map((name) => `com.skein.${name}`),
+  ['volume', 'volume-backup', 'alert-state', 'node-disk'].map((name) => `com.skein.${name}`),
 );
 
 /** Changes when anything does that a restored cluster would miss. Tasks and statuses do not count. */

@@ -1,0 +1,90 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { ClaimDiskResponseVerdict as Verdict } from '../../../shared/wire/gen/disks.ts';
+import { DiskClaims } from './disk-claims.ts';
+import { Bench, MANAGER } from './testing/bench.ts';
+
+const { CURRENT, UNDECIDED, OLDER, DUPLICATE } = Verdict;
+const [A, B] = ['10.0.0.1', '10.0.0.2'];
+
+function termOn({ store }: Bench, nodeId = 'n1') {
+  const state = { nowMs: 0, hasSession: true, isOnlyManager: false };
+  const claims = new DiskClaims({
+    store,
+    nodeId: MANAGER,
+    isOnlyManager: () => state.isOnlyManager,
+    hasSession: () => state.hasSession,
+    nowMs: () => state.nowMs,
+  });
+  const claim = async (address: string, count: number, instance = address): Promise<Verdict> => {
+    const request = { mark: { count, writer: 'w' }, instance, isProbe: false };
+    return (await claims.claim({ nodeId, address }, request)).verdict;
+  };
+  return { state, claims, claim };
+}
+
+test('[DSK2] an equal copy waits, and stays refused once both hosts are seen to run, also if the disk is full', async () => {
+  await using bench = await Bench.open();
+  const { state, claims, claim } = termOn(bench);
+  await claim(A, 5);
+  assert.equal(await claim(B, 5), UNDECIDED);
+  assert.equal(claims.copies().length, 0);
+  state.nowMs += 6000;
+  assert.equal(await claim(A, 5), CURRENT);
+  assert.equal(await claim(B, 5), DUPLICATE);
+  assert.match(claims.copies()[0]?.reason ?? '', /10\.0\.0\.2 has a copy .* runs at 10\.0\.0\.1/);
+  state.hasSession = false;
+  assert.equal(await claim(B, 5), DUPLICATE);
+  state.nowMs += 21_000;
+  assert.equal(claims.copies().length, 0);
+});
+
+test('[DSK2] a reboot, a new address and a lost mark need no command', async () => {
+  await using bench = await Bench.open();
+  const { state, claims, claim } = termOn(bench);
+  await claim(A, 5);
+  assert.equal(await claim(A, 5, 'rebooted'), CURRENT);
+  assert.equal(await claim(B, 5, 'rebooted'), CURRENT);
+  assert.equal(await claim(A, 5, 'moved'), UNDECIDED);
+  state.nowMs += 10_000;
+  assert.equal(await claim(A, 5, 'moved'), CURRENT);
+  assert.equal(await claim(A, 0, 'without a mark'), CURRENT);
+  assert.deepEqual(claims.copies(), []);
+});
+
+test('[DSK2] a version without marks gets a session, except beside a running original', async () => {
+  await using bench = await Bench.open();
+  const { state, claims, claim } = termOn(bench);
+  const register = (): void => claims.checkSession({ nodeId: 'n1', address: B });
+  register();
+  await claim(A, 5);
+  assert.throws(register, /has a copy of the disk/);
+  state.hasSession = false;
+  register();
+});
+
+test('[DSK5] the next leader knows of a refusal and of an acceptance', async () => {
+  await using bench = await Bench.open();
+  const first = termOn(bench);
+  const copy = { nodeId: 'n1', address: B };
+  await first.claim(A, 5);
+  await first.claim(A, 6);
+  await assert.rejects(first.claims.accept(copy), /no refused copy/);
+  assert.equal(await first.claim(B, 5), OLDER);
+  await assert.rejects(first.claims.accept(copy), /running at 10\.0\.0\.1/);
+  const second = termOn(bench);
+  assert.equal(await second.claim(B, 5), OLDER);
+  await second.claims.accept(copy);
+  const third = termOn(bench);
+  assert.equal(await third.claim(A, 17), OLDER);
+  assert.equal(await third.claim(B, 5), CURRENT);
+});
+
+test('[DSK7] a manager that forces a new cluster keeps its disk when others join', async () => {
+  await using bench = await Bench.open([MANAGER]);
+  const { state, claim } = termOn(bench, MANAGER);
+  await claim(A, 9);
+  state.isOnlyManager = true;
+  assert.equal(await claim(B, 5), CURRENT);
+  assert.equal(await termOn(bench, MANAGER).claim(B, 5), CURRENT);
+});
