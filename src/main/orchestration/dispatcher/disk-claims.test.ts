@@ -88,3 +88,15 @@ test('[DSK7] a manager that forces a new cluster keeps its disk when others join
   assert.equal(await claim(B, 5), CURRENT);
   assert.equal(await termOn(bench, MANAGER).claim(B, 5), CURRENT);
 });
+
+test('[DSK7] a probe finds the original if that has become a follower, and no other manager counts', async () => {
+  await using bench = await Bench.open();
+  const { claims } = termOn(bench);
+  const request = { mark: undefined, instance: '', isProbe: true };
+  const through = async (manager?: string): Promise<Verdict> =>
+    (await claims.claim({ nodeId: 'n1', address: B }, request, manager)).verdict;
+  assert.deepEqual(
+    [await through('n1'), await through('n2'), await through()],
+    [DUPLICATE, CURRENT, CURRENT],
+  );
+});

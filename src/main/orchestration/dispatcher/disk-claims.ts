@@ -56,14 +56,18 @@ export class DiskClaims {
     this.#options = options;
   }
 
-  async claim(host: Host, request: ClaimDiskRequest): Promise<ClaimDiskResponse> {
+  async claim(
+    host: Host,
+    request: ClaimDiskRequest,
+    forwardedBy?: string,
+  ): Promise<ClaimDiskResponse> {
     const { store, nodeId: ownId, isOnlyManager } = this.#options;
     const { nodeId } = host;
     if (store.head((view) => view.nodes.get(nodeId)) === undefined)
       throw new RpcError(Code.UNKNOWN, 'node not found');
     const claim = { ...host, instance: request.instance, mark: request.mark ?? NO_MARK };
     if (request.isProbe) {
-      return nodeId === ownId
+      return nodeId === (forwardedBy ?? ownId)
         ? this.#refuse(claim, Verdict.DUPLICATE)
         : ClaimDiskResponse.create({});
     }

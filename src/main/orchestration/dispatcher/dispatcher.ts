@@ -145,8 +145,8 @@ export class Dispatcher {
       AnnounceStop: (request, caller) => this.#announceStop(request, caller),
     });
     const disks = implement('Disks', {
-      ClaimDisk: (request, { nodeId, remoteAddress }) =>
-        this.#disks.claim({ nodeId, address: hostOf(remoteAddress) }, request),
+      ClaimDisk: (request, { nodeId, remoteAddress, forwardedBy }) =>
+        this.#disks.claim({ nodeId, address: hostOf(remoteAddress) }, request, forwardedBy),
       ListDiskCopies: () => ({ copies: this.#disks.copies() }),
       AcceptDisk: (request) => this.#disks.accept(request).then(() => ({})),
     });

@@ -35,6 +35,12 @@ type Options = WorkerContext & {
   readonly usedJoinAddress: () => string | undefined;
 };
 
+/** A refused copy of a disk that renewed the original's leases would prevent their failover. */
+const NO_STANDBYS = {
+  serveLeases: (): void => undefined,
+  askStandby: (): Promise<never> => Promise.reject(new Error('the cluster refuses this node')),
+};
+
 export class WorkerExecution {
   controllers: TaskThreads | undefined;
   volumes: VolumeAgent | undefined;
@@ -203,7 +209,7 @@ export class WorkerExecution {
       name: 'volume leases',
       start: () =>
         leases.start({
-          volumes: work.thread,
+          volumes: this.#options.isRemoved ? NO_STANDBYS : work.thread,
           fence: (list) => fences.enforce(list),
           hasDiskFailed: () => this.hasDiskFailed,
         }),
