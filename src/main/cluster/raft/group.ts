@@ -34,8 +34,8 @@ const JOIN = {
 /** Timeout for a member to resolve another member's address. */
 const ASK_ADDRESS_MS = 2000;
 
-/** Less than the timeout of the raft message that waits for the answer. */
-const ASK_ORIGINAL_MS = 1000;
+/** A host that is off delays a move only briefly, and an overloaded manager has time to respond. */
+const ASK_ORIGINAL = { connectMs: 1000, timeoutMs: 10_000 } as const;
 
 const HANDOVER = {
   timeoutMs: 25_000,
@@ -91,6 +91,7 @@ export class RaftGroup {
   readonly #stopping = new AbortController();
   #isReplayed = false;
   #isOutdated = false;
+  #isAnnouncing = false;
 
   constructor(options: GroupOptions) {
     this.#options = options;
@@ -104,6 +105,8 @@ export class RaftGroup {
         this.#met = stillMet(this.driver, this.#met);
         this.#setPeers();
         if (this.driver.isRemoved(this.#raftId)) onRemoved();
+        // A copy of this manager may have put its own address into the log.
+        else if (this.#isReplayed) void this.#announceAddress();
         onMembers?.();
       },
     });
@@ -310,8 +313,9 @@ export class RaftGroup {
   /** A manager that has moved may still be reached at its old address, but then reports the new one. */
   async #isCopy({ raftId, addr }: RaftMember, announced: string): Promise<boolean> {
     try {
-      using channel = this.connect(addr);
-      const report = await askManager(channel, { timeoutMs: ASK_ORIGINAL_MS });
+      const { connectMs, timeoutMs } = ASK_ORIGINAL;
+      using channel = this.connect(addr).withTimeouts({ connectMs });
+      const report = await askManager(channel, { timeoutMs, signal: this.#stopping.signal });
       return report?.raftId === raftId && report.addr !== announced;
     } catch (error) {
       this.#options.logger.debug({ error, addr }, 'a manager has left its previous address');
@@ -375,9 +379,11 @@ export class RaftGroup {
   async #announceAddress(): Promise<void> {
     const { address, logger } = this.#options;
     const { signal } = this.#stopping;
+    if (this.#isAnnouncing) return;
+    this.#isAnnouncing = true;
     for (let attempt = 0; !signal.aborted; attempt += 1) {
       const known = this.driver.members().find(({ raftId }) => raftId === this.#raftId);
-      if (known?.addr === address()) return;
+      if (known?.addr === address()) break;
       try {
         if (known !== undefined) await this.#announceAddressOnce(attempt);
         else await this.#showItself();
@@ -389,6 +395,7 @@ export class RaftGroup {
       }
       await sleep(JOIN.pauseMs, undefined, { signal }).catch(() => undefined);
     }
+    this.#isAnnouncing = false;
   }
 
   /**

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { cp, mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { suite, test, type TestContext } from 'node:test';
+import { describe, test, type TestContext } from 'node:test';
 import { freePort } from '../../../../test/support/cluster.ts';
 import { Nodes, STEADY_LEADER, TIMEOUT_MS } from '../../../../test/support/nodes.ts';
 import { until } from '../../../../test/support/until.ts';
@@ -30,7 +30,7 @@ async function clusterFor(t: TestContext) {
   return { cluster, first, restartWithCopy };
 }
 
-suite('copies of a disk', { concurrency: true }, () => {
+describe('copies of a disk', { concurrency: true }, () => {
   test('[DSK3] [DSK4] an older copy serves nothing and is a problem until it is accepted', async (t) => {
     const { cluster, first, restartWithCopy } = await clusterFor(t);
     await (
@@ -78,6 +78,24 @@ suite('copies of a disk', { concurrency: true }, () => {
     assert.match(await until('the copy stops', TIMEOUT_MS, () => copy.problem), /copy of the disk/);
     const after = await cluster.becomes('second', NodeRole.MANAGER);
     assert.equal(after.managerStatus?.addr, before.managerStatus?.addr);
+  });
+
+  test('[DSK6] a manager gets its place back from a copy that took it while the manager was off', async (t) => {
+    const { cluster, first, restartWithCopy } = await clusterFor(t);
+    const port = await freePort();
+    await (
+      await cluster.start('second', await cluster.joinWith('manager', first), port)
+    ).ready;
+    await restartWithCopy('second');
+    await cluster.stop('second');
+    const isAt = (address: string | undefined) =>
+      until(`the member is at ${address}`, TIMEOUT_MS, async () => {
+        using channel = new Channel({ to: 'socket', path: cluster.socket('first') });
+        const { manager } = await channel.service('Operations').Status({});
+        return manager?.members.some(({ addr }) => addr === address);
+      });
+    await isAt((await cluster.start('copy')).manager?.address);
+    await isAt((await cluster.start('second', undefined, port)).manager?.address);
   });
 
   test('[DSK7] a copy of the only manager starts only when the original is off', async (t) => {
