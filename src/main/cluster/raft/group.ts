@@ -10,7 +10,7 @@ import type { Credentials } from '../rpc/listener.ts';
 import type { Records } from '../rpc/authorise.ts';
 import type { Implementation } from '../rpc/service.ts';
 import { type Adoption, adoptionOf, type Joiner } from './adoption.ts';
-import { askStatus } from './ask-status.ts';
+import { askManager, askStatus } from './ask-status.ts';
 import { dialBack } from './dial-back.ts';
 import { type DriverOptions, RAFT, RaftDriver } from './driver.ts';
 import { type Candidate, handOver } from './handover.ts';
@@ -33,6 +33,9 @@ const JOIN = {
 
 /** Timeout for a member to resolve another member's address. */
 const ASK_ADDRESS_MS = 2000;
+
+/** A host that is off delays a move only briefly, and an overloaded manager has time to respond. */
+const ASK_ORIGINAL = { connectMs: 1000, timeoutMs: 10_000 } as const;
 
 const HANDOVER = {
   timeoutMs: 25_000,
@@ -88,6 +91,7 @@ export class RaftGroup {
   readonly #stopping = new AbortController();
   #isReplayed = false;
   #isOutdated = false;
+  #isAnnouncing = false;
 
   constructor(options: GroupOptions) {
     this.#options = options;
@@ -101,6 +105,8 @@ export class RaftGroup {
         this.#met = stillMet(this.driver, this.#met);
         this.#setPeers();
         if (this.driver.isRemoved(this.#raftId)) onRemoved();
+        // A copy of this manager may have put its own address into the log.
+        else if (this.#isReplayed) void this.#announceAddress();
         onMembers?.();
       },
     });
@@ -127,6 +133,7 @@ export class RaftGroup {
       change: (change) => driver.changeMembership(change),
       newId: newRaftId,
       dialBack: (given) => dialBack(connect, given),
+      isCopy: (member, announced) => this.#isCopy(member, announced),
       mayJoin: options.mayJoin,
       allowsEngines: options.allowsEngines,
       nameOf: options.nameOf,
@@ -140,6 +147,7 @@ export class RaftGroup {
       raftId: () => this.#raftId,
       members: () => this.known(),
       meet: (member: RaftMember) => this.#meet(member),
+      isCopy: (member: RaftMember, announced: string) => this.#isCopy(member, announced),
       seek: (raftId: bigint, nodeId: string) => void this.#unknownPeers.seek(raftId, nodeId),
       isRemoved: (raftId: bigint) => driver.isRemoved(raftId),
       isHealthy: (raftId: bigint) => this.#transport.isHealthy(raftId),
@@ -302,6 +310,19 @@ export class RaftGroup {
     return answering.flatMap(({ report }) => report ?? []);
   }
 
+  /** A manager that has moved may still be reached at its old address, but then reports the new one. */
+  async #isCopy({ raftId, addr }: RaftMember, announced: string): Promise<boolean> {
+    try {
+      const { connectMs, timeoutMs } = ASK_ORIGINAL;
+      using channel = this.connect(addr).withTimeouts({ connectMs });
+      const report = await askManager(channel, { timeoutMs, signal: this.#stopping.signal });
+      return report?.raftId === raftId && report.addr !== announced;
+    } catch (error) {
+      this.#options.logger.debug({ error, addr }, 'a manager has left its previous address');
+      return false;
+    }
+  }
+
   /** Records the address that a calling manager announced, if it is a member. */
   observed({ nodeId, remoteAddress, listensAt }: Sender): void {
     const known = this.driver.members().find((member) => member.nodeId === nodeId);
@@ -358,9 +379,11 @@ export class RaftGroup {
   async #announceAddress(): Promise<void> {
     const { address, logger } = this.#options;
     const { signal } = this.#stopping;
+    if (this.#isAnnouncing) return;
+    this.#isAnnouncing = true;
     for (let attempt = 0; !signal.aborted; attempt += 1) {
       const known = this.driver.members().find(({ raftId }) => raftId === this.#raftId);
-      if (known?.addr === address()) return;
+      if (known?.addr === address()) break;
       try {
         if (known !== undefined) await this.#announceAddressOnce(attempt);
         else await this.#showItself();
@@ -372,6 +395,7 @@ export class RaftGroup {
       }
       await sleep(JOIN.pauseMs, undefined, { signal }).catch(() => undefined);
     }
+    this.#isAnnouncing = false;
   }
 
   /**
