@@ -20,8 +20,9 @@ export type Cluster = {
   readonly certificates: ServiceClient<'Certificates'>;
   /** The companions of Docker Engine nodes. Older managers answer Unimplemented. */
   readonly companions: ServiceClient<'Companions'>;
-  /** What a change would do to data; `checkChange` uses it. Older managers answer Unimplemented. */
+  /** Copies of nodes' disks. Older managers answer Unimplemented. */
   readonly disks: ServiceClient<'Disks'>;
+  /** What a change would do to data; `checkChange` uses it. Older managers answer Unimplemented. */
   readonly consequences: ServiceClient<'Consequences'>;
   /** Logins to the web console. */
   readonly logins: ServiceClient<'Console'>;

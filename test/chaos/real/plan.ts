@@ -194,8 +194,8 @@ function openingOf(seed: number, dice: Dice): string[] {
       ['traffic-failover@db'],
       ['return-old-server@h1'],
       ['traffic-restore@db'],
-      [],
-      [],
+      [`copy-beside@${inTurn(seed, ['db', 'leader'])}`],
+      [`copy-in-place@${inTurn(seed, ['db', 'follower'])}`],
     ]),
   ];
 }

@@ -1,11 +1,12 @@
 /** `skein run --volume`: mounts restored or set-aside data in a one-off command (RUN7). */
+import { isNamedVolume } from '../../../shared/model/data/data.ts';
 import { GUARD_OPTION } from '../../../shared/model/data/volume-guard.ts';
 import { directoryVolumeName } from '../../../shared/model/data/volumes.ts';
 import { cleanPath } from '../../../shared/model/tasks/docker-socket.ts';
 import { containerOf, withContainer, withPlacement } from '../../../shared/spec/edit.ts';
 import { shortMountOf } from '../../../shared/spec/syntax/mounts.ts';
 import type { ServiceSpec } from '../../../shared/wire/gen/specs.ts';
-import { type Mount, MountType, MountVolumeOptions } from '../../../shared/wire/gen/types.ts';
+import { type Mount, MountVolumeOptions } from '../../../shared/wire/gen/types.ts';
 import type { VolumePlace } from '../../../shared/wire/gen/volume_records.ts';
 import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
 import { CommandError } from '../command-error.ts';
@@ -16,8 +17,8 @@ type Added = { readonly mount: Mount; readonly place?: VolumePlace };
 /** @throws CommandError for an unknown name, from which Docker would create an empty volume */
 function addedMount(text: string, volumes: readonly NamedVolume[]): Added {
   const mount = shortMountOf(text);
-  const { type, source, target } = mount;
-  if (type !== MountType.VOLUME || source === '' || !target.startsWith('/'))
+  const { source, target } = mount;
+  if (!isNamedVolume(mount) || !target.startsWith('/'))
     throw new CommandError(
       `cannot mount "${text}": use a volume's name and a path, as in shop_old:/old`,
     );
