@@ -134,8 +134,6 @@ export type ComposeOnly = {
   readonly ipv4Ports: PortRanges;
   /** The same for `::`. */
   readonly ipv6Ports?: PortRanges;
-  /** The `host_binding_ipv4` of the file's networks. */
-  readonly hostBindings?: readonly (readonly [network: string, address: string])[];
   /** The items of `expose`. */
   readonly exposed: readonly string[];
   /** It has `build`, or the image that another service builds. */

@@ -16,21 +16,16 @@ export const BRIDGE_BINDING_PLUGIN = 'BridgeBinding';
 /** A word in a port's label: the file names both wildcards, so no default address applies. */
 export const ALL_ADDRESSES = 'all-addresses';
 
-/**
- * Empty if no network or engine restricts the port. Several addresses mean that they disagree.
- *
- * @param ofFile the option by network name, because a network with `driver: bridge` is stored without options
- */
+/** Empty if no network or engine restricts the port. Several addresses mean that they disagree. */
 export function defaultAddresses(
   { publishMode }: PortConfig,
   networks: readonly NetworkSpec[],
   nodes: readonly Node[],
-  ofFile: ReadonlyMap<string, string> = new Map(),
 ): readonly string[] {
   const described = nodes.filter(({ description }) => description?.engine !== undefined);
   const addresses = networks.flatMap(({ annotations: { name }, driverConfig, internal }) => {
     if (internal || name === 'host') return [];
-    const own = ofFile.get(name) ?? driverConfig?.options[HOST_BINDING];
+    const own = driverConfig?.options[HOST_BINDING];
     if (own) return own;
     // The engine publishes such a port itself, with its default.
     if (publishMode === PortConfigPublishMode.HOST) return ALL_IPV4;

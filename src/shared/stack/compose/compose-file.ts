@@ -169,7 +169,7 @@ export function stackOf({
   );
   const owner = { label: STACK_LABEL, value: stack };
   const builtImages = builtImagesIn(tree);
-  const composeOnly = composeOnlyIn(byName, { tree, stack }, builtImages);
+  const composeOnly = composeOnlyIn(byName, stack, builtImages);
   const mountOptions = mountOptionsIn(byName);
   return {
     ...desired,

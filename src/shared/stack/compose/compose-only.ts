@@ -4,8 +4,6 @@ import { canonicalImage } from '../../spec/image-names.ts';
 import type { ComposeOnly, PortRanges } from '../cluster-file.ts';
 import { type Tree, treeAt } from '../source/tree.ts';
 import { entriesOf, itemsOf, textOf, wordOf } from './trees.ts';
-import { networkName } from './objects.ts';
-import { HOST_BINDING } from '../../model/networks/default-address.ts';
 
 /** `ADDRESS:PUBLISHED` of a port in either syntax. */
 const hostSideOf = (item: Tree): string =>
@@ -16,12 +14,6 @@ const portsOn = (service: Tree, wildcard: string): PortRanges =>
     const [, address, first, last = first] =
       /^\[?(.*?)\]?:(\d+)(?:-(\d+))?$/.exec(hostSideOf(item)) ?? [];
     return address === wildcard && first !== '0' ? [[Number(first), Number(last)] as const] : [];
-  });
-
-const hostBindingsIn = (file: Tree, stack: string): NonNullable<ComposeOnly['hostBindings']> =>
-  [...entriesOf(treeAt(file, ['networks']))].flatMap(([key, { value }]) => {
-    const address = wordOf(treeAt(value, ['driver_opts', HOST_BINDING]));
-    return address ? [[networkName(value, key, stack), address] as const] : [];
   });
 
 /** Unlike null, which leaves the image's. */
@@ -38,11 +30,10 @@ const unsetVariablesOf = (service: Tree): readonly string[] =>
 /** @param services by their names in the cluster */
 export function composeOnlyIn(
   services: ReadonlyMap<string, Tree>,
-  { tree, stack }: { readonly tree: Tree; readonly stack: string },
+  stack: string,
   builtImages: readonly string[],
 ): Readonly<Record<string, ComposeOnly>> {
   const built = new Set(builtImages.map(canonicalImage));
-  const hostBindings = hostBindingsIn(tree, stack);
   const found = new Map<string, ComposeOnly>();
   for (const [name, service] of services) {
     const links = itemsOf(treeAt(service, ['links'])).map((item) =>
@@ -70,9 +61,7 @@ export function composeOnlyIn(
       unsetVariables.length > 0 ||
       omitsFailureAction ||
       omitsOrder ||
-      [links, addresses, exposed, ipv4Ports, ipv6Ports, hostBindings].some(
-        ({ length }) => length > 0,
-      ) ||
+      [links, addresses, exposed, ipv4Ports, ipv6Ports].some(({ length }) => length > 0) ||
       (domainName ?? platform) !== undefined
     )
       found.set(name, {
@@ -82,7 +71,6 @@ export function composeOnlyIn(
         exposed,
         ipv4Ports,
         ipv6Ports,
-        hostBindings,
         platform,
         omitsFailureAction,
         omitsOrder,

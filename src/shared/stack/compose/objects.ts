@@ -165,6 +165,9 @@ export class Objects {
       if (isBridge && key === 'driver_opts') {
         if ([...entriesOf(entry.value)].some(([name, option]) => !isIdleOption(name, option)))
           this.#diagnostics.lost(entry.place, key, 'the network is an overlay, not a bridge');
+        const binding = [...entriesOf(entry.value)].filter(([name]) => name === HOST_BINDING);
+        if (binding.length > 0)
+          kept.push([key, { ...entry, value: entriesAt(entry.place, binding) }]);
         continue;
       }
       const instead = LOST_OF_OBJECTS[kind].get(key);

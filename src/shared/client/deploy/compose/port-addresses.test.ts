@@ -107,6 +107,15 @@ test('[MNG35] a change that exposes a port is dangerous, and a later change is n
   assert.match(await outcome({}, file([direct]), closed), /^port-exposed.*service restart s_web/);
 });
 
+test("[MNG34] a bridge's address applies to its external users, and to a network that was stored without it", async () => {
+  const own = file(['81:80'], { driver: 'bridge', ...LOCAL });
+  for (const files of [
+    [own, file(['81:80'], { external: true, name: 's_default' })],
+    [file(['81:80'], { driver: 'bridge' }), own],
+  ])
+    assert.equal(await outcome(engines('0.0.0.0'), ...files), 'address=127.0.0.1');
+});
+
 test('[MNG36] a restriction that Skein cannot enforce is an error in the file', () => {
   for (const [name, value] of [
     ['enable_icc', false],

@@ -35,7 +35,7 @@ export function withPortAddresses(spec: ServiceSpec, draft: Draft): ServiceSpec 
   const { annotations, endpoint, task } = spec;
   const { desired, current } = draft;
   if (endpoint === undefined || endpoint.ports.length === 0) return spec;
-  const { ipv4Ports, ipv6Ports, hostBindings } = desired.composeOnly?.[annotations.name] ?? {};
+  const { ipv4Ports, ipv6Ports } = desired.composeOnly?.[annotations.name] ?? {};
   const known = [...desired.networks, ...current.networks.map((network) => network.spec)];
   const networks = task.networks.flatMap(
     ({ target }) => known.find((network) => network.annotations.name === target) ?? [],
@@ -44,7 +44,7 @@ export function withPortAddresses(spec: ServiceSpec, draft: Draft): ServiceSpec 
   for (const port of endpoint.ports) {
     const options = portOptionsOf(annotations.labels, port);
     if (options.address !== '') continue;
-    const defaults = defaultAddresses(port, networks, current.nodes, new Map(hostBindings));
+    const defaults = defaultAddresses(port, networks, current.nodes);
     const written = [
       isIn(port, ipv4Ports) ? ALL_IPV4 : [],
       isIn(port, ipv6Ports) ? '::' : [],

@@ -2,6 +2,7 @@
 import { deepEqual } from '../../../kit/deep-equal.ts';
 import { networkConflictProblems } from '../../../model/checks/conflict-checks.ts';
 import { networkProblems } from '../../../model/checks/network-checks.ts';
+import { HOST_BINDING } from '../../../model/networks/default-address.ts';
 import { withoutOwner } from '../../../stack/labels.ts';
 import { Network } from '../../../wire/gen/objects.ts';
 import { NetworkSpec } from '../../../wire/gen/specs.ts';
@@ -51,6 +52,12 @@ export function planNetworks(draft: Draft): readonly Network[] {
   return networks;
 }
 
+function withoutBinding(spec: NetworkSpec): NetworkSpec {
+  if (spec.driverConfig === undefined) return spec;
+  const { [HOST_BINDING]: _, ...options } = spec.driverConfig.options;
+  return { ...spec, driverConfig: { ...spec.driverConfig, options } };
+}
+
 /** The owner's label may come from another kind of file, and Docker writes the gateway it chose into the spec. */
 function isSameNetwork(stored: NetworkSpec, desired: NetworkSpec): boolean {
   const configs = desired.ipam?.configs.map((config, at) => ({
@@ -59,5 +66,10 @@ function isSameNetwork(stored: NetworkSpec, desired: NetworkSpec): boolean {
   }));
   const ipam = desired.ipam && { ...desired.ipam, configs: configs ?? [] };
   const created = isEncryptedByDefault(stored) ? withDefaultEncryption(desired) : desired;
-  return deepEqual(withoutOwner(stored), withoutOwner({ ...created, ipam }));
+  // Version 0.4 did not store a bridge's default address. The ports get it from the file (MNG34).
+  const lacksBinding = stored.driverConfig?.options[HOST_BINDING] === undefined;
+  return deepEqual(
+    withoutOwner(stored),
+    withoutOwner({ ...(lacksBinding ? withoutBinding(created) : created), ipam }),
+  );
 }
