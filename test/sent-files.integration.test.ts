@@ -150,7 +150,9 @@ test("[REM17] a new ignored file is held back beside a container's ignored file"
   await clone().deploy();
   const following = { 'sent.yaml': '2', 'dist/a': '2', 'lib/new.yaml': '2', 'lib/a': '2' };
   laptop.write({ ...following, 'test.yaml': 'test' });
-  assert.match((await laptop.deploy()).text, /hold back.*: \.\/app\/test\.yaml\n/);
+  const { text } = await laptop.deploy();
+  assert.match(text, /hold back.*: \.\/app\/test\.yaml\n/);
+  assert.match(text, /do not get \.\/app\/test\.yaml.*git add --force/);
   assert.equal((await laptop.deploy()).isChanged, false);
   assert.deepEqual(volume.files(), { ...written, ...following });
 });

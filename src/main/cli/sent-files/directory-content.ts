@@ -70,20 +70,19 @@ async function sparedPaths(
   return absent.filter((path) => directories.has(path) || isBelowAny(path, ignored));
 }
 
-/** What the nodes hold back, and each new ignored file beside one that a container has written. */
-async function heldPaths(
+/** The new ignored files beside one that a container has written. */
+async function heldNewFiles(
   tree: LocalTree,
   git: GitIgnores | undefined,
   deployed: Outline,
   changes: readonly SentChanges[],
-): Promise<Set<string>> {
+): Promise<readonly string[]> {
   const written = (await git?.ignored(pathsIn(changes, 'writtenBeside'))) ?? [];
   const directories = new Set(Array.from(written, parentOf));
   const sent = new Set(deployed.flatMap(({ path, about }) => [path, ...(about?.spared ?? [])]));
-  const further = tree.ignored
-    .keys()
-    .filter((path) => directories.has(parentOf(path)) && !sent.has(path) && tree.isFile(path));
-  return new Set([...pathsIn(changes, 'heldBack'), ...further]);
+  return [...tree.ignored.keys()].filter(
+    (path) => directories.has(parentOf(path)) && !sent.has(path) && tree.isFile(path),
+  );
 }
 
 /** A placeholder alone is not sent, because Postgres and others refuse a directory that is not empty. */
@@ -119,6 +118,14 @@ function staleWarnings(tree: LocalTree, changes: readonly SentChanges[]): readon
   return [
     `the services do not get your changes to ${pathsText(stale)}, because containers have written to that ignored directory. ` +
       'If it is a build, mount it by itself with ":ro", and a volume at the path in it that they write to',
+  ];
+}
+
+function heldWarnings(tree: LocalTree, paths: readonly string[]): readonly string[] {
+  if (paths.length === 0) return [];
+  return [
+    `the services do not get ${listed(tree, paths)}, because containers have written other ignored files in that directory. ` +
+      'If the release needs such a file, run "git add --force" on it, or build into a directory of its own',
   ];
 }
 
@@ -165,10 +172,11 @@ async function planContent(
   ]);
   const lacksGit = git === undefined && stored.hasWriter(source);
   const found = git && (await stored.preview(source, sourceOutlineOf(tree), [...ignored]));
-  const held = await heldPaths(tree, git, deployed, found?.changes ?? []);
+  const heldNew = await heldNewFiles(tree, git, deployed, found?.changes ?? []);
+  const held = new Set([...pathsIn(found?.changes ?? [], 'heldBack'), ...heldNew]);
   const warnings = addIgnored(tree, held, found?.failures[0], mayWait);
   const { entries } = tree;
-  warnings.push(...staleWarnings(tree, found?.changes ?? []));
+  warnings.push(...staleWarnings(tree, found?.changes ?? []), ...heldWarnings(tree, heldNew));
   const spared = await sparedPaths(tree, git, deployed, pathsIn(found?.changes ?? [], 'deleted'));
   const isSent = stored.hasArchive(source) || hasContent(entries, stored.isWhole(source));
   const archive = isSent

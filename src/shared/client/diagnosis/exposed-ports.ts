@@ -43,7 +43,8 @@ function bypassOf(node: Node, rules: DockerUserRules, port: MappedPort): Exposur
   const reason =
     `${portName(port)} on ${nodeName(node)} admits clients that the firewall chain ${DOCKER_USER} drops. ` +
     `To ${effect}, run "${command}" there. If it is meant to be public, run "${exempt}"`;
-  return { reason, command };
+  // A rule that shuts everybody out must not be the line that people paste.
+  return { reason, command: target === DOCKER_USER ? command : `${program} -S ${DOCKER_USER}` };
 }
 
 function bypassesOf(spec: ServiceSpec, ports: readonly PortConfig[], hosts: Hosts): Exposure[] {
