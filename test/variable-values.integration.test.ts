@@ -38,7 +38,7 @@ const EXEMPT = {
     cluster:token cluster:unlock cluster:unlock-key cluster:update complete config:create context:add
     context:docker context:ls context:rename context:rm context:use dns:adopt dns:provider:create
     dns:provider:ls dns:provider:rm dns:resume dns:rm image:prune image:push image:rm network:create
-    node:demote node:inspect node:pool:create node:pool:grow node:pool:prune node:pool:rm node:promote
+    node:accept-disk node:demote node:inspect node:pool:create node:pool:grow node:pool:prune node:pool:rm node:promote
     node:rm node:update registry:login registry:logout registry:ls secret:create token:create token:ls
     token:rm config:rm secret:rm`,
 };

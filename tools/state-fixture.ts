@@ -8,6 +8,7 @@ import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { hashSync } from 'bcryptjs';
+import { HOST_BINDING } from '../src/shared/model/networks/default-address.ts';
 import { VolumeOperationStep } from '../src/shared/wire/gen/volume_records.ts';
 import { filesContaining } from '../test/support/files-containing.ts';
 import { LabNetwork } from '../test/support/lab-network.ts';
@@ -143,12 +144,14 @@ services:
   seed: { <<: *task, command: [sh, -c, 'echo run >>/settings/runs'], volumes: ['./settings:/settings'] }
 `;
 
-/** A cluster that was restored stores that its earlier targets are read-only. */
-async function restoreItself(a: StoredHost): Promise<void> {
+/** A cluster that was restored stores that its earlier targets are read-only, or with `--resume-backups` its writer ID. */
+async function restoreItself(a: StoredHost, flags = ''): Promise<void> {
   await a.until('skein node ls | grep ready');
   const oldId = await a.sh('skein cluster backup first.backup >&2; skein node ls -q');
   assert.equal((await a.daemon.stop()).code, 0);
-  await a.sh('rm -r a/state; skein cluster restore first.backup --state-dir a/state');
+  await a.sh(
+    `rm -r a/state; skein cluster restore first.backup --state-dir a/state ${flags}; rm first.backup`,
+  );
   // As on a host that has left a cluster with written files. The paths of all later files depend on it.
   await a.sh(
     'umask 077; mkdir -p a/state/worker/files; echo left >a/state/worker/files/generation',
@@ -156,6 +159,19 @@ async function restoreItself(a: StoredHost): Promise<void> {
   a.daemon.start();
   await a.until(`skein node rm --force ${oldId}`);
   await a.until('skein node ls | grep ready');
+}
+
+/** A bridge's default address, and a port that overrides it. */
+async function addBoundNetwork(a: StoredHost): Promise<void> {
+  const ports = ['0.0.0.0:18090:80', '[::]:18090:80'];
+  const file = {
+    services: { web: { image: 'busybox', ports, deploy: { replicas: 0 } } },
+    networks: { default: { driver: 'bridge', driver_opts: { [HOST_BINDING]: '127.0.0.1' } } },
+  };
+  await a.sh(
+    `echo '${JSON.stringify(file)}' | skein stack deploy --resolve-image never -c - bound`,
+  );
+  await expectStored(a, 'a port on all addresses');
 }
 
 /** Everything but volumes and services. Resolves with the API token. */
@@ -336,7 +352,9 @@ async function writeHost(undo: Undo, entry: string): Promise<Written> {
   writeFileSync(join(HOME, 'compose.yaml'), STACK);
   const network = new LabNetwork(undo);
   const a = await StoredHost.start(undo, network, 'a', { flags: ['manager'], entry });
+  await restoreItself(a, '--resume-backups');
   await restoreItself(a);
+  await addBoundNetwork(a);
   await addReleaseThatStays(a);
   await addStartingService(a);
   await addLostLog(a);
@@ -384,6 +402,7 @@ async function writeHost(undo: Undo, entry: string): Promise<Written> {
   const ownRoot = readFileSync(join(HOME, 'own.pem'), 'utf8');
   const recorded: Recorded = { rows: await a.rows(), writtenAtMs: Date.now(), token, ownRoot };
   await a.sh(`skein cluster backup ${FILES.backup}`);
+  await a.sh('ls a/state/worker/disk.json vault/writers/*/*/claim');
   assertHasExpected(join(HOME, FILES.backup));
   assert.equal((await a.daemon.stop()).code, 0);
   await a.daemon.kill(); // The traffic process outlives a stop.

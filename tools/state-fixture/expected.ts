@@ -87,6 +87,7 @@ const EXPECTED = {
   'an expendable stack': ({ resources }) =>
     volumePolicies.among(resources).some(({ coverage }) => coverage?.expendable === true),
   'a carried archive': hasCarriedArchive,
+  'a port on all addresses': serviceLabel('com.skein.port.18090/tcp', 'all-addresses'),
   'a peer': serviceLabel('com.skein.peer', 'true'),
   "a service's source": serviceLabel('skein.source', 'image'),
   'an exposed port': serviceLabel('skein.expose', '80'),

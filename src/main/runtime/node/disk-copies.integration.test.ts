@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { describe, test, type TestContext } from 'node:test';
 import { freePort } from '../../../../test/support/cluster.ts';
 import { Nodes, STEADY_LEADER, TIMEOUT_MS } from '../../../../test/support/nodes.ts';
+import { longTest } from '../../../../test/support/long.ts';
 import { until } from '../../../../test/support/until.ts';
 import { NodeRole } from '../../../shared/wire/gen/types.ts';
 import { Channel } from '../../cluster/rpc/client.ts';
@@ -53,7 +54,7 @@ describe('copies of a disk', { concurrency: true }, () => {
     assert.notEqual(copy.mesh, undefined);
   });
 
-  test('[DSK1] a node whose mark is damaged and cannot be written registers', async (t) => {
+  longTest('[DSK1] a node whose mark is damaged and cannot be written registers', async (t) => {
     const { cluster, first } = await clusterFor(t);
     await (
       await cluster.start('worker', await cluster.joinWith('worker', first))
@@ -80,25 +81,28 @@ describe('copies of a disk', { concurrency: true }, () => {
     assert.equal(after.managerStatus?.addr, before.managerStatus?.addr);
   });
 
-  test('[DSK6] a manager gets its place back from a copy that took it while the manager was off', async (t) => {
-    const { cluster, first, restartWithCopy } = await clusterFor(t);
-    const port = await freePort();
-    await (
-      await cluster.start('second', await cluster.joinWith('manager', first), port)
-    ).ready;
-    await restartWithCopy('second');
-    await cluster.stop('second');
-    const isAt = (address: string | undefined) =>
-      until(`the member is at ${address}`, TIMEOUT_MS, async () => {
-        using channel = new Channel({ to: 'socket', path: cluster.socket('first') });
-        const { manager } = await channel.service('Operations').Status({});
-        return manager?.members.some(({ addr }) => addr === address);
-      });
-    await isAt((await cluster.start('copy')).manager?.address);
-    await isAt((await cluster.start('second', undefined, port)).manager?.address);
-  });
+  longTest(
+    '[DSK6] a manager gets its place back from a copy that took it while the manager was off',
+    async (t) => {
+      const { cluster, first, restartWithCopy } = await clusterFor(t);
+      const port = await freePort();
+      await (
+        await cluster.start('second', await cluster.joinWith('manager', first), port)
+      ).ready;
+      await restartWithCopy('second');
+      await cluster.stop('second');
+      const isAt = (address: string | undefined) =>
+        until(`the member is at ${address}`, TIMEOUT_MS, async () => {
+          using channel = new Channel({ to: 'socket', path: cluster.socket('first') });
+          const { manager } = await channel.service('Operations').Status({});
+          return manager?.members.some(({ addr }) => addr === address);
+        });
+      await isAt((await cluster.start('copy')).manager?.address);
+      await isAt((await cluster.start('second', undefined, port)).manager?.address);
+    },
+  );
 
-  test('[DSK7] a copy of the only manager starts only when the original is off', async (t) => {
+  longTest('[DSK7] a copy of the only manager starts only when the original is off', async (t) => {
     const { cluster, restartWithCopy } = await clusterFor(t);
     await restartWithCopy('first');
     await assert.rejects(cluster.start('copy'), /is a copy of the manager that runs at/);
