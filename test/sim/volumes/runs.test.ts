@@ -1,7 +1,9 @@
 /** One-off commands beside a service with a volume. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { planRun } from '../../../src/main/orchestration/leader/runs/spec.ts';
+import { withVolumes } from '../../../src/main/cli/exec/run-volumes.ts';
+import { NamedVolume } from '../../../src/shared/wire/gen/volumes.ts';
+import { CAN_RUN, planRun } from '../../../src/main/orchestration/leader/runs/spec.ts';
 import { CreateRunRequest } from '../../../src/shared/wire/gen/runs.ts';
 import { NodeSpecAvailability } from '../../../src/shared/wire/gen/specs.ts';
 import { MovingCluster } from './moving-cluster.ts';
@@ -30,6 +32,18 @@ test('[RUN2] a run writes to the volume only if nothing else does, and then the 
   await cluster.remove(writer.name);
   await cluster.pass(30);
   assert.deepEqual(cluster.where(), home);
+});
+
+test("[RUN7] a run on set-aside data is not tied to the node of its service's task", async () => {
+  const cluster = await MovingCluster.withDb();
+  const nodeId = [...cluster.runners.keys()].find((id) => id !== cluster.home().engine.id) ?? '';
+  const setAside = [{ directory: 'former', place: { nodeId } }];
+  const volumes = [NamedVolume.create({ name: 'data', record: { setAside } })];
+  const spec = withVolumes(cluster.service('db')!.spec, ['data.skein-former:/data'], volumes);
+  const planned = cluster.stage.store.view((view) =>
+    planRun(view, CreateRunRequest.create({ spec }), 'a'),
+  );
+  assert.deepEqual(planned.spec.task.placement?.constraints, [`node.id==${nodeId}`, CAN_RUN]);
 });
 
 test('[RUN4] [RUN5] a move is refused during a run; a drain ends the run, which leaves nothing', async () => {

@@ -9,6 +9,7 @@ import {
   specDataUses,
   writesSharableData,
 } from '../../../../shared/model/data/data.ts';
+import { constraintTest } from '../../../../shared/model/placement/constraints.ts';
 import { isJob } from '../../../../shared/model/checks/service-checks.ts';
 import { mayOverlap, sharesData } from '../../../../shared/model/data/data-sharing.ts';
 import { mountsOf } from '../../../../shared/model/tasks/docker-socket.ts';
@@ -91,7 +92,11 @@ function ownerOf(view: View, service: Service): { owner: Claimant; node: Node | 
   const { homes, preferred, problem } = dataPinOf(view, owner);
   if (problem !== '') throw failedPrecondition(`the service is ${problem}`);
   const home = homes?.find((id) => id === last?.nodeId) ?? homes?.[0];
-  return { owner, node: view.nodes.get(home ?? preferred ?? last?.nodeId ?? '') };
+  const node = view.nodes.get(home ?? preferred ?? last?.nodeId ?? '');
+  // Without tracked data, the constraints decide, as they do for set-aside data on another node (RUN7).
+  const allows = constraintTest(service.spec.task.placement?.constraints ?? []);
+  const isExcluded = (home ?? preferred) === undefined && node !== undefined && !allows(node);
+  return { owner, node: isExcluded ? undefined : node };
 }
 
 /**
