@@ -40,7 +40,7 @@ async function manager(
     hostname: (id) => `host-of-${id}`,
     connect,
     features: { own: () => assert.fail(), all: () => assert.fail() },
-    observed: () => undefined,
+    observed: () => Promise.resolve(),
     rotateDataKey,
     takeSnapshot: () => Promise.reject(new Error('no snapshot here')),
     askToLead: () => assert.fail(),

@@ -36,7 +36,7 @@ export type OperationsOptions = {
   readonly connect: (address: string) => Channel;
   readonly features: Pick<GroupFeatures, 'own' | 'all'>;
   /** Another manager asks, and may have said where it is reached. */
-  readonly observed: (caller: Caller) => void;
+  readonly observed: (caller: Caller) => Promise<void>;
   /** Replaces the key of this manager's log; resolves when the old one is gone. */
   readonly rotateDataKey: () => Promise<void>;
   /** A snapshot of all that this manager has applied when it is called. */
@@ -96,7 +96,7 @@ export class Operations {
   > {
     return {
       Status: async ({ withPeers }, caller) => {
-        if (!caller.local) this.#options.observed(caller);
+        if (!caller.local) await this.#options.observed(caller);
         const manager = this.#own();
         const others = manager.members.filter(({ raftId }) => raftId !== manager.raftId);
         const asked = withPeers ? others.map((member) => this.#ask(member)) : [];

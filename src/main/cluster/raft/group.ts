@@ -17,6 +17,7 @@ import { type Candidate, handOver } from './handover.ts';
 import type { StoredSnapshot } from './log/durable-log.ts';
 import { knownMembers, type Met, stillMet } from './known-members.ts';
 import { JOIN_AGAIN } from './log/remedy.ts';
+import { isProcessSilent } from '../rpc/connection.ts';
 import { Membership, reachableAddress, type RemovalVerdict } from './membership.ts';
 import { newRaftId } from './raft-id.ts';
 import { UnknownPeers } from './unknown-peers.ts';
@@ -318,19 +319,20 @@ export class RaftGroup {
       const report = await askManager(channel, { timeoutMs, signal: this.#stopping.signal });
       return report?.raftId === raftId && report.addr !== announced;
     } catch (error) {
-      this.#options.logger.debug({ error, addr }, 'a manager has left its previous address');
-      return false;
+      this.#options.logger.debug({ error, addr }, "no status from a manager's previous address");
+      // An overloaded original still runs, and a copy's vote beside it could undo committed entries.
+      return isProcessSilent(error);
     }
   }
 
-  /** Records the address that a calling manager announced, if it is a member. */
-  observed({ nodeId, remoteAddress, listensAt }: Sender): void {
+  /** Records the address that a calling manager announced, if it is a member and no copy of one. */
+  async observed({ nodeId, remoteAddress, listensAt }: Sender): Promise<void> {
     const known = this.driver.members().find((member) => member.nodeId === nodeId);
     if (known === undefined || listensAt === undefined) return;
     const addr = reachableAddress(listensAt, remoteAddress);
-    if (this.known().every((member) => member.raftId !== known.raftId || member.addr !== addr)) {
+    const current = this.known().find(({ raftId }) => raftId === known.raftId) ?? known;
+    if (current.addr !== addr && !(await this.#isCopy(current, listensAt)))
       this.#meet({ ...known, addr });
-    }
   }
 
   async #letIn(address: string, { nodeId, hasHeld }: Joining): Promise<Adoption> {

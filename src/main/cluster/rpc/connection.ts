@@ -25,7 +25,7 @@ import { ChannelCall } from './channel-call.ts';
 import { Code, RpcError, DialError } from '../../../shared/rpc/errors.ts';
 import type { Records } from './authorise.ts';
 import { checkServer } from './peer-certificate.ts';
-import { errorWithCode } from '../../../shared/kit/why.ts';
+import { codeOf, errorWithCode } from '../../../shared/kit/why.ts';
 
 /** The server names in a manager's certificate. */
 export const SERVER_NAMES = { MANAGER: 'swarm-manager', CA: 'swarm-ca' } as const;
@@ -117,6 +117,12 @@ export function dialFailure(error: unknown): 'refused' | 'reset' | undefined {
 /** Whether a dial has waited in vain for the host. Repeating such a dial puts no load on a manager. */
 export function isHostSilent(error: unknown): boolean {
   return error instanceof RpcError && error.cause instanceof SilentHostError;
+}
+
+/** Whether a call with `connectMs` has timed out although the host accepted its connection. */
+export function isProcessSilent(error: unknown): boolean {
+  if (!(error instanceof RpcError) || isHostSilent(error)) return false;
+  return error.code === Code.DEADLINE_EXCEEDED || codeOf(error.cause) === 'ETIMEDOUT';
 }
 
 class SilentHostError extends Error {

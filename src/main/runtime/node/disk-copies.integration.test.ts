@@ -1,6 +1,8 @@
 /** Nodes that start from a copy of a state directory. */
 import assert from 'node:assert/strict';
 import { cp, mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { once } from 'node:events';
+import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, test, type TestContext } from 'node:test';
@@ -9,6 +11,7 @@ import { Nodes, STEADY_LEADER, TIMEOUT_MS } from '../../../../test/support/nodes
 import { longTest } from '../../../../test/support/long.ts';
 import { until } from '../../../../test/support/until.ts';
 import { NodeRole } from '../../../shared/wire/gen/types.ts';
+import { RaftGroup } from '../../cluster/raft/group.ts';
 import { Channel } from '../../cluster/rpc/client.ts';
 
 async function clusterFor(t: TestContext) {
@@ -97,7 +100,24 @@ describe('copies of a disk', { concurrency: true }, () => {
           const { manager } = await channel.service('Operations').Status({});
           return manager?.members.some(({ addr }) => addr === address);
         });
-      await isAt((await cluster.start('copy')).manager?.address);
+      // At first the original's port accepts connections, as that of an overloaded manager does.
+      let timeouts = 0;
+      const stalled = createServer((socket) =>
+        socket
+          .on('error', () => {})
+          .on('close', () => (timeouts += 1))
+          .resume(),
+      );
+      t.after(() => stalled.close());
+      await once(stalled.listen(port, '127.0.0.1'), 'listening');
+      const known = t.mock.method(RaftGroup.prototype, 'known');
+      const { address } = (await cluster.start('copy')).manager ?? assert.fail();
+      const hasMoved = () =>
+        known.mock.calls.some(({ result }) => result?.some(({ addr }) => addr === address));
+      await until('several questions time out', TIMEOUT_MS, () => timeouts > 8 || hasMoved());
+      assert.ok(!hasMoved(), 'the copy has replaced a stalled original');
+      stalled.close();
+      await isAt(address);
       await isAt((await cluster.start('second', undefined, port)).manager?.address);
     },
   );
