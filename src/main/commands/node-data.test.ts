@@ -2,9 +2,15 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { containerOf } from '../../shared/spec/edit.ts';
-import { BindRecord, FileCopy, ReportMountsRequest } from '../../shared/wire/gen/mounts.ts';
+import {
+  AnonymousRecord,
+  BindRecord,
+  FileCopy,
+  ReportMountsRequest,
+} from '../../shared/wire/gen/mounts.ts';
 import { Service, Task } from '../../shared/wire/gen/objects.ts';
 import { NodeDescription, NodeStatusState, TaskState } from '../../shared/wire/gen/types.ts';
+import { VolumeRecord } from '../../shared/wire/gen/volume_records.ts';
 import { FakeTerminal } from '../cli/testing/control-socket.ts';
 import { realEnv } from '../env.ts';
 import { leftAnonymousVolumes } from '../status/problems/data/anonymous-volumes.ts';
@@ -13,6 +19,8 @@ import {
   serviceMountsRecords,
   updateMountsRecord,
 } from '../workloads/volumes/node-data/stored.ts';
+import { anonymousRecords } from '../workloads/volumes/node-data/kept-volumes.ts';
+import { volumeRecords } from '../workloads/volumes/stored.ts';
 import { fails, run, socket, useCluster } from './testing/typed.ts';
 import { believeMounts } from '../workloads/volumes/node-data/reports.ts';
 import { RUNTIME_PLUGIN } from '../../shared/model/nodes/plugins.ts';
@@ -89,6 +97,22 @@ describe('data outside named volumes', () => {
     await ranOn('node1');
     assert.match(await reasons(), /started on node m1 without the data in \/data, .* on node w1/);
     assert.equal(await reasons(3_600_000), '');
+  });
+
+  test('[ANON5] a volume that was restored from a removed node is not left behind', async () => {
+    await ranOn('removed');
+    await ranOn('node1');
+    const record = VolumeRecord.create({ name: 'kept', home: { nodeId: 'node1' } });
+    await socket.store.update((tx) => {
+      const { id: serviceId } = tx.services.byName('s_db') ?? assert.fail();
+      const kept = { serviceId, slot: 1, target: '/data', volume: record.name };
+      anonymousRecords.create(tx, 'a', AnonymousRecord.create(kept));
+      volumeRecords.create(tx, 'v', record);
+    });
+    assert.match(await reasons(), /without the data/);
+    const formerHomes = [{ nodeId: 'removed', hostname: 'old' }];
+    await socket.store.update((tx) => volumeRecords.update(tx, 'v', { ...record, formerHomes }));
+    assert.equal(await reasons(), '');
   });
 
   test('[BIND7] a drain fails for a service that waits, unless that is asked for', async () => {

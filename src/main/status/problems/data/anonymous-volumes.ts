@@ -14,6 +14,7 @@ import type { Found, ProblemSource } from '../source.ts';
 import { hasLostVolumes } from '../../../workloads/volumes/node-data/reports.ts';
 import {
   anonymousRecords,
+  anonymousRecordsOf,
   isWatched,
   volumeRecordOf,
 } from '../../../workloads/volumes/node-data/kept-volumes.ts';
@@ -53,6 +54,11 @@ function leftBy(view: View, service: Service, nowMs: number): Found[] {
     return [];
   // Such data has a record, and any other volume was empty.
   if (isWatched(view, left) && keepsWrites(service.spec, path)) return [];
+  // A removed node does not count as watched, but its volume may have been restored or failed over.
+  const formerHomes = anonymousRecordsOf(view, left)
+    .filter(({ value }) => value.target === path)
+    .flatMap(({ value }) => volumeRecordOf(view, value)?.formerHomes ?? []);
+  if (formerHomes.some(({ nodeId }) => nodeId === left.nodeId)) return [];
   // An update or a drain has warned of the loss.
   if (
     !isSameContainer(first.shared().spec, left.shared().spec) ||
