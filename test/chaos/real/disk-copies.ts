@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { until } from '../../support/until.ts';
+import { failOver } from './failovers.ts';
 import { Host } from './lab/host.ts';
 import { shell } from './lab/shell.ts';
 import type { Operation, Scene } from './step.ts';
@@ -38,6 +39,16 @@ async function expectRefusal({ cluster, host }: Scene, copy: Host): Promise<void
   assert.doesNotMatch(await copy.shell('ss -Hltn'), /:(443|7947)\s/, 'the copy serves traffic');
 }
 
+/** An automatic failover may come first, and a new leader needs time to find the node down. */
+async function failOverFrom({ step, cluster, host, peer }: Scene): Promise<void> {
+  await until('the volume has left the host', WAIT_MS, async () => {
+    await sleep(2000);
+    const { home, operation } = await cluster.volume();
+    if (operation !== undefined) return false;
+    return home?.hostname !== host.name || (await failOver(step, peer)).code === 0;
+  });
+}
+
 export const DISK_COPIES = {
   'copy-beside': {
     changes: ['nodes'],
@@ -68,7 +79,8 @@ export const DISK_COPIES = {
     faults: [],
     async run(scene) {
       const { step, cluster, host, peer } = scene;
-      const startMs = Date.now();
+      const hasDatabase = host === step.before.database;
+      if (hasDatabase) await cluster.awaitStandbyCopy();
       const copy = await snapshot(scene);
       // A new leader knows only the stored mark, which is up to a minute old.
       await sleep(host === (await cluster.leader()) ? 75_000 : 15_000);
@@ -77,9 +89,9 @@ export const DISK_COPIES = {
       await shell(`mv '${copy.directory}'/*.ext4 '${host.directory}/'`);
       await host.powerOn();
       await expectRefusal(scene, host);
+      if (hasDatabase) await failOverFrom(scene);
       const accepted = await step.attempt(peer, ['node', 'accept-disk', host.name, host.address]);
       outage.endMs = Date.now();
-      if (host === step.before.database) step.statesLoss(startMs, accepted);
       step.require(accepted, false);
     },
   },

@@ -3,12 +3,14 @@ import assert from 'node:assert/strict';
 import { Resolver } from 'node:dns/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isFailoverReady } from '../../../src/shared/model/data/volume-failover.ts';
+import type { Finished } from '../../support/run.ts';
 import { until } from '../../support/until.ts';
 import { PUBLIC_SITE, ZONE } from './clients.ts';
 import { type Fault, FAULTS, LASTING_FAULTS } from './faults.ts';
+import type { Host } from './lab/host.ts';
 import { FAILOVER_AFTER_MS, seconds, VOLUME } from './observations.ts';
 import { openSession, type Session } from './session.ts';
-import type { Operation, Scene } from './step.ts';
+import type { Operation, Scene, StepRun } from './step.ts';
 
 const WAIT_MS = 180_000;
 /** As for other requests. A copy pauses the database for a moment. */
@@ -16,6 +18,13 @@ const GAP_MAX_MS = 12_000;
 
 function eventually<T>(what: string, ask: () => Promise<T | undefined | false>): Promise<T> {
   return until(what, WAIT_MS, () => sleep(250).then(ask));
+}
+
+export async function failOver(step: StepRun, manager: Host): Promise<Finished> {
+  const result = await step.attempt(manager, ['volume', 'failover', '--yes', VOLUME]);
+  const time = /after (\S+Z) /.exec(result.stderr)?.[1];
+  if (time !== undefined) step.statesLoss(Date.parse(time), result);
+  return result;
 }
 
 async function protect({ step, cluster, host }: Scene): Promise<void> {

@@ -6,13 +6,12 @@ import assert from 'node:assert/strict';
 import { randomBytes, X509Certificate } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { NodeStatusState } from '../../../src/shared/wire/gen/types.ts';
-import type { Finished } from '../../support/run.ts';
 import { until } from '../../support/until.ts';
 import { APP_DEPLOYS } from './app-deploys.ts';
 import { APP_RESTORES } from './app-restore.ts';
 import type { Cluster } from './cluster.ts';
 import { assertRecorded, assertRelease, DEPLOYS } from './deploys.ts';
-import { FAILOVER_OPERATIONS } from './failovers.ts';
+import { FAILOVER_OPERATIONS, failOver } from './failovers.ts';
 import { FAULTS } from './faults.ts';
 import { DISK_COPIES } from './disk-copies.ts';
 import { HAZARDS } from './hazards.ts';
@@ -21,7 +20,7 @@ import { POOL_PATH, VOLUME } from './observations.ts';
 import { RETURN_OLD_SERVER } from './old-server.ts';
 import { DEPLOY_FILES } from './sent-files.ts';
 import { SCALE_SHARED } from './shared-volume.ts';
-import type { Operation, Scene, StepRun } from './step.ts';
+import type { Operation, Scene } from './step.ts';
 import { TRAFFIC_OPERATIONS } from './traffic.ts';
 
 const WAIT_MS = 150_000;
@@ -79,13 +78,6 @@ async function backUp({ step, host }: Scene): Promise<{ id: string; time: string
 async function drain({ step, host, peer }: Scene): Promise<void> {
   step.disturb([host], { isPlanned: true, keeps: ['port', 'route'] });
   await step.insist(peer, ['node', 'drain', host.name]);
-}
-
-async function failOver(step: StepRun, manager: Host): Promise<Finished> {
-  const result = await step.attempt(manager, ['volume', 'failover', '--yes', VOLUME]);
-  const time = /after (\S+Z) /.exec(result.stderr)?.[1];
-  if (time !== undefined) step.statesLoss(Date.parse(time), result);
-  return result;
 }
 
 export const OPERATIONS = {

@@ -1,6 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ClaimDiskResponseVerdict as Verdict } from '../../../shared/wire/gen/disks.ts';
+import { VolumeRecord, VolumeSettings } from '../../../shared/wire/gen/volume_records.ts';
+import type { Transaction } from '../../cluster/store/transaction.ts';
+import { updatePolicy, volumeRecords } from '../../workloads/volumes/stored.ts';
 import { DiskClaims } from './disk-claims.ts';
 import { Bench, MANAGER } from './testing/bench.ts';
 
@@ -79,6 +82,43 @@ test('[DSK5] the next leader knows of a refusal and of an acceptance', async () 
   assert.equal(await third.claim(A, 17), OLDER);
   assert.equal(await third.claim(B, 5), CURRENT);
 });
+
+const volumeOn = (home: string, standby: string, directory = 'd'): VolumeRecord =>
+  VolumeRecord.create({
+    name: 'data',
+    home: { nodeId: home },
+    standbys: [{ place: { nodeId: standby }, directory }],
+  });
+
+const setCopies = (tx: Transaction, count: number): void =>
+  updatePolicy(tx, 'data', { settings: VolumeSettings.create({ copies: { count } }) }, () => 'p');
+
+for (const [what, change] of Object.entries<(tx: Transaction) => unknown>({
+  'the volume has failed over': (tx) => volumeRecords.update(tx, 'v', volumeOn('n2', 'n1')),
+  'copies are turned off': (tx) => setCopies(tx, 0),
+  'its node is removed': (tx) => tx.nodes.remove('n2'),
+  'it is incomplete': (tx) => volumeRecords.update(tx, 'v', volumeOn('n1', 'n2', '')),
+})) {
+  test(`[DSK5] a standby copy prevents an acceptance, unless ${what}`, async () => {
+    await using bench = await Bench.open(['n1', 'n2']);
+    await bench.store.update((tx) => {
+      volumeRecords.create(tx, 'v', volumeOn('n1', 'n2'));
+      setCopies(tx, 1);
+    });
+    const { state, claims, claim } = termOn(bench);
+    const copy = { nodeId: 'n1', address: B };
+    const advice = /standby copies of data, .*volume failover NAME.*--copies 0 NAME/;
+    await claim(A, 6);
+    await claim(B, 5);
+    state.nowMs += 10_000;
+    await assert.rejects(claims.accept(copy), advice);
+    assert.equal(await claim(B, 5), OLDER);
+    assert.match(claims.copies()[0]?.reason ?? '', advice);
+    await bench.store.update(change);
+    await claims.accept(copy);
+    assert.equal(await claim(B, 5), CURRENT);
+  });
+}
 
 test('[DSK7] a manager that forces a new cluster keeps its disk when others join', async () => {
   await using bench = await Bench.open([MANAGER]);

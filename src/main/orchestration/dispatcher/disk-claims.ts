@@ -1,4 +1,5 @@
 /** Decides, for one term, which of the hosts with a node's certificate is that node. */
+import { completeCopiesOf } from '../../../shared/model/data/volume-moves.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { failedPrecondition } from '../../../shared/rpc/refusals.ts';
 import {
@@ -11,6 +12,8 @@ import {
 } from '../../../shared/wire/gen/disks.ts';
 import { DISK_RECORDS, diskRecordId } from '../../cluster/store/disk-records.ts';
 import type { Store } from '../../cluster/store/transaction.ts';
+import type { View } from '../../cluster/store/view.ts';
+import { settingsOf, volumeRecords } from '../../workloads/volumes/stored.ts';
 import {
   afterAcceptance,
   afterClaim,
@@ -46,6 +49,24 @@ type Rival = Claim & {
 };
 
 const keyOf = ({ nodeId, address }: Host): string => `${nodeId} ${address}`;
+
+/** Empty unless an older disk of this node would overwrite standby copies (DSK5). */
+function standbyWarning(view: View, nodeId: string): string {
+  const names = volumeRecords
+    .all(view)
+    .map(({ value }) => value)
+    .filter((record) => record.home?.nodeId === nodeId && settingsOf(view, record)?.copies?.count)
+    .filter((record) =>
+      completeCopiesOf(record).some(({ place }) => view.nodes.get(place?.nodeId ?? '')),
+    )
+    .map(({ name }) => name);
+  if (names.length === 0) return '';
+  return (
+    `would overwrite the standby copies of ${names.toSorted().join(', ')}, which may be newer. ` +
+    `First run "skein volume failover NAME", which sets this disk's data aside for "skein volume revert", ` +
+    'or delete the copies with "skein volume update --copies 0 NAME"'
+  );
+}
 
 export class DiskClaims {
   readonly #options: Options;
@@ -124,6 +145,8 @@ export class DiskClaims {
         `${cannot}: the node is running at ${known.address}; turn that host off first`,
       );
     }
+    const warning = this.#options.store.head((view) => standbyWarning(view, nodeId));
+    if (warning !== '') throw failedPrecondition(`${cannot}: it ${warning}`);
     await this.#admit(rival, { ...known, ...afterAcceptance(known, rival.mark) });
   }
 
@@ -160,9 +183,10 @@ export class DiskClaims {
 
   #reason({ nodeId, address }: Host): string {
     const { address: original } = this.#record(nodeId);
+    const warning = this.#options.store.head((view) => standbyWarning(view, nodeId));
     return this.#isRunning(nodeId)
       ? `the host at ${address} has a copy of the disk of this node, which runs at ${original}. The copy gets no tasks; turn it off, or run "skein leave --force" on it and add it as a new node`
-      : `the host at ${address} has an older copy of the disk that this node last used at ${original}, and gets no tasks. Start the host with the newer disk, or accept the copy and lose what was written after it was made`;
+      : `the host at ${address} has an older copy of the disk that this node last used at ${original}, and gets no tasks. Start the host with the newer disk, or accept the copy and lose what was written after it was made${warning && `. Accepting it ${warning}`}`;
   }
 
   #isRunning(nodeId: string): boolean {
