@@ -52,6 +52,11 @@ export async function chooseBackup(
     id === undefined && errors.length === 0
       ? defaultsOf({ ...selector, backups }).at(-1)
       : undefined;
+  const last = backups.findLast(({ isIncomplete }) => !isIncomplete);
+  if (newest && last?.isOfOtherCluster && backups.indexOf(last) > backups.indexOf(newest))
+    note(
+      `Note: backup ${last.id} of volume ${name} is newer, but another cluster made it. To use it, add --id ${last.id}`,
+    );
   if (newest !== undefined) return newest;
   if (id === undefined && errors.length === 0 && backups.length > 0)
     throw new CommandError(

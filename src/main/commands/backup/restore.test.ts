@@ -152,7 +152,10 @@ test("[BAK71] another cluster's point is marked, and restored only by its ID", a
   const other = point(2).map((each) => ({ ...each, isOfOtherCluster: true }));
   const listed = [...point(1), ...other];
   for (const words of ['shop', 'db media', 'db', '--lost'])
-    assert.match(await restore(words, listed), /^(?:\+?[a-z]+1)+\n/);
+    assert.match(
+      await restore(words, listed),
+      /^(?:\+?[a-z]+1)+\n.*another cluster made it.*--id \w+2\n/,
+    );
   assert.match(await restore('shop --id p2', listed), /^db2\+media2\n/);
   for (const words of ['shop', 'db'])
     await assert.rejects(restore(words, other), /another cluster.*--id/i);

@@ -4,7 +4,7 @@
  */
 import { failedPrecondition } from '../../../../shared/rpc/refusals.ts';
 import type { Env } from '../../../../shared/kit/env.ts';
-import { secondText } from '../../../../shared/model/time.ts';
+import { millisOf, secondText } from '../../../../shared/model/time.ts';
 import type { Snapshot } from '../../../../shared/restic/repository.ts';
 import {
   type BackupClaim,
@@ -15,12 +15,21 @@ import {
 import { SecretKind } from '../../../cluster/store/secret-kind.ts';
 import type { Transaction } from '../../../cluster/store/transaction.ts';
 import type { View } from '../../../cluster/store/view.ts';
-import { CLUSTER_TAG, hasClaimed, isInHistory, ORIGINAL, WRITER_TAG } from './core/claims.ts';
+import {
+  CLUSTER_TAG,
+  hasClaimed,
+  isInHistory,
+  lastWriter,
+  nextNumber,
+  ORIGINAL,
+  WRITER_TAG,
+} from './core/claims.ts';
 import { allTargets, existingTarget, type Target } from './stored.ts';
 
 const NAME_PREFIX = 'com.skein.backup-hold/';
+const WRITER_NAME = 'com.skein.backup-writer/';
 const holds = new SecretKind(NAME_PREFIX, BackupHold);
-const writers = new SecretKind('com.skein.backup-writer/', BackupWriter);
+const writers = new SecretKind(WRITER_NAME, BackupWriter);
 /** By target ID. */
 const knownClaims = new SecretKind('com.skein.backup-claims/', BackupClaims);
 
@@ -39,8 +48,14 @@ export const isHeld = (view: View): boolean => holds.all(view).length > 0;
 const isHeldIn = (view: View, { target }: Named): boolean =>
   holds.all(view).some(({ ownTargetIds }) => !ownTargetIds.includes(target.id));
 
-export const writerOf = (view: View): BackupWriter =>
-  writers.get(view) ?? { id: ORIGINAL, sinceMs: 0 };
+/** A writer exists since its `cluster restore`. Older holds came with the restored state. */
+export function writerOf(view: View): BackupWriter {
+  const held = view.secrets
+    .byNamePrefix(NAME_PREFIX)
+    .map(({ id, meta }) => ({ id, sinceMs: Math.floor(millisOf(meta.createdAt)) }))
+    .toSorted((a, b) => a.sinceMs - b.sinceMs);
+  return held.at(-1) ?? writers.get(view) ?? { id: ORIGINAL, sinceMs: 0 };
+}
 
 export const writerTags = (view: View, clusterId: string): string[] => [
   CLUSTER_TAG + clusterId,
@@ -57,22 +72,34 @@ export const putClaims = (
   claims: BackupClaim[],
 ): void => knownClaims.put(tx, env.newId, { claims }, target.id);
 
-/** Until a restored cluster has claimed the target, it has the history of the target's writer. */
-export function isOwnSnapshot(view: View, target: Named, snapshot: Snapshot): boolean {
+/** The claim with the time of `cluster restore`, if the target lacks it. It ends the predecessor's part of the history (BAK71). */
+export function missingClaims(view: View, target: Named): BackupClaim[] {
   const claims = claimsOf(view, target);
-  const { id } = writerOf(view);
-  const hasHistory = !isHeldIn(view, target) && hasClaimed(claims, id);
-  return isInHistory(claims, snapshot, hasHistory ? id : undefined);
+  const { id, sinceMs } = writerOf(view);
+  const isExempt = isHeld(view) && !isHeldIn(view, target);
+  if (isExempt || hasClaimed(claims, id)) return [];
+  return [{ number: nextNumber(claims), timeMs: sinceMs, writerId: id }];
 }
+
+export function isOwnSnapshot(view: View, target: Named, snapshot: Snapshot): boolean {
+  const claims = [...claimsOf(view, target), ...missingClaims(view, target)];
+  const { id } = writerOf(view);
+  return isInHistory(claims, snapshot, hasClaimed(claims, id) ? id : undefined);
+}
+
+/** The own target of a held cluster may name the writer that came with the restored state. */
+export const hasLastClaim = (view: View, target: Named): boolean =>
+  [writerOf(view).id, writers.get(view)?.id].includes(lastWriter(claimsOf(view, target)));
 
 export function whyReadOnly(view: View, target: Named): string | undefined {
   if (isHeldIn(view, target)) return READ_ONLY_CAUSE;
   const claims = claimsOf(view, target);
   const last = claims.at(-1);
-  const { id, sinceMs } = writerOf(view);
-  if (last === undefined || last.writerId === id) return undefined;
+  const { id } = writerOf(view);
+  if (last === undefined || hasLastClaim(view, target)) return undefined;
+  const resumedMs = millisOf(view.secrets.byName(WRITER_NAME)?.meta.updatedAt);
   // This cluster was resumed later, and has yet to add its claim.
-  if (!hasClaimed(claims, id) && sinceMs > last.timeMs) return undefined;
+  if (!hasClaimed(claims, id) && resumedMs > last.timeMs) return undefined;
   return (
     `another copy of this cluster took over its backups at ${secondText(last.timeMs)}. ` +
     'If that copy is in use, shut this one down. Otherwise take the backups back with "skein backup resume"'
@@ -95,10 +122,14 @@ export function exemptTarget(tx: Transaction, targetId: string): void {
   }
 }
 
-/** Ends the hold, and gives the cluster a writer ID that the original does not have. */
-export function resumeBackups(tx: Transaction, env: Env): void {
+/** Ends the hold, and stores the writer. The default is for `cluster restore`, which makes a new one. */
+export function resumeBackups(
+  tx: Transaction,
+  env: Env,
+  writer: BackupWriter = { id: env.newId(), sinceMs: Math.floor(env.nowMs()) },
+): void {
   for (const { id } of holds.entries(tx)) tx.secrets.remove(id);
-  writers.put(tx, env.newId, { id: env.newId(), sinceMs: Math.floor(env.nowMs()) });
+  writers.put(tx, env.newId, writer);
 }
 
 /** Every write to a target gets it here. @throws RpcError if it does not exist or is read-only */

@@ -4,8 +4,9 @@ import { test } from 'node:test';
 import type { Snapshot } from '../../../../shared/restic/repository.ts';
 import { StoredBackupTarget } from '../../../../shared/wire/gen/backups.ts';
 import { realEnv } from '../../../env.ts';
+import { openMemoryStore } from '../../../cluster/store/testing/memory-log.ts';
 import { readHistory } from './history.ts';
-import { holdBackups, resumeBackups, writerTags } from './hold.ts';
+import { exemptTarget, holdBackups, resumeBackups, writerTags } from './hold.ts';
 import { putTarget } from './stored.ts';
 import type { Term } from './term.ts';
 import { benchTerm } from './testing/term.ts';
@@ -25,9 +26,11 @@ class Vault {
   #nowMs = 0;
 
   async cluster(kind: 'original' | 'restored' | 'resumed at its restore'): Promise<Term> {
+    const env = { ...realEnv, nowMs: () => (this.#nowMs += 1) };
     const term: Term = {
       ...benchTerm(),
-      env: { ...realEnv, nowMs: () => (this.#nowMs += 1) },
+      env,
+      store: openMemoryStore(env).store,
       open: async () => ({ snapshots: async () => this.#snapshots, remove: () => assert.fail() }),
       claimFiles: {
         list: async () => this.claims,
@@ -39,7 +42,7 @@ class Vault {
     };
     await term.store.update((tx) => {
       putTarget(tx, TARGET);
-      if (kind === 'restored') holdBackups(tx, 'hold');
+      if (kind === 'restored') holdBackups(tx, env.newId());
       if (kind === 'resumed at its restore') resumeBackups(tx, term.env);
     });
     return term;
@@ -62,16 +65,14 @@ async function historyOf(term: Term): Promise<string> {
 
 test('[BAK70] [BAK71] the cluster that has resumed last is the only writer, and has the backups of those that it replaced', async () => {
   const vault = new Vault();
-  const [a, b, c] = [
-    await vault.cluster('original'),
-    await vault.cluster('restored'),
-    await vault.cluster('restored'),
-  ];
-  await assert.rejects(vault.backUp('b', b), /was restored from a backup/);
+  const a = await vault.cluster('original');
   await vault.backUp('a', a);
+  const b = await vault.cluster('restored');
+  await assert.rejects(vault.backUp('b', b), /was restored from a backup/);
   assert.deepEqual([await resume(a, signal), vault.claims], [{ targets: [] }, []]);
   assert.deepEqual(await resume(b, signal), { targets: ['vault'] });
   await vault.backUp('b', b);
+  const c = await vault.cluster('restored');
   assert.equal(await historyOf(c), 'a b');
   await resume(c, signal);
   await vault.backUp('c', c);
@@ -91,7 +92,7 @@ test('[BAK70] [BAK71] the cluster that has resumed last is the only writer, and 
 
 test('[BAK70] a missing claim is added before the first write, unless another cluster has resumed since', async () => {
   const vault = new Vault();
-  const [b, c] = [await vault.cluster('resumed at its restore'), await vault.cluster('restored')];
+  const [c, b] = [await vault.cluster('restored'), await vault.cluster('resumed at its restore')];
   vault.isFull = true;
   await assert.rejects(resume(c, signal), /no space.*enlarge it.*repeat "skein backup resume"/);
   await assert.rejects(vault.backUp('c', c), /no space/);
@@ -104,12 +105,58 @@ test('[BAK70] a missing claim is added before the first write, unless another cl
 
 test('[BAK71] what version 0.4 writes after it was replaced is left out, and reported until it stops', async () => {
   const vault = new Vault();
-  const b = await vault.cluster('restored');
   await vault.backUp('a');
+  const b = await vault.cluster('restored');
   await resume(b, signal);
   await vault.backUp('late');
   await vault.backUp('b', b);
   assert.equal(await historyOf(b), 'a b, and a second writer');
   await vault.backUp('b2', b);
   assert.equal(await historyOf(b), 'a b b2');
+});
+
+test('[BAK71] what the original writes after the restore is left out, also if the restored state had a hold', async () => {
+  for (const kind of ['original', 'restored'] as const) {
+    const vault = new Vault();
+    const [a, b] = [await vault.cluster('original'), await vault.cluster(kind)];
+    await vault.backUp('a', a);
+    await b.store.update((tx) => holdBackups(tx, '0'));
+    await vault.backUp('late', a);
+    await b.store.update((tx) => exemptTarget(tx, 'scratch'));
+    assert.equal(await historyOf(b), 'a, and a second writer');
+    await resume(b, signal);
+    for (const term of [b, await vault.cluster('restored')])
+      assert.equal(await historyOf(term), 'a');
+  }
+});
+
+test('[BAK70] the order of resuming decides who adds a missing claim, not the order of restoring', async () => {
+  const vault = new Vault();
+  const b = await vault.cluster('restored');
+  await vault.backUp('c', await vault.cluster('resumed at its restore'));
+  vault.isFull = true;
+  await assert.rejects(resume(b, signal), /no space/);
+  vault.isFull = false;
+  await vault.backUp('b', b);
+  assert.equal(await historyOf(b), 'b');
+});
+
+test('[BAK71] a restored cluster keeps what it wrote to its own target before it resumed', async () => {
+  const vault = new Vault();
+  const b = await vault.cluster('restored');
+  await b.store.update((tx) => exemptTarget(tx, 't'));
+  await vault.backUp('untagged');
+  await vault.backUp('b', b);
+  await resume(b, signal);
+  assert.equal(await historyOf(b), 'untagged b');
+});
+
+test('[BAK70] a held cluster writes to its own target if its stored writer has the last claim', async () => {
+  const vault = new Vault();
+  const b = await vault.cluster('resumed at its restore');
+  await vault.backUp('b', b);
+  await b.store.update((tx) => holdBackups(tx, 'hold'));
+  await b.store.update((tx) => exemptTarget(tx, 't'));
+  await vault.backUp('b2', b);
+  assert.deepEqual([await historyOf(b), vault.claims.length], ['b b2', 2]);
 });

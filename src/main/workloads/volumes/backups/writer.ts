@@ -3,11 +3,13 @@ import { whyOf } from '../../../../shared/kit/why.ts';
 import { withTargetRemedy } from '../../../../shared/restic/output.ts';
 import { failedPrecondition } from '../../../../shared/rpc/refusals.ts';
 import type { ResumeBackupsResponse } from '../../../../shared/wire/gen/backups.ts';
-import { claimName, lastWriter, parseClaims } from './core/claims.ts';
+import { claimName, nextNumber, parseClaims } from './core/claims.ts';
 import {
   claimsOf,
+  hasLastClaim,
   isHeld,
   isReadOnly,
+  missingClaims,
   putClaims,
   readOnlyTargets,
   resumeBackups,
@@ -38,11 +40,12 @@ function claim(term: Term, target: Target, when: 'always' | 'if writable', signa
     await readClaims(term, target, signal);
     const claims = store.view((view) => claimsOf(view, target));
     const writerId = store.view(writerOf).id;
-    if (lastWriter(claims) === writerId) return false;
+    if (store.view((view) => hasLastClaim(view, target))) return false;
     if (when === 'if writable' && store.view((view) => isReadOnly(view, target))) return false;
-    const number = (claims.at(-1)?.number ?? 0) + 1;
-    const name = claimName({ number, writerId, timeMs: Math.floor(env.nowMs()) });
-    await claimFiles.add(clusterAccess(target), name, signal);
+    const missing = store.view((view) => missingClaims(view, target));
+    const number = nextNumber([...claims, ...missing]);
+    for (const each of [...missing, { number, writerId, timeMs: Math.floor(env.nowMs()) }])
+      await claimFiles.add(clusterAccess(target), claimName(each), signal);
     await readClaims(term, target, signal);
     return true;
   });
@@ -77,7 +80,7 @@ export async function resume(term: Term, signal: AbortSignal): Promise<ResumeBac
   const { store, env } = term;
   const resumed = new Set(store.view(readOnlyTargets));
   await store.update((tx) => {
-    if (isHeld(tx)) resumeBackups(tx, env);
+    if (isHeld(tx)) resumeBackups(tx, env, writerOf(tx));
   });
   const errors: string[] = [];
   for (const target of store.view(allTargets)) {

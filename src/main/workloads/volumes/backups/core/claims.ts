@@ -25,10 +25,13 @@ export const parseClaims = (names: readonly string[]): BackupClaim[] =>
 export const lastWriter = (claims: readonly BackupClaim[]): string =>
   claims.at(-1)?.writerId ?? ORIGINAL;
 
+export const nextNumber = (claims: readonly BackupClaim[]): number =>
+  (claims.at(-1)?.number ?? 0) + 1;
+
 export const hasClaimed = (claims: readonly BackupClaim[], id: string): boolean =>
   id === ORIGINAL || claims.some(({ writerId }) => writerId === id);
 
-/** A writer's history has its own snapshots, and the history of the writer that it replaced up to that moment (BAK71). */
+/** A writer's history has its own snapshots, and the history of the writer that it replaced up to its first claim (BAK71). */
 export function isInHistory(
   claims: readonly BackupClaim[],
   snapshot: { readonly tags: readonly string[]; readonly timeMs: number },
