@@ -89,6 +89,7 @@ const FORMS = {
   filter: { kind: SERVICE, pattern: /(?<=^service=).+/ },
   /** `data`, `data@NODE`, or data that was set aside. */
   volume: { kind: VOLUME, pattern: VOLUME_NAME },
+  'volume:path': { kind: VOLUME, pattern: /^[^:]+?(?=:|\.skein-)/ },
   /** A volume of which only backups may be left. */
   backup: { kind: BACKED_UP, pattern: VOLUME_NAME },
   network: { kind: NETWORK, pattern: /^[^=,]+$|(?<=(?:^|,)name=)[^,]+/ },

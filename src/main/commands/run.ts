@@ -24,7 +24,7 @@ import type { FileRunFlags } from '../cli/exec/run-from-files.ts';
 import { withVolumes } from '../cli/exec/run-volumes.ts';
 import { listVolumes } from '../cli/volume/lookup.ts';
 import type { ServiceSpec } from '../../shared/wire/gen/specs.ts';
-import { readProject } from '../cli/short-names.ts';
+import { readProject, type Word } from '../cli/short-names.ts';
 import { attempt } from '../cli/exec/task-target.ts';
 import { untilInterrupted } from '../cli/rollout/wait.ts';
 
@@ -106,24 +106,28 @@ export class RunCommand extends ProjectCommand {
       detach: flags.detach,
       writeVolumes: flags['write-volumes'],
     };
-    return await this.withTargets(flags, [target], (cluster, [name = target], { addresses }) =>
-      attempt(`run a command in ${name}`, async () => {
-        const isRemote = addresses.length > 0;
-        const { stored, settings } = await this.#settings(cluster, name, { ...flags, isRemote });
-        const spec = settings.spec ?? stored?.spec;
-        for (const text of spec ? await deployedFilesNotes(cluster.control, spec) : [])
-          this.terminal.err(printedLines([`Note: ${text}`]));
-        const mounted = spec && (await volumeOptions(cluster, spec, flags.volume));
-        const serviceId = stored?.id ?? '';
-        return await attached(this.terminal, mode, (streams) =>
-          this.#start(
-            cluster,
-            serviceId,
-            { ...options, ...settings, ...mounted, ...streams },
-            mode.json,
-          ),
-        );
-      }),
+    const words = [target, ...flags.volume.map((text): Word => ({ form: 'volume:path', text }))];
+    return await this.withTargets(
+      flags,
+      words,
+      (cluster, [name = target, ...volumes], { addresses }) =>
+        attempt(`run a command in ${name}`, async () => {
+          const isRemote = addresses.length > 0;
+          const { stored, settings } = await this.#settings(cluster, name, { ...flags, isRemote });
+          const spec = settings.spec ?? stored?.spec;
+          for (const text of spec ? await deployedFilesNotes(cluster.control, spec) : [])
+            this.terminal.err(printedLines([`Note: ${text}`]));
+          const mounted = spec && (await volumeOptions(cluster, spec, volumes));
+          const serviceId = stored?.id ?? '';
+          return await attached(this.terminal, mode, (streams) =>
+            this.#start(
+              cluster,
+              serviceId,
+              { ...options, ...settings, ...mounted, ...streams },
+              mode.json,
+            ),
+          );
+        }),
     );
   }
 

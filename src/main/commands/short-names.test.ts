@@ -56,8 +56,9 @@ function namingKeys(id: string, command: typeof Command): readonly string[] {
 }
 
 const WITHOUT_DECLARATION = [
-  // It calls `withTargets`, as `exec` and `run` do, because it has flags that name the files.
+  // These call `withTargets`, as `exec` does, because they have flags that name the files.
   'logs service',
+  'run --volume',
   // These select among the services of the files that they read.
   'build ...',
   'deploy --service',
@@ -88,6 +89,10 @@ test('short names mean the objects of the project, and output has the full names
   assert.match(await out('network:inspect', ['back', 'default']), /private[^]*blog_default/);
   assert.match(await out('volume:inspect', ['data']), /blog_data/);
   await assert.rejects(run('volume:rm', ['data']), /volume blog_data/);
+  await assert.rejects(
+    run('run', ['-v', 'data.skein-a:/old', 'db']),
+    /"blog_data\.skein-a" not found/,
+  );
   await assert.rejects(run('cp', ['db', 'web.1:/db']), /cannot copy db to blog_web\.1:\/db/);
   await run('service:update', ['-d', '--config-add=site', '--network-rm=back', 'db']);
   const [config] = containerOf(specOf('blog_db')).configs;

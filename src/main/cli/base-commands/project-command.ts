@@ -41,13 +41,15 @@ export abstract class ProjectCommand extends ClientCommand {
       : { socket: (await this.selectCluster()).socket, stack: name };
   }
 
-  /** Connects, and calls `use` with the full names of these services or tasks. */
+  /** Connects, and calls `use` with the full names of these objects. A string is a service or a task. */
   protected async withTargets<T>(
     flags: ProjectFlags,
-    targets: readonly string[],
+    targets: readonly (string | Word)[],
     use: (cluster: Clients, names: readonly string[], selection: Selection) => Promise<T>,
   ): Promise<T> {
-    const words = targets.map((text): Word => ({ form: 'service', text }));
+    const words = targets.map((target): Word =>
+      typeof target === 'string' ? { form: 'service', text: target } : target,
+    );
     const short = await ShortNames.among(words, flags, this.terminal);
     const context = await short.context(flags, (ofFile) => this.selection(ofFile));
     const selection = await this.selectCluster(context);
