@@ -153,117 +153,123 @@ async function search(name: Name, words: string, ...expected: RegExp[]): Promise
   for (const each of expected) assert.match(output, each);
 }
 
-test('[VAL1] plans name what is added, changed and removed, and show values on request', async () => {
-  const target = StoredBackupTarget.create({ target: { name: 'vault', id: 't' } });
-  await node.manager?.store.update((tx) => putTarget(tx, { ...target, secretId: 's' }));
-  await writeFile('url', webhook.url('/team'));
-  await search('alert:add', 'team --url-file url --after 0s', /team/);
-  await write(BARE, '');
-  await search('deploy', '-d', /create service/);
-  await write(FILE, 'marker1');
-  await search('stack:deploy', '-d --yes --verbose', /command: added/);
-  await write(FILE, 'marker2');
-  const keys = ['entrypoint', 'healthcheck.test', 'labels.own', 'splunk-token', 'route.1'];
-  await search('stack:diff', '', ...keys.map((key) => new RegExp(`${key}: changed`)));
-  await search('stack:diff', '--format json', /"details":.*"command: changed"/);
-  assert.match(
-    await outputOf('stack:diff', '--show-values'),
-    /entrypoint: run marker1 -> run marker2/,
+// Each step continues from the one before, and the runner shuffles a file's tests.
+test('no output has the value of a variable', async (t) => {
+  await t.test(
+    '[VAL1] plans name what is added, changed and removed, and show values on request',
+    async () => {
+      const target = StoredBackupTarget.create({ target: { name: 'vault', id: 't' } });
+      await node.manager?.store.update((tx) => putTarget(tx, { ...target, secretId: 's' }));
+      await writeFile('url', webhook.url('/team'));
+      await search('alert:add', 'team --url-file url --after 0s', /team/);
+      await write(BARE, '');
+      await search('deploy', '-d', /create service/);
+      await write(FILE, 'marker1');
+      await search('stack:deploy', '-d --yes --verbose', /command: added/);
+      await write(FILE, 'marker2');
+      const keys = ['entrypoint', 'healthcheck.test', 'labels.own', 'splunk-token', 'route.1'];
+      await search('stack:diff', '', ...keys.map((key) => new RegExp(`${key}: changed`)));
+      await search('stack:diff', '--format json', /"details":.*"command: changed"/);
+      assert.match(
+        await outputOf('stack:diff', '--show-values'),
+        /entrypoint: run marker1 -> run marker2/,
+      );
+      await search('deploy', '-d --yes', /The updates change/);
+      await search('stack:rollback', 'shop 1 --dry-run', /command: removed/);
+      await search('rollback', 'shop 2 -d --yes --verbose', /command: changed/);
+    },
   );
-  await search('deploy', '-d --yes', /The updates change/);
-  await search('stack:rollback', 'shop 1 --dry-run', /command: removed/);
-  await search('rollback', 'shop 2 -d --yes --verbose', /command: changed/);
-});
 
-test('[VAL2] dangerous changes, errors and builds', async () => {
-  await write(FILE.replace('environment: VALUE', 'environment: STAFF'), '');
-  await search('deploy', '--refuse-dangerous', /loses a deployed value/);
-  await write(FILE, 'marker"3');
-  await search('deploy', '', /missing closing quote/);
-  await write(FILE, 'marker3', 'marker');
-  await search('deploy', '', /bcrypt/);
-  await write(FILE.replace('//web/', '//ana:${VALUE}@web/'), 'marker3');
-  await search('deploy', '', /invalid auth/);
-  await write(FILE, 'markeré');
-  await search('deploy', '', /invalid header/);
-  await write(FILE, '{{marker');
-  await search('stack:diff', '', /env: change PASSWORD/);
-  for (const mistake of [
-    'environment: "A=${VALUE}"',
-    'environment: "A:${VALUE}"',
-    'environment: [A: "${VALUE}"]',
-    'labels: [a: "${VALUE}"]',
-    'command: [a: "${VALUE}"]',
-    'healthcheck: { test: ["check ${VALUE}"] }',
-  ]) {
-    await write(BARE.replace('/web', `/web, ${mistake}`), 'marker3');
-    await search('stack:diff', '', /compose.yaml:3:/);
-  }
-  await write(BUILT, 'marker3');
-  await search('deploy', '--verbose', /the build broke/);
-  await docker.prepare([Buffer.from('layer')]);
-  await search('build', '', /built/);
-  await write(FILE, 'marker3');
-  await search('deploy', '--yes --timeout 500ms', /Error: /);
-});
+  await t.test('[VAL2] dangerous changes, errors and builds', async () => {
+    await write(FILE.replace('environment: VALUE', 'environment: STAFF'), '');
+    await search('deploy', '--refuse-dangerous', /loses a deployed value/);
+    await write(FILE, 'marker"3');
+    await search('deploy', '', /missing closing quote/);
+    await write(FILE, 'marker3', 'marker');
+    await search('deploy', '', /bcrypt/);
+    await write(FILE.replace('//web/', '//ana:${VALUE}@web/'), 'marker3');
+    await search('deploy', '', /invalid auth/);
+    await write(FILE, 'markeré');
+    await search('deploy', '', /invalid header/);
+    await write(FILE, '{{marker');
+    await search('stack:diff', '', /env: change PASSWORD/);
+    for (const mistake of [
+      'environment: "A=${VALUE}"',
+      'environment: "A:${VALUE}"',
+      'environment: [A: "${VALUE}"]',
+      'labels: [a: "${VALUE}"]',
+      'command: [a: "${VALUE}"]',
+      'healthcheck: { test: ["check ${VALUE}"] }',
+    ]) {
+      await write(BARE.replace('/web', `/web, ${mistake}`), 'marker3');
+      await search('stack:diff', '', /compose.yaml:3:/);
+    }
+    await write(BUILT, 'marker3');
+    await search('deploy', '--verbose', /the build broke/);
+    await docker.prepare([Buffer.from('layer')]);
+    await search('build', '', /built/);
+    await write(FILE, 'marker3');
+    await search('deploy', '--yes --timeout 500ms', /Error: /);
+  });
 
-test('[VAL2] status, events, problems and alerts', async () => {
-  await until('an alert has arrived', TIMEOUT_MS, () =>
-    webhook.received.some(({ body }) => body.includes('shop_')),
-  );
-  assert.doesNotMatch(JSON.stringify(webhook.received), MARKER);
-  for (const name of [
-    'config:ls',
-    'events',
-    'network:ls',
-    'problems',
-    'ps',
-    'route:ls',
-    'secret:ls',
-    'service:ls',
-    'stack:ls',
-    'stack:ps',
-    'stack:services',
-    'task:ls',
-    'volume:ls',
-  ] as const)
-    await search(name, '', /shop/);
-  for (const name of [
-    'alert:ls',
-    'cert:ls',
-    'dns:ls',
-    'image:ls',
-    'info',
-    'metrics',
-    'node:ls',
-    'top',
-  ] as const)
-    await search(name, '', NO_ERROR);
-  await search('stack:history', '', /rollback/i);
-  await search('service:ps', '--no-trunc shop_job', /shop_job/);
-  await search('node:ps', 'a', /shop_/);
-  await search('doctor', '--production', /shop/);
-});
+  await t.test('[VAL2] status, events, problems and alerts', async () => {
+    await until('an alert has arrived', TIMEOUT_MS, () =>
+      webhook.received.some(({ body }) => body.includes('shop_')),
+    );
+    assert.doesNotMatch(JSON.stringify(webhook.received), MARKER);
+    for (const name of [
+      'config:ls',
+      'events',
+      'network:ls',
+      'problems',
+      'ps',
+      'route:ls',
+      'secret:ls',
+      'service:ls',
+      'stack:ls',
+      'stack:ps',
+      'stack:services',
+      'task:ls',
+      'volume:ls',
+    ] as const)
+      await search(name, '', /shop/);
+    for (const name of [
+      'alert:ls',
+      'cert:ls',
+      'dns:ls',
+      'image:ls',
+      'info',
+      'metrics',
+      'node:ls',
+      'top',
+    ] as const)
+      await search(name, '', NO_ERROR);
+    await search('stack:history', '', /rollback/i);
+    await search('service:ps', '--no-trunc shop_job', /shop_job/);
+    await search('node:ps', 'a', /shop_/);
+    await search('doctor', '--production', /shop/);
+  });
 
-test('[VAL2] commands that change or remove a part of the stack', async () => {
-  await search('service:create', '-d --name one -e A=marker images.invalid/one marker', ID);
-  await search('service:update', '-d --args marker4 shop_web', ID);
-  await search('service:rollback', '-d shop_web', ID);
-  for (const name of ['service:restart', 'service:stop', 'service:start'] as const)
-    await search(name, '-d shop_web', /shop_web/);
-  await search('service:scale', '-d shop_db=2', /shop_db/);
-  await search('route:weight', 'sso.localhost shop_web=5', /shop_web/);
-  await search('route:maintenance', 'sso.localhost off', /sso.localhost/);
-  await search('volume:update', 'shop_data --max-pause 5s', /shop_data/);
-  await search('rebalance', '--dry-run', NO_ERROR);
-  await search('network:rm', 'shop_default', /in use/);
-  await search('node:drain', '-d a', ID);
-  await search('service:rm', 'shop_db', /shop_db/);
-  await search('stack:rm', 'shop', /^shop$/m);
-  await search('events', '--format json', /shop_web/);
-});
+  await t.test('[VAL2] commands that change or remove a part of the stack', async () => {
+    await search('service:create', '-d --name one -e A=marker images.invalid/one marker', ID);
+    await search('service:update', '-d --args marker4 shop_web', ID);
+    await search('service:rollback', '-d shop_web', ID);
+    for (const name of ['service:restart', 'service:stop', 'service:start'] as const)
+      await search(name, '-d shop_web', /shop_web/);
+    await search('service:scale', '-d shop_db=2', /shop_db/);
+    await search('route:weight', 'sso.localhost shop_web=5', /shop_web/);
+    await search('route:maintenance', 'sso.localhost off', /sso.localhost/);
+    await search('volume:update', 'shop_data --max-pause 5s', /shop_data/);
+    await search('rebalance', '--dry-run', NO_ERROR);
+    await search('network:rm', 'shop_default', /in use/);
+    await search('node:drain', '-d a', ID);
+    await search('service:rm', 'shop_db', /shop_db/);
+    await search('stack:rm', 'shop', /^shop$/m);
+    await search('events', '--format json', /shop_web/);
+  });
 
-test('[VAL2] every command is either searched or exempt', () => {
-  const exempt = Object.values(EXEMPT).flatMap((names) => names.split(/\s+/));
-  assert.deepEqual([...searched, ...exempt].toSorted(), Object.keys(COMMANDS).toSorted());
+  await t.test('[VAL2] every command is either searched or exempt', () => {
+    const exempt = Object.values(EXEMPT).flatMap((names) => names.split(/\s+/));
+    assert.deepEqual([...searched, ...exempt].toSorted(), Object.keys(COMMANDS).toSorted());
+  });
 });

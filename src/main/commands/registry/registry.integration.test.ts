@@ -35,6 +35,8 @@ test('a private registry', { skip: (await whyNoEngine()) ?? false }, async (t) =
   const { socketPath, directory } = engine;
   // Like a laptop without Docker: only the leader can resolve a tag.
   process.env['DOCKER_HOST'] = `unix://${join(directory, 'absent.sock')}`;
+  // The test runner sets it, and no registry is then asked by default.
+  delete process.env['DOCKER_SERVICE_PREFER_OFFLINE_IMAGE'];
   const nodes = new Nodes(directory);
   await nodes.start('a', undefined, 0, {
     executor: { kind: 'docker', socketPath, pull: 'always' },
