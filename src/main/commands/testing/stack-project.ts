@@ -16,6 +16,7 @@ type Name = Extract<
   | 'cp'
   | 'exec'
   | 'logs'
+  | 'run'
 >;
 
 export async function openProject(socket?: string) {
