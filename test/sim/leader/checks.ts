@@ -116,9 +116,9 @@ export class Checks {
     // No restart: a later update has come back to a version that had ended for good here.
     if (isFinal(last) && isUpdatedAfter(service, last.createdAtMs)) return;
     assert.ok(!isFinal(last), `${row.id} follows ${last.id}, which was not to be restarted`);
-    // SVC2: at least half a second, whatever the policy says, unless the task ran and lasted five seconds.
+    // SVC2: at least half a second, whatever the policy says, unless the task ran and lasted a second.
     const delayMs = Math.max(
-      !neverRan(last) && lastReportMs(last) - last.createdAtMs >= 5000 ? 0 : 500,
+      !neverRan(last) && lastReportMs(last) - last.createdAtMs >= 1000 ? 0 : 500,
       durationMs(row.shared().spec.restart?.delay, DEFAULT_RESTART_DELAY_MS),
     );
     const passedMs = this.#nowMs() - lastReportMs(last);

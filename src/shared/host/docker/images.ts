@@ -30,7 +30,7 @@ export type PullLimits = {
   readonly stallMs: number;
 };
 
-/** A replacement task pulls during its restart delay, and `answerMs` is less than the default delay. */
+/** `answerMs` is less than Swarm's default restart delay, during which a replacement task pulls. */
 const LIMITS: PullLimits = { answerMs: 4_000, answerAgainMs: 500, stallMs: 30_000 };
 
 /** A pull that its task stopped waiting for. It continues, so that a slow registry serves later tasks. */

@@ -19,6 +19,7 @@ import {
   UpdateConfigUpdateOrder,
 } from '../../wire/gen/types.ts';
 import { Duration } from '../../wire/gen/well-known.ts';
+import { hasComposeDefaults } from '../compose-defaults.ts';
 import { durationOf } from '../time.ts';
 import { defaultMonitorMsOf } from './monitor.ts';
 import { updateConfigOf } from './routed-updates.ts';
@@ -41,7 +42,7 @@ export const DEFAULT_UPDATE_CONFIG = UpdateConfig.create({
 
 /** The spec with every default written out. A job has no updates and so no defaults for them. */
 export function withDefaults(spec: ServiceSpec): ServiceSpec {
-  const filled = { ...spec, task: taskWithDefaults(spec.task) };
+  const filled = { ...spec, task: taskWithDefaults(spec) };
   const isJob = spec.mode?.case === 'replicatedJob' || spec.mode?.case === 'globalJob';
   if (isJob) return filled;
   return {
@@ -51,8 +52,10 @@ export function withDefaults(spec: ServiceSpec): ServiceSpec {
   };
 }
 
-function taskWithDefaults(task: TaskSpec): TaskSpec {
+function taskWithDefaults({ task, annotations }: ServiceSpec): TaskSpec {
   const { runtime, restart } = task;
+  // Compose's default is no fixed time, so writing one out would change the service (SVC102).
+  const delay = hasComposeDefaults(annotations) ? undefined : DEFAULT_RESTART_POLICY.delay;
   return {
     ...task,
     runtime:
@@ -60,10 +63,7 @@ function taskWithDefaults(task: TaskSpec): TaskSpec {
         ? { case: 'container', value: containerWithDefaults(runtime.value) }
         : runtime,
     resources: task.resources ?? ResourceRequirements.create(),
-    restart:
-      restart === undefined
-        ? DEFAULT_RESTART_POLICY
-        : { ...restart, delay: restart.delay ?? DEFAULT_RESTART_POLICY.delay },
+    restart: { ...(restart ?? DEFAULT_RESTART_POLICY), delay: restart?.delay ?? delay },
     placement: task.placement ?? Placement.create(),
   };
 }

@@ -43,7 +43,7 @@ test('[SVC2] only the minimum pause is skipped, and only after a task that ran f
     const restart = { condition: ANY, delay: durationOf(delayMs) };
     await w.service({ task: { restart }, mode: replicated(1n) });
     await w.run();
-    await w.pass(5000);
+    await w.pass(1000);
     await w.end(w.running()[0]?.id ?? '');
     assert.equal(w.wanted()[0]?.desired, first);
     await w.pass(750);

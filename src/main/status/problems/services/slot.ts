@@ -1,10 +1,9 @@
 /** Decides whether one slot of a service has a problem. Pure: it reads the slot's tasks, their nodes and the time. */
 import { serverRunMs } from '../../../../shared/model/services/default-restart.ts';
 import type { ProblemCode } from '../../../../shared/model/monitoring/problems.ts';
-import { durationMs } from '../../../../shared/model/time.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
-import { RESTART, restartOf } from '../../../orchestration/leader/services/core/restart.ts';
+import { restartDelayMs, restartOf } from '../../../orchestration/leader/services/core/restart.ts';
 import type { Rules } from '../../../orchestration/leader/services/core/rules.ts';
 import { blockageOf } from '../../../orchestration/leader/services/core/stall.ts';
 import {
@@ -133,9 +132,6 @@ function onDownNode({ rows, nodeOf }: Attempts): Finding | undefined {
   // The description takes the time from the node.
   return { code: 'node-down', sinceMs: Infinity, taskId: row.id, downNodeId: row.nodeId };
 }
-
-const restartDelayMs = (row: TaskRow): number =>
-  durationMs(row.shared().spec.restart?.delay, RESTART.delayMs);
 
 /** When a task could start at the earliest. */
 const startableMs = (row: TaskRow, before: TaskRow | undefined): number =>

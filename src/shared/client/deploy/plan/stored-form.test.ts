@@ -75,3 +75,16 @@ test('a plan names a list whose order alone has changed', () => {
   const reordered = withContainer(spec, { hosts: containerOf(spec).hosts.toReversed() });
   assert.deepEqual(differencesOf(spec, reordered), ['hosts: order changed']);
 });
+
+test('[SVC102] a deploy adds and removes a restart delay that equals the default of Swarm', async () => {
+  await using socket = await openControlSocket();
+  await withCluster(socket.path, async (cluster) => {
+    for (const seconds of [undefined, 5, undefined]) {
+      const delay = seconds === undefined ? '' : `, delay: ${seconds}s`;
+      const text = file('', `{ restart_policy: { condition: any${delay} } }`);
+      await deployStack(cluster, readCompose([text], withFiles({})));
+      const [service = assert.fail()] = (await cluster.control.ListServices({})).services;
+      assert.equal(service.spec.task.restart?.delay?.seconds, seconds);
+    }
+  });
+});

@@ -1,4 +1,5 @@
 /** Decides whether and when an ended task is restarted. No other code does. */
+import { hasComposeDefaults } from '../../../../../shared/model/compose-defaults.ts';
 import { durationMs } from '../../../../../shared/model/time.ts';
 import { RestartPolicyRestartCondition, TaskState } from '../../../../../shared/wire/gen/types.ts';
 import type { TaskRow } from '../../../../cluster/store/view.ts';
@@ -13,7 +14,9 @@ export const RESTART = {
   /** A shorter delay is raised to this, so that a crash loop cannot flood the node and the raft log. */
   delayMinMs: 500,
   /** A task that lasted this long since its creation is not in such a loop, so the minimum does not apply. */
-  steadyMs: 5000,
+  steadyMs: 1000,
+  /** With Compose's defaults, the default delay does not apply to a task that lasted this long. */
+  composeSteadyMs: 10_000,
   /** The delay doubles each time a task cannot be prepared, up to this or the configured delay if that is longer. */
   retryMaxMs: 60_000,
   /** While none of this many first slots can prepare, the others wait `retryMaxMs` at once. */
@@ -80,11 +83,7 @@ export function restartOf(
   // reported another attempt.
   const again = maxAttempts === 0 || attempts(rows, windowMs) <= maxAttempts;
   const endMs = lastReportMs(newest);
-  const wasSteady = !neverRan(newest) && endMs - newest.createdAtMs >= RESTART.steadyMs;
-  const delayMs = Math.max(
-    durationMs(policy?.delay, RESTART.delayMs),
-    wasSteady ? 0 : RESTART.delayMinMs,
-  );
+  const delayMs = restartDelayMs(newest);
   if (newest.state === TaskState.REJECTED) {
     const ownMs = pauseMs(rows, delayMs);
     // With limited attempts the probe slots would give up, and the others would wait in vain.
@@ -95,6 +94,18 @@ export function restartOf(
   }
   // It ran, so the delay applies to the next task's start; that task may prepare meanwhile.
   return { again, createAtMs: endMs, startAtMs: endMs + delayMs };
+}
+
+/** The time from a task's end until its replacement may start (SVC2, SVC102). */
+export function restartDelayMs(row: TaskRow): number {
+  const { spec, serviceAnnotations } = row.shared();
+  const lastedMs = neverRan(row) ? 0 : lastReportMs(row) - row.createdAtMs;
+  const skipsDefault =
+    lastedMs >= RESTART.composeSteadyMs && hasComposeDefaults(serviceAnnotations);
+  return Math.max(
+    durationMs(spec.restart?.delay, skipsDefault ? 0 : RESTART.delayMs),
+    lastedMs >= RESTART.steadyMs ? 0 : RESTART.delayMinMs,
+  );
 }
 
 /** The newest consecutive tasks with the same spec version. */
