@@ -21,7 +21,7 @@ export class NetworkFeed {
   readonly #store: Store;
   readonly #turns: Pick<Turns, 'soon' | 'turn'>;
   readonly #feed: Feed<NetworkChanges>;
-  readonly #sync = new NetworkSync();
+  #sync = new NetworkSync(0);
   /** Set while this manager leads. */
   #index: NetworkIndex | undefined;
   /** Set while a new leader reads the store. Calls wait for it, because a node would drop the tasks not yet read (JRN7). */
@@ -38,7 +38,8 @@ export class NetworkFeed {
   }
 
   /** The caller passes each later commit to `commit`. */
-  start(isLastResort?: TaskTest): void {
+  start(term: number, isLastResort?: TaskTest): void {
+    this.#sync = new NetworkSync(term);
     const index = (this.#index = this.#store.view(
       (view) => new NetworkIndex(view, hasFailedOver, isLastResort),
     ));
@@ -71,20 +72,21 @@ export class NetworkFeed {
 
   watch(nodeId: string, request: WatchNetworksRequest, sink: Sink<NetworkChanges>): Promise<void> {
     return this.#whenLoaded(async (index) => {
+      const sync = this.#sync;
       const wake = (): void => this.#feed.wake(stream);
       const stream: SyncedStream = { nodeId, hasNetwork: (id) => reader.servesNetwork(id), wake };
       const reader = new NetworkReader(index, nodeId, request, wake);
       const next = (): Encoded[] => {
-        const message = reader.next(this.#sync.takeToken(stream));
+        const message = reader.next(sync.takeToken(stream, index.nextRevision()));
         return message === undefined ? [] : [new Encoded(message)];
       };
       try {
         this.#store.view((view) => index.reinstate(nodeId, view));
-        this.#sync.add(stream);
+        sync.add(stream);
         await this.#feed.serve(sink, { key: stream, next });
       } finally {
         reader.close();
-        this.#sync.remove(stream);
+        sync.remove(stream);
       }
     });
   }
@@ -106,10 +108,15 @@ export class NetworkFeed {
       return node !== undefined && !isUnresponsive(node);
     };
     return this.#whenLoaded(async (index) => {
-      this.#store.view((view) => {
-        for (const id of [taskId, ...moreTaskIds]) index.withdraw(nodeId, id, view);
-      });
-      return { lateNodes: await this.#sync.wait(networkIds, isResponsive) };
+      let withdrawn = 0;
+      for (const id of [taskId, ...moreTaskIds]) {
+        this.#store.view((view) => index.withdraw(nodeId, id, view));
+        withdrawn = Math.max(withdrawn, index.revisionOf(nodeId, id));
+      }
+      // A node takes its own tasks out just before it calls, whatever the leader has sent it earlier.
+      const called = index.nextRevision();
+      const revisionFor = (id: string): number => (id === nodeId ? called : withdrawn);
+      return { lateNodes: await this.#sync.wait(networkIds, isResponsive, revisionFor) };
     });
   }
 

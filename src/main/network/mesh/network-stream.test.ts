@@ -163,13 +163,13 @@ test('[JRN7] a new leader reads the store in pieces, and answers only when it ha
       (error) => hasCode(error, Code.UNAVAILABLE),
     );
 
-  feed.start();
+  feed.start(1);
   const deposed = watch();
   feed.stop();
   pieces.shift()?.();
   await deposed;
 
-  feed.start();
+  feed.start(2);
   const watching = watch();
   const syncing = feed.sync('a', { networkIds: ['net'], taskId: 't', moreTaskIds: [] });
   await nextTurn();
@@ -181,4 +181,31 @@ test('[JRN7] a new leader reads the store in pieces, and answers only when it ha
   assert.deepEqual(await syncing, { lateNodes: [] });
   feed.stop();
   await watching;
+});
+
+test('[JRN9] other nodes confirm a wave once, and the caller confirms each of its calls', async (t) => {
+  const store = await openStore(['t1', 't2', 't3']);
+  const service = new MeshService(store);
+  service.start();
+  t.after(() => service.stop());
+  const asked: string[] = [];
+  const [a = assert.fail()] = ['a', 'b'].map((nodeId) => {
+    const applied = async (): Promise<boolean> => (asked.push(nodeId), true);
+    const thread = { networks: () => undefined, applied, networksOf: () => ['net'] };
+    const stream = new NetworkStream(thread, silentLog);
+    void stream.follow({ routes: clientOf(service, nodeId), signal: t.signal });
+    return stream;
+  });
+  const askedFor = async (taskId: string): Promise<string[]> => {
+    await a.sync(taskId);
+    return asked.splice(0).toSorted();
+  };
+  await store.update((tx) => {
+    for (const id of ['t1', 't2']) tx.tasks.patch(id, { desiredState: TaskState.SHUTDOWN });
+  });
+  assert.deepEqual(await askedFor('t1'), ['a', 'b']);
+  assert.deepEqual(await askedFor('t2'), ['a']);
+  assert.deepEqual(await askedFor('t3'), ['a', 'b'], 'its node stops it without an order');
+  await store.update((tx) => tx.tasks.remove('t3'));
+  assert.deepEqual(await askedFor('t3'), ['a', 'b'], 'the leader no longer knows it');
 });

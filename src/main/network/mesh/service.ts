@@ -85,7 +85,8 @@ export class MeshService {
     });
   }
 
-  start(): void {
+  /** @param term the raft term in which this manager leads */
+  start(term = 0): void {
     const store = this.#store;
     const sidelined = store.view((view) => new SidelinedTasks(view));
     const { routes, neighbours } = (this.#indexes = store.view((view) => ({
@@ -117,7 +118,7 @@ export class MeshService {
     );
     this.#routes.start(unwatch);
     this.#neighbours.start();
-    this.#networks.start(lastResorts.has);
+    this.#networks.start(term, lastResorts.has);
   }
 
   stop(): void {

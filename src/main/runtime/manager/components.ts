@@ -113,6 +113,8 @@ export type ComponentContext = {
   readonly gate: FeatureGate;
   readonly listeners: () => readonly Listener[];
   readonly readIndex: (signal: AbortSignal) => Promise<void>;
+  /** The raft term, while this manager leads. */
+  readonly leadingTerm: () => number | undefined;
   /** Like `readIndex`, but it rejects unless this manager leads in one term throughout. */
   readonly confirmTerm: (signal: AbortSignal) => Promise<void>;
   /** Like `readIndex`, but it also waits for a leader to be elected. */
@@ -393,7 +395,10 @@ export class ManagerComponents {
         },
       },
       component('log broker', broker, broker.implementations),
-      component('routes', routes, [routes.implementation]),
+      {
+        ...component('routes', routes, [routes.implementation]),
+        start: () => routes.start(this.#context.leadingTerm()),
+      },
       component('edge', edge, [edge.implementation]),
       component('table pusher', this.#pusher),
       component('companions', companions, [companions.implementation]),

@@ -183,6 +183,7 @@ export class Manager {
       managers: this.#managers,
       gate: this.#gate,
       listeners: () => this.#listeners,
+      leadingTerm: () => this.#group.driver.leadingTerm,
       confirmTerm: (signal) => this.#termCheck()(signal),
       confirmRead: (signal) => this.#relay.confirmRead(signal),
       call: (call) => this.call(call),

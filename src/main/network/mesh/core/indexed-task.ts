@@ -101,6 +101,8 @@ export type IndexedTask = {
   remote: Health;
   /** As its own host sees it, which needs no tunnel to reach it. */
   local: Health;
+  /** The index's revision at the task's last change. Not sent. */
+  revision: number;
 };
 
 type Version = {

@@ -109,6 +109,7 @@ export class NetworkIndex {
   readonly #stale = { hosts: new Set<Host>(), sites: new Set<Site>() };
   /** The IDs that `load` has yet to read. */
   readonly #unread: { readonly nodes: string[]; readonly services: string[] };
+  #revision = 0;
 
   /** The index is incomplete, and must not be read, until `load` has returned true. */
   constructor(
@@ -164,6 +165,16 @@ export class NetworkIndex {
     if (row === undefined || this.#members.get(nodeId)?.tasks.has(taskId) !== true) return;
     this.#withdrawn.getOrInsertComputed(nodeId, () => new Set()).add(taskId);
     this.#setTask(row, view);
+  }
+
+  /** Returns a number above all earlier ones, which orders changes of tasks, messages and calls. */
+  nextRevision(): number {
+    return (this.#revision += 1);
+  }
+
+  /** Messages from this revision on have the task as it is now. */
+  revisionOf(nodeId: string, taskId: string): number {
+    return this.#members.get(nodeId)?.tasks.get(taskId)?.task.revision ?? this.nextRevision();
   }
 
   /** Undoes `withdraw` for a node that reconnects: it may have crashed before it stopped its tasks. */
@@ -314,7 +325,8 @@ export class NetworkIndex {
     const known = member.tasks.get(id);
     if (known === undefined) {
       const [name, hostname] = [unusualName(row), expandedHostname(row, node)];
-      const task = { id, slot: row.slot, nodeId, name, hostname, containerId, remote, local };
+      const state = { containerId, remote, local, revision: this.nextRevision() };
+      const task = { id, slot: row.slot, nodeId, name, hostname, ...state };
       const uses = this.#places.read(row).map((place) => this.#addUse(member, task, place));
       member.tasks.set(id, { task, uses });
       return;
@@ -322,6 +334,7 @@ export class NetworkIndex {
     const { task, uses } = known;
     const isSameRemote = task.remote === remote && task.containerId === containerId;
     const isSameLocal = task.local === local;
+    if (!isSameRemote || !isSameLocal) task.revision = this.nextRevision();
     task.remote = remote;
     task.local = local;
     task.containerId = containerId;
