@@ -32,6 +32,23 @@ test('[FEED1] a stream gets the state at once, and one message for gathered chan
   feed.stop();
 });
 
+test('[FEED14] an urgent wake shortens one gathering', async (t) => {
+  t.mock.timers.enable({ apis: ['setTimeout'] });
+  const feed = new Feed<number>(() => 100);
+  feed.start();
+  const { sent } = open(feed, { key: 'node', next: () => [1] });
+  const sentAfter = async (ms: number): Promise<number> => {
+    t.mock.timers.tick(ms);
+    await nextTurn();
+    return sent.length;
+  };
+  feed.wakeUrgently('node');
+  assert.deepEqual([await sentAfter(19), await sentAfter(1)], [1, 2]);
+  feed.wake('node');
+  assert.deepEqual([await sentAfter(99), await sentAfter(1)], [2, 3]);
+  feed.stop();
+});
+
 test('[FEED2] streams end with the term, and a node replaces its own stream', async () => {
   const feed = new Feed<number>(() => 20);
   let closes = 0;

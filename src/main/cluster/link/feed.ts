@@ -14,6 +14,8 @@ import type { Sink } from '../rpc/service.ts';
 
 const RETRY = { firstMs: 250, maxMs: 5000 } as const;
 const REPORT_TIMEOUT_MS = 10_000;
+/** The part of its usual time for which a feed gathers after an urgent wake. */
+const URGENT_SHARE = 0.2;
 /** The key that wakes every stream. */
 const ALL = Symbol('all streams');
 
@@ -38,6 +40,7 @@ export class Feed<Message, Stream extends FeedStream<Message> = FeedStream<Messa
   #term: { readonly unwatch: (() => void) | undefined } | undefined;
   /** The streams that are woken when the timer fires. They run together, so they can share an encoded message. */
   #gathering: { readonly timer: NodeJS.Timeout; readonly keys: Set<unknown> } | undefined;
+  #urgentWake: NodeJS.Timeout | undefined;
   #delayedWake: NodeJS.Timeout | undefined;
 
   /** `gatherMs` is how long the feed collects further changes after a wake. */
@@ -54,10 +57,9 @@ export class Feed<Message, Stream extends FeedStream<Message> = FeedStream<Messa
     this.#term?.unwatch?.();
     this.#term = undefined;
     this.#cancelDelayedWake();
-    clearTimeout(this.#gathering?.timer);
-    this.#gathering = undefined;
     for (const { flag } of this.#open.values()) flag.fail(notLeader());
     this.#open.clear();
+    this.#endGathering();
   }
 
   requireLeader(): void {
@@ -78,6 +80,14 @@ export class Feed<Message, Stream extends FeedStream<Message> = FeedStream<Messa
 
   wake(key: unknown): void {
     if (this.#open.has(key)) this.#gather(key);
+  }
+
+  /** For a change that a caller waits for: ends the gathering sooner. */
+  wakeUrgently(key: unknown): void {
+    this.wake(key);
+    if (this.#gatherMs === undefined || this.#gathering === undefined) return;
+    const delayMs = URGENT_SHARE * this.#gatherMs(this.#open.size);
+    this.#urgentWake ??= setTimeout(() => this.#endGathering(), delayMs);
   }
 
   wakeAll(): void {
@@ -121,15 +131,20 @@ export class Feed<Message, Stream extends FeedStream<Message> = FeedStream<Messa
 
   #gather(key: unknown): void {
     if (this.#gatherMs === undefined) return this.#release(new Set([key]));
-    if (this.#gathering === undefined) {
-      const keys = new Set<unknown>();
-      const release = (): void => {
-        this.#gathering = undefined;
-        this.#release(keys);
-      };
-      this.#gathering = { keys, timer: setTimeout(release, this.#gatherMs(this.#open.size)) };
-    }
+    this.#gathering ??= {
+      keys: new Set(),
+      timer: setTimeout(() => this.#endGathering(), this.#gatherMs(this.#open.size)),
+    };
     this.#gathering.keys.add(key);
+  }
+
+  #endGathering(): void {
+    if (this.#gathering === undefined) return;
+    const { keys, timer } = this.#gathering;
+    clearTimeout(timer);
+    clearTimeout(this.#urgentWake);
+    this.#gathering = this.#urgentWake = undefined;
+    this.#release(keys);
   }
 
   #cancelDelayedWake(): void {

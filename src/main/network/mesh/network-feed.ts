@@ -74,7 +74,11 @@ export class NetworkFeed {
     return this.#whenLoaded(async (index) => {
       const sync = this.#sync;
       const wake = (): void => this.#feed.wake(stream);
-      const stream: SyncedStream = { nodeId, hasNetwork: (id) => reader.servesNetwork(id), wake };
+      const stream: SyncedStream = {
+        nodeId,
+        hasNetwork: (id) => reader.servesNetwork(id),
+        wake: () => this.#feed.wakeUrgently(stream),
+      };
       const reader = new NetworkReader(index, nodeId, request, wake);
       const next = (): Encoded[] => {
         const message = reader.next(sync.takeToken(stream, index.nextRevision()));
