@@ -60,27 +60,25 @@ test('[SVC102] a task that never became ready is not steady, however long it tri
   await assertDelay(fleet, 5000);
 });
 
-for (const [define, replicas] of [
-  [test, 3],
-  [longTest, 1000],
-] as const) {
-  define(
-    `[SVC2] [SVC102] a crash loop of ${replicas} replicas creates tasks at a bounded rate`,
-    async () => {
-      for (const [ownMs, runsMs, periodMs] of [
-        [undefined, 0, 5000],
-        [undefined, 5000, 5000],
-        [undefined, 10_000, 10_000],
-        [0, 0, 500],
-        [0, 1000, 1000],
-      ] as const) {
-        const fleet = new Fleet(1n, 1);
-        void fleet.apply(`crash ${runsMs}`, specOf('compose', ownMs, replicas));
-        await fleet.pass(4 * periodMs);
-        // The first task, and at most one more in each period.
-        const each = fleet.created / replicas;
-        assert.ok(each >= 3 && each <= 5, `${each} tasks a replica, which run for ${runsMs} ms`);
-      }
-    },
-  );
+async function assertBoundedLoops(replicas: number): Promise<void> {
+  for (const [ownMs, runsMs, periodMs] of [
+    [undefined, 0, 5000],
+    [undefined, 5000, 5000],
+    [undefined, 10_000, 10_000],
+    [0, 0, 500],
+    [0, 1000, 1000],
+  ] as const) {
+    const fleet = new Fleet(1n, 1);
+    void fleet.apply(`crash ${runsMs}`, specOf('compose', ownMs, replicas));
+    await fleet.pass(4 * periodMs);
+    // The first task, and at most one more in each period.
+    const each = fleet.created / replicas;
+    assert.ok(each >= 3 && each <= 5, `${each} tasks a replica, which run for ${runsMs} ms`);
+  }
 }
+
+test('[SVC2] [SVC102] a crash loop creates tasks at a bounded rate', () => assertBoundedLoops(3));
+
+longTest('[SVC2] [SVC102] a crash loop of a thousand replicas keeps that bound', () =>
+  assertBoundedLoops(1000),
+);
