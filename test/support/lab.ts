@@ -29,14 +29,19 @@ const joining = ({ address, token }: Invitation): readonly string[] => [
   `--join-token=${token}`,
 ];
 
+/** The single files of another version, for the nodes that are to run one. */
+type Binaries = Partial<Record<'manager' | 'worker' | 'companion', string>>;
+
 export class Lab implements Disposable {
   readonly #undo = new Undo();
   readonly #directory: string;
   readonly network: LabNetwork;
   readonly swarm: Swarm;
   readonly #manager: Daemon;
+  readonly #binaries: Binaries;
 
-  constructor() {
+  constructor(binaries: Binaries = {}) {
+    this.#binaries = binaries;
     this.#directory = mkdtempSync(join(tmpdir(), 'skein-e2e-'));
     this.#undo.add('remove the files', () => rmSync(this.#directory, { recursive: true }));
     try {
@@ -68,6 +73,7 @@ export class Lab implements Disposable {
   ): Daemon {
     return new Daemon({
       prefix,
+      binary: this.#binaries[command],
       name: `skein ${command}`,
       args: [command, ...args, '--log-level=debug'],
       logFile: join(this.#directory, `${command}.log`),

@@ -1,0 +1,137 @@
+/** Requests to a virtual IP during rolling updates, on two hosts. Tasks have no drain time and are killed, so only confirmations protect requests. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { DRAIN_LABEL } from '../../src/shared/model/networks/port-options.ts';
+import type { Service } from '../../src/shared/wire/gen/objects.ts';
+import { TaskState } from '../../src/shared/wire/gen/types.ts';
+import { lastRelease } from '../chaos/real/lab/cache.ts';
+import { whyNoEngine } from '../support/dockerd.ts';
+import { Lab } from '../support/lab.ts';
+import { containerOf, type Swarm } from '../support/swarm.ts';
+import { until } from '../support/until.ts';
+import { NODE_MOUNTS } from '../support/web.ts';
+
+const TIMEOUT_MS = 120_000;
+const REPLICAS = 4;
+
+const SERVER = {
+  image: 'busybox:latest',
+  command: ['sh', '-c', 'mkdir /w; echo ok >/w/index.html; exec httpd -f -h /w'],
+  stopSignal: 'SIGKILL',
+  healthcheck: {
+    test: ['CMD-SHELL', 'wget -qO- http://127.0.0.1/'],
+    interval: { seconds: 2 },
+    retries: 30,
+  },
+};
+
+/** Sends requests until /stop exists, and then writes the number of each outcome to /outcomes. */
+const LOAD = `
+  const fs = require('node:fs');
+  const outcomes = {};
+  let sent = 0;
+  const timer = setInterval(() => {
+    if (++sent > 20000 || fs.existsSync('/stop')) return clearInterval(timer);
+    let outcome;
+    const socket = require('node:net').connect(80, process.argv[1]);
+    socket.setTimeout(5000, () => ((outcome ??= 'timeout'), socket.destroy()));
+    socket.on('data', () => (outcome = 'ok')).on('error', ({ code }) => (outcome ??= code));
+    socket.on('close', () => (outcomes[(outcome ??= 'empty')] = (outcomes[outcome] ?? 0) + 1));
+    socket.write('GET / HTTP/1.0\\r\\n\\r\\n');
+  }, 20);
+  process.on('exit', () => fs.writeFileSync('/outcomes', JSON.stringify(outcomes)));
+`;
+
+async function startHost(lab: Lab, name: string) {
+  const { engine, namespace } = await lab.startEngine(name);
+  const flags = ['--executor=docker', `--engine-addr=unix://${engine.socketPath}`];
+  const worker = await lab.startWorkerIn(namespace.prefix, name, ...flags, '--publish-addr=none');
+  await lab.swarm.readyNode(name, TIMEOUT_MS);
+  return { engine, worker };
+}
+
+async function createServices(swarm: Swarm) {
+  const { network } = await swarm.control.CreateNetwork({
+    spec: { annotations: { name: 'back' }, internal: true },
+  });
+  const networks = [{ target: network?.id ?? '' }];
+  const web = await swarm.createService({
+    annotations: { name: 'web', labels: { [DRAIN_LABEL]: '0s' } },
+    task: { runtime: { case: 'container', value: SERVER }, networks },
+    update: { parallelism: 2, monitor: { seconds: 1 } },
+    mode: { case: 'replicated', value: { replicas: BigInt(REPLICAS) } },
+  });
+  const [task] = await swarm.running(web, REPLICAS, TIMEOUT_MS);
+  const virtualIp = task?.endpoint?.virtualIps[0]?.addr.split('/')[0] ?? assert.fail();
+  const command = ['sh', '-c', 'touch /outcomes; /node -e "$0" $1; sleep 600', LOAD, virtualIp];
+  const value = { image: SERVER.image, command, stopSignal: 'SIGKILL', mounts: NODE_MOUNTS };
+  const placement = { constraints: ['node.hostname==a'] };
+  const client = await swarm.createService({
+    annotations: { name: 'client' },
+    task: { runtime: { case: 'container', value }, networks, placement },
+    mode: { case: 'replicated', value: { replicas: 1n } },
+  });
+  const [clientTask = assert.fail()] = await swarm.running(client, 1, TIMEOUT_MS);
+  return { web, client: containerOf(clientTask) };
+}
+
+/**
+ * A node is asked to confirm only once its network feed is open, which is later than it is READY (see
+ * docs/known-problems.md). A host's first container on a new network waits for that feed.
+ */
+async function awaitNetworkFeeds(swarm: Swarm, name: string): Promise<void> {
+  const annotations = { name };
+  const { network } = await swarm.control.CreateNetwork({ spec: { annotations, internal: true } });
+  const probe = await swarm.createService({
+    annotations,
+    task: {
+      runtime: { case: 'container', value: SERVER },
+      networks: [{ target: network?.id ?? '' }],
+    },
+    mode: { case: 'global', value: {} },
+  });
+  await swarm.running(probe, 2, TIMEOUT_MS);
+}
+
+/** Replaces all tasks. */
+async function update(swarm: Swarm, web: Service): Promise<void> {
+  const { service = assert.fail() } = await swarm.control.GetService({ serviceId: web.id });
+  const forceUpdate = service.spec.task.forceUpdate + 1;
+  await swarm.control.UpdateService({
+    serviceId: web.id,
+    serviceVersion: service.meta.version,
+    spec: { ...service.spec, task: { ...service.spec.task, forceUpdate } },
+  });
+  await until('all new tasks run', TIMEOUT_MS, async () => {
+    const tasks = (await swarm.tasks(web)).filter(({ spec }) => spec.forceUpdate === forceUpdate);
+    return tasks.filter(({ status }) => status.state === TaskState.RUNNING).length === REPLICAS;
+  });
+}
+
+for (const old of [undefined, 'worker', 'manager'] as const) {
+  const mixed = old === undefined ? '' : `, with each ${old} on the last release`;
+  const title = `[JRN9] [JRN11] updates lose no request before and after an election and a reconnection${mixed}`;
+  test(title, { skip: whyNoEngine() ?? false }, async (t) => {
+    using lab = new Lab(old && { [old]: await lastRelease() });
+    await lab.startManager();
+    const [a] = await Promise.all([startHost(lab, 'a'), startHost(lab, 'b')]);
+    const { web, client } = await createServices(lab.swarm);
+
+    await update(lab.swarm, web);
+    await lab.endManager('SIGKILL');
+    await lab.startManager();
+    await awaitNetworkFeeds(lab.swarm, 'elected');
+    await update(lab.swarm, web);
+    await a.worker.stop();
+    a.worker.start();
+    await awaitNetworkFeeds(lab.swarm, 'reconnected');
+    await update(lab.swarm, web);
+
+    await a.engine.inside(client, 'touch', '/stop');
+    const outcomes = await until('the last request ends', TIMEOUT_MS, async () => {
+      return (await a.engine.inside(client, 'cat', '/outcomes')) || undefined;
+    });
+    t.diagnostic(outcomes);
+    assert.match(outcomes, /^\{"ok":\d{3,}\}$/);
+  });
+}
