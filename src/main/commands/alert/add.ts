@@ -11,8 +11,7 @@ import { alertJson } from '../../cli/present/alerts.ts';
 import { realEnv } from '../../env.ts';
 import { durationMsOf } from '../../../shared/spec/syntax/quantities.ts';
 import { secretFile } from '../../cli/keys/secret-file.ts';
-
-const HOUR_MS = 3_600_000;
+import { heartbeatWarning } from '../../cli/present/object-warnings.ts';
 
 async function readUrl(path: string): Promise<string> {
   if (/^https?:/i.test(path)) {
@@ -80,12 +79,7 @@ export class AlertAddCommand extends ClientCommand {
     const { alert, signingKey } = await withCluster(flags.socket, (cluster) =>
       addAlert(cluster, { name: args.name, url, type, afterMs, only, heartbeatMs }),
     );
-    if (heartbeatMs !== undefined && heartbeatMs < HOUR_MS && (type ?? 'json') !== 'json') {
-      this.terminal.err(
-        `warning: this heartbeat posts ${Math.round((24 * HOUR_MS) / heartbeatMs)} messages a day to ${type}. ` +
-          'They can bury real alerts, or use up a quota and block them; send heartbeats to a monitor instead\n',
-      );
-    }
+    this.terminal.err(heartbeatWarning(type ?? 'json', heartbeatMs));
     if (format === 'json') {
       const json = { ...alertJson(alert, realEnv.nowMs()), signingKey: signingKey || null };
       this.print(JSON.stringify(json));

@@ -1,20 +1,11 @@
 /** `skein cert add`. */
-import { X509Certificate } from 'node:crypto';
 import { Flags } from '@oclif/core';
 import { addCertificate } from '../../../shared/client/routes/certificates.ts';
 import { argument } from '../../cli/flags/arguments.ts';
 import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { withCluster } from '../../cli/connection.ts';
-import { parsePem } from '../../base/x509/core/pem.ts';
 import { pemFile } from '../../cli/keys/secret-file.ts';
-
-/** Whether the file has one certificate, and that is not self-signed. */
-function lacksChain(text: string): boolean {
-  const [only, ...others] = parsePem(text).filter(({ label }) => label === 'CERTIFICATE');
-  if (only === undefined || others.length > 0) return false;
-  const { subject, issuer } = new X509Certificate(only.der);
-  return subject !== issuer;
-}
+import { chainWarning } from '../../cli/present/object-warnings.ts';
 
 export class CertAddCommand extends ClientCommand {
   static override summary = 'Add or replace a certificate of your own';
@@ -51,10 +42,6 @@ export class CertAddCommand extends ClientCommand {
       `${replaced ? 'Replaced' : 'Added'} certificate ${name} for ${names.join(', ')}, valid until ${until}.`,
     );
     this.print(hosts.length === 0 ? 'No route uses it yet.' : `It serves ${hosts.join(', ')}.`);
-    if (lacksChain(chainPem)) {
-      this.terminal.err(
-        'Warning: the file has no intermediate certificate, so only clients that trust its issuer directly will accept it; add the full chain, such as fullchain.pem\n',
-      );
-    }
+    this.terminal.err(chainWarning(chainPem));
   }
 }

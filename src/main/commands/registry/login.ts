@@ -6,6 +6,7 @@ import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { CommandError, ExitCode } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { secretText } from '../../cli/keys/secret-file.ts';
+import { loginWarning } from '../../cli/present/object-warnings.ts';
 
 export class RegistryLoginCommand extends ClientCommand {
   static override summary = 'Store credentials with which the nodes pull from a registry';
@@ -48,9 +49,7 @@ export class RegistryLoginCommand extends ClientCommand {
     const { login, unverified } = await withCluster(flags.socket, (cluster) =>
       loginRegistry(cluster, { host: args.host, ...source }),
     );
-    if (unverified !== '') {
-      this.terminal.err(`Warning: the login was stored, but not verified: ${unverified}\n`);
-    }
+    this.terminal.err(loginWarning(unverified));
     this.print(login.host);
   }
 

@@ -12,7 +12,7 @@ import { type CreateDnsProviderRequest, DnsProvider } from '../../../shared/wire
 import { serverOf } from './providers/rfc2136.ts';
 
 /** Cloudflare's minimum for most accounts. */
-const DEFAULT_TTL_SECONDS = 60;
+export const DEFAULT_TTL_SECONDS = 60;
 
 function demand(holds: boolean, cause: string): asserts holds {
   if (!holds) throw invalidArgument(`cannot create the DNS provider: ${cause}`);

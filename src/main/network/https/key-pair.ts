@@ -35,7 +35,7 @@ function checkAlgorithm({ asymmetricKeyType: type, asymmetricKeyDetails }: KeyOb
   );
 }
 
-function certificatesIn(text: string): X509Certificate[] {
+export function certificatesIn(text: string): X509Certificate[] {
   const blocks = parsePem(text).filter(({ label }) => label === 'CERTIFICATE');
   if (blocks.length < text.split('BEGIN CERTIFICATE-').length - 1) {
     throw new CertificateError('a certificate in the file is damaged or incomplete; copy it again');
@@ -59,12 +59,12 @@ function inChainOrder(leaf: X509Certificate, all: readonly X509Certificate[]): X
 }
 
 /** Node quotes a name that contains a comma, and escapes the comma, so splitting is safe. */
-const dnsNamesOf = ({ subjectAltName = '' }: X509Certificate): string[] =>
+export const dnsNamesOf = ({ subjectAltName = '' }: X509Certificate): string[] =>
   subjectAltName
     .split(', ')
     .flatMap((name) => /^DNS:([\w*.-]+)$/.exec(name)?.[1]?.toLowerCase() ?? []);
 
-function issuerOf({ issuer }: X509Certificate): string {
+export function issuerOf({ issuer }: X509Certificate): string {
   // Node has no text for an empty name.
   const fields = (issuer || '').split('\n');
   return ['O=', 'CN=']

@@ -44,7 +44,7 @@ const hostsNaming = (view: View, name: string, nowMs: number): string[] =>
     .filter((choice) => choice.isNamed && choice.name.toLowerCase() === name.toLowerCase())
     .map(({ host }) => host);
 
-function checkedPair(
+export function checkedPair(
   { name, chainPem, keyPem }: AddCertificateRequest,
   nowMs: number,
 ): IssuedCertificate {

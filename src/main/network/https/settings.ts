@@ -7,7 +7,7 @@ import type { Authority } from './core/schedule.ts';
 import { acmeAccount } from './stored.ts';
 import { dnsProviders } from '../dns/stored.ts';
 
-const LETS_ENCRYPT = 'https://acme-v02.api.letsencrypt.org/directory';
+export const LETS_ENCRYPT = 'https://acme-v02.api.letsencrypt.org/directory';
 const RESERVED_HOST = /(?:^|\.)(?:example(?:\.com|\.net|\.org)?|invalid)$/;
 
 export const LOCAL_AUTHORITY: Authority = { directory: '', digest: '' };

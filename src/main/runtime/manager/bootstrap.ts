@@ -7,7 +7,11 @@ import { durationOf } from '../../../shared/model/time.ts';
 import { initialNetworkSpecs } from '../../../shared/model/networks/networks.ts';
 import type { Env } from '../../../shared/kit/env.ts';
 import { Cluster, Network, Node } from '../../../shared/wire/gen/objects.ts';
-import { type NodeSpecAvailability, NodeSpecMembership } from '../../../shared/wire/gen/specs.ts';
+import {
+  ClusterSpec,
+  type NodeSpecAvailability,
+  NodeSpecMembership,
+} from '../../../shared/wire/gen/specs.ts';
 import { NodeRole } from '../../../shared/wire/gen/types.ts';
 import { BLOCK_PREFIX, NEW_CLUSTER_POOL } from '../../../shared/model/networks/address-pools.ts';
 import { clusterRootCa, ownCertificate } from '../../cluster/ca/bootstrap.ts';
@@ -38,25 +42,29 @@ export type FirstManager = {
   readonly addressPools: readonly string[];
 };
 
-function newCluster({ identity, root, addressPools }: FirstManager, env: Env): Cluster {
+export function newClusterSpec(): ClusterSpec {
   const d = CLUSTER_DEFAULTS;
+  return ClusterSpec.create({
+    annotations: {
+      name: d.name,
+      labels: { [ENCRYPT_NETWORKS_LABEL]: 'auto', [MESH_ALLOW_LABEL]: 'nodes' },
+    },
+    orchestration: { taskHistoryRetentionLimit: d.taskHistory },
+    raft: {
+      snapshotInterval: d.snapshotInterval,
+      logEntriesForSlowFollowers: d.entriesForSlowFollowers,
+      heartbeatTick: d.heartbeatTick,
+      electionTick: d.electionTick,
+    },
+    dispatcher: { heartbeatPeriod: durationOf(d.heartbeatMs) },
+    caConfig: { nodeCertExpiry: durationOf(d.nodeCertExpiryMs) },
+  });
+}
+
+function newCluster({ identity, root, addressPools }: FirstManager, env: Env): Cluster {
   return Cluster.create({
     id: identity.organization,
-    spec: {
-      annotations: {
-        name: d.name,
-        labels: { [ENCRYPT_NETWORKS_LABEL]: 'auto', [MESH_ALLOW_LABEL]: 'nodes' },
-      },
-      orchestration: { taskHistoryRetentionLimit: d.taskHistory },
-      raft: {
-        snapshotInterval: d.snapshotInterval,
-        logEntriesForSlowFollowers: d.entriesForSlowFollowers,
-        heartbeatTick: d.heartbeatTick,
-        electionTick: d.electionTick,
-      },
-      dispatcher: { heartbeatPeriod: durationOf(d.heartbeatMs) },
-      caConfig: { nodeCertExpiry: durationOf(d.nodeCertExpiryMs) },
-    },
+    spec: newClusterSpec(),
     defaultAddressPool: addressPools.length > 0 ? addressPools : [NEW_CLUSTER_POOL],
     // A Docker manager reads the size together with the pools.
     subnetSize: BLOCK_PREFIX,

@@ -23,7 +23,7 @@ type Context = { readonly store: Store; readonly nowMs: () => number };
 const isAmong = (names: readonly string[], name: string): boolean => names.includes(name);
 
 /** An entry of `--hosts` in its normal form; undefined if it is neither a host name nor a port. */
-function addressOf(text: string): string | undefined {
+export function addressOf(text: string): string | undefined {
   const [, port, protocol = 'tcp'] = /^:([1-9]\d*)(?:\/(tcp|udp|sctp))?$/.exec(text) ?? [];
   return Number(port) <= 65_535 ? `:${port}/${protocol}` : hostNameOf(text);
 }
@@ -62,11 +62,14 @@ function problemOf(request: CreateTokenRequest): string | undefined {
   return `its lifetime must be more than 0 and at most ${LIFETIME_DAYS_MAX} days`;
 }
 
+export const tokenProblem = (request: CreateTokenRequest): string | undefined =>
+  problemOf(request) ?? deployerProblem(request);
+
 async function create(
   { store, nowMs }: Context,
   request: CreateTokenRequest,
 ): Promise<CreateTokenResponse> {
-  const problem = problemOf(request) ?? deployerProblem(request);
+  const problem = tokenProblem(request);
   if (problem !== undefined) throw invalidArgument(`cannot create token: ${problem}`);
   const { name, role, allow, stack, lifetime, sshKey, hosts, imagesFrom } = request;
   const bearer = newBearer();

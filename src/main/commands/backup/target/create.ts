@@ -5,6 +5,7 @@ import { argument } from '../../../cli/flags/arguments.ts';
 import { credentialsFlag, credentialsOf, targetPassphraseOf } from '../../../cli/backup/secrets.ts';
 import { ClientCommand } from '../../../cli/base-commands/client-command.ts';
 import { withCluster } from '../../../cli/connection.ts';
+import { targetWarnings } from '../../../cli/present/object-warnings.ts';
 
 export class BackupTargetCreateCommand extends ClientCommand {
   static override summary = 'Add a directory or an S3 bucket as a target for backups';
@@ -35,19 +36,11 @@ export class BackupTargetCreateCommand extends ClientCommand {
     const { args, flags } = await this.parse(BackupTargetCreateCommand);
     const passphrase = await targetPassphraseOf(flags['passphrase-file']);
     const credentials = await credentialsOf(flags['credentials-file']);
-    const { target, updated, localTo, warning } = await withCluster(
-      flags.socket,
-      async (cluster) => {
-        await requireFeature(cluster, 'backups', 'managers');
-        return cluster.backups.CreateTarget({ ...args, passphrase, credentials });
-      },
-    );
-    this.print(`${updated ? 'Updated' : 'Created'} backup target ${target.name}.`);
-    if (warning !== '') this.terminal.err(`Warning: ${warning}\n`);
-    if (localTo === '') return;
-    this.terminal.err(
-      `Warning: ${target.location} is on a disk of ${localTo}. The backups are lost with that host, ` +
-        'and other hosts cannot use them. Prefer a network share or S3.\n',
-    );
+    const created = await withCluster(flags.socket, async (cluster) => {
+      await requireFeature(cluster, 'backups', 'managers');
+      return cluster.backups.CreateTarget({ ...args, passphrase, credentials });
+    });
+    this.print(`${created.updated ? 'Updated' : 'Created'} backup target ${created.target.name}.`);
+    this.terminal.err(targetWarnings(created));
   }
 }

@@ -1,49 +1,10 @@
 /** `skein dns provider create`. */
 import { Args, Flags } from '@oclif/core';
-import {
-  DNS_LIMITS,
-  DNS_PROVIDER_TYPES,
-  TSIG_ALGORITHMS,
-} from '../../../../shared/model/routes/dns.ts';
-import { durationMsOf } from '../../../../shared/spec/syntax/quantities.ts';
+import { DNS_PROVIDER_TYPES, TSIG_ALGORITHMS } from '../../../../shared/model/routes/dns.ts';
 import { ClientCommand } from '../../../cli/base-commands/client-command.ts';
-import { CommandError, ExitCode } from '../../../cli/command-error.ts';
 import { withDns } from '../../../cli/dns/connection.ts';
-import { parseKeyFile } from '../../../cli/dns/key-file.ts';
-import { forFlag } from '../../../cli/flags/flag-map.ts';
 import { secretFile } from '../../../cli/keys/secret-file.ts';
-
-/** The flags of each type, and whether they are required. */
-const FLAGS_OF: Readonly<Record<string, Readonly<Record<string, boolean>>>> = {
-  cloudflare: { 'token-file': true, 'api-url': false },
-  rfc2136: { server: true, 'key-file': true, 'key-name': false, 'key-algorithm': false },
-  command: { program: true, 'token-file': false },
-};
-
-/** Longer than the leader takes to try a provider that does not respond. */
-const CALL = { timeoutMs: 90_000 } as const;
-
-function checkFlags(type: string, flags: Readonly<Record<string, unknown>>): void {
-  for (const name of Object.values(FLAGS_OF).flatMap((each) => Object.keys(each))) {
-    const [isRequired, isGiven] = [FLAGS_OF[type]?.[name], flags[name] !== undefined];
-    if (isGiven ? isRequired === undefined : isRequired === true)
-      throw new CommandError(
-        `the type ${type} ${isGiven ? 'does not take' : 'needs'} --${name}`,
-        ExitCode.USAGE,
-      );
-  }
-}
-
-function ttlSecondsOf(text: string): number {
-  const seconds = /^\d+$/.test(text)
-    ? Number(text)
-    : forFlag('ttl', () => durationMsOf(text)) / 1000;
-  if (Number.isInteger(seconds) && seconds >= 1 && seconds <= DNS_LIMITS.ttlSeconds) return seconds;
-  throw new CommandError(
-    `--ttl: expected whole seconds from 1s to ${DNS_LIMITS.ttlSeconds}s`,
-    ExitCode.USAGE,
-  );
-}
+import { checkFlags, createProvider, providerRequest } from '../../../cli/dns/provider-flags.ts';
 
 const contentOf = async (flag: string, path: string | undefined): Promise<string> =>
   path === undefined ? '' : (await secretFile(flag, path)).trim();
@@ -102,28 +63,13 @@ export class DnsProviderCreateCommand extends ClientCommand {
   async run(): Promise<void> {
     const { args, flags } = await this.parse(DnsProviderCreateCommand);
     checkFlags(args.type, flags);
-    const key = parseKeyFile(await contentOf('key-file', flags['key-file']));
-    const credential = key.secret || (await contentOf('token-file', flags['token-file']));
-    const wanted = {
-      type: args.type,
-      zone: flags.zone,
-      ttlSeconds: ttlSecondsOf(flags.ttl),
-      server: flags.server ?? flags['api-url'] ?? '',
-      keyName: flags['key-name'] ?? key.name,
-      keyAlgorithm: flags['key-algorithm'] ?? key.algorithm,
-      program: flags.program ?? '',
-      nameServers: flags['name-server'] ?? [],
-    };
-    const { provider, replaced, warning } = await withDns(flags.socket, ({ dns }) =>
-      dns.CreateProvider({ provider: wanted, credential }, CALL),
+    const secret =
+      (await contentOf('key-file', flags['key-file'])) ||
+      (await contentOf('token-file', flags['token-file']));
+    const request = providerRequest(args.type, flags, secret);
+    const { provider, replaced } = await withDns(flags.socket, (cluster) =>
+      createProvider(cluster, request, (text) => this.terminal.err(text)),
     );
     this.print(`${replaced ? 'Replaced' : 'Created'} the DNS provider of ${provider.zone}.`);
-    if (warning !== '') this.terminal.err(`Warning: ${warning}\n`);
-    if (provider.program !== '')
-      this.terminal.err('Only the leader has tried the program. Install it on every manager.\n');
-    if (provider.held)
-      this.terminal.err(
-        'Warning: this cluster was restored, and changes no record until "skein dns resume"\n',
-      );
   }
 }

@@ -39,7 +39,11 @@ function hostOf(verb: string, text: string): string {
   );
 }
 
-function problemOf({ username, password, helper }: LoginRegistryRequest): string | undefined {
+export function loginProblem({
+  username,
+  password,
+  helper,
+}: LoginRegistryRequest): string | undefined {
   if (helper !== '') {
     if (username !== '' || password !== '') return 'give either a helper or a user and a password';
     return HELPER_NAME.test(helper)
@@ -67,7 +71,7 @@ export async function login(
   const host = hostOf('log in', request.host);
   const refusal = (code: Code, cause: string): RpcError =>
     new RpcError(code, `cannot log in to ${host}: ${cause}`);
-  const problem = problemOf(request);
+  const problem = loginProblem(request);
   if (problem !== undefined) throw refusal(Code.INVALID_ARGUMENT, problem);
   await context.requireSupport();
   const { helper } = request;
