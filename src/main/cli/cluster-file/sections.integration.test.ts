@@ -1,0 +1,278 @@
+/** The settings and objects of a cluster file, against a manager. */
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { homedir, tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, before, test } from 'node:test';
+import { needsRestic } from '../../../../test/support/backup-programs.ts';
+import { CloudflareStandIn } from '../../../../test/support/cloudflare.ts';
+import { Nodes, TIMEOUT_MS } from '../../../../test/support/nodes.ts';
+import { TestRegistry } from '../../../../test/support/registry.ts';
+import { until } from '../../../../test/support/until.ts';
+import { ConfigError } from '../../../shared/stack/problems.ts';
+import type { Problem } from '../../../shared/stack/source/tree.ts';
+import { treeOf } from '../../../shared/stack/source/yaml.ts';
+import { withCluster } from '../connection.ts';
+import { alerts } from './alerts.ts';
+import { backupTargets, targetAccess } from './backup-targets.ts';
+import { certificates } from './certificates.ts';
+import { dnsProviders } from './dns-providers.ts';
+import { registries } from './registries.ts';
+import type { Item, Section } from './section.ts';
+import { settings } from './settings.ts';
+import { tokens } from './tokens.ts';
+
+const directory = mkdtempSync(join(tmpdir(), 'skein-sections-'));
+const at = (name: string): string => join(directory, name);
+const nodes = new Nodes(directory);
+const socket = nodes.socket('m');
+
+before(async () => {
+  await nodes.start('m');
+  await until('the manager leads', TIMEOUT_MS, () =>
+    withCluster(socket, ({ backups }) => backups.ListTargets({})),
+  );
+});
+after(async () => {
+  await nodes.stop('m');
+  rmSync(directory, { recursive: true });
+});
+
+function read<T>({ shape }: Section<T>, yaml: string): T {
+  const { tree } = treeOf(yaml, at('cluster.yaml'));
+  assert.ok(tree);
+  const problems: Problem[] = [];
+  const wanted = shape.read(tree, { name: 'section', place: tree.place, problems });
+  if (wanted === undefined || problems.length > 0) throw new ConfigError(problems);
+  return wanted;
+}
+
+const lineOf = (item: Item): string => {
+  if (item.kind === 'leftover') return `leftover ${item.commands.join(' && ')}`;
+  if (item.kind === 'note') return `note ${item.detail}`;
+  return `${item.kind} ${item.subject}${item.danger ? '!' : ''}`;
+};
+
+/** Returns the plan, with `!` after a dangerous change. Every secret of these tests contains `hunter`. */
+const apply = <T>(section: Section<T>, yaml: string): Promise<string> =>
+  withCluster(socket, async (cluster) => {
+    const items = await section.plan(read(section, yaml), cluster);
+    assert.doesNotMatch(JSON.stringify(items), /hunter/);
+    const err = (text: string): void => assert.doesNotMatch(text, /hunter/);
+    for (const item of items) if ('run' in item) await item.run({ cluster, socket, err });
+    return items.map(lineOf).join('\n');
+  });
+
+/** Also checks that the export has no secret and shows no difference. */
+async function exported<T>(section: Section<T>): Promise<string> {
+  const json = JSON.stringify(await withCluster(socket, section.export));
+  assert.doesNotMatch(json, /hunter/);
+  assert.doesNotMatch(await apply(section, json), /^(add|change|resend|leftover)/m);
+  return json;
+}
+
+const refuses = <T>(section: Section<T>, yaml: string, expected: RegExp): Promise<void> =>
+  assert.rejects(
+    async () => section.plan(read(section, yaml), undefined),
+    (error) => {
+      assert.ok(error instanceof ConfigError, String(error));
+      assert.match(error.message, expected);
+      assert.doesNotMatch(error.message, /hunter/);
+      return true;
+    },
+  );
+
+function file(name: string, content: string): string {
+  writeFileSync(at(name), `\uFEFF${content}\r\n`);
+  return `{ file: ${name} }`;
+}
+
+function certificate(name: string, days: number): string {
+  const options = `req -x509 -newkey ed25519 -nodes -subj /CN=a -addext subjectAltName=DNS:a.test -days ${days}`;
+  return execFileSync('openssl', [...options.split(' '), '-keyout', at(name)], {
+    encoding: 'utf8',
+    stdio: 'pipe',
+  });
+}
+
+test('[CFL20] a secret is a reference, and an error never quotes one', async () => {
+  for (const url of [
+    'hunter',
+    '{ hunter }',
+    '{ environment: hunter-2 }',
+    '{ file: "https://hunter" }',
+    '{ file: a, environment: B }',
+    '#hunter',
+  ])
+    await refuses(alerts, `a:\n  url: ${url}`, /cluster.yaml:2:3: "url": expected either/);
+  for (const yaml of ['hunter', 'a: hunter', 'a: { url:hunter }'])
+    await refuses(alerts, yaml, /expected keys/);
+  await refuses(registries, '"https://a:hunter@a.test": { helper: a }', /invalid registry/);
+  await refuses(
+    alerts,
+    'a: { url: { file: ~/absent } }',
+    new RegExp(`${homedir()}/absent was not`),
+  );
+  await refuses(alerts, `a: { url: ${file('empty', '')} }`, /is empty/);
+});
+
+test('[CFL21] invalid objects and settings are refused by the plan', async () => {
+  const bad = file('bad', 'hunter 2');
+  await refuses(
+    alerts,
+    `a: { url: ${bad} }\nb: { url: ${bad}, after: 2d }`,
+    /invalid URL.*\n.*"after"/,
+  );
+  await refuses(tokens, 'a: { role: viewer }\nA: { role: admin }', /:2:1: token a is listed twice/);
+  await refuses(tokens, 'a: { role: deployer }', /needs a stack; use "stack"/);
+  await refuses(tokens, 'a: { role: admin, stack: "" }', /a stack name/);
+  await refuses(dnsProviders, 'a.test: { type: cloudflare }', /needs "token"/);
+  await refuses(certificates, `a: { cert: ${bad}, key: ${bad} }`, /no certificate/);
+  await refuses(
+    backupTargets,
+    `a: { location: /a, passphrase: ${bad}, credentials: ${bad} }`,
+    /line 1/,
+  );
+  await refuses(settings, 'cert_expiry: 1m', /minimum/);
+  await refuses(settings, 'entry_nodes:', /not nothing/);
+});
+
+test('[CFL22] [CFL23] settings are compared by their effect', async () => {
+  assert.equal(await withCluster(socket, settings.export), undefined);
+  assert.equal(
+    await apply(settings, '{ log_keep: 336h, request_log: on, image_keep: 5, acme_directory: "" }'),
+    '',
+  );
+  const plain = {
+    cert_expiry: '30d',
+    dispatcher_heartbeat: '7s',
+    task_history_limit: '0',
+    snapshot_interval: '500',
+    engine_managers: 'allowed',
+    encrypt_networks: 'never',
+    mesh_allow: 'any',
+    image_unused: 'never',
+    image_keep: '2',
+    log_keep: '30d',
+    acme_email: 'a@a.test',
+    acme_directory: 'https://a.invalid/',
+    request_log: 'off',
+    trusted_proxies: '10.0.0.0/8',
+    entry_nodes: 'node.role==manager',
+    log_driver: 'splunk',
+  };
+  assert.match(await apply(settings, JSON.stringify(plain)), /entry_nodes!/);
+  assert.deepEqual(JSON.parse(await exported(settings)), plain);
+  const root = file('root', certificate('root.key', 1));
+  const more = `acme_ca: ${root}\nlog_opt: { tag: a, splunk-token: ${file('splunk', 'hunter')} }\nexternal_ca: [{ url: "https://a.invalid/" }]`;
+  await apply(settings, more);
+  assert.equal(await apply(settings, more), '');
+  assert.match(await exported(settings), /LOG_SPLUNK_TOKEN.*acme_ca.*external_ca/);
+  assert.equal(
+    await apply(settings, `acme_eab: ${file('eab', 'id\nhunter22')}`),
+    'resend setting acme_eab',
+  );
+  assert.equal(
+    await apply(settings, 'autolock: true'),
+    'leftover skein cluster update --autolock true',
+  );
+  assert.equal(await apply(settings, 'default_addr_pool: [10.9.0.0/16]'), 'leftover ');
+});
+
+test('[CFL23] [CFL24] [CFL25] alerts are replaced, except JSON alerts', async () => {
+  const url = file('url', 'https://a.invalid/hunter');
+  const yaml = (team: string, heartbeat = '1h'): string =>
+    `Team: { type: slack, url: ${url}, ${team} }\nmonitor: { url: ${url}, heartbeat: ${heartbeat} }`;
+  assert.equal(await apply(alerts, yaml('')), 'add alert team\nadd alert monitor');
+  assert.match(await apply(alerts, yaml('after: 120s', '60m')), /^note url not.*\nnote url not/);
+  assert.match(
+    await apply(alerts, yaml('after: 5m', '2h')),
+    /^change alert team!\nleftover skein alert rm monitor && skein alert add monitor --type json --heartbeat 2h --url-file \//,
+  );
+  assert.match(await apply(alerts, yaml('')), /^leftover skein alert rm Team\n/);
+  assert.equal(
+    await apply(alerts, '{}'),
+    'leftover skein alert rm Team\nleftover skein alert rm monitor',
+  );
+  rmSync(at('url'));
+  await assert.rejects(apply(alerts, yaml('after: 6m')), /"url" is needed/);
+  assert.match(await exported(alerts), /"after":"5m".*"heartbeat":"1h"/);
+});
+
+test('[CFL23] [CFL24] [CFL25] tokens of SSH keys are created and replaced', async () => {
+  const key = file('key', `ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI${'A'.repeat(43)}`);
+  const yaml = (more: string): string =>
+    `ci: { role: deployer, stack: shop, ssh_key: ${key}, ${more} }`;
+  assert.equal(await apply(tokens, yaml('expires: 2d, hosts: [A.test, ":80"]')), 'add token ci!');
+  assert.equal(await apply(tokens, yaml('expires: 48h, hosts: ":80/tcp,a.test"')), '');
+  assert.equal(await apply(tokens, yaml('expires: 2d, hosts: []')), 'change token ci!');
+  assert.equal(await apply(tokens, yaml('')), 'leftover skein token rm ci');
+  await assert.rejects(
+    apply(tokens, `b: { role: admin, ssh_key: ${key} }`),
+    /token ci has the same/,
+  );
+  assert.match(
+    await apply(tokens, 'b: { role: viewer, allow: logs }'),
+    /^leftover skein token create b --role viewer --allow logs\n/,
+  );
+  await withCluster(socket, (cluster) => cluster.tokens.CreateToken({ name: 'b', role: 'viewer' }));
+  assert.match(await exported(tokens), /"b":\{"role":"viewer"\}.*"expires":"2d"/);
+});
+
+test('[CFL23] [CFL26] a login is sent again if its password is available', async () => {
+  await using registry = await TestRegistry.start();
+  const yaml = `"https://${registry.host}/": { username: ana, password: { environment: TEST_LOGIN } }`;
+  process.env['TEST_LOGIN'] = registry.password = 'hunter2';
+  assert.equal(await apply(registries, yaml), `add registry ${registry.host}`);
+  assert.equal(await apply(registries, yaml), `resend registry ${registry.host}`);
+  process.env['TEST_LOGIN'] = '';
+  assert.match(await apply(registries, yaml), /^note password not compared: .* TEST_LOGIN/);
+  assert.match(await exported(registries), /"username":"ana"/);
+});
+
+test('[CFL23] [CFL26] a DNS provider is sent again, unless it is held', async () => {
+  using api = new CloudflareStandIn('a.test');
+  api.token = 'hunter2';
+  const yaml = `A.test: { type: cloudflare, ttl: 2m, api_url: "${await api.listen()}", token: ${file('dns', api.token)} }`;
+  assert.equal(await apply(dnsProviders, yaml), 'add DNS provider a.test');
+  assert.equal(await apply(dnsProviders, yaml), 'resend DNS provider a.test');
+  assert.match(await exported(dnsProviders), /"ttl":"120s"/);
+  const items = await withCluster(socket, async (cluster) => {
+    const [provider] = (await cluster.dns.ListProviders({})).providers;
+    assert.ok(provider);
+    const dns = {
+      ...cluster.dns,
+      ListProviders: async () => ({ providers: [{ ...provider, held: true }] }),
+    };
+    return dnsProviders.plan(read(dnsProviders, yaml), { ...cluster, dns });
+  });
+  assert.match(items.map(lineOf).join(), /^note .*dns resume"$/);
+});
+
+test('[CFL23] [CFL27] a certificate is compared without its key', async () => {
+  const yaml = `a: { cert: ${file('chain', certificate('a.key', 9))}, key: { file: a.key } }`;
+  assert.equal(await apply(certificates, yaml), 'add certificate a');
+  assert.equal(await apply(certificates, yaml), '');
+  file('chain', readFileSync(at('chain'), 'utf8').trim() + `\n${certificate('other.key', 20)}`);
+  assert.equal(await apply(certificates, yaml), 'resend certificate a');
+  file('chain', certificate('a.key', 5));
+  await assert.rejects(apply(certificates, yaml.replace('a.key', 'absent')), /"key" is needed/);
+  assert.equal(await apply(certificates, yaml), 'change certificate a!');
+  assert.match(await exported(certificates), /CERT_A_KEY/);
+});
+
+test('[CFL23] [CFL28] a backup target stays with its backups', needsRestic, async () => {
+  const yaml = (path: string, passphrase: string): string =>
+    `v: { location: ${at(path)}/, passphrase: ${file('passphrase', passphrase)} }`;
+  const target = read(backupTargets, yaml('vault', 'hunter2')).get('v') ?? assert.fail();
+  assert.deepEqual(await targetAccess(target), {
+    location: at('vault'),
+    passphrase: 'hunter2',
+    credentialsText: '',
+  });
+  assert.equal(await apply(backupTargets, yaml('vault', 'hunter2')), 'add backup target v');
+  await assert.rejects(apply(backupTargets, yaml('vault', 'hunter3')), /passphrase is wrong/);
+  await assert.rejects(apply(backupTargets, yaml('other', 'hunter2')), /not at this location/);
+  assert.match(await exported(backupTargets), /vault"/);
+});
