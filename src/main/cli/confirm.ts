@@ -21,18 +21,24 @@ export type DangerFlags = { readonly yes?: boolean; readonly 'refuse-dangerous'?
 
 const canAsk = (): boolean => process.stdin.isTTY && process.stderr.isTTY;
 
-async function requireYes(lead: string, signal?: AbortSignal): Promise<void> {
+async function requireYes(
+  lead: string,
+  signal?: AbortSignal,
+  outcome = 'nothing was changed',
+): Promise<void> {
   if (!/^y(?:es)?$/i.test((await ask(`${lead}Continue? [y/N] `, signal)).trim()))
-    throw new CommandError('cancelled; nothing was changed');
+    throw new CommandError(`cancelled; ${outcome}`);
 }
 
 /**
  * @param consequence what the command will do, in complete sentences
+ * @param outcome what a refusal leaves, if the command has already changed something
  * @throws CommandError unless --yes was given or the user answers yes on a terminal
  */
 export async function confirm(
   { yes }: { readonly yes: boolean },
   consequence: string,
+  outcome?: string,
 ): Promise<void> {
   if (yes) return;
   if (!canAsk()) {
@@ -41,7 +47,7 @@ export async function confirm(
       ExitCode.USAGE,
     );
   }
-  await requireYes(`${consequence}\n`);
+  await requireYes(`${consequence}\n`, undefined, outcome);
 }
 
 /** Prints the plan's dangers. @throws CommandError if there is one and the flags refuse it */

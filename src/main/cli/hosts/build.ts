@@ -27,9 +27,11 @@ export function buildOf(line: string): Build | undefined {
 const sortKey = (number: string): string =>
   `${number.replaceAll(/\d+/g, (digits) => digits.padStart(10, '0'))}~`;
 
+export const isOlderNumber = (a: string, b: string): boolean => sortKey(a) < sortKey(b);
+
 /** False if the order is unknown. */
 export function isOlder(a: Build, b: Build): boolean {
-  if (a.number !== b.number) return sortKey(a.number) < sortKey(b.number);
+  if (a.number !== b.number) return isOlderNumber(a.number, b.number);
   if (a.reported === OLDER_VERSION) return b.reported !== OLDER_VERSION;
   return a.committedAt !== undefined && a.committedAt < (b.committedAt ?? '');
 }

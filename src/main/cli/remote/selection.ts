@@ -135,7 +135,7 @@ export async function requireLocal(
 
 /** The last words of commands that change nothing. Every other command names a remote cluster first (REM2). */
 const READING = new Set(
-  'ls ps inspect logs diff history services status info events problems top metrics backup root'.split(
+  'ls ps inspect logs diff history services status info events problems top metrics backup root export'.split(
     ' ',
   ),
 );

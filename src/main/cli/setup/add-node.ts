@@ -121,7 +121,7 @@ async function joinCluster(before: Joining): Promise<{ node: Node; peers: readon
   );
   await requireControlPorts(joining, choice?.ip);
   const address = hostPort(leader.host, leader.port);
-  await setup.start(await setup.install(facts, upload), role, choice, { address, token });
+  await setup.start(await setup.install(facts, upload), role, choice, { join: { address, token } });
   const node = await setup.untilListed(control, role, role);
   // Behind a NAT that SSH has not revealed, only the managers see the address that a promotion needs.
   const ip = advertisedAddress(node);

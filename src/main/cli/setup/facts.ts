@@ -17,6 +17,9 @@ import { JOINING_NOTE, ROLES, type Role } from './units.ts';
 
 export const STATE_DIR = '/var/lib/skein';
 
+/** Exists from the start of a node's set-up by `cluster apply` until its ports have passed their test. */
+export const UNFINISHED_FILE = `${STATE_DIR}.unfinished`;
+
 /** Prints the node's certificate, if there is one. */
 export const PRINT_CERTIFICATE = `echo "certificate=$(cat ${STATE_DIR}/certificates/swarm-node.crt 2>/dev/null | base64 | tr -d '\\n')"`;
 
@@ -45,6 +48,7 @@ export type Facts = {
   readonly hasDaemon: boolean;
   /** An earlier `node add` did not finish. */
   readonly isJoining: boolean;
+  readonly hasUnfinishedFile: boolean;
   readonly listeningPorts: readonly number[];
   readonly packageManager: PackageManager | undefined;
   /** The file names of programs and libraries. */
@@ -79,6 +83,7 @@ for role in ${ROLES.join(' ')}; do
   systemctl is-enabled --quiet skein-$role 2>/dev/null && echo "enabled=$role"
   grep -qsxF ${shellQuote(JOINING_NOTE)} /etc/default/skein-$role && echo joining=yes
 done
+[ -e ${UNFINISHED_FILE} ] && echo unfinished=yes
 cat /proc/net/tcp /proc/net/tcp6 2>/dev/null | sed -n 's/^ *[0-9]*: [0-9A-F]*:\\([0-9A-F]*\\) [0-9A-F:]* 0A .*/listening=\\1/p'
 for program in ${PACKAGE_MANAGERS.join(' ')}; do has $program && echo "packages=$program"; done
 for program in ${[...PROGRAMS, ...ARCHIVERS].map(({ file }) => file).join(' ')}; do has $program || echo "missing=$program"; done
@@ -135,6 +140,7 @@ export function factsIn(output: string): Facts {
     enabledUnits: ROLES.filter((role) => all('enabled').includes(role)),
     hasDaemon: last('daemon') !== '',
     isJoining: last('joining') !== '',
+    hasUnfinishedFile: last('unfinished') !== '',
     listeningPorts: all('listening').map((hex) => Number.parseInt(hex, 16)),
     packageManager: PACKAGE_MANAGERS.find((name) => all('packages').includes(name)),
     missing: all('missing'),

@@ -99,11 +99,19 @@ export const setupFlags = {
   }),
 };
 
-type SetupFlags = Interfaces.InferredFlags<typeof setupFlags> & {
+type SetupFlags = Omit<Interfaces.InferredFlags<typeof setupFlags>, 'json' | 'format'> & {
   readonly 'default-addr-pool'?: readonly string[] | undefined;
 };
 
 export type Join = { readonly address: string; readonly token: string };
+
+/** A script that runs in one session with the unit's start, so that a lost client cannot separate them. */
+export type Prelude = {
+  readonly action: string;
+  readonly script: string;
+  /** Lines that the script must read from its standard input. */
+  readonly input: string;
+};
 
 export const isReady = ({ status, managerStatus }: Node, role: Role): boolean =>
   status.state === NodeStatusState.READY &&
@@ -258,7 +266,7 @@ export class HostSetup {
     facts: Facts,
     role: Role,
     choice: AddressChoice | undefined,
-    join?: Join,
+    { join, prelude }: { readonly join?: Join; readonly prelude?: Prelude | undefined } = {},
   ): Promise<void> {
     const options = [
       `--executor ${this.#flags.executor}`,
@@ -269,11 +277,13 @@ export class HostSetup {
     this.report(`starting ${unitName(role)}`);
     await runScript(
       this.address,
-      `${configureScript(role)}\n${startScript(role, facts.skeinPath)}`,
+      `${prelude?.script ?? ''}\n${configureScript(role)}\n${startScript(role, facts.skeinPath)}`,
       {
-        action: `start ${unitName(role)}`,
+        action: prelude?.action ?? `start ${unitName(role)}`,
         asRoot: true,
-        input: environmentLines(options, join?.token) + addressVariable(choice),
+        input:
+          (prelude?.input ?? '') + environmentLines(options, join?.token) + addressVariable(choice),
+        report: (line) => this.report(line),
       },
     );
   }

@@ -4,7 +4,7 @@ import { basename, dirname, join, resolve } from 'node:path';
 import type { BuildScope } from '../../../shared/stack/build.ts';
 import type { DesiredCluster } from '../../../shared/stack/cluster-file.ts';
 import { clusterName } from '../../../shared/stack/cluster-name.ts';
-import { type FileKind, fileKind } from '../../../shared/stack/compose/kind.ts';
+import { type FileKind, fileKind, namesServers } from '../../../shared/stack/compose/kind.ts';
 import type { Source } from '../../../shared/stack/compose/project/project.ts';
 import { machine } from '../machine.ts';
 import { ConfigError } from '../../../shared/stack/problems.ts';
@@ -33,13 +33,19 @@ export async function clusterFiles(
   named: string | undefined,
   stateDir: string | undefined,
 ): Promise<ClusterFiles> {
-  const path = named ?? NAMES.find((name) => existsSync(name));
+  const present = NAMES.filter((name) => existsSync(name));
+  const path = named ?? present.find((name) => !namesServers(sourceAt(name))) ?? present[0];
   if (path === undefined) {
     throw new CommandError(
       `cannot find ${NAMES.slice(0, 2).join(' or ')} in the current directory; give the path of a file`,
     );
   }
   const first = sourceAt(path);
+  if (namesServers(first)) {
+    throw new CommandError(
+      `${path} describes real servers, not a cluster on this machine; use "skein cluster apply"`,
+    );
+  }
   const others = named === undefined ? overridesOf(path).map(sourceAt) : [];
   const sources = [first, ...others] as const;
   const kind = fileKind(first) ?? (await kindSoFar(first, stateDir));

@@ -1,19 +1,14 @@
 /** `skein cluster upgrade`. */
-import { mkdir } from 'node:fs/promises';
-import { homedir } from 'node:os';
-import { dirname, join } from 'node:path';
 import { Flags } from '@oclif/core';
-import type { Cluster } from '../../../shared/client/cluster.ts';
 import { nodeName } from '../../../shared/client/diagnosis/diagnosis.ts';
-import { whyOf } from '../../../shared/kit/why.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
-import { contentOf, writeBackup } from '../../cluster/backup/backup-file.ts';
 import { ClientCommand } from '../../cli/base-commands/client-command.ts';
 import { CommandError, ExitCode } from '../../cli/command-error.ts';
 import { confirm, yesFlag } from '../../cli/confirm.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { hostFlag, Locator } from '../../cli/hosts/locate.ts';
 import { isCurrent, planText, planUpgrade } from '../../cli/hosts/upgrade-plan.ts';
+import { backUpState } from '../../cli/hosts/upgrade-backup.ts';
 import { Upgrade } from '../../cli/hosts/upgrade.ts';
 import { newPassphraseOf, passphraseFlag } from '../../cli/keys/passphrase.ts';
 import { recordHosts } from '../../cli/remote/context-hosts.ts';
@@ -89,7 +84,8 @@ export class ClusterUpgradeCommand extends ClientCommand {
           flags,
           'This restarts Skein on one node at a time. Tasks keep running. Open connections get an hour to finish, but are closed if either version is 0.3 or older.',
         );
-        if (!flags['no-backup']) await this.#backUp(cluster, flags.backup, passphrase);
+        if (!flags['no-backup'])
+          await backUpState(cluster, this.terminal, flags.backup, passphrase);
       }
       await recordHosts(
         flags.socket,
@@ -111,33 +107,4 @@ export class ClusterUpgradeCommand extends ClientCommand {
       if (plan.skipped.length > 0) this.print(`Skipped: ${plan.skipped.map(nodeName).join(', ')}`);
     });
   }
-
-  async #backUp(
-    { operations }: Cluster,
-    given: string | undefined,
-    passphrase: Uint8Array | undefined,
-  ): Promise<void> {
-    const content = await contentOf(operations.Backup({}));
-    const file = given ?? backupPath(content.header.clusterId);
-    try {
-      await mkdir(dirname(file), { recursive: true, mode: 0o700 });
-      await writeBackup(file, content, { passphrase, overwrite: false });
-    } catch (error) {
-      throw new CommandError(
-        `cannot write the backup ${file}: ${whyOf(error)}; choose another path with --backup. Nothing was changed`,
-      );
-    }
-    this.print(`Backup: ${file}`);
-    if (passphrase !== undefined) return;
-    this.terminal.err(
-      'Warning: the backup is not encrypted and contains the root CA key and all secrets; delete it when you no longer need it\n',
-    );
-  }
-}
-
-/** Outside the working directory, which may be a repository or a build context. */
-function backupPath(clusterId: string): string {
-  const state = process.env['XDG_STATE_HOME'] || join(homedir(), '.local/state');
-  const name = `${clusterId}_${new Date().toISOString()}`.replaceAll(/\W/g, '');
-  return join(state, 'skein-backups', `${name}.backup`);
 }

@@ -32,6 +32,10 @@ export function fileKind({ path, bytes }: Source): FileKind | undefined {
   return isCluster || /(?:^|\/)cluster\.ya?ml$/i.test(path) ? 'cluster' : undefined;
 }
 
+/** Whether it is a cluster file for `cluster apply`. */
+export const namesServers = ({ path, bytes }: Source): boolean =>
+  entriesOf(treeOf(looseTextOf(bytes), path).tree).has('servers');
+
 /** A cluster file lists volumes only to set their `mode`, which Compose has under `x-skein`. */
 const setsModes = (volumes: Tree): boolean =>
   [...entriesOf(volumes).values()].some(({ value }) => entriesOf(value).has('mode'));

@@ -18,6 +18,8 @@ export type LockOptions = Pick<ResumeOptions, 'onNote'> & {
   readonly author?: string;
   /** How long to wait for another holder. 0, the default, waits without a limit. */
   readonly timeoutMs?: number;
+  /** For a lock that is no stack's: the name of the command that takes it. */
+  readonly command?: string;
   /** Takes the lock from another holder. */
   readonly force?: boolean;
   /** Ends the wait for the lock, and aborts the lock's signal. */
@@ -36,10 +38,10 @@ export type StackLock = Pick<LockOptions, 'onNote' | 'onFirstChange'> & {
   readonly confirm: () => Promise<void>;
 };
 
-const holderText = (holder: StackLockHolder | undefined): string =>
+const holderText = (holder: StackLockHolder | undefined, { command }: LockOptions): string =>
   holder === undefined
     ? 'another command'
-    : `the ${holder.action} that ${holder.author || 'another client'} started at ${timeText({ ...holder.since, nanos: 0 })}`;
+    : `the ${command ?? holder.action} that ${holder.author || 'another client'} started at ${timeText({ ...holder.since, nanos: 0 })}`;
 
 type Request = { readonly stack: string; readonly lockId: string; readonly action: LockAction };
 
@@ -53,14 +55,15 @@ async function acquire(cluster: Cluster, request: Request, options: LockOptions)
     options.signal?.throwIfAborted();
     const answer = await resuming(cluster, ask, { onNote, isFirstCall: reported === '' });
     if (answer === undefined || answer.locked) return answer !== undefined;
-    const holder = holderText(answer.holder);
+    const holder = holderText(answer.holder, options);
     if (clock.nowMs() >= deadlineMs) {
       throw new ClientError(
         'timeout',
         `cannot lock stack ${request.stack}: ${holder} is still running; try again later, or use --break-lock`,
       );
     }
-    if (holder !== reported) onNote?.(`Stack ${request.stack} is locked; waiting for ${holder}`);
+    const subject = options.command === undefined ? `Stack ${request.stack}` : 'The cluster';
+    if (holder !== reported) onNote?.(`${subject} is locked; waiting for ${holder}`);
     reported = holder;
   }
 }
@@ -74,6 +77,7 @@ export async function withStackLock<T>(
   const { releases } = cluster;
   const { onNote, onFirstChange } = options;
   const request = { stack, lockId: randomUUID(), action };
+  const subject = options.command === undefined ? `stack ${stack}` : 'the cluster';
   const lost = new AbortController();
   const signal = options.signal ? AbortSignal.any([lost.signal, options.signal]) : lost.signal;
   const run = (lock: Pick<StackLock, 'lockId' | 'confirm'>): Promise<T> =>
@@ -91,7 +95,7 @@ export async function withStackLock<T>(
       lost.abort(
         new ClientError(
           'failed',
-          `the ${action} of stack ${stack} has stopped: ${holderText(answer.holder)} has taken over its lock`,
+          `the ${options.command ?? action} of ${subject} has stopped: ${holderText(answer.holder, options)} has taken over its lock`,
         ),
       );
     }
@@ -113,7 +117,7 @@ export async function withStackLock<T>(
       .catch((error: unknown) => {
         if (!(error instanceof RpcError)) throw error;
         onNote?.(
-          `Warning: stack ${stack} stays locked for up to ${RELEASES.lockMs / 1000} s: ${whyOf(error)}`,
+          `Warning: ${subject} stays locked for up to ${RELEASES.lockMs / 1000} s: ${whyOf(error)}`,
         );
       });
   }

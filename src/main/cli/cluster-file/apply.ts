@@ -1,0 +1,151 @@
+/** Makes the servers match the file: plans, asks, changes, and compares again (CFL1). */
+import { type StackLock, withStackLock } from '../../../shared/client/deploy/apply/lock.ts';
+import { resuming } from '../../../shared/client/deploy/apply/resume.ts';
+import { RpcError } from '../../../shared/rpc/errors.ts';
+import { asCommandError, CommandError } from '../command-error.ts';
+import { confirm } from '../confirm.ts';
+import { withRemote } from '../connection.ts';
+import { updateContexts } from '../remote/contexts.ts';
+import { socketOfContext } from '../remote/selection.ts';
+import type { Terminal } from '../terminal/terminal.ts';
+import type { ClusterFile } from './file.ts';
+import {
+  checkFounding,
+  type FoundingFlags,
+  restorePrelude,
+  startFirstManager,
+} from './founding.ts';
+import { type InstallFlags, Installer } from './installer.ts';
+import { changesText, isChange, isDifference, leftoversText, planOf } from './plan.ts';
+import type { Change, Item, Session } from './section.ts';
+import { findCluster, recordContext, type Survey, surveyServers } from './survey.ts';
+
+/** No stack can have this name. */
+const LOCK = { stack: 'cluster apply', action: 'deploy', command: 'apply' } as const;
+
+type ApplyFlags = FoundingFlags & InstallFlags & Readonly<Record<'yes' | 'dry-run', boolean>>;
+
+export class Apply {
+  readonly #file: ClusterFile;
+  readonly #flags: ApplyFlags;
+  readonly #terminal: Terminal;
+  readonly #installer: Installer;
+  readonly #approved: Change[] = [];
+  #hasFounded = false;
+
+  constructor(file: ClusterFile, flags: ApplyFlags, terminal: Terminal) {
+    this.#file = file;
+    this.#flags = flags;
+    this.#terminal = terminal;
+    this.#installer = new Installer(file, flags, terminal.err);
+  }
+
+  /** Resolves with whether the cluster matches the file. */
+  async run(): Promise<boolean> {
+    const { name } = this.#file;
+    let survey = await surveyServers(this.#file);
+    if (survey.members.length === 0 || this.#flags.restore !== undefined) {
+      await this.#found(survey);
+      if (this.#flags['dry-run']) return false;
+      survey = await surveyServers(this.#file);
+    }
+    const found = await findCluster(this.#file, survey);
+    if (!this.#flags['dry-run']) await recordContext(name, survey, found);
+    if (this.#flags.create && !this.#flags['dry-run']) {
+      await updateContexts(({ all }) => ({ all, current: name }));
+      this.#terminal.err(`The current context is now ${name}.\n`);
+    }
+    const rest = await withRemote(found, (cluster) =>
+      this.#converge({ cluster, socket: socketOfContext(name), err: this.#terminal.err }, survey),
+    );
+    this.#terminal.out(leftoversText(rest, name));
+    return !rest.some(isDifference);
+  }
+
+  async #found(survey: Survey): Promise<void> {
+    const { name, servers } = this.#file;
+    const { restore } = this.#flags;
+    const prelude = restore === undefined ? undefined : await restorePrelude(this.#file, restore);
+    await checkFounding(this.#file, survey, this.#flags);
+    // What a restored cluster lacks is known only when it runs.
+    const items = await planOf(
+      restore === undefined ? this.#file : { name, servers },
+      survey,
+      this.#installer,
+    );
+    this.#terminal.out(
+      restore === undefined
+        ? `Create the empty cluster ${name}:\n`
+        : `Restore cluster ${name} from the newest backup in ${restore}, then compare it with the rest of the file:\n`,
+    );
+    if (this.#flags['dry-run']) return this.#terminal.out(changesText(items));
+    await this.#approve(items);
+    await startFirstManager(this.#file, this.#installer, prelude);
+    this.#hasFounded = true;
+  }
+
+  /** Returns the last comparison. */
+  async #converge(session: Session, survey: Survey): Promise<readonly Item[]> {
+    const { cluster, err } = session;
+    const onNote = (line: string): void => err(`${line}\n`);
+    const plan = (now: Survey): Promise<readonly Item[]> =>
+      resuming(cluster, () => planOf(this.#file, now, this.#installer, session), { onNote });
+    const shown = await plan(survey);
+    if (this.#flags['dry-run'] || !shown.some(isChange)) {
+      this.#terminal.out(changesText(shown));
+      return shown;
+    }
+    await this.#approve(shown);
+    return withStackLock(cluster, { ...LOCK, onNote }, async (lock) => {
+      const items = await plan(await surveyServers(this.#file));
+      await this.#approve(items);
+      const changes = items.filter(isChange);
+      for (const change of changes) await carryOut(change, session, lock);
+      if (!changes.some(isDifference)) return items;
+      const rest = await plan(await surveyServers(this.#file));
+      const undone = rest.filter(isChange).filter(isDifference);
+      if (undone.length > 0)
+        this.#terminal.out(`Apply again for these changes:\n${changesText(undone)}`);
+      return rest;
+    });
+  }
+
+  /** Asks about the changes that the user has not seen. */
+  async #approve(items: readonly Item[]): Promise<void> {
+    const isApproved = ({ kind, subject, danger }: Change): boolean =>
+      this.#approved.some(
+        (each) =>
+          each.subject === subject &&
+          (danger ?? each.danger) === each.danger &&
+          (each.kind !== 'resend' || kind === 'resend'),
+      );
+    const unseen = items.filter((item) => !isChange(item) || !isApproved(item));
+    if (!unseen.some(isChange)) return;
+    this.#terminal.out(
+      `${this.#approved.length > 0 ? 'Further changes:\n' : ''}${changesText(unseen)}`,
+    );
+    const outcome = this.#hasFounded
+      ? 'the first manager runs; continue with "skein cluster apply"'
+      : undefined;
+    await confirm(this.#flags, `This applies the plan to cluster ${this.#file.name}.`, outcome);
+    this.#approved.push(...unseen.filter(isChange));
+  }
+}
+
+async function carryOut(
+  { kind, subject, run }: Change,
+  session: Session,
+  lock: StackLock,
+): Promise<void> {
+  await resuming(session.cluster, lock.confirm, lock);
+  try {
+    await run(session);
+  } catch (error) {
+    const known =
+      error instanceof RpcError ? new CommandError(error.message) : asCommandError(error);
+    if (known === undefined) throw error;
+    const advice = `Stopped at ${subject}. The earlier changes stay; "skein cluster apply" continues from here`;
+    throw new CommandError([...known.lines, advice], known.exitCode);
+  }
+  if (kind !== 'resend') session.err(`Done: ${subject}\n`);
+}

@@ -1,0 +1,118 @@
+/** Starts the first manager of a new or a restored cluster (CFL4, CFL10). */
+import assert from 'node:assert/strict';
+import { shellQuote } from '../../../shared/kit/shell-quote.ts';
+import { PROGRESS } from '../../cluster/ssh/script.ts';
+import { CommandError } from '../command-error.ts';
+import { NoManagerError, withRemote } from '../connection.ts';
+import { readContexts } from '../remote/contexts.ts';
+import { remoteOf, socketOfContext } from '../remote/selection.ts';
+import { firstAddress } from '../setup/address-choice.ts';
+import { STATE_DIR } from '../setup/facts.ts';
+import { inspectNetwork } from '../setup/host-network.ts';
+import { nodeById, type Prelude, readyAt } from '../setup/host-setup.ts';
+import { listed } from '../setup/node-addresses.ts';
+import { targetAccess } from './backup-targets.ts';
+import type { ClusterFile } from './file.ts';
+import { type Installer, markUnfinished } from './installer.ts';
+import { type Survey, surveyServers, unreachableLines } from './survey.ts';
+
+export type FoundingFlags = { readonly create: boolean; readonly restore: string | undefined };
+
+function requireBlank(survey: Survey): void {
+  if (survey.members.length > 0) {
+    throw listed(
+      'cannot start a cluster: these servers already belong to one:',
+      survey.members.map(({ address }) => address.text),
+      'To continue an earlier run, apply without --create and --restore. Otherwise list only empty servers',
+    );
+  }
+  if (survey.unreachable.length > 0)
+    throw listed(
+      'no reachable server belongs to a cluster, and these could not be checked:',
+      unreachableLines(survey),
+    );
+}
+
+async function refuseRunningOriginal(name: string): Promise<void> {
+  const remote = await remoteOf(socketOfContext(name));
+  const old = await withRemote(remote, async (_, reached) => reached().address).catch(
+    (error: unknown) => {
+      if (error instanceof NoManagerError) return undefined;
+      throw error;
+    },
+  );
+  if (old === undefined) return;
+  throw new CommandError(
+    `cannot restore: ${old.text} of context "${name}" still answers, and its state is newer than any backup. ` +
+      'Recover from it (docs/data/cluster-backup.md), or shut it down. For a rehearsal, change "name" in the file',
+  );
+}
+
+/** @throws CommandError unless the flags ask for a cluster, and no other one is in the way */
+export async function checkFounding(
+  { name }: ClusterFile,
+  survey: Survey,
+  { create, restore }: FoundingFlags,
+): Promise<void> {
+  requireBlank(survey);
+  if (!create && restore === undefined) {
+    throw new CommandError(
+      'none of the servers belongs to a cluster. To start an empty one, add --create; to rebuild a lost one, add --restore TARGET',
+    );
+  }
+  if (!(await readContexts()).all.has(name)) return;
+  if (restore !== undefined) return refuseRunningOriginal(name);
+  throw new CommandError(
+    `context "${name}" belongs to another cluster. To rebuild that, use --restore TARGET; for an empty cluster, change "name" in the file, or run "skein context rm ${name}"`,
+  );
+}
+
+/** The secrets arrive on standard input, and are kept in memory under /run. */
+export async function restorePrelude(file: ClusterFile, name: string): Promise<Prelude> {
+  const target = file.backup_targets?.get(name);
+  if (target === undefined)
+    throw new CommandError(`--restore ${name}: the file has no such entry under "backup_targets"`);
+  const { location, passphrase, credentialsText } = await targetAccess(target);
+  const script = `secrets=$(mktemp -d /run/skein-restore.XXXXXX)
+trap 'rm -rf "$secrets"' EXIT
+trap '' HUP PIPE
+for name in passphrase credentials; do read -r line; printf %s "$line" | base64 -d >"$secrets/$name"; done
+echo '${PROGRESS}downloading the backup of the cluster state'
+said=$(skein cluster restore --context default --from ${shellQuote(location)} --state-dir ${STATE_DIR} \\
+  --passphrase-file "$secrets/passphrase" ${credentialsText && '--credentials-file "$secrets/credentials"'} </dev/null 2>"$secrets/errors") ||
+  { cat "$secrets/errors" >&2; exit 1; }
+# The client may be gone by now.
+{ echo "$said" | sed 's/, index .*//; q'; cat "$secrets/errors"; } | sed '/^$/d; s/^/${PROGRESS}/' || true`;
+  const input = [passphrase, credentialsText]
+    .map((text) => `${Buffer.from(text).toString('base64')}\n`)
+    .join('');
+  return { action: 'restore the cluster', script, input };
+}
+
+/** The plan that follows finishes the manager's set-up, and adds the other servers. */
+export async function startFirstManager(
+  file: ClusterFile,
+  installer: Installer,
+  prelude: Prelude | undefined,
+): Promise<void> {
+  // Another apply may have begun during the confirmation, or during the installation.
+  const before = await surveyServers(file);
+  requireBlank(before);
+  await installer.install(before.blank);
+  const survey = await surveyServers(file);
+  requireBlank(survey);
+  const first = survey.blank.find(({ role }) => role === 'manager') ?? assert.fail('no manager');
+  const setup = installer.setupOf(
+    first,
+    prelude === undefined ? { pools: file.settings?.addressPools } : {},
+  );
+  const host = await inspectNetwork(first.address);
+  await markUnfinished(first, true);
+  await setup.start(first.facts, 'manager', setup.choose(host, firstAddress(host)), { prelude });
+  await setup.untilReady('manager', ({ nodeId }) =>
+    withRemote({ addresses: [first.address] }, async ({ control }) => {
+      const found = readyAt(await nodeById(control, nodeId), 'manager', setup.givenAddress);
+      return typeof found === 'object' ? setup.label(control, nodeId, host) : found;
+    }),
+  );
+}

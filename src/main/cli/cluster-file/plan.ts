@@ -1,0 +1,100 @@
+/** The plan of `cluster apply`, in the order of execution, and its text. */
+import { printedLines } from '../../../shared/kit/message-lines.ts';
+import { ConfigError } from '../../../shared/stack/problems.ts';
+import type { Problem } from '../../../shared/stack/source/tree.ts';
+import type { Clients } from '../connection.ts';
+import { alerts } from './alerts.ts';
+import { backupTargets } from './backup-targets.ts';
+import { certificates } from './certificates.ts';
+import { type ClusterState, readState } from './cluster-state.ts';
+import { dnsProviders } from './dns-providers.ts';
+import type { ClusterFile } from './file.ts';
+import type { Installer } from './installer.ts';
+import { recoveryItems } from './recovery.ts';
+import { registries } from './registries.ts';
+import type { Change, Item, Section, Session } from './section.ts';
+import { serverItems } from './servers.ts';
+import { settings } from './settings.ts';
+import type { Survey } from './survey.ts';
+import { tokens } from './tokens.ts';
+import { versionItems } from './version.ts';
+
+const NO_NODES: ClusterState = { nodes: [], silent: [], pools: new Map() };
+
+export const isChange = (item: Item): item is Change => 'run' in item;
+
+export const isDifference = ({ kind }: Item): boolean => kind !== 'note' && kind !== 'resend';
+
+/** An absent section is not compared (CFL2). @throws ConfigError with the problems of all sections */
+async function sectionItems(file: ClusterFile, cluster: Clients | undefined) {
+  const problems: Problem[] = [];
+  const of = async <T>(section: Section<T>, wanted: T | undefined): Promise<readonly Item[]> => {
+    try {
+      return wanted === undefined ? [] : await section.plan(wanted, cluster);
+    } catch (error) {
+      if (!(error instanceof ConfigError)) throw error;
+      problems.push(...error.problems);
+      return [];
+    }
+  };
+  const [ofSettings, ...ofObjects] = await Promise.all([
+    of(settings, file.settings),
+    of(backupTargets, file.backup_targets),
+    of(dnsProviders, file.dns_providers),
+    of(registries, file.registries),
+    of(certificates, file.certificates),
+    of(alerts, file.alerts),
+    of(tokens, file.tokens),
+  ]);
+  if (problems.length > 0) throw new ConfigError(problems);
+  return { ofSettings, ofObjects: ofObjects.flat() };
+}
+
+/** Changes nothing. @param session undefined before the cluster exists */
+export async function planOf(
+  file: ClusterFile,
+  survey: Survey,
+  installer: Installer,
+  session?: Session,
+): Promise<readonly Item[]> {
+  const { ofSettings, ofObjects } = await sectionItems(file, session?.cluster);
+  await installer.check(survey.blank);
+  const state = session === undefined ? NO_NODES : await readState(session.cluster, session.err);
+  return [
+    ...versionItems(file.skein, survey, state, installer.flags),
+    ...ofSettings,
+    ...(session === undefined ? [] : await recoveryItems(session.cluster, survey, state)),
+    ...serverItems(survey, state, installer),
+    ...ofObjects,
+  ];
+}
+
+const VERBS = { add: 'add', change: 'change', resend: 'send again', note: 'note' } as const;
+
+const described = ({ subject, detail }: Item): string =>
+  detail === '' ? subject : `${subject}: ${detail}`;
+
+export const changesText = (items: readonly Item[]): string =>
+  printedLines(
+    items.flatMap((item) => {
+      if (item.kind === 'leftover') return [];
+      const danger = isChange(item) ? item.danger : undefined;
+      return [
+        `${VERBS[item.kind].padEnd(10)} ${described(item)}`,
+        ...(danger === undefined ? [] : [`${' '.repeat(10)} DANGEROUS: ${danger}`]),
+      ];
+    }),
+  );
+
+/** Each command names the context, because the current one may be another cluster. */
+export function leftoversText(items: readonly Item[], context: string): string {
+  const lines = items
+    .filter((item) => item.kind === 'leftover')
+    .flatMap((item) => [
+      `  ${described(item)}`,
+      ...item.commands.map(
+        (command) => `    ${command}${command.startsWith('skein ') ? ` --context ${context}` : ''}`,
+      ),
+    ]);
+  return printedLines(lines.length === 0 ? [] : ['Left to you, in this order:', ...lines]);
+}

@@ -1,0 +1,144 @@
+/** Finds out what the file's servers are, and which cluster they form. Changes nothing on them. */
+import { type ClusterStatus, clusterStatus } from '../../../shared/client/nodes/cluster-status.ts';
+import { rootCommand, type SshAddress } from '../../cluster/ssh/address.ts';
+import type { Remote } from '../../cluster/ssh/dialer.ts';
+import { sshFailure } from '../../cluster/ssh/failures.ts';
+import { logIn } from '../../cluster/ssh/login.ts';
+import { asCommandError, CommandError } from '../command-error.ts';
+import { withRemote } from '../connection.ts';
+import { readContexts, updateContexts } from '../remote/contexts.ts';
+import { type Facts, type Identity, inspectHost } from '../setup/facts.ts';
+import { reasonOf } from '../setup/host-setup.ts';
+import { listed } from '../setup/node-addresses.ts';
+import { unitName } from '../setup/units.ts';
+import type { ClusterFile, Server } from './file.ts';
+
+export type Reachable = Server & { readonly facts: Facts };
+export type Member = Reachable & { readonly identity: Identity };
+type Unreachable = Server & { readonly why: string };
+
+export type Survey = {
+  /** They have a node's certificate. */
+  readonly members: readonly Member[];
+  readonly blank: readonly Reachable[];
+  readonly unreachable: readonly Unreachable[];
+};
+
+async function inspect(server: Server): Promise<Reachable | Unreachable> {
+  try {
+    return { ...server, facts: await inspectHost(server.address) };
+  } catch (error) {
+    const known = asCommandError(error);
+    if (known === undefined) throw error;
+    return { ...server, why: known.lines.join(' ') };
+  }
+}
+
+/** @throws CommandError for servers of several clusters, or two with one certificate (CFL3) */
+export async function surveyServers({ servers }: ClusterFile): Promise<Survey> {
+  const pending: Promise<Reachable | Unreachable>[] = [];
+  for (const server of servers) {
+    // One login at a time, because ssh may prompt.
+    const { failure } = await logIn(server.address);
+    const why = failure && (sshFailure(server.address, failure) ?? failure.stderr);
+    pending.push(why === undefined ? inspect(server) : Promise.resolve({ ...server, why }));
+  }
+  const found = await Promise.all(pending);
+  const reachable = found.filter((each) => 'facts' in each);
+  const members = reachable.flatMap((each) => {
+    const { identity } = each.facts;
+    return identity === undefined ? [] : { ...each, identity };
+  });
+  if (new Set(members.map(({ identity }) => identity.clusterId)).size > 1) {
+    throw listed(
+      'the servers belong to different clusters:',
+      members.map(({ address, identity }) => `${address.text}: ${identity.clusterId}`),
+      'Correct the addresses, or run "skein leave" on a server that should change its cluster',
+    );
+  }
+  for (const [nodeId, same] of Map.groupBy(members, ({ identity }) => identity.nodeId)) {
+    if (same.length === 1) continue;
+    throw new CommandError(
+      `${same.map(({ address }) => address.text).join(' and ')} are both node ${nodeId}: they are one server, or copies of one disk. List only the original`,
+    );
+  }
+  return {
+    members,
+    blank: reachable.filter(({ facts }) => facts.identity === undefined),
+    unreachable: found.filter((each) => 'why' in each),
+  };
+}
+
+export const unreachableLines = ({ unreachable }: Survey): readonly string[] =>
+  unreachable.map(({ address, why }) => `${address.host}: ${why}`);
+
+/** Returns the reason if the manager cannot make changes. */
+async function statusOf({ address, facts }: Member): Promise<ClusterStatus | string> {
+  if (!facts.hasDaemon) {
+    const start = `systemctl start ${unitName(facts.enabledUnits[0] ?? 'manager')}`;
+    return `Skein is not running; run "${rootCommand(address, start)}"`;
+  }
+  return withRemote({ addresses: [address] }, async ({ operations }) => {
+    const status = clusterStatus(await operations.Status({ withPeers: true }));
+    return status.works ? status : (status.problem ?? '').replaceAll('\n', ' ');
+  }).catch(reasonOf);
+}
+
+export type Found = Remote & {
+  /** The node IDs of all managers, including those that are down. */
+  readonly managerIds: readonly string[];
+};
+
+/** The file's servers decide which cluster is meant; the context can only contradict them. @throws CommandError */
+export async function findCluster({ name }: ClusterFile, survey: Survey): Promise<Found> {
+  const clusterId = survey.members[0]?.identity.clusterId;
+  const known = (await readContexts()).all.get(name)?.cluster ?? clusterId;
+  if (known !== clusterId) {
+    throw new CommandError(
+      `context "${name}" belongs to another cluster than these servers; change "name" in the file, or run "skein context rm ${name}"`,
+    );
+  }
+  const managers = survey.members.filter(({ identity }) => identity.role === 'manager');
+  const answers = await Promise.all(
+    managers.map(async (each) => [each, await statusOf(each)] as const),
+  );
+  const causes = [...unreachableLines(survey)];
+  const addresses: SshAddress[] = [];
+  let managerIds: readonly string[] = [];
+  for (const [{ address }, status] of answers) {
+    if (typeof status === 'string') {
+      causes.push(`${address.host}: ${status}`);
+      continue;
+    }
+    const ids = status.members.map(({ nodeId }) => nodeId);
+    // A restored cluster has the ID of its original.
+    if (addresses.length > 0 && !ids.some((id) => managerIds.includes(id))) {
+      throw new CommandError(
+        `${addresses[0]?.text} and ${address.text} manage two copies of one cluster, such as a restored one and its original; list the servers of only one`,
+      );
+    }
+    addresses.push(address);
+    managerIds = ids;
+  }
+  if (addresses.length > 0) return { addresses, clusterId, managerIds };
+  throw listed(
+    'no server in the file is a working manager of the cluster',
+    causes,
+    'List a running manager. If the managers are lost, see docs/data/cluster-backup.md',
+  );
+}
+
+/** Drops the addresses of former managers, which after a rebuild may lead to the old cluster. */
+export function recordContext(name: string, { members }: Survey, found: Found): Promise<void> {
+  const ofFile = new Map(members.map(({ identity, address }) => [identity.nodeId, address.text]));
+  return updateContexts(({ current, all }) => {
+    const before = all.get(name);
+    const hosts = { ...before?.hosts, ...Object.fromEntries(ofFile) };
+    const addresses = new Set([
+      ...found.addresses.map(({ text }) => text),
+      ...found.managerIds.flatMap((id) => hosts[id] ?? []),
+    ]);
+    const context = { ...before, cluster: found.clusterId, addresses: [...addresses], hosts };
+    return { current: all.size === 0 ? name : current, all: new Map(all).set(name, context) };
+  });
+}
