@@ -1,7 +1,9 @@
 /** The settings and objects of a cluster file, against a manager. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
+import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
 import { homedir, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
@@ -28,6 +30,13 @@ const at = (name: string): string => join(directory, name);
 const nodes = new Nodes(directory);
 const socket = nodes.socket('m');
 
+/** Receives whatever the manager sends to the URLs of these tests. */
+const sink = createServer((_, response) => response.end()).listen(0, '127.0.0.1');
+await once(sink, 'listening');
+const address = sink.address();
+assert.ok(typeof address === 'object' && address !== null);
+const sinkHost = `127.0.0.1:${address.port}`;
+
 before(async () => {
   await nodes.start('m');
   await until('the manager leads', TIMEOUT_MS, () =>
@@ -36,6 +45,7 @@ before(async () => {
 });
 after(async () => {
   await nodes.stop('m');
+  sink.close();
   rmSync(directory, { recursive: true });
 });
 
@@ -156,7 +166,7 @@ test('[CFL22] [CFL23] settings are compared by their effect', async () => {
     image_keep: '2',
     log_keep: '30d',
     acme_email: 'a@a.test',
-    acme_directory: 'https://a.invalid/',
+    acme_directory: `https://${sinkHost}/`,
     request_log: 'off',
     trusted_proxies: '10.0.0.0/8',
     entry_nodes: 'node.role==manager',
@@ -165,7 +175,7 @@ test('[CFL22] [CFL23] settings are compared by their effect', async () => {
   assert.match(await apply(settings, JSON.stringify(plain)), /entry_nodes!/);
   assert.deepEqual(JSON.parse(await exported(settings)), plain);
   const root = file('root', certificate('root.key', 1));
-  const more = `acme_ca: ${root}\nlog_opt: { tag: a, splunk-token: ${file('splunk', 'hunter')} }\nexternal_ca: [{ url: "https://a.invalid/" }]`;
+  const more = `acme_ca: ${root}\nlog_opt: { tag: a, splunk-token: ${file('splunk', 'hunter')} }\nexternal_ca: [{ url: "https://${sinkHost}/" }]`;
   await apply(settings, more);
   assert.equal(await apply(settings, more), '');
   assert.match(await exported(settings), /LOG_SPLUNK_TOKEN.*acme_ca.*external_ca/);
@@ -181,7 +191,7 @@ test('[CFL22] [CFL23] settings are compared by their effect', async () => {
 });
 
 test('[CFL23] [CFL24] [CFL25] alerts are replaced, except JSON alerts', async () => {
-  const url = file('url', 'https://a.invalid/hunter');
+  const url = file('url', `http://${sinkHost}/hunter`);
   const yaml = (team: string, heartbeat = '1h'): string =>
     `Team: { type: slack, url: ${url}, ${team} }\nmonitor: { url: ${url}, heartbeat: ${heartbeat} }`;
   assert.equal(await apply(alerts, yaml('')), 'add alert team\nadd alert monitor');

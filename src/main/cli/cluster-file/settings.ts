@@ -21,7 +21,7 @@ import type { ClusterSpec } from '../../../shared/wire/gen/specs.ts';
 import { ExternalCA } from '../../../shared/wire/gen/types.ts';
 import { newClusterSpec } from '../../runtime/manager/bootstrap.ts';
 import { addressPoolsOf } from '../flags/address-pool-flag.ts';
-import { EDITS, type Setting, withLogOptions } from '../flags/cluster-settings.ts';
+import { EDITS, type Setting, withLogOptions } from './setting-edits.ts';
 import { ACME_CA, externalAccountOf } from '../https/settings.ts';
 import { secretText } from '../keys/secret-file.ts';
 import { allChecked, checkedAt, keyOfFlag, refuseIf } from './checks.ts';

@@ -12,7 +12,7 @@ import { mapOf } from '../../../shared/spec/syntax/fields.ts';
 import { setExternalAccount } from '../../../shared/client/routes/certificates.ts';
 import { externalAccountIn, withAcmeCaFile } from '../../cli/https/settings.ts';
 import { setNewUnlockKey } from '../../cli/keys/new-unlock-key.ts';
-import { EDITS, withLogOptions } from '../../cli/flags/cluster-settings.ts';
+import { EDITS, withLogOptions } from '../../cli/cluster-file/setting-edits.ts';
 
 export class ClusterUpdateCommand extends ClientCommand {
   static override summary = 'Update the cluster settings';
