@@ -64,12 +64,13 @@ const lineOf = (item: Item): string => {
   return `${item.kind} ${item.subject}${item.danger ? '!' : ''}`;
 };
 
+const err = (text: string): void => assert.doesNotMatch(text, /hunter/);
+
 /** Returns the plan, with `!` after a dangerous change. Every secret of these tests contains `hunter`. */
 const apply = <T>(section: Section<T>, yaml: string): Promise<string> =>
   withCluster(socket, async (cluster) => {
     const items = await section.plan(read(section, yaml), cluster);
     assert.doesNotMatch(JSON.stringify(items), /hunter/);
-    const err = (text: string): void => assert.doesNotMatch(text, /hunter/);
     for (const item of items) if ('run' in item) await item.run({ cluster, socket, err });
     return items.map(lineOf).join('\n');
   });
