@@ -28,7 +28,7 @@ const EXEMPT = {
   "passes on a program's output, or a connection":
     'console cp dial-stdio exec logs port-forward run service:logs stack:logs',
   'runs or sets up a node': `cluster:init cluster:upgrade companion down leave manager node:add node:equip
-    node:retire node:unequip takeover up worker`,
+    node:retire node:unequip takeover up worker cluster:apply cluster:export`,
   'needs nodes with real data': `backup:after-restore backup:check backup:create backup:drill backup:ls
     backup:restore volume:adopt volume:cancel volume:confirm volume:failover volume:move volume:reset
     volume:revert volume:rm volume:unfence`,

@@ -97,7 +97,8 @@ const LOST: Readonly<Record<string, string>> = {
   pre_stop: 'handle the stop signal in the container',
   provider: 'run it as a service',
   pull_refresh_after: 'each deploy checks whether the tag has moved',
-  runtime: "make it Docker's default runtime on some nodes, and constrain the service to them",
+  runtime:
+    "make it Docker's default runtime on some nodes, and constrain the service to them. Values other than runc and nvidia are refused",
   storage_opt: USE_DAEMON,
   use_api_socket: 'mount the Docker socket under volumes',
   uts: 'use hostname',

@@ -1,0 +1,101 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import manifest from '../../../../package.json' with { type: 'json' };
+import { Node } from '../../../shared/wire/gen/objects.ts';
+import { NodeRole, NodeStatusState } from '../../../shared/wire/gen/types.ts';
+import { VolumePool } from '../../../shared/wire/gen/volume_jobs.ts';
+import { factsIn } from '../setup/facts.ts';
+import type { ClusterState } from './cluster-state.ts';
+import { readServersFile } from './file.ts';
+import { Installer } from './installer.ts';
+import { changesText, leftoversText } from './plan.ts';
+import { serverItems } from './servers.ts';
+import { versionItems } from './version.ts';
+
+const FLAGS = { package: undefined, timeout: '2m' };
+
+/** Server a is a manager with a label and a pool of 1 GiB. Server b is empty. */
+function planFor(
+  a: string,
+  b: string,
+  { version = manifest.version, top = '', isOneSilent = false } = {},
+) {
+  const text = `name: prod\n${top}\nservers:\n  ssh://a: { ${a} }\n  ssh://b: { ${b} }\n`;
+  const file = readServersFile(Buffer.from(text), 'cluster.yaml');
+  const [first, second] = file.servers;
+  assert.ok(first && second);
+  const identity = { clusterId: 'c', nodeId: 'n1', role: 'manager' } as const;
+  const survey = {
+    members: [{ ...first, identity, facts: { ...factsIn('daemon=yes'), identity } }],
+    blank: [{ ...second, facts: factsIn('docker=running') }],
+    unreachable: [],
+  };
+  const node = Node.create({
+    id: 'n1',
+    spec: { desiredRole: NodeRole.MANAGER, annotations: { labels: { zone: 'a' } } },
+    description: { engine: { plugins: [{ type: 'Skein', name: `${version}+abc` }] } },
+    status: { state: NodeStatusState.READY },
+    managerStatus: { leader: true },
+  });
+  const member = { raftId: 2n, nodeId: 'n2', name: 'old', address: '', error: '' };
+  const state: ClusterState = {
+    nodes: [node],
+    silent: isOneSilent
+      ? [{ ...member, answers: false, leads: false, report: undefined, lag: undefined }]
+      : [],
+    pools: new Map([['n1', VolumePool.create({ kind: 'file', sizeBytes: 2 ** 30 })]]),
+  };
+  const items = [
+    ...versionItems(file.skein, survey, state, FLAGS),
+    ...serverItems(survey, state, new Installer(file, FLAGS, assert.fail)),
+  ];
+  return { changes: changesText(items), left: leftoversText(items, 'prod') };
+}
+
+const SAME = 'role: manager, labels: { zone: a }, pool: { size: 512M }';
+
+test('CFL2: a role, label or pool that the file lacks is left to its command', () => {
+  const { changes, left } = planFor('role: worker', 'role: manager');
+  assert.equal(changes, 'add        server ssh://b: manager, install Skein\n');
+  assert.deepEqual(left.match(/skein .*/g), [
+    'skein node demote n1 --context prod',
+    'skein node update --label-rm zone n1 --context prod',
+    'skein node pool rm n1 --context prod',
+  ]);
+});
+
+test('CFL6: while a manager is down, a worker joins and a manager does not', () => {
+  const held = planFor(SAME, 'role: manager, pool: { size: 1G }', { isOneSilent: true });
+  assert.equal(held.changes, '');
+  assert.match(held.left, /ssh:\/\/b: cannot become a manager while old does not answer/);
+  assert.deepEqual(planFor(SAME, 'role: worker', { isOneSilent: true }), {
+    changes: 'add        server ssh://b: worker, install Skein\n',
+    left: '',
+  });
+});
+
+test('a changed label and a formatted device are dangerous', () => {
+  const { changes } = planFor(
+    SAME.replace('zone: a', 'zone: b'),
+    'role: worker, pool: { device: /dev/sdb }',
+  );
+  assert.match(changes, /zone a -> b\n +DANGEROUS: /);
+  assert.match(changes, /DANGEROUS: \/dev\/sdb is formatted/);
+});
+
+test('CFL7: only a version in the file upgrades, and none downgrades', () => {
+  const top = `skein: ${manifest.version}`;
+  assert.match(
+    planFor(SAME, 'role: worker', { version: '0.3.0' }).changes,
+    /^note +version: 0.3.0/,
+  );
+  assert.match(
+    planFor(SAME, 'role: worker', { version: '0.3.0', top }).changes,
+    /^change +version/,
+  );
+  assert.doesNotMatch(planFor(SAME, 'role: worker', { top }).changes, /version/);
+  assert.throws(
+    () => planFor(SAME, 'role: worker', { version: '0.100.0', top }),
+    /cannot downgrade/,
+  );
+});
