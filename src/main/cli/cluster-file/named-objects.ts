@@ -17,6 +17,8 @@ import { allChecked, checkedAt } from './checks.ts';
 import { notCompared, type Secret, unavailable } from './secrets.ts';
 import { type Change, converted, type Item, type Section } from './section.ts';
 
+const OBJECTS_MAX = 1000;
+
 export type Named<Keys> = Keys & { readonly name: string; readonly place: SourcePosition };
 
 /** What can be compared, by the file's keys, in the daemon's normal form. A default is empty. */
@@ -129,6 +131,11 @@ function subjectOf<Keys, Stored>({ noun, normalName }: Kind<Keys, Stored>, name:
 
 /** An invalid name is not repeated, because it may be a URL with a password. */
 function checkNames<Keys, Stored>(kind: Kind<Keys, Stored>, all: readonly Named<Keys>[]): void {
+  const excess = all[OBJECTS_MAX];
+  if (excess !== undefined)
+    throw new ConfigError([
+      { ...excess.place, text: `a section may have at most ${OBJECTS_MAX} entries` },
+    ]);
   const subjects = all.map(({ name }) => subjectOf(kind, name));
   const problems = all.flatMap(({ name, place }, index) => {
     if (kind.normalName && kind.normalName(name) === undefined)

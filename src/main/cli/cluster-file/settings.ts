@@ -157,7 +157,12 @@ const externalCa = setting(
       externalCas.push(pem === oldPem ? old : { ...old, caCert: Buffer.from(`${pem}\n`) });
     }
     if (deepEqual(externalCas, stored)) return undefined;
-    const detail = externalCas.map(({ url }) => url).join(', ') || 'none';
+    const lacking = stored.find(({ url }) => externalCas.every((each) => each.url !== url));
+    if (lacking !== undefined) {
+      const detail = `${lacking.url} is not in the file; replace the list with "skein cluster update --external-ca"`;
+      return { kind: 'leftover', subject, detail, commands: [] };
+    }
+    const detail = externalCas.map(({ url }) => url).join(', ');
     const change = update(subject, detail, (current) => ({
       ...current,
       caConfig: { ...current.caConfig, externalCas },
@@ -180,19 +185,15 @@ const KEYS = keys({
   default_addr_pool: converted(words, addressPoolsOf),
 });
 
-const SECRET_OPTION = /token|password|secret|key|:\/\/.*@/i;
-
 function exported(spec: ClusterSpec, pools: readonly string[]): Record<string, Json> {
   const values: Record<string, Json> = {};
   for (const [flag, { read }] of Object.entries(EDITS))
     if (read(spec) !== read(newClusterSpec())) values[keyOfFlag(flag)] = read(spec);
   // Docker takes a negative limit, which `cluster update` refuses.
   if (spec.orchestration.taskHistoryRetentionLimit < 0) delete values['task_history_limit'];
+  // Any option of a driver may be a credential.
   const options = Object.entries(spec.taskDefaults.logDriver?.options ?? {}).map(
-    ([name, value]): [string, Json] => [
-      name,
-      value !== '' && SECRET_OPTION.test(`${name}=${value}`) ? placeholder('log', name) : value,
-    ],
+    ([name, value]): [string, Json] => [name, value && placeholder('log', name)],
   );
   if (options.length > 0) values['log_opt'] = Object.fromEntries(options);
   if (ACME_CA.read(spec) !== '') values['acme_ca'] = { file: 'acme-ca.pem' };
