@@ -1,112 +1,13 @@
-/** Early placement in chosen situations: the real controllers and cores, in virtual time. */
+/** Early placement of new tasks in chosen situations. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Allocation } from '../../../src/main/orchestration/leader/allocation/allocation.ts';
-import { Placement } from '../../../src/main/orchestration/leader/placement/placement.ts';
 import { DRAFTS } from '../../../src/main/orchestration/leader/services/early-placement.ts';
-import { Services } from '../../../src/main/orchestration/leader/services/services.ts';
-import { LeaderLab } from '../../../src/main/orchestration/leader/testing/lab.ts';
-import {
-  Cluster,
-  Network,
-  Node,
-  Service,
-  type Task,
-} from '../../../src/shared/wire/gen/objects.ts';
-import { NodeSpecAvailability, type ServiceSpec } from '../../../src/shared/wire/gen/specs.ts';
+import { Node } from '../../../src/shared/wire/gen/objects.ts';
+import { NodeSpecAvailability } from '../../../src/shared/wire/gen/specs.ts';
 import { MountType, NodeStatusState, TaskState } from '../../../src/shared/wire/gen/types.ts';
-import type { Init } from '../../../src/shared/wire/runtime.ts';
-import { checkAddresses } from './addresses.ts';
-import { type Breakable, openAllocator, openPlacement, type Thread } from './cores.ts';
-import { createSharedObjects } from './stock.ts';
+import { GPU, Lab, NODES, ONE_CPU, times, WIDE } from './draft-lab.ts';
 
 const { NEW, PENDING, ASSIGNED } = TaskState;
-const NODES = ['n1', 'n2', 'n3'];
-const GPU = {
-  resource: { case: 'discreteResourceSpec', value: { kind: 'gpu', value: 1 } },
-} as const;
-const WIDE = { networks: [{ target: 'wide' }] };
-const ONE_CPU = { resources: { reservations: { nanoCpus: 1e9 } } };
-
-type TaskInit = NonNullable<Init<ServiceSpec>['task']>;
-
-/** Three nodes with two CPUs each. */
-class Lab extends LeaderLab {
-  readonly threads = new Map<Thread, Breakable>();
-  /** Every task as it was created. */
-  readonly created: Task[] = [];
-  placement: Placement | undefined;
-  allocation: Allocation | undefined;
-
-  static async start(isEarly = true): Promise<Lab> {
-    const lab = new Lab();
-    lab.store.watch(({ changes }) => {
-      for (const { kind, action, object } of changes)
-        if (kind === 'task' && action === 'create') lab.created.push(object.toTask());
-      lab.store.view(checkAddresses);
-    });
-    await lab.write((tx) => {
-      tx.clusters.create(Cluster.create({ id: 'cluster' }));
-      createSharedObjects(tx);
-      const spec = { annotations: { name: 'local' }, driverConfig: { name: 'bridge' } };
-      tx.networks.create(Network.create({ id: 'local', spec }));
-      const description = { resources: { nanoCpus: 2e9, generic: [GPU] } };
-      const status = { state: NodeStatusState.READY };
-      for (const id of NODES) tx.nodes.create(Node.create({ id, status, description }));
-    });
-    lab.lead((leading) => {
-      const allocation = (lab.allocation = new Allocation(
-        leading,
-        openAllocator(lab, lab.threads),
-      ));
-      const placement = (lab.placement = new Placement(leading, openPlacement(lab, lab.threads)));
-      const early = isEarly ? { placement, allocation: allocation.drafts } : undefined;
-      return [new Services(leading, undefined, early), allocation, placement];
-    });
-    await lab.open();
-    await lab.pass(100);
-    return lab;
-  }
-
-  async service(
-    id: string,
-    replicas: number,
-    task: TaskInit,
-    endpoint?: Init<ServiceSpec>['endpoint'],
-  ): Promise<void> {
-    const mode = { case: 'replicated', value: { replicas: BigInt(replicas) } } as const;
-    const runtime = { case: 'container', value: { image: 'web' } } as const;
-    const spec = { annotations: { name: id }, mode, task: { runtime, ...task }, endpoint };
-    await this.write((tx) =>
-      tx.services.create(Service.create({ id, spec, specVersion: { index: 1 } })),
-    );
-  }
-
-  tasks(serviceId: string): Task[] {
-    const tasks = this.store.view((view) =>
-      view.tasks.byService(serviceId).map((row) => row.toTask()),
-    );
-    return tasks.toSorted((a, b) => a.slot - b.slot);
-  }
-
-  /** The states in which the service's tasks were created. */
-  createdAs(serviceId: string): TaskState[] {
-    return this.created
-      .filter((task) => task.serviceId === serviceId)
-      .map(({ status }) => status.state);
-  }
-
-  /** No thread holds anything for a task that does not exist. */
-  assertNoLeak(): void {
-    const ids = [this.placement, this.allocation].flatMap((each) => each?.mirroredIds() ?? []);
-    assert.deepEqual(
-      this.store.view((view) => ids.filter((id) => view.tasks.get(id) === undefined)),
-      [],
-    );
-  }
-}
-
-const times = <T>(count: number, value: T): T[] => Array.from({ length: count }, () => value);
 
 test('[SVC82] a task that is created with its node equals one that was allocated and placed afterwards', async () => {
   const outcomes = [];

@@ -113,10 +113,6 @@ export class ReplicatedStore implements Store, LogFollower {
     }
   }
 
-  /**
-   * Resolves when all writes so far are committed.
-   * @throws StoreError LEADERSHIP_LOST, as a rejection, if they may never be
-   */
   settled(): Promise<void> {
     return this.#pipeline.settled();
   }

@@ -59,6 +59,10 @@ export class TermStore implements Store {
     return this.#store.update(fn);
   }
 
+  settled(): Promise<void> {
+    return this.signal.aborted ? Promise.reject(this.signal.reason) : this.#store.settled();
+  }
+
   /** Like the store's `batch`, but skips the remaining items and rejects when the term ends. */
   async batch<I>(
     items: Iterable<I>,

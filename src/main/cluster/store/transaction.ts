@@ -181,6 +181,11 @@ export interface Store {
     each: (tx: Transaction, item: I) => void,
     failed?: (item: I, error: unknown) => void,
   ): Promise<void>;
+  /**
+   * Resolves when all writes so far are committed.
+   * @throws StoreError LEADERSHIP_LOST, as a rejection, if they may never be
+   */
+  settled(): Promise<void>;
   /** Calls `listener` for every later commit. Returns a function that unsubscribes. */
   watch(listener: (commit: Commit) => void, interest?: Interest): () => void;
   /** Shows the READY nodes as UNKNOWN on this manager, without a write. For a new leader's nodes controller. */

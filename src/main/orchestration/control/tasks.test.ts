@@ -220,6 +220,7 @@ function watched(bench: Bench) {
     update: (fn) => inner.update(fn),
     batch: (items, each, failed) => inner.batch(items, each, failed),
     watch: (listener) => inner.watch(listener),
+    settled: () => inner.settled(),
     awaitNodes: () => inner.awaitNodes(),
     appliedIndex: inner.appliedIndex,
   };

@@ -59,8 +59,9 @@ export type AddressReservation = Reservation & {
 /** The placement and allocation controllers, as the services controller uses them. */
 export type Reservers = {
   readonly placement: {
-    /** Undefined if such tasks must exist before they are placed. */
-    readonly reserve: (model: TaskModel) => NodeReservation | undefined;
+    /** False if such tasks must exist before they are placed. */
+    readonly canReserve: (model: TaskModel) => boolean;
+    readonly reserve: (model: TaskModel) => NodeReservation;
   };
   readonly allocation: {
     /** The attachments that the service's tasks will have besides the ingress network, without addresses. */

@@ -5,6 +5,7 @@ import type { View } from '../../../cluster/store/view.ts';
 import { concernsPlacement } from '../constraints/constraints.ts';
 import { type Draft, DraftWaits, type NodeReservation, type TaskModel } from '../mirror/drafts.ts';
 import type { WaitingTasks } from '../volumes/waiting-tasks.ts';
+import type { LeavingTasks } from './leaving-tasks.ts';
 import type { PlacementMirror } from './mirror.ts';
 import { needsOf, type TaskNetworks } from './task-networks.ts';
 import type { PlacementVerdicts } from './verdicts.ts';
@@ -12,6 +13,7 @@ import type { PlacementVerdicts } from './verdicts.ts';
 type Parts = {
   readonly store: Store;
   readonly mirror: PlacementMirror;
+  readonly leaving: LeavingTasks;
   readonly networks: TaskNetworks;
   readonly withVolumes: WaitingTasks;
   readonly verdicts: PlacementVerdicts;
@@ -33,12 +35,15 @@ export class PlacementDrafts {
     for (const ids of this.#changedNodes) ids.add(node.id);
   }
 
-  reserve(model: TaskModel): NodeReservation | undefined {
-    const { mirror, networks, withVolumes, enqueue } = this.#parts;
+  canReserve(model: TaskModel): boolean {
+    const { mirror, withVolumes } = this.#parts;
     const generic = model.shared().spec.resources?.reservations?.generic ?? [];
-    const isPlain = (): boolean => !withVolumes.mayBePinned(model);
-    if (generic.length > 0 || mirror.hasFailedStarts(model.serviceId) || !isPlain())
-      return undefined;
+    if (generic.length > 0 || mirror.hasFailedStarts(model.serviceId)) return false;
+    return !withVolumes.mayBePinned(model);
+  }
+
+  reserve(model: TaskModel): NodeReservation {
+    const { mirror, leaving, networks, withVolumes, enqueue } = this.#parts;
     const needs = needsOf(model);
     const changedNodes = new Set<string>();
     this.#changedNodes.add(changedNodes);
@@ -46,6 +51,7 @@ export class PlacementDrafts {
     return {
       isLost: this.waits.watchThread(),
       add: (drafts) => {
+        leaving.addDrafts(model, drafts);
         mirror.addDrafts(model, networks.rulesFor(needs), drafts);
         lastId = drafts.at(-1)?.id ?? lastId;
         enqueue();
@@ -53,7 +59,7 @@ export class PlacementDrafts {
       answered: () => this.waits.wait(() => !mirror.isUnsentDraft(lastId)),
       claim: (head, drafts) => {
         // The image may have turned out to have volumes.
-        if (!isPlain()) return [];
+        if (withVolumes.mayBePinned(model)) return [];
         let last = { nodeId: '', isValid: false };
         return drafts.filter(({ id, nodeId }) => {
           if (nodeId !== last.nodeId)
@@ -63,6 +69,7 @@ export class PlacementDrafts {
       },
       end: (unused) => {
         this.#changedNodes.delete(changedNodes);
+        for (const draft of unused) leaving.endDraft(model.serviceId, draft);
         this.#release(unused);
       },
     };

@@ -100,7 +100,7 @@ export class Placement implements Controller {
     canTake?: CanTake,
   ) {
     this.#leading = leading;
-    this.#leaving = new LeavingTasks(leading.store);
+    this.#leaving = new LeavingTasks(leading.store, (row) => this.#mirror.recount(row));
     this.#withVolumes = new WaitingTasks(leading.store, inventory, canTake);
     const repin = (): void => {
       if (this.#isStopped) return;
@@ -114,6 +114,7 @@ export class Placement implements Controller {
     this.#drafts = new PlacementDrafts({
       store: leading.store,
       mirror: this.#mirror,
+      leaving: this.#leaving,
       networks: this.#networks,
       withVolumes: this.#withVolumes,
       verdicts: this.#verdicts,
@@ -161,7 +162,11 @@ export class Placement implements Controller {
     return this.#mirror.ids();
   }
 
-  reserve(model: TaskModel): NodeReservation | undefined {
+  canReserve(model: TaskModel): boolean {
+    return this.#drafts.canReserve(model);
+  }
+
+  reserve(model: TaskModel): NodeReservation {
     return this.#drafts.reserve(model);
   }
 
@@ -187,7 +192,7 @@ export class Placement implements Controller {
 
   #note(change: Change): void {
     this.#networks.note(change);
-    this.#leaving.note(change, (row) => this.#mirror.recount(row));
+    this.#leaving.note(change);
     switch (change.kind) {
       case 'task':
         this.#withVolumes.note(change);

@@ -34,6 +34,15 @@ export const tasksPerWrite = (specBytes: number): number =>
 export const taskName = ({ spec }: Service, slot: SlotKey, id: string): string =>
   `${spec.annotations.name}.${slot}.${id}`;
 
+export const taskLabels = (
+  portLabels: Record<string, string> | undefined,
+  succession: Succession | undefined,
+  isTrial: boolean,
+): Record<string, string> => ({
+  ...(succession === undefined ? portLabels : successionLabels(succession)),
+  ...(isTrial && { [TRIAL_LABEL]: 'true' }),
+});
+
 export class Batch {
   readonly #env: Leading['env'];
   readonly #service: Service;
@@ -72,8 +81,7 @@ export class Batch {
       if (step.kind !== 'create') this.#steps.push(step);
       else if (succession === undefined && !isTrial) this.#create(slot, step.desired);
       else {
-        const ports = succession === undefined ? this.#portLabels : successionLabels(succession);
-        const labels = { ...ports, ...(isTrial && { [TRIAL_LABEL]: 'true' }) };
+        const labels = taskLabels(this.#portLabels, succession, isTrial);
         this.#successors.push({ slot, desired: step.desired, labels });
       }
     }

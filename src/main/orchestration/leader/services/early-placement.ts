@@ -1,5 +1,5 @@
 /**
- * Fills empty slots with tasks that already have their node and addresses (SVC82 to SVC86). That
+ * Fills slots with tasks that already have their node and addresses (SVC82 to SVC86). That
  * saves two of a task's four writes, and lets each node get its tasks in one message.
  *
  * Slots are filled in waves. The drafts of a wave go to both threads at once, and are written node
@@ -53,7 +53,8 @@ export type Fill = {
   /** Whether the service still has this spec. */
   readonly isCurrent: () => boolean;
   readonly enqueue: Enqueue;
-  readonly labels?: Record<string, string> | undefined;
+  /** The labels of a task that is created in the slot now; undefined if the slot no longer needs one. */
+  readonly labelsOf: (slot: number) => Record<string, string> | undefined;
 };
 
 type Wave = Fill & {
@@ -83,7 +84,17 @@ export class EarlyPlacement {
     this.#limits = limits;
   }
 
-  /** @returns the slots that are still empty */
+  /** Whether the service may have drafts now. */
+  accepts(service: Service): boolean {
+    const fill = { service, desired: () => TaskState.READY };
+    return this.#mayDraft(this.#leading.store.head((head) => this.#modelOf(head, fill)));
+  }
+
+  #mayDraft(model: TaskModel): boolean {
+    return this.#nowMs >= this.#pausedUntilMs && this.#reservers.placement.canReserve(model);
+  }
+
+  /** @returns the slots that got no task */
   *place(fill: Fill, all: Iterable<number>): Part<Iterable<number>> {
     const { perWave, max, timeoutMs } = this.#limits;
     const rest = Iterator.from(all);
@@ -118,16 +129,16 @@ export class EarlyPlacement {
   }
 
   #begin(fill: Fill): Wave | undefined {
-    if (this.#nowMs < this.#pausedUntilMs) return undefined;
+    const model = this.#leading.store.head((head) => this.#modelOf(head, fill));
+    if (!this.#mayDraft(model)) return undefined;
     const { placement, allocation } = this.#reservers;
-    const nodes = placement.reserve(this.#leading.store.head((head) => this.#modelOf(head, fill)));
-    if (nodes === undefined) return undefined;
+    const nodes = placement.reserve(model);
     const addresses = wantsNothing(fill.service) ? undefined : allocation.reserve(fill.service);
     const reservations = addresses === undefined ? [nodes] : [nodes, addresses];
     return { ...fill, nodes, addresses, reservations, drafts: [], written: [] };
   }
 
-  #modelOf(head: View, fill: Fill): TaskModel {
+  #modelOf(head: View, fill: Pick<Fill, 'service' | 'desired'>): TaskModel {
     const { service } = fill;
     const task = Task.create({
       ...this.#templateOf(head, fill),
@@ -145,15 +156,11 @@ export class EarlyPlacement {
     };
   }
 
-  #templateOf(head: View, { service, desired, labels = {} }: Fill): Init<Task> {
+  #templateOf(head: View, { service, desired }: Pick<Fill, 'service' | 'desired'>): Init<Task> {
     const [cluster] = head.clusters.all();
     const timestamp = timestampOf(this.#nowMs);
     const status = { state: TaskState.ASSIGNED, message: ASSIGNED_MESSAGE, timestamp };
-    return {
-      ...taskTemplate(service, cluster, desired(), timestamp),
-      status,
-      annotations: { labels },
-    };
+    return { ...taskTemplate(service, cluster, desired(), timestamp), status };
   }
 
   /** @returns the slots that got no task */
@@ -223,7 +230,13 @@ export class EarlyPlacement {
       yield (tx) => {
         const template = templateOf(tx);
         perWrite ??= ordered.length === 1 ? 1 : tasksPerWrite(Task.encode(template).length);
-        create(tx, wave, template, ordered.slice(at, at + perWrite));
+        for (const { labels, drafts } of byLabels(wave, ordered.slice(at, at + perWrite)))
+          create(
+            tx,
+            wave,
+            { ...template, annotations: { ...template.annotations, labels } },
+            drafts,
+          );
       };
     }
   }
@@ -240,6 +253,19 @@ export class EarlyPlacement {
 }
 
 const isLost = ({ reservations }: Wave): boolean => reservations.some((one) => one.isLost());
+
+type Labelled = { readonly labels: Record<string, string>; readonly drafts: Draft[] };
+
+/** Groups the drafts that are still needed by the labels of their tasks. */
+function byLabels({ labelsOf }: Fill, drafts: readonly Draft[]): Iterable<Labelled> {
+  const groups = new Map<string, Labelled>();
+  for (const draft of drafts) {
+    const labels = labelsOf(draft.slot);
+    if (labels === undefined) continue;
+    groups.getOrInsert(JSON.stringify(labels), { labels, drafts: [] }).drafts.push(draft);
+  }
+  return groups.values();
+}
 
 function create(tx: Transaction, wave: Wave, template: Task, piece: readonly Draft[]): void {
   const drafts = wave.nodes.claim(tx, piece);

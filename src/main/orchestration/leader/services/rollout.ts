@@ -25,6 +25,7 @@ import { reportedAtMs } from './core/monitor-period.ts';
 import { planRollout, type RolloutStatus } from './core/rollout.ts';
 import { hasFinished, isLost, isWanted, newestFirst } from './core/tasks.ts';
 import { rolloutKey } from './keys.ts';
+import { beginWave } from './wave.ts';
 import { isAwaited } from './waits.ts';
 import type { Record } from './records.ts';
 import { eachTask, type Part, rowsOf } from '../rows.ts';
@@ -73,8 +74,7 @@ export function* leadRollout(
     else if (begin.length > 0) {
       const wake = (): void => enqueue(rolloutKey(serviceId));
       if (!slots.predecessors.areKnown(service, record, begin, wake)) return undefined;
-      record.ledger.beginWave(begin);
-      yield* slots.reconcileAll(service, begin, enqueue, { mayBegin: true });
+      yield* beginWave(slots, service, record.ledger, { begin, enqueue });
     } else {
       if (record.ledger.isQuiet && !isUpdating(service)) records.close(serviceId);
       return againMs;

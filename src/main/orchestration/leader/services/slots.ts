@@ -44,11 +44,15 @@ import { isServer } from '../../../../shared/model/services/servers.ts';
 const RETRY_MS = 60_000;
 
 /** Slots planned before yielding. */
-const SLOTS_AT_ONCE = 200;
+export const SLOTS_AT_ONCE = 200;
 
 export type Asked = {
   /** Whether due slots have their permits. */
   readonly mayBegin?: boolean;
+  /** For a wave: whether a slot that is left waiting for its permit still runs its old task. */
+  readonly othersServe?: boolean;
+  /** Only plans, and records nothing in the ledger. */
+  readonly isPreview?: boolean;
   /** Overrides the gate that the slots' nodes imply. */
   readonly gate?: Gate;
 };
@@ -146,6 +150,13 @@ export class Slots {
     if (!batch.isEmpty) yield batch.take();
   }
 
+  /** Returns a function that plans a slot on the head, without acting on the plan. */
+  preview(service: Service, enqueue: Enqueue, asked: Asked): (slot: SlotKey) => Planned {
+    const context = { probesFail: this.#probesFail(service), enqueue };
+    const previewed = { ...asked, isPreview: true };
+    return (slot) => this.#plan(service, slot, previewed, context);
+  }
+
   #probesFail(service: Service): boolean {
     return this.leading.store.head((view) =>
       this.probeSlots.fail(view, service, this.rulesOf(service)),
@@ -165,12 +176,13 @@ export class Slots {
     return isHeld || writesData || isRestoring ? TaskState.READY : goal;
   }
 
-  /** Like `fill`, but places the tasks first where that is possible. Only the survey may wait for that. */
+  /** Like `fill`, but places the tasks first where that is possible. That waits for the threads. */
   *fillPlaced(service: Service, slots: Iterable<number>, enqueue: Enqueue): Part {
     if (this.rulesOf(service).isHalted) return;
     const desired = (): TaskState => this.#firstDesired(service);
     const isCurrent = (): boolean => this.current(service) !== undefined;
-    const fill = { service, desired, isCurrent, enqueue, labels: this.ports.labelsOf(service) };
+    const labels = this.ports.labelsOf(service) ?? {};
+    const fill = { service, desired, isCurrent, enqueue, labelsOf: () => labels };
     yield* this.fill(
       service,
       this.early === undefined ? slots : yield* this.early.place(fill, slots),
@@ -232,9 +244,12 @@ export class Slots {
         mayBegin,
       );
       const isFresh = (row: TaskRow): boolean => rules.isFresh(row, nodeOf(row));
-      if (rules.isJob) this.#noteJob(service, slot, plan);
-      else this.#note(service, slot, { rows, gate, isFresh, mayBegin, isOneShot, plan });
-      const keepsOld = (plan.isPair && ofSlot.startsFirst) || hasServingDue(record?.ledger);
+      if (asked.isPreview !== true) {
+        if (rules.isJob) this.#noteJob(service, slot, plan);
+        else this.#note(service, slot, { rows, gate, isFresh, mayBegin, isOneShot, plan });
+      }
+      const keepsOld =
+        (plan.isPair && ofSlot.startsFirst) || (asked.othersServe ?? hasServingDue(record?.ledger));
       return {
         plan,
         succession,

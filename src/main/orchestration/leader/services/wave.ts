@@ -1,0 +1,60 @@
+/** Begins a wave of an update. Where that is possible, its tasks are created with their nodes (SVC104). */
+import type { Service } from '../../../../shared/wire/gen/objects.ts';
+import type { TaskState } from '../../../../shared/wire/gen/types.ts';
+import type { Enqueue } from '../../../cluster/store/controller.ts';
+import type { Part } from '../rows.ts';
+import { taskLabels } from './batch.ts';
+import type { Ledger, SlotKey } from './core/ledger.ts';
+import type { SlotPlan } from './core/plan-slot.ts';
+import type { Fill } from './early-placement.ts';
+import { type Asked, type Slots, SLOTS_AT_ONCE } from './slots.ts';
+
+type Wave = { readonly begin: readonly SlotKey[]; readonly enqueue: Enqueue };
+
+export function* beginWave(slots: Slots, service: Service, ledger: Ledger, wave: Wave): Part {
+  const { begin, enqueue } = wave;
+  const { due, dueFirst } = ledger;
+  const serving = begin.filter((slot) => !dueFirst.has(slot));
+  const asked = { mayBegin: true, othersServe: due.size - dueFirst.size > serving.length };
+  ledger.beginWave(begin);
+  yield* createPlaced(slots, service, wave, asked);
+  // Records the new tasks in the ledger, and begins the slots that got none.
+  const current = slots.current(service);
+  if (current !== undefined) yield* slots.reconcileAll(current, begin, enqueue, asked);
+}
+
+/** The desired state of the new task, if the plan only adds one beside the old task. */
+function additionOf({ isPair, steps }: SlotPlan): TaskState | undefined {
+  const [step] = steps;
+  return isPair && steps.length === 1 && step?.kind === 'create' ? step.desired : undefined;
+}
+
+/** Does nothing if any slot stops a task, because that would change the placement of the others. */
+function* createPlaced(
+  slots: Slots,
+  service: Service,
+  { begin, enqueue }: Wave,
+  asked: Asked,
+): Part {
+  const { early, leading, ports } = slots;
+  if (!begin.every((slot) => typeof slot === 'number') || early?.accepts(service) !== true) return;
+  const isCurrent = (): boolean => slots.current(service) !== undefined;
+  const preview = slots.preview(service, enqueue, asked);
+  let common: TaskState | undefined;
+  for (const [at, slot] of begin.entries()) {
+    if (at > 0 && at % SLOTS_AT_ONCE === 0) yield undefined;
+    if (!isCurrent()) return;
+    const addition = additionOf(preview(slot).plan);
+    common ??= addition;
+    if (addition === undefined || addition !== common) return;
+  }
+  if (common === undefined) return;
+  const labelsOf: Fill['labelsOf'] = (slot) => {
+    const { plan, succession, isTrial } = preview(slot);
+    if (additionOf(plan) !== common) return undefined;
+    return taskLabels(ports.labelsOf(service), succession, isTrial);
+  };
+  // Placement sees only commits, and must know of the tasks that were stopped before this wave.
+  yield leading.store.settled();
+  yield* early.place({ service, desired: () => common, isCurrent, enqueue, labelsOf }, begin);
+}
