@@ -113,13 +113,6 @@ const CASES: Record<string, readonly [Variant, early: number, change?: Partial<V
   'reservations that fill the nodes': [{ replicas: 6, task: ONE_CPU }, 0],
   'reservations that leave room': [{ replicas: 4, task: ONE_CPU }, 4],
   'a replica limit': [{ replicas: 3, task: { placement: { maxReplicas: 1 } } }, 0],
-  'a volume': [
-    {
-      replicas: 1,
-      task: { runtime: { case: 'container', value: { image: 'db', mounts: [VOLUME] } } },
-    },
-    0,
-  ],
   successions: [{ replicas: 4, annotations: COMPOSE }, 4],
 };
 
@@ -192,4 +185,17 @@ test('[PL83] [SVC85] an old task counts again when the draft of its successor is
     NODES,
   );
   lab.assertNoLeak();
+});
+
+test("[SVC83] a replacement with a volume has no draft, and gets the volume's node", async () => {
+  const runtime = { case: 'container', value: { image: 'db', mounts: [VOLUME] } } as const;
+  const variant = { replicas: 1, task: { runtime } };
+  const lab = await running(variant);
+  const { id, nodeId } = lab.tasks('web')[0] ?? assert.fail();
+  // These workers report no volumes, so the leader would not start the task.
+  await lab.write((tx) => tx.tasks.patch(id, { desiredState: RUNNING, state: RUNNING }));
+  await apply(lab, 2, variant);
+  await lab.pass(200);
+  assert.deepEqual(lab.createdAs('web'), [NEW]);
+  assert.equal(replacementsIn(lab)[0]?.nodeId, nodeId);
 });
