@@ -122,6 +122,8 @@ for (const [title, [variant, early, change]] of Object.entries(CASES)) {
     for (const isEarly of [true, false]) {
       const lab = await running(variant);
       await lab.elect(isEarly);
+      // The threads answer sooner than earlier writes commit.
+      lab.commitMs = 20;
       const next = { ...variant, ...change };
       await apply(lab, 2, next);
       await work(lab);

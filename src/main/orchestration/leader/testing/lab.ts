@@ -33,6 +33,8 @@ export class LeaderLab {
   };
   /** The machine's clock may differ from the time that passes. */
   clockErrorMs = 0;
+  /** How long an entry takes to commit. */
+  commitMs = 0;
   #clock: LeaderClock;
   #term: TermStore | undefined;
   #loop: LeaderLoop | undefined;
@@ -48,7 +50,11 @@ export class LeaderLab {
       newId: () => idFrom(Uint8Array.from({ length: 17 }, () => random.below(256))),
     };
     const defer = (run: () => void): void => void this.time.turns.soon(run);
-    const { store, log } = openMemoryStore(this.env, { manual: isManual, defer });
+    const later = (commit: () => void): void => {
+      if (this.commitMs === 0) queueMicrotask(commit);
+      else this.time.turns.after(this.commitMs, commit);
+    };
+    const { store, log } = openMemoryStore(this.env, { manual: isManual, defer, later });
     this.store = store;
     this.raft = log;
   }
@@ -90,7 +96,7 @@ export class LeaderLab {
   /** What somebody else writes; a moment passes. */
   async write(write: Write): Promise<void> {
     const written = this.store.update(write);
-    await this.pass(1);
+    await this.pass(1 + this.commitMs);
     await written;
   }
 
