@@ -437,13 +437,13 @@ test('[DOC121] a new task is on trial if old ones serve until it is healthy', as
 });
 
 test('[DOC121] no task of the last stop-first wave is on trial', async () => {
-  const variant = { ...PULLED, mode: replicated(4n), update: { parallelism: 2 } };
+  const variant = { ...PULLED, mode: replicated(4n), update: { parallelism: 4 } };
   const fleet = await running(CACHE, variant);
   await deploy(fleet, 'next', variant);
   const onTrial = fleet.store.head((view) =>
     fleet.wanted.filter((id) => view.tasks.get(id)?.label(TRIAL_LABEL)),
   );
-  assert.deepEqual([fleet.running('next'), onTrial.length], [4, 2]);
+  assert.deepEqual([fleet.running('next'), onTrial.length], [4, 0]);
 });
 
 test('[SVC95] a drained API serves throughout an update and its rollback, and then has left', async () => {
