@@ -14,7 +14,7 @@ export function poolItems(server: Reachable, pool: VolumePool | undefined): read
   const running =
     (change: ChangePoolRequest['change']) =>
     async ({ cluster, err }: Session): Promise<void> => {
-      const { identity } = await inspectHost(address);
+      const identity = facts.identity ?? (await inspectHost(address)).identity;
       if (identity === undefined) throw new CommandError(`${address.text} has left the cluster`);
       const { nodeId, name } = await poolNode(cluster, identity.nodeId, 'managers');
       err(`${poolSummary(name, await cluster.volumes.ChangePool({ nodeId, change }))}\n`);

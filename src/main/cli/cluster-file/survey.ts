@@ -1,9 +1,11 @@
 /** Finds out what the file's servers are, and which cluster they form. Changes nothing on them. */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { type ClusterStatus, clusterStatus } from '../../../shared/client/nodes/cluster-status.ts';
 import { rootCommand, type SshAddress } from '../../cluster/ssh/address.ts';
 import type { Remote } from '../../cluster/ssh/dialer.ts';
 import { sshFailure } from '../../cluster/ssh/failures.ts';
 import { logIn } from '../../cluster/ssh/login.ts';
+import { realEnv } from '../../env.ts';
 import { asCommandError, CommandError } from '../command-error.ts';
 import { withRemote } from '../connection.ts';
 import { readContexts, updateContexts } from '../remote/contexts.ts';
@@ -12,6 +14,9 @@ import { reasonOf } from '../setup/host-setup.ts';
 import { listed } from '../setup/node-addresses.ts';
 import { unitName } from '../setup/units.ts';
 import type { ClusterFile, Server } from './file.ts';
+
+const ELECTION_MS = 20_000;
+const POLL_MS = 500;
 
 export type Reachable = Server & { readonly facts: Facts };
 export type Member = Reachable & { readonly identity: Identity };
@@ -84,6 +89,23 @@ async function statusOf({ address, facts }: Member): Promise<ClusterStatus | str
   }).catch(reasonOf);
 }
 
+/** If none works, it waits for one that is starting, or for an election. */
+async function askManagers({
+  members,
+}: Survey): Promise<readonly (readonly [Member, ClusterStatus | string])[]> {
+  const managers = members.filter(({ identity }) => identity.role === 'manager');
+  const isRunning = managers.some(({ facts }) => facts.hasDaemon);
+  const endMs = realEnv.nowMs() + ELECTION_MS;
+  for (;;) {
+    const answers = await Promise.all(
+      managers.map(async (each) => [each, await statusOf(each)] as const),
+    );
+    const works = answers.some(([, status]) => typeof status !== 'string');
+    if (works || !isRunning || realEnv.nowMs() >= endMs) return answers;
+    await sleep(POLL_MS);
+  }
+}
+
 export type Found = Remote & {
   /** The node IDs of all managers, including those that are down. */
   readonly managerIds: readonly string[];
@@ -98,10 +120,7 @@ export async function findCluster({ name }: ClusterFile, survey: Survey): Promis
       `context "${name}" belongs to another cluster than these servers; change "name" in the file, or run "skein context rm ${name}"`,
     );
   }
-  const managers = survey.members.filter(({ identity }) => identity.role === 'manager');
-  const answers = await Promise.all(
-    managers.map(async (each) => [each, await statusOf(each)] as const),
-  );
+  const answers = await askManagers(survey);
   const causes = [...unreachableLines(survey)];
   const addresses: SshAddress[] = [];
   let managerIds: readonly string[] = [];
