@@ -4,31 +4,60 @@ import { test } from 'node:test';
 import { COMPOSE_DIRECTORY, hasCompose, NO_COMPOSE } from '../compose/docker-compose.ts';
 import { WAIT_MS } from '../support/hosts.ts';
 import { LabNetwork } from '../support/lab-network.ts';
-import { bootLaptop, SETUP, whyNoLaptop } from '../support/laptop.ts';
+import { bootLaptop, type Laptop, SETUP, whyNoLaptop } from '../support/laptop.ts';
 import { longTest, RUNS_LONG } from '../support/long.ts';
 import { copyApp, overrideServices, setRelease } from '../support/ordinary-app/app.ts';
 import { Visitors } from '../support/ordinary-app/visitors.ts';
+import type { SshHost } from '../support/ssh-hosts.ts';
 import { Undo } from '../support/undo.ts';
 import { until } from '../support/until.ts';
 
 const DEPLOY = ['stack', 'deploy', '--strict', '--resolve-image=never', '-c', 'app/compose.yaml'];
 const SCALED = ['-c', 'app/compose.override.yaml'];
 
+async function setUpFromFile({ laptop }: Laptop, servers: readonly SshHost[]): Promise<void> {
+  const lines = servers.map(
+    ({ address }, index) =>
+      `  ssh://root@${address}: { role: ${index === 0 ? 'manager' : 'worker'} }\n`,
+  );
+  async function apply(
+    listed: readonly string[],
+    expected: number,
+    ...flags: readonly string[]
+  ): Promise<string> {
+    await laptop.write('cluster.yaml', `name: prod\nservers:\n${listed.join('')}`);
+    const { code, stdout, stderr } = await laptop.try(
+      './skein',
+      'cluster',
+      'apply',
+      ...SETUP,
+      ...flags,
+    );
+    assert.equal(code, expected, stderr + stdout);
+    return stderr + stdout;
+  }
+  assert.match(await apply(lines, 1, '--yes'), /add --create/);
+  assert.match(await apply(lines, 1, '--create', '--dry-run'), /^Create the empty cluster/);
+  assert.match(await apply(lines, 0, '--create', '--yes'), /Create the empty cluster/);
+  assert.match(await apply(lines.slice(0, -1), 1, '--yes'), /node h3 .*\n +skein node retire /);
+  assert.equal(await apply(lines.toReversed(), 0), 'Cluster prod matches cluster.yaml.\n');
+}
+
 const skip = whyNoLaptop();
 
 test('the ordinary application serves every upload through every node', { skip }, async (t) => {
   using undo = new Undo();
-  const { laptop, addServer, skein, describe } = await bootLaptop(undo, new LabNetwork(undo), {
+  const lab = await bootLaptop(undo, new LabNetwork(undo), {
     stack: 'app',
     images: ['node', 'nginx'],
   });
+  const { laptop, addServer, skein, describe } = lab;
   const servers = await Promise.all(
     ['h1', 'h2', 'h3'].map((name) => addServer(name, 'postgres', 'redis')),
   );
-  for (const [index, { address }] of servers.entries()) {
-    const command = index === 0 ? ['cluster', 'init'] : ['node', 'add'];
-    await skein(...command, `ssh://root@${address}`, ...SETUP);
-  }
+  await t.test('[CFL1] [CFL2] [CFL4] the cluster is set up from a file', () =>
+    setUpFromFile(lab, servers),
+  );
   await copyApp(laptop);
   await skein(...DEPLOY);
   await using visitors = new Visitors(servers.map(({ address }) => address));

@@ -93,6 +93,8 @@ async function upgradeAndDeployUnchanged(lab: Laptop, servers: readonly SshHost[
   // The same client prints both snapshots.
   await installClient(lab.laptop, TEST_BINARY ?? (await buildBinary()));
   const before = await snapshot(lab, servers);
+  await lab.laptop.sh('./skein cluster export >cluster.yaml');
+  assert.match(await lab.skein('cluster', 'apply', '--dry-run'), /^Cluster \S+ matches/);
   assert.match(await lab.skein('cluster', 'upgrade', '--yes', ...SETUP), /^Upgraded 1 node /m);
   assert.match(await lab.skein(...DEPLOY), /nothing to change/);
   assert.deepEqual(await snapshot(lab, servers), before);
@@ -121,7 +123,7 @@ for (const variant of [UPGRADED, ...(RUNS_LONG ? LONG_VARIANTS : [])]) {
     await skein(...DEPLOY);
     if (isUpgraded)
       await t.test(
-        'the upgrade and an unchanged deploy restart no task and change no service',
+        '[CFL9] the exported file matches, and the upgrade and an unchanged deploy restart no task and change no service',
         () => upgradeAndDeployUnchanged(lab, servers),
       );
     await using visitors = new Visitors(servers.map(({ address }) => address));

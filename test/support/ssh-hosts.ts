@@ -132,6 +132,16 @@ export class SshHost {
   async reboot(): Promise<void> {
     // With a delay, so that the shutdown does not kill this command.
     await this.sh('systemd-run --on-active=2 --timer-property=AccuracySec=1 systemctl reboot');
+    await this.#startAgain();
+  }
+
+  /** Cuts the power, and boots again. A host of `boot` is then empty, and has a new host key. */
+  async reset(): Promise<void> {
+    this.kill();
+    await this.#startAgain();
+  }
+
+  async #startAgain(): Promise<void> {
     await until(`${this.#name} is off`, 300_000, () => !existsSync(`/proc/${this.#pid}`));
     this.namespace.reset();
     await this.#start();
