@@ -12,6 +12,12 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
+import { readState } from '../../src/main/cli/cluster-file/cluster-state.ts';
+import { readServersFile } from '../../src/main/cli/cluster-file/file.ts';
+import { isChange } from '../../src/main/cli/cluster-file/plan.ts';
+import { exportedPool, poolItems } from '../../src/main/cli/cluster-file/pools.ts';
+import { withCluster } from '../../src/main/cli/connection.ts';
+import { factsIn } from '../../src/main/cli/setup/facts.ts';
 import { deleteVolumesScript, LIST_VOLUMES } from '../../src/main/cli/hosts/uninstall.ts';
 import { defaultEngineVersion } from '../../src/workers/tasks/executors/docker/testing/engine-versions.ts';
 import { whyNoDisk } from '../../src/workers/volumes/testing/fake-engine.ts';
@@ -105,6 +111,23 @@ const problemEnds = (code: string): Promise<unknown> =>
     return !stdout.includes(`"${code}"`);
   });
 
+/** Runs the pool's part of `cluster apply` for node b, because the hosts with sshd have no loop devices. */
+async function applyPool(size: string, err: (text: string) => void): Promise<object> {
+  const text = `{ name: lab, servers: { "ssh://b.invalid": { role: manager, pool: { size: ${size} } } } }`;
+  const server = readServersFile(Buffer.from(text), 'cluster.yaml').servers[0] ?? assert.fail();
+  const { id: nodeId } = await lab.swarm.readyNode('b', WAIT_MS);
+  const facts = { ...factsIn(''), identity: { clusterId: '', nodeId, role: server.role } };
+  const socket = lab.controlSocket;
+  return withCluster(socket, async (cluster) => {
+    const pool = async () => (await readState(cluster, err)).pools.get(nodeId);
+    const plan = async () => poolItems({ ...server, facts }, await pool());
+    for (const change of (await plan()).filter(isChange))
+      await change.run({ cluster, socket, err });
+    assert.deepEqual(await plan(), []);
+    return exportedPool((await pool()) ?? assert.fail('no pool'));
+  });
+}
+
 /** Unmounts the pool, as a reboot does. */
 async function reboot(host: Host, whileDown: () => Promise<void>): Promise<void> {
   await host.daemon.kill();
@@ -123,6 +146,14 @@ describe('a pool on a node', { skip: whyNoEngine() ?? whyNoDisk('btrfs') }, () =
     await deploy('before', { copies: { count: 1, every: '1h' } });
   });
   after(() => lab[Symbol.dispose]());
+
+  test('[CFL2] [CFL9] a cluster file creates and grows it, and never shrinks it', async (t) => {
+    const apply = (size: string) => applyPool(size, (text) => t.diagnostic(text));
+    assert.deepEqual(await apply('300M'), { size: '300M' });
+    assert.deepEqual(await apply('1G'), { size: '1G' });
+    assert.deepEqual(await apply('300M'), { size: '1G' });
+    await skein('node', 'pool', 'rm', 'b');
+  });
 
   test('[POOL5] one command makes it, and it is shown, grows and can be removed', async () => {
     await refused(/cannot grow the pool of node a: it has no pool/, 'node', 'pool', 'grow', 'a');
