@@ -95,11 +95,14 @@ export async function startFirstManager(
   installer: Installer,
   prelude: Prelude | undefined,
 ): Promise<void> {
-  // Another apply may have begun during the confirmation, or during the installation.
+  // Another apply may have started a manager meanwhile. Only a restore cannot continue with that.
+  const isFounded = ({ members }: Survey): boolean => prelude === undefined && members.length > 0;
   const before = await surveyServers(file);
+  if (isFounded(before)) return;
   requireBlank(before);
   await installer.install(before.blank);
   const survey = await surveyServers(file);
+  if (isFounded(survey)) return;
   requireBlank(survey);
   const first = survey.blank.find(({ role }) => role === 'manager') ?? assert.fail('no manager');
   const setup = installer.setupOf(
