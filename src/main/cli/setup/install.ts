@@ -5,6 +5,8 @@ import { runScript, type ScriptOptions } from '../../cluster/ssh/script.ts';
 import { APT_UPDATE, SHELL_FUNCTIONS } from './system-packages.ts';
 
 export const BINARY_PATH = '/usr/local/bin/skein';
+/** Named after the shell's process, because two commands may install at once. */
+const NEW_BINARY = `${BINARY_PATH}.new.$$`;
 
 export type Package = {
   readonly path: string;
@@ -23,7 +25,7 @@ function withUpload(
   const script = `${SHELL_FUNCTIONS}
 umask 022
 dir=$(mktemp -d /var/tmp/skein-upload.XXXXXX)
-trap 'rm -rf "$dir" ${BINARY_PATH}.new' EXIT
+trap 'rm -rf "$dir" ${NEW_BINARY}' EXIT
 trap 'exit 1' HUP PIPE TERM
 cat > "$dir/upload"
 sum=$(sha256sum < "$dir/upload")
@@ -50,10 +52,10 @@ export const stagePackage = (address: SshAddress, upload: Package, then: string)
 
 /** The binary replaces the installed one only after it has run. A copy, unlike a move, gets the directory's SELinux label. */
 const PLACE_BINARY = `mkdir -p /usr/local/bin
-install -m 755 "$binary" ${BINARY_PATH}.new
-said=$(${BINARY_PATH}.new --version 2>&1 </dev/null | head -n 1)
+install -m 755 "$binary" ${NEW_BINARY}
+said=$(${NEW_BINARY} --version 2>&1 </dev/null | head -n 1)
 case $said in
-  skein/*) mv ${BINARY_PATH}.new ${BINARY_PATH};;
+  skein/*) mv ${NEW_BINARY} ${BINARY_PATH};;
   *'shared libraries'*) fail "the host lacks a library (docs/install.md): $said";;
   *) fail "the package is not a Skein binary for $(uname -m): $said";;
 esac`;
