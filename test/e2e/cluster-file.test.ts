@@ -52,7 +52,9 @@ async function assertConverged(lab: UpgradeLab, servers: Servers): Promise<void>
 /** Such as `Done: labels`. A unit's start counts for each server, since founding and joining differ. */
 function kindOfProgress(line: string): string | undefined {
   if (line.includes(': starting ')) return line;
-  return /^Done: \w+|^The current context|(?<=^[\d.]+: )(?!warning)[a-z]+|promot/i.exec(line)?.[0];
+  // The addresses are printed together, after "listens on".
+  if (/: (?:warning|advertises|tunnels|public)/.test(line)) return undefined;
+  return /^Done: \w+|^The current context|(?<=^[\d.]+: )[a-z]+/.exec(line)?.[0];
 }
 
 test('[CFL8] a client is killed after each kind of step', OPTIONS, async (t) => {
