@@ -4,6 +4,7 @@ import { globSync, readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { type Command, Parser } from '@oclif/core';
 import { parseDocument } from 'yaml';
+import { readServersFile } from '../src/main/cli/cluster-file/file.ts';
 import { splitCommand } from '../src/main/cli/exec/attach.ts';
 import { COMMANDS } from '../src/main/commands/index.ts';
 import { shellWords } from '../src/shared/spec/syntax/words.ts';
@@ -90,7 +91,7 @@ function grow(files: ComposeFiles, blocks: readonly string[]): void {
 }
 
 const blocksOf = (guide: string): readonly string[] =>
-  stepsToRun(guide).flatMap(({ kind, text }) => (kind === 'yaml' ? text : []));
+  stepsToRun(guide).flatMap(({ kind, text }) => (kind === 'compose' ? text : []));
 
 function routeOptions(file: string): object {
   const [route] = parseDocument(file).toJS().services.web['x-skein'].routes;
@@ -98,8 +99,16 @@ function routeOptions(file: string): object {
 }
 
 test('the files of the README and of the existing Compose project load', () => {
-  grow(new ComposeFiles(), yamlIn(read('README.md')));
+  const [cluster = '', ...compose] = yamlIn(read('README.md'));
+  assert.equal(readServersFile(Buffer.from(cluster), 'cluster.yaml').servers.length, 1);
+  grow(new ComposeFiles(), compose);
   grow(new ComposeFiles(), blocksOf('compose-project'));
+});
+
+test("examples/cluster.yaml loads, and is the production guide's file", () => {
+  const path = 'examples/cluster.yaml';
+  assert.equal(stepsToRun('production').find(({ kind }) => kind === 'cluster')?.text, read(path));
+  assert.equal(readServersFile(readFileSync(path), path).servers.length, 3);
 });
 
 test("the shop's files load at each step, and staging keeps the options of the route", () => {

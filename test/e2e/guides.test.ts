@@ -129,9 +129,9 @@ async function production(reader: Reader): Promise<void> {
     cloudflare.records.set(host, { ...record, name: `${host}.example.test` });
   await saveAccounts(reader, 'token.txt', 'slack-url.txt', 'monitor-url.txt');
   await reader.type("echo '*.txt' | tee -a .gitignore >> .dockerignore");
-  reader.placeholders.set('NODE', 'server2');
-  await reader.inline('skein node promote NODE');
-  await reader.skip('backup target create', 'Skip the first command');
+  await reader.run('cluster apply', {
+    prints: /worker -> manager[^]*vault: passphrase not compared/,
+  });
   await reader.run('stack deploy', { prints: /dns adopt/ });
   await reader.inline('skein dns adopt shop.example.com');
   const onlyNotes = /^Stack shop\n(?: {2}\S.*\n| +note .*\n| {5,}.*\n)+\n/m;
@@ -182,7 +182,8 @@ async function lostServer(reader: Reader): Promise<void> {
     else await reader.type('skein volume failover VOLUME');
   }
   reader.placeholders.set('NODE', 'server1');
-  await reader.run('node add');
+  await reader.type("sed -i 's/@203.0.113.1:/@203.0.113.4:/' cluster.yaml");
+  await reader.run('cluster apply');
   await assertData(reader, 'shop');
 }
 

@@ -15,6 +15,7 @@ import { Webhook } from '../webhook.ts';
 export type GuideLab = Laptop & {
   /** They are named server1, server2 and so on, and stand for 203.0.113.1, 203.0.113.2 and so on. */
   readonly servers: readonly SshHost[];
+  readonly addServers: (count: number) => Promise<void>;
   readonly cloudflare: CloudflareStandIn;
   /** The files with the keys and URLs of the stand-ins, by their names in the guides. */
   readonly accounts: Readonly<Record<string, string>>;
@@ -41,15 +42,19 @@ export async function bootGuideLab(undo: Undo, serverCount: number): Promise<Gui
   const network = new LabNetwork(undo, 'public');
   const booted = await bootLaptop(undo, network, { stack: 'shop', images: ['postgres', 'node'] });
   const { laptop, addServer } = booted;
-  const servers = await Promise.all(
-    Array.from({ length: serverCount }, (_, at) => addServer(`server${at + 1}`, 'postgres')),
-  );
   const webhook = await Webhook.start(network.address);
   undo.add('stop the webhook', () => webhook[Symbol.dispose]());
   const cloudflare = new CloudflareStandIn('example.test');
   undo.add('stop the DNS provider', () => cloudflare[Symbol.dispose]());
   const api = new URL(await cloudflare.listen(network.address));
-  await Promise.all(servers.map((server) => forwardLoopback(server, api)));
+  const servers: SshHost[] = [];
+  async function addServers(count: number): Promise<void> {
+    const names = Array.from({ length: count }, (_, at) => `server${servers.length + at + 1}`);
+    const added = await Promise.all(names.map((name) => addServer(name, 'postgres')));
+    await Promise.all(added.map((server) => forwardLoopback(server, api)));
+    servers.push(...added);
+  }
+  await addServers(serverCount);
   await laptop.sh('mkdir -p /var/lib/s3/backups; cp skein /usr/local/bin/');
   await startService(
     laptop,
@@ -68,9 +73,9 @@ export async function bootGuideLab(undo: Undo, serverCount: number): Promise<Gui
         /203\.0\.113\.(\d)/g,
         (_, at) => servers[Number(at) - 1]?.address ?? assert.fail(),
       )
-      .replace(/cluster init|node add/, '$& --package=$HOME/skein --timeout=5m')
+      .replace(/cluster init|cluster apply|node add/, '$& --package=$HOME/skein --timeout=5m')
       .replace('https://s3.example.com/BUCKET', `http://${laptop.address}:9000/backups`)
       .replaceAll('example.com', 'example.test')
-      .replace('create cloudflare', `$& --api-url=http://127.0.0.1:${api.port}${api.pathname}`);
-  return { ...booted, servers, cloudflare, accounts, adapt };
+      .replace('type: cloudflare', `$&, api_url: "http://127.0.0.1:${api.port}${api.pathname}"`);
+  return { ...booted, servers, addServers, cloudflare, accounts, adapt };
 }

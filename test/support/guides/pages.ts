@@ -1,8 +1,8 @@
-/** The guides as steps: the commands and Compose blocks of each page, in the order of the manual's index. */
+/** The guides as steps: the commands and YAML blocks of each page, in the order of the manual's index. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 
-export type Step = { readonly kind: 'sh' | 'yaml'; readonly text: string };
+export type Step = { readonly kind: 'sh' | 'compose' | 'cluster'; readonly text: string };
 
 export const GUIDES: readonly string[] =
   readFileSync('docs/README.md', 'utf8').match(/(?<=^\| \[[^\]]+\]\(guides\/)[\w-]+/gm) ?? [];
@@ -42,7 +42,8 @@ export function stepsIn(page: string): readonly Step[] {
   return blocks.flatMap(([, indent = '', kind, body = ''], at): readonly Step[] => {
     const text = body.replaceAll(new RegExp(`^${indent}`, 'gm'), '');
     if (kind === 'text' && blocks[at - 1]?.[2] === 'sh') return [];
-    if (kind === 'yaml') return [{ kind, text }];
+    if (kind === 'yaml')
+      return [{ kind: text.startsWith('# cluster.yaml\n') ? 'cluster' : 'compose', text }];
     if (kind !== 'sh') return assert.fail(`neither commands, their output nor YAML:\n${text}`);
     const commands = text.includes('<<') ? [text] : text.trim().split(/\n+/);
     return commands.map((command) => ({ kind, text: command }));

@@ -19,7 +19,7 @@ export type Expected = {
 const WAIT_MS = 180_000;
 const DEPLOYS = /skein (?:stack )?(?:deploy|rollback)(?!.*--refuse-dangerous)/;
 const ASKS =
-  /skein (?:volume failover|volume reset|volume rm|node retire|backup restore)(?!.*--yes)/;
+  /skein (?:volume failover|volume reset|volume rm|node retire|backup restore|cluster apply)(?!.*--yes)/;
 /** There is no registry to ask, and the certificates are from the cluster's own authority. */
 const ENVIRONMENT = 'DOCKER_SERVICE_PREFER_OFFLINE_IMAGE=1 CURL_CA_BUNDLE=$HOME/root.pem';
 
@@ -65,13 +65,6 @@ export class Reader {
     return this.type(this.#steps.shift()?.text ?? assert.fail(), expected);
   }
 
-  /** Leaves out a command, because the page says so in these words. */
-  async skip(part: string, words: string): Promise<void> {
-    assert.ok(this.#page.includes(words), `the page does not say "${words}"`);
-    await this.upTo(part);
-    this.#steps.shift();
-  }
-
   /** Runs a command that the page has in a sentence or a table. */
   inline(command: string, expected: Expected = {}): Promise<string> {
     assert.ok(this.#page.includes(`\`${command}\``), `the page does not have "${command}"`);
@@ -104,6 +97,7 @@ export class Reader {
   async #advance(count: number): Promise<void> {
     for (const step of this.#steps.splice(0, count)) {
       if (step.kind === 'sh') await this.type(step.text);
+      else if (step.kind === 'cluster') await this.write('cluster.yaml', this.lab.adapt(step.text));
       else {
         const { name, text } = this.#files.apply(step.text);
         await this.write(name, this.lab.adapt(text));

@@ -1,0 +1,17 @@
+# cluster.yaml
+name: prod
+install_docker: true
+servers:
+  ssh://root@203.0.113.1: { role: manager }
+  ssh://root@203.0.113.2: { role: manager }
+  ssh://root@203.0.113.3: { role: manager }
+backup_targets:
+  vault:
+    location: s3:https://s3.example.com/BUCKET/shop
+    passphrase: { file: passphrase.txt }
+    credentials: { file: s3.env }
+dns_providers:
+  example.com: { type: cloudflare, token: { file: token.txt } }
+alerts:
+  team: { type: slack, url: { file: slack-url.txt } }
+  monitor: { heartbeat: 1m, url: { file: monitor-url.txt } }
