@@ -1,73 +1,186 @@
-/** Runs docs/guides/production.md for a reader who starts there, with three empty servers. guides.test.ts comes from the earlier guides. */
+/**
+ * Runs docs/guides/production.md for a reader who starts there, with three empty servers, and then loses one server and
+ * all of them. guides.test.ts comes from the earlier guides.
+ */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { bootGuideLab } from '../support/guides/lab.ts';
 import { readGuide, stepsIn } from '../support/guides/pages.ts';
+import { Reader } from '../support/guides/reader.ts';
 import { whyNoLaptop } from '../support/laptop.ts';
 import { Undo } from '../support/undo.ts';
 import { until } from '../support/until.ts';
 
 const [STEPS = ''] = readGuide('production').split('## 5. Update staging and CI');
+const CLUSTER_FILE = /^# cluster\.yaml\n[^`]+/m.exec(STEPS)?.[0] ?? assert.fail();
 const COMPOSE_FILE = /^# compose\.yaml\n[^`]+/m.exec(STEPS)?.[0] ?? assert.fail();
 const COMMANDS = stepsIn(STEPS).flatMap(({ kind, text }) => (kind === 'sh' ? text : []));
+const APPLY = 'skein cluster apply';
+const RESTORE = `${APPLY} --restore vault`;
+const PASSPHRASE = `the backups' "long" $passphrase`;
+const WRONG_PASSPHRASE = 'the passphrase of other backups';
+const WAIT_MS = 180_000;
 
-/** It creates the order that the guide's drill looks for, and writes to an anonymous volume. Nobody uploads anything. */
+/** It lists the orders, and writes to an anonymous volume. Nobody uploads anything. */
 const APPLICATION = {
-  Dockerfile: 'FROM postgres:15-alpine\nCOPY start /start\nVOLUME /state\nCMD ["sh", "/start"]\n',
+  Dockerfile: `FROM postgres:15-alpine
+COPY start orders /www/cgi-bin/
+VOLUME /state
+CMD ["sh", "/www/cgi-bin/start"]
+`,
   start: `export PGPASSWORD=$(cat /run/secrets/db_password)
-until psql -h db -U shop -c "create table if not exists orders as select 'tea' as item"; do sleep 1; done
-echo ok >/state/index.html
-trap exit INT TERM; busybox httpd -f -p 8000 -h /state & wait
+chmod +x /www/cgi-bin/orders
+echo ok >/state/started
+trap exit INT TERM; busybox httpd -f -p 8000 -h /www & wait
+`,
+  orders: String.raw`#!/bin/sh
+printf 'Content-Type: text/plain\r\n\r\n'
+psql -h db -U shop -Atc 'table orders' 2>&1
 `,
 };
 
-test('the production guide has one deploy and at most eight other commands', () => {
+const commandsIn = (output: string): readonly string[] =>
+  output.match(/(?<=^ {4})skein .*/gm) ?? [];
+
+const edit = (reader: Reader, from: string, to: string): Promise<string> =>
+  reader.type(`sed -i 's/${from}/${to}/' cluster.yaml`);
+
+const replaceAddress = (reader: Reader, from: number, to: number): Promise<string> =>
+  edit(reader, `@203.0.113.${from}:`, `@203.0.113.${to}:`);
+
+const serverOf = ({ lab }: Reader, number: number) => lab.servers[number - 1] ?? assert.fail();
+
+/** The DNS records lead to exactly these servers, and each serves the order. */
+async function assertServes(reader: Reader, numbers: readonly number[]): Promise<void> {
+  const addresses = numbers.map((number) => serverOf(reader, number).address);
+  await until('the DNS records name the servers', WAIT_MS, () => {
+    const records = [...reader.lab.cloudflare.records.values()].filter(({ type }) => type === 'A');
+    assert.deepEqual(new Set(records.map(({ content }) => content)), new Set(addresses));
+    return true;
+  });
+  for (const address of addresses) {
+    await reader.type(
+      `curl -sS --resolve shop.example.com:443:${address} https://shop.example.com/cgi-bin/orders`,
+      { prints: /^tea\n$/, waits: true },
+    );
+  }
+}
+
+const assertCleanDoctor = (reader: Reader): Promise<string> =>
+  reader.type('skein doctor --production', {
+    prints: /^(?![^]*\n +(?:data-loss|outage|risk) )/,
+    waits: true,
+  });
+
+async function followGuide(reader: Reader): Promise<void> {
+  const [create = '', deploy = '', ...checks] = COMMANDS;
+  // The user guest may not use sudo.
+  await edit(reader, 'root@203.0.113.3:', 'guest@203.0.113.3:');
+  await reader.type(create, { code: 1, prints: /sudo/ });
+  for (const server of reader.lab.servers) await server.sh('test ! -e /var/lib/skein');
+  await edit(reader, 'guest@', 'root@');
+
+  await reader.type(create);
+  await reader.type(deploy);
+  await reader.type(`skein exec db -- psql -U shop -c "create table orders as select 'tea'"`);
+  for (const line of checks.slice(0, -1)) await reader.type(line);
+  assert.match(await assertCleanDoctor(reader), /automatic failover.* Volume [\da-f]{64} /);
+  const problems = await reader.lab.laptop.try('./skein', 'problems');
+  assert.doesNotMatch(problems.stdout, /backup-|copy-|failover-/);
+  assert.doesNotMatch(await reader.type(create), /^(?:add|change) /m);
+  await reader.type('skein cert root > ~/root.pem');
+  await assertServes(reader, [1, 2, 3]);
+}
+
+/** Returns the number of the database's server. A shorter interval saves five minutes of waiting. */
+async function untilOrderIsCopied(reader: Reader): Promise<number> {
+  const sinceMs = Date.now();
+  await reader.type("sed -i 's/count: 1/&, every: 30s/' compose.yaml; skein deploy");
+  return until('there is a new copy', WAIT_MS, async () => {
+    const passedMs = Date.now() - sinceMs;
+    const table = await reader.lab.skein('volume', 'ls');
+    const [, home, age] =
+      /^shop_pgdata +server(\d).* shop_db +(\d+) seconds ago/m.exec(table) ?? assert.fail(table);
+    return Number(age) * 1000 < passedMs && Number(home);
+  });
+}
+
+/** Returns the numbers of the servers that the cluster then has. */
+async function replaceDatabaseServer(reader: Reader): Promise<readonly number[]> {
+  const [dead] = await Promise.all([untilOrderIsCopied(reader), reader.lab.addServers(1)]);
+  serverOf(reader, dead).kill();
+  await reader.type('skein volume ls', { prints: /shop_pgdata.*node-down/, waits: true });
+  await replaceAddress(reader, dead, 4);
+  const prints = /skein volume failover[^]*skein node retire[^]*apply again/;
+  for (const line of commandsIn(await reader.type(APPLY, { code: 1, prints })))
+    await reader.type(line);
+  await reader.type(APPLY);
+  const numbers = [1, 2, 3, 4].filter((number) => number !== dead);
+  await assertServes(reader, numbers);
+  return numbers;
+}
+
+async function rebuild(reader: Reader, old: readonly number[]): Promise<void> {
+  const [last = assert.fail(), ...others] = old.map((number) => serverOf(reader, number));
+  for (const server of others) server.kill();
+  await reader.lab.addServers(3);
+  for (const [at, number] of old.entries()) await replaceAddress(reader, number, 5 + at);
+  await reader.type(RESTORE, { code: 1, prints: /still answers/ });
+  last.kill();
+  await reader.write('passphrase.txt', WRONG_PASSPHRASE);
+  await reader.type(RESTORE, { code: 1, prints: /cannot restore[^]*passphrase/ });
+  await reader.write('passphrase.txt', PASSPHRASE);
+
+  const records = structuredClone(reader.lab.cloudflare.records);
+  const prints = /skein backup restore --lost[^]*skein dns resume[^]*skein backup resume/;
+  const commands = commandsIn(await reader.type(RESTORE, { code: 1, prints }));
+  assert.deepEqual(reader.lab.cloudflare.records, records);
+  for (const line of commands.slice(0, 3)) await reader.type(line);
+  await assertServes(reader, [5, 6, 7]);
+  for (const line of commands.slice(3)) await reader.type(line);
+  await reader.type(APPLY);
+  await reader.type('skein backup create shop');
+}
+
+test('the production guide has one deploy and at most four other commands', () => {
   assert.equal(COMMANDS.filter((line) => line.includes('stack deploy')).length, 1);
-  assert.ok(COMMANDS.length <= 9, COMMANDS.join('\n'));
+  assert.ok(COMMANDS.length <= 5, COMMANDS.join('\n'));
   assert.equal(COMMANDS.at(-1), 'skein doctor --production');
 });
 
 test(
-  '[SET60] the production guide ends with a clean doctor',
-  { skip: whyNoLaptop() ?? false, timeout: 1_200_000 },
+  "[CFL10] the production guide ends with a clean doctor, and its file replaces the database's server and then all three",
+  { skip: whyNoLaptop() ?? false, timeout: 2_400_000 },
   async (t) => {
     using undo = new Undo();
-    const { laptop, servers, skein, describe, accounts, adapt } = await bootGuideLab(undo, 3);
+    const lab = await bootGuideLab(undo, 3);
+    const outputs: string[] = [];
+    const reader = new Reader(lab, (text) => {
+      outputs.push(text);
+      t.diagnostic(text);
+    });
+    reader.enterProject('shop');
     const files = {
       ...APPLICATION,
-      'compose.yaml': COMPOSE_FILE,
-      '.env': 'DB_PASSWORD=example\nSHOP_HOST=shop.example.test\n',
-      'passphrase.txt': 'a long passphrase for the backups of this test\n',
-      ...accounts,
+      'cluster.yaml': lab.adapt(CLUSTER_FILE),
+      'compose.yaml': lab.adapt(COMPOSE_FILE),
+      '.env': 'DB_PASSWORD=example\n',
+      'passphrase.txt': `${PASSPHRASE}\n`,
+      ...lab.accounts,
     };
-    for (const [name, text] of Object.entries(files))
-      await laptop.write(`shop/${name}`, text, '600');
-
-    // There is no registry to ask.
-    const type = (line: string): Promise<string> =>
-      laptop.sh(`cd shop; DOCKER_SERVICE_PREFER_OFFLINE_IMAGE=1 ${adapt(line)} 2>&1`);
-    const [init = ''] = COMMANDS;
-    // The user guest may not use sudo.
-    await assert.rejects(type(init.replace('root@203.0.113.3', 'guest@203.0.113.3')), /sudo/);
-    for (const server of servers) await server.sh('test ! -e /var/lib/skein');
+    for (const [name, text] of Object.entries(files)) await reader.write(name, text);
 
     try {
-      for (const line of COMMANDS.slice(0, -1)) t.diagnostic(`$ ${line}\n${await type(line)}`);
-      const report = await until('doctor has only notes', 180_000, async () => {
-        const text = await type('skein doctor --production');
-        assert.doesNotMatch(text, /^ +(?:data-loss|outage|risk) /m, text);
-        return text;
-      });
-      t.diagnostic(report);
-      assert.match(report, /automatic failover.* Volume [\da-f]{64} /);
+      await followGuide(reader);
+      await rebuild(reader, await replaceDatabaseServer(reader));
     } catch (cause) {
-      throw new Error(await describe(), { cause });
+      throw new Error(await lab.describe(), { cause });
     }
-    assert.doesNotMatch(
-      (await laptop.try('./skein', 'problems')).stdout,
-      /backup-|copy-|failover-/,
-    );
-    assert.equal((await type(init)).match(/already a manager/g)?.length, 3);
-    assert.match(await skein('dns', 'ls'), /shop\.example\.test/);
+    for (const server of lab.servers.slice(-3)) {
+      assert.doesNotMatch(await server.sh('ls /run'), /skein-restore/);
+      outputs.push(await server.sh('journalctl -ocat'));
+    }
+    for (const secret of [PASSPHRASE, WRONG_PASSPHRASE].flatMap((text) => [text, btoa(text)]))
+      assert.ok(!outputs.some((text) => text.includes(secret)), secret);
   },
 );

@@ -1,5 +1,5 @@
 /**
- * The README's three commands, from a laptop to two hosts that have only sshd, systemd and Docker 28. Pebble stands
+ * A set-up, a deploy and `node add`, from a laptop to two hosts that have only sshd, systemd and Docker 28. Pebble stands
  * in for Let's Encrypt, and the public images are loaded beforehand, because there is no registry.
  */
 import assert from 'node:assert/strict';

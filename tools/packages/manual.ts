@@ -9,6 +9,7 @@ export function manualFiles(): string[] {
     'LICENSE',
     'docs/**/*.{md,png,svg}',
     'examples/ci/deploy.yml',
+    'examples/cluster.yaml',
     'examples/hello.yaml',
   ];
   return globSync(patterns, { cwd: join(import.meta.dirname, '..', '..') }).toSorted();
