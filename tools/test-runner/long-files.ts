@@ -38,6 +38,7 @@ export const LONG_FILES: ReadonlySet<string> = new Set([
   'test/e2e/compose-names.test.ts',
   'test/e2e/single-files.test.ts',
   'test/e2e/client-address.test.ts',
+  'test/e2e/cluster-init.test.ts',
   'test/e2e/container-names.test.ts',
   'test/e2e/debian-servers.test.ts',
   'test/e2e/engine-calls.test.ts',
