@@ -44,7 +44,7 @@ async function refuseRunningOriginal(name: string): Promise<void> {
   if (old === undefined) return;
   throw new CommandError(
     `cannot restore: ${old.text} of context "${name}" still answers, and its state is newer than any backup. ` +
-      'Recover from it (docs/data/cluster-backup.md), or shut it down. For a rehearsal, change "name" in the file',
+      'Recover from it (docs/data/cluster-backup.md), or shut it down. For a test, change "name" in the file',
   );
 }
 

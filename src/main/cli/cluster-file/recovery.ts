@@ -67,13 +67,13 @@ async function volumeItems(
   ];
 }
 
-/** Never run for the user, so that a rehearsal cannot take production's backups or visitors (CFL10). */
+/** Never run for the user, so that a test cannot take production's backups or visitors (CFL10). */
 async function resumeItems({ backups, dns }: Cluster): Promise<readonly Item[]> {
   const [ofBackups, ofDns] = await Promise.all([
     unless(Code.UNIMPLEMENTED, backups.ListTargets({})),
     unless(Code.UNIMPLEMENTED, dns.ListProviders({})),
   ]);
-  const detail = 'read-only; resume only if this cluster is to be production, never in a rehearsal';
+  const detail = 'read-only; resume only if this cluster is to be production, never in a test';
   const items: Item[] = [];
   if (ofDns?.providers.some(({ held }) => held) === true)
     items.push(leftover('DNS records', detail, 'dns', 'resume'));
