@@ -2,6 +2,7 @@
  * Every key of a Compose file's service, and how Skein supports it. A test checks the table in
  * `docs/reference/compose.md` against this one.
  */
+import { STACK_DATA } from '../schema.ts';
 import { DIRECT_KEYS } from './direct-keys.ts';
 
 /** What the manual says about a key that has an effect. */
@@ -245,6 +246,9 @@ export const OWN_KEYS = [
   ...Object.keys(DIRECT_KEYS).flatMap((path) => /^x-skein\.([^.]+)/.exec(path)?.[1] ?? []),
   ...LOWERED_OWN_KEYS,
 ];
+
+/** Every key of the top-level `x-skein`. */
+export const TOP_OWN_KEYS = [...Object.keys(STACK_DATA.parts), 'context', 'manager', 'workers'];
 
 /** Whether the path is a parent of a known key, as `deploy.resources` is. */
 export const isAbove = (path: string): boolean =>

@@ -9,7 +9,15 @@ import { asWritten, colonHint } from '../source/shapes.ts';
 import type { Entry, Tree } from '../source/tree.ts';
 import { SECURITY_OPTION } from '../../spec/privileges.ts';
 import { joinsContainer } from './host-keys.ts';
-import { isAbove, LOWERED_OWN_KEYS, OWN_KEYS, PLACES, SERVICE_KEYS, TOP_KEYS } from './keys.ts';
+import {
+  isAbove,
+  LOWERED_OWN_KEYS,
+  OWN_KEYS,
+  PLACES,
+  SERVICE_KEYS,
+  TOP_KEYS,
+  TOP_OWN_KEYS,
+} from './keys.ts';
 import { octal } from './file-mode.ts';
 import { mountOf, tmpfsOf } from './mounts.ts';
 import { restartOf, restartPolicyOf } from './restart.ts';
@@ -29,6 +37,7 @@ import {
   withEntries,
   wordOf,
 } from './trees.ts';
+import { CLUSTER } from '../schema.ts';
 import { isStackDataKey } from './stack-data.ts';
 
 /** Compose's values of `pull_policy`. An engine cannot be kept from pulling an image that it lacks. */
@@ -114,10 +123,16 @@ class Lowering {
   #clusterSettings(own: Tree | undefined): readonly (readonly [string, Entry])[] {
     const { place } = this.#file;
     const manager = textsAt(place, { availability: 'active', executor: 'auto' });
+    const settings: (readonly [string, Entry])[] = [];
+    for (const [key, entry] of entriesOf(own)) {
+      if (Object.hasOwn(CLUSTER.parts, key)) settings.push([key, entry]);
+      else if (!TOP_OWN_KEYS.includes(key) && !key.startsWith('x-'))
+        this.#diagnostics.unknown(entry.place, key, TOP_OWN_KEYS);
+    }
     return [
       ['workers', { place, value: textAt(place, '0') }],
       ['manager', { place, value: manager }],
-      ...[...entriesOf(own)].filter(([key]) => key !== 'context' && !isStackDataKey(key)),
+      ...settings,
     ];
   }
 
