@@ -3,6 +3,7 @@
  * mean is read later, by the same parsers as the command line's.
  */
 import { VOLUME_MODES } from '../model/data/volumes.ts';
+import { choiceSchema } from './source/json-schema.ts';
 import {
   amount,
   either,
@@ -318,15 +319,17 @@ const backupKeys = keys(
   },
   ['to'],
 );
+const FALSE = /^(?:false|False|FALSE)$/;
+export const NO_BACKUP = {
+  ...matching(FALSE, 'false, or keys such as to and schedule'),
+  schema: choiceSchema([false], FALSE),
+};
 const backup = either(
-  {
-    text: matching(/^(?:false|False|FALSE)$/, 'false, or keys such as to and schedule'),
-    entries: backupKeys,
-  },
+  { text: NO_BACKUP, entries: backupKeys },
   'false, or keys such as to and schedule',
 );
 
-const VOLUME = keys({ mode: word(...VOLUME_MODES), copies, max_pause: text(), backup });
+export const VOLUME = keys({ mode: word(...VOLUME_MODES), copies, max_pause: text(), backup });
 export type VolumeShape = Output<typeof VOLUME>;
 
 /** The keys of a Compose file's top-level `x-skein` that concern the stack's data. */

@@ -1,6 +1,6 @@
 /**
  * The one place to add a service key, whether it belongs to Compose or to `x-skein`. The cluster file format is
- * frozen, so a new key needs no entry in its schema.
+ * frozen, so a new key needs no entry in its schema. After adding one to `x-skein`, run `npm run schemas`.
  */
 import { LOG_STORE_LABEL } from '../../model/monitoring/log-store.ts';
 import { BIND_LABEL, BIND_MODES } from '../../model/data/node-data.ts';
@@ -69,7 +69,7 @@ export const DIRECT_KEYS: Readonly<Record<string, DirectKey>> = {
 
 /** Applies the direct keys of a service, after all its other keys and before the spec is validated. */
 export function withDirectKeys(spec: ServiceSpec, service: Tree, problems: Problem[]): ServiceSpec {
-  return Object.entries(DIRECT_KEYS).reduce((current, [path, read]) => {
+  return Object.entries(DIRECT_KEYS).reduce((current, [path, { read }]) => {
     const parents = path.split('.');
     const name = parents.pop() ?? path;
     const entry = entriesOf(treeAt(service, parents)).get(name);

@@ -3,6 +3,7 @@
  * that is wrong with it at once, each thing where it stands.
  */
 import { nearest } from '../../spec/syntax/words.ts';
+import { choiceSchema, type JsonSchema, keysSchema, patternSchema, SCALAR } from './json-schema.ts';
 import { needsQuotes } from './syntax.ts';
 import type { SourcePosition, Problem, Text, Tree } from './tree.ts';
 
@@ -16,6 +17,8 @@ export type Spot = {
 export type Shape<T> = {
   /** The value; undefined when it is of another kind, which is then among the problems. */
   readonly read: (tree: Tree, spot: Spot) => T | undefined;
+  /** For editors. It allows everything that `read` accepts, and may allow more. */
+  readonly schema: JsonSchema;
 };
 export type Output<S> = S extends Shape<infer T> ? T : never;
 
@@ -65,8 +68,13 @@ const refuseEntries = (spot: Spot, expected: string, tree: Tree): undefined =>
   refuse(spot, expected, tree, tree.kind === 'text' ? colonHint(asWritten(tree)) : undefined);
 
 /** A text as it is written, with whatever `read` makes of it. */
-export function written<T>(expected: string, read: (text: string) => T | undefined): Shape<T> {
+export function written<T>(
+  expected: string,
+  read: (text: string) => T | undefined,
+  schema = SCALAR,
+): Shape<T> {
   return {
+    schema,
     read: (tree, spot) => {
       const value = tree.kind === 'text' ? read(tree.text) : undefined;
       return value ?? refuse(spot, expected, tree);
@@ -78,18 +86,23 @@ export function written<T>(expected: string, read: (text: string) => T | undefin
 export const text = (expected = 'a string'): Shape<string> => written(expected, (value) => value);
 
 export const matching = (pattern: RegExp, expected: string): Shape<string> =>
-  written(expected, (value) => (pattern.test(value) ? value : undefined));
+  written(expected, (value) => (pattern.test(value) ? value : undefined), patternSchema(pattern));
 
 /** One of the words. */
 export const word = <const W extends string>(...words: readonly W[]): Shape<W> =>
-  written(words.join(', ').replace(/, ([^,]+)$/, ' or $1'), (value) =>
-    words.find((each) => each === value),
+  written(
+    words.join(', ').replace(/, ([^,]+)$/, ' or $1'),
+    (value) => words.find((each) => each === value),
+    choiceSchema(words),
   );
 
-export const flag: Shape<boolean> = written('true or false', (value) => {
-  if (/^(true|True|TRUE)$/.test(value)) return true;
-  return /^(false|False|FALSE)$/.test(value) ? false : undefined;
-});
+const FLAG = /^(?:true|True|TRUE|false|False|FALSE)$/;
+
+export const flag: Shape<boolean> = written(
+  'true or false',
+  (value) => (FLAG.test(value) ? value.toLowerCase() === 'true' : undefined),
+  choiceSchema([true, false], FLAG),
+);
 
 /** A number in digits, whichever of YAML's ways it is written in; another text, such as `64m`, stays. */
 export const amount: Shape<string> = written('a number', (value) => {
@@ -104,6 +117,7 @@ export const list = <T>(
   item: Shape<T>,
   expected = 'a list',
 ): Shape<readonly (T | undefined)[]> => ({
+  schema: { type: ['array', 'null'], items: item.schema },
   read: (tree, spot) => {
     if (tree.kind === 'nothing') return [];
     if (tree.kind !== 'list') return refuse(spot, expected, tree);
@@ -117,6 +131,7 @@ export const isNames = <T>(value: unknown): value is Names<T> => value instanceo
 
 /** Names that the file chooses, with a value each; one whose value is wrong keeps its name. */
 export const names = <T>(value: Shape<T>, expected = 'NAME: VALUE'): Shape<Names<T>> => ({
+  schema: { type: ['object', 'null'], additionalProperties: value.schema },
   read: (tree, { problems, ...spot }) => {
     if (tree.kind === 'nothing') return new Map();
     if (tree.kind !== 'entries') return refuseEntries({ ...spot, problems }, expected, tree);
@@ -131,12 +146,14 @@ export const names = <T>(value: Shape<T>, expected = 'NAME: VALUE'): Shape<Names
 
 /** The value, or null where there is nothing behind the key. */
 export const orNothing = <T>(value: Shape<T>): Shape<T | null> => ({
+  schema: { anyOf: [value.schema, { type: 'null' }] },
   read: (tree, spot) =>
     tree.kind === 'nothing' && tree.comment === undefined ? null : value.read(tree, spot),
 });
 
 /** Where an empty value would do harm. */
 export const something = <T>(value: Shape<T>, expected: string): Shape<T> => ({
+  schema: { ...value.schema, not: { type: 'null' } },
   read: (tree, spot) =>
     tree.kind === 'nothing' ? refuse(spot, expected, tree) : value.read(tree, spot),
 });
@@ -152,6 +169,7 @@ export const notPair = <T>(
   meant: (key: string, value: string) => string,
   known: readonly string[] = [],
 ): Shape<T> => ({
+  schema: item.schema,
   read: (tree, spot) => {
     const [[key, entry] = [], ...others] = tree.kind === 'entries' ? tree.entries : [];
     if (key === undefined || others.length > 0 || known.includes(key)) return item.read(tree, spot);
@@ -175,6 +193,10 @@ export function either<T = never, L = never, E = never>(
 ): Shape<T | L | E> {
   const nothing = forms.list ?? forms.entries;
   return {
+    // If no form fits, editors show the first one's errors, and those of a mapping name the key.
+    schema: {
+      anyOf: [forms.entries, forms.list, forms.text].flatMap((form) => form?.schema ?? []),
+    },
     read: (tree, spot) => {
       const kind = tree.kind === 'wrong' ? 'text' : tree.kind;
       const form: Shape<T | L | E> | undefined = kind === 'nothing' ? nothing : forms[kind];
@@ -219,7 +241,7 @@ export function keys<P extends Parts>(
     }
     return values;
   };
-  return { parts, read };
+  return { parts, read, schema: keysSchema(parts, needed) };
 }
 
 function unknownKey({ name, place, problems }: Spot, known: readonly string[]): void {
