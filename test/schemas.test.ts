@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { Ajv } from 'ajv';
 import { parse } from 'yaml';
+import { CLUSTER_FILE } from '../src/main/cli/cluster-file/file.ts';
 import { OWN_KEYS, TOP_OWN_KEYS } from '../src/shared/stack/compose/keys.ts';
 import { fileKind, type FileKind } from '../src/shared/stack/compose/kind.ts';
 import { ConfigError } from '../src/shared/stack/problems.ts';
@@ -100,6 +101,19 @@ test('the schema of a local cluster accepts the same kinds of values as its shap
   }
 });
 
+test('the schema of real servers refuses no value that its shape accepts', () => {
+let refused = 0;
+for (const [key, shape] of Object.entries(CLUSTER_FILE.parts)) {
+for (const yaml of filesFor(shape.schema)) {
+const errors = shapeErrors(shape, yaml);
+const isValid = errorsOf(CLUSTER_SCHEMA, { name: 'prod', servers: {}, [key]: JSON.parse(yaml) }) === '';
+if (isValid) assert.doesNotMatch(errors, /unknown key|, not a (?:list|mapping)/, yaml);
+else { refused++; assert.notEqual(errors, '', `${key}: ${yaml}`); }
+}
+}
+assert.ok(refused > 300);
+});
+
 test('each mapping in x-skein has the keys that the Compose reader has', () => {
   const mappings = [...placesIn(COMPOSE_SCHEMA)].filter(
     ({ schema }) => schema.additionalProperties === false,
@@ -158,9 +172,12 @@ test('the YAML in the manual and in examples/ is valid', () => {
   const kinds = new Set<FileKind>();
   for (const { path, yaml } of [...blocks, ...files]) {
     const value = parsed(yaml);
-    const kind = fileKind({ path, bytes: Buffer.from(yaml) }) ?? 'compose';
+    const source = { path, bytes: Buffer.from(yaml) };
+const isOfServers = Object.keys(value).some((key) => key !== 'name' && key in CLUSTER_FILE.parts);
+const kind = isOfServers ? 'cluster' : (fileKind(source) ?? 'compose');
     kinds.add(kind);
-    const errors = (kind === 'compose' ? filesAround(value) : [value]).map((file) =>
+const whole = isOfServers ? { name: 'prod', servers: {}, ...value } : value;
+    const errors = (kind === 'compose' ? filesAround(value) : [whole]).map((file) =>
       errorsOf(SCHEMAS[kind], file),
     );
     assert.ok(errors.includes(''), `${path}: ${errors[0]}\n${yaml}`);
@@ -170,6 +187,8 @@ test('the YAML in the manual and in examples/ is valid', () => {
 
 const ofService = (own: string): string => `services: { web: { x-skein: { ${own} } } }`;
 const ofVolume = (own: string): string => `volumes: { data: { x-skein: { ${own} } } }`;
+const ofServer = (keys: string): string => `name: prod\nservers: { "ssh://root@a": { ${keys} } }`;
+const SERVERS = ofServer('role: manager');
 
 /** A file with `%`, a valid text for that place and an invalid one. */
 const CASES: readonly (readonly [FileKind, file: string, valid: string, invalid: string])[] = [
@@ -191,6 +210,12 @@ const CASES: readonly (readonly [FileKind, file: string, valid: string, invalid:
   ['cluster', 'name: %', '"shop-${USER}"', 'My Shop'],
   ['cluster', 'services: { web: { image: a, %: 2 } }', 'replicas', 'replica'],
   ['cluster', 'services: { web: { %: a } }', 'image', 'user'],
+['cluster', ofServer('role: %'), 'manager', 'leader'],
+['cluster', ofServer('%'), 'role: manager', 'labels: { zone: a }'],
+['cluster', ofServer('role: manager, pool: %'), '{ size: 50G }', '50G'],
+['cluster', `${SERVERS}\n%`, 'install_docker: true', 'workers: 1'],
+['cluster', `${SERVERS}\nsettings: { %: 30d }`, 'log_keep', 'logs_keep'],
+['cluster', `${SERVERS}\nalerts: { team: { type: slack, url: % } }`, '{ environment: URL }', 'secret'],
 ];
 
 test('variables are valid, and misspelt keys and wrong kinds are not', () => {

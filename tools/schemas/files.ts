@@ -1,4 +1,5 @@
 /** The JSON Schemas that the packages contain. */
+import { CLUSTER_FILE } from '../../src/main/cli/cluster-file/file.ts';
 import { DIRECT_KEYS } from '../../src/shared/stack/compose/direct-keys.ts';
 import { LOWERED_OWN_KEYS } from '../../src/shared/stack/compose/keys.ts';
 import { CLUSTER, NO_BACKUP, SERVICE, STACK_DATA, VOLUME } from '../../src/shared/stack/schema.ts';
@@ -51,7 +52,7 @@ export const COMPOSE_SCHEMA: JsonSchema = {
   properties: { [OWN]: partial(stack), services: inEach(service), volumes: inEach(VOLUME.schema) },
 };
 
-export const CLUSTER_SCHEMA: JsonSchema = { type: 'object', anyOf: [CLUSTER.schema] };
+export const CLUSTER_SCHEMA: JsonSchema = { type: 'object', anyOf: [CLUSTER_FILE.schema, CLUSTER.schema] };
 
 const file = (title: string, schema: JsonSchema): object => ({
   $schema: 'http://json-schema.org/draft-07/schema#',
