@@ -32,6 +32,9 @@ const parsed = (yaml: string): object => parse(yaml, { merge: true, logLevel: 'e
 /** A place that a schema describes, and how to make a file with a value in that place. */
 type Place = { readonly schema: JsonSchema; readonly fileWith: (value: unknown) => unknown };
 
+/** A value of the right kind for a required key: a secret's reference, a suggested word or a text. */
+const sampleOf = ({ properties, anyOf }: JsonSchema = {}): unknown => properties ? { file: 'a' } : (anyOf?.[0]?.enum?.[0] ?? '1');
+
 function* placesIn(
   schema: JsonSchema,
   fileWith: Place['fileWith'] = (value) => value,
@@ -41,7 +44,7 @@ function* placesIn(
   for (const form of anyOf) yield* placesIn(form, fileWith);
   if (items) yield* placesIn(items, (value) => fileWith([value]));
   if (additionalProperties) yield* placesIn(additionalProperties, (web) => fileWith({ web }));
-  const others = Object.fromEntries(required.map((key) => [key, '1']));
+  const others = Object.fromEntries(required.map((key) => [key, sampleOf(properties[key])]));
   for (const [key, part] of Object.entries(properties))
     yield* placesIn(part, (value) => fileWith({ ...others, [key]: value }));
 }
@@ -108,7 +111,7 @@ for (const yaml of filesFor(shape.schema)) {
 const errors = shapeErrors(shape, yaml);
 const isValid = errorsOf(CLUSTER_SCHEMA, { name: 'prod', servers: {}, [key]: JSON.parse(yaml) }) === '';
 if (isValid) assert.doesNotMatch(errors, /unknown key|, not a (?:list|mapping)/, yaml);
-else { refused++; assert.notEqual(errors, '', `${key}: ${yaml}`); }
+else { refused++; assert.match(errors, /unknown key|is missing|expected /, `${key}: ${yaml}: ${errors}`); }
 }
 }
 assert.ok(refused > 300);
