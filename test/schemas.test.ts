@@ -33,7 +33,8 @@ const parsed = (yaml: string): object => parse(yaml, { merge: true, logLevel: 'e
 type Place = { readonly schema: JsonSchema; readonly fileWith: (value: unknown) => unknown };
 
 /** A value of the right kind for a required key: a secret's reference, a suggested word or a text. */
-const sampleOf = ({ properties, anyOf }: JsonSchema = {}): unknown => properties ? { file: 'a' } : (anyOf?.[0]?.enum?.[0] ?? '1');
+const sampleOf = ({ properties, anyOf }: JsonSchema = {}): unknown =>
+  properties ? { file: 'a' } : (anyOf?.[0]?.enum?.[0] ?? '1');
 
 function* placesIn(
   schema: JsonSchema,
@@ -105,16 +106,20 @@ test('the schema of a local cluster accepts the same kinds of values as its shap
 });
 
 test('the schema of real servers refuses no value that its shape accepts', () => {
-let refused = 0;
-for (const [key, shape] of Object.entries(CLUSTER_FILE.parts)) {
-for (const yaml of filesFor(shape.schema)) {
-const errors = shapeErrors(shape, yaml);
-const isValid = errorsOf(CLUSTER_SCHEMA, { name: 'prod', servers: {}, [key]: JSON.parse(yaml) }) === '';
-if (isValid) assert.doesNotMatch(errors, /unknown key|, not a (?:list|mapping)/, yaml);
-else { refused++; assert.match(errors, /unknown key|is missing|expected /, `${key}: ${yaml}: ${errors}`); }
-}
-}
-assert.ok(refused > 300);
+  let refused = 0;
+  for (const [key, shape] of Object.entries(CLUSTER_FILE.parts)) {
+    for (const yaml of filesFor(shape.schema)) {
+      const errors = shapeErrors(shape, yaml);
+      const isValid =
+        errorsOf(CLUSTER_SCHEMA, { name: 'prod', servers: {}, [key]: JSON.parse(yaml) }) === '';
+      if (isValid) assert.doesNotMatch(errors, /unknown key|, not a (?:list|mapping)/, yaml);
+      else {
+        refused++;
+        assert.match(errors, /unknown key|is missing|expected /, `${key}: ${yaml}: ${errors}`);
+      }
+    }
+  }
+  assert.ok(refused > 300);
 });
 
 test('each mapping in x-skein has the keys that the Compose reader has', () => {
@@ -176,10 +181,12 @@ test('the YAML in the manual and in examples/ is valid', () => {
   for (const { path, yaml } of [...blocks, ...files]) {
     const value = parsed(yaml);
     const source = { path, bytes: Buffer.from(yaml) };
-const isOfServers = Object.keys(value).some((key) => key !== 'name' && key in CLUSTER_FILE.parts);
-const kind = isOfServers ? 'cluster' : (fileKind(source) ?? 'compose');
+    const isOfServers = Object.keys(value).some(
+      (key) => key !== 'name' && key in CLUSTER_FILE.parts,
+    );
+    const kind = isOfServers ? 'cluster' : (fileKind(source) ?? 'compose');
     kinds.add(kind);
-const whole = isOfServers ? { name: 'prod', servers: {}, ...value } : value;
+    const whole = isOfServers ? { name: 'prod', servers: {}, ...value } : value;
     const errors = (kind === 'compose' ? filesAround(value) : [whole]).map((file) =>
       errorsOf(SCHEMAS[kind], file),
     );
@@ -213,12 +220,17 @@ const CASES: readonly (readonly [FileKind, file: string, valid: string, invalid:
   ['cluster', 'name: %', '"shop-${USER}"', 'My Shop'],
   ['cluster', 'services: { web: { image: a, %: 2 } }', 'replicas', 'replica'],
   ['cluster', 'services: { web: { %: a } }', 'image', 'user'],
-['cluster', ofServer('role: %'), 'manager', 'leader'],
-['cluster', ofServer('%'), 'role: manager', 'labels: { zone: a }'],
-['cluster', ofServer('role: manager, pool: %'), '{ size: 50G }', '50G'],
-['cluster', `${SERVERS}\n%`, 'install_docker: true', 'workers: 1'],
-['cluster', `${SERVERS}\nsettings: { %: 30d }`, 'log_keep', 'logs_keep'],
-['cluster', `${SERVERS}\nalerts: { team: { type: slack, url: % } }`, '{ environment: URL }', 'secret'],
+  ['cluster', ofServer('role: %'), 'manager', 'leader'],
+  ['cluster', ofServer('%'), 'role: manager', 'labels: { zone: a }'],
+  ['cluster', ofServer('role: manager, pool: %'), '{ size: 50G }', '50G'],
+  ['cluster', `${SERVERS}\n%`, 'install_docker: true', 'workers: 1'],
+  ['cluster', `${SERVERS}\nsettings: { %: 30d }`, 'log_keep', 'logs_keep'],
+  [
+    'cluster',
+    `${SERVERS}\nalerts: { team: { type: slack, url: % } }`,
+    '{ environment: URL }',
+    'secret',
+  ],
 ];
 
 test('variables are valid, and misspelt keys and wrong kinds are not', () => {

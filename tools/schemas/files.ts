@@ -53,10 +53,11 @@ export const COMPOSE_SCHEMA: JsonSchema = {
 };
 
 export const CLUSTER_SCHEMA: JsonSchema = {
-type: 'object',
-// A new file fits only the local form, so editors would not suggest this key.
-properties: { servers: { type: 'object' } },
-anyOf: [CLUSTER_FILE.schema, CLUSTER.schema] };
+  type: 'object',
+  // A new file fits only the local form, so editors would not suggest this key.
+  properties: { servers: { type: 'object' } },
+  anyOf: [CLUSTER_FILE.schema, CLUSTER.schema],
+};
 
 const file = (title: string, schema: JsonSchema): object => ({
   $schema: 'http://json-schema.org/draft-07/schema#',
