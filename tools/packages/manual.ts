@@ -10,6 +10,7 @@ export function manualFiles(): string[] {
     'docs/**/*.{md,png,svg}',
     'schemas/*.schema.json',
     'examples/ci/deploy.yml',
+    'examples/cluster.yaml',
     'examples/hello.yaml',
   ];
   return globSync(patterns, { cwd: join(import.meta.dirname, '..', '..') }).toSorted();
