@@ -15,7 +15,7 @@ const FILE = `name: prod\nservers:\n${FIRST}${SECOND}`;
 
 const read = (content: string | Buffer) => readServersFile(Buffer.from(content), 'cluster.yaml');
 
-test('CFL11: a file means the same however it is saved', () => {
+test('[CFL11] a file means the same however it is saved', () => {
   const clean = read(FILE);
   assert.deepEqual(clean.servers[0]?.labels, { zone: '01' });
   assert.deepEqual(clean.servers[0]?.pool, { case: 'fileBytes', value: 2 ** 30 });
@@ -28,7 +28,7 @@ test('CFL11: a file means the same however it is saved', () => {
     assert.deepEqual(read(saved), clean);
 });
 
-test('CFL3: the order of the servers is not that of their lines', () => {
+test('[CFL3] the order of the servers is not that of their lines', () => {
   const { servers } = read(`name: prod\nservers:\n${SECOND}${FIRST}`);
   assert.deepEqual(
     servers.map(({ address }) => address.host),
@@ -36,7 +36,7 @@ test('CFL3: the order of the servers is not that of their lines', () => {
   );
 });
 
-test('CFL11: an error names its line and its cause', () => {
+test('[CFL11] an error names its line and its cause', () => {
   const cases: [string, RegExp][] = [
     ['', /:1:1: the file is empty/],
     ['# nothing\n', /the file is empty/],
@@ -59,7 +59,7 @@ test('CFL11: an error names its line and its cause', () => {
     assert.throws(() => read(text), { name: 'ConfigError', message }, text);
 });
 
-test('CFL11: a damaged file is read or refused with a cause', () => {
+test('[CFL11] a damaged file is read or refused with a cause', () => {
   fc.assert(
     fc.property(fc.nat(FILE.length), fc.nat(20), fc.string({ maxLength: 3 }), (at, cut, text) => {
       try {

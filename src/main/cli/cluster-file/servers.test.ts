@@ -54,7 +54,7 @@ function planFor(
 
 const SAME = 'role: manager, labels: { zone: a }, pool: { size: 512M }';
 
-test('CFL2: a role, label or pool that the file lacks is left to its command', () => {
+test('[CFL2] a role, label or pool that the file lacks is left to its command', () => {
   const { changes, left } = planFor('role: worker', 'role: manager');
   assert.equal(changes, 'add        server ssh://b: manager, install Skein\n');
   assert.deepEqual(left.match(/skein .*/g), [
@@ -64,7 +64,7 @@ test('CFL2: a role, label or pool that the file lacks is left to its command', (
   ]);
 });
 
-test('CFL6: while a manager is down, a worker joins and a manager does not', () => {
+test('[CFL6] while a manager is down, a worker joins and a manager does not', () => {
   const held = planFor(SAME, 'role: manager, pool: { size: 1G }', { isOneSilent: true });
   assert.equal(held.changes, '');
   assert.match(held.left, /ssh:\/\/b: cannot become a manager while old does not answer/);
@@ -83,7 +83,7 @@ test('a changed label and a formatted device are dangerous', () => {
   assert.match(changes, /DANGEROUS: \/dev\/sdb is formatted/);
 });
 
-test('CFL7: only a version in the file upgrades, and none downgrades', () => {
+test('[CFL7] only a version in the file upgrades, and none downgrades', () => {
   const top = `skein: ${manifest.version}`;
   assert.match(
     planFor(SAME, 'role: worker', { version: '0.3.0' }).changes,

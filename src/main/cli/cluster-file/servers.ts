@@ -166,7 +166,7 @@ export function serverItems(
     ...unreachable.map((server) =>
       leftover(
         server,
-        `skipped: ${server.why}. If it is gone for good, replace or delete its line`,
+        `skipped: ${server.why}. If it is permanently gone, replace or delete its line`,
       ),
     ),
     ...members
