@@ -29,10 +29,11 @@ const leftover = (server: Server, detail: string, ...commands: readonly string[]
   commands,
 });
 
+const obstacle = (silent: ClusterState['silent']): string =>
+  `cannot become a manager while ${silent.map(({ name }) => name).join(', ')} does not answer; start or retire that manager, and apply again`;
+
 /** A further member raises the quorum before it can vote (CFL6). */
 function asManager(server: Server, state: ClusterState, change: Change): Item {
-  const obstacle = (silent: ClusterState['silent']): string =>
-    `cannot become a manager while ${silent.map(({ name }) => name).join(', ')} does not answer; start or retire that manager, and apply again`;
   if (state.silent.length > 0) return leftover(server, obstacle(state.silent));
   const run = async (session: Session): Promise<void> => {
     const silent = await silentManagers(session.cluster);
