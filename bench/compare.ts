@@ -12,15 +12,12 @@ import { playAll } from './tasks/play.ts';
 const NETWORKED: Plan = { ...HEADLINE, like: 'docker', docker: true, floor: true };
 const PLAIN: Plan = { ...NETWORKED, network: false };
 const EACH: Plan = { ...PLAIN, report: 'each' };
-const UPDATED: Plan = { ...NETWORKED, tasks: [1000], shapes: ['one', 'update'] };
-const BOTH_WAYS: readonly Plan[] = [UPDATED, { ...UPDATED, report: 'each' }];
 
 const TINY = { tasks: [50], workers: 5, rounds: 1, once: ['one'] } as const;
 const PLANS: Readonly<Record<'tiny' | 'short' | 'full', readonly Plan[]>> = {
   tiny: [NETWORKED, EACH].map((plan) => ({ ...plan, ...TINY })),
-  short: BOTH_WAYS,
+  short: [{ ...EACH, tasks: [1000] }],
   full: [
-    ...BOTH_WAYS,
     { ...NETWORKED, shapes: ['one', 'many', 'update'] },
     { ...PLAIN, tasks: [5000, 20_000] },
     EACH,

@@ -12,7 +12,7 @@ import { report } from './kit/report.ts';
 import { openSession } from './kit/session.ts';
 
 const USAGE = `Usage:
-  npm run bench                            the headline, which is the benchmark "tasks"
+  npm run bench                            the benchmark "headline"
   npm run bench -- list                    the benchmarks and what each measures
   npm run bench -- NAME [ARGS] [-- FLAGS]  one benchmark; its own flags follow a second "--"
   npm run bench -- all                     all of them, with a report
@@ -56,7 +56,7 @@ function parseCommandLine() {
 
 const { values, positionals, mistake } = parseCommandLine();
 const size: Size = values.tiny ? 'tiny' : values.full ? 'full' : 'short';
-const [name = size === 'short' ? 'tasks' : 'all', ...args] = positionals;
+const [name = size === 'short' ? 'headline' : 'all', ...args] = positionals;
 for (const flag of ['minutes', 'binary', 'subjects', 'rows', 'rounds'] as const) {
   if (values[flag] !== undefined) args.push(`--${flag}=${values[flag]}`);
 }

@@ -40,6 +40,11 @@ async function startSubjects(plan: Plan, session: Session, undo: Undo): Promise<
   for (const name of plan.subjects) {
     subjects.push(await starters[name](await Host.start(join(directory, name), network, undo)));
   }
+  if (plan.base !== undefined) {
+    const file = skeinBinary(plan.base, session);
+    const host = await Host.start(join(directory, 'base'), network, undo);
+    subjects.push({ ...(await startSkein(host, file, undo)), name: 'base' });
+  }
   return subjects;
 }
 

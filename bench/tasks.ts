@@ -1,8 +1,8 @@
 /**
- * The headline: services of a Compose stack, with a network and a published port, from `service create` to RUNNING.
+ * Services of a Compose stack, with a network and a published port, from `service create` to RUNNING.
  * The manager is a real one with its log on disk, and the simulated workers make the calls of Skein's.
  *
- *     npm run bench
+ *     npm run bench -- tasks
  *     npm run bench -- tasks -- --tasks 5000,50000 --base c30df389
  *     npm run bench -- tasks -- --docker --shapes one,many
  */
@@ -25,7 +25,7 @@ const PLANS = {
 } as const satisfies Record<string, readonly Plan[]>;
 
 export const bench: Bench = {
-  about: 'the headline: services with a network and a port are created and updated',
+  about: 'services with a network and a port are created and updated',
   hasTable: true,
   async run(session) {
     const { args } = session;

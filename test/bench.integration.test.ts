@@ -53,7 +53,7 @@ for (const name of Object.keys(BENCHES)) {
   });
 }
 
-longTest('the headline prints one table, and the single figures only with --verbose', {}, () => {
+longTest('tasks prints one table, and the single figures only with --verbose', {}, () => {
   const small = ['--', '--tasks=4', '--workers=2', '--rounds=1'];
   const [plain, verbose] = [bench('tasks', ...small), bench('tasks', '--verbose', ...small)];
   for (const { out } of [plain, verbose])

@@ -90,7 +90,8 @@ export class Feeds {
         if (stream === 'jobs') this.#send(VolumeJobs.ReportJobs, { abilities: ABILITIES });
       });
     }
-    this.#send(Disks.ClaimDisk, {});
+    const claim = callOf(Disks.ClaimDisk, {});
+    void session.tries(claim.headers, claim.request);
     this.#send(NodeVolumes.Report, {});
     report(scope, 'ports', {
       watch: (changed) => (this.#onChanged.ports = changed),

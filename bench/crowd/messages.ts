@@ -2,11 +2,12 @@
 import type { Credentials } from '../../src/main/cluster/rpc/listener.ts';
 
 /**
- * - `batched`: as a Skein worker, the states in which a task waits for its container, with all that are due in one call.
- * - `each`: as a Docker Engine, all five states of a start, with a call for each.
+ * - `batched`: as a Skein worker, through its reporter.
+ * - `engine`: as a Docker Engine, with a call for each status. A task's newer status replaces an unsent one.
+ * - `each`: all five states of a start, with a call for each. That is the most that a Docker Engine sends.
  * - `last`: only the final state, in batches. No real worker reports so little, but it fills a large cluster quickly.
  */
-export const REPORT_MODES = ['batched', 'each', 'last'] as const;
+export const REPORT_MODES = ['batched', 'engine', 'each', 'last'] as const;
 export type ReportMode = (typeof REPORT_MODES)[number];
 
 /** Whether a worker makes the calls of a Docker Engine, or also those of a Skein worker. */

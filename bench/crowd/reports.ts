@@ -1,43 +1,37 @@
 /**
- * Tells a manager what became of a worker's tasks, one call at a time: either each state of each task
- * in a call of its own, tasks in turn, or all that have gathered in one call. A new session hears of
- * every task once more.
+ * A simulated worker's tasks: each goes through the states of a container, in the time that its `skein.sim.*` labels
+ * give. Skein's own reporter, or one like Docker Engine's, sends the states to the manager.
  */
-import { TaskState } from '../../src/shared/wire/gen/types.ts';
-import { isLocal, nextAction } from '../../src/workers/tasks/core/decide.ts';
+import { Reporter } from '../../src/main/orchestration/agent/reporter.ts';
+import { Random } from '../../src/shared/kit/random.ts';
+import { TaskState, TaskStatus } from '../../src/shared/wire/gen/types.ts';
+import {
+  type Action,
+  isLocal,
+  nextAction,
+  NOTHING_ATTACHED,
+  observe,
+  type Outcome,
+} from '../../src/workers/tasks/core/decide.ts';
 import type { ReportMode } from './messages.ts';
-import { type Report, type ServiceFacts, type TaskAssignment, writeReports } from './wire.ts';
+import { SingleReporter } from './single-reporter.ts';
+import { type ServiceFacts, type TaskAssignment, writeReports } from './wire.ts';
 
-/** The states that a container goes through, in order. */
-const UP = [
-  TaskState.ACCEPTED,
-  TaskState.PREPARING,
-  TaskState.READY,
-  TaskState.STARTING,
-  TaskState.RUNNING,
-] as const;
-
-/** A Skein worker leaves such a state at once, so the next one replaces it before a report is sent. */
-function isTransient(state: TaskState, desired: TaskState): boolean {
-  const action = nextAction(state, desired);
-  return action !== undefined && isLocal(action);
-}
-
-/** Statuses in one call: well below a manager's limit of 4 MiB. */
-const REPORTS_MAX = 2000;
+const ASSIGNED = TaskStatus.create({ state: TaskState.ASSIGNED });
+const DONE: Outcome = { kind: 'done' };
+const CRASHED: Outcome = { kind: 'fatal', text: 'task: non-zero exit (1)', exitCode: 1 };
 
 export type HeldTask = {
   readonly id: string;
   readonly service: ServiceFacts;
   /** The encoded task, if it has addresses to check. */
   readonly bytes: Uint8Array | undefined;
+  status: TaskStatus;
+  /** The last state that the manager has acknowledged. */
   state: TaskState;
-  /** When it reached that state. A repeated report has the same time, as a real agent's does. */
-  atMs: number;
   desired: TaskState;
-  queued: boolean;
-  /** The session that stands has not heard of the state yet, an earlier one has. */
-  again: boolean;
+  /** Whether it is in a step that takes time. */
+  isBusy: boolean;
 };
 
 /** Where reports go. */
@@ -49,128 +43,116 @@ export type ReportSession = {
 
 export type ReporterOptions = {
   readonly mode: ReportMode;
+  /** Of the tasks' start times. */
+  readonly seed: number;
   /** The manager has acknowledged that this task is in this state. */
   readonly onState: (state: TaskState) => void;
   /** A call was answered. */
   readonly onCall: () => void;
 };
 
+function reporterOf(mode: ReportMode): Reporter | SingleReporter {
+  if (mode === 'engine') return new SingleReporter('newest');
+  if (mode === 'each') return new SingleReporter('all');
+  // A call that fails ends the session, which reports why.
+  return new Reporter(() => undefined);
+}
+
+/** Whether a worker hands its reporter a state that `next` follows. */
+function isReported(mode: ReportMode, next: Action | undefined): boolean {
+  if (next === undefined || next === 'wait') return true;
+  return mode === 'batched' ? !isLocal(next) : mode !== 'last';
+}
+
 export class Reports {
-  readonly tasks = new Map<string, HeldTask>();
+  readonly #tasks = new Map<string, HeldTask>();
   readonly #options: ReporterOptions;
-  #queue: HeldTask[] = [];
-  #session: ReportSession | undefined;
-  /** The session that reports are on their way to. */
-  #sending: ReportSession | undefined;
+  readonly #reporter: Reporter | SingleReporter;
+  readonly #random: Random;
 
   constructor(options: ReporterOptions) {
     this.#options = options;
+    this.#reporter = reporterOf(options.mode);
+    this.#random = new Random(BigInt(options.seed));
   }
 
-  /** A session stands: it hears of every task that has left its first state. */
+  get tasks(): ReadonlyMap<string, HeldTask> {
+    return this.#tasks;
+  }
+
+  /** A new session gets the status of every task again. */
   open(session: ReportSession): void {
-    this.#session = session;
-    for (const task of this.tasks.values()) {
-      task.again = task.state > TaskState.ASSIGNED;
-      this.#enqueue(task);
-    }
+    this.#reporter.open(async (updates) => {
+      await session.report(writeReports(session.id, updates));
+      this.#options.onCall();
+      for (const { taskId, status } of updates) {
+        const task = this.#tasks.get(taskId);
+        if (task !== undefined) task.state = status.state;
+        this.#options.onState(status.state);
+      }
+    });
+    for (const { id, status } of this.#tasks.values()) this.#reporter.report(id, status);
   }
 
-  /** The session is over: tasks wait for the next one. */
+  /** The session is over: statuses wait for the next one. */
   close(): void {
-    this.#session = undefined;
-    for (const task of this.#queue.splice(0)) task.queued = false;
+    this.#reporter.close();
   }
 
   /** A task is wanted in another state. */
   want({ id, desired, service, bytes }: TaskAssignment): void {
-    const task = this.tasks.get(id) ?? {
+    const task = this.#tasks.getOrInsertComputed(id, () => ({
       id,
       service,
       bytes: service.networkIds.length > 0 ? Buffer.from(bytes) : undefined,
-      state: TaskState.ASSIGNED,
-      atMs: 0,
+      status: ASSIGNED,
+      state: ASSIGNED.state,
       desired,
-      queued: false,
-      again: false,
-    };
-    this.tasks.set(id, task);
+      isBusy: false,
+    }));
     task.desired = desired;
-    this.#enqueue(task);
+    this.#advance(task);
   }
 
-  /** So many running tasks exit. Returns how many there were to. */
+  /** Returns whether the worker had the task. */
+  remove(id: string): boolean {
+    this.#reporter.forget(id);
+    return this.#tasks.delete(id);
+  }
+
+  /** Lets up to `count` running tasks exit, and returns how many did. */
   fail(count: number): number {
     let failed = 0;
-    for (const task of this.tasks.values()) {
+    for (const task of this.#tasks.values()) {
       if (failed === count) break;
-      if (task.state !== TaskState.RUNNING || task.desired > TaskState.RUNNING) continue;
-      task.desired = TaskState.FAILED;
-      this.#enqueue(task);
+      if (nextAction(task.status.state, task.desired) !== 'wait') continue;
+      this.#finish(task, 'wait', CRASHED);
       failed += 1;
     }
     return failed;
   }
 
-  #enqueue(task: HeldTask): void {
-    const session = this.#session;
-    if (session === undefined || task.queued || this.#next(task) === undefined) return;
-    task.queued = true;
-    this.#queue.push(task);
-    if (this.#sending !== session) void this.#pump(session);
+  #advance(task: HeldTask): void {
+    const action = nextAction(task.status.state, task.desired);
+    if (task.isBusy || action === undefined || action === 'wait') return;
+    const ms = this.#durationMs(task, action);
+    task.isBusy = true;
+    if (ms === 0) this.#finish(task, action, DONE);
+    else setTimeout(() => this.#finish(task, action, DONE), ms);
   }
 
-  /** The state that the task is to report next. */
-  #next({ state, desired, again }: HeldTask): TaskState | undefined {
-    if (again) return state;
-    if (state > TaskState.RUNNING) return undefined;
-    if (desired === TaskState.FAILED) return TaskState.FAILED;
-    if (desired >= TaskState.SHUTDOWN) return TaskState.SHUTDOWN;
-    const { mode } = this.#options;
-    const ahead = UP.filter((step) => step > state && step <= desired);
-    if (mode === 'batched') return ahead.find((step) => !isTransient(step, desired));
-    return mode === 'each' ? ahead[0] : ahead.at(-1);
+  #durationMs({ service: { plan } }: HeldTask, action: Action): number {
+    if (action !== 'prepare' && action !== 'start') return 0;
+    const [least, most] = action === 'prepare' ? plan.prepareMs : plan.startMs;
+    return least + (most - least) * this.#random.unit();
   }
 
-  async #pump(session: ReportSession): Promise<void> {
-    this.#sending = session;
-    // What this turn brings goes together.
-    await new Promise<void>((resolve) => void setImmediate(resolve));
-    try {
-      while (this.#queue.length > 0 && this.#session === session) await this.#sendSome(session);
-    } catch {
-      // The session has ended with it, and says why.
-    }
-    if (this.#sending === session) this.#sending = undefined;
-  }
-
-  /** What the next call tells of. */
-  #take(): readonly HeldTask[] {
-    if (this.#options.mode !== 'each') return this.#queue.splice(0, REPORTS_MAX);
-    const first = this.#queue.shift();
-    return first === undefined ? [] : [first];
-  }
-
-  async #sendSome(session: ReportSession): Promise<void> {
-    const tasks = this.#take();
-    const nowMs = Date.now();
-    const reported: { readonly task: HeldTask; readonly report: Report }[] = [];
-    for (const task of tasks) {
-      task.queued = false;
-      const state = this.#next(task);
-      const atMs = task.again ? task.atMs : nowMs;
-      if (state !== undefined) reported.push({ task, report: { id: task.id, state, atMs } });
-    }
-    if (reported.length === 0) return;
-    const reports = reported.map(({ report }) => report);
-    await session.report(writeReports(session.id, reports));
-    this.#options.onCall();
-    for (const { task, report } of reported) {
-      task.state = report.state;
-      task.atMs = report.atMs;
-      task.again = false;
-      this.#options.onState(report.state);
-      this.#enqueue(task);
-    }
+  #finish(task: HeldTask, action: Action, outcome: Outcome): void {
+    if (!this.#tasks.has(task.id)) return;
+    task.isBusy = false;
+    task.status = observe(task.status, action, { outcome, attached: NOTHING_ATTACHED }, Date.now());
+    if (isReported(this.#options.mode, nextAction(task.status.state, task.desired)))
+      this.#reporter.report(task.id, task.status);
+    this.#advance(task);
   }
 }

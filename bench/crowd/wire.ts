@@ -3,9 +3,15 @@
  * assigned task only what the worker acts on, of a status what a stock engine says.
  */
 import { hash } from 'node:crypto';
+import type { StatusUpdate } from '../../src/main/orchestration/agent/tasks.ts';
 import { Task } from '../../src/shared/wire/gen/objects.ts';
 import { type PortConfig, TaskState } from '../../src/shared/wire/gen/types.ts';
 import { Reader, Writer } from '../../src/shared/wire/runtime.ts';
+import {
+  DEFAULT_PLAN,
+  planFor,
+  type SimulatedPlan,
+} from '../../src/workers/tasks/executors/simulated/plan.ts';
 
 const LENGTH_DELIMITED = 2;
 const field = (number: number): number => number * 8 + LENGTH_DELIMITED;
@@ -17,6 +23,7 @@ export type ServiceFacts = {
   /** Without the ingress network. */
   readonly networkIds: readonly string[];
   readonly ports: readonly PortConfig[];
+  readonly plan: SimulatedPlan;
 };
 
 /** A change of one task: `desired` 0 for one that is taken away. */
@@ -31,13 +38,14 @@ export type TaskAssignment = {
 const services = new Map<string, ServiceFacts>();
 
 /** Decodes only the first task of each service. */
-const factsOf = (id: string, task: Uint8Array): ServiceFacts =>
+const factsOf = (id: string, bytes: Uint8Array): ServiceFacts =>
   services.getOrInsertComputed(id, () => {
-    const { networks, endpoint } = Task.decode(task);
+    const task = Task.decode(bytes);
+    const { networks, endpoint } = task;
     const networkIds = networks.flatMap(({ network }) =>
       network?.spec.ingress === false ? network.id : [],
     );
-    return { id, networkIds, ports: endpoint?.ports ?? [] };
+    return { id, networkIds, ports: endpoint?.ports ?? [], plan: planFor(DEFAULT_PLAN, task) };
   });
 
 /** The changes of tasks in an `AssignmentsMessage`, and whether it names all that the node has. */
@@ -119,45 +127,33 @@ function readNumber(bytes: Uint8Array, path: readonly number[]): number {
 /** 64 hexadecimal digits, like a container's ID. */
 export const fakeId = (seed: string): string => hash('sha256', seed, 'hex');
 
-/** What a container's task says on its way, in a stock engine's words. */
-const MESSAGES: ReadonlyMap<TaskState, string> = new Map([
-  [TaskState.ACCEPTED, 'accepted'],
-  [TaskState.PREPARING, 'preparing'],
-  [TaskState.READY, 'prepared'],
-  [TaskState.STARTING, 'starting'],
-  [TaskState.RUNNING, 'started'],
-  [TaskState.SHUTDOWN, 'shutdown'],
-  [TaskState.FAILED, 'started'],
-]);
-
-export type Report = { readonly id: string; readonly state: TaskState; readonly atMs: number };
-
 const writer = new Writer();
 
 /** An `UpdateTaskStatusRequest`. */
-export function writeReports(sessionId: string, reports: readonly Report[]): Uint8Array {
+export function writeReports(sessionId: string, reports: readonly StatusUpdate[]): Uint8Array {
   for (let i = reports.length - 1; i >= 0; i -= 1) writeReport(reports[i]!);
   writer.string(sessionId);
   writer.varint(field(1));
   return writer.finish();
 }
 
-function writeReport({ id, state, atMs }: Report): void {
+function writeReport({ taskId: id, status: reported }: StatusUpdate): void {
+  const { state, message, err, timestamp: at } = reported;
   const update = writer.length;
   const status = writer.length;
   if (state >= TaskState.STARTING) writeContainer(id, state);
-  if (state === TaskState.FAILED) {
-    writer.string('task: non-zero exit (1)');
+  if (err !== '') {
+    writer.string(err);
     writer.varint(field(4));
   }
-  writer.string(MESSAGES.get(state) ?? '');
+  writer.string(message);
   writer.varint(field(3));
   writer.varint(state);
   writer.varint(16);
   const timestamp = writer.length;
-  writer.varint(1 + (atMs % 1000) * 1e6);
+  writer.varint(1 + (at?.nanos ?? 0));
   writer.varint(16);
-  writer.varint(Math.floor(atMs / 1000));
+  writer.varint(at?.seconds ?? 0);
   writer.varint(8);
   writer.close(timestamp);
   writer.varint(field(1));

@@ -81,6 +81,7 @@ export class CrowdWorker {
     this.#description = descriptionOf(`crowd-${number}`, tlsInfo, plugins);
     this.#reports = new Reports({
       mode: options.report,
+      seed: number,
       onCall: () => tally.called(),
       onState: (state) => {
         if (state === TaskState.RUNNING) tally.running();
@@ -136,7 +137,7 @@ export class CrowdWorker {
     this.#session?.close();
     this.#reports.close();
     this.#options.tally.dropped(this.#reports.tasks.size, 0);
-    this.#reports.tasks.clear();
+    for (const id of this.#reports.tasks.keys()) this.#reports.remove(id);
   }
 
   #request(): Uint8Array {
@@ -209,12 +210,11 @@ export class CrowdWorker {
 
   #apply(bytes: Uint8Array): void {
     const { tally } = this.#options;
-    const { tasks } = this.#reports;
     const { complete, tasks: changes } = readAssignments(bytes);
     if (complete) this.#keepOnly(new Set(changes.map(({ id }) => id)));
     for (const change of changes) {
       if (change.desired !== TaskState.NEW) this.#want(change);
-      else if (tasks.delete(change.id)) {
+      else if (this.#reports.remove(change.id)) {
         tally.dropped(1, 1);
         this.#feeds?.tasksChanged();
       }
@@ -243,7 +243,7 @@ export class CrowdWorker {
   #keepOnly(ids: ReadonlySet<string>): void {
     const { tasks } = this.#reports;
     for (const id of tasks.keys()) {
-      if (!ids.has(id) && tasks.delete(id)) this.#options.tally.dropped(1, 1);
+      if (!ids.has(id) && this.#reports.remove(id)) this.#options.tally.dropped(1, 1);
     }
   }
 }

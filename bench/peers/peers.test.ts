@@ -26,6 +26,7 @@ test('flags select subjects, rows and rounds, and idle stays the first row', () 
       { row: 'one', rounds: 5 },
     ],
     binary: 'file',
+    base: undefined,
   });
   const { subjects, rows } = planOf([], 'short');
   assert.deepEqual(subjects, ['skein', 'swarm', 'nomad', 'docker']);

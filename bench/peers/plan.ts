@@ -6,7 +6,16 @@ const SUBJECTS = ['skein', 'swarm', 'nomad', 'docker'] as const;
 export type SubjectName = (typeof SUBJECTS)[number];
 
 /** In the order in which they run. Idle comes first, because it measures nodes that have run nothing yet. */
-const ROWS = ['idle', 'one', 'thirty', 'update', 'recovery', 'hundred'] as const;
+const ROWS = [
+  'idle',
+  'one',
+  'thirty',
+  'update',
+  'recovery',
+  'early',
+  'compose',
+  'hundred',
+] as const;
 export type Row = (typeof ROWS)[number];
 
 export type Plan = {
@@ -14,12 +23,14 @@ export type Plan = {
   readonly rows: readonly { readonly row: Row; readonly rounds: number }[];
   /** Skein's single file. It is built if none is given. */
   readonly binary: string | undefined;
+  /** Another single file, which runs as the subject `base`. */
+  readonly base: string | undefined;
 };
 
 const ROUNDS: Readonly<Record<Size, Readonly<Record<Row, number>>>> = {
-  tiny: { idle: 1, one: 1, thirty: 1, update: 1, recovery: 1, hundred: 1 },
-  short: { idle: 3, one: 9, thirty: 3, update: 3, recovery: 5, hundred: 1 },
-  full: { idle: 9, one: 21, thirty: 9, update: 9, recovery: 9, hundred: 3 },
+  tiny: { idle: 1, one: 1, thirty: 1, update: 1, recovery: 1, early: 1, compose: 1, hundred: 1 },
+  short: { idle: 3, one: 9, thirty: 3, update: 3, recovery: 5, early: 5, compose: 5, hundred: 1 },
+  full: { idle: 9, one: 21, thirty: 9, update: 9, recovery: 9, early: 9, compose: 9, hundred: 3 },
 };
 
 function flagsOf(args: readonly string[], size: Size) {
@@ -29,13 +40,14 @@ function flagsOf(args: readonly string[], size: Size) {
     rows: { type: 'string', default: isTiny ? 'idle,one' : ROWS.join(',') },
     rounds: { type: 'string' },
     binary: { type: 'string' },
+    base: { type: 'string' },
   } as const;
   return parseFlags({ args: [...args], options });
 }
 
 /** @throws CannotRun for an invalid flag. */
 export function planOf(args: readonly string[], size: Size): Plan {
-  const { subjects, rows, rounds, binary } = flagsOf(args, size);
+  const { subjects, rows, rounds, binary, base } = flagsOf(args, size);
   return {
     subjects: select('subjects', subjects, SUBJECTS),
     rows: select('rows', rows, ROWS).map((row) => ({
@@ -43,6 +55,7 @@ export function planOf(args: readonly string[], size: Size): Plan {
       rounds: count('rounds', rounds) ?? ROUNDS[size][row],
     })),
     binary,
+    base,
   };
 }
 

@@ -1,7 +1,6 @@
 /** How each row of `peers` is measured. Every row begins and ends with an engine that has no containers. */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { RESTART } from '../../src/main/orchestration/leader/services/core/restart.ts';
 import { type Figure, type Rounds, timeFigures, type Usage, usageFigures } from './figures.ts';
 import { activityOf, idleFigures, type IdleRound } from './idle.ts';
 import { rotated, type Row } from './plan.ts';
@@ -25,6 +24,10 @@ export type Setting = {
   readonly windowMs: number;
 };
 
+/** A container that has run this long is not taken for part of a crash loop. */
+const STEADY_MS = 10_000;
+const EARLY = { afterMs: 1000, restartDelayMs: 100 } as const;
+
 const QUIET = { windowMs: 100, cores: 0.1, attempts: 30 } as const;
 
 const ownProcesses = ({ pid }: Subject): number[] =>
@@ -44,8 +47,8 @@ let services = 0;
 
 type Started = { service: Service; wallMs: number; containers: readonly string[] };
 
-async function start(subject: Subject, replicas: number): Promise<Started> {
-  const service = { name: `bench-${(services += 1)}`, replicas };
+async function start(subject: Subject, replicas: number, restartDelayMs = 0): Promise<Started> {
+  const service = { name: `bench-${(services += 1)}`, replicas, restartDelayMs };
   const wallMs = await subject.host.timeStarts(replicas, () => subject.create(service));
   return { service, wallMs, containers: await subject.host.expectRunning(replicas) };
 }
@@ -103,7 +106,7 @@ async function recoveries(setting: Setting): Promise<Rounds<number>> {
   const started = new Map<Subject, Started>();
   for (const subject of setting.subjects)
     started.set(subject, await start(subject, setting.rounds));
-  await sleep(RESTART.steadyMs);
+  await sleep(STEADY_MS);
   const samples = await inTurns(setting, async (subject, round) => {
     const { host } = subject;
     const pid = await host.pidOf(started.get(subject)?.containers[round] ?? '');
@@ -114,6 +117,26 @@ async function recoveries(setting: Setting): Promise<Rounds<number>> {
   for (const [subject, { service }] of started) await remove(subject, service);
   return samples;
 }
+
+async function earlyKill(subject: Subject): Promise<number> {
+  const { host } = subject;
+  const { service, containers } = await start(subject, 1, EARLY.restartDelayMs);
+  const [pid] = await Promise.all([host.pidOf(containers[0] ?? ''), sleep(EARLY.afterMs)]);
+  const wallMs = await host.timeStarts(1, () => process.kill(pid, 'SIGKILL'));
+  await remove(subject, service);
+  return wallMs;
+}
+
+/** Without Nomad, which adds jitter to a restart delay. */
+function earlyKills(setting: Setting): Promise<Rounds<number>> {
+  const subjects = orchestrators(setting).subjects.filter(({ name }) => name !== 'nomad');
+  return inTurns({ ...setting, subjects }, earlyKill);
+}
+
+const fromCompose = (setting: Setting): Setting => ({
+  ...setting,
+  subjects: setting.subjects.flatMap((each) => (each.compose ? { ...each, ...each.compose } : [])),
+});
 
 type MemoryRound = { readonly own: Memory | undefined; readonly dockerd: Memory };
 
@@ -184,5 +207,8 @@ export const MEASURE: Readonly<Record<Row, (setting: Setting) => Promise<Figure[
     timeFigures(SCENARIOS.update, 's', await inTurns(orchestrators(setting), rollingUpdate)),
   recovery: async (setting) =>
     timeFigures(SCENARIOS.recovery, 'ms', await recoveries(orchestrators(setting))),
+  early: async (setting) => timeFigures(SCENARIOS.early, 'ms', await earlyKills(setting)),
+  compose: async (setting) =>
+    timeFigures(SCENARIOS.compose, 'ms', await recoveries(fromCompose(setting))),
   hundred,
 };

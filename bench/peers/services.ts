@@ -1,5 +1,5 @@
 /** Skein, Swarm and `docker run` as subjects. The first two take the same `service` commands. */
-import { existsSync } from 'node:fs';
+import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Daemon } from '../../test/support/daemon.ts';
 import type { Undo } from '../../test/support/undo.ts';
@@ -9,7 +9,6 @@ import { COMMAND, type Service, type Subject } from './subject.ts';
 import { UPDATE } from './targets.ts';
 
 const SETTINGS = [
-  '--restart-delay=0s',
   `--update-parallelism=${UPDATE.parallelism}`,
   '--update-delay=0s',
   '--update-order=stop-first',
@@ -24,12 +23,24 @@ function serviceCommands(
 ): Pick<Subject, 'create' | 'update' | 'remove'> {
   const flags = ['--detach', noLookup];
   return {
-    create: ({ name, replicas }) => {
-      const service = [`--name=${name}`, `--replicas=${replicas}`, ...SETTINGS];
+    create: ({ name, replicas, restartDelayMs = 0 }) => {
+      const delay = `--restart-delay=${restartDelayMs}ms`;
+      const service = [`--name=${name}`, `--replicas=${replicas}`, delay, ...SETTINGS];
       return cli('service', 'create', ...flags, ...service, IMAGE, ...COMMAND);
     },
     update: ({ name }) => cli('service', 'update', ...flags, '--env-add=REVISION=2', name),
     remove: ({ name }) => cli('service', 'rm', name),
+  };
+}
+
+function stackCommands(cli: Cli, file: string): Pick<Subject, 'create' | 'remove'> {
+  return {
+    create: ({ name, replicas }) => {
+      const app = { image: IMAGE, command: COMMAND, restart: 'always', network_mode: 'bridge' };
+      writeFileSync(file, JSON.stringify({ services: { app: { ...app, deploy: { replicas } } } }));
+      return cli('stack', 'deploy', '--detach', '--resolve-image=never', '-c', file, name);
+    },
+    remove: ({ name }) => cli('service', 'rm', `${name}_app`),
   };
 }
 
@@ -66,7 +77,8 @@ export async function startSkein(
   if (!daemon.isRunning) throw new Error(`cannot start skein\n${daemon.tail()}`);
   const [version = ''] = (await host.run(program, '--version')).split(' ');
   const commands = serviceCommands(cli, '--resolve-image=never');
-  return { name: 'skein', version, host, pid: daemon.pid, ...commands };
+  const compose = stackCommands(cli, join(host.directory, 'compose.yaml'));
+  return { name: 'skein', version, host, pid: daemon.pid, compose, ...commands };
 }
 
 const dockerCli =

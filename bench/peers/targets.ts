@@ -10,6 +10,8 @@ export const SCENARIOS: Readonly<Record<Row, string>> = {
   thirty: 'command to 30 running containers',
   update: `rolling update of ${UPDATE.replicas} containers, ${UPDATE.parallelism} at a time`,
   recovery: 'killed container to its replacement',
+  early: 'container killed after a second to its replacement, with a delay of 100 ms',
+  compose: 'killed container of a Compose service to its replacement',
   hundred: '100 running containers',
 };
 
@@ -48,4 +50,13 @@ export const PEER_TARGETS: readonly GoalRow[] = [
   ratio('thirty', 'docker run', 1.1),
   ratio('recovery', 'swarm', 1),
   ratio('recovery', 'nomad', 1),
+  ratio('early', 'swarm', 1),
+  {
+    ...about('compose'),
+    work: `real containers, ${SCENARIOS.compose}`,
+    side: 'skein',
+    metric: 'wall',
+    unit: 'ms',
+    goal: { atMost: 1000 },
+  },
 ];

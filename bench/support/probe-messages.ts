@@ -1,4 +1,5 @@
 /** What the probe in a measured Skein manager is asked, and what it answers. */
+import type { TaskState } from '../../src/shared/wire/gen/types.ts';
 import type { TurnsReading } from './turns.ts';
 
 export type ToProbe =
@@ -20,10 +21,21 @@ export type Spread = {
 /** Tasks now. */
 export type TaskCounts = { readonly running: number; readonly stored: number };
 
+/** What the protocol has cost the manager. */
+export type Work = {
+  taskWrites: number;
+  statusCalls: number;
+  /** The statuses in those calls, by state. */
+  readonly statuses: Map<TaskState, number>;
+  /** Calls that confirmed a network update. */
+  confirmations: number;
+};
+
 /** Counters since the last reset, but for `tasks` and `readyNodes`. */
 export type ProbeReading = {
   readonly readyNodes: number;
   readonly tasks: TaskCounts;
+  readonly work: Work;
   /** Commits of tasks that were made. */
   readonly created: Spread;
   /** Commits of tasks that were assigned, and of tasks seen running. */

@@ -12,8 +12,9 @@ import type { LmdbLog } from '../../src/main/cluster/raft/log/lmdb-log.ts';
 import type { ReplicatedStore } from '../../src/main/cluster/store/store.ts';
 import type { Change, Commit } from '../../src/main/cluster/store/transaction.ts';
 import type { TaskRow } from '../../src/main/cluster/store/view.ts';
+import type { SERVICES } from '../../src/shared/wire/gen/services.ts';
 import { NodeStatusState, TaskState } from '../../src/shared/wire/gen/types.ts';
-import type { ProbeReading, Spread, TaskCounts, ToProbe } from './probe-messages.ts';
+import type { ProbeReading, Spread, TaskCounts, ToProbe, Work } from './probe-messages.ts';
 import { type Turn, Turns } from './turns.ts';
 
 /** Whether turns and the stages of tasks are timed. */
@@ -47,7 +48,15 @@ class Times {
   }
 }
 
+const noWork = (): Work => ({
+  taskWrites: 0,
+  statusCalls: 0,
+  statuses: new Map(),
+  confirmations: 0,
+});
+
 class Probe {
+  work = noWork();
   #store: ReplicatedStore | undefined;
   readonly #turns = new Turns();
   readonly #created = new Times();
@@ -89,6 +98,7 @@ class Probe {
   #task(change: Extract<Change, { kind: 'task' }>, nowMs: number): void {
     const { action, object: row } = change;
     const { state } = row;
+    this.work.taskWrites += 1;
     if (action === 'remove') {
       if (state === TaskState.RUNNING) this.#runningNow -= 1;
       return;
@@ -130,6 +140,7 @@ class Probe {
     this.#sinceService = since === 'service';
     for (const times of this.#all) times.clear();
     this.#log = { entries: 0, bytes: 0, writes: 0 };
+    this.work = noWork();
     this.#turns.reset();
   }
 
@@ -150,6 +161,7 @@ class Probe {
     return {
       readyNodes: this.#readyNodes(),
       tasks,
+      work: this.work,
       created: this.#created.spread(),
       assigned: this.#assigned.spread(),
       running: this.#running.spread(),
@@ -179,6 +191,26 @@ function urlInManager(path: string): string {
   return pathToFileURL(join(checkout, hasLayers ? path : path.replace('/cluster/', '/'))).href;
 }
 
+/** Counts calls where their requests are decoded, which only the leader does. */
+async function countCalls(probe: Probe): Promise<void> {
+  const table: { SERVICES: typeof SERVICES } = await import(
+    urlInManager('src/shared/wire/gen/services.ts')
+  );
+  const { Dispatcher, Routes } = table.SERVICES;
+  replace(Dispatcher.UpdateTaskStatus.request, 'decode', (decode) => (bytes: Uint8Array) => {
+    const request = decode(bytes);
+    const { statuses } = probe.work;
+    probe.work.statusCalls += 1;
+    for (const { status } of request.updates)
+      if (status !== undefined) statuses.set(status.state, (statuses.get(status.state) ?? 0) + 1);
+    return request;
+  });
+  replace(Routes.ConfirmNetworks.request, 'decode', (decode) => (bytes: Uint8Array) => {
+    probe.work.confirmations += 1;
+    return decode(bytes);
+  });
+}
+
 async function install(): Promise<void> {
   const stores: { ReplicatedStore: typeof ReplicatedStore } = await import(
     urlInManager('src/main/cluster/store/store.ts')
@@ -187,6 +219,7 @@ async function install(): Promise<void> {
     urlInManager('src/main/cluster/raft/log/lmdb-log.ts')
   );
   const probe = new Probe();
+  await countCalls(probe);
   if (IS_DETAILED) probe.watchTurns();
   const watched = new WeakSet<ReplicatedStore>();
   // Whoever first watches the store brings it here.

@@ -12,6 +12,8 @@ export type ServiceShape = {
   readonly version?: number;
   /** Tasks that an update replaces at a time. Default: a tenth. */
   readonly parallelism?: number | undefined;
+  /** Whether a simulated task takes 0.3 to 3 s to start. Default: it starts at once. */
+  readonly isSlow?: boolean;
   /** Makes it a service of a Compose stack, on this network and with this published port. */
   readonly stack?: { readonly networkId: string; readonly port: number } | undefined;
 };
@@ -19,6 +21,7 @@ export type ServiceShape = {
 const STACK = 'shop';
 const IN_STACK = { [STACK_LABEL]: STACK };
 const IMAGE = 'busybox:latest';
+const SLOW_START = { 'skein.sim.prepare-ms': '100-1000', 'skein.sim.start-ms': '200-2000' };
 const NO_DELAY = { seconds: 0, nanos: 0 };
 /** A rolling update replaces a service's tasks in this many batches. */
 const UPDATE_BATCHES = 10;
@@ -37,15 +40,16 @@ export const STACK_NETWORK = NetworkSpec.create({
 });
 
 export function specOf(shape: ServiceShape): ServiceSpec {
-  const { name, replicas, version = 1, stack } = shape;
+  const { name, replicas, version = 1, stack, isSlow } = shape;
   const { parallelism = Math.ceil(replicas / UPDATE_BATCHES) } = shape;
   const labels = { ...IN_STACK, [IMAGE_LABEL]: IMAGE, [DEFAULTS_LABEL]: COMPOSE_DEFAULTS };
   const container = { image: IMAGE, command: ['sleep', '1000'], env: [`VERSION=${version}`] };
+  const containerLabels = { ...(stack && IN_STACK), ...(isSlow && SLOW_START) };
   return ServiceSpec.create({
     annotations: stack ? { name: `${STACK}_${name}`, labels } : { name },
     mode: { case: 'replicated', value: { replicas: BigInt(replicas) } },
     task: {
-      runtime: { case: 'container', value: { ...container, labels: stack ? IN_STACK : {} } },
+      runtime: { case: 'container', value: { ...container, labels: containerLabels } },
       restart: { condition: RestartPolicyRestartCondition.ANY, delay: NO_DELAY },
       networks: stack ? [{ target: stack.networkId, aliases: [name] }] : [],
     },

@@ -31,19 +31,27 @@ const TIMES: readonly Figure[] = [
 const COSTS: readonly Figure[] = [
   ['cpu', 'ms', (m) => m.cpuMs],
   ['workers', 'ms of CPU', (m) => m.crowdCpuMs],
+  ['calls', 'a task', (m) => m.calls / m.tasks],
   ['wrote', 'MB', (m) => m.writtenBytes / 1e6],
   ['sent', 'MB', (m) => sentBytes(m) / 1e6],
 ];
 
+const WORK: readonly Figure[] = [
+  ['writes', 'a task', (m) => (m.work?.taskWrites ?? Number.NaN) / m.tasks],
+  ['confirmed', 'calls', (m) => m.work?.confirmations ?? Number.NaN],
+];
+
+type Cpu = Pick<Measured, 'threadsMs' | 'cpuMs'>;
+
 /** The threads that did a share of the work, the busiest first. */
-export const threadsOf = (rounds: readonly Measured[]): readonly string[] => {
+export const threadsOf = (rounds: readonly Cpu[]): readonly string[] => {
   const totalOf = (name: string): number => sum(rounds.map((m) => m.threadsMs.get(name) ?? 0));
   return [...new Set(rounds.flatMap(({ threadsMs }) => [...threadsMs.keys()]))]
     .filter((name) => totalOf(name) >= SHARE_MIN * sum(rounds.map(({ cpuMs }) => cpuMs)))
     .toSorted((a, b) => totalOf(b) - totalOf(a));
 };
 
-export const percentOf = ({ threadsMs, cpuMs }: Measured, thread: string): number =>
+export const percentOf = ({ threadsMs, cpuMs }: Cpu, thread: string): number =>
   (100 * (threadsMs.get(thread) ?? 0)) / cpuMs;
 
 const byThread = (rounds: readonly Measured[]): readonly Figure[] => [
@@ -75,7 +83,6 @@ const inside =
 const DETAILS: readonly Figure[] = [
   ['cpu', 'us a task', (m) => (m.cpuMs * 1000) / m.tasks],
   ['main', 'us a task', (m) => (mainMs(m) * 1000) / m.tasks],
-  ['calls', 'a task', (m) => m.calls / m.tasks],
   ['log', 'bytes a task', inside(({ log }, m) => log.bytes / m.tasks)],
   ['turn', 'ms of CPU, longest', inside((r) => r.mainThread.longestCpuMs)],
   ['turn', 'ms of wall, longest', inside((r) => r.mainThread.longestMs)],
@@ -118,6 +125,7 @@ export function reportFigures(
     ...TIMES,
     ...(isSingle ? [] : [['rate', 'tasks/s', (m) => (m.tasks * 1000) / m.wallMs] satisfies Figure]),
     ...COSTS,
+    ...(first.work === undefined ? [] : WORK),
     ...byStream(rounds, isSingle),
     ...(side === 'docker' ? [] : byThread(rounds)),
     ...(first.reading === undefined ? [] : DETAILS),

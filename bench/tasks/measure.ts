@@ -5,7 +5,7 @@ import { until } from '../../test/support/until.ts';
 import { clockMs, type Traffic } from '../crowd/messages.ts';
 import { sum } from '../kit/stats.ts';
 import { limitCpu } from '../support/cpu-limit.ts';
-import type { ProbeReading } from '../support/probe-messages.ts';
+import type { ProbeReading, Work } from '../support/probe-messages.ts';
 import { cpuByThread, untilAtRest, usageOf } from '../support/process-stat.ts';
 import { SkeinManager } from '../support/skein-manager.ts';
 import { check, type Expected } from './check.ts';
@@ -45,6 +45,8 @@ export type Measured = Pick<Required<Timed>, 'shape' | 'tasks' | 'times'> & {
   readonly crowdPeakBytes: number;
   /** Status reports that the manager answered, one or many in a call. */
   readonly calls: number;
+  /** Only of Skein's manager. */
+  readonly work: Work | undefined;
   /** From inside Skein's manager, in a plan with details. */
   readonly reading: ProbeReading | undefined;
 };
@@ -114,6 +116,7 @@ export async function measure(
       crowdCpuMs,
       crowdPeakBytes,
       calls: crowd.counts.calls,
+      work: (await skein?.read())?.work,
       reading,
     };
   });

@@ -5,6 +5,7 @@ import { count, parseFlags, select } from '../kit/flags.ts';
 
 export const SHAPE_NAMES = [
   'one',
+  'slow',
   'grow',
   'many',
   'update',
@@ -152,6 +153,7 @@ type Conditions = Omit<Plan, 'tasks'>;
 
 const REPORTS = {
   batched: [],
+  engine: ["Docker Engine's reports"],
   each: ['a call for each state'],
   last: ['final states only'],
 } as const satisfies Record<ReportMode, readonly string[]>;

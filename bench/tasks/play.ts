@@ -96,9 +96,8 @@ export async function play(session: Session, wanted: Plan): Promise<readonly Res
 }
 
 /** Runs the plans one after the other, and prints one table of all results. */
-export async function playAll(session: Session, plans: readonly Plan[]): Promise<Result[]> {
+export async function playAll(session: Session, plans: readonly Plan[]): Promise<void> {
   const results: Result[] = [];
   for (const plan of plans) results.push(...(await play(session, plan)));
   session.note(table(results));
-  return results;
 }

@@ -17,7 +17,7 @@ const CREATES_AT_ONCE = 32;
 const MORE_TASKS = 10_000;
 const PORTS = { first: 10_000, count: 20_000 } as const;
 
-export const ONE = 'one service';
+const ONE = 'one service';
 
 type Shape = (side: Side, tasks: number) => Promise<Measured[]>;
 
@@ -52,14 +52,14 @@ async function clear({ manager, crowd }: Side, ids: readonly string[]): Promise<
 function up(
   side: Side,
   ids: string[],
-  { shape = ONE, replicas = 0, times = 1, present = 0 },
+  { shape = ONE, replicas = 0, times = 1, present = 0, isSlow = false },
 ): Promise<Measured> {
   const tasks = replicas * times;
   const expected = { running: present + tasks, isEven: true };
   const sinceService = times > 1 || present > 0;
   return measure(side, { shape, tasks, times, sinceService, expected }, async () => {
     for (let time = 1; time <= times; time += 1) {
-      ids.push(await side.manager.create(newService(side, replicas)));
+      ids.push(await side.manager.create({ ...newService(side, replicas), isSlow }));
       await untilStarted(side, replicas * time);
     }
   });
@@ -68,6 +68,13 @@ function up(
 const one: Shape = async (side, replicas) => {
   const ids: string[] = [];
   const measured = await up(side, ids, { replicas, times: side.plan.creates });
+  await clear(side, ids);
+  return [measured];
+};
+
+const slow: Shape = async (side, replicas) => {
+  const ids: string[] = [];
+  const measured = await up(side, ids, { shape: 'starts of 0.3 to 3 s', replicas, isSlow: true });
   await clear(side, ids);
   return [measured];
 };
@@ -123,14 +130,28 @@ const changing =
     return [measured];
   };
 
-const update = changing((side, { id, service }) => {
+function rollOut(side: Side, { id, service }: Running): Promise<Measured> {
   const { replicas: tasks } = service;
   const timed = { shape: 'rolling update', tasks, expected: { running: tasks } };
   return measure(side, timed, async () => {
     await side.manager.update(id, { ...service, version: 2 });
     await untilReplaced(side, tasks);
   });
-});
+}
+
+/** `one` and `update` with the same service, which saves a creation and a removal. */
+export const createAndUpdate: Shape = async (side, tasks) => {
+  const service = newService(side, tasks);
+  const expected = { running: tasks, isEven: true };
+  let id = '';
+  const created = await measure(side, { shape: 'creation', tasks, expected }, async () => {
+    id = await side.manager.create(service);
+    await untilStarted(side, tasks);
+  });
+  const updated = await rollOut(side, { id, service });
+  await clear(side, [id]);
+  return [created, updated];
+};
 
 const zero = changing((side, { id, service }) => {
   const { manager, crowd } = side;
@@ -224,9 +245,10 @@ const failover: Shape = async (side, tasks) => {
 
 export const SHAPES: Readonly<Record<ShapeName, Shape>> = {
   one,
+  slow,
   grow,
   many,
-  update,
+  update: changing(rollOut),
   restart: exits('one task restarts', 1, () => 1),
   zero,
   churn: exits('churn', 10, tenthOf),

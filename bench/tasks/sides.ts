@@ -35,7 +35,7 @@ export type Side = {
 
 export type Cleanup = { readonly undo: Undo; readonly stack: AsyncDisposableStack };
 
-function scratch(undo: Undo): string {
+export function scratch(undo: Undo): string {
   const directory = mkdtempSync(join(onDisk(), 'skein-bench-tasks-'));
   undo.add('remove the files', () => rmSync(directory, { recursive: true, maxRetries: 3 }));
   return directory;
@@ -100,28 +100,37 @@ function baseOf({ base }: Plan, undo: Undo) {
 }
 
 /** Beside Docker's, each manager has a network namespace of its own, on one bridge. */
+export function placeIn(lab: LabNetwork | undefined): Pick<SkeinOptions, 'host' | 'prefix'> {
+  const { address: host = '127.0.0.1', prefix } = lab?.namespace() ?? {};
+  return { host, prefix };
+}
+
+export async function dockerSide(
+  session: Session,
+  plan: Plan,
+  cleanup: Cleanup,
+  lab: LabNetwork,
+): Promise<Side> {
+  const { undo } = cleanup;
+  const { address, prefix } = lab.namespace();
+  const flags = ['--bip=172.31.255.1/24'];
+  const engine = await DockerEngine.start({ directory: scratch(undo), undo, prefix, flags });
+  const docker = await DockerManager.init(engine, address);
+  session.note(`docker is Docker Engine ${await docker.version()}`);
+  if (plan.network) session.note(GOSSIP);
+  return sideOf('docker', [docker], plan, cleanup);
+}
+
 export async function openSides(session: Session, plan: Plan, cleanup: Cleanup): Promise<Side[]> {
   const { undo } = cleanup;
   const lab = plan.docker ? new LabNetwork(undo) : undefined;
-  const place = () => {
-    const { address: host = '127.0.0.1', prefix } = lab?.namespace() ?? {};
-    return { host, prefix };
-  };
-  const sides = [await skeinSide(plan, cleanup, place())];
+  const sides = [await skeinSide(plan, cleanup, placeIn(lab))];
   const base = baseOf(plan, undo);
   if (base !== undefined) {
     session.note(`base is ${base.name}`);
-    sides.push(await skeinSide(plan, cleanup, { ...place(), checkout: base.checkout }));
+    sides.push(await skeinSide(plan, cleanup, { ...placeIn(lab), checkout: base.checkout }));
   }
-  if (lab !== undefined) {
-    const { address, prefix } = lab.namespace();
-    const flags = ['--bip=172.31.255.1/24'];
-    const engine = await DockerEngine.start({ directory: scratch(undo), undo, prefix, flags });
-    const docker = await DockerManager.init(engine, address);
-    session.note(`docker is Docker Engine ${await docker.version()}`);
-    if (plan.network) session.note(GOSSIP);
-    sides.push(await sideOf('docker', [docker], plan, cleanup));
-  }
+  if (lab !== undefined) sides.push(await dockerSide(session, plan, cleanup, lab));
   if (plan.floor && !plan.network && plan.like === 'docker' && plan.shapes.join() === 'one') {
     const floor = await FloorManager.start(lab?.address ?? '127.0.0.1', undo);
     sides.push(await sideOf('floor', [floor], plan, cleanup));

@@ -1,13 +1,32 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Costs } from './ratios.ts';
-import { table } from './table.ts';
+import { headlineTable, table } from './table.ts';
 
 const round = (wallMs: number): Costs => ({
   wallMs,
   cpuMs: 1_250_000,
   threadsMs: new Map(),
   traffic: [{ bytes: { networks: 26e6 }, lastAtMs: 0 }],
+});
+
+test("the headline has a column for each side, and ratios only beside Docker's manager", () => {
+  const sides = new Map([
+    ['skein', [round(100)]],
+    ['other', [round(300)]],
+  ]);
+  const cells = (): string[][] =>
+    headlineTable('title', new Map([['update', sides]]))
+      .split('\n')
+      .slice(1, 4)
+      .map((line) => line.trim().split(/ {2,}/));
+  assert.deepEqual(cells()[2], ["update: manager's CPU", '1,250 s', '1,250 s']);
+  sides.set('docker', [round(900)]);
+  assert.deepEqual(cells(), [
+    ['title', 'skein', 'other', 'docker'],
+    ['update: time', '0.10 s', '0.30 s', '0.90 s'],
+    ['docker / skein', '9.0 x', '3.0 x'],
+  ]);
 });
 
 test('the table has a row for each manager, and one for the ratios of their rounds', () => {

@@ -1,4 +1,4 @@
-/** The table that a benchmark of task assignment prints at its end. */
+/** The tables that the benchmarks of task assignment print. */
 import { median, ratios } from '../kit/stats.ts';
 import { sentBytes } from './figures.ts';
 import { type Costs, PAIRS } from './ratios.ts';
@@ -15,7 +15,11 @@ const FOOT =
   'Medians, with the range of the rounds. The workers are simulated, and start no containers.\n' +
   '--verbose prints every figure.';
 
-const SECONDS = [({ wallMs }: Costs) => wallMs / 1000, ({ cpuMs }: Costs) => cpuMs / 1000];
+const METRICS = {
+  time: ({ wallMs }: Costs) => wallMs / 1000,
+  "manager's CPU": ({ cpuMs }: Costs) => cpuMs / 1000,
+};
+const SECONDS = Object.values(METRICS);
 
 /** At least two significant digits. */
 const rounded = (value: number): string =>
@@ -42,17 +46,43 @@ function linesOf({ work, sides }: Row): string[][] {
   return [...measured, ...compared].map((cells, i) => [i === 0 ? `  ${work}` : '', ...cells]);
 }
 
-export function table(rows: readonly Row[]): string {
-  const all = [HEAD, ...rows.flatMap(linesOf)];
+/** Pads a line's cells to the widths of the columns in `all`. */
+function alignerOf(all: readonly (readonly string[])[]): (cells: readonly string[]) => string {
   const widthOf = (column: number): number =>
     Math.max(...all.map((cells) => cells[column]?.length ?? 0));
-  const aligned = (cells: readonly string[]): string =>
+  return (cells) =>
     cells
       .map((text, column) => text.padEnd(widthOf(column)))
       .join('  ')
       .trimEnd();
+}
+
+export function table(rows: readonly Row[]): string {
+  const aligned = alignerOf([HEAD, ...rows.flatMap(linesOf)]);
   const body = [...Map.groupBy(rows, ({ conditions }) => conditions)].flatMap(
     ([conditions, own]) => [conditions, ...own.flatMap(linesOf).map(aligned)],
   );
   return ['', aligned(HEAD), ...body, '', FOOT].join('\n');
+}
+
+/** Skein's manager with the same workers as Docker's. */
+export const ENGINE_SIDE = "skein, Docker's workers";
+
+/** A column for each side. Skein's also have Docker's figure as a multiple of their own. */
+export function headlineTable(title: string, works: ReadonlyMap<string, Row['sides']>): string {
+  const [first] = works.values();
+  const lines = [[title, ...(first?.keys() ?? [])]];
+  for (const [work, sides] of works) {
+    const docker = sides.get('docker');
+    for (const [metric, of] of Object.entries(METRICS)) {
+      const all = [...sides.values()];
+      lines.push([`${work}: ${metric}`, ...all.map((rounds) => cell(rounds.map(of), 's'))]);
+      if (docker === undefined) continue;
+      const compared = all.map((rounds) =>
+        rounds === docker ? '' : cell(ratios(docker.map(of), rounds.map(of)), 'x'),
+      );
+      lines.push(['  docker / skein', ...compared]);
+    }
+  }
+  return ['', ...lines.map(alignerOf(lines)), '', FOOT].join('\n');
 }
