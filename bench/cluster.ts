@@ -9,7 +9,7 @@ import type { Bench } from './kit/bench.ts';
 import { HEADLINE, type Plan, planOf, SHAPE_NAMES } from './tasks/plan.ts';
 import { play } from './tasks/play.ts';
 
-const SHAPES = SHAPE_NAMES.filter((name) => !['slow', 'drain', 'failover'].includes(name));
+const SHAPES = SHAPE_NAMES.filter((name) => !['slow', 'both', 'drain', 'failover'].includes(name));
 const UP: Plan = {
   ...HEADLINE,
   report: 'last',

@@ -15,7 +15,7 @@ import { reportFigures } from './tasks/figures.ts';
 import type { Measured } from './tasks/measure.ts';
 import { HEADLINE, type Plan } from './tasks/plan.ts';
 import { reportRatios } from './tasks/ratios.ts';
-import { createAndUpdate, SHAPES } from './tasks/shapes.ts';
+import { SHAPES } from './tasks/shapes.ts';
 import { type Cleanup, dockerSide, placeIn, type Side, skeinSide } from './tasks/sides.ts';
 import { ENGINE_SIDE, headlineTable } from './tasks/table.ts';
 
@@ -57,7 +57,7 @@ async function run(session: Session): Promise<void> {
   for (let round = 1; round <= rounds; round += 1) {
     for (const side of round % 2 === 1 ? sides : sides.toReversed()) {
       session.note(`  round ${round} of ${rounds}: ${side.name} ...`);
-      const all = [...(await createAndUpdate(side, tasks)), ...(await SHAPES.slow(side, tasks))];
+      const all = [...(await SHAPES.both(side, tasks)), ...(await SHAPES.slow(side, tasks))];
       for (const measured of all)
         results.getOrInsert(measured.shape, new Map()).getOrInsert(side.name, []).push(measured);
       // The removal of its tasks must not slow the next side down.

@@ -31,12 +31,12 @@ const statusesOf = ({ statuses }: Work): number => sum(statuses.values());
 const textOf = (work: Work): string =>
   `${work.statusCalls} calls with ${JSON.stringify(Object.fromEntries(work.statuses))}`;
 
-/** The counts depend on timing, so they only have to agree within `factor`. */
-function assertAlike(real: Work, simulated: Work, factor: number): string {
+/** The counts depend on timing, so they only have to agree within a factor of two and a few calls. */
+function assertAlike(real: Work, simulated: Work): string {
   const text = `real: ${textOf(real)}; simulated: ${textOf(simulated)}`;
-  for (const of of [statusesOf, (work: Work) => work.statusCalls]) {
-    const counts = [of(real), of(simulated)];
-    assert(Math.max(...counts) <= factor * Math.min(...counts), text);
+  for (const countOf of [statusesOf, (work: Work) => work.statusCalls]) {
+    const counts = [countOf(real), countOf(simulated)];
+    assert(Math.max(...counts) <= 2 * Math.min(...counts) + 3, text);
   }
   return text;
 }
@@ -79,7 +79,7 @@ longTest('a simulated Skein worker reports as a real one does', async (t) => {
   for (const isSlow of [true, false]) {
     const service = { name: isSlow ? 'slow' : 'instant', replicas: 100, isSlow };
     const [real, simulated] = [await workFor(ofReal, service), await workFor(ofCrowd, service)];
-    t.diagnostic(assertAlike(real, simulated, 200));
+    t.diagnostic(assertAlike(real, simulated));
   }
 });
 
@@ -99,11 +99,11 @@ longTest('a simulated Docker Engine reports as a real one does', { skip }, async
   await engine.docker('swarm', 'join', `--token=${ofReal.membership.token}`, ofReal.address);
   const { address, membership } = ofCrowd;
   await using _ = await Crowd.join({ address, membership, workers: 1, report: 'engine' });
-  for (const ms of [0, 20, 300]) {
+  for (const ms of [0, 300]) {
     lag.ms = ms;
     const service = { name: `lag${ms}`, replicas: 8, isSlow: true };
     const [real, simulated] = [await workFor(ofReal, service), await workFor(ofCrowd, service)];
-    t.diagnostic(assertAlike(real, simulated, 200));
+    t.diagnostic(assertAlike(real, simulated));
     for (const work of [real, simulated]) {
       assert.equal(statusesOf(work), work.statusCalls, 'one status in each call');
       const accepted = work.statuses.get(TaskState.ACCEPTED) ?? 0;

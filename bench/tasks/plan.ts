@@ -9,6 +9,7 @@ export const SHAPE_NAMES = [
   'grow',
   'many',
   'update',
+  'both',
   'restart',
   'zero',
   'churn',

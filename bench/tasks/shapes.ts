@@ -140,7 +140,7 @@ function rollOut(side: Side, { id, service }: Running): Promise<Measured> {
 }
 
 /** `one` and `update` with the same service, which saves a creation and a removal. */
-export const createAndUpdate: Shape = async (side, tasks) => {
+const both: Shape = async (side, tasks) => {
   const service = newService(side, tasks);
   const expected = { running: tasks, isEven: true };
   let id = '';
@@ -249,6 +249,7 @@ export const SHAPES: Readonly<Record<ShapeName, Shape>> = {
   grow,
   many,
   update: changing(rollOut),
+  both,
   restart: exits('one task restarts', 1, () => 1),
   zero,
   churn: exits('churn', 10, tenthOf),
