@@ -63,13 +63,13 @@ async function run(session: Session): Promise<void> {
       // The removal of its tasks must not slow the next side down.
       await untilAtRest(side.manager.stat);
     }
-    // A round takes minutes, so each one prints the results so far.
+    // A round takes minutes, so each one reports the results so far.
+    for (const [shape, bySide] of results) {
+      const scenario = `${shape}: ${title}`;
+      for (const [side, measured] of bySide) reportFigures(session, { scenario, side }, measured);
+      reportRatios(session, scenario, bySide);
+    }
     session.note(headlineTable(`${title}, ${round} of ${rounds} rounds`, results));
-  }
-  for (const [shape, bySide] of results) {
-    const scenario = `${shape}: ${title}`;
-    for (const [side, measured] of bySide) reportFigures(session, { scenario, side }, measured);
-    reportRatios(session, scenario, bySide);
   }
 }
 
