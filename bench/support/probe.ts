@@ -12,6 +12,7 @@ import type { LmdbLog } from '../../src/main/cluster/raft/log/lmdb-log.ts';
 import type { ReplicatedStore } from '../../src/main/cluster/store/store.ts';
 import type { Change, Commit } from '../../src/main/cluster/store/transaction.ts';
 import type { TaskRow } from '../../src/main/cluster/store/view.ts';
+import type { UpdateTaskStatusRequest } from '../../src/shared/wire/gen/dispatcher.ts';
 import type { SERVICES } from '../../src/shared/wire/gen/services.ts';
 import { NodeStatusState, TaskState } from '../../src/shared/wire/gen/types.ts';
 import type { ProbeReading, Spread, TaskCounts, ToProbe, Work } from './probe-messages.ts';
@@ -191,13 +192,17 @@ function urlInManager(path: string): string {
   return pathToFileURL(join(checkout, hasLayers ? path : path.replace('/cluster/', '/'))).href;
 }
 
+type Decoder<T> = { readonly decode: (bytes: Uint8Array) => T };
+
 /** Counts calls where their requests are decoded, which only the leader does. */
 async function countCalls(probe: Probe): Promise<void> {
   const table: { SERVICES: typeof SERVICES } = await import(
     urlInManager('src/shared/wire/gen/services.ts')
   );
   const { Dispatcher, Routes } = table.SERVICES;
-  replace(Dispatcher.UpdateTaskStatus.request, 'decode', (decode) => (bytes: Uint8Array) => {
+  const reports: Decoder<UpdateTaskStatusRequest> = Dispatcher.UpdateTaskStatus.request;
+  const confirmations: Decoder<unknown> = Routes.ConfirmNetworks.request;
+  replace(reports, 'decode', (decode) => (bytes: Uint8Array) => {
     const request = decode(bytes);
     const { statuses } = probe.work;
     probe.work.statusCalls += 1;
@@ -205,7 +210,7 @@ async function countCalls(probe: Probe): Promise<void> {
       if (status !== undefined) statuses.set(status.state, (statuses.get(status.state) ?? 0) + 1);
     return request;
   });
-  replace(Routes.ConfirmNetworks.request, 'decode', (decode) => (bytes: Uint8Array) => {
+  replace(confirmations, 'decode', (decode) => (bytes: Uint8Array) => {
     probe.work.confirmations += 1;
     return decode(bytes);
   });
