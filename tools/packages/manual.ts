@@ -8,7 +8,9 @@ export function manualFiles(): string[] {
     '{README,CHANGELOG,CONTRIBUTING,SECURITY}.md',
     'LICENSE',
     'docs/**/*.{md,png,svg}',
+    'schemas/*.schema.json',
     'examples/ci/deploy.yml',
+    'examples/cluster.yaml',
     'examples/hello.yaml',
   ];
   return globSync(patterns, { cwd: join(import.meta.dirname, '..', '..') }).toSorted();

@@ -35,9 +35,11 @@ export const LONG_FILES: ReadonlySet<string> = new Set([
   'test/e2e/stack-specs.test.ts',
   'test/e2e/takeover.test.ts',
   // Further cases of features that another file tests in CI.
+  'test/e2e/cluster-file.test.ts',
   'test/e2e/compose-names.test.ts',
   'test/e2e/single-files.test.ts',
   'test/e2e/client-address.test.ts',
+  'test/e2e/cluster-init.test.ts',
   'test/e2e/container-names.test.ts',
   'test/e2e/debian-servers.test.ts',
   'test/e2e/engine-calls.test.ts',
@@ -66,6 +68,7 @@ export const LONG_FILES: ReadonlySet<string> = new Set([
   'test/e2e/team-access.test.ts',
   'test/e2e/traffic-process.test.ts',
   'test/e2e/tutorial.test.ts',
+  'test/e2e/virtual-ip-updates.test.ts',
   'test/e2e/waiting.test.ts',
   'test/e2e/way-back.test.ts',
 ]);
