@@ -96,8 +96,9 @@ export async function play(session: Session, wanted: Plan): Promise<readonly Res
 }
 
 /** Runs the plans one after the other, and prints one table of all results. */
-export async function playAll(session: Session, plans: readonly Plan[]): Promise<void> {
+export async function playAll(session: Session, plans: readonly Plan[]): Promise<Result[]> {
   const results: Result[] = [];
   for (const plan of plans) results.push(...(await play(session, plan)));
   session.note(table(results));
+  return results;
 }
