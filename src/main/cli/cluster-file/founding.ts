@@ -80,13 +80,13 @@ for name in passphrase credentials; do read -r line; printf %s "$line" | base64 
 echo '${PROGRESS}downloading the backup of the cluster state'
 said=$(skein cluster restore --context default --from ${shellQuote(location)} --state-dir ${STATE_DIR} \\
   --passphrase-file "$secrets/passphrase" ${credentialsText && '--credentials-file "$secrets/credentials"'} </dev/null 2>"$secrets/errors") ||
-  { cat "$secrets/errors" >&2; exit 1; }
+  { sed 's/^Error: //' "$secrets/errors" >&2; exit 1; }
 # The client may be gone by now.
 { echo "$said" | sed 's/, index .*//; q'; cat "$secrets/errors"; } | sed '/^$/d; s/^/${PROGRESS}/' || true`;
   const input = [passphrase, credentialsText]
     .map((text) => `${Buffer.from(text).toString('base64')}\n`)
     .join('');
-  return { action: 'restore the cluster', script, input };
+  return { action: 'start the first manager', script, input };
 }
 
 /** The plan that follows finishes the manager's set-up, and adds the other servers. */

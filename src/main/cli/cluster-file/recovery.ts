@@ -4,6 +4,7 @@ import { allVolumes } from '../../../shared/client/data-notes.ts';
 import { nodeName, skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { completeCopiesOf } from '../../../shared/model/data/volume-moves.ts';
 import { referenceOf } from '../../../shared/model/data/volume-reference.ts';
+import { mountsInUse, titleAmong } from '../../../shared/model/data/volume-titles.ts';
 import { isEngineNode } from '../../../shared/model/nodes/engines.ts';
 import { Code, unless } from '../../../shared/rpc/errors.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
@@ -26,6 +27,9 @@ async function volumeItems(
   live: readonly Node[],
 ): Promise<readonly Item[]> {
   const all = dead.length === 0 ? [] : await allVolumes(cluster);
+  const mounts = mountsInUse(all);
+  const dataOf = (names: readonly string[]): string =>
+    `data of ${names.map((name) => titleAmong(name, mounts)).join(', ')}`;
   const items: Item[] = [];
   const failingOver = new Set<string>();
   const backedUp: string[] = [];
@@ -49,22 +53,11 @@ async function volumeItems(
     const names = plan?.names ?? [name];
     for (const each of names) failingOver.add(`${each}@${home.id}`);
     const detail = `lost with ${nodeName(home)}; continue from the standby copy`;
-    items.push(
-      leftover(
-        `data of ${names.join(', ')}`,
-        detail,
-        'volume',
-        'failover',
-        referenceOf(volume, all),
-      ),
-    );
+    items.push(leftover(dataOf(names), detail, 'volume', 'failover', referenceOf(volume, all)));
   }
   if (backedUp.length === 0) return items;
   const detail = 'lost, and no standby copy is left; continue from the last backup';
-  return [
-    ...items,
-    leftover(`data of ${backedUp.join(', ')}`, detail, 'backup', 'restore', '--lost'),
-  ];
+  return [...items, leftover(dataOf(backedUp), detail, 'backup', 'restore', '--lost')];
 }
 
 /** Never run for the user, so that a test cannot take production's backups or visitors (CFL10). */
