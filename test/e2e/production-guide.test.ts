@@ -132,7 +132,8 @@ async function rebuild(reader: Reader, old: readonly number[]): Promise<void> {
   await reader.write('passphrase.txt', PASSPHRASE);
 
   const records = structuredClone(reader.lab.cloudflare.records);
-  const prints = /skein backup restore --lost[^]*skein dns resume[^]*skein backup resume/;
+  // The backup is older than server4, so the restored cluster does not know that DNS record.
+  const prints = /restore --lost[^]*skein dns resume[^]*skein dns adopt[^]*skein backup resume/;
   const commands = commandsIn(await reader.type(RESTORE, { code: 1, prints }));
   assert.deepEqual(reader.lab.cloudflare.records, records);
   for (const line of commands.slice(0, 3)) await reader.type(line);

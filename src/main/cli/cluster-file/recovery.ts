@@ -68,8 +68,13 @@ async function resumeItems({ backups, dns }: Cluster): Promise<readonly Item[]> 
   ]);
   const detail = 'read-only; resume only if this cluster is to be production, never in a test';
   const items: Item[] = [];
-  if (ofDns?.providers.some(({ held }) => held) === true)
+  if (ofDns?.providers.some(({ held }) => held) === true) {
     items.push(leftover('DNS records', detail, 'dns', 'resume'));
+    const { hosts } = await dns.ListHosts({});
+    const cause = 'needed after the resume if a server was added since the backup';
+    for (const { host } of hosts.filter(({ status }) => status === 'held'))
+      items.push(leftover(`records of ${host}`, cause, 'dns', 'adopt', host));
+  }
   if (ofBackups?.targets.some(({ isReadOnly }) => isReadOnly) === true)
     items.push(leftover('backups', detail, 'backup', 'resume'));
   return items;
