@@ -14,6 +14,7 @@ import { drain } from '../volume/drain.ts';
 import { VolumeWatch } from '../volume/follow.ts';
 import { waitForServices } from '../rollout/wait.ts';
 import type { Locator } from './locate.ts';
+import { isUp } from './readiness.ts';
 import { retireRefusal, strandedData } from './retire-plan.ts';
 import { deleteUfwRules } from './ufw-rules.ts';
 import { holdAnonymousVolumes, leaveCluster, uninstall, volumesOnHost } from './uninstall.ts';
@@ -82,7 +83,9 @@ export async function retire(cluster: Cluster, retirement: Retirement): Promise<
     const advice = `Node ${name} is still in the cluster. Correct the cause and run the command again, add --force, or undo the drain with "${undo}"`;
     throw new CommandError([...known.lines, advice], known.exitCode);
   });
-  if (node.managerStatus !== undefined || node.spec.desiredRole === NodeRole.MANAGER) {
+  // The old managers of a restored cluster are down and outside raft, and the leader refuses to demote them.
+  const isJoining = isUp(node) && node.spec.desiredRole === NodeRole.MANAGER;
+  if (node.managerStatus !== undefined || isJoining) {
     report(`${name}: demoting`);
     const subject = { reference: name, node, role: NodeRole.WORKER, isOwn: false };
     await askForRole(cluster.control, subject, report);
