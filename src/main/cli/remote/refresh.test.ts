@@ -14,10 +14,11 @@ function news(
   ids: string,
   here: string,
   address: string,
-  { login = 'root', workerIds = '' } = {},
+  { login = 'root', workerIds = '', down = '' } = {},
 ): News {
   const managers = ids.split('').map((nodeId) => ({
     nodeId,
+    isDown: down.includes(nodeId),
     host: { address: at(nodeId), hostKeys: nodeId === 'x' ? [] : [`key ${nodeId}`] },
   }));
   return {
@@ -45,6 +46,15 @@ test('[REM9] a context learns managers with their host keys, and drops those tha
   assert.deepEqual(shrunk.hosts, { b: 'ssh://alias-b', c: at('c') });
   const promoted = refreshed(shrunk, news('bc', 'c', at('c')));
   assert.deepEqual(promoted.addresses, [at('c'), 'ssh://alias-b']);
+});
+
+test('[REM9] a manager that is down is kept, but not gained', () => {
+  const outage = news('abc', 'a', at('a'), { down: 'bc' });
+  const during = refreshed({ addresses: [at('a'), at('b')] }, outage);
+  assert.deepEqual(during.addresses, [at('a'), at('b')]);
+  assert.equal(refreshed(during, outage), during);
+  const after = refreshed(during, news('abc', 'a', at('a')));
+  assert.deepEqual(after.addresses, [at('a'), at('b'), at('c')]);
 });
 
 test('[REM9] a personal login is kept, and an unknown address that fails is tried last', () => {

@@ -101,7 +101,11 @@ export function refreshed(context: Context, news: News): Context {
     if (old !== undefined) learned[text] = old;
   }
 
-  const current = list.managers.flatMap(({ nodeId }) => byNode.get(nodeId) ?? []);
+  // A restored cluster lists its original's managers as down, and they may still run with the same cluster ID.
+  const current = list.managers.flatMap(({ nodeId, isDown }) => {
+    const text = byNode.get(nodeId);
+    return text === undefined || (isDown && !context.addresses.includes(text)) ? [] : text;
+  });
   if (current.length === 0) return context;
   const ofNodes = new Set([...Object.values(context.hosts ?? {}), ...byNode.values()]);
   // One name may lead to several managers.
