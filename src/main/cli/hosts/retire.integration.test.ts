@@ -219,7 +219,9 @@ test("[RET5] only set-up's rules for the retired node are deleted", async (t) =>
   await deleteUfwRules({ ...departure, others: [nodeAt('far'), nodeAt('near', '192.0.2.1')] });
   assert.deepEqual(calls(), [`delete ${ruleFor(2)}`]);
   assert.match(lines[0] ?? '', /^Warning: if far uses ufw.*no login$/);
-  await deleteUfwRules({ ...departure, address, others: [] });
+  const down = Node.create({ id: 'off', status: { state: NodeStatusState.DOWN } });
+  await deleteUfwRules({ ...departure, address, others: [down] });
+  assert.match(lines.at(-1) ?? '', /^Warning: if off uses ufw.*the node is down$/);
   assert.deepEqual(calls().slice(1), [`delete ${ruleFor(2)}`, `delete ${ruleFor(22)}`]);
 });
 

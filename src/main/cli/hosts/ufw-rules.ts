@@ -6,6 +6,7 @@ import { advertisedAddress, isEngineNode } from '../../../shared/model/nodes/eng
 import { nodeSources, sourceOf } from '../../../shared/model/networks/mesh-sources.ts';
 import { publicAddresses } from '../../../shared/model/networks/public-addresses.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
+import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import type { SshAddress } from '../../cluster/ssh/address.ts';
 import { runScript } from '../../cluster/ssh/script.ts';
 import type { Locator } from './locate.ts';
@@ -63,6 +64,11 @@ export async function deleteUfwRules({
   // Nodes behind one gateway share its address.
   const unused = new Set(sourcesOf(node)).difference(new Set(others.flatMap(sourcesOf)));
   for (const other of others.filter((each) => !isEngineNode(each) && locator.knows(each))) {
+    // In a restored cluster, it may be a running server of the original.
+    if (other.status.state === NodeStatusState.DOWN) {
+      warn(other, 'the node is down');
+      continue;
+    }
     const found = await locator.find(other);
     if (found.address === undefined) warn(other, found.why);
     else await deleteOn(other, found.address, (ip) => unused.has(sourceOf(ip) ?? ''));
