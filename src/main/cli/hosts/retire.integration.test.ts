@@ -27,8 +27,9 @@ import { holdAnonymousVolumes } from './uninstall.ts';
 
 useCluster();
 
-const nodeAt = (id: string, addr = ''): Node =>
-  Node.create({ id, description: { hostname: id }, status: { addr, state: NodeStatusState.DOWN } });
+const nodeAt = (id: string, addr = '', state: NodeStatusState = NodeStatusState.DOWN): Node =>
+  Node.create({ id, description: { hostname: id }, status: { addr, state } });
+const readyAt = (id: string, addr = ''): Node => nodeAt(id, addr, NodeStatusState.READY);
 
 /** A host that runs nothing, and answers every script with these lines. */
 const hostSaying = (t: TestContext, lines: string) =>
@@ -214,13 +215,12 @@ test("[RET5] only set-up's rules for the retired node are deleted", async (t) =>
     },
   };
   const calls = (): string[] => readFileSync(join(directory, 'calls'), 'utf8').trim().split('\n');
-  await deleteUfwRules({ ...departure, others: [nodeAt('same-gateway', '192.0.2.2')] });
+  await deleteUfwRules({ ...departure, others: [readyAt('same-gateway', '192.0.2.2')] });
   assert.equal(lines.length, 0);
-  await deleteUfwRules({ ...departure, others: [nodeAt('far'), nodeAt('near', '192.0.2.1')] });
+  await deleteUfwRules({ ...departure, others: [readyAt('far'), readyAt('near', '192.0.2.1')] });
   assert.deepEqual(calls(), [`delete ${ruleFor(2)}`]);
   assert.match(lines[0] ?? '', /^Warning: if far uses ufw.*no login$/);
-  const down = Node.create({ id: 'off', status: { state: NodeStatusState.DOWN } });
-  await deleteUfwRules({ ...departure, address, others: [down] });
+  await deleteUfwRules({ ...departure, address, others: [nodeAt('off')] });
   assert.match(lines.at(-1) ?? '', /^Warning: if off uses ufw.*the node is down$/);
   assert.deepEqual(calls().slice(1), [`delete ${ruleFor(2)}`, `delete ${ruleFor(22)}`]);
 });
