@@ -76,8 +76,8 @@ async function createServices(swarm: Swarm) {
 }
 
 /**
- * A node is asked to confirm only once its network feed is open, which is later than it is READY (see
- * docs/known-problems.md). A host's first container on a new network waits for that feed.
+ * In the last release, a leader asks only nodes whose network feed is open, and a worker without that feed stops its
+ * tasks at once. A host's first container on a new network waits for that feed.
  */
 async function awaitNetworkFeeds(swarm: Swarm, name: string): Promise<void> {
   const annotations = { name };
@@ -110,7 +110,7 @@ async function update(swarm: Swarm, web: Service): Promise<void> {
 
 for (const old of [undefined, 'worker', 'manager'] as const) {
   const mixed = old === undefined ? '' : `, with each ${old} on the last release`;
-  const title = `[JRN9] [JRN11] updates lose no request before and after an election and a reconnection${mixed}`;
+  const title = `[JRN9] [JRN11] [JRN12] updates lose no request before and after an election and a reconnection${mixed}`;
   test(title, { skip: whyNoEngine() ?? false }, async (t) => {
     using lab = new Lab(old && { [old]: await lastRelease() });
     await lab.startManager();
@@ -120,11 +120,11 @@ for (const old of [undefined, 'worker', 'manager'] as const) {
     await update(lab.swarm, web);
     await lab.endManager('SIGKILL');
     await lab.startManager();
-    await awaitNetworkFeeds(lab.swarm, 'elected');
+    if (old !== undefined) await awaitNetworkFeeds(lab.swarm, 'elected');
     await update(lab.swarm, web);
     await a.worker.stop();
     a.worker.start();
-    await awaitNetworkFeeds(lab.swarm, 'reconnected');
+    if (old !== undefined) await awaitNetworkFeeds(lab.swarm, 'reconnected');
     await update(lab.swarm, web);
 
     await a.engine.inside(client, 'touch', '/stop');

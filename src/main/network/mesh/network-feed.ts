@@ -7,6 +7,7 @@ import type {
   SyncNetworksResponse,
   WatchNetworksRequest,
 } from '../../../shared/wire/gen/routes.ts';
+import { TaskState } from '../../../shared/wire/gen/types.ts';
 import { REAL_TURNS, type Turns } from '../../base/kit/turns.ts';
 import { Feed, notLeader } from '../../cluster/link/feed.ts';
 import type { Sink } from '../../cluster/rpc/service.ts';
@@ -62,12 +63,14 @@ export class NetworkFeed {
 
   stop(): void {
     this.#feed.stop();
+    this.#sync.stop();
     this.#index = undefined;
     this.#loading = undefined;
   }
 
   commit(changes: readonly Change[], view: View): void {
     this.#index?.commit(withFailedOverTasks(changes, view), view);
+    for (const { kind, object } of changes) if (kind === 'node') this.#sync.review(object.id);
   }
 
   watch(nodeId: string, request: WatchNetworksRequest, sink: Sink<NetworkChanges>): Promise<void> {
@@ -107,20 +110,31 @@ export class NetworkFeed {
 
   sync(nodeId: string, request: SyncNetworksRequest): Promise<SyncNetworksResponse> {
     const { networkIds, taskId, moreTaskIds } = request;
+    const taskIds = [taskId, ...moreTaskIds];
+    const isToStop = (id: string): boolean =>
+      this.#store.view((view) => view.tasks.get(id)?.desiredState ?? 0) > TaskState.RUNNING;
     const isResponsive = (id: string): boolean => {
       const node = this.#store.view((view) => view.nodes.get(id));
       return node !== undefined && !isUnresponsive(node);
     };
     return this.#whenLoaded(async (index) => {
       let withdrawn = 0;
-      for (const id of [taskId, ...moreTaskIds]) {
+      for (const id of taskIds) {
         this.#store.view((view) => index.withdraw(nodeId, id, view));
         withdrawn = Math.max(withdrawn, index.revisionOf(nodeId, id));
       }
       // A node takes its own tasks out just before it calls, whatever the leader has sent it earlier.
       const called = index.nextRevision();
       const revisionFor = (id: string): number => (id === nodeId ? called : withdrawn);
-      return { lateNodes: await this.#sync.wait(networkIds, isResponsive, revisionFor) };
+      const nodes = {
+        ids: index.nodeIds(),
+        isExpected: (id: string) => index.isServing(id, networkIds),
+      };
+      // A node that leaves stops its tasks without an order, and waits only for open streams.
+      const awaited = taskIds.some(isToStop) ? nodes : undefined;
+      const lateNodes = await this.#sync.wait(networkIds, isResponsive, revisionFor, awaited);
+      if (index !== this.#index) throw notLeader();
+      return { lateNodes };
     });
   }
 

@@ -1,7 +1,7 @@
 /** Two nodes' network streams against the leader's `Routes` service, without a transport between them. */
 import assert from 'node:assert/strict';
 import { PassThrough } from 'node:stream';
-import { test } from 'node:test';
+import { test, type TestContext } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { until } from '../../../../test/support/until.ts';
 import { VIRTUAL_IP_PLUGIN } from '../../../shared/model/nodes/engines.ts';
@@ -17,6 +17,7 @@ import { JournalError } from './core/journal-decoder.ts';
 import { NetworkIndex } from './core/network-index.ts';
 import { FEED_REQUESTS } from './feed-requests.ts';
 import { NetworkFeed } from './network-feed.ts';
+import { SYNC_TIMEOUT_MS } from './network-sync.ts';
 import { MeshService } from './service.ts';
 import { openMemoryStore } from '../../cluster/store/testing/memory-log.ts';
 import { type NetworkRoutes, NetworkStream } from './network-stream.ts';
@@ -208,4 +209,129 @@ test('[JRN9] other nodes confirm a wave once, and the caller confirms each of it
   assert.deepEqual(await askedFor('t3'), ['a', 'b'], 'its node stops it without an order');
   await store.update((tx) => tx.tasks.remove('t3'));
   assert.deepEqual(await askedFor('t3'), ['a', 'b'], 'the leader no longer knows it');
+});
+
+/** Nodes `a` and `b` run a task each, and have no streams yet. Task `t` of `a` is to stop. */
+async function afterElection(t: TestContext) {
+  const store = await openStore();
+  await store.update((tx) => {
+    const networks = [{ network: { id: 'net' }, addresses: ['10.0.0.99/24'] }];
+    const running = { status: { state: TaskState.RUNNING }, desiredState: TaskState.RUNNING };
+    tx.tasks.create(Task.create({ id: 'client', nodeId: 'b', ...running, networks }));
+    tx.tasks.patch('t', { desiredState: TaskState.SHUTDOWN });
+  });
+  const service = new MeshService(store);
+  service.start();
+  t.after(() => service.stop());
+  const nodeOf = (id: string) => {
+    const applied = t.mock.fn(async () => true);
+    const thread = { networks: () => undefined, applied, networksOf: () => ['net'] };
+    const stream = new NetworkStream(thread, silentLog);
+    const routes = clientOf(service, id);
+    const connect = (signal = t.signal): void => void stream.follow({ routes, signal });
+    const withdraw = (taskId: string) =>
+      routes.SyncNetworks({ networkIds: ['net'], taskId, moreTaskIds: [] });
+    const asked = () => until(`${id} is asked`, 10_000, () => applied.mock.callCount() > 0);
+    return { stream, routes, applied, connect, withdraw, asked };
+  };
+  const change = (id: string, fields: Parameters<typeof Node.create>[0]) =>
+    store.update((tx) => tx.nodes.update(Node.create({ ...tx.nodes.get(id), ...fields })));
+  return { store, service, change, a: nodeOf('a'), b: nodeOf('b') };
+}
+
+const hasEnded = (work: Promise<unknown>): Promise<boolean> =>
+  Promise.race([work.then(() => true), nextTurn(false)]);
+
+test('[JRN12] a stop waits for a node whose stream opens later, or breaks', async (t) => {
+  const { a, b } = await afterElection(t);
+  a.connect();
+  const call = a.withdraw('t');
+  await a.asked();
+  assert.equal(await hasEnded(call), false);
+  const broken = new AbortController();
+  b.applied.mock.mockImplementationOnce(async () => false);
+  b.connect(broken.signal);
+  await b.asked();
+  broken.abort();
+  assert.equal(await hasEnded(call), false);
+  b.connect();
+  assert.deepEqual(await call, { lateNodes: [] });
+});
+
+test('[JRN12] nodes that open no stream in time are late', async (t) => {
+  const { a } = await afterElection(t);
+  t.mock.timers.enable({ apis: ['setTimeout'] });
+  const call = a.withdraw('t');
+  t.mock.timers.tick(SYNC_TIMEOUT_MS);
+  assert.deepEqual(await call, { lateNodes: ['a', 'b'] });
+});
+
+for (const [what, fields] of [
+  ['is down', { status: { state: NodeStatusState.DOWN } }],
+  ['serves no virtual IPs', { description: {} }],
+] as const) {
+  test(`[JRN12] a node is no longer awaited once it ${what}`, async (t) => {
+    const { a, change } = await afterElection(t);
+    a.connect();
+    const call = a.withdraw('t');
+    await change('b', fields);
+    for (const each of [call, a.withdraw('t')]) assert.deepEqual(await each, { lateNodes: [] });
+  });
+}
+
+test('[JRN12] a node that still prepares its first container is not awaited', async (t) => {
+  const { a, store } = await afterElection(t);
+  await store.update((tx) => {
+    const networks = [{ network: { id: 'net' }, addresses: ['10.0.0.98/24'] }];
+    const status = { state: TaskState.PREPARING };
+    tx.tasks.create(Task.create({ id: 'pulling', nodeId: 'b', status, networks }));
+    tx.tasks.remove('client');
+  });
+  a.connect();
+  assert.deepEqual(await a.withdraw('t'), { lateNodes: [] });
+});
+
+test('[JRN12] [JRN13] a node that leaves waits neither for a leader nor for absent nodes', async (t) => {
+  const { b } = await afterElection(t);
+  assert.equal(await hasEnded(b.stream.sync('client')), true);
+  assert.equal(await hasEnded(b.withdraw('client')), true);
+});
+
+test('[JRN13] a stop waits for the first stream, and for the next leader', async (t) => {
+  const { a, b, service } = await afterElection(t);
+  const stopping = a.stream.sync('t', () => true);
+  assert.equal(await hasEnded(stopping), false);
+  a.connect();
+  await a.asked();
+  service.stop();
+  assert.equal(await hasEnded(stopping), false);
+  service.start(1);
+  a.connect();
+  b.connect();
+  await stopping;
+  assert.equal(b.applied.mock.callCount(), 1);
+});
+
+test('[JRN13] a task is stopped if no leader answers in time', async (t) => {
+  const { a } = await afterElection(t);
+  const deadline = new AbortController();
+  t.mock.method(AbortSignal, 'timeout', () => deadline.signal);
+  const stopping = a.stream.sync('t', () => true);
+  assert.equal(await hasEnded(stopping), false);
+  deadline.abort();
+  assert.equal(await hasEnded(stopping), true);
+});
+
+test('[JRN13] a withdrawal does not overtake the stream, which would undo it', async (t) => {
+  const { b } = await afterElection(t);
+  const slow = new PassThrough({ objectMode: true });
+  t.mock.method(b.routes, 'WatchNetworks', () => slow);
+  const calls = t.mock.method(b.routes, 'SyncNetworks');
+  b.connect();
+  const stopping = b.stream.sync('client');
+  await nextTurn();
+  assert.equal(calls.mock.callCount(), 0);
+  slow.write(NetworkChanges.create({ complete: true }));
+  await stopping;
+  assert.equal(calls.mock.callCount(), 1);
 });

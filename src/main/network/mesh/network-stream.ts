@@ -1,4 +1,6 @@
 /** A node's end of `WatchNetworks`, and of the confirmations that keep stopping tasks out of all virtual IPs. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { abortable } from '../../../shared/kit/abortable.ts';
 import { Code, hasCode } from '../../../shared/rpc/errors.ts';
 import type { ServiceClient } from '../../../shared/rpc/service.ts';
 import type { SyncNetworksResponse } from '../../../shared/wire/gen/routes.ts';
@@ -10,6 +12,7 @@ import { SyncBatcher } from './sync-batcher.ts';
 import type { MeshThread } from './thread.ts';
 
 const CALL_TIMEOUT_MS = SYNC_TIMEOUT_MS + 1000;
+const RETRY_MS = 250;
 
 export type NetworkRoutes = Pick<
   ServiceClient<'Routes'>,
@@ -24,7 +27,11 @@ export class NetworkStream {
   readonly #thread: Thread;
   readonly #log: Log;
   #session:
-    | { readonly syncs: SyncBatcher<SyncNetworksResponse>; readonly signal: AbortSignal }
+    | {
+        readonly syncs: SyncBatcher<SyncNetworksResponse>;
+        readonly signal: AbortSignal;
+        readonly answered: Promise<void>;
+      }
     | undefined;
 
   constructor(thread: Thread, log: Log) {
@@ -38,13 +45,15 @@ export class NetworkStream {
     const syncs = new SyncBatcher((request) =>
       routes.SyncNetworks(request, { signal, timeoutMs: CALL_TIMEOUT_MS }),
     );
-    this.#session = { syncs, signal };
+    const answered = Promise.withResolvers<void>();
+    this.#session = { syncs, signal, answered: answered.promise };
     const decoder = new JournalDecoder();
     try {
       for await (const message of routes.WatchNetworks(FEED_REQUESTS.WatchNetworks, { signal })) {
         const changes = decoder.decode(message);
         syncs.canBatch = message.journal !== undefined;
         this.#thread.networks(changes);
+        answered.resolve();
         const token = changes.virtualIps?.confirm ?? 0;
         if (token > 0) void this.#confirm(session, token);
       }
@@ -55,25 +64,50 @@ export class NetworkStream {
     } finally {
       // The next leader may be older.
       syncs.canBatch = false;
+      answered.resolve();
     }
   }
 
   /**
-   * Resolves when the other nodes on a task's networks know what the leader knows about it. Never rejects: without
-   * a leader, or under an older one, the task is stopped anyway.
+   * Resolves when the other nodes on a task's networks know what the leader knows about it. Never rejects: the
+   * task is stopped anyway. While `expectsLeader` holds, it tries for a limited time to reach one (JRN13).
    */
-  async sync(taskId: string): Promise<void> {
+  async sync(taskId: string, expectsLeader: () => boolean = () => false): Promise<void> {
     const networkIds = this.#thread.networksOf(taskId);
-    if (this.#session === undefined || networkIds.length === 0) return;
-    const { syncs, signal } = this.#session;
+    if (networkIds.length === 0) return;
+    const deadline = AbortSignal.timeout(SYNC_TIMEOUT_MS);
     try {
-      const { lateNodes } = await syncs.sync(taskId, networkIds);
+      let answer = await this.#ask(taskId, networkIds, deadline);
+      while (answer === undefined && expectsLeader()) {
+        await sleep(RETRY_MS, undefined, { signal: deadline });
+        answer = await this.#ask(taskId, networkIds, deadline);
+      }
+      const { lateNodes = [] } = answer ?? {};
       if (lateNodes.length === 0) return;
       const text = 'stopping a task that some nodes may still have in its virtual IP';
       this.#log.warn({ taskId, nodes: lateNodes }, text);
     } catch (error) {
-      if (hasCode(error, Code.UNIMPLEMENTED) || signal.aborted) return;
+      if (hasCode(error, Code.UNIMPLEMENTED)) return;
       this.#log.warn({ error, taskId }, 'cannot confirm that a task has left its virtual IP');
+    }
+  }
+
+  /** Resolves with undefined if there is no leader. */
+  async #ask(
+    taskId: string,
+    networkIds: readonly string[],
+    deadline: AbortSignal,
+  ): Promise<SyncNetworksResponse | undefined> {
+    if (this.#session === undefined || this.#session.signal.aborted) return undefined;
+    const { syncs, signal, answered } = this.#session;
+    // A stream undoes the node's earlier withdrawals when it opens, so the call must not overtake it.
+    await abortable(answered, deadline);
+    try {
+      return await syncs.sync(taskId, networkIds);
+    } catch (error) {
+      if (!signal.aborted && !hasCode(error, Code.UNAVAILABLE)) throw error;
+      this.#log.debug({ error, taskId }, 'cannot reach the leader to withdraw a task');
+      return undefined;
     }
   }
 

@@ -112,6 +112,8 @@ export class NodeMesh {
   readonly #unwatch: () => void;
   /** Tasks that are draining, until their controllers have received the stop. */
   readonly #ending = new Map<string, Promise<void>>();
+  /** Those of them that the leader has told to stop and that are still assigned. A node that leaves has none. */
+  readonly #ordered = new Set<string>();
   /** Resolves when this node first has a container on a network. Until then it needs no remote tasks. */
   readonly #isBridged = Promise.withResolvers<void>();
   #ports: readonly MeshPort[] = [];
@@ -171,6 +173,7 @@ export class NodeMesh {
 
   async stop(): Promise<void> {
     this.#unwatch();
+    this.#ordered.clear();
     await Promise.all([this.#thread.stop(this.stopReason), this.#options.file.close()]);
   }
 
@@ -283,6 +286,7 @@ export class NodeMesh {
       if (!isDraining && !this.#isReached(task.id)) return true;
       const decoded = Task.decode(task.bytes);
       if (!isDraining && decoded.desiredState <= TaskState.RUNNING) return true;
+      this.#ordered.add(task.id);
       this.#later(task.id, labelledDrainMs(decoded), () => controllers.assign([task]));
       return false;
     });
@@ -292,6 +296,7 @@ export class NodeMesh {
   #remove(controllers: AgentControllers, ids: readonly string[]): void {
     const now = ids.filter((id) => {
       if (!this.#ending.has(id) && !this.#isReached(id)) return true;
+      this.#ordered.delete(id);
       this.#later(id, undefined, async () => controllers.remove([id]));
       return false;
     });
@@ -318,7 +323,9 @@ export class NodeMesh {
     });
     this.#ending.set(taskId, done);
     const forget = (): void => {
-      if (this.#ending.get(taskId) === done) this.#ending.delete(taskId);
+      if (this.#ending.get(taskId) !== done) return;
+      this.#ending.delete(taskId);
+      this.#ordered.delete(taskId);
     };
     void done.finally(forget);
   }
@@ -335,7 +342,11 @@ export class NodeMesh {
   async #drainConnections(taskId: string, drainMs: number): Promise<void> {
     if (!this.#thread.isOpen(taskId)) return;
     await this.#thread.drain([taskId], 0);
-    await this.#networks.sync(taskId);
+    const { tables } = this.#options.file;
+    await this.#networks.sync(
+      taskId,
+      () => this.#ordered.has(taskId) && tables.portSource === 'routes',
+    );
     await sleep(drainMs);
     await this.#thread.drain([taskId], ANSWER_MS);
   }

@@ -9,7 +9,7 @@ import { needsSourceNat } from '../../../../shared/model/nodes/engines.ts';
 import { getsTraffic } from '../../../../shared/model/tasks/task-condition.ts';
 import type { Node, Service } from '../../../../shared/wire/gen/objects.ts';
 import { WireGuardPeer } from '../../../../shared/wire/gen/routes.ts';
-import { TaskState } from '../../../../shared/wire/gen/types.ts';
+import { NodeStatusState, TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { Change } from '../../../cluster/store/transaction.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
 import { HostAttachments } from './attachments.ts';
@@ -62,6 +62,8 @@ type Member = {
   worker: Worker;
   readonly host: Host;
   readonly tasks: Map<string, { readonly task: IndexedTask; readonly uses: readonly Use[] }>;
+  /** Its tasks with a started container on a network. A node without any may have no reason to open its stream. */
+  readonly started: Set<string>;
   /** How many of its tasks' records are on encrypted networks. */
   encrypted: number;
 };
@@ -79,6 +81,9 @@ const NONE: ReadonlyMap<string, never> = new Map<string, never>();
 
 const isListed = (row: TaskRow): boolean =>
   row.attached && row.state >= TaskState.ASSIGNED && row.state <= TaskState.RUNNING;
+
+const hasStarted = (row: TaskRow, uses: readonly Use[]): boolean =>
+  row.state >= TaskState.STARTING && uses.length > 0;
 
 /** Whether the records of a worker's tasks stay valid, apart from their health. */
 const hasSameRecords = (a: Worker, b: Worker): boolean =>
@@ -187,6 +192,19 @@ export class NetworkIndex {
     }
   }
 
+  nodeIds(): Iterable<string> {
+    return this.#members.keys();
+  }
+
+  /** Whether a node is not down, has started containers, and serves the virtual IPs of one of these networks. */
+  isServing(nodeId: string, networkIds: readonly string[]): boolean {
+    const member = this.#members.get(nodeId);
+    if (member === undefined || member.started.size === 0) return false;
+    const { servesVirtualIps, node } = member.worker;
+    if (!servesVirtualIps || node.status.state === NodeStatusState.DOWN) return false;
+    return networkIds.some((id) => member.host.local.has(id));
+  }
+
   tablesOf(nodeId: string): NodeTables {
     const { worker, host } = this.#members.get(nodeId) ?? {};
     const serving = worker?.servesVirtualIps === true ? host : undefined;
@@ -267,7 +285,7 @@ export class NetworkIndex {
       virtualIps: new Map(),
       peer: NO_PEER,
     }));
-    const member: Member = { worker, host, tasks: new Map(), encrypted: 0 };
+    const member: Member = { worker, host, tasks: new Map(), started: new Set(), encrypted: 0 };
     host.members.add(member);
     this.#members.set(worker.nodeId, member);
     this.#notify(worker.nodeId);
@@ -329,9 +347,11 @@ export class NetworkIndex {
       const task = { id, slot: row.slot, nodeId, name, hostname, ...state };
       const uses = this.#places.read(row).map((place) => this.#addUse(member, task, place));
       member.tasks.set(id, { task, uses });
+      if (hasStarted(row, uses)) member.started.add(id);
       return;
     }
     const { task, uses } = known;
+    if (hasStarted(row, uses)) member.started.add(id);
     const isSameRemote = task.remote === remote && task.containerId === containerId;
     const isSameLocal = task.local === local;
     if (!isSameRemote || !isSameLocal) task.revision = this.nextRevision();
@@ -382,6 +402,7 @@ export class NetworkIndex {
     if (member === undefined || uses === undefined) return;
     const { host, worker } = member;
     member.tasks.delete(id);
+    member.started.delete(id);
     for (const { place, record, local } of uses) {
       const { networkId, isEncrypted } = place.template;
       local?.remove(id);
