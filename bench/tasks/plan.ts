@@ -5,9 +5,11 @@ import { count, parseFlags, select } from '../kit/flags.ts';
 
 export const SHAPE_NAMES = [
   'one',
+  'slow',
   'grow',
   'many',
   'update',
+  'both',
   'restart',
   'zero',
   'churn',
@@ -152,6 +154,7 @@ type Conditions = Omit<Plan, 'tasks'>;
 
 const REPORTS = {
   batched: [],
+  engine: ["Docker Engine's reports"],
   each: ['a call for each state'],
   last: ['final states only'],
 } as const satisfies Record<ReportMode, readonly string[]>;
