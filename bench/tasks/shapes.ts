@@ -17,7 +17,7 @@ const CREATES_AT_ONCE = 32;
 const MORE_TASKS = 10_000;
 const PORTS = { first: 10_000, count: 20_000 } as const;
 
-const ONE = 'one service';
+export const ONE = 'one service';
 
 type Shape = (side: Side, tasks: number) => Promise<Measured[]>;
 

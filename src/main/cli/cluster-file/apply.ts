@@ -5,9 +5,9 @@ import { RpcError } from '../../../shared/rpc/errors.ts';
 import { asCommandError, CommandError } from '../command-error.ts';
 import { confirm } from '../confirm.ts';
 import { withRemote } from '../connection.ts';
-import { updateContexts } from '../remote/contexts.ts';
 import { socketOfContext } from '../remote/selection.ts';
 import type { Terminal } from '../terminal/terminal.ts';
+import { checkContext, recordContext } from './context.ts';
 import type { ClusterFile } from './file.ts';
 import {
   checkFounding,
@@ -18,7 +18,7 @@ import {
 import { type InstallFlags, Installer } from './installer.ts';
 import { changesText, isChange, isDifference, leftoversText, planOf } from './plan.ts';
 import type { Change, Item, Session } from './section.ts';
-import { findCluster, recordContext, type Survey, surveyServers } from './survey.ts';
+import { findCluster, type Found, type Survey, surveyServers } from './survey.ts';
 
 /** No stack can have this name. */
 const LOCK = { stack: 'cluster apply', action: 'deploy', command: 'apply' } as const;
@@ -49,14 +49,14 @@ export class Apply {
       if (this.#flags['dry-run']) return false;
       survey = await surveyServers(this.#file);
     }
-    const found = await findCluster(this.#file, survey);
-    if (!this.#flags['dry-run']) await recordContext(name, survey, found);
-    if (this.#flags.create && !this.#flags['dry-run']) {
-      await updateContexts(({ all }) => ({ all, current: name }));
-      this.#terminal.err(`The current context is now ${name}.\n`);
-    }
+    const found = await findCluster(survey);
+    this.#terminal.err(await checkContext(name, found));
     const rest = await withRemote(found, (cluster) =>
-      this.#converge({ cluster, socket: socketOfContext(name), err: this.#terminal.err }, survey),
+      this.#converge(
+        { cluster, socket: socketOfContext(name), err: this.#terminal.err },
+        survey,
+        found,
+      ),
     );
     this.#terminal.out(leftoversText(rest, name));
     return !rest.some(isDifference);
@@ -78,6 +78,12 @@ export class Apply {
         ? `Create the empty cluster ${name}:\n`
         : `Restore cluster ${name} from the newest backup in ${restore}, then compare it with the rest of the file:\n`,
     );
+    if (restore !== undefined) {
+      this.#terminal.err(
+        "Warning: the restored cluster runs the original's services and sends its alerts. A test's heartbeats can hide " +
+          `an outage of production; stop them with "skein alert rm NAME --context ${name}"\n`,
+      );
+    }
     if (this.#flags['dry-run']) return this.#terminal.out(changesText(items));
     await this.#approve(items);
     await startFirstManager(this.#file, this.#installer, prelude);
@@ -85,17 +91,20 @@ export class Apply {
   }
 
   /** Returns the last comparison. */
-  async #converge(session: Session, survey: Survey): Promise<readonly Item[]> {
+  async #converge(session: Session, survey: Survey, found: Found): Promise<readonly Item[]> {
     const { cluster, err } = session;
     const onNote = (line: string): void => err(`${line}\n`);
     const plan = (now: Survey): Promise<readonly Item[]> =>
       resuming(cluster, () => planOf(this.#file, now, this.#installer, session), { onNote });
     const shown = await plan(survey);
-    if (this.#flags['dry-run'] || !shown.some(isChange)) {
-      this.#terminal.out(changesText(shown));
-      return shown;
-    }
-    await this.#approve(shown);
+    const { create, 'dry-run': isDryRun } = this.#flags;
+    const hasWork = !isDryRun && shown.some(isChange);
+    if (hasWork) await this.#approve(shown);
+    else this.#terminal.out(changesText(shown));
+    if (isDryRun) return shown;
+    await recordContext(this.#file.name, survey, found, create);
+    if (create) err(`The current context is now ${this.#file.name}.\n`);
+    if (!hasWork) return shown;
     return withStackLock(cluster, { ...LOCK, onNote }, async (lock) => {
       const items = await plan(await surveyServers(this.#file));
       await this.#approve(items);

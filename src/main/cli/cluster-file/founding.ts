@@ -3,15 +3,15 @@ import assert from 'node:assert/strict';
 import { shellQuote } from '../../../shared/kit/shell-quote.ts';
 import { PROGRESS } from '../../cluster/ssh/script.ts';
 import { CommandError } from '../command-error.ts';
-import { NoManagerError, withRemote } from '../connection.ts';
+import { withRemote } from '../connection.ts';
 import { readContexts } from '../remote/contexts.ts';
-import { remoteOf, socketOfContext } from '../remote/selection.ts';
 import { firstAddress } from '../setup/address-choice.ts';
 import { STATE_DIR } from '../setup/facts.ts';
 import { inspectNetwork } from '../setup/host-network.ts';
 import { nodeById, type Prelude, readyAt } from '../setup/host-setup.ts';
 import { listed } from '../setup/node-addresses.ts';
 import { targetAccess } from './backup-targets.ts';
+import { reachedBy } from './context.ts';
 import type { ClusterFile } from './file.ts';
 import { type Installer, markUnfinished } from './installer.ts';
 import { type Survey, surveyServers, unreachableLines } from './survey.ts';
@@ -34,13 +34,7 @@ function requireBlank(survey: Survey): void {
 }
 
 async function refuseRunningOriginal(name: string): Promise<void> {
-  const remote = await remoteOf(socketOfContext(name));
-  const old = await withRemote(remote, async (_, reached) => reached().address).catch(
-    (error: unknown) => {
-      if (error instanceof NoManagerError) return undefined;
-      throw error;
-    },
-  );
+  const old = (await reachedBy(name))?.address;
   if (old === undefined) return;
   throw new CommandError(
     `cannot restore: ${old.text} of context "${name}" still answers, and its state is newer than any backup. ` +
@@ -82,7 +76,7 @@ said=$(skein cluster restore --context default --from ${shellQuote(location)} --
   --passphrase-file "$secrets/passphrase" ${credentialsText && '--credentials-file "$secrets/credentials"'} </dev/null 2>"$secrets/errors") ||
   { sed 's/^Error: //' "$secrets/errors" >&2; exit 1; }
 # The client may be gone by now.
-{ echo "$said" | sed 's/, index .*//; q'; cat "$secrets/errors"; } | sed '/^$/d; s/^/${PROGRESS}/' || true`;
+{ echo "$said" | sed 's/, index .*//; q'; cat "$secrets/errors"; } | sed '/^$/d; s/^ *skein .*/& --context ${file.name}/; s/^/${PROGRESS}/' || true`;
   const input = [passphrase, credentialsText]
     .map((text) => `${Buffer.from(text).toString('base64')}\n`)
     .join('');

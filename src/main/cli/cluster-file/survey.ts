@@ -8,7 +8,6 @@ import { logIn } from '../../cluster/ssh/login.ts';
 import { realEnv } from '../../env.ts';
 import { asCommandError, CommandError } from '../command-error.ts';
 import { withRemote } from '../connection.ts';
-import { readContexts, updateContexts } from '../remote/contexts.ts';
 import { type Facts, type Identity, inspectHost } from '../setup/facts.ts';
 import { reasonOf } from '../setup/host-setup.ts';
 import { listed } from '../setup/node-addresses.ts';
@@ -111,15 +110,9 @@ export type Found = Remote & {
   readonly managerIds: readonly string[];
 };
 
-/** The file's servers decide which cluster is meant; the context can only contradict them. @throws CommandError */
-export async function findCluster({ name }: ClusterFile, survey: Survey): Promise<Found> {
+/** The file's servers decide which cluster is meant. @throws CommandError */
+export async function findCluster(survey: Survey): Promise<Found> {
   const clusterId = survey.members[0]?.identity.clusterId;
-  const known = (await readContexts()).all.get(name)?.cluster ?? clusterId;
-  if (known !== clusterId) {
-    throw new CommandError(
-      `context "${name}" belongs to another cluster than these servers; change "name" in the file, or run "skein context rm ${name}"`,
-    );
-  }
   const answers = await askManagers(survey);
   const causes = [...unreachableLines(survey)];
   const addresses: SshAddress[] = [];
@@ -145,19 +138,4 @@ export async function findCluster({ name }: ClusterFile, survey: Survey): Promis
     causes,
     'List a running manager. If the managers are lost, see docs/data/cluster-backup.md',
   );
-}
-
-/** Drops the addresses of former managers, which after a rebuild may lead to the old cluster. */
-export function recordContext(name: string, { members }: Survey, found: Found): Promise<void> {
-  const ofFile = new Map(members.map(({ identity, address }) => [identity.nodeId, address.text]));
-  return updateContexts(({ current, all }) => {
-    const before = all.get(name);
-    const hosts = { ...before?.hosts, ...Object.fromEntries(ofFile) };
-    const addresses = new Set([
-      ...found.addresses.map(({ text }) => text),
-      ...found.managerIds.flatMap((id) => hosts[id] ?? []),
-    ]);
-    const context = { ...before, cluster: found.clusterId, addresses: [...addresses], hosts };
-    return { current: all.size === 0 ? name : current, all: new Map(all).set(name, context) };
-  });
 }
