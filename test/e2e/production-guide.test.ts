@@ -120,12 +120,26 @@ async function replaceDatabaseServer(reader: Reader): Promise<readonly number[]>
   return numbers;
 }
 
+/** Restores a copy on an eighth server, while a manager of the original answers. */
+async function testRestore(reader: Reader): Promise<void> {
+  await reader.type(
+    "sed '/@203.0.113.6:/d; /@203.0.113.7:/d; s/@203.0.113.5:/@203.0.113.8:/' cluster.yaml > same.yaml",
+  );
+  await reader.type("sed 's/^name: prod/name: copy/' same.yaml > copy.yaml");
+  await reader.type(`${RESTORE} copy.yaml`, { code: 1, prints: /restore --lost --context copy/ });
+  await reader.type(`${APPLY} same.yaml`, { code: 1, prints: /"prod" belongs to another cluster/ });
+  await reader.type('skein node ls --context copy');
+  await reader.type('skein context ls', { prints: /^copy +ssh:[^,\s]+$/m });
+}
+
 async function rebuild(reader: Reader, old: readonly number[]): Promise<void> {
   const [last = assert.fail(), ...others] = old.map((number) => serverOf(reader, number));
   for (const server of others) server.kill();
-  await reader.lab.addServers(3);
+  await reader.lab.addServers(4);
   for (const [at, number] of old.entries()) await replaceAddress(reader, number, 5 + at);
   await reader.type(RESTORE, { code: 1, prints: /still answers/ });
+  await testRestore(reader);
+  serverOf(reader, 8).kill();
   last.kill();
   await reader.write('passphrase.txt', WRONG_PASSPHRASE);
   await reader.type(RESTORE, { code: 1, prints: /cannot restore[^]*passphrase/ });
@@ -150,7 +164,7 @@ test('the production guide has one deploy and at most four other commands', () =
 });
 
 test(
-  "[CFL10] the production guide ends with a clean doctor, and its file replaces the database's server and then all three",
+  "[CFL10] [CFL12] the production guide ends with a clean doctor, and its file replaces the database's server and then all three",
   { skip: whyNoLaptop() ?? false, timeout: 2_400_000 },
   async (t) => {
     using undo = new Undo();
@@ -177,7 +191,7 @@ test(
     } catch (cause) {
       throw new Error(await lab.describe(), { cause });
     }
-    for (const server of lab.servers.slice(-3)) {
+    for (const server of lab.servers.slice(4, 7)) {
       assert.doesNotMatch(await server.sh('ls /run'), /skein-restore/);
       outputs.push(await server.sh('journalctl -ocat'));
     }
