@@ -50,7 +50,7 @@ export class Apply {
       survey = await surveyServers(this.#file);
     }
     const found = await findCluster(survey);
-    this.#terminal.err(await checkContext(name, found));
+    this.#terminal.err(await checkContext(name, found, this.#flags.restore !== undefined));
     const rest = await withRemote(found, (cluster) =>
       this.#converge(
         { cluster, socket: socketOfContext(name), err: this.#terminal.err },

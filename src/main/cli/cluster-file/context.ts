@@ -16,7 +16,11 @@ export async function reachedBy(name: string): Promise<Reached | undefined> {
 }
 
 /** Returns a note for the plan, or an empty string. @throws CommandError if the context leads to another cluster */
-export async function checkContext(name: string, found: Found): Promise<string> {
+export async function checkContext(
+  name: string,
+  found: Found,
+  isRestored: boolean,
+): Promise<string> {
   const { all } = await readContexts();
   const context = all.get(name);
   const isOwn = (address: string): boolean => found.addresses.some(({ text }) => text === address);
@@ -27,15 +31,16 @@ export async function checkContext(name: string, found: Found): Promise<string> 
       : `Warning: these servers are the cluster of your context "${other}"\n`;
   }
   const refusal = new CommandError(
-    `context "${name}" belongs to another cluster than these servers; change "name" in the file, or run "skein context rm ${name}"`,
+    `context "${name}" belongs to another cluster than these servers; change "name" in the file or, if the cluster was rebuilt, run "skein context rm ${name}"`,
   );
   if ((context.cluster ?? found.clusterId) !== found.clusterId) throw refusal;
-  if (context.addresses.some(isOwn)) return '';
-  const reached = await reachedBy(name);
-  if (reached?.canServe !== true)
-    return `Warning: no manager of context "${name}" answers; an apply points it at the file's servers\n`;
-  if (!found.managerIds.includes(reached.nodeId)) throw refusal;
-  return '';
+  const { addresses, hosts = {} } = context;
+  const knowsManager =
+    addresses.some(isOwn) || found.managerIds.some((id) => addresses.includes(hosts[id] ?? ''));
+  if (isRestored || knowsManager) return '';
+  // The context may name a manager by another address.
+  if (found.managerIds.includes((await reachedBy(name))?.nodeId ?? '')) return '';
+  throw refusal;
 }
 
 /** Drops the addresses of former managers, which after a rebuild may lead to the old cluster. */
