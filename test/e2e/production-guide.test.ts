@@ -50,12 +50,18 @@ const replaceAddress = (reader: Reader, from: number, to: number): Promise<strin
 
 const serverOf = ({ lab }: Reader, number: number) => lab.servers[number - 1] ?? assert.fail();
 
-/** The DNS records lead to exactly these servers, and each serves the order. */
-async function assertServes(reader: Reader, numbers: readonly number[]): Promise<void> {
+/** The DNS records lead to exactly these servers, apart from `held` ones, and each serves the order. */
+async function assertServes(
+  reader: Reader,
+  numbers: readonly number[],
+  held: readonly number[] = [],
+): Promise<void> {
   const addresses = numbers.map((number) => serverOf(reader, number).address);
   await until('the DNS records name the servers', WAIT_MS, () => {
     const records = [...reader.lab.cloudflare.records.values()].filter(({ type }) => type === 'A');
-    assert.deepEqual(new Set(records.map(({ content }) => content)), new Set(addresses));
+    const found = new Set(records.map(({ content }) => content));
+    for (const number of held) found.delete(serverOf(reader, number).address);
+    assert.deepEqual(found, new Set(addresses));
     return true;
   });
   for (const address of addresses) {
@@ -151,8 +157,10 @@ async function rebuild(reader: Reader, old: readonly number[]): Promise<void> {
   const commands = commandsIn(await reader.type(RESTORE, { code: 1, prints }));
   assert.deepEqual(reader.lab.cloudflare.records, records);
   for (const line of commands.slice(0, 3)) await reader.type(line);
-  await assertServes(reader, [5, 6, 7]);
+  // Nodes that fell silent together keep their records for a while (DNS2).
+  await assertServes(reader, [5, 6, 7], old);
   for (const line of commands.slice(3)) await reader.type(line);
+  await assertServes(reader, [5, 6, 7]);
   await reader.type(APPLY);
   await reader.type('skein backup create shop');
 }
