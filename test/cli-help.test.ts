@@ -8,7 +8,7 @@ import { splitAtArgument } from '../src/main/cli/flags/arguments.ts';
 import { SETTINGS } from '../src/main/cli/service/settings.ts';
 import { createdSpec } from '../src/main/cli/service/spec-of-flags.ts';
 import { DAILY_COMMANDS, GROUPS } from '../src/main/cli/root-help.ts';
-import { CLUSTER_DEFAULTS } from '../src/main/runtime/manager/bootstrap.ts';
+import { CLUSTER_DEFAULTS } from '../src/shared/model/cluster-defaults.ts';
 import { withDefaults } from '../src/shared/model/services/service-defaults.ts';
 import { shellWords } from '../src/shared/spec/syntax/words.ts';
 import { visibleCommands } from '../tools/cli-reference/commands.ts';

@@ -27,7 +27,7 @@ import { HTTPS_EDITS } from '../https/settings.ts';
 import { ANY_SOURCE, sourceOf, SOURCES_MAX } from '../../../shared/model/networks/mesh-sources.ts';
 import { encryptionModeOf } from '../../../shared/model/networks/network-encryption.ts';
 import { durationMs } from '../../../shared/model/time.ts';
-import { CLUSTER_DEFAULTS } from '../../runtime/manager/bootstrap.ts';
+import { CLUSTER_DEFAULTS } from '../../../shared/model/cluster-defaults.ts';
 import { exactSpanText } from '../present/age.ts';
 
 const ON_OR_OFF = { true: true, false: false };

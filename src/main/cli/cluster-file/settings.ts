@@ -19,7 +19,7 @@ import {
 } from '../../../shared/stack/source/shapes.ts';
 import type { ClusterSpec } from '../../../shared/wire/gen/specs.ts';
 import { ExternalCA } from '../../../shared/wire/gen/types.ts';
-import { newClusterSpec } from '../../runtime/manager/bootstrap.ts';
+import { newClusterSpec } from '../../../shared/model/cluster-defaults.ts';
 import { addressPoolsOf } from '../flags/address-pool-flag.ts';
 import { EDITS, type Setting, withLogOptions } from './setting-edits.ts';
 import { ACME_CA, externalAccountOf } from '../https/settings.ts';

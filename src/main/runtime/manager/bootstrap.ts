@@ -3,15 +3,10 @@
  * write on, together with the founder's membership: there is no moment at which a crash could leave
  * half a cluster.
  */
-import { durationOf } from '../../../shared/model/time.ts';
 import { initialNetworkSpecs } from '../../../shared/model/networks/networks.ts';
 import type { Env } from '../../../shared/kit/env.ts';
 import { Cluster, Network, Node } from '../../../shared/wire/gen/objects.ts';
-import {
-  ClusterSpec,
-  type NodeSpecAvailability,
-  NodeSpecMembership,
-} from '../../../shared/wire/gen/specs.ts';
+import { type NodeSpecAvailability, NodeSpecMembership } from '../../../shared/wire/gen/specs.ts';
 import { NodeRole } from '../../../shared/wire/gen/types.ts';
 import { BLOCK_PREFIX, NEW_CLUSTER_POOL } from '../../../shared/model/networks/address-pools.ts';
 import { clusterRootCa, ownCertificate } from '../../cluster/ca/bootstrap.ts';
@@ -20,19 +15,7 @@ import type { NodeIdentity } from '../../cluster/ca/security-context.ts';
 import { loneEntry } from '../../cluster/store/lone-entry.ts';
 import type { Transaction } from '../../cluster/store/transaction.ts';
 import { newNetworkKeys } from '../../orchestration/leader/keys/keys.ts';
-import { ENCRYPT_NETWORKS_LABEL, MESH_ALLOW_LABEL } from '../../../shared/model/cluster-labels.ts';
-
-/** Spec values of a new cluster. */
-export const CLUSTER_DEFAULTS = {
-  name: 'default',
-  taskHistory: 5,
-  heartbeatMs: 5000,
-  nodeCertExpiryMs: 2160 * 3600 * 1000,
-  snapshotInterval: 10_000,
-  entriesForSlowFollowers: 500,
-  heartbeatTick: 1,
-  electionTick: 10,
-} as const;
+import { newClusterSpec } from '../../../shared/model/cluster-defaults.ts';
 
 export type FirstManager = {
   readonly identity: NodeIdentity;
@@ -41,25 +24,6 @@ export type FirstManager = {
   /** Where networks get their subnets from; empty for the default. */
   readonly addressPools: readonly string[];
 };
-
-export function newClusterSpec(): ClusterSpec {
-  const d = CLUSTER_DEFAULTS;
-  return ClusterSpec.create({
-    annotations: {
-      name: d.name,
-      labels: { [ENCRYPT_NETWORKS_LABEL]: 'auto', [MESH_ALLOW_LABEL]: 'nodes' },
-    },
-    orchestration: { taskHistoryRetentionLimit: d.taskHistory },
-    raft: {
-      snapshotInterval: d.snapshotInterval,
-      logEntriesForSlowFollowers: d.entriesForSlowFollowers,
-      heartbeatTick: d.heartbeatTick,
-      electionTick: d.electionTick,
-    },
-    dispatcher: { heartbeatPeriod: durationOf(d.heartbeatMs) },
-    caConfig: { nodeCertExpiry: durationOf(d.nodeCertExpiryMs) },
-  });
-}
 
 function newCluster({ identity, root, addressPools }: FirstManager, env: Env): Cluster {
   return Cluster.create({
