@@ -274,7 +274,11 @@ export class Convergence {
       const atMs = millisOf(task.status.timestamp);
       if (isServing(task, undefined)) this.#servingSinceMs.getOrInsert(task.id, atMs);
       if (!hasFailed(task)) continue;
-      if (wasInterrupted(task.status) || EXITED_WAITING_LABEL in task.annotations.labels) continue;
+      if (wasInterrupted(task.status) || EXITED_WAITING_LABEL in task.annotations.labels) {
+        // Its replacement may already run, and is monitored from now on.
+        if (this.#servingSinceMs.delete(task.id)) this.#readySinceMs = undefined;
+        continue;
+      }
       const isOwn = task.specVersion?.index === service.specVersion?.index;
       if (isOwn && task.status.state === TaskState.FAILED)
         this.#crash ??= diagnoseTask(task) ?? stopped(task, 'failed');
