@@ -222,7 +222,6 @@ export class Slots {
       const volumes = this.startGate.ofSlot(view, service, slot, () => slotKey(service.id, slot));
       const isOneShot = !rules.isJob && rows.some(hasFinished) && isAwaited(view, service);
       const record = this.records.get(service);
-      const succession = this.predecessors.successionIn(view, { service, rules, record }, rows);
       const ofSlot = rulesOfSlot(view, service, rules, rows);
       const plan = planSlot(
         {
@@ -252,7 +251,9 @@ export class Slots {
         (plan.isPair && ofSlot.startsFirst) || (asked.othersServe ?? hasServingDue(record?.ledger));
       return {
         plan,
-        succession,
+        succession: createsTask(plan)
+          ? this.predecessors.successionIn(view, { service, rules, record }, rows)
+          : undefined,
         isTrial: keepsOld && hasComposeDefaults(service.spec.annotations),
       };
     });
@@ -281,7 +282,7 @@ export class Slots {
     else ledger.pairs.delete(slot);
     // A due slot whose restart comes before its permit gets the new version too.
     const mayBegin = found.mayBegin || (ledger.due.has(slot) && isUpdating(service));
-    if (mayBegin && plan.steps.some(({ kind }) => kind === 'create')) {
+    if (mayBegin && createsTask(plan)) {
       ledger.begin(slot);
       return;
     }
@@ -325,6 +326,8 @@ export class Slots {
   }
 }
 
+const createsTask = ({ steps }: SlotPlan): boolean => steps.some(({ kind }) => kind === 'create');
+
 /** Whether a slot that waits for its permit still runs its old task. */
 const hasServingDue = (ledger: Ledger | undefined): boolean =>
   ledger !== undefined && ledger.due.size > ledger.dueFirst.size;
@@ -345,6 +348,7 @@ function wasRetrying(
 
 type Planned = {
   readonly plan: SlotPlan;
+  /** For the task that the plan creates. */
   readonly succession: Succession | undefined;
   /** Old tasks serve until the slot's new task is healthy. */
   readonly isTrial: boolean;
