@@ -36,7 +36,7 @@ export class IndexedSet<T extends Stored> {
   readonly #schema: TableSchema<T>;
   readonly #byId = new PrefixMap<Entry<T>>();
   readonly #byName = new PrefixMap<Set<Entry<T>>>();
-  readonly #byCustom = new Map<string, Set<Entry<T>>>();
+  readonly #byCustom = new Map<string, Map<string, Set<Entry<T>>>>();
   readonly #byIndex: ReadonlyMap<string, Map<string, Set<Entry<T>>>>;
   #edition: object = {};
 
@@ -71,7 +71,7 @@ export class IndexedSet<T extends Stored> {
   }
 
   byCustom(key: string, value: string): ReadonlySet<Entry<T>> {
-    return this.#byCustom.get(customKey(key, value)) ?? NOTHING;
+    return this.#byCustom.get(key)?.get(value) ?? NOTHING;
   }
 
   find(index: string, key: string): ReadonlySet<Entry<T>> {
@@ -102,7 +102,8 @@ export class IndexedSet<T extends Stored> {
     const name = this.#schema.name(object)?.toLowerCase();
     if (name !== undefined) addTo(this.#byName, name, entry);
     for (const { key, val } of this.#schema.custom(object)) {
-      addTo(this.#byCustom, customKey(key, val), entry);
+      const values = this.#byCustom.getOrInsertComputed(key, () => new Map());
+      addTo(values, val, entry);
     }
     for (const [index, keys] of this.#byIndex) {
       for (const key of this.#keysOf(index, object)) addTo(keys, key, entry);
@@ -117,7 +118,10 @@ export class IndexedSet<T extends Stored> {
     const name = this.#schema.name(object)?.toLowerCase();
     if (name !== undefined) removeFrom(this.#byName, name, entry);
     for (const { key, val } of this.#schema.custom(object)) {
-      removeFrom(this.#byCustom, customKey(key, val), entry);
+      const values = this.#byCustom.get(key);
+      if (values === undefined) continue;
+      removeFrom(values, val, entry);
+      if (values.size === 0) this.#byCustom.delete(key);
     }
     for (const [index, keys] of this.#byIndex) {
       for (const key of this.#keysOf(index, object)) removeFrom(keys, key, entry);
@@ -135,10 +139,6 @@ export class IndexedSet<T extends Stored> {
   #keysOf(index: string, object: T): readonly string[] {
     return this.#schema.indices[index]?.keys(object) ?? [];
   }
-}
-
-function customKey(key: string, value: string): string {
-  return `${key}|${value}`;
 }
 
 type SetMap<V> = {
