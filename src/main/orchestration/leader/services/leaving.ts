@@ -22,6 +22,7 @@ export function leavingIn(view: View, slot: Slot, predecessors: Predecessors): L
   const { service, rules, rows, volumes } = slot;
   if (rules.isGlobal || rules.isJob || !hasComposeDefaults(service.spec.annotations))
     return undefined;
+  if (!rows.some(({ nodeId }) => isDrained(view.nodes.get(nodeId)))) return undefined;
   const row = newestFirst(rows).findLast((each) => isServing(each, view.nodes.get(each.nodeId)));
   const node = row && view.nodes.get(row.nodeId);
   if (row === undefined || node === undefined || !isDrained(node)) return undefined;
