@@ -33,4 +33,9 @@ jobs:
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
+      # Hosted runners do not load these. Tests that find one missing are skipped, which fails the run.
+      - run: apt-get update -qq && apt-get install -y -qq kmod && modprobe -a br_netfilter btrfs xfs vxlan wireguard
       - run: ${{ inputs.command }}
+      - name: Print each test file's result, time and load
+        if: ${{ always() && hashFiles('test-results/history.jsonl') != '' }}
+        run: cat test-results/history.jsonl

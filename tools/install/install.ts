@@ -59,6 +59,7 @@ const PACKAGES = {
   git: 'git',
   iproute2: 'ip',
   iptables: 'iptables',
+  kmod: 'modprobe',
   nftables: 'nft',
   'openssh-client': 'ssh',
   openssl: 'openssl',
