@@ -1,7 +1,7 @@
 /** `tools/test.ts` on a small repository of its own: its exit code and its summary. */
 import assert from 'node:assert/strict';
-import { spawnSync } from 'node:child_process';
-import { cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { execFileSync, spawnSync } from 'node:child_process';
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { after, test } from 'node:test';
@@ -35,6 +35,7 @@ for (const [path, code] of Object.entries({
   'src/fails/hook.test.ts': "test.after(() => { throw new Error('after'); }); test('a', () => {});",
   'src/fails/late.test.ts': "test('a', () => new Promise((_, fail) => setTimeout(fail, 20)));",
   'src/fails/skips.test.ts': "test('a test', (t) => t.skip('needs root'));",
+  'chance/a.test.ts': "test('a', () => { if (process.env.FAILS) throw new Error('a race'); });",
   'test/sim/a.test.ts': "test('a seed', () => { throw new Error('a bug'); });",
   'test/e2e/overload.test.ts': `import { longTest } from '../support/long.ts'; longTest('a long file', () => {});`,
   'test/e2e/b.test.ts': `import { longTest } from '../support/long.ts'; longTest('a long test', {}, () => {});`,
@@ -43,6 +44,15 @@ for (const [path, code] of Object.entries({
   mkdirSync(dirname(join(root, path)), { recursive: true });
   writeFileSync(join(root, path), `import { describe, test } from 'node:test';\n${code}`);
 }
+
+const git = (...args: readonly string[]) =>
+  execFileSync('git', ['-c', 'user.name=Test', '-c', 'user.email=test@example.com', ...args], {
+    cwd: root,
+    env: { PATH: process.env['PATH'] },
+  });
+git('init', '-qb', 'main');
+git('add', '.');
+git('commit', '-qm', 'Add tests');
 
 function npmTest(
   args: readonly string[],
@@ -141,4 +151,42 @@ test('the seed is fixed, unless a flag selects another', () => {
   assert.deepEqual([seedOf(), seedOf('--seed', '7')], ['1', '7']);
   assert.match(seedOf('--seed', 'random') ?? '', /^\d+$/);
   assert.equal(npmTest(['skips', '--seed', 'x']).status, 2);
+});
+
+test("the history has each file's result, time and load", () => {
+  rmSync(join(root, 'test-results'), { recursive: true, force: true });
+  npmTest(['crashes', 'src/fails', 'src/shares/c.test.ts']);
+  const lines = readFileSync(join(root, 'test-results/history.jsonl'), 'utf8').trim().split('\n');
+  const entries = lines.map((line) => JSON.parse(line));
+  assert.deepEqual(
+    entries.map(({ file, passed }) => `${file} ${passed}`).toSorted((a, b) => a.localeCompare(b)),
+    [
+      'crashes/a.test.ts false',
+      'src/fails/hook.test.ts false',
+      'src/fails/late.test.ts false',
+      'src/fails/loads.test.ts false',
+      'src/fails/skips.test.ts true',
+      'src/shares/c.test.ts true',
+    ],
+  );
+  assert.ok(entries.every(({ ms, load }) => Number.isInteger(ms) && Number.isFinite(load)));
+});
+
+test('a file that passes and fails on one commit is listed with its rate', (t) => {
+  t.after(() => rmSync(join(root, 'test-results'), { recursive: true }));
+  assert.doesNotMatch(npmTest(['chance'], '', { FAILS: '1' }).stdout, /by chance/);
+  assert.match(npmTest(['chance']).stdout, /by chance.*\n {2}chance\/a.test.ts: 1 of 2 runs/);
+});
+
+test("--changed runs the tests of a branch's commits and of its new files", (t) => {
+  git('switch', '-qc', 'branch');
+  t.after(() => git('switch', '-q', 'main'));
+  writeFileSync(join(root, 'src/shares/committed.ts'), '');
+  git('add', 'src');
+  git('commit', '-qm', 'Add a file');
+  writeFileSync(join(root, 'src/fails/new.ts'), '');
+  t.after(() => rmSync(join(root, 'src/fails/new.ts')));
+  const { stdout } = npmTest(['--changed', '--keep-going']);
+  assert.match(stdout, /== types[^]*✔ shared in[^]*Failed:\n(?: {2}src\/fails\/.*\n){3}\n/);
+  assert.doesNotMatch(stdout, /a cluster|a seed/);
 });

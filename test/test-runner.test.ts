@@ -3,6 +3,8 @@ import assert from 'node:assert/strict';
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { AREAS, patternsOf } from '../tools/test-runner/areas.ts';
+import { testsOfChanges } from '../tools/test-runner/changed.ts';
 import { isRequested, LONG_FILES } from '../tools/test-runner/long-files.ts';
 import { SLOW_FILES } from '../tools/test-runner/slow-files.ts';
 import { ON_OLD_DOCKER, planOf, ROOT, testFiles, UsageError } from '../tools/test-runner/stages.ts';
@@ -84,4 +86,29 @@ test('an argument that selects nothing is an error', () => {
   for (const word of ['units', '--al', 'src/a/one.ts', 'docs']) {
     assert.throws(() => planOf([word], FILES), UsageError);
   }
+});
+
+test('each simulation and end-to-end test is in an area, and the areas name only what exists', () => {
+  const find = (patterns: string | readonly string[]) => globSync(patterns, { cwd: ROOT });
+  const patterns = AREAS.flatMap(patternsOf);
+  assert.deepEqual(new Set(find(patterns)), new Set(find('test/{e2e,sim}/**/*.test.ts')));
+  for (const pattern of patterns) assert.notDeepEqual(find(pattern), [], pattern);
+  const names = new Set(find(['*', '{src,test,tools}/**']).flatMap((path) => path.split('/')));
+  const named = new Set(AREAS.flatMap(({ folders }) => folders.split(' ')));
+  assert.deepEqual(named.difference(names), new Set());
+});
+
+test('a change selects the tests of its folder, of its area, and those that import it', () => {
+  const files = testFiles();
+  const general = testsOfChanges(['docs/data/volumes.md'], files);
+  assert.ok(general.includes('test/manual-links.test.ts'));
+  assert.ok(!general.some((file) => file.startsWith('test/e2e/')));
+  const ownTests = (path: string) =>
+    testsOfChanges([path], files).filter((file) => !general.includes(file));
+  const ofMesh = ownTests('src/main/network/mesh/removed.ts');
+  assert.ok(ofMesh.includes('src/main/network/mesh/network-sync.test.ts'));
+  assert.ok(ofMesh.includes('test/e2e/virtual-ip-updates.test.ts'));
+  assert.ok(!ofMesh.includes('test/e2e/volume-backups.test.ts'));
+  assert.ok(ownTests('test/support/ssh-hosts.ts').includes('test/e2e/guides.test.ts'));
+  assert.deepEqual(ownTests('test/e2e/kill.test.ts'), ['test/e2e/kill.test.ts']);
 });

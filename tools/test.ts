@@ -1,6 +1,6 @@
 /**
  * `npm test` runs the quick checks, `npm test -- --all` every stage, and `npm test -- STAGE|PATH...` a part.
- * `--ci` leaves out the long stage.
+ * `--changed` runs what belongs to a branch's changes, and `--ci` leaves out the long stage.
  * It stops at the first stage that fails, unless `--keep-going` is given. Only `npm test -- install` installs
  * anything on the system. See docs/contributing/testing.md.
  */
@@ -9,6 +9,8 @@ import { hash, randomInt } from 'node:crypto';
 import { existsSync, mkdtempDisposableSync, realpathSync } from 'node:fs';
 import { availableParallelism, tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { changedArguments } from './test-runner/changed.ts';
+import { failuresByChance, HISTORY } from './test-runner/history.ts';
 import { startMeasuring } from './test-runner/machine-time.ts';
 import { Results, seconds, section } from './test-runner/results.ts';
 import { runFiles, type RunOptions } from './test-runner/run-files.ts';
@@ -283,8 +285,9 @@ async function main(words: readonly string[]): Promise<boolean> {
   // The default of macOS is behind a symbolic link, and too long for the tests' sockets.
   if (process.platform === 'darwin') process.env['TMPDIR'] = realpathSync('/tmp');
   const files = testFiles();
+  const named = args.flatMap((word) => (word === '--changed' ? changedArguments(files) : word));
   // npm runs scripts in the repository's root, and INIT_CWD is where the user typed the command.
-  const plan = planOf(args, files, process.env['INIT_CWD'] ?? process.cwd());
+  const plan = planOf(named, files, process.env['INIT_CWD'] ?? process.cwd());
   const problem = await withTemporarySocketMounts(() =>
     runPlan(plan, { keepsGoing, isQuick, isCi }),
   );
@@ -292,6 +295,7 @@ async function main(words: readonly string[]): Promise<boolean> {
   const lines = [
     ...section("Stages (elapsed time, and the whole machine's CPU and idle time):", stageTimes),
     ...results.summary(),
+    ...section(`Failed by chance on this commit (see ${HISTORY}):`, failuresByChance()),
     ...section('Not run (use "npm test -- --all"):', isQuick ? leftOut(files) : []),
     '',
     `Seed: ${seed}`,

@@ -2,6 +2,7 @@
 import { enableCompileCache } from 'node:module';
 import { run } from 'node:test';
 import { spec, type TestEvent } from 'node:test/reporters';
+import { recordInHistory } from './history.ts';
 import { failureNotice, type Results } from './results.ts';
 import { ROOT } from './stages.ts';
 
@@ -40,6 +41,7 @@ export async function runFiles(
 ): Promise<boolean> {
   if (files.length === 0) return true;
   let hasPassed = true;
+  const wholeEnv = { ...process.env, ...TEST_ENV, ...env };
   const report = run({
     files,
     cwd: ROOT,
@@ -51,10 +53,11 @@ export async function runFiles(
         : []),
       ...(isBackground ? ['--import', LOWEST_PRIORITY] : []),
     ],
-    env: { ...process.env, ...TEST_ENV, ...env },
+    env: wholeEnv,
   })
     .map((event: TestEvent) => {
       if (results.add(event)) hasPassed = false;
+      recordInHistory(event, wholeEnv);
       // Not through `write`: the report waits for earlier files, and that of a background run for its end.
       const notice = failureNotice(event);
       if (notice !== undefined) process.stdout.write(notice);

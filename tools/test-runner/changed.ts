@@ -1,0 +1,66 @@
+/** `npm test -- --changed`: the tests that belong to what a branch has changed. */
+import { spawnSync } from 'node:child_process';
+import { globSync, readFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { testsOfAreas } from './areas.ts';
+import { ROOT, stageOf, UsageError } from './stages.ts';
+
+function git(...args: readonly string[]): string {
+  const { status, stdout, stderr, error } = spawnSync('git', args, { cwd: ROOT, encoding: 'utf8' });
+  if (status === 0) return stdout;
+  throw new UsageError(`cannot find the changed files: ${error?.message ?? stderr.trim()}`);
+}
+
+/** What differs from the commit at which the branch left main, including uncommitted and new files. */
+function changedPaths(): readonly string[] {
+  const main = git('branch', '--remotes', '--list', 'origin/main').trim() || 'main';
+  return [
+    git('diff', '--name-only', '--no-renames', '-z', '--merge-base', main, '--'),
+    git('ls-files', '--others', '--exclude-standard', '-z'),
+  ].flatMap((list) => list.split('\0').filter(Boolean));
+}
+
+/** The paths, and the code outside the product that imports them, directly or through other such code. */
+function withImporters(paths: readonly string[]): ReadonlySet<string> {
+  const patterns = ['{test,bench,tools}/**/*.ts', 'src/**/testing/**/*.ts', 'src/**/*.test.ts'];
+  const importers = new Map<string, string[]>();
+  for (const file of globSync(patterns, { cwd: ROOT })) {
+    const text = readFileSync(join(ROOT, file), 'utf8');
+    for (const [, target = ''] of text.matchAll(/^(?:import|export) (?!type )[^;'=]*'(\.[^']+)'/gm))
+      importers.getOrInsert(join(dirname(file), target), []).push(file);
+  }
+  const reached = new Set(paths);
+  for (const path of reached) for (const file of importers.get(path) ?? []) reached.add(file);
+  return reached;
+}
+
+/** The nearest folder around a file of the source that has tests of its own. */
+function testedFolderOf(path: string, tests: readonly string[]): string {
+  const folder = dirname(path);
+  const isTested = folder === '.' || tests.some((test) => dirname(test) === folder);
+  return isTested ? folder : testedFolderOf(folder, tests);
+}
+
+/** The guides are the only text that a cluster runs. */
+const affectsClusters = (path: string): boolean =>
+  path.startsWith('docs/guides/') || !/\.(?:md|test\.ts)$/.test(path);
+
+/** These check the repository as a whole, such as its layout and its manual. */
+const isGeneral = (test: string): boolean => dirname(test) === 'test' && stageOf(test) === 'unit';
+
+export function testsOfChanges(paths: readonly string[], tests: readonly string[]): string[] {
+  const code = paths.filter(affectsClusters);
+  const sources = code.filter((path) => path.startsWith('src/'));
+  const folders = new Set(sources.map((path) => testedFolderOf(path, tests)));
+  const selected = withImporters(paths).union(new Set(testsOfAreas(code, tests)));
+  return tests.filter(
+    (test) => selected.has(test) || folders.has(dirname(test)) || isGeneral(test),
+  );
+}
+
+/** The arguments of `npm test` that `--changed` stands for. */
+export function changedArguments(tests: readonly string[]): readonly string[] {
+  const selected = testsOfChanges(changedPaths(), tests);
+  const build = selected.some((test) => stageOf(test) === 'e2e') ? ['build'] : [];
+  return ['types', 'lint', ...build, ...selected.map((test) => join(ROOT, test))];
+}
