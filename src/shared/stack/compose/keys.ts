@@ -120,7 +120,7 @@ export const SERVICE_KEYS: Readonly<Record<string, KeySupport>> = {
   command: same('command', SHELL_WORDS),
   entrypoint: same('entrypoint', SHELL_WORDS),
   hostname: same('hostname', {
-    note: 'May contain [templates](../deploy/secrets.md#templates). See [the default](../networking/networks.md#names)',
+    note: 'May contain [templates](../deploy/secrets.md#templates). See [the default](../networking/service-discovery.md#names)',
   }),
   domainname: rule({ note: "Needs Compose's defaults and a Skein node" }),
   platform: rule(
@@ -164,7 +164,7 @@ export const SERVICE_KEYS: Readonly<Record<string, KeySupport>> = {
   ),
   networks: rule(
     differs(
-      '`aliases`, `driver_opts` and [`ipv4_address`](../networking/networks.md#virtual-ips). Other options are ignored with a warning',
+      '`aliases`, `driver_opts` and [`ipv4_address`](../networking/service-discovery.md#virtual-ips). Other options are ignored with a warning',
     ),
   ),
   network_mode: rule(differs(`\`host\`, \`bridge\`, \`none\` or ${JOIN}`)),
@@ -210,7 +210,7 @@ export const SERVICE_KEYS: Readonly<Record<string, KeySupport>> = {
   'deploy.replicas': same('replicas'),
   'deploy.labels': rule({ note: 'Labels of the service' }),
   'deploy.endpoint_mode': same('endpoint_mode', {
-    note: '`vip` or `dnsrr`. See [virtual IPs](../networking/networks.md#virtual-ips)',
+    note: '`vip` or `dnsrr`. See [virtual IPs](../networking/service-discovery.md#virtual-ips)',
   }),
   'deploy.placement.constraints': same(
     'constraints',
