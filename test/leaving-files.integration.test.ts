@@ -29,7 +29,7 @@ function open(t: TestContext) {
   return { stateDir, mount };
 }
 
-test('[NODE17] written files stay in place, and no later node mounts or deletes them', async (t) => {
+test('[NODE24] written files stay in place, and no later node mounts or deletes them', async (t) => {
   const { stateDir, mount } = open(t);
   const paths: string[] = [];
   for (const text of ['first', 'second']) {
@@ -52,7 +52,7 @@ test('[NODE17] written files stay in place, and no later node mounts or deletes 
   assert.equal(mount('./app.db'), current, 'deleting the old files does not move the current one');
 });
 
-test('[NODE17] nothing stays if no file was written', async (t) => {
+test('[NODE24] nothing stays if no file was written', async (t) => {
   const { stateDir, mount } = open(t);
   mount('./key');
   await forgetCluster(stateDir);

@@ -27,7 +27,7 @@ test('[REM17] [SENT8] an ignored path follows the laptop until a container write
 
 for (const isOlder of [false, true]) {
   const sender = isOlder ? 'version 0.3' : 'this version';
-  test(`[REM17] a clone keeps the ignored files and empty directories that ${sender} has sent`, async (t) => {
+  test(`[REM25] a clone keeps the ignored files and empty directories that ${sender} has sent`, async (t) => {
     const { laptop, clone, volume, state } = await openSentLab(t);
     laptop.write({ '../.gitignore': '*.jpg\n', ':(odd) "name".jpg': '1', 'up/2.jpg': '2' });
     fs.mkdirSync(laptop.at('tmp'));
@@ -48,7 +48,7 @@ for (const isOlder of [false, true]) {
   });
 }
 
-test('[REM17] a file that leaves Git to be ignored stays, and a tracked one beside it follows', async (t) => {
+test('[REM25] a file that leaves Git to be ignored stays, and a tracked one beside it follows', async (t) => {
   const { laptop, clone, volume } = await openSentLab(t);
   laptop.write({ users: '1', readme: '1' });
   laptop.commit();
@@ -61,7 +61,7 @@ test('[REM17] a file that leaves Git to be ignored stays, and a tracked one besi
   assert.deepEqual(volume.files(), { users: '1', readme: '2', row: 'real' });
 });
 
-test('[REM17] a changed build that a cache holds back gets a warning, and changed data does not', async (t) => {
+test('[REM26] a changed build that a cache holds back gets a warning, and changed data does not', async (t) => {
   const { laptop, volume } = await openSentLab(t);
   laptop.write({ '../.gitignore': 'data\nbuild\n', 'data/orders': '1', 'build/page': '1' });
   laptop.commit();
@@ -138,7 +138,7 @@ test('[SENT3] a written file outlasts its deletion from the project, and the rol
   assert.deepEqual([(await rollback()).dangers, volume.files()], [[], { a: 'real' }]);
 });
 
-test("[REM17] a new ignored file is held back beside a container's ignored file", async (t) => {
+test("[REM27] a new ignored file is held back beside a container's ignored file", async (t) => {
   const { laptop, clone, volume } = await openSentLab(t);
   laptop.write({ '../.gitignore': '*.yaml\ndist\n', 'sent.yaml': '1', 'lib/a': '1' });
   laptop.commit();
@@ -296,7 +296,7 @@ test("[CHG15] [SENT3] [SENT9] replacing a container's file is dangerous, and a r
   assert.match((await rollback()).dangers.join(), /has written: a, new\/b, tree\./);
 });
 
-test('[CHG15] a change that no node can check is dangerous, and new ignored files wait', async (t) => {
+test('[REM28] [CHG15] a change that no node can check is dangerous, and new ignored files wait', async (t) => {
   const { laptop, volume, state } = await openSentLab(t);
   laptop.write({ '../.gitignore': 'data\n', a: '1' });
   laptop.commit();

@@ -130,7 +130,7 @@ for (const [what, f, mount, isGroup] of [
   ['a read-only database', SQLITE, './f:/f:ro', false],
   ['a configuration file', 'a = 1', './f:/f', false],
 ] as const) {
-  test(`[DATA4] ${what} ${isGroup ? 'connects' : 'does not connect'} the services that mount it`, async (t) => {
+  test(`[DATA9] ${what} ${isGroup ? 'connects' : 'does not connect'} the services that mount it`, async (t) => {
     const { checkout, store } = await open(t);
     const { deploy } = checkout({ f });
     const web = { volumes: [mount], deploy: { placement: { constraints: ['node.id==a'] } } };

@@ -69,7 +69,7 @@ describe('moves within a node', { skip: whyNoEngine() ?? whyNoDisk('btrfs') }, (
   });
   after(() => lab[Symbol.dispose]());
 
-  test('[VMOV31] [VND40] without a pool, or with another container on the volume, the task keeps running', async () => {
+  test('[VMOV53] [VND40] without a pool, or with another container on the volume, the task keeps running', async () => {
     const id = await writer();
     const move = () => lab.skein('volume', 'move', '--pool', 'shop_data');
     assert.match((await move()).stderr, /node a has no pool/);

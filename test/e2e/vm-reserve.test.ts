@@ -99,7 +99,7 @@ test('a server with 1 GB', OPTIONS, async (t) => {
   const server = { lab, vm, binary };
 
   await t.test('[OOM6] Skein and Docker have reserved memory', () => checkReserve(server));
-  await t.test('[OOM7] a leak is killed while another service answers', () => checkLeak(server));
+  await t.test('[OOM9] a leak is killed while another service answers', () => checkLeak(server));
   await t.test('[OOM8] the connection table is sized, and listed when full', () =>
     checkTable(server),
   );

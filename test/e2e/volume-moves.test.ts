@@ -245,7 +245,7 @@ describe('a busy database and its volume', { skip: whyNoShop() ?? false }, () =>
   });
 
   longStep(
-    '[VMOV12] [VMOV13] a move checks bind mounts first, and a revert undoes it',
+    '[VMOV49] [VMOV13] a move checks bind mounts first, and a revert undoes it',
     async () => {
       const file = join(lab.folder('files'), 'notes.conf');
       writeFileSync(file, '');

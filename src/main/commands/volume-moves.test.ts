@@ -15,11 +15,13 @@ import {
   VolumeRecordState,
 } from '../../shared/wire/gen/volume_records.ts';
 import { UpdateStatus, UpdateStatusUpdateState } from '../../shared/wire/gen/types.ts';
-import { NamedVolume } from '../../shared/wire/gen/volumes.ts';
+import { FailOverVolumeRequest, NamedVolume } from '../../shared/wire/gen/volumes.ts';
 import type { Init } from '../../shared/wire/runtime.ts';
 import { FakeTerminal } from '../cli/testing/control-socket.ts';
 import { withCluster } from '../cli/connection.ts';
 import { VolumeWatch } from '../cli/volume/follow.ts';
+import { realEnv } from '../env.ts';
+import { beginFailover } from '../workloads/volumes/moves/failover.ts';
 import { digestOf } from '../workloads/volumes/moves/start-checks.ts';
 import { settingsOf, volumeDiscards, volumeRecords } from '../workloads/volumes/stored.ts';
 import { fails, lines, run, socket, useCluster } from './testing/typed.ts';
@@ -197,7 +199,19 @@ describe('commands for moves and copies', () => {
     assert.equal(recordOf('lost').operation?.sourceDirectory, 'c1');
   });
 
-  test('[VMOV7] a copy that an older version made is shown as not verified, also by a failover', async () => {
+  test('[VMOV46] a failover refuses a copy that is older than the confirmed one', async () => {
+    await addRecord('older', { home: DOWN, standbys: [{ ...COPY, capturedAt: timestampOf(1000) }] });
+    const confirm = (atMs: number) => {
+      const request = FailOverVolumeRequest.create({ id: 'older', dataAt: timestampOf(atMs) });
+      return socket.store.update((tx) => beginFailover(tx, realEnv, request));
+    };
+    await assert.rejects(confirm(2000), /an older one would lose more/);
+    assert.equal(recordOf('older').operation, undefined);
+    await confirm(1000);
+    assert.equal(recordOf('older').operation?.sourceDirectory, 'c1');
+  });
+
+  test('[VMOV44] a copy that an older version made is shown as not verified, also by a failover', async () => {
     for (const verified of [true, false]) {
       const name = `made_${verified}`;
       await addRecord(name, { home: DOWN, standbys: [{ ...COPY, verified }] });
@@ -211,7 +225,7 @@ describe('commands for moves and copies', () => {
     }
   });
 
-  test('[VMOV20] ls, inspect and a failover say why the tasks could not start on the standby', async () => {
+  test('[VMOV50] ls, inspect and a failover say why the tasks could not start on the standby', async () => {
     const check = { place: COPY.place, digest: digestOf([]), state: StartCheckState.FAILED };
     const startChecks = [{ ...check, error: 'cannot run the task: no image' }];
     await addRecord('unable', { home: DOWN, standbys: [COPY], startChecks });

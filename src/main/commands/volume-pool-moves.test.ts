@@ -20,7 +20,7 @@ import { fails, lines, ready, run, socket, useCluster } from './testing/typed.ts
 describe('a move into a pool', () => {
   useCluster();
 
-  test('[VMOV30] it succeeds only when the node reports the volume there, and ls shows that', async () => {
+  test('[VMOV52] it succeeds only when the node reports the volume there, and ls shows that', async () => {
     const record = VolumeRecord.create({
       name: 'data',
       mode: VolumeMode.PINNED,

@@ -151,7 +151,7 @@ describe('commands for recovery', () => {
       assert.match(stderr, /b2 of volume \w+ lacks files/);
   });
 
-  test('[VMOV9] ls and failover say that a copy is from before a restore or revert', async () => {
+  test('[VMOV48] ls and failover say that a copy is from before a restore or revert', async () => {
     const at = timestampOf(2000);
     const copy = {
       place: UP,

@@ -220,7 +220,7 @@ function checkProgress(change: TaskChange): void {
   assert.ok(keepsNode, `${row.id} moves from ${old.nodeId} to ${row.nodeId}`);
 }
 
-/** A slot has at most two live tasks. They are of one version only while the node of one is down (SVC1), or in a move (SVC50). */
+/** A slot has at most two live tasks. They are of one version only while the node of one is down (LIVE9), or in a move (SVC50). */
 function checkSlot(row: TaskRow, view: View): void {
   const service = view.services.get(row.serviceId);
   if (service === undefined || !isWanted(row)) return;
@@ -266,7 +266,7 @@ function versionsIn(changes: readonly Change[], serviceId: string, view: View): 
 
 const nameOf = ({ spec }: Service): string => spec.annotations.name;
 
-/** Whether a later update, a rollback say, has come back to the version and finds another still running in the slot (SVC5). */
+/** Whether a later update, a rollback say, has come back to the version and finds another still running in the slot (SVC115). */
 function isAskedAgain(last: Start, row: TaskRow, view: View): boolean {
   const service = view.services.get(row.serviceId);
   if (service === undefined || !isUpdatedAfter(service, last.createdAtMs)) return false;

@@ -396,7 +396,7 @@ test('[LEASE12] a volume is not ready while no other node could take its tasks, 
   await lab.waits(/failover-unready: .* --leave-volumes/);
 });
 
-test('[VMOV20] [LEASE7] without a node that can start the task, the volume is not ready and keeps its writes', async () => {
+test('[VMOV50] [LEASE7] without a node that can start the task, the volume is not ready and keeps its writes', async () => {
   const { cluster, lab, home } = await open();
   for (const runner of cluster.others()) runner.pullError = () => 'no matching manifest';
   await lab.set();
@@ -413,7 +413,7 @@ test('[VMOV20] [LEASE7] without a node that can start the task, the volume is no
   await lab.failedOver();
 });
 
-test('[VMOV20] a new image is never shown as ready before the standby has it, and its pull is no problem', async () => {
+test('[VMOV51] a new image is never shown as ready before the standby has it, and its pull is no problem', async () => {
   const { cluster, lab } = await armed();
   const standby = cluster.runner(cluster.record().standbys[0]?.place?.nodeId);
   const { store } = cluster.stage;
@@ -435,7 +435,7 @@ test('[VMOV20] a new image is never shown as ready before the standby has it, an
   assert.deepEqual([[...shown], store.view(isShownReady)], [[false], true]);
 });
 
-test('[VMOV20] [VMOV21] if the standby loses the image after the home has died, a node that has it takes over', async () => {
+test('[VMOV50] [VMOV21] if the standby loses the image after the home has died, a node that has it takes over', async () => {
   const { cluster, lab } = await armed();
   const standby = cluster.runner(cluster.record().standbys[0]?.place?.nodeId);
   lab.kill();
@@ -445,7 +445,7 @@ test('[VMOV20] [VMOV21] if the standby loses the image after the home has died, 
   assert.ok(cluster.home() !== standby && cluster.home().images.has('db'));
 });
 
-test('[VMOV20] a volume whose only standby has failed its check is not shown as ready, although another node passes', async () => {
+test('[VMOV51] a volume whose only standby has failed its check is not shown as ready, although another node passes', async () => {
   const { cluster } = await armed();
   const standby = cluster.runner(cluster.record().standbys[0]?.place?.nodeId);
   standby.images.clear();

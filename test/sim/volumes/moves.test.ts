@@ -38,7 +38,7 @@ const isFinal = ({ work }: VolumeJob): boolean =>
 const copyNodes = (cluster: MovingCluster): readonly string[] =>
   completeCopiesOf(cluster.record()).map(({ place }) => place?.nodeId ?? '');
 
-test('[VMOV5] a task runs on its drained node while its data is copied', async () => {
+test('[VMOV5] [VMOV40] a task runs on its drained node while its data is copied', async () => {
   const cluster = await MovingCluster.withDb();
   const [task] = cluster.wanted('db');
   const home = await drained(cluster);
@@ -55,7 +55,7 @@ test('[VMOV5] a task runs on its drained node while its data is copied', async (
   assert.notEqual(cluster.home(), home);
 });
 
-test('[VMOV2] [VMOV5] three failed moves end a drain with the reason; until then the task returns to its node', async () => {
+test('[VMOV2] [VMOV40] three failed moves end a drain with the reason; until then the task returns to its node', async () => {
   const cluster = await MovingCluster.withDb();
   const others = cluster.others();
   for (const runner of others)
@@ -85,7 +85,7 @@ test('[VMOV2] [VMOV5] three failed moves end a drain with the reason; until then
   await cluster.settle();
 });
 
-test('[VMOV6] a volume that no node can take says why for each, and moves once one can', async () => {
+test('[VMOV40] [VMOV6] a volume that no node can take says why for each, and moves once one can', async () => {
   const cluster = await MovingCluster.withDb({}, 1n, 4);
   const [a, b, c] = cluster.others();
   assert(a !== undefined && b !== undefined && c !== undefined);
@@ -151,7 +151,22 @@ test('[VMOV6] a move waits briefly for a target with a full disk, and then names
   await cluster.until('the volume has moved', () => cluster.home() === target);
 });
 
-test('[VMOV6] volumes that tasks tie together move in one operation, and others leave the node one at a time', async () => {
+test('[VMOV41] a volume does not move to a node that uses another volume of its name', async () => {
+  const cluster = await MovingCluster.withDb();
+  const { id, home } = cluster.record();
+  const target = cluster.others()[0]?.engine.id ?? assert.fail();
+  // The usual check of each start assumes one volume per name.
+  cluster.onStart = () => undefined;
+  await cluster.deploy('other', { constraints: [`node.id==${target}`] });
+  await cluster.until('the other service runs', () => cluster.where('other').includes(target));
+  assert.equal(cluster.record().id, id);
+  await cluster.move(target);
+  await cluster.settle();
+  assert.equal(cluster.record().outcome?.error, `node ${target} has another volume data in use`);
+  assert.deepEqual(cluster.record().home, home);
+});
+
+test('[VMOV42] volumes that tasks tie together move in one operation, and others leave the node one at a time', async () => {
   const cluster = await MovingCluster.withDb({ also: 'logs' });
   const home = cluster.home();
   await cluster.deploy('reader', { volume: 'logs', readonly: true });
@@ -324,7 +339,7 @@ test("[VMOV8] a standby needs no new room for its copy when the task's other vol
   }
 });
 
-test('[VMOV7] [VND16] a failed copy is repeated at once with new settings', async () => {
+test('[VMOV45] [VND16] a failed copy is repeated at once with new settings', async () => {
   const cluster = await MovingCluster.withDb();
   const tried = new Map<string, boolean>();
   cluster.home().failure = ({ id, volumes }) => {
@@ -342,7 +357,7 @@ test('[VMOV7] [VND16] a failed copy is repeated at once with new settings', asyn
   assert.deepEqual([[...tried.values()], copyNodes(cluster).length], [[false, true], 1]);
 });
 
-test('[VMOV7] an unverified copy is kept while a node cannot verify, and is made again after its upgrade', async () => {
+test('[VMOV44] an unverified copy is kept while a node cannot verify, and is made again after its upgrade', async () => {
   const cluster = await MovingCluster.withDb({}, 1n, 2);
   await cluster.setCopies(1, 'data', 3_600_000);
   await cluster.pass(30);
@@ -393,13 +408,15 @@ for (const names of [
   ['data', 'logs'],
   ['logs', 'data'],
 ]) {
-  test(`[VMOV7] ${names[1]} gets its first copy at once, though ${names[0]} has a recent one`, async () => {
+  test(`[VMOV43] ${names[1]} gets its first copy at once, though ${names[0]} has a recent one`, async () => {
     const cluster = await MovingCluster.withDb({ also: 'logs' });
     for (const name of names) {
       await cluster.setCopies(1, name, 3_600_000);
       await cluster.pass(60);
       assert.ok(newestCopyOf(cluster.record(name)), name);
     }
+    const [first, second] = names.map((name) => newestCopyOf(cluster.record(name))?.capturedAt);
+    assert.deepEqual(first, second, 'both are captured together');
   });
 }
 
@@ -426,7 +443,7 @@ test('[VMOV9] [VMOV10] a failover uses the copy where it is; the old node keeps 
   );
 });
 
-test('[VMOV9] a failover to a deleted copy changes no home, and the next one takes another copy', async () => {
+test('[VMOV47] a failover to a deleted copy changes no home, and the next one takes another copy', async () => {
   const cluster = await MovingCluster.withDb();
   await cluster.setCopies(2);
   await cluster.pass(60);
@@ -444,7 +461,7 @@ test('[VMOV9] a failover to a deleted copy changes no home, and the next one tak
   assert.ok(![home, pruned].includes(cluster.home()));
 });
 
-test('[VMOV9] a failover is called off if the node returns before the commit', async () => {
+test('[VMOV47] a failover is called off if the node returns before the commit', async () => {
   const cluster = await MovingCluster.withDb();
   await cluster.setCopies(1);
   await cluster.pass(10);

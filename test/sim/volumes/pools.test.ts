@@ -142,7 +142,7 @@ test('[VMOV12] [VMOV30] a volume whose task cannot start in the pool goes back',
   );
 });
 
-test('[VMOV31] a move into a pool that is absent, faulty or full fails before any task stops', async () => {
+test('[VMOV53] a move into a pool that is absent, faulty or full fails before any task stops', async () => {
   const cluster = await MovingCluster.withDb({}, 1n, 2);
   await cluster.setCopies(1);
   await cluster.until('a copy has the size', () => newestCopyOf(cluster.record()) !== undefined);

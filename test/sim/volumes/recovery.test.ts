@@ -234,7 +234,7 @@ test('[VMOV12] a move whose task is rejected goes back with all its volumes, and
   }
 });
 
-test('[VMOV12] a move that goes back does not wait for another that leaves the same node', async () => {
+test('[VMOV42] a move that goes back does not wait for another that leaves the same node', async () => {
   const { cluster, home, target } = await threeNodes();
   await cluster.deploy('other', { volume: 'big' });
   await cluster.pass(10);
@@ -356,7 +356,7 @@ test('[VMOV12] a volume that cannot go back stays with its newest data', async (
   );
 });
 
-test('[VMOV12] a target that lacks what the task needs fails the move before the task stops', async () => {
+test('[VMOV49] a target that lacks what the task needs fails the move before the task stops', async () => {
   const { cluster, home, target } = await threeNodes();
   const [task] = cluster.wanted('db');
   target.failure = ({ work }) => (work?.case === 'pull' ? 'no /etc/db.conf' : undefined);

@@ -173,7 +173,7 @@ test('[VOL3] on a host that has joined again, the wait names the node to remove'
   assert.match(errorOf(), new RegExp(`may still be writing.*"skein node rm ${home.id}"`));
 });
 
-test('[VOL3] after its task was orphaned, a node gets a grace period to stop it', async () => {
+test('[VOL10] after its task was orphaned, a node gets a grace period to stop it', async () => {
   const { cluster, pass, home, errorOf } = await withDb();
   const [first] = cluster.wanted('db');
   Object.assign(home, { isCutOff: true, stopMs: 9000 });
@@ -295,7 +295,7 @@ test('[VOL7] services that name one volume share its node, unless their constrai
   assert.deepEqual([where('m1'), where('m2'), cluster.records('m').length], [['n1'], ['n2'], 2]);
 });
 
-test('[VOL7] the slot that has the volume keeps it while the service is scaled up and down', async () => {
+test('[VOL11] the slot that has the volume keeps it while the service is scaled up and down', async () => {
   const { cluster, deploy, pass, home, where } = await withDb();
   await deploy('db', { replicas: 3 });
   assert.equal(new Set(where()).size, 3);
@@ -308,7 +308,7 @@ test('[VOL7] the slot that has the volume keeps it while the service is scaled u
   assert.deepEqual([where(), cluster.records()[0]?.mode], [[home.id], VolumeMode.FOLLOW]);
 });
 
-test('[VOL7] a mode that is set keeps all replicas together', async () => {
+test('[VOL11] a mode that is set keeps all replicas together', async () => {
   const { cluster, deploy, where } = await open();
   await cluster.write((tx) => setMode(tx, 'data', VolumeMode.FOLLOW, () => 'policy'));
   await deploy('db', { replicas: 3 });

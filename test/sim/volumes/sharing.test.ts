@@ -135,7 +135,7 @@ test('[DATA1] a task waits for a predecessor in a parent directory', async () =>
   assert.deepEqual(starts, ['a beside []', 'b beside []']);
 });
 
-test('[VOL3] a writer of remote data does not wait for a dead node', async () => {
+test('[VOL9] a writer of remote data does not wait for a dead node', async () => {
   const { cluster, deploy } = await open();
   await deploy('a', [nfs('files')]);
   const [old] = cluster.runsOn('a');
@@ -215,7 +215,7 @@ for (const [kind, mount] of Object.entries(LOCAL)) {
   });
 }
 
-test('[DATA4] constraints that no node meets together give each service its own data', async () => {
+test('[DATA8] constraints that no node meets together give each service its own data', async () => {
   const { deploy, nodesOf } = await open();
   const labels = { ...GROUP, 'com.skein.data-group.constraints': 'node.id==n1,node.id==n2' };
   await deploy('a', [volume('files')], { labels, constraints: ['node.id==n1'] });
@@ -223,7 +223,7 @@ test('[DATA4] constraints that no node meets together give each service its own 
   assert.deepEqual(nodesOf('a', 'b'), ['n1', 'n2']);
 });
 
-test('[DATA4] a reader of a parent directory goes to data below it, although its group is apart', async () => {
+test('[DATA8] a reader of a parent directory goes to data below it, although its group is apart', async () => {
   const { deploy, nodesOf } = await open();
   const labels = { ...GROUP, 'com.skein.data-group.constraints': 'node.id==n2,node.id==n3' };
   await deploy('a', [LOCAL.bind('app/a')], { labels, constraints: ['node.id==n2'] });

@@ -301,7 +301,7 @@ test('[BAK45] with an older manager, only a restore of one part begins', async (
   assert.deepEqual(begun, ['data']);
 });
 
-test('[VOL7] restored volumes move to the node to which their first service is constrained', async () => {
+test('[VOL12] restored volumes move to the node to which their first service is constrained', async () => {
   const cluster = await MovingCluster.withDb({ serviceLabels }, 1n);
   cluster.accept('uploads', (data) => data === 'monday');
   await cluster.write((tx) => {

@@ -177,7 +177,7 @@ async function withFullStandby(nodes: number) {
   return { ...lab, makeRoom, lastAt: newestCopyOf(cluster.record())?.capturedAt };
 }
 
-test("[VMOV7] a standby's full disk is a problem until there is room, and the task keeps running", async () => {
+test("[VMOV45] a standby's full disk is a problem until there is room, and the task keeps running", async () => {
   const { cluster, standby, problems, makeRoom, lastAt } = await withFullStandby(2);
   const [task] = cluster.wanted('db');
   await cluster.pass(400);

@@ -83,7 +83,7 @@ export async function testDrills(t: TestContext, shop: Shop, bucket: string): Pr
     assert.deepEqual(await drillLeftovers(hosts), []);
   };
 
-  await t.test('[DRL1] a drill of a damaged backup fails, and raises an alert', async () => {
+  await t.test('[DRL6] a drill of a damaged backup fails, and raises an alert', async () => {
     const [{ path } = assert.fail()] = filesOf(bucket).toSorted((a, b) => b.size - a.size);
     const intact = readFileSync(path);
     const middle = intact.length >> 1;
@@ -107,7 +107,7 @@ export async function testDrills(t: TestContext, shop: Shop, bucket: string): Pr
     () => assertPasses(t, shop, bucket),
   );
 
-  await t.test('[DRL1] a drill of an empty backup fails', async () => {
+  await t.test('[DRL6] a drill of an empty backup fails', async () => {
     await hosts.skein('volume', 'update', '--backup-exclude=*', VOLUME);
     await hosts.skein('backup', 'create', VOLUME);
     await hosts.skein('volume', 'update', '--backup-exclude=', VOLUME);

@@ -15,7 +15,7 @@ const task = (state: TaskState, err = '', seconds = 2): Task =>
     status: { state, err },
   });
 
-test('[SVC95] a drain waits for replacements that start, and warns of those that cannot', () => {
+test('[SVC125] a drain waits for replacements that start, and warns of those that cannot', () => {
   const crash = task(FAILED, 'exit 1');
   const cases: [Task[], atMs: number, warning: RegExp][] = [
     [[task(RUNNING)], 61_000, /^$/],

@@ -1,4 +1,4 @@
-/** Follows the tasks that replace the replicas of a drained node (SVC95). */
+/** Follows the tasks that replace the replicas of a drained node (SVC125). */
 import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { firstAwaited, taskCause } from '../../../shared/model/tasks/task-cause.ts';
 import { isServing, isUp } from '../../../shared/model/tasks/task-condition.ts';

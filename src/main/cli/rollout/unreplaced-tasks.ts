@@ -1,4 +1,4 @@
-/** Warnings about the tasks that a drain stops and that nothing replaces (SVC1). */
+/** Warnings about the tasks that a drain stops and that nothing replaces (SVC111). */
 import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { isRun } from '../../../shared/model/services/runs.ts';
 import type { Task } from '../../../shared/wire/gen/objects.ts';

@@ -219,7 +219,7 @@ test('[REM6] a directory keeps its tree, names, bytes and permissions', async (t
   assert.equal(await other.deploy(text), UP_TO_DATE);
 });
 
-test('[REM6] old versions and deleted files are kept for one rollback, also without --prune', async (t) => {
+test('[REM21] old versions and deleted files are kept for one rollback, also without --prune', async (t) => {
   const { deploy, write, pathOf, secretCount, remove } = await open(t);
   for (let round = 0; round < 4; round += 1) {
     fs.rmSync(pathOf('conf'), { recursive: true, force: true });
@@ -250,7 +250,7 @@ test('[REM6] the plan names what changes in a read-only directory, and .git is n
   assert.equal((await deploy(text)).match(/replace a\n +delete b\n/g)?.length, 2);
 });
 
-test('[REM6] every source that cannot be sent is refused with its cause, before any change', async (t) => {
+test('[REM4] [REM22] every source that cannot be sent is refused with its cause, before any change', async (t) => {
   const { deploy, write, pathOf, secretCount } = await open(t);
   write('fine', 'x');
   write('large', randomBytes(17 * 2 ** 20));
@@ -277,6 +277,15 @@ test('[REM6] every source that cannot be sent is refused with its cause, before 
     assert.match(lines[at] ?? '', cause);
   }
   assert.equal(secretCount(), 0);
+});
+
+test('[REM22] a missing read-only directory is empty only until it has been sent', async (t) => {
+  const { deploy, write, laptop } = await open(t);
+  const text = stackWith({ web: ['./certs:/certs:ro'] });
+  assert.match(await deploy(text), /use an empty directory/);
+  write('certs/a', '1');
+  await deploy(text);
+  await assert.rejects(laptop('two').deploy(text), /does not exist/);
 });
 
 test('[REM6] with the defaults of Swarm, a writable file that looks like data gets a warning', async (t) => {
@@ -427,7 +436,7 @@ test('[REM7] the names of volumes never change, and differ for different paths',
 /** From macOS, every user can write to a writable directory (REM18). */
 const WRITABLE = ` directory ${process.platform === 'linux' ? 755 : 777} `;
 
-test('[REM12] a writable directory is sent to its volume, in the same way from every machine', async (t) => {
+test('[REM12] [REM23] [REM24] a writable directory is sent to its volume, in the same way from every machine', async (t) => {
   const { deploy, write, laptop, mounts, archives, constraints, pathOf } = await open(t);
   const other = laptop('two');
   write('conf/a', '1');
@@ -544,7 +553,7 @@ test('[RLS5] a rollback restarts a service whose files a job has replaced', asyn
   assert.match(await rollbackPlan(), /update service shop_web\n +restart: a job has replaced/);
 });
 
-test('[REM12] without a node that unpacks archives, files are refused and an empty directory is as before', async (t) => {
+test('[REM24] without a node that unpacks archives, files are refused and an empty directory is as before', async (t) => {
   const { deploy, write, store } = await open(t);
   const description = { hostname: 'old', engine: { engineVersion: '28' } };
   await store.update((tx) => tx.nodes.create(Node.create({ id: 'old', description })));

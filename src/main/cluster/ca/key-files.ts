@@ -101,7 +101,7 @@ function lock(keyPem: string, headers: Headers, unlockKey: Uint8Array | undefine
   return formatPem(block.label, block.der, encryptHeaders(headers, unlockKey));
 }
 
-/** The files of `<state directory>/certificates`. Changes are serialized. */
+/** The files of `<state directory>/certificates`. Changes are serialized, so all code must use the node's one instance. */
 export class KeyFiles implements KeyStore {
   readonly #directory: string;
   #unlockKey: Uint8Array | undefined;

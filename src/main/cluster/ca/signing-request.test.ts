@@ -24,7 +24,7 @@ test('a request is in the words of cfssl', () => {
   assert.deepEqual(extensions, [{ id: '2.5.29.19', critical: true, value: '30030101ff' }]);
 });
 
-test('what was signed counts for that node, key and root alone', async () => {
+test('[CERT3] what was signed counts for that node, key and root alone', async () => {
   const time = { nowMs, expiryMs: 0 };
   const check = (pem: string): void => checkForNode(pem, csr, name, { root, nowMs });
   check(root.issue(csr, name, time));

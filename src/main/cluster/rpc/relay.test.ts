@@ -215,7 +215,7 @@ describe('a follower', () => {
       assert.deepEqual(follower.callers, []);
     });
 
-    test('[MGR4] a write is refused only by a leader that is sure to lead still', async () => {
+    test('[MGR7] a write is refused only by a leader that is sure to lead still', async () => {
       const manager = await cluster.member('manager1', Role.MANAGER);
       using channel = to(leader, manager);
       const refused = (): Promise<unknown> =>

@@ -1,5 +1,5 @@
 /**
- * Starts the kernel's OOM killer before the host stalls (OOM7). By itself, the kernel waits for as long as it can still
+ * Starts the kernel's OOM killer before the host stalls (OOM7, OOM9). By itself, the kernel waits for as long as it can still
  * drop and reread program code, and no service answers meanwhile. Because the kernel makes the kill, it obeys
  * `oom_score_adj`, and Docker and the node report it like any other.
  */

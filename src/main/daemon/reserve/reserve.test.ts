@@ -82,12 +82,12 @@ test('[OOM7] short breaks in the thrashing do not prevent the kill', (t) => {
   assert.deepEqual(kills, [23]);
 });
 
-test('[OOM7] a leak is killed when it reaches the reserve, before anything waits', (t) => {
+test('[OOM9] a leak is killed when it reaches the reserve, before anything waits', (t) => {
   const kills = killsOn(t, (second) => ({ availableMib: 56 - second, stalledMs: 0, faults: 0 }));
   assert.deepEqual(kills, [27]);
 });
 
-test("[OOM7] direct reclaim counts only if it is the host's, not that of a task at its limit", (t) => {
+test("[OOM10] direct reclaim counts only if it is the host's, not that of a task at its limit", (t) => {
   const killsBy = (counter: string): number[] => killsOn(t, () => ({}), counter);
   assert.deepEqual(killsBy('allocstall_movable'), [10, 30]);
   assert.deepEqual(killsBy('pgscan_direct'), []);
@@ -119,7 +119,7 @@ const HEALTHY: Readonly<Record<string, (second: number) => Second>> = {
 };
 
 for (const [title, hostAt] of Object.entries(HEALTHY)) {
-  test(`[OOM7] nothing is killed on a host that ${title}`, (t) => {
+  test(`[OOM10] nothing is killed on a host that ${title}`, (t) => {
     assert.deepEqual(killsOn(t, hostAt), []);
   });
 }

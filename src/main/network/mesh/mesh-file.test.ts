@@ -63,7 +63,7 @@ test('[NODE30] a node remembers that its managers send no routes', async (t) => 
   assert.ok(!tables.machines.has('n'));
 });
 
-test('[NODE30] a missing or corrupt file is logged, and replaced by the next routes', async (t) => {
+test('[NODE34] a missing or corrupt file is logged, and replaced by the next routes', async (t) => {
   const { open, path, lines } = setUp(t);
   const file = await open(false);
   assert.match(lines.splice(0).join(), /^no saved routes/);
@@ -81,7 +81,7 @@ test('[NODE30] a missing or corrupt file is logged, and replaced by the next rou
   }
 });
 
-test('[NODE30] large tables are written rarely, but a new address of a port at once', async (t) => {
+test('[NODE35] large tables are written rarely, but a new address of a port at once', async (t) => {
   const { open, path } = setUp(t);
   const file = await open();
   const encode = t.mock.method(file.tables, 'encode');

@@ -51,7 +51,7 @@ describe('agents with a dispatcher', () => {
     );
   });
 
-  test('[AGT18] [HBT13] a node of a large cluster waits for its turn, unless it has a reason not to', async () => {
+  test('[AGT18] [AGT43] [HBT13] a node of a large cluster waits for its turn, unless it has a reason not to', async () => {
     const nodeIds = Array.from({ length: 400 }, (_, i) => `n${i}`);
     await using leader = await Leader.start(cluster, nodeIds);
     const { address } = leader.listener;

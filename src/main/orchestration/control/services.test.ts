@@ -614,7 +614,7 @@ test('[CTL12] the rollback of a job is completed at once, and is another run', a
   assert.equal(jobStatus?.jobIteration.index, 2);
 });
 
-test('[CTL9] scaling in the midst of an update keeps the way back to what ran', async () => {
+test('[CTL17] [CTL18] scaling in the midst of an update keeps the way back to what ran', async () => {
   const { UPDATING, PAUSED, COMPLETED } = UpdateStatusUpdateState;
   const mode = { case: 'replicated', value: { replicas: 9n } } as const;
   const bad = container({ image: 'bad' });
@@ -636,7 +636,7 @@ test('[CTL9] scaling in the midst of an update keeps the way back to what ran', 
   }
 });
 
-test('[CTL9] any number of changes that replace no task keep the rollback target of an unfinished update', async () => {
+test('[CTL17] any number of changes that replace no task keep the rollback target of an unfinished update', async () => {
   const { UPDATING, PAUSED } = UpdateStatusUpdateState;
   const bad = container({ image: 'bad' });
   const changes: readonly Spec[] = [
@@ -660,7 +660,7 @@ test('[CTL9] any number of changes that replace no task keep the rollback target
   }
 });
 
-test('[CTL9] a change to a stalled update withdraws the report', async () => {
+test('[SVC40] [CTL18] a change to a stalled update withdraws the report', async () => {
   const bench = new Bench();
   const { id } = await created(bench, web());
   const bad = container({ image: 'bad' });

@@ -127,7 +127,7 @@ test('[HBT8] a silent node has more time while the manager could not hear it, bu
   assert.deepEqual(bench.node(), { state: DOWN, message: NODE_MESSAGE.lost });
 });
 
-test('[HBT8] a clock that is set, or a machine that wakes up, costs no node', async () => {
+test('[HBT16] a clock that is set, or a machine that wakes up, costs no node', async () => {
   await using bench = await Bench.open();
   const { sessionId } = await bench.register();
   bench.clockMs += DAY_MS;

@@ -77,7 +77,10 @@ export class StatusWriter {
     else this.#timer ??= this.#wait();
   }
 
-  /** A failure is a task's last report, and its replacement waits for it (DSP21). */
+  /**
+   * A failure is a task's last report, and its replacement waits for it (DSP21). Other statuses must wait: a Docker Engine
+   * reports an unhealthy container that exits with 0 as running just before the exit, and an update would continue on that.
+   */
   #isLoneFailure(): boolean {
     if (this.#reports.size > 1) return false;
     const [report] = this.#reports.values();

@@ -71,7 +71,7 @@ test('[LEAD1] a new leader hears all that is stored before it looks, and what co
   );
 });
 
-test('[LEAD1] a controller receives tasks only while it asks for them', async () => {
+test('[LEAD21] a controller receives tasks only while it asks for them', async () => {
   const lab = new LeaderLab();
   const addTask = (id: string): Promise<void> =>
     lab.write((tx) => tx.tasks.create(Task.create({ id })));

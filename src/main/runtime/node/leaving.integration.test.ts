@@ -64,7 +64,7 @@ describe('nodes that leave', () => {
 
   test('one after the other', async (t) => {
     await t.test(
-      '[NODE17] a worker answers on its socket that it is none to ask, and can leave',
+      '[NODE25] a worker answers on its socket that it is none to ask, and can leave',
       async () => {
         const listed = at('three', ({ control }) => control.ListNodes({}, CALL));
         await assert.rejects(

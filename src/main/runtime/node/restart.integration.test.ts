@@ -36,7 +36,7 @@ async function setUp(t: TestContext) {
   return { cluster, manager, logged, log: { ...silentLog, info: add, warn: add } };
 }
 
-test('[NODE31] [NODE30] a worker logs the loss and return of its manager, and its removal; leaving deletes its routes', async (t) => {
+test('[NODE31] [NODE17] a worker logs the loss and return of its manager, and its removal; leaving deletes its routes', async (t) => {
   const { cluster, manager, log, logged } = await setUp(t);
   const address = manager.manager?.address ?? assert.fail();
   const mesh = { publish: [], listen: { host: '127.0.0.1', port: 0 } };

@@ -148,7 +148,7 @@ function canBring(view: View, { users, mode }: VolumeRecord, service: Service): 
   return isOfStack && isSticky(mode) && nodesOfGroup(service.spec, view.nodes.all()).length > 0;
 }
 
-/** Data that no service has used yet, as after the restore of a removed volume. The first one gets it on any node (VOL7). */
+/** Data that no service has used yet, as after the restore of a removed volume. The first one gets it on any node (VOL12). */
 export const isUnclaimed = ({ users, mode }: VolumeRecord): boolean =>
   users.length === 0 && mode === VolumeMode.FOLLOW;
 

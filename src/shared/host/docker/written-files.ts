@@ -69,7 +69,7 @@ export const writtenFilesIn = (root: string): readonly string[] =>
     .filter((path) => isWritten(path));
 
 /**
- * Grows by a line whenever a node leaves written files behind (NODE17). The paths of files depend on its content, so a
+ * Grows by a line whenever a node leaves written files behind (NODE24). The paths of files depend on its content, so a
  * later node never mounts those files.
  */
 export const generationFileIn = (root: string): string => join(root, 'generation');

@@ -1,4 +1,4 @@
-/** What a new spec does to a service's rollback target and update status (CTL9). */
+/** What a new spec does to a service's rollback target and update status (CTL9, CTL17, CTL18). */
 import { deepEqual } from '../../kit/deep-equal.ts';
 import type { Service } from '../../wire/gen/objects.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';

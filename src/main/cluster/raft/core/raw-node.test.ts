@@ -78,7 +78,7 @@ test('[RAFT25] a commit mark alone need not be synced, everything else must be',
   assert.deepEqual(new Set(terms), new Set([2]));
 });
 
-test('[RAFT24] behind a removal that may be committed, nobody gets an entry that the leader can lose', () => {
+test('[RAFT55] behind a removal that may be committed, nobody gets an entry that the leader can lose', () => {
   const leader = new Group(2).elect(1n);
   leader.node.proposeConfChange(change('remove', 2n));
   leader.work();
@@ -87,7 +87,7 @@ test('[RAFT24] behind a removal that may be committed, nobody gets an entry that
   assert.deepEqual([sendNow, sendAfterPersist.map(({ type }) => type)], [[], [MessageType.MsgApp]]);
 });
 
-test('[RAFT24] [RAFT25] a configuration is sure to be kept before anyone is told', () => {
+test('[RAFT55] [RAFT25] a configuration is sure to be kept before anyone is told', () => {
   const leader = new Group(3).elect(1n);
   leader.node.proposeConfChange(change('remove', 3n));
   leader.work();

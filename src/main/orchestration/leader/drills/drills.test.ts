@@ -277,7 +277,7 @@ test('[BAK25] a drill skips an incomplete backup, as a restore does', async () =
   assert.equal(await world.drill(), 'd1 on b');
 });
 
-test('[DRL1] a drill accepts no backup of an incomplete restore point', async () => {
+test('[DRL6] a drill accepts no backup of an incomplete restore point', async () => {
   const world = await World.create();
   world.backups.data = [
     { ...snapshot('d2', 2), tags: ['pause=2', 'stack=shop', 'part=data-data', 'part=wal-wal'] },
@@ -285,7 +285,7 @@ test('[DRL1] a drill accepts no backup of an incomplete restore point', async ()
   assert.match(await world.drill().catch(String), /no complete restore point .*backup create shop/);
 });
 
-test("[DRL1] a drill fails if another service's part of its restore point is damaged", async () => {
+test("[DRL6] a drill fails if another service's part of its restore point is damaged", async () => {
   const world = await World.create();
   const media = VolumeRecord.create({ name: 'media', state: VolumeRecordState.BOUND });
   await world.bench.write((tx) => volumeRecords.create(tx, 'media', media));
@@ -338,7 +338,7 @@ const FAULTS: readonly (readonly [string, (world: World) => unknown, RegExp])[] 
 ];
 
 for (const [title, cause, message] of FAULTS) {
-  test(`[DRL1] [DRL4] ${title} fails the drill, is a problem, and leaves nothing behind`, async () => {
+  test(`[DRL1] [DRL6] [DRL4] ${title} fails the drill, is a problem, and leaves nothing behind`, async () => {
     const world = await World.create();
     cause(world);
     assert.match(await world.drill(), message);

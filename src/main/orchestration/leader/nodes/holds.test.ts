@@ -127,7 +127,7 @@ test('[LIVE3] the only worker of a manager that runs tasks is lost at the usual 
   fleet.expect(LOST, 'a');
 });
 
-test('[LIVE3] the leader’s own node and nodes that were lost before do not count', async () => {
+test('[LIVE11] the leader’s own node and nodes that were lost before do not count', async () => {
   await using fleet = await Fleet.open(MANAGER, 'a', 'b', 'c', 'old');
   fleet.silence('old');
   await fleet.pass(15);

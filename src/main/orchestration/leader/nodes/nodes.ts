@@ -98,6 +98,10 @@ export class Nodes implements Controller {
     if (this.#isLarge) this.#awaitsSinceMs = this.#responsiveMs();
   }
 
+  /**
+   * A small cluster writes UNKNOWN at once (HBT15), which costs it little. Without that write, followers show an awaited
+   * node as READY, and a stopping follower misses its return and waits for the full time of NODE23.
+   */
   get #isLarge(): boolean {
     const { largeAbove = NODES.largeAbove } = this.#reachability;
     return this.#leading.store.view((view) => view.nodes.size) > largeAbove;

@@ -44,7 +44,7 @@ async function running(image: string, spec: Init<ServiceSpec>, nodes = 3): Promi
   return fleet;
 }
 
-test('[SVC2] what can’t be prepared is tried once a delay, and less often with time', async () => {
+test('[SVC114] what can’t be prepared is tried once a delay, and less often with time', async () => {
   const fleet = await running('reject', replicas(1));
   await fleet.pass(290_000);
   assert.ok(fleet.created >= 6 && fleet.created <= 9, `${fleet.created} tasks in five minutes`);
@@ -99,7 +99,7 @@ test('[SVC8] a start-first update that is rolled back leaves what ran before', a
   assert.ok(fleet.created <= 5, `${fleet.created} tasks`);
 });
 
-test('[SVC1] an update starts what had ended for good', async () => {
+test('[SVC112] an update starts what had ended for good', async () => {
   for (const mode of [replicas(2), everywhere]) {
     for (const [image, policy] of [
       ['crash 100', restart(NONE)],
@@ -257,7 +257,7 @@ test('[SVC5] the update’s delay is kept from the first slot on', async () => {
   assert.equal(stateOf(fleet), COMPLETED);
 });
 
-test('[SVC1] what is to run once is not started elsewhere when its node is lost', async () => {
+test('[SVC111] what is to run once is not started elsewhere when its node is lost', async () => {
   for (const [state, availability] of [
     [READY, DRAIN],
     [DOWN, ACTIVE],
@@ -275,7 +275,7 @@ test('[SVC1] what is to run once is not started elsewhere when its node is lost'
   }
 });
 
-test('[SVC1] a node that comes back is a new place for what is to run once everywhere', async () => {
+test('[SVC111] a node that comes back is a new place for what is to run once everywhere', async () => {
   const fleet = await running('a', { ...everywhere, ...restart(NONE) });
   fleet.setNode('n1', READY, DRAIN);
   await fleet.pass(10_000);
@@ -306,7 +306,7 @@ test('[SVC3] drains use up no attempts', async () => {
   assert.equal(fleet.running(), 0, fleet.print());
 });
 
-test('[SVC2] the tasks of a lost node run elsewhere at once', async () => {
+test('[SVC110] [SVC113] the tasks of a lost node run elsewhere at once', async () => {
   const fleet = await running('a', replicas(3));
   fleet.setNode('n1', DOWN, ACTIVE);
   await fleet.pass(500);
@@ -426,7 +426,7 @@ test('[SVC10] a new leader keeps the delay after a node that has gone meanwhile'
   }
 });
 
-test('[SVC6] a slot that never had the other version is no part of the update', async () => {
+test('[SVC115] a slot that never had the other version is no part of the update', async () => {
   const slowly = { parallelism: 1, delay: durationOf(60_000) };
   const spec = { ...replicas(2), ...restart(ANY, 0), update: slowly };
   const fleet = await running('a', spec);
@@ -443,7 +443,7 @@ test('[SVC6] a slot that never had the other version is no part of the update', 
   assert.deepEqual([stateOf(fleet), fleet.running('a')], [COMPLETED, 2], fleet.print());
 });
 
-test('[SVC6] a slot that comes to the new version by a restart is watched, with no history too', async () => {
+test('[SVC115] a slot that comes to the new version by a restart is watched, with no history too', async () => {
   const update = { parallelism: 1, delay: durationOf(600_000) };
   const spec = { ...replicas(2), ...restart(ANY, 0), update };
   const fleet = await running('a', spec);
@@ -510,7 +510,7 @@ test('[SVC23] a node that never had room for its task of a global service holds 
   assert.equal(stateOf(fleet), COMPLETED, fleet.print());
 });
 
-test('[SVC6] what has run once and does so again has not failed, however soon it ends', async () => {
+test('[SVC117] what has run once and does so again has not failed, however soon it ends', async () => {
   for (const condition of [NONE, ON_FAILURE]) {
     for (const order of [STOP_FIRST, START_FIRST]) {
       const update = { parallelism: 1, order, failureAction: ROLLBACK };
@@ -524,7 +524,7 @@ test('[SVC6] what has run once and does so again has not failed, however soon it
   }
 });
 
-test('[SVC6] what takes the place of a running task and quits at once has failed, also with code 0', async () => {
+test('[SVC117] what takes the place of a running task and quits at once has failed, also with code 0', async () => {
   for (const condition of [ANY, ON_FAILURE]) {
     const spec = { ...replicas(1), ...restart(condition) };
     const fleet = await running('a', spec);
@@ -579,7 +579,7 @@ test('[SVC25] one that ran for its monitor time meanwhile is, once its node is b
   }
 });
 
-test('[SVC2] the pause grows to a minute however short the history is', async () => {
+test('[SVC114] the pause grows to a minute however short the history is', async () => {
   const fleet = new Fleet();
   await keepNoHistory(fleet);
   void fleet.apply('reject', { ...replicas(1), ...restart(ANY, 0) });
@@ -609,7 +609,7 @@ test('[SVC6] a task that never ran has failed, however long its pull or its heal
   }
 });
 
-test('[SVC5] a version that was rolled back is tried and watched anew when it comes again', async () => {
+test('[SVC115] a version that was rolled back is tried and watched anew when it comes again', async () => {
   for (const condition of [ANY, NONE]) {
     const update = { order: START_FIRST, failureAction: ROLLBACK };
     const spec = {
@@ -629,7 +629,7 @@ test('[SVC5] a version that was rolled back is tried and watched anew when it co
   }
 });
 
-test('[SVC6] what is to run once is repaired while it waits for its restart', async () => {
+test('[SVC117] what is to run once is repaired while it waits for its restart', async () => {
   const spec = { ...replicas(1), ...restart(ON_FAILURE, 60_000) };
   const fleet = await running('crash 100', spec);
   void fleet.apply('done 100', spec);

@@ -93,7 +93,7 @@ test('[SVC19] the tasks of a lost node run elsewhere', async () => {
   assert.equal(fleet.completed, 4, fleet.print());
 });
 
-test('[SVC1] with the restart condition none, a task that a drain interrupts does not run twice', async () => {
+test('[SVC111] with the restart condition none, a task that a drain interrupts does not run twice', async () => {
   const fleet = new Fleet();
   void fleet.apply('done 9000', { ...job(3, 3), task: { restart: { condition: NONE } } });
   await fleet.pass(5000);
@@ -128,7 +128,7 @@ for (const [mode, spec] of Object.entries({ replicated: job(3, 3), global: every
     await fleet.pass(60_000);
   };
 
-  test(`[SVC1] a ${mode} job with none is not repeated if its node may have started it unseen`, async () => {
+  test(`[SVC111] a ${mode} job with none is not repeated if its node may have started it unseen`, async () => {
     const fleet = new Fleet();
     void fleet.apply('done 9000', once);
     const state = () => fleet.store.head((view) => view.tasks.byNode('n1')[0]?.state ?? 0);
@@ -139,7 +139,7 @@ for (const [mode, spec] of Object.entries({ replicated: job(3, 3), global: every
   });
 
   for (const how of ['drained', 'down'] as const) {
-    test(`[SVC1] a ${mode} job with none is not repeated when its ${how} node returns`, async () => {
+    test(`[SVC111] a ${mode} job with none is not repeated when its ${how} node returns`, async () => {
       const fleet = new Fleet();
       void fleet.apply('done 9000', once);
       await fleet.pass(5000);
@@ -147,7 +147,7 @@ for (const [mode, spec] of Object.entries({ replicated: job(3, 3), global: every
       assert.deepEqual([fleet.created, fleet.completed], [3, 2], fleet.print());
     });
 
-    test(`[SVC1] a ${mode} job with none still runs if it only waited on a ${how} node`, async () => {
+    test(`[SVC111] a ${mode} job with none still runs if it only waited on a ${how} node`, async () => {
       const fleet = new Fleet();
       const annotations = { labels: { 'com.skein.depends-on.db': 'started' } };
       void fleet.apply('done 1000', { ...once, annotations });

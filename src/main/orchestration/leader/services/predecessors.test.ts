@@ -129,7 +129,7 @@ test('[SVC92] a new task must reply where the old one did, unless it is a databa
   }
 });
 
-test('[SVC92] if the node does not answer, a new task must serve the last known ports', async () => {
+test('[SVC120] if the node does not answer, a new task must serve the last known ports', async () => {
   const failures: InspectPorts[] = [() => undefined, () => Promise.reject(new Error('timeout'))];
   for (const failure of failures) {
     for (const hasNewLeader of [false, true]) {
@@ -148,7 +148,7 @@ test('[SVC92] if the node does not answer, a new task must serve the last known 
   }
 });
 
-test('[SVC92] a rollback does not wait for a port that only the failed release had', async () => {
+test('[SVC121] a rollback does not wait for a port that only the failed release had', async () => {
   let inspect = WORKER;
   const update = {
     parallelism: 1,
@@ -188,13 +188,13 @@ test('[SVC70] a new leader keeps the order', async () => {
   assert.deepEqual([fleet.running('good'), fleet.service?.updateStatus?.state], [0, COMPLETED]);
 });
 
-test('[SVC92] the task of a rollback waits for the ports too', async () => {
+test('[SVC121] the task of a rollback waits for the ports too', async () => {
   const fleet = await running(CACHE, PULLED);
   await deploy(fleet, 'crash 0', PULLED);
   assert.deepEqual([fleet.running('good'), awaitedPorts(fleet)], [1, [6379]]);
 });
 
-test('[SVC92] the task of a rollback must reply as its version did', async () => {
+test('[SVC121] the task of a rollback must reply as its version did', async () => {
   const fleet = await running(API, PULLED);
   await deploy(fleet, 'crash 0', PULLED);
   const succession = fleet.store.head((view) => successionOf(view.tasks.get(fleet.wanted[0]!)!));
@@ -226,7 +226,7 @@ test('[SVC70] an API keeps its old task if the new one would not fit in its plac
   assert.equal(fleet.running('good'), 1);
 });
 
-test('[SVC90] a service that has finished is not run again by the default rollback', async () => {
+test('[SVC118] a service that has finished is not run again by the default rollback', async () => {
   const fleet = new Fleet();
   const task = { restart: { condition: RestartPolicyRestartCondition.ON_FAILURE } };
   await deploy(fleet, 'done 100', { task });
@@ -234,7 +234,7 @@ test('[SVC90] a service that has finished is not run again by the default rollba
   assert.equal(fleet.service?.updateStatus?.state, PAUSED);
 });
 
-test('[SVC90] the default rollback adds no run to a service that has failed permanently', async () => {
+test('[SVC118] the default rollback adds no run to a service that has failed permanently', async () => {
   const { NONE, ON_FAILURE } = RestartPolicyRestartCondition;
   for (const [restart, image, runs] of [
     [{ condition: NONE }, 'crash 100', 2],
@@ -249,7 +249,16 @@ test('[SVC90] the default rollback adds no run to a service that has failed perm
   }
 });
 
-test('[SVC90] a running service is rolled back, although its policy would not restart it', async () => {
+test('[SVC118] a service whose completion another one awaits is not rolled back by default', async () => {
+  const task = { restart: { condition: RestartPolicyRestartCondition.NONE } };
+  const fleet = await running(WORKER, { ...PULLED, task });
+  const annotations = { labels: { 'com.skein.depends-on.web': 'completed' } };
+  void fleet.apply('app', { mode: replicated(1n), annotations }, 'app');
+  await deploy(fleet, 'crash 100', { ...PULLED, task });
+  assert.deepEqual([fleet.service?.updateStatus?.state, fleet.running('good')], [PAUSED, 0]);
+});
+
+test('[SVC118] a running service is rolled back, although its policy would not restart it', async () => {
   const task = { restart: { condition: RestartPolicyRestartCondition.NONE } };
   const fleet = await running(WORKER, { ...PULLED, task });
   await deploy(fleet, 'crash 100', { ...PULLED, task });
@@ -388,7 +397,7 @@ test('[SVC95] a drained API serves throughout, whatever happens to the leader or
   }
 });
 
-test('[SVC95] a drain empties the node although the new task fails or has no node', async () => {
+test('[SVC122] a drain empties the node although the new task fails or has no node', async () => {
   for (const hasSpare of [true, false]) {
     const { fleet, old, next } = await draining(API, {}, hasSpare);
     if (hasSpare) fleet.endTask(next, TaskState.FAILED);
@@ -397,7 +406,7 @@ test('[SVC95] a drain empties the node although the new task fails or has no nod
   }
 });
 
-test('[SVC95] a drain does not stop all replicas together, and never runs more of them', async () => {
+test('[SVC124] a drain does not stop all replicas together, and never runs more of them', async () => {
   for (const hasElection of [false, true]) {
     const { fleet } = await draining(CACHE, { ...PULLED, mode: replicated(2n) });
     if (hasElection) fleet.begin();
@@ -412,7 +421,7 @@ test('[SVC95] a drain does not stop all replicas together, and never runs more o
   }
 });
 
-test('[SVC95] the last replica stops if the others have no node', async () => {
+test('[SVC124] the last replica stops if the others have no node', async () => {
   const { fleet } = await draining(CACHE, { ...PULLED, mode: replicated(2n) }, false);
   assert.equal(fleet.running(), 0, fleet.print());
 });
@@ -446,7 +455,7 @@ test('[DOC121] no task of the last stop-first wave is on trial', async () => {
   assert.deepEqual([fleet.running('next'), onTrial.length], [4, 0]);
 });
 
-test('[SVC95] a drained API serves throughout an update and its rollback, and then has left', async () => {
+test('[SVC123] a drained API serves throughout an update and its rollback, and then has left', async () => {
   for (const image of ['late 40000', 'crash 0', 'crash 3000']) {
     const { fleet, old } = await draining(API);
     await deploy(fleet, image);
@@ -458,7 +467,7 @@ test('[SVC95] a drained API serves throughout an update and its rollback, and th
   }
 });
 
-test('[SVC95] an update does not hold up a drain if its task has no node or never runs', async () => {
+test('[SVC123] an update does not hold up a drain if its task has no node or never runs', async () => {
   for (const hasSpare of [true, false]) {
     const { fleet, old } = await draining(API, {}, hasSpare);
     await deploy(fleet, 'late 900000');
@@ -467,7 +476,7 @@ test('[SVC95] an update does not hold up a drain if its task has no node or neve
   }
 });
 
-test('[SVC90] a change is an update also if the only task crashes at the same moment', async () => {
+test('[SVC119] a change is an update also if the only task crashes at the same moment', async () => {
   const variant = { update: { parallelism: 1 } };
   const fleet = await running(WORKER, variant);
   fleet.endTask(fleet.wanted[0]!, TaskState.FAILED);

@@ -12,7 +12,7 @@ import { global, idsOf, image, noErrors, replicated, world } from './testing/wor
 
 const { NONE, ON_FAILURE, ANY } = RestartPolicyRestartCondition;
 
-test('[SVC2] a replacement waits for its delay and for the old task', async () => {
+test('[SVC2] [SVC113] a replacement waits for its delay and for the old task', async () => {
   using w = await world();
   await w.service({ mode: replicated(1n) });
   await w.run();
@@ -77,7 +77,7 @@ test('[SVC2] replacements start that were written late, for the turns were full 
   noErrors(w);
 });
 
-test('[SVC2] a replacement starts when the task that it waits for is deleted', async () => {
+test('[SVC113] a replacement starts when the task that it waits for is deleted', async () => {
   using w = await world();
   const service = await w.service({ mode: replicated(1n) });
   await w.run();
@@ -164,7 +164,7 @@ test('[SVC3] within a window old attempts are forgotten', async () => {
   assert.equal(w.wanted().length, 0);
 });
 
-test('[SVC1] the tasks of a node that is lost or drained are replaced without delay', async () => {
+test('[SVC110] the tasks of a node that is lost or drained are replaced without delay', async () => {
   using w = await world();
   await w.node();
   await w.service({ mode: replicated(2n) });
@@ -197,7 +197,7 @@ test('[SVC1] the tasks of a node that is lost or drained are replaced without de
   noErrors(w);
 });
 
-test('[SVC1] an unknown node keeps its tasks', async () => {
+test('[SVC110] an unknown node keeps its tasks', async () => {
   using w = await world();
   await w.service({ mode: replicated(1n) });
   await w.run();
@@ -224,7 +224,7 @@ test('[SVC10] a new leader goes on with delayed starts', async () => {
   assert.equal(w.wanted()[0]?.desired, TaskState.RUNNING);
 });
 
-test('[SVC2] what can’t be prepared is tried again after the delay, each time after a longer one', async () => {
+test('[SVC114] what can’t be prepared is tried again after the delay, each time after a longer one', async () => {
   for (const mode of [replicated(1n), global]) {
     using w = await world();
     await w.service({ mode, task: { restart: { condition: ANY, delay: durationOf(2000) } } });
@@ -244,7 +244,7 @@ test('[SVC2] what can’t be prepared is tried again after the delay, each time 
   }
 });
 
-test('[SVC2] without any delay, what can’t be prepared is not tried without a pause; a new leader waits too', async () => {
+test('[SVC114] without any delay, what can’t be prepared is not tried without a pause; a new leader waits too', async () => {
   using w = await world();
   await w.service({
     mode: replicated(1n),

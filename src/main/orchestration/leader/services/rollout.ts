@@ -89,7 +89,7 @@ const hasFailedOnlyRun = (row: TaskRow): boolean =>
   row.state === TaskState.FAILED &&
   row.shared().spec.restart?.condition === RestartPolicyRestartCondition.NONE;
 
-/** Whether a rollback that nobody has asked for would repeat a run that has ended, such as the previous migration (SVC90). */
+/** Whether a rollback that nobody has asked for would repeat a run that has ended, such as the previous migration (SVC118). */
 function wouldRunAgain(slots: Slots, service: Service, { ledger }: Record): boolean {
   const { id, spec, previousSpec } = service;
   // The history of such a service may be too short to have the replaced task.

@@ -116,7 +116,7 @@ test('[SVC40] a stalled rollback keeps its cause in the message, and stays a rol
   );
 });
 
-test('[SVC23] an update of crashed tasks is not complete while no new task has a node', async () => {
+test('[SVC116] an update of crashed tasks is not complete while no new task has a node', async () => {
   const spec = specOf(STOP_FIRST);
   const fleet = await running(spec);
   fleet.roomPerNode = 0;
@@ -136,7 +136,7 @@ test('[SVC23] an update of crashed tasks is not complete while no new task has a
   assert.equal(fleet.running('b'), 3);
 });
 
-test('[SVC23] a rollback of crashed tasks is not complete while no new task has a node', async () => {
+test('[SVC116] a rollback of crashed tasks is not complete while no new task has a node', async () => {
   const spec = { ...specOf(STOP_FIRST), update: { ...specOf(STOP_FIRST).update, parallelism: 0 } };
   const fleet = await running(spec);
   void fleet.apply('b', spec);

@@ -220,7 +220,7 @@ test('[SVC18] a rollback of tasks that are not restarted and fail too comes to a
   }
 });
 
-test('[SVC5] an update starts the new version where the old one has ended for good', async () => {
+test('[SVC112] an update starts the new version where the old one has ended for good', async () => {
   for (const mode of [replicated(2n), global]) {
     using w = await world();
     const service = await w.service({ mode, task: { restart: { condition: NONE } } });

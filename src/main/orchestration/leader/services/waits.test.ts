@@ -99,7 +99,7 @@ test('[SVC20] a service may wait for others to have started or completed, and fo
   assert.deepEqual(printed(fleet, 'late'), ['ready: waits for cache to be healthy']);
 });
 
-test("[SVC20] with Compose's defaults, a checked task has started once it has a process", async () => {
+test("[SVC126] with Compose's defaults, a checked task has started once it has a process", async () => {
   const fleet = new Fleet(1n, 1);
   await fleet.pass(100);
   await fleet.write((tx) => {
@@ -201,7 +201,7 @@ test('[SVC21] an update of tasks that wait replaces them, and may end the waitin
   assert.equal(fleet.running('b'), 2, fleet.print());
 });
 
-test('[SVC20] a job waits too, and one that runs once counts when it has ended well', async () => {
+test('[SVC127] a job waits too, and one that runs once counts when it has ended well', async () => {
   const fleet = new Fleet();
   const once = { restart: { condition: ON_FAILURE, delay: durationOf(100) } };
   void fleet.apply('done 3000', { ...replicas(2), task: once }, 'seed');
@@ -215,7 +215,7 @@ test('[SVC20] a job waits too, and one that runs once counts when it has ended w
   assert.deepEqual(printed(fleet), Array(2).fill(`${TaskState.COMPLETE}: `));
 });
 
-test('[SVC20] an earlier task with the same spec does not complete for the current one', async () => {
+test('[SVC127] an earlier task with the same spec does not complete for the current one', async () => {
   for (const fails of [true, false]) {
     const fleet = new Fleet();
     const task = { restart: { condition: RestartPolicyRestartCondition.NONE } };
@@ -233,7 +233,7 @@ test('[SVC20] an earlier task with the same spec does not complete for the curre
   }
 });
 
-test('[SVC20] a return to a completed spec ends the wait once the task in between has ended', async () => {
+test('[SVC127] a return to a completed spec ends the wait once the task in between has ended', async () => {
   for (const order of [STOP_FIRST, START_FIRST]) {
     for (const between of ['reject', 'crash 100', 'late 900000']) {
       const fleet = new Fleet();
@@ -271,7 +271,7 @@ test('[SVC7] a completed task replaces a stuck one only if another service await
   }
 });
 
-test('[SVC20] a global job that has used up its attempts on a node still blocks once that node is drained', async () => {
+test('[SVC127] a global job that has used up its attempts on a node still blocks once that node is drained', async () => {
   const fleet = new Fleet();
   fleet.store.watch(({ changes }) => {
     for (const { kind, object } of changes) {

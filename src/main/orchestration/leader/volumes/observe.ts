@@ -63,7 +63,7 @@ export function nextEdit(
   return undefined;
 }
 
-/** Lists a sharing service, or the first one, in the record of a volume that it has yet to use, so that they move together (DATA5, VOL7). */
+/** Lists a sharing service, or the first one, in the record of a volume that it has yet to use, so that they move together (DATA5, VOL12). */
 export function enlist(view: View, service: Service): Edit | undefined {
   const claimant = claimantOfSlot(service, Number(service.spec.mode?.case === 'replicated'));
   for (const binding of bindingsOf(view, claimant)) {

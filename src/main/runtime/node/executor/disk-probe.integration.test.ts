@@ -13,7 +13,7 @@ import { DiskProbe, hostDisk, PROBE_FILE, PROBE_TIMING } from './disk-probe.ts';
 
 const skip = process.getuid?.() !== 0 && 'mounting a file system needs root';
 
-test('[EXC7] a read-only file system has failed, unlike a read-only mount', { skip }, async (t) => {
+test('[EXC7] [EXC10] a read-only file system has failed, unlike a read-only mount', { skip }, async (t) => {
   using undo = new Undo();
   const root = mkdtempSync(join(tmpdir(), 'skein-probe-'));
   undo.add('remove the directory', () => rmSync(root, { recursive: true }));

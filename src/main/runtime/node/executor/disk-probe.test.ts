@@ -52,7 +52,19 @@ test('[EXC7] errors of the file system are a failure until a write succeeds', as
   }
 });
 
-test('[EXC7] a full disk, a missing permission, a brief error and the files of a stopped engine are no failure', async (t) => {
+test('[EXC11] an I/O error before the first successful write is a failure at once', async (t) => {
+  const probe = new DiskProbe({
+    findRoot: async () => '/docker',
+    onChange: () => undefined,
+    signal: t.signal,
+    timing: { ...TIMING, errorMs: Infinity },
+    disk: { write: failing('EIO'), writeApart: never, progress: () => '7' },
+  });
+  const failure = await until('it has failed', 60_000, () => probe.failure);
+  assert.equal(failure, 'cannot write to /docker/volumes: EIO');
+});
+
+test('[EXC10] a full disk, a missing permission, a brief error and the files of a stopped engine are no failure', async (t) => {
   const { disk, engine, changes, more } = await bench(t);
   engine.findRoot = failing('ECONNREFUSED');
   for (const code of ['ENOSPC', 'EDQUOT', 'EACCES', 'EMFILE', 'ENOENT']) {

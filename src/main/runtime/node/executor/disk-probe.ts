@@ -1,4 +1,4 @@
-/** Finds out whether the disk with the engine's volumes has failed, by writing to it (EXC7 to EXC9). */
+/** Finds out whether the disk with the engine's volumes has failed, by writing to it (EXC7 to EXC11). */
 import { randomBytes } from 'node:crypto';
 import { constants, readFileSync } from 'node:fs';
 import { open, realpath, stat } from 'node:fs/promises';

@@ -103,7 +103,7 @@ class Lab extends LeaderLab {
   }
 }
 
-test('[VMOV9] the advice to fail over says that the copy is from before a restore', async () => {
+test('[VMOV48] the advice to fail over says that the copy is from before a restore', async () => {
   const lab = await new Lab().begin();
   await lab.mount();
   await lab.record({

@@ -1,4 +1,4 @@
-/** Which volumes and tasks have to be on one node (VMOV6, VMOV14). */
+/** Which volumes and tasks have to be on one node (VMOV14, VMOV42). */
 import { claimantOfSlot } from '../../../../shared/model/data/data.ts';
 import { volumeNameOf } from '../../../../shared/model/data/volume-names.ts';
 import { isSticky } from '../../../../shared/model/data/volumes.ts';

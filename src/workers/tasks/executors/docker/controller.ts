@@ -259,7 +259,7 @@ export class DockerController implements Controller {
     throw state.ExitCode === 0 ? new CompletedEarly() : exitError(state);
   }
 
-  /** A task is STARTING from before its container starts until it is healthy. Dependents need a status in between (SVC20). */
+  /** A task is STARTING from before its container starts until it is healthy. Dependents need a status in between (SVC126). */
   #reportLaunch(): void {
     const isReported = this.#hasReportedLaunch || this.#hasReportedCheck;
     if (isReported || !hasComposeDefaults(this.#task.serviceAnnotations)) return;

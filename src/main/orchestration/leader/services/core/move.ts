@@ -112,7 +112,7 @@ function delayOf(next: TaskRow, { obstacle, ledSinceMs, nowMs }: MoveContext): s
   return isHeld && waitedMs >= DRAIN_WAIT_MS.dependency ? obstacle : undefined;
 }
 
-/** Whether a task stays on its drained node because a start-first update, or its rollback, is replacing the slot's tasks (SVC95). */
+/** Whether a task stays on its drained node because a start-first update, or its rollback, is replacing the slot's tasks (SVC123). */
 export function staysForUpdate(rows: readonly TaskRow[], context: MoveContext): boolean {
   const { leaving, rules, nodeOf, nowMs } = context;
   if (leaving === undefined || rules.isPaused) return false;
