@@ -200,7 +200,10 @@ describe('commands for moves and copies', () => {
   });
 
   test('[VMOV46] a failover refuses a copy that is older than the confirmed one', async () => {
-    await addRecord('older', { home: DOWN, standbys: [{ ...COPY, capturedAt: timestampOf(1000) }] });
+    await addRecord('older', {
+      home: DOWN,
+      standbys: [{ ...COPY, capturedAt: timestampOf(1000) }],
+    });
     const confirm = (atMs: number) => {
       const request = FailOverVolumeRequest.create({ id: 'older', dataAt: timestampOf(atMs) });
       return socket.store.update((tx) => beginFailover(tx, realEnv, request));

@@ -13,31 +13,35 @@ import { DiskProbe, hostDisk, PROBE_FILE, PROBE_TIMING } from './disk-probe.ts';
 
 const skip = process.getuid?.() !== 0 && 'mounting a file system needs root';
 
-test('[EXC7] [EXC10] a read-only file system has failed, unlike a read-only mount', { skip }, async (t) => {
-  using undo = new Undo();
-  const root = mkdtempSync(join(tmpdir(), 'skein-probe-'));
-  undo.add('remove the directory', () => rmSync(root, { recursive: true }));
-  execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=1m', 'tmpfs', root]);
-  undo.add('unmount', () => void execFileSync('umount', ['--lazy', root]));
-  const remount = (options: string) => execFileSync('mount', ['-o', `remount,${options}`, root]);
-  mkdirSync(join(root, 'volumes'));
+test(
+  '[EXC7] [EXC10] a read-only file system has failed, unlike a read-only mount',
+  { skip },
+  async (t) => {
+    using undo = new Undo();
+    const root = mkdtempSync(join(tmpdir(), 'skein-probe-'));
+    undo.add('remove the directory', () => rmSync(root, { recursive: true }));
+    execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=1m', 'tmpfs', root]);
+    undo.add('unmount', () => void execFileSync('umount', ['--lazy', root]));
+    const remount = (options: string) => execFileSync('mount', ['-o', `remount,${options}`, root]);
+    mkdirSync(join(root, 'volumes'));
 
-  remount('bind,ro');
-  await hostDisk().write(join(root, 'volumes', PROBE_FILE));
-  remount('ro');
-  const probe = new DiskProbe({
-    findRoot: async () => root,
-    onChange: () => undefined,
-    signal: t.signal,
-    timing: { ...PROBE_TIMING, periodMs: 10 },
-  });
-  assert.equal(
-    await until('it has failed', 60_000, () => probe.failure),
-    `cannot write to ${root}/volumes: read-only file system`,
-  );
-  remount('rw');
-  await until('it works again', 60_000, () => probe.failure === undefined);
-});
+    remount('bind,ro');
+    await hostDisk().write(join(root, 'volumes', PROBE_FILE));
+    remount('ro');
+    const probe = new DiskProbe({
+      findRoot: async () => root,
+      onChange: () => undefined,
+      signal: t.signal,
+      timing: { ...PROBE_TIMING, periodMs: 10 },
+    });
+    assert.equal(
+      await until('it has failed', 60_000, () => probe.failure),
+      `cannot write to ${root}/volumes: read-only file system`,
+    );
+    remount('rw');
+    await until('it works again', 60_000, () => probe.failure === undefined);
+  },
+);
 
 test("[EXC9] a session does not wait for a stalled write of the managers' addresses", async () => {
   using undo = new Undo();

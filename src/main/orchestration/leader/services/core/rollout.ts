@@ -62,7 +62,7 @@ export function planRollout(
   if (ledger.due.size > 0) return nextSlots(service, ledger, { nowMs, busy });
   if (!isUnderWay || busy > 0) return NOTHING;
   // Unplaced slots do not block others, but an update that started no task has not succeeded
-  // (SVC23).
+  // (SVC116).
   if (running === 0 && ledger.hasStartedNone) return NOTHING;
   const monitorEndsAtMs = Math.max(ledger.settledMs + monitorMsOf(service), reportedAtMs);
   if (monitorEndsAtMs > nowMs) return { ...NOTHING, againMs: monitorEndsAtMs };
