@@ -180,7 +180,7 @@ describe('the check of a change', () => {
     assert.equal((await run('service:update', ['-d', '--label-add', 'a=1', 'redis'])).stderr, '');
   });
 
-  test('[OWN4] a pruned service is removed before another takes over its data', async () => {
+  test('[OWN5] a pruned service is removed before another takes over its data', async () => {
     using cluster = connect(socket.path);
     const volumes = {
       named: {},

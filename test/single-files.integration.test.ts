@@ -104,7 +104,7 @@ async function open(t: TestContext, { refusesDangers = true } = {}) {
   return { root, store, service, secret, checkout, reportWrite, homes, socketPath: socket.path };
 }
 
-test('[REM30] [BIND12] an ignored file follows the project until a container has written to it', async (t) => {
+test('[REM30] [BIND31] an ignored file follows the project until a container has written to it', async (t) => {
   const { checkout, service, secret, reportWrite, homes } = await open(t);
   await checkout({ '.gitignore': 'f', f: 'one' }).deploy();
   assert.match(await checkout({ '.gitignore': 'f', f: 'two' }).deploy(), /sent only until/);
@@ -341,7 +341,7 @@ test('every writable mount that the executor gives Docker is known to the data m
   );
 });
 
-test('[BIND17] the plan names a state file beside a volume with its own backups', async (t) => {
+test('[BIND32] the plan names a state file beside a volume with its own backups', async (t) => {
   const { deploy } = (await open(t)).checkout({ f: '{}', conf: 'a' });
   const web = { volumes: ['./f:/f', './conf:/conf', 'data:/data'] };
   assert.doesNotMatch(await deploy(web, { data: {} }), /do not include/);
@@ -351,7 +351,7 @@ test('[BIND17] the plan names a state file beside a volume with its own backups'
   assert.deepEqual(output.match(/(?<=do not include )[^:]+/g), ['file ./f']);
 });
 
-test('[BIND17] a restore names a written file, and the first step of its advice keeps the file', async (t) => {
+test('[BIND32] a restore names a written file, and the first step of its advice keeps the file', async (t) => {
   const { checkout, reportWrite, homes, socketPath } = await open(t);
   const { deploy } = checkout({ '.gitignore': 'f', f: 'one' });
   const volume = NamedVolume.create({ usedBy: ['shop_web'] });
@@ -374,7 +374,7 @@ test('[BIND17] a restore names a written file, and the first step of its advice 
   assert.deepEqual(homes().at(-1), ['a', true]);
 });
 
-test('[BIND17] a deploy warns that a write-ahead log is not shared', async (t) => {
+test('[BIND33] a deploy warns that a write-ahead log is not shared', async (t) => {
   const { deploy } = (await open(t)).checkout({ f: `${SQLITE}\0\0\u0002`, 'a.db': '' });
   assert.doesNotMatch(await deploy({ volumes: ['./f:/f:ro'] }), /WAL/);
   assert.doesNotMatch(await deploy(), /WAL/);

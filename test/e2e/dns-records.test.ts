@@ -163,7 +163,7 @@ test('managed records', { skip: knotMissing() }, async (t) => {
     },
   );
 
-  await t.test('[DNS1] the key is in no output, log or state file', async () => {
+  await t.test('[DNS12] the key is in no output, log or state file', async () => {
     const secret = readFileSync(knot.keyFile, 'utf8').trim();
     assert.match(await skein(a, 'dns:provider:ls', '--format=json'), /"keyName":"skein-key"/);
     assert.deepEqual((await a.control.ListSecrets({})).secrets, []);

@@ -212,7 +212,7 @@ describe('access to a task behind NAT', { skip }, () => {
     assert.match(unknown.stderr, /cannot exec in nothing: no service or task is named nothing/);
   });
 
-  test('[ACC1] redirected input is passed without -i, except a file that the caller is reading', () => {
+  test('[ACC13] [ACC14] redirected input is passed without -i, except a file that the caller is reading', () => {
     const cat = '"$@" exec -T shop_db -- cat';
     assert.equal(shell(`echo file >in; ${cat} <in; true`), 'file\n');
     const lines = `printf 'a\\nb\\n' >in; while read line; do echo $line; ${cat}; done <in`;

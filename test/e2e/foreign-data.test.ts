@@ -267,7 +267,7 @@ describe(
     });
 
     longTest(
-      '[FOR4] the commands of a refused empty volume bring the data over, or start empty',
+      '[FOR5] the commands of a refused empty volume bring the data over, or start empty',
       async () => {
         await composeUp('old', { mounts: ['./data:/data', '/unnamed', '/cache', '/image'] });
         await engine.inside(

@@ -112,7 +112,7 @@ describe('the way back from a migration', { skip }, () => {
     assert.equal(await lacksMigration(), false);
   });
 
-  test('[BAK54] a rollback works without the backup target', async () => {
+  test('[BAK67] a rollback works without the backup target', async () => {
     await skein(...deployOf(4));
     await skein('backup', 'create', 'shop_data', 'shop_uploads');
     renameSync(lab.folder('vault'), join(lab.folder('gone'), 'vault'));

@@ -1,6 +1,7 @@
 /** What commands report about data in bind mounts and anonymous volumes. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
+import { backupNotes } from '../../shared/client/data-notes.ts';
 import { containerOf } from '../../shared/spec/edit.ts';
 import {
   AnonymousRecord,
@@ -11,6 +12,7 @@ import {
 import { Service, Task } from '../../shared/wire/gen/objects.ts';
 import { NodeDescription, NodeStatusState, TaskState } from '../../shared/wire/gen/types.ts';
 import { VolumeRecord } from '../../shared/wire/gen/volume_records.ts';
+import { withCluster } from '../cli/connection.ts';
 import { FakeTerminal } from '../cli/testing/control-socket.ts';
 import { realEnv } from '../env.ts';
 import { leftAnonymousVolumes } from '../status/problems/data/anonymous-volumes.ts';
@@ -152,7 +154,7 @@ describe('data outside named volumes', () => {
     await fails('service:update', argv, /"yes" is not valid; use pinned or unpinned/);
   });
 
-  test('[ANON4] deploys, updates, stops and drains warn about an anonymous volume, with the fix', async () => {
+  test('[ANON4] deploys, updates, stops, drains, moves and backups warn about an anonymous volume, with the fix', async () => {
     const nested = 'image: postgres, volumes: ["data:/pg"]';
     await deploy(nested, '{ data: }');
     await socket.store.update((tx) => {
@@ -174,6 +176,13 @@ describe('data outside named volumes', () => {
       (await run('node:drain', ['w1'])).stderr,
       /\/pg\/data .* starts without that data/,
     );
+    await withCluster(socket.path, async (cluster) => {
+      const actions = [{ service: 's_db', verb: 'move' }];
+      const { consequences } = await cluster.consequences.ListConsequences({ actions });
+      assert.match(consequences[0]?.text ?? '', /\/pg\/data .* starts without that data/);
+      const notes = await backupNotes(cluster, ['s_db'], ['s_data']);
+      assert.match(notes.join(), /\/pg\/data .* not in the backup/);
+    });
     assert.match(
       await deploy(`${nested}, command: [x]`, '{ data: }'),
       /s_db keeps \/pg\/data in an anonymous volume, not in volume s_data\. This change discards .* add "db-data:\/pg\/data" to/,

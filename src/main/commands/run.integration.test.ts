@@ -28,7 +28,7 @@ describe('skein run', () => {
     }
   });
 
-  test('[ACC1] --detach says that it does not pass redirected input', async () => {
+  test('[ACC14] --detach says that it does not pass redirected input', async () => {
     await using input = await open(import.meta.filename);
     const skein = join(import.meta.dirname, '../../../bin/skein');
     const args = ['run', '--socket', join(directory, 'absent.sock'), '--detach', 'web'];

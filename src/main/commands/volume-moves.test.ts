@@ -161,7 +161,7 @@ describe('commands for moves and copies', () => {
     await fails('volume:update', ['set_data'], /nothing to update/);
   });
 
-  test('[VAPI18] a move ends as its operation does, can time out, and can be canceled', async () => {
+  test('[VAPI29] [VAPI30] a move ends as its operation does, can time out, and can be canceled', async () => {
     await addRecord('mv');
     await Promise.all([
       fails('volume:move', ['mv', 'w1'], /^cannot move volume mv: node w1 is down$/),
@@ -255,7 +255,7 @@ describe('commands for moves and copies', () => {
     assert.deepEqual(discarded(), ['c1', 'due', 'old']);
   });
 
-  test('[VAPI7] set-aside data follows a host that has joined again, and node rm names what it forgets', async () => {
+  test('[VAPI27] set-aside data follows a host that has joined again, and node rm names what it forgets', async () => {
     const description = { hostname: 'h', engine: { plugins: [{ type: HOST_PLUGIN, name: 'e' }] } };
     await socket.store.update((tx) => {
       for (const id of ['old', 'new']) tx.nodes.create(Node.create({ id, description }));
@@ -286,7 +286,7 @@ describe('commands for moves and copies', () => {
     assert.match((await run('node:rm', ['--force', 'new'])).stderr, /there: kept.skein-a$/m);
   });
 
-  test('[VAPI7] a node that is down may be removed once its volumes have copies elsewhere', async () => {
+  test('[VAPI25] a node that is down may be removed once its volumes have copies elsewhere', async () => {
     await addRecord('bare', { home: DOWN });
     await addRecord('lost', { home: DOWN, standbys: [COPY] });
     await fails('node:rm', ['w1'], /only copy of volume bare\..*skein volume failover/);
@@ -326,7 +326,7 @@ describe('commands for moves and copies', () => {
     await assert.rejects(wait(), /is paused/);
   });
 
-  test('[VAPI18] a drain fails with the reason why a volume cannot move', async () => {
+  test('[VAPI29] a drain fails with the reason why a volume cannot move', async () => {
     await addRecord('stuck', { outcome: { error: 'of an earlier drain', gaveUp: true } });
     const giveUp = async (): Promise<void> => {
       await until('the drain begins afresh', 30_000, () => recordOf('stuck').outcome === undefined);

@@ -115,7 +115,7 @@ async function restoreUntil(
 describe('commands for recovery', () => {
   useCluster();
 
-  test('[VAPI18] a restore fails if its data is replaced during the wait, but not if it moves', async () => {
+  test('[VAPI31] a restore fails if its data is replaced during the wait, but not if it moves', async () => {
     const { MOVED, FAILOVER } = SetAsideDataReason;
     for (const later of [{}, { epoch: 3, setAside: [{ reason: MOVED, epoch: 2 }] }])
       assert.match((await restoreUntil(later)).stdout, /^Restored volume data/);
@@ -248,7 +248,7 @@ describe('commands for recovery', () => {
     );
   });
 
-  test('[VAPI19] [VAPI21] ls says why a volume is in doubt, and confirm ends that', async () => {
+  test('[VAPI33] [VAPI21] ls says why a volume is in doubt, and confirm ends that', async () => {
     await addRecords(socket, {
       data: { unconfirmed: { awaited: [DOWN], holders: [UP] } },
       left: { leftBehind: true, formerHomes: [DOWN] },

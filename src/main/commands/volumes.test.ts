@@ -103,7 +103,7 @@ describe('volume commands', () => {
     ]);
   });
 
-  test('[VAPI3] adopt refuses a node that is down, or that is not yet known to be', async () => {
+  test('[VAPI23] adopt refuses a node that is down, or that is not yet known to be', async () => {
     const engine = { plugins: [{ type: MOUNTS_PLUGIN, name: 'paths' }] };
     const description = { hostname: 'silent', engine };
     await socket.store.update((tx) =>
@@ -117,7 +117,7 @@ describe('volume commands', () => {
     await socket.store.update((tx) => tx.nodes.remove('silent'));
   });
 
-  test('[VAPI3] adopt refuses a node whose Docker Engine is down', async () => {
+  test('[VAPI23] adopt refuses a node whose Docker Engine is down', async () => {
     const outage = { reason: 'no response', isLost: false };
     const description = withEngineOutage(NodeDescription.create({ hostname: 'frozen' }), outage);
     const status = { state: NodeStatusState.UNKNOWN };
@@ -193,7 +193,7 @@ describe('volume commands', () => {
     );
   });
 
-  test('[VAPI14] a loose volume is pointed out until the user chooses a mode', async () => {
+  test('[VAPI14] [VAPI18] a loose volume is pointed out until the user chooses a mode', async () => {
     const users = [{ service: 'loose_db', slot: 1 }];
     await addRecord('r5', 'loose_data', {
       mode: VolumeMode.LOOSE,

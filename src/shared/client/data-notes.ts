@@ -68,7 +68,7 @@ export function fileProtectionText(
   );
 }
 
-/** The single files that a backup or restore of these volumes' stacks leaves out (BIND17). */
+/** The single files that a backup or restore of these volumes' stacks leaves out (BIND32). */
 export async function singleFileNotes(
   clients: Clients & Pick<Cluster, 'control'>,
   volumes: readonly NamedVolume[],

@@ -1,4 +1,4 @@
-/** The data of containers that are not tasks, such as those of Docker Compose (FOR1 to FOR4). */
+/** The data of containers that are not tasks, such as those of Docker Compose (FOR1 to FOR6). */
 import { shellQuote } from '../kit/shell-quote.ts';
 import { stackOf } from './labels.ts';
 import type { Annotations } from '../wire/gen/types.ts';

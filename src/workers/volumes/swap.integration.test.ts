@@ -62,7 +62,7 @@ describe('swaps with a pool', { skip: whyNoDisk('btrfs') }, () => {
     ['pool', 'docker'],
     ['pool', 'pool'],
   ] as const) {
-    test(`[VND5] [POOL7] a swap from ${from} to ${to} can be repeated after a crash`, async (t) => {
+    test(`[VND5] [POOL7] [ANON14] a swap from ${from} to ${to} can be repeated after a crash`, async (t) => {
       using engine = await FakeEngine.start();
       const pool = await engine.addPool();
       for (let step = 1, hasCrashed = true; hasCrashed; step += RUNS_LONG ? 1 : 7) {

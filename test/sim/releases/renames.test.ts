@@ -32,7 +32,7 @@ test('[RLS31] a renamed API that crashes changes neither the old one nor its cli
   assert.match(String(shop.history), /rolled back/);
 });
 
-test('[RLS31] the old API serves until its successor listens, or has had a minute for that', async () => {
+test('[RLS35] the old API serves until its successor listens, or has had a minute for that', async () => {
   for (const listens of [true, false]) {
     const shop = await Shop.open({ web: frontOf('api') });
     const seen: boolean[] = [];
@@ -47,7 +47,7 @@ test('[RLS31] the old API serves until its successor listens, or has had a minut
   }
 });
 
-test('[RLS31] a successor that crashes late without ever listening gets no clients', async () => {
+test('[RLS35] a successor that crashes late without ever listening gets no clients', async () => {
   const shop = await Shop.open({ web: frontOf('api') });
   const { id } = shop.nodes.service('shop_api') ?? assert.fail();
   shop.notListening = true;

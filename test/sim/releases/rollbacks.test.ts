@@ -45,7 +45,7 @@ test('[RLS14] a deploy of only the API checks the route of the front end', async
   assert.equal(shop.image('api'), 'api:1');
 });
 
-test("[RLS14] an explicit failure action and Swarm's defaults prevent the rollback", async () => {
+test("[RLS25] an explicit failure action and Swarm's defaults prevent the rollback", async () => {
   for (const deploy of [
     { update_config: { failure_action: 'pause' } },
     { labels: { 'com.skein.defaults': 'swarm' } },
@@ -57,7 +57,7 @@ test("[RLS14] an explicit failure action and Swarm's defaults prevent the rollba
   }
 });
 
-test('[RLS14] a first deploy and a timeout are not undone', async () => {
+test('[RLS25] a first deploy and a timeout are not undone', async () => {
   const shop = new Shop(1n);
   await shop.nodes.open();
   assert.match(await shop.deploy({ web: web('1'), api: api('crash') }), /^failed/);
@@ -138,7 +138,7 @@ test('[RLS15] the leader rolls back for a deployer, and for a console session', 
   }
 });
 
-test('[RLS13] [RLS16] a switch that its client has left half-done is undone, and reported', async () => {
+test('[RLS23] [RLS16] a switch that its client has left half-done is undone, and reported', async () => {
   const shop = await Shop.open();
   const services = { web: web('2'), api: api('2') };
   await shop.deploy(services, { endsAfter: (method) => method === 'UpdateService' });
@@ -158,7 +158,7 @@ test('[RLS13] a release whose client ends before the switch is only interrupted'
   assert.deepEqual([shop.running, shop.history], [OLD, ['succeeded', 'interrupted']]);
 });
 
-test('[RLS6] [RLS13] the next deploy does not wait for the check, and takes it over', async () => {
+test('[RLS6] [RLS24] the next deploy does not wait for the check, and takes it over', async () => {
   for (const [tag, running, history] of [
     ['3', ['api:3', 'web:2'], ['unverified', 'succeeded']],
     ['500-too', OLD, ['unverified', 'failed (rolled back)']],

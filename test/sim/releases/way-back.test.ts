@@ -56,7 +56,7 @@ for (const [without, isConfigured, advice] of [
   ['shop_files', true, /has no complete restore point/],
   ['shop_files', false, WAY_BACK],
 ] as const) {
-  test(`[BAK54] the way back needs the migrated data and all configured backups: without ${without}, configured ${isConfigured}`, async () => {
+  test(`[BAK66] the way back needs the migrated data and all configured backups: without ${without}, configured ${isConfigured}`, async () => {
     const more = { files: { image: 'files:1', volumes: ['files:/files'] } };
     const shop = await backedUpShop(more, without);
     await shop.deploy({ ...migrated('crash'), ...more });

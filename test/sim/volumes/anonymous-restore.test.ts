@@ -41,7 +41,7 @@ async function open(seed = 1n) {
   return { cluster, found, restore };
 }
 
-test('[ANON13] a service that is deployed after the restore gets the data', async () => {
+test('[ANON25] a service that is deployed after the restore gets the data', async () => {
   for (const names of [[VOLUME], [VOLUME, 'named']]) {
     const { cluster, found, restore } = await open();
     await restore(names);
@@ -55,7 +55,7 @@ test('[ANON13] a service that is deployed after the restore gets the data', asyn
   }
 });
 
-test('[ANON13] a running service gets the data, even if it first writes during the restore or as it stops', async () => {
+test('[ANON25] a running service gets the data, even if it first writes during the restore or as it stops', async () => {
   for (const isLate of [false, true]) {
     const { cluster, found, restore } = await open();
     await cluster.deploy('app', APP);
@@ -71,7 +71,7 @@ test('[ANON13] a running service gets the data, even if it first writes during t
   }
 });
 
-test("[ANON13] the data joins the task's named volume, whether or not that is restored too", async () => {
+test("[ANON25] the data joins the task's named volume, whether or not that is restored too", async () => {
   for (const seed of [1n, 2n, 3n, 4n]) {
     const { cluster, found, restore } = await open(seed);
     await cluster.deploy('app', { serviceLabels, volume: 'named', constraints: ['node.id==n2'] });
@@ -82,7 +82,7 @@ test("[ANON13] the data joins the task's named volume, whether or not that is re
   }
 });
 
-test('[ANON13] a canceled restore leaves the service alone, and can be repeated', async () => {
+test('[ANON25] a canceled restore leaves the service alone, and can be repeated', async () => {
   const { cluster, found, restore } = await open();
   await cluster.deploy('app', APP);
   await cluster.pass(10);
@@ -95,7 +95,7 @@ test('[ANON13] a canceled restore leaves the service alone, and can be repeated'
   assert.deepEqual(found, ['nothing', 'monday']);
 });
 
-test('[ANON13] a restore that stops the whole stack starts the service once, with the data', async () => {
+test('[ANON25] a restore that stops the whole stack starts the service once, with the data', async () => {
   const { cluster, found, restore } = await open();
   await cluster.deploy('app', APP);
   await cluster.pass(10);

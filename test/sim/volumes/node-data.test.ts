@@ -14,6 +14,7 @@ import { realEnv } from '../../../src/main/env.ts';
 import { DEFAULTS_LABEL } from '../../../src/shared/model/compose-defaults.ts';
 import { withNeeds } from '../../../src/shared/model/depends-on.ts';
 import { BIND_LABEL, VOLUMES_FROM_LABEL } from '../../../src/shared/model/data/node-data.ts';
+import { NODE_MESSAGE } from '../../../src/shared/model/nodes/node-status.ts';
 import { RUNTIME_PLUGIN } from '../../../src/shared/model/nodes/plugins.ts';
 import {
   AdoptDirectoryRequest,
@@ -161,7 +162,7 @@ async function withDb(options?: Options, historyLimit?: number) {
   return { ...opened, home, other: home === 'n1' ? 'n2' : 'n1' };
 }
 
-test('[BIND1] a task stays with its directory through crashes, updates, elections and removal', async () => {
+test('[BIND1] [BIND24] a task stays with its directory through crashes, updates, elections and removal', async () => {
   const { cluster, pass, deploy, where, crash, crowd, home } = await withDb({}, 0);
   await crowd(home);
   for (let i = 0; i < 6; i++) await crash();
@@ -205,7 +206,7 @@ test('[BIND16] a service that watches its host waits for it, until a constraint 
   assert.deepEqual(where(), [other]);
 });
 
-test('[BIND16] a dependent leaves the host for which a watcher waits', async () => {
+test('[BIND25] a dependent leaves the host for which a watcher waits', async () => {
   const { deploy, where, set, home, other } = await withDb(WATCHER);
   for (const id of ['n1', 'n2', 'n3']) if (id !== home) await set(id, PAUSE);
   const labels = withNeeds({}, [{ name: 'db', condition: 'started' }]);
@@ -228,7 +229,7 @@ test("[BIND16] an unpinned watcher, one with Swarm's defaults and a mount below 
   }
 });
 
-test('[BIND1] the replica with the directory stays when the service is scaled up and down', async () => {
+test('[BIND21] the replica with the directory stays when the service is scaled up and down', async () => {
   const { deploy, where, crowd, home } = await withDb();
   await crowd(home);
   await deploy('db', { replicas: 3 });
@@ -237,7 +238,7 @@ test('[BIND1] the replica with the directory stays when the service is scaled up
   assert.deepEqual(where(), [home]);
 });
 
-test('[BIND1] a service from an older leader moves as before, until a label pins it', async () => {
+test('[BIND22] a service from an older leader moves as before, until a label pins it', async () => {
   const { cluster, deploy, where, set, home, data } = await withDb();
   await cluster.write((tx) => {
     for (const { id } of serviceMountsRecords.all(tx)) serviceMountsRecords.remove(tx, id);
@@ -299,7 +300,7 @@ test('[BIND3] services that share a directory run together, in whichever order t
   assert.equal(where('own').length, 1);
 });
 
-test('[BIND3] a node that rejects the first task does not become the home', async () => {
+test('[BIND23] a node that rejects the first task does not become the home', async () => {
   const { cluster, store, pass, where } = await open();
   const [first] = cluster.engines;
   assert(first !== undefined);
@@ -446,7 +447,7 @@ test('[BIND15] a volume does not leave a changed state file, unless the service 
   );
 });
 
-test('[BIND12] a task waits if its volume has come to another node than its state file', async () => {
+test('[BIND30] a task waits if its volume has come to another node than its state file', async () => {
   const { cluster, where, crash, errorOf, other } = await withChangedFile({
     mounts: [DATA],
     file: 'rw,state:./acme.json',
@@ -574,7 +575,7 @@ async function withWatchedVolume(options: Options = COMPOSE) {
   return { ...opened, write, mounted, left };
 }
 
-test('[ANON6] [SVC70] a routed service is updated without a gap until its anonymous volume has data', async () => {
+test('[ANON20] [SVC70] a routed service is updated without a gap until its anonymous volume has data', async () => {
   const labels = {
     ...COMPOSE.labels,
     'com.skein.route.0': 'shop.test',
@@ -688,7 +689,7 @@ test('[ANON12] a renamed service can mount the volume by name, and the old servi
   assert.deepEqual([where(), mounted()], [[home], [VOLUME]]);
 });
 
-test('[ANON9] an anonymous volume moves with a named one, but does not prevent its failover', async () => {
+test('[ANON23] an anonymous volume moves with a named one, but does not prevent its failover', async () => {
   const { cluster, write } = await withWatchedVolume({
     ...COMPOSE,
     mounts: [{ type: MountType.VOLUME, source: 'data', target: '/named' }],
@@ -738,7 +739,7 @@ test('[VAPI7] a changed state file keeps its node from being removed, unless the
   assert.deepEqual(held(home), []);
 });
 
-test('[ANON9] a slot waits while the host of a lost node answers, until it is silent or drained', async () => {
+test('[ANON21] a slot waits while the host of a lost node answers, until it is silent or drained', async () => {
   for (const isDrained of [false, true]) {
     const { cluster, running, write, pass, where, left, errorOf, home } = await withWatchedVolume();
     await write();
@@ -754,7 +755,38 @@ test('[ANON9] a slot waits while the host of a lost node answers, until it is si
   }
 });
 
-test('[ANON14] [VOL2] a service does not start empty after its anonymous volume was pruned', async () => {
+test('[ANON9] a slot waits five minutes for a host that was shut down', async () => {
+  const { cluster, running, write, pass, left, home } = await withWatchedVolume();
+  await write();
+  cluster.stage.leader().hostSilenceMs = 0;
+  running().engine.isCutOff = true;
+  // The heartbeat times out first, so that it does not overwrite the status.
+  await pass(120);
+  await cluster.write((tx) => {
+    const node = tx.nodes.get(home) ?? assert.fail();
+    tx.nodes.update({ ...node, status: { ...node.status, message: NODE_MESSAGE.hostShutdown } });
+  });
+  await pass(290);
+  assert.equal(left().length, 0);
+  await pass(20);
+  assert.equal(left().length, 1);
+});
+
+test('[ANON22] a slot keeps its volume if the task could not start elsewhere', async () => {
+  for (const [change, leftCount] of [
+    [{}, 1],
+    [{ mounts: [bind('/srv/db')] }, 0],
+    [{ constraints: ['node.id==n1'] }, 0],
+  ] as const) {
+    const { running, write, pass, left } = await withWatchedVolume({ ...COMPOSE, ...change });
+    await write();
+    running().engine.isCutOff = true;
+    await pass(600);
+    assert.equal(left().length, leftCount, JSON.stringify(change));
+  }
+});
+
+test('[VOL2] a service does not start empty after its anonymous volume was pruned', async () => {
   const { cluster, running, write, deploy, where } = await withWatchedVolume();
   const { engine } = running();
   await write();

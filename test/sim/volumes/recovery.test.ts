@@ -58,7 +58,7 @@ function giveNewerData(cluster: MovingCluster, { engine }: JobRunner): void {
   cluster.accept('data', (data) => data === 'newer');
 }
 
-test('[VAPI19] after a restore no task starts until all nodes have reported, and then on the newest data', async () => {
+test('[VAPI32] [VAPI33] after a restore no task starts until all nodes have reported, and then on the newest data', async () => {
   const { cluster, home, target, third, report, restoreCluster } = await threeNodes();
   await restoreCluster();
   crashAll(home);
@@ -80,7 +80,7 @@ test('[VAPI19] after a restore no task starts until all nodes have reported, and
   assert.equal(cluster.record().superseded, undefined, 'nothing has used the older data');
 });
 
-test('[VAPI19] a running task continues, gets no copies meanwhile, and a user can end the wait', async () => {
+test('[VAPI32] a running task continues, gets no copies meanwhile, and a user can end the wait', async () => {
   const { cluster, id, home, restoreCluster } = await threeNodes();
   const [task] = cluster.wanted('db');
   await restoreCluster();
@@ -260,7 +260,7 @@ test('[VMOV12] a move goes back also if the task was waiting for its health chec
   await cluster.until('db is back', () => cluster.record().epoch === 3 && home.isWriting('data'));
 });
 
-test('[VAPI19] a volume whose node has reported that it lacks it cannot be confirmed', async () => {
+test('[VAPI33] a volume whose node has reported that it lacks it cannot be confirmed', async () => {
   const { cluster, id, home, report, restoreCluster } = await threeNodes();
   await restoreCluster();
   await report(home);

@@ -156,7 +156,7 @@ const needing = (name: string) => ({
   [`com.skein.depends-on.${name}`]: 'started',
 });
 
-test('[BAK41] services without data stop first, and dependents before what they depend on', async () => {
+test('[BAK47] services without data stop first, and dependents before what they depend on', async () => {
   const shop = await Shop.open();
   const { cluster } = shop;
   await cluster.deploy('api', { serviceLabels: needing('db'), mounts: [], replicas: 2 });

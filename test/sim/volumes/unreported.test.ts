@@ -9,7 +9,7 @@ import { VolumeCluster } from './cluster.ts';
 const mounts = [{ type: MountType.BIND, source: '/srv/db', target: '/data' }];
 
 for (const end of ['removed', 'scaled to zero']) {
-  test(`[BIND3] a directory keeps its node when its service is ${end} before the first start is reported`, async () => {
+  test(`[BIND23] a directory keeps its node when its service is ${end} before the first start is reported`, async () => {
     const world = new World(1n, undefined, EPOCH_MS);
     const cluster = new VolumeCluster(world, alone(world), 2);
     await cluster.open();

@@ -1,4 +1,4 @@
-/** Finds the volume that gets the backup of an anonymous volume (ANON13). */
+/** Finds the volume that gets the backup of an anonymous volume (ANON24, ANON26). */
 import {
   backedUpMountOf,
   isSameMount,

@@ -4,7 +4,7 @@ import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { withPipeNotes } from './redirected-input.ts';
 
-test('[ACC1] a silent pipe causes a note, and its late input still arrives', async (t) => {
+test('[ACC14] a silent pipe causes a note, and its late input still arrives', async (t) => {
   t.mock.timers.enable({ apis: ['setTimeout'] });
   const pipe = new PassThrough();
   const notes: string[] = [];
@@ -16,7 +16,7 @@ test('[ACC1] a silent pipe causes a note, and its late input still arrives', asy
   assert.equal(await received, 'late');
 });
 
-test('[ACC1] an empty pipe causes no note', async (t) => {
+test('[ACC14] an empty pipe causes no note', async (t) => {
   t.mock.timers.enable({ apis: ['setTimeout'] });
   const err = t.mock.fn();
   assert.equal(await text(withPipeNotes(new PassThrough().end(), { err })), '');

@@ -1,4 +1,4 @@
-/** The standard input that `exec` and `run` pass on without `-i` (ACC1). */
+/** The standard input that `exec` and `run` pass on without `-i` (ACC13). */
 import { fstatSync, statSync } from 'node:fs';
 import { isatty } from 'node:tty';
 import { loadFfi } from '../../../shared/host/ffi.ts';

@@ -510,7 +510,7 @@ test('[SENT7] a run is told where it gets the deployed files instead of its own'
   assert.match((await deployedFilesNotes(control, spec)).join('\n'), /^\/b keeps the files.*$/);
 });
 
-test('[RLS5] a rollback restarts a service whose files a job has replaced', async (t) => {
+test('[RLS22] a rollback restarts a service whose files a job has replaced', async (t) => {
   const { deploy, write, store, socketPath } = await open(t);
   const web = { image: 'a', volumes: ['./src:/src'] };
   const services = {

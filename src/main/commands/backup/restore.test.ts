@@ -300,7 +300,7 @@ async function restoreAnonymous(
   return `${calls.join(' ')}\n${stderr}`;
 }
 
-test('[ANON13] a backup fills the anonymous volume that its slot has now, or returns under its own name', async () => {
+test('[ANON24] a backup fills the anonymous volume that its slot has now, or returns under its own name', async () => {
   const listed = [anonymousBackup(1), anonymousBackup(2)];
   assert.match(await restoreAnonymous('shop', listed, [2, 1]), /^2+>slot1\n/);
   assert.match(
@@ -316,7 +316,7 @@ test('[ANON13] a backup fills the anonymous volume that its slot has now, or ret
   );
 });
 
-test('[ANON13] a backup fills the named volume that has replaced its own, or is refused', async () => {
+test('[ANON26] a backup fills the named volume that has replaced its own, or is refused', async () => {
   const listed = [anonymousBackup(1), ...point(2, ['named'])];
   const into = (mount: Init<Mount>, words = 'shop --id p1') =>
     restoreAnonymous(words, listed, [], mount);

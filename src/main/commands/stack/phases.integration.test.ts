@@ -90,7 +90,7 @@ describe('phases', { concurrency: true }, () => {
     ['usual', ''],
     ['moded', 'deploy: { mode: replicated-job }'],
   ] as const) {
-    test(`[RLS5] [RLS12] [CHG13] a failed migration (${stack}) is one problem, which a rollback ends without touching other services`, async () => {
+    test(`[RLS5] [RLS22] [RLS12] [CHG13] a failed migration (${stack}) is one problem, which a rollback ends without touching other services`, async () => {
       await using project = await openProject(socket);
       const [job, web] = [`${stack}_migrate`, `${stack}_web`];
       const problems = async () =>
@@ -309,7 +309,7 @@ describe('the sent files of a completed job', { concurrency: true }, () => {
     ['stays', 'stack:rollback', 'stays'],
     ['kept', 'service:restart', 'kept_web'],
   ] as const) {
-    test(`[RLS95] files that stay are in the error, and a problem until ${command}`, async () => {
+    test(`[RLS96] files that stay are in the error, and a problem until ${command}`, async () => {
       await using project = await withChangedSource(stack, twoJobs(0, '', 'pause'));
       await assert.rejects(
         project.deploy(twoJobs(1, '', 'pause'), stack),
@@ -322,7 +322,7 @@ describe('the sent files of a completed job', { concurrency: true }, () => {
     });
   }
 
-  test('[RLS95] they are a problem after an interrupted deploy, but not while it runs', async () => {
+  test('[RLS96] they are a problem after an interrupted deploy, but not while it runs', async () => {
     await using project = await withChangedSource('quit', twoJobs(0));
     const slow = twoJobs(1).replace('"0", skein', '"600000", skein');
     const ended = assert.rejects(project.deploy(slow, 'quit'));

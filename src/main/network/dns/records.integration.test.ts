@@ -164,7 +164,7 @@ describe('address records', { skip: knotMissing(), concurrency: true }, () => {
     assert.deepEqual(await resolved(knot, host), [B, V6]);
   });
 
-  test('[DNS1] a server or key that cannot work is refused with the cause', async () => {
+  test('[DNS1] [DNS13] a server or key that cannot work is refused with the cause', async () => {
     using bench = await cluster(`refused.${ZONE}`);
     await using altering = createServer((client) => {
       const server = client.pipe(connect(port, '127.0.0.1'));
@@ -206,7 +206,7 @@ describe('address records', { skip: knotMissing(), concurrency: true }, () => {
     assert.deepEqual(await resolved(limited, onlyName), ['other']);
   });
 
-  test('[DNS1] a program that cannot write a record is stored with a warning', async () => {
+  test('[DNS1] [DNS12] a program that cannot write a record is stored with a warning', async () => {
     const script = `#!/bin/sh
 case $1:$2 in get:${ZONE}) echo A ${FOREIGN} ;; get:*) cat "$0.text" ;;
 *) [ "$SKEIN_DNS_TOKEN" = writer ] || { echo "$SKEIN_DNS_TOKEN may not" >&2; exit 1; }; echo "\${4:+TXT $4}" >"$0.text" ;; esac`;
@@ -223,7 +223,7 @@ case $1:$2 in get:${ZONE}) echo A ${FOREIGN} ;; get:*) cat "$0.text" ;;
     assert.equal(readFileSync(join(directory, 'hoster.text'), 'utf8'), '\n');
   });
 
-  test('[DNS1] [DNS3] [DNS4] Cloudflare: a lost response, a proxied name and a revoked token', async () => {
+  test('[DNS1] [DNS12] [DNS3] [DNS4] Cloudflare: a lost response, a proxied name and a revoked token', async () => {
     using api = new CloudflareStandIn(ZONE);
     const settings = { type: 'cloudflare', server: await api.listen() };
     api.records.set('old', { name: ZONE, type: 'A', content: FOREIGN, ttl: 1, proxied: true });
@@ -294,7 +294,7 @@ case $1:$2 in get:${ZONE}) echo A ${FOREIGN} ;; get:*) cat "$0.text" ;;
     await bench.host(ZONE, 'ok', [A, B]);
   });
 
-  test('[DNS1] [DNS2] a program moves a floating IP, and its result is checked', async () => {
+  test('[DNS14] [DNS2] a program moves a floating IP, and its result is checked', async () => {
     const [program, holder] = [join(directory, 'floating'), join(directory, 'floating.holder')];
     const script = `#!/bin/sh
 [ "$SKEIN_DNS_TOKEN" = right ] || { echo "bad token $SKEIN_DNS_TOKEN" >&2; exit 1; }

@@ -1,4 +1,4 @@
-/** The only way to a provider: it guards each change (DNS6, DNS7), and keeps the credential out of errors (DNS1). */
+/** The only way to a provider: it guards each change (DNS6, DNS7), and keeps the credential out of errors (DNS12). */
 import { whyOf } from '../../../shared/kit/why.ts';
 import type { StoredDnsProvider } from '../../../shared/wire/gen/dns.ts';
 import type { DnsTerm } from './context.ts';

@@ -36,7 +36,7 @@ const node = (id: string, plugins: typeof SKEIN, edge: string): Node =>
     status: { state: NodeStatusState.READY, addr: '10.0.0.1' },
   });
 
-test('[EDG10] only entry nodes get routes and keys, and a change sends only its part', async (t) => {
+test('[EDG10] [AWAY9] only entry nodes get routes and keys, and a change sends only its part', async (t) => {
   const { store } = openMemoryStore(realEnv);
   await store.update((tx) => {
     tx.nodes.create(node('entry', SKEIN, 'yes'));
@@ -85,6 +85,8 @@ test('[EDG10] only entry nodes get routes and keys, and a change sends only its 
   assert.partialDeepStrictEqual(first.table?.routes, [
     { path: '/api', port: 3000, weight: 1, plainHttp: true },
   ]);
+  const pushed = EdgeUpdate.decode(edge.snapshotFor('entry'));
+  assert.deepEqual([pushed.table, pushed.certificates], [first.table, undefined]);
 
   const list = edge.implementation.methods.find(({ method }) =>
     method.path.endsWith('/ListEntryNodes'),

@@ -131,7 +131,7 @@ export async function countVisits(
   });
 }
 
-/** For a new service, which has no route to check (RLS31). */
+/** For a new service, which has no route to check (RLS35). */
 export async function isNotListening(
   { store, links }: Context,
   serviceId: string,

@@ -69,7 +69,7 @@ class Host {
   }
 }
 
-test('[PRB85] a slow start is no problem, and a port that closes is one after its grace period', async () => {
+test('[PRB87] a slow start is no problem, and a port that closes is one after its grace period', async () => {
   const host = new Host();
   host.start([{ targetPort: 80 }, { targetPort: 53, protocol: PortConfigProtocol.UDP }]);
   assert.equal(await host.after(200_000), 'closed 80 isStarting');
@@ -85,7 +85,7 @@ test('[PRB85] a slow start is no problem, and a port that closes is one after it
   assert.equal(await host.after(0), '');
 });
 
-test('[PRB85] an unused port is a problem after the start timeout', async () => {
+test('[PRB87] an unused port is a problem after the start timeout', async () => {
   const host = new Host();
   host.listeners = on('[::]', 80);
   host.start([{ targetPort: 80 }, { targetPort: 443 }, { targetPort: 444 }]);

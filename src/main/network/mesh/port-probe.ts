@@ -1,6 +1,6 @@
 /**
  * The port probe: checks whether this node's tasks listen on their routed and published TCP ports, by reading their
- * sockets from the kernel. It only reports, and restarts nothing (PRB85, PRB86).
+ * sockets from the kernel. It only reports, and restarts nothing (PRB85 to PRB87).
  */
 import { connect } from 'node:net';
 import {

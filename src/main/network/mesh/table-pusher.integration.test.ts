@@ -25,7 +25,7 @@ import { setStatus, silentNodeStore, stopOld, timeOut } from './testing/silent-n
 const skip = process.getuid?.() !== 0 && 'resetting sockets needs root';
 const GET = 'GET / HTTP/1.1\r\nhost: s\r\n\r\n';
 
-async function setUp(t: TestContext, hasVolume: boolean) {
+async function setUp(t: TestContext, hasVolume: boolean, confirmTerm = () => Promise.resolve()) {
   const cluster = await testCluster();
   const cleanup = new AsyncDisposableStack();
   t.after(() => cleanup.disposeAsync());
@@ -60,7 +60,7 @@ async function setUp(t: TestContext, hasVolume: boolean) {
   const pusher = new TablePusher({
     store: stored.store,
     identity: () => ({ organization: cluster.organization, credentials }),
-    confirmTerm: () => Promise.resolve(),
+    confirmTerm,
     tablesOf,
     log: silentLog,
   });
@@ -151,7 +151,7 @@ test(
   },
 );
 
-test('[AWAY3] a node takes tables only from a manager, and not while its daemon follows a leader', async (t) => {
+test('[AWAY7] a node takes tables only from a manager, and not while its daemon follows a leader', async (t) => {
   const { cluster, mesh, tablesOf, answering } = await setUp(t, false);
   skipAhead(t);
   const post = async (role: Role, bytes: Uint8Array): Promise<void> => {
@@ -169,6 +169,15 @@ test('[AWAY3] a node takes tables only from a manager, and not while its daemon 
   await assert.rejects(post(Role.MANAGER, tables), /409/);
   await assert.rejects(post(Role.MANAGER, tables.subarray(0, 5)), /400/);
   assert.equal(await answering(), 'old');
+});
+
+test('[AWAY8] a leader that cannot confirm its term pushes no tables', async (t) => {
+  const confirmTerm = t.mock.fn(() => Promise.reject(new Error('no quorum')));
+  const { store } = await setUp(t, true, confirmTerm);
+  const pushes = t.mock.method(PushedTables, 'decode');
+  await store.update(timeOut);
+  await until('the leader tries again', TIMEOUT_MS, () => confirmTerm.mock.callCount() > 1);
+  assert.equal(pushes.mock.callCount(), 0);
 });
 
 test('[AWAY3] the pushed networks drop a remote task that has ended, and abandon the old database', async () => {
@@ -191,7 +200,7 @@ test('[AWAY3] the pushed networks drop a remote task that has ended, and abandon
   assert.deepEqual(await push(), { remote: ['new'], isAbandoned: true });
 });
 
-test('[ANON9] a host is silent from its last answer, and a new leader starts counting again', async (t) => {
+test('[ANON21] a host is silent from its last answer, and a new leader starts counting again', async (t) => {
   const { store, mesh, pusher } = await setUp(t, true);
   const now = performance.now.bind(performance);
   let aheadMs = 0;

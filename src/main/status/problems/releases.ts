@@ -1,4 +1,4 @@
-/** Releases that have failed with no client there to report it, or have left a job's files (RLS16, RLS95). */
+/** Releases that have failed with no client there to report it, or have left a job's files (RLS16, RLS96). */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { TARGET_WAIT_MS, wayBackText } from '../../../shared/client/deploy/rollback/way-back.ts';
 import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
@@ -76,7 +76,7 @@ const SEARCHING = 'the last restore point before it is still being looked up';
 
 type Advice = { readonly number: number; readonly atMs: number; text: string | undefined };
 
-/** Adds the way back from a release's migrations. Only the first list waits for it, and briefly (BAK54). */
+/** Adds the way back from a release's migrations. Only the first list waits for it, and briefly (BAK67). */
 export function wayBackAdviser(
   context: Pick<ProblemsContext, 'call' | 'nowMs'>,
 ): (problem: Found) => Promise<Found> {

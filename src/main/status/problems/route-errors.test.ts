@@ -212,7 +212,7 @@ const rare =
   (step) =>
     step % 3 === 0 ? [[step, `/page/${step % 4}`, status], ...monitor(step)] : monitor(step);
 
-test('[PRB50] [EDG66] no single visitor, path or short outage is a problem', async () => {
+test('[PRB53] [EDG66] no single visitor, path or short outage is a problem', async () => {
   const cases: Record<string, Traffic> = {
     'a crawler on one broken URL': (step) => times(50, (at) => [1, `/broken?${step}-${at}`, 500]),
     'one client on many URLs': (step) => times(200, (at) => [1, `/${step}/${at}`, 500]),
@@ -437,7 +437,7 @@ test('[PRB50] a deploy sees a suspicion at once, and its confirmation ten second
   assert.deepEqual(await after(12, 200), []);
 });
 
-test('[PRB50] a scanner raises nothing on paths that work for others, nor do rare errors', async () => {
+test('[PRB53] a scanner raises nothing on paths that work for others, nor do rare errors', async () => {
   const usual = oneClient({ '/find?q=a': 200, 'POST /cart': 200, '/orders/1': 200 });
   const cases: Record<string, Traffic> = {
     'bad queries on a quiet site': () => times(9, (at) => [3, `/find?q=${at}'`, 500]),
@@ -584,7 +584,7 @@ test('[PRB91] redirects that begin to fail are a problem from one address', asyn
   assert.match(await run(3, api(500)), /^-{5,7}x+$/);
 });
 
-test('[PRB50] every second POST fails for visitors, or only for a scanner', async () => {
+test('[PRB50] [PRB53] every second POST fails for visitors, or only for a scanner', async () => {
   const cases: [(at: number) => number, RegExp][] = [
     [() => 1, /^-{3,4}x+$/],
     [(at) => 11 + 2 * at, /^-{3,4}x+$/],
@@ -622,7 +622,7 @@ test('[EDG92] known requests keep their failures and ages under another clock', 
 const goodCart: Traffic = () => times(50, () => [1, 'POST /cart', 200]);
 const flakyCart: Traffic = () => times(9, (at) => [1, 'POST /cart', at % 3 === 2 ? 500 : 200]);
 
-test('[PRB51] intermittent failures stay one problem through a run of successes', async () => {
+test('[PRB54] intermittent failures stay one problem through a run of successes', async () => {
   const { run } = await setUp();
   await run(1, goodCart);
   assert.match(await run(3, flakyCart), /^-+x+$/);

@@ -329,7 +329,7 @@ test('[PRB30] a manager whose clock jumps is named, and no certificate is called
   assert.equal(await withError(DAY_MS), '');
 });
 
-test('[PRB30] stored times from a clock that was ahead are a problem until the real time has caught up', async () => {
+test('[PRB32] stored times from a clock that was ahead are a problem until the real time has caught up', async () => {
   const lab = await new Lab().withNode();
   lab.wallAheadMs = -600_000;
   assert.match(await lab.after(2000), /^clock\/cluster\/cluster: .* still 10 minutes ahead/);

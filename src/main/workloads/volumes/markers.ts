@@ -1,4 +1,4 @@
-/** Corrects records by the markers that nodes report beside their volumes' data (VAPI10). */
+/** Corrects records by the markers that nodes report beside their volumes' data (VAPI10, VAPI28). */
 import { NODE_MESSAGE } from '../../../shared/model/nodes/node-status.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';

@@ -140,7 +140,7 @@ test('[VAPI2] follow is refused while writers run on several hosts, with or with
   assert.deepEqual(world.policies(), []);
 });
 
-test("[VAPI3] adopt moves the record and stops its users' tasks on other hosts", async () => {
+test("[VAPI3] [VAPI24] adopt moves the record and stops its users' tasks on other hosts", async () => {
   const world = await World.create({ state: VolumeRecordState.MISSING });
   await world.run('db', ['a', 'c2']);
   await world.run('agent', ['a']);
@@ -185,7 +185,7 @@ test('[VAPI5] only an unmounted volume is removed, and the policy stays for its 
   assert.deepEqual([world.record(), world.policies()], [undefined, []]);
 });
 
-test('[VAPI7] a node with the only data is removed only by force; a node on the same engine inherits', async () => {
+test('[VAPI7] [VAPI27] a node with the only data is removed only by force; a node on the same engine inherits', async () => {
   const world = await World.create();
   await world.addRecord('r2', { name: 'logs', home: { nodeId: 'c' } });
   await world.addRecord('r3', { name: 'cache', mode: LOOSE, home: { nodeId: 'b' } });
@@ -227,7 +227,7 @@ test("[VAPI9] a report replaces the node's previous one, and is dropped with the
   assert.deepEqual(nodes.holders('data'), []);
 });
 
-test('[VAPI10] an equal marker counts once the home is gone, and never on a former home', async () => {
+test('[VAPI28] an equal marker counts once the home is gone, and never on a former home', async () => {
   for (const hasLeft of [true, false]) {
     const world = await World.create({ formerHomes: [{ nodeId: 'c', hostname: 'c' }] });
     const nodes = leaderOf(world);

@@ -28,7 +28,7 @@ function service(id: string, needs: string[], sources: string[], readonly = fals
   });
 }
 
-test('[BAK52] a job changes only the data that its dependencies and mounts lead to', async () => {
+test('[BAK65] a job changes only the data that its dependencies and mounts lead to', async () => {
   const bench = new Bench();
   await bench.write((tx) => {
     for (const name of ['rows', 'queue', 'uploads'])

@@ -61,7 +61,7 @@ async function restored(
   return { lab, addNode, record, report, awaited };
 }
 
-test('[VAPI19] every node that could have got the data is awaited, and no placed task starts', async () => {
+test('[VAPI19] [VAPI33] every node that could have got the data is awaited, and no placed task starts', async () => {
   const manager = { role: NodeRole.MANAGER };
   const plugins = [{ type: RUNTIME_PLUGIN, name: 'process' }];
   const { lab, awaited } = await restored({
@@ -80,7 +80,7 @@ test('[VAPI19] every node that could have got the data is awaited, and no placed
   assert.deepEqual(desired, [TaskState.SHUTDOWN, TaskState.RUNNING]);
 });
 
-test('[VAPI19] a removed node is awaited until a new node of its name has reported', async () => {
+test('[VAPI34] a removed node is awaited until a new node of its name has reported', async () => {
   const old = { description: { hostname: 'old' } };
   const { lab, addNode, report, awaited } = await restored({ a: {}, old, namesake: old });
   await lab.write((tx) => tx.nodes.remove('old'));
@@ -91,7 +91,7 @@ test('[VAPI19] a removed node is awaited until a new node of its name has report
   assert.equal(awaited(), undefined);
 });
 
-test('[VAPI19] a volume that was first used after the backup is found by its marker', async () => {
+test('[VAPI33] a volume that was first used after the backup is found by its marker', async () => {
   const unused = { state: VolumeRecordState.NEW, epoch: 2, home: undefined };
   const { record, report } = await restored({ a: {}, b: {} }, unused);
   await report('a');

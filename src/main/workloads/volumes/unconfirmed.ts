@@ -1,4 +1,4 @@
-/** After `cluster restore`, no task starts on a volume until its place is certain (VAPI19, VAPI20). */
+/** After `cluster restore`, no task starts on a volume until its place is certain (VAPI19, VAPI20, VAPI32 to VAPI34). */
 import type { Env } from '../../../shared/kit/env.ts';
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
 import { RUNTIME_DEFAULT, RUNTIME_PLUGIN } from '../../../shared/model/nodes/plugins.ts';

@@ -29,7 +29,7 @@ function warnings(target: string, isSent: boolean, defaults = 'swarm'): number {
   ].filter(({ code }) => code === 'discarded').length;
 }
 
-test('[ANON4] an anonymous volume that only hides dependencies in a sent directory gets no warning', () => {
+test('[ANON19] an anonymous volume that only hides dependencies in a sent directory gets no warning', () => {
   assert.equal(warnings('/src/node_modules', true), 0);
   assert.equal(warnings('/src/uploads', true), 2);
   assert.equal(warnings('/other/node_modules', true), 2);
@@ -37,7 +37,7 @@ test('[ANON4] an anonymous volume that only hides dependencies in a sent directo
   assert.equal(warnings('/other/node_modules', false, 'compose'), 0);
 });
 
-test('[ANON14] a stop or removal warns about exactly the volumes that a plain prune deletes', () => {
+test('[ANON28] a stop or removal warns about exactly the volumes that a plain prune deletes', () => {
   const mounts = [{ type: MountType.VOLUME, target: '/data' }];
   const service = Service.create({
     spec: {

@@ -109,7 +109,7 @@ function reuseText(
   return `${where}To keep using it, copy it out with "skein cp" before this change, and back in afterwards`;
 }
 
-/** For a change that leaves kept volumes without a container (ANON14). */
+/** For a change that leaves kept volumes without a container (ANON28). */
 function prunableVolumes(facts: Facts, service: Service): Finding[] {
   const { name } = service.spec.annotations;
   return writtenUses(facts, service).flatMap((use) => {

@@ -45,7 +45,7 @@ test('a port is shown as served where a node answers, or an engine that has task
   assert.equal(textOf(new PortMesh(both, failing, new Set(['web']))), '*:8080->80/tcp');
 });
 
-test('[PRB12] a port is not served on a host where every node fails to listen', () => {
+test('[PRB17] a port is not served on a host where every node fails to listen', () => {
   const reported = [
     ...printed('in use'),
     NodePorts.create({ nodeId: 'b', ports: [{ port: 8080 }] }),

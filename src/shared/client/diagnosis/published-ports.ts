@@ -127,7 +127,7 @@ export class PortMesh {
     return [...new Set(states.map(({ error }) => error))].join('; ');
   }
 
-  /** Where and why a port that other hosts serve is not served; empty if there is no such host (PRB12). */
+  /** Where and why a port that other hosts serve is not served; empty if there is no such host (PRB17). */
   gapOf(service: Service, port: PortConfig): string {
     if (!isMeshPort(port) || this.problemOf(service, port) !== undefined) return '';
     const states = this.#states.get(`${port.publishedPort}/${port.protocol}`) ?? [];

@@ -113,7 +113,7 @@ export type LabeledContainer = {
   readonly Mounts: readonly ContainerMount[];
 };
 
-/** Removes the unwritten volumes that the worker had named for a removed container (ANON14). */
+/** Removes the unwritten volumes that the worker had named for a removed container (ANON27). */
 export async function removeOwnUnwritten(
   docker: Docker,
   { Labels, Mounts }: LabeledContainer,

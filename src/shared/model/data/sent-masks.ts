@@ -1,4 +1,4 @@
-/** Which anonymous volumes may hold data to keep, unlike `/src/node_modules` beside `./src:/src` (ANON4, ANON6). */
+/** Which anonymous volumes may hold data to keep, unlike `/src/node_modules` beside `./src:/src` (ANON19, ANON6). */
 import type { ServiceSpec, TaskSpec } from '../../wire/gen/specs.ts';
 import { isWithin } from './data.ts';
 import { cleanPath } from '../tasks/docker-socket.ts';

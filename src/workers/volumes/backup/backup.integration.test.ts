@@ -200,7 +200,7 @@ test('with the restic of the host', needsRestic, async (t) => {
   const site = new Site(root.path);
   await t.test('[BAK6] a restore has all attributes', () => restoresEverything(site));
   await t.test('[BAK7] retention works after a killed run', () => survivesStaleLock(site));
-  await t.test('[BAK34] under an older leader, a node removes no backup of a set', () =>
+  await t.test('[BAK49] under an older leader, a node removes no backup of a set', () =>
     keepsLastSet(site),
   );
   await t.test('[BAK17] empty backups displace no other', () => keepsDataOverEmptiness(site));

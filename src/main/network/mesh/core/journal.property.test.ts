@@ -364,7 +364,7 @@ class Cluster {
   }
 }
 
-test('[JRN2] after any changes, reconnections and leaders, a node has the tables of a snapshot and of the store', async () => {
+test('[JRN2] [JRN14] after any changes, reconnections and leaders, a node has the tables of a snapshot and of the store', async () => {
   const nodes = fc.array(nodeTraits, { minLength: NODE_IDS.length, maxLength: NODE_IDS.length });
   const first = fc.array(start, { minLength: NODE_IDS.length, maxLength: NODE_IDS.length });
   const steps = fc.array(step, { maxLength: 40, size: 'max' });

@@ -8,7 +8,7 @@ const PORTS = [{ port: 8080, protocol: 0 }];
 const withUplink = (filters: readonly Filter[], uplink: string): Filter[] =>
   filters.map((filter) => ({ ...filter, uplinks: [uplink] }));
 
-test('[FWL1] a rule of iptables that may let a client in raises no alarm', () => {
+test('[FWL1] [FWL4] a rule of iptables that may let a client in raises no alarm', () => {
   for (const [rule, count] of [
     ['-p tcp -m tcp ! --dport 22 -j ACCEPT', 0],
     ['! -i lo -j ACCEPT', 0],
@@ -23,7 +23,7 @@ test('[FWL1] a rule of iptables that may let a client in raises no alarm', () =>
   }
 });
 
-test('[FWL1] a rule for all ports of some clients is only an exception', () => {
+test('[FWL5] a rule for all ports of some clients is only an exception', () => {
   for (const [rule, expected] of [
     ['-i tailscale0 -j ACCEPT', ['tailscale0']],
     ['-j office', ['192.0.2.1']],
@@ -36,7 +36,7 @@ test('[FWL1] a rule for all ports of some clients is only an exception', () => {
   }
 });
 
-test('[FWL1] a rule for an interface lets everyone in only if that has a default route', () => {
+test('[FWL5] a rule for an interface lets everyone in only if that has a default route', () => {
   for (const [device, uplink, count] of [
     ['eth0', 'eth0', 0],
     ['eth+', 'eth0', 0],
@@ -53,7 +53,7 @@ test('[FWL1] a rule for an interface lets everyone in only if that has a default
 const chain = (name: string, ...rules: string[]): string =>
   `\tchain ${name} {\n\t\t${rules.join('\n\t\t')}\n\t}\n`;
 
-test('[FWL1] neither does a rule of nftables', () => {
+test('[FWL1] [FWL4] neither does a rule of nftables', () => {
   for (const [rule, count] of [
     ['tcp dport != 22 accept', 0],
     ['tcp dport > 1024 accept', 0],

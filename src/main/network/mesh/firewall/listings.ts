@@ -1,4 +1,4 @@
-/** Parses the output of `iptables-save` and `nft list table`. What is not understood may let a client in (FWL1). Pure. */
+/** Parses the output of `iptables-save` and `nft list table`. What is not understood may let a client in (FWL4). Pure. */
 import { isDockerBridge } from '../../../../shared/model/networks/tunnels.ts';
 import { PortConfigProtocol } from '../../../../shared/wire/gen/types.ts';
 import type { Filter, Rule, Statement } from './rules.ts';

@@ -53,7 +53,7 @@ export function isAwaited(view: View, { spec }: Service): boolean {
   return view.services.find('awaits', name).some((other) => needsOf(labelsOf(other)).some(isNeed));
 }
 
-/** Such a service must not keep its dependents from starting on another host (BIND16). */
+/** Such a service must not keep its dependents from starting on another host (BIND25). */
 function watchesUnavailableHost(view: View, service: Service): boolean {
   if (!staysOnWatchedHost(service.spec)) return false;
   const last = volumeHolderIn(view, service, view.tasks.byService(service.id));

@@ -113,7 +113,7 @@ function haveTasksStopped(view: View, members: Members): boolean {
   );
 }
 
-/** Whether a task still runs without the anonymous volume that the commit has given its slot (ANON13). */
+/** Whether a task still runs without the anonymous volume that the commit has given its slot (ANON25). */
 const hasInterimTasks = (view: View, members: Members): boolean =>
   slotsOfAll(view, members)
     .flatMap(({ service, slot }) => view.tasks.bySlot(service.id, slot))

@@ -117,6 +117,6 @@ test('[FOR2] [FOR3] a writer of remote data counts on every node, and blocks no 
   assert.deepEqual(await judge(bind('/db'), '/db', { runsOn: 'a' }), ['any', 0, 1]);
 });
 
-test("[FOR4] the check of a stack's token does not see other projects", async () => {
+test("[FOR6] the check of a stack's token does not see other projects", async () => {
   assert.deepEqual(await judge(bind('/db'), '/db', { stack: 'shop' }), [['a'], 0, 0]);
 });

@@ -114,7 +114,7 @@ function whyNot(node: Node | undefined, matches: (node: Node) => boolean): strin
   return `(${message === '' ? what : `${what}: ${message}`}). The task starts when the node is back`;
 }
 
-/** Gives the task's directories a tentative home, in the transaction that assigns it (BIND3). */
+/** Gives the task's directories a tentative home, in the transaction that assigns it (BIND23). */
 export function claimDirectories(tx: Transaction, row: TaskRow, node: Node, env: Env): void {
   for (const bind of bindsOf(tx, claimantOf(row))) {
     if (!staysWithBinds(tx, bind.service) || bind.own?.value.readonly === false) continue;

@@ -1,4 +1,4 @@
-/** Keeps a task on the node that has what was written to its sent files (BIND12). */
+/** Keeps a task on the node that has what was written to its sent files (BIND12, BIND30). */
 import { constraintTest } from '../../../../shared/model/placement/constraints.ts';
 import { type KeptVersion, keptVersionsOf } from '../../../../shared/model/data/mount-labels.ts';
 import { isAvailable, mayStillRunTasks } from '../../../../shared/model/nodes/node-status.ts';

@@ -1,4 +1,4 @@
-/** Lets a slot start without its anonymous volumes when their node does not come back (ANON9). */
+/** Lets a slot start without its anonymous volumes when their node does not come back (ANON9, ANON21, ANON22). */
 import { constraintTest } from '../../../../shared/model/placement/constraints.ts';
 import { type Claimant, claimantOfSlot } from '../../../../shared/model/data/data.ts';
 import {

@@ -91,7 +91,7 @@ test('[VAPI22] a directory that was written, has only placeholders or was never 
   }
 });
 
-test('[VAPI22] [ANON9] a directory on a host that still answers is reset, unless its task has anonymous data', async () => {
+test('[VAPI22] [ANON21] a directory on a host that still answers is reset, unless its task has anonymous data', async () => {
   for (const hasData of [false, true]) {
     const lab = await checked(UNWRITTEN);
     await lab.write((tx) => {

@@ -18,7 +18,7 @@ import { timestampOf } from '../../../../shared/model/time.ts';
 import { RUNTIME_PLUGIN } from '../../../../shared/model/nodes/plugins.ts';
 import { PlannedChange } from '../../../../shared/wire/gen/consequences.ts';
 import { type ChangedFile, ReportMountsRequest } from '../../../../shared/wire/gen/mounts.ts';
-import { ServiceSpec } from '../../../../shared/wire/gen/specs.ts';
+import { NodeSpecAvailability, ServiceSpec } from '../../../../shared/wire/gen/specs.ts';
 import { MountType, NodeStatusState, TaskState } from '../../../../shared/wire/gen/types.ts';
 import { realEnv } from '../../../env.ts';
 import { missedFileChanges } from '../../../status/problems/data/kept-files.ts';
@@ -188,7 +188,7 @@ test('[BIND8] a missing directory is created until a task has started with it', 
   );
 });
 
-test('[BIND8] each node of a global service creates its directory once', async () => {
+test('[BIND26] each node of a global service creates its directory once', async () => {
   await using lab = await open({ 'a /srv/logs': 'content', 'a /srv/certs': 'content' });
   await lab.define(specOf('agent', ['/srv/logs', '/srv/certs:ro'], { replicas: 'global' }));
   const first = await lab.place('agent', 'b');
@@ -221,12 +221,12 @@ test('[BIND9] content wins over an empty directory, also for the rest of a group
   );
 });
 
-test('[BIND8] a directory is created on the node that has its parent', async () => {
+test('[BIND27] a directory is created on the node that has its parent', async () => {
   await using lab = await open({ 'a /mnt': 'empty', 'c /mnt': 'content', 'c /mnt/disk': 'empty' });
   assert.equal((await lab.deploy(specOf('db', ['/mnt/disk/a/db']))).outcome, 'c /mnt/disk/a/db');
 });
 
-test('[BIND9] nothing is created while a node that may have the directory is down', async () => {
+test('[BIND28] nothing is created while a node that may have the directory is down', async () => {
   await using lab = await open();
   await lab.down('c');
   const { outcome } = await lab.deploy(specOf('db', ['/srv/db']));
@@ -236,6 +236,27 @@ test('[BIND9] nothing is created while a node that may have the directory is dow
     (await lab.deploy(specOf('other', ['/srv/x'], { constraints }))).outcome,
     'a /srv/x',
   );
+});
+
+test('[BIND29] a task waits for content that is apart from its other data, or on a drained node', async () => {
+  await using lab = await open({ 'a /srv/db': 'content', 'b /srv/files': 'content' });
+  const apart = await lab.deploy(specOf('db', ['/srv/db', '/srv/files']));
+  assert.match(apart.outcome, /is on node b, but other data keeps the task on node a/);
+  await lab.cluster.changeNode('b', (node) => ({
+    ...node,
+    spec: { ...node.spec, availability: NodeSpecAvailability.DRAIN },
+  }));
+  const drained = await lab.deploy(specOf('files', ['/srv/files']));
+  assert.match(drained.outcome, /is on node b \(drained\)/);
+});
+
+test('[BIND1] a job that runs one task at a time waits for the home of its directory', async () => {
+  await using lab = await open({ 'a /srv/db': 'content', 'b /srv/db': 'content' });
+  const mode = { case: 'replicatedJob', value: { maxConcurrent: 1n, totalCompletions: 2n } } as const;
+  const first = await lab.deploy({ ...specOf('job', ['/srv/db']), mode });
+  await lab.start(first.id);
+  await Promise.all([lab.end(first.id), lab.down(first.outcome)]);
+  assert.match((await lab.place('job')).outcome, /^waiting for directory \/srv\/db.*\(down\)/);
 });
 
 test('[BIND10] a reader fails over only to a node with content', async () => {
@@ -260,7 +281,7 @@ test('[BIND8] replicas that read a new directory get the same one', async () => 
   assert.match(outcomes[0]!, /^[abc] \/srv\/media$/);
 });
 
-test('[BIND8] an unpinned service leaves its directory, and replicas with their own data use empty ones', async () => {
+test('[BIND8] [BIND26] an unpinned service leaves its directory, and replicas with their own data use empty ones', async () => {
   await using lab = await open({
     'a /srv/cache': 'content',
     'b /srv/own': 'content',
@@ -338,7 +359,7 @@ test('[BIND12] [BIND13] [BIND14] a changed file draws its task back, and is not 
   assert.match((await problems())[0]!.reason, /lacks the changes to \.\/a\.conf/);
 });
 
-test('[BIND12] the tasks of a state file share a node, and wait for it once they have written', async () => {
+test('[BIND30] the tasks of a state file share a node, and wait for it once they have written', async () => {
   await using lab = await open();
   const file = ['rw,state:./acme.json', 'v1'] as const;
   await lab.define(specOf('proxy', [], { file, replicas: 2 }));
@@ -386,7 +407,7 @@ for (const node of ['a', 'b', 'c']) {
   });
 }
 
-test('[BIND12] a task that waits for a silent node says that its file may still change', async () => {
+test('[BIND30] a task that waits for a silent node says that its file may still change', async () => {
   await using lab = await open();
   const first = await lab.deploy(specOf('web', [], { file: ['rw,state:./f', 'v1'] }));
   await lab.changeFile(first.id);
@@ -456,7 +477,7 @@ test('[BIND18] a database in WAL mode is a problem, and so is a lost log', async
   assert.equal(await problems(), '');
 });
 
-test('[BIND12] a group that needs one host waits with the state file of a member', async () => {
+test('[BIND30] a group that needs one host waits with the state file of a member', async () => {
   await using lab = await open();
   const labels = { [GROUP_LABEL]: 'site', [ONE_HOST_LABEL]: 'true' };
   const first = await lab.deploy(

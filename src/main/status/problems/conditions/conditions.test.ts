@@ -299,7 +299,7 @@ test('[PRB13] the conditions for a stack include no other service, even by its I
   }
 });
 
-test('[PRB92] a blocked port comes with both commands, unless its address is private', async () => {
+test('[PRB93] a blocked port comes with both commands, unless its address is private', async () => {
   const fleet = new Judged(1);
   const { description } = Node.create({
     description: { engine: { plugins: [{ type: MESH_PLUGIN, name: '7947' }] } },
@@ -366,7 +366,7 @@ for (const [title, route, first, second, expected, entryNodes = ''] of [
     'node.id==n1',
   ],
 ] as const) {
-  test(`[PRB92] firewalls with ${title}`, async () => {
+  test(`[PRB92] [PRB94] [PRB96] firewalls with ${title}`, async () => {
     const fleet = new Judged(2);
     for (const number of [1, 2]) {
       const id = `n${number}`;

@@ -216,7 +216,7 @@ test('[PRB15] a move that is stuck or has failed', async () => {
   assert.deepEqual(await lab.after(0), []);
 });
 
-test('[VAPI19] [VAPI21] a volume whose node may not have the newest data is a problem that names the fix', async () => {
+test('[VAPI21] a volume whose node may not have the newest data is a problem that names the fix', async () => {
   const lab = await new Lab().begin();
   const other = { nodeId: 'b', hostname: 'b' };
   const listed = async (fields: Init<VolumeRecord>): Promise<string> => {

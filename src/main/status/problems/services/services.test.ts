@@ -138,7 +138,7 @@ for (const [image, limit] of [
   ['crash 20000', 1],
   ['done 2000', 5],
 ] as const) {
-  test(`[PRB2] "${image}" with a history of ${limit} is one problem until it is fixed`, async () => {
+  test(`[PRB16] "${image}" with a history of ${limit} is one problem until it is fixed`, async () => {
     const fleet = new Watched();
     await fleet.pass(10);
     await fleet.write((tx) => {

@@ -41,7 +41,7 @@ async function deploy(cluster: Cluster, image: string): Promise<readonly string[
   return notes.filter((text) => text.startsWith('Warning'));
 }
 
-test('[REG9] [REG10] a deploy pulls where the service runs or has data, and stops if no node has the image', async () => {
+test('[REG9] [REG10] [REG11] a deploy pulls where the service runs or has data, and stops if no node has the image', async () => {
   await using nodes = await linked();
   const { store } = openMemoryStore(env);
   const pulled: string[] = [];

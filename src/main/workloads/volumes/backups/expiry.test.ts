@@ -42,24 +42,24 @@ test('[BAK34] a point stays while any of its volumes keeps it', () => {
   assert.deepEqual(kept({ daily: 2, weekly: 3, monthly: 2 }, ...days), [20, 24, 27, 28, 29]);
 });
 
-test('[BAK34] incomplete and partial points displace no complete one, and do not pile up', () => {
+test('[BAK36] incomplete and partial points displace no complete one, and do not pile up', () => {
   assert.deepEqual(kept({ last: 2 }, 'a', 'a?', 'a'), [0, 2]);
   assert.deepEqual(kept({ last: 2 }, 'a b', 'a b', 'a b-', 'a b?', 'a b-', 'a b?'), [0, 1, 4, 5]);
   assert.deepEqual(kept({ last: 2 }, 'a b', 'a b', 'a', 'a', 'b', 'a'), [0, 1, 3, 4, 5]);
   assert.deepEqual(kept({ last: 1 }, 'a b c-', 'a b c-', 'a b', 'a b'), [1, 3], 'c was removed');
 });
 
-test('[BAK17] [BAK34] an empty volume leaves a point complete, and displaces none with its data', () => {
+test('[BAK17] [BAK37] an empty volume leaves a point complete, and displaces none with its data', () => {
   assert.deepEqual(kept({ last: 1 }, 'a b0', 'a b0', 'a b0'), [2]);
   assert.deepEqual(kept({ last: 1 }, 'a b', 'a', 'a b0', 'a b0'), [0, 3]);
 });
 
-test('[BAK34] the last point with all the data outlasts a part that failed until it was removed, or was emptied', () => {
+test('[BAK37] the last point with all the data outlasts a part that failed until it was removed, or was emptied', () => {
   assert.deepEqual(kept({ last: 1 }, 'a b c', 'a b c-', 'a b c-', 'a b'), [0, 2, 3]);
   assert.deepEqual(kept({ last: 1 }, 'a b c', 'a b', 'a b0 c'), [0, 1, 2]);
 });
 
-test('[BAK34] the last complete point of the previous release stays', () => {
+test('[BAK38] the last complete point of the previous release stays', () => {
   assert.deepEqual(kept({ last: 1 }, 'a b @1', 'a b @1'), [1]);
   assert.deepEqual(
     kept({ last: 1 }, 'a b @1', 'a b @2', 'a b @2', 'a b- @2', 'a b @3', 'a b @3'),

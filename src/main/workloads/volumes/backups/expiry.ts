@@ -1,4 +1,4 @@
-/** Which restore points the retention removes (BAK34). */
+/** Which restore points the retention removes (BAK34, BAK36 to BAK38). */
 import type { RestorePoint } from '../../../../shared/model/backups/restore-points.ts';
 import type { VolumeRetention } from '../../../../shared/wire/gen/volume_records.ts';
 

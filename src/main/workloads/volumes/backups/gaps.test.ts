@@ -181,7 +181,7 @@ test('[BAK15] a tracked volume has no gap until a task writes to a namesake on a
   assert.match(lab.problems, /^backup-partial: .* agent writes .* on node b.*\ncopy-partial: /);
 });
 
-test('[ANON4] an anonymous volume inside a protected one is a gap, and one beside it is not', async () => {
+test('[ANON18] an anonymous volume inside a protected one is a gap, and one beside it is not', async () => {
   const lab = await Lab.with(BOTH);
   await lab.track();
   const declare = (path: string) =>

@@ -60,17 +60,17 @@ async function removed(
   return result;
 }
 
-test('[BAK34] a volume whose backups were turned off keeps those that it has', async () => {
+test('[BAK39] a volume whose backups were turned off keeps those that it has', async () => {
   const earlier = Array.from({ length: 30 }, () => 'b');
   assert.deepEqual(await removed('off', [...earlier, 'a', 'a']), ['a30']);
 });
 
-test('[BAK34] the last complete point stays when a failing volume is removed or gets another target', async () => {
+test('[BAK37] the last complete point stays when a failing volume is removed or gets another target', async () => {
   for (const other of ['removed', 'elsewhere'] as const)
     assert.deepEqual(await removed(other, ['a b', 'a b-', 'a b-']), ['a1']);
 });
 
-test('[BAK34] a point stays whole while a volume that has left keeps its part', async () => {
+test('[BAK34] [BAK39] a point stays whole while a volume that has left keeps its part', async () => {
   for (const other of ['removed', 'elsewhere'] as const)
     assert.deepEqual(await removed(other, ['a b', 'a b', 'a', 'a']), ['a2']);
 });

@@ -1,4 +1,4 @@
-/** Removes expired restore points from the repositories of all their volumes (BAK34). */
+/** Removes expired restore points from the repositories of all their volumes (BAK34, BAK39). */
 import { DEFAULT_RETENTION } from '../../../../shared/model/backups/backups.ts';
 import { pointIdOf, restorePoints } from '../../../../shared/model/backups/restore-points.ts';
 import type { VolumeBackup } from '../../../../shared/wire/gen/backups.ts';

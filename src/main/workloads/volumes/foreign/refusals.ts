@@ -1,4 +1,4 @@
-/** Refuses a change that would write beside a container of Docker Compose, or start without its data (FOR4). */
+/** Refuses a change that would write beside a container of Docker Compose, or start without its data (FOR4, FOR5). */
 import { scopedName } from '../../../../shared/model/stack-names.ts';
 import {
   type Facts,

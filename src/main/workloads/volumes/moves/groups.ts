@@ -163,7 +163,7 @@ export function groupOf(view: View, volume: Volume, targets?: readonly Node[]): 
     : taskGroupOf(view, volume);
 }
 
-/** Those of the group that a failover needs: an anonymous volume without copies does not prevent one (ANON9). */
+/** Those of the group that a failover needs: an anonymous volume without copies does not prevent one (ANON23). */
 export const failoverGroupOf = (view: View, volume: Volume): readonly Volume[] =>
   groupOf(view, volume).filter(({ id, value }) => id === volume.id || !isExpendable(view, value));
 

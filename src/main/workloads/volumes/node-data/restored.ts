@@ -1,4 +1,4 @@
-/** Gives a restored anonymous volume to the slot that had it when it was backed up (ANON13). */
+/** Gives a restored anonymous volume to the slot that had it when it was backed up (ANON25). */
 import type { Env } from '../../../../shared/kit/env.ts';
 import { isSameMount } from '../../../../shared/model/backups/anonymous-mounts.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';

@@ -122,7 +122,7 @@ test('[VAPI9] [VAPI11] a worker reports changes, and deletes only the data of th
   await following;
 });
 
-test('[VAPI3] adopt names the file that a copy of an anonymous volume lacks', async (t) => {
+test('[VAPI24] adopt names the file that a copy of an anonymous volume lacks', async (t) => {
   const { agent, add, unmark } = await mockEngine(t);
   const name = 'a'.repeat(64);
   add(name, 'copied');
@@ -141,7 +141,7 @@ test('[VAPI3] adopt names the file that a copy of an anonymous volume lacks', as
   });
 });
 
-test('[VAPI3] adopt refuses a ready node whose Docker Engine has just frozen', async (t) => {
+test('[VAPI23] adopt refuses a ready node whose Docker Engine has just frozen', async (t) => {
   const description = { engine: { plugins: [{ type: MOUNTS_PLUGIN, name: 'paths' }] } };
   await using socket = await openControlSocket({
     nodes: [Node.create({ id: 'manager', description, status: { state: NodeStatusState.READY } })],
@@ -159,7 +159,7 @@ test('[VAPI3] adopt refuses a ready node whose Docker Engine has just frozen', a
   });
 });
 
-test('[VAPI7] [VAPI9] an older leader is not asked again; without a leader, marked volumes count as held', async (t) => {
+test('[VAPI26] [VAPI9] an older leader is not asked again; without a leader, marked volumes count as held', async (t) => {
   const { agent, add } = await mockEngine(t);
   add('data', 'record');
   assert.deepEqual(await agent.held(), ['data']);
@@ -175,7 +175,7 @@ for (const [version, labels, expected] of [
   ['23.0.0', {}, /^$/],
   ['20.10.24+dfsg1', {}, /^(?!.*volume move).*docker volume prune.*upgrade Docker/],
 ] as const) {
-  test(`[ANON14] the warning about a prune follows from what a node with Docker ${version} reports`, async (t) => {
+  test(`[ANON28] the warning about a prune follows from what a node with Docker ${version} reports`, async (t) => {
     const { agent, add } = await mockEngine(t, labels);
     await using socket = await openControlSocket({ nodes: [nodeWithDocker(version)] });
     using channel = new Channel({ to: 'socket', path: socket.path });

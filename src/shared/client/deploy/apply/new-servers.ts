@@ -1,4 +1,4 @@
-/** Waits until new services listen and have survived their monitor period. No earlier task shows their ports, so any port counts (RLS31). */
+/** Waits until new services listen and have survived their monitor period. No earlier task shows their ports, so any port counts (RLS31, RLS35). */
 import { MONITOR_MS } from '../../../model/services/monitor.ts';
 import { wasInterrupted } from '../../../model/tasks/task-cause.ts';
 import { durationMs } from '../../../model/time.ts';

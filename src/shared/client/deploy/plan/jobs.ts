@@ -106,7 +106,7 @@ export class Jobs {
     );
   }
 
-  /** Whether a running service needs a new task to get its own sent files back (RLS5). */
+  /** Whether a running service needs a new task to get its own sent files back (RLS22). */
   hasReplacedFilesOf({ id, spec }: Service): boolean {
     const isIdle =
       isJob(spec) || isStopped(spec) || this.#draft.current.idle?.includes(id) === true;

@@ -71,7 +71,7 @@ function* missedData(draft: Draft): Iterable<string> {
   }
 }
 
-/** The specs get their files' labels later in the plan. Other files than state files are mostly configuration (BIND17). */
+/** The specs get their files' labels later in the plan. Other files than state files are mostly configuration (BIND32). */
 function* missedFiles({ desired }: Draft): Iterable<string> {
   const { stackPolicy, volumeProtections = [], mountOptions = [] } = desired;
   const all = [stackPolicy, ...volumeProtections].map((each) => each?.settings);

@@ -1,4 +1,4 @@
-/** Decides whether a failed release is undone without `--atomic`, and which of its services (RLS14, RLS15). */
+/** Decides whether a failed release is undone without `--atomic`, and which of its services (RLS14, RLS15, RLS25). */
 import { hasComposeDefaults } from '../../../model/compose-defaults.ts';
 import { sendsDirectories, servicesOnJobFiles } from './job-files.ts';
 import { jobTest } from '../../../model/services/releases.ts';

@@ -1,4 +1,4 @@
-/** What a plan's services mean for their data: the change to check, and the removals that come first (OWN4). */
+/** What a plan's services mean for their data: the change to check, and the removals that come first (OWN5). */
 import { isLocalVolume } from '../../../model/data/volumes.ts';
 import { PlannedChange } from '../../../wire/gen/consequences.ts';
 import type { Service } from '../../../wire/gen/objects.ts';

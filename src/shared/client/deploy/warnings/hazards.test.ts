@@ -54,7 +54,7 @@ test('[OWN4] a renamed service with data needs --prune', () =>
     }
   }));
 
-test('[OWN4] a renamed service with a bind mount is created when the old tasks have stopped', () =>
+test('[OWN5] a renamed service with a bind mount is created when the old tasks have stopped', () =>
   inCluster(async (cluster, store) => {
     const { services } = await deployStack(cluster, writer('db', '/srv/d:/d'));
     const task = { serviceId: services[0]?.id ?? '', status: { state: TaskState.RUNNING } };

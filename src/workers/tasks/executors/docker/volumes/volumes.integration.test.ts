@@ -161,7 +161,7 @@ describe('named volumes', { skip: (await whyNoEngine()) ?? false }, () => {
     return { controller, container, etc, data };
   }
 
-  test('[ANON14] a written volume survives a prune, and an unwritten one goes with its container', async () => {
+  test('[ANON14] [ANON27] a written volume survives a prune, and an unwritten one goes with its container', async () => {
     for (const [written, other] of [
       ['etc', 'data'],
       ['data', 'etc'],
@@ -180,7 +180,7 @@ describe('named volumes', { skip: (await whyNoEngine()) ?? false }, () => {
     assert.deepEqual([existsSync(etc), existsSync(data)], [false, false]);
   });
 
-  test('[ANON14] a volume that has lost its container is removed, unless it has data', async () => {
+  test('[ANON27] a volume that has lost its container is removed, unless it has data', async () => {
     for (const id of ['assigned', 'forgotten']) {
       const { controller, container, etc, data } = await startKeeper(id);
       await controller.shutdown(new Cancellation());
