@@ -139,7 +139,12 @@ async function open(disks: Record<string, PathState> = {}) {
       await cluster.until((view) => {
         const { serviceId, nodeId } = view.tasks.get(id)!;
         const uses = mountsRecordOf(view, serviceId)?.sources ?? [];
-        return uses.every((use) => use.isStarted || use.nodeId !== nodeId);
+        // The leader records the start in separate commits for the sources and for each directory.
+        const records = bindRecords.find(view, serviceId).map(({ value }) => value);
+        return (
+          uses.every((use) => use.isStarted || use.nodeId !== nodeId) &&
+          records.every(({ isUsed, readonly }) => isUsed || readonly)
+        );
       });
     },
     end: (id: string) =>
