@@ -257,7 +257,10 @@ test('[BIND29] a task waits for content that is apart from its other data, or on
 
 test('[BIND1] a job that runs one task at a time waits for the home of its directory', async () => {
   await using lab = await open({ 'a /srv/db': 'content', 'b /srv/db': 'content' });
-  const mode = { case: 'replicatedJob', value: { maxConcurrent: 1n, totalCompletions: 2n } } as const;
+  const mode = {
+    case: 'replicatedJob',
+    value: { maxConcurrent: 1n, totalCompletions: 2n },
+  } as const;
   const first = await lab.deploy({ ...specOf('job', ['/srv/db']), mode });
   await lab.start(first.id);
   await Promise.all([lab.end(first.id), lab.down(first.outcome)]);
