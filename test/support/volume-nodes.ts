@@ -18,6 +18,7 @@ import {
 import { PeerServer, type ShownIdentity } from '../../src/shared/host/peers/peer-server.ts';
 import { hostLimits, PortLimits } from '../../src/shared/host/peers/port-limits.ts';
 import { Traffic } from '../../src/shared/host/peers/traffic.ts';
+import { durationOf } from '../../src/shared/model/time.ts';
 import { VolumeHost } from '../../src/workers/volumes/host.ts';
 import { type Disk, FakeEngine } from '../../src/workers/volumes/testing/fake-engine.ts';
 
@@ -105,7 +106,9 @@ export function jobsOf(
   kind: TransferKind,
   volume?: Partial<JobVolume>,
 ) {
-  const send = jobOf({ case: 'send', value: { kind, to: to.peer, maxPause: undefined } }, volume);
+  // Tests write and hash files during the pause, which can exceed the default on a busy machine.
+  const maxPause = durationOf(WAIT_MS);
+  const send = jobOf({ case: 'send', value: { kind, to: to.peer, maxPause } }, volume);
   const receive: VolumeJob = {
     ...send,
     work: { case: 'receive', value: { kind, from: from.peer } },
