@@ -199,7 +199,7 @@ describe('the check of a change', () => {
     }
   });
 
-  test('[CHG1] a leader without records gets the comparison of specs', async () => {
+  test('[CHG20] a leader without records gets the comparison of specs', async () => {
     await using old = await openControlSocket({ hasVolumes: false });
     const flags = [
       '-d',
@@ -218,7 +218,7 @@ describe('the check of a change', () => {
     );
   });
 
-  test('[CHG1] the client compares a change that is too large for the leader', async () => {
+  test('[CHG20] the client compares a change that is too large for the leader', async () => {
     using cluster = connect(socket.path);
     await create('db1000', 'dst=/data');
     await runOn('db1000', ['node1']);

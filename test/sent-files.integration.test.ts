@@ -104,7 +104,7 @@ test("[REM20] a rollback to a clone's release restores the ignored files that ra
   });
 });
 
-test('[CHG15] a rollback that cannot undo an ignored path is dangerous', async (t) => {
+test('[CHG30] a rollback that cannot undo an ignored path is dangerous', async (t) => {
   const { laptop, state, rollback } = await openSentLab(t);
   state.isLeaderOlder = true;
   laptop.write({ page: '1' });
@@ -128,7 +128,7 @@ test("[SENT8] a copy of the project without Git leaves what is known to be produ
   assert.deepEqual(volume.files(), { 'data/orders': 'real', page: '1' });
 });
 
-test('[SENT3] a written file outlasts its deletion from the project, and the rollback of that', async (t) => {
+test('[SENT14] a written file outlasts its deletion from the project, and the rollback of that', async (t) => {
   const { laptop, volume, rollback } = await openSentLab(t);
   laptop.write({ a: '1' });
   await laptop.deploy();
@@ -166,7 +166,7 @@ test('[REM33] a repository without commits deploys, and one that Git cannot read
   await assert.rejects(laptop.deploy(), /cannot read the Git repository .*config/);
 });
 
-test('[CHG16] LFS pointers and a sparse checkout are dangerous only in what is sent', async (t) => {
+test('[CHG31] LFS pointers and a sparse checkout are dangerous only in what is sent', async (t) => {
   const { laptop } = await openSentLab(t);
   const pointer = 'version https://git-lfs.github.com/spec/v1\n';
   laptop.write({ 'a.png': 'image', 'about.txt': pointer, 'css/a': '1' });
@@ -210,7 +210,7 @@ test("[SENT8] a rollback to a release of version 0.3 leaves production's data", 
   assert.deepEqual(volume.files(), { page: '1', 'data/orders': 'real' });
 });
 
-test('[SENT8] a deploy names the files that stay in a build, and a rollback deletes only later ones', async (t) => {
+test('[SENT15] a deploy names the files that stay in a build, and a rollback deletes only later ones', async (t) => {
   const { laptop, volume, rollback } = await openSentLab(t);
   laptop.write({ '../.gitignore': 'dist\ndata\n', 'dist/a': '1', 'dist/old': '1' });
   laptop.commit();
@@ -237,7 +237,7 @@ test('[SENT8] a deploy names the files that stay in a build, and a rollback dele
   assert.equal(volume.files()['dist/plugins/crash'], '1');
 });
 
-test('[SENT8] a rollback to a release of version 0.3 deletes what a later deploy added to its build', async (t) => {
+test('[SENT15] a rollback to a release of version 0.3 deletes what a later deploy added to its build', async (t) => {
   const { laptop, volume, state, rollback } = await openSentLab(t);
   state.isLeaderOlder = true;
   laptop.write({ 'dist/a': '1', 'media/.gitkeep': '' });
@@ -254,7 +254,7 @@ test('[SENT8] a rollback to a release of version 0.3 deletes what a later deploy
   assert.deepEqual(volume.files(), { 'dist/a': '1', 'media/.gitkeep': '', 'media/a': '1' });
 });
 
-test('[SENT8] a deploy from a machine whose clock is behind deletes no ignored file', async (t) => {
+test('[SENT15] a deploy from a machine whose clock is behind deletes no ignored file', async (t) => {
   const { laptop, volume } = await openSentLab(t);
   laptop.write({ '../.gitignore': 'media\n', 'media/a': '1', 'media/b': '1' });
   laptop.commit();
@@ -268,7 +268,7 @@ test('[SENT8] a deploy from a machine whose clock is behind deletes no ignored f
   assert.deepEqual(volume.files(), { 'media/a': '3', 'media/b': '1' });
 });
 
-test('[CHG15] without Git, a deletion is dangerous once containers write to the directory', async (t) => {
+test('[CHG29] without Git, a deletion is dangerous once containers write to the directory', async (t) => {
   const { laptop, volume } = await openSentLab(t);
   laptop.write({ a: '1', b: '1', c: '1' });
   await laptop.deploy();
@@ -280,7 +280,7 @@ test('[CHG15] without Git, a deletion is dangerous once containers write to the 
   assert.match((await laptop.deploy()).dangers.join(), /this machine lacks: b\./);
 });
 
-test("[CHG15] [SENT3] [SENT9] replacing a container's file is dangerous, and a rollback brings it back after a move", async (t) => {
+test("[CHG15] [SENT13] [SENT9] replacing a container's file is dangerous, and a rollback brings it back after a move", async (t) => {
   const { laptop, volume, rollback } = await openSentLab(t);
   laptop.write({ a: '1' });
   await laptop.deploy();
@@ -386,7 +386,7 @@ test('[REM19] a deploy stores only the parts around a change, also inside a larg
   assert.ok(inserted.equals(fs.readFileSync(volume.at('large'))));
 });
 
-test("[CHG16] a new mount of a file that hides production's version is dangerous, once", async (t) => {
+test("[CHG33] a new mount of a file that hides production's version is dangerous, once", async (t) => {
   const { laptop, volume } = await openSentLab(t);
   laptop.write({ '../.gitignore': 'data\n', 'data/users': 'test', 'data/settings': '1' });
   laptop.commit();

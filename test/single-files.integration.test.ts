@@ -193,7 +193,7 @@ test('[CHG16] a read-only directory follows a new build, but a missing build is 
   await assert.rejects(deploy({}), /dangerous/);
 });
 
-test('[CHG16] a stack that is deployed again names the file that it had written', async (t) => {
+test('[CHG32] a stack that is deployed again names the file that it had written', async (t) => {
   const { checkout, store } = await open(t);
   const changedFiles = [
     FileCopy.create({ secretId: 'gone', nodeId: 'a', path: '/kept', key: 'shop:./f' }),
@@ -260,7 +260,7 @@ const FILES = { 'app.db': SQLITE, settings: 'a', 'directory/a': 'a', 'site/a': '
 for (const source of Object.values(SOURCES)
   .flat()
   .filter((each) => each !== '')) {
-  test(`[CHG1] a second writer on ${source}/data is a dangerous change`, async (t) => {
+  test(`[CHG23] a second writer on ${source}/data is a dangerous change`, async (t) => {
     const { checkout, reportWrite } = await open(t);
     const { deploy } = checkout(FILES);
     const volumes = [`${source}/data`];

@@ -199,7 +199,7 @@ describe('a pool on a node', { skip: whyNoEngine() ?? whyNoDisk('btrfs') }, () =
     await refused(/has the volumes .*shop_data/, 'node', 'pool', 'rm', 'a');
   });
 
-  test('[POOL2] after a reboot no container starts without the pool, and the node mounts it', async () => {
+  test('[POOL12] after a reboot no container starts without the pool, and the node mounts it', async () => {
     await reboot(a, async () => {
       const { code, stderr } = await a.engine.try(
         'run',

@@ -29,7 +29,7 @@ volumes:
 const options = { skip: whyNoLaptop() ?? whyNoDisk('btrfs'), timeout: 900_000 };
 
 test(
-  '[POOL2] [POOL10] systemd mounts a pool before Docker, also after the host is retired',
+  '[POOL14] [POOL10] systemd mounts a pool before Docker, also after the host is retired',
   options,
   async () => {
     using undo = new Undo();

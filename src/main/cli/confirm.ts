@@ -61,7 +61,7 @@ export function reportDangers(plan: Plan, flags: DangerFlags, terminal: Terminal
   );
 }
 
-/** Also asks, but only on a terminal: scripts continue (CHG6). @throws CommandError unless the answer is yes */
+/** Also asks, but only on a terminal: scripts continue (CHG21). @throws CommandError unless the answer is yes */
 export async function confirmDangers(
   plan: Plan,
   flags: DangerFlags,

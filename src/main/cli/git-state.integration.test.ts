@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { lacksCommit } from './git-state.ts';
 
-test('[CHG11] a checkout lacks a commit that it has not pulled, and none that it has rewritten', async () => {
+test('[CHG26] a checkout lacks a commit that it has not pulled, and none that it has rewritten', async () => {
   await using directory = await mkdtempDisposable(join(tmpdir(), 'skein-git-'));
   const at = (name: string): string => join(directory.path, name);
   const git = (name: string, ...args: string[]): string =>

@@ -66,7 +66,7 @@ export async function lacksCommit(directory: string, commit: string): Promise<bo
   return !(await git('rev-list', '--walk-reflogs', `refs/heads/${branch}`, '--')).includes(commit);
 }
 
-/** The services that run a commit which the checkout of their build lacks (CHG11). */
+/** The services that run a commit which the checkout of their build lacks (CHG26). */
 export async function servicesAhead(
   { control }: Pick<Cluster, 'control'>,
   builds: readonly Build[],

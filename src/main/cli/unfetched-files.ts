@@ -1,4 +1,4 @@
-/** Finds the tracked files whose content a checkout lacks, because it is sparse or has Git LFS pointers (CHG16). */
+/** Finds the tracked files whose content a checkout lacks, because it is sparse or has Git LFS pointers (CHG31). */
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { isAbsolute, join, relative } from 'node:path';
 import { type Finding, warning } from '../../shared/client/consequences/facts.ts';

@@ -204,7 +204,7 @@ test('--no-build uses the last build, or keeps the deployed image', async (t) =>
   assert.deepEqual([await service(), docker.takeCalls(/^build/)], [deployed, []]);
 });
 
-test('[CHG11] --no-build fails if Docker does not answer, but needs no Docker', async (t) => {
+test('[CHG27] --no-build fails if Docker does not answer, but needs no Docker', async (t) => {
   const { directory, docker, deploy } = await setUp(t);
   await deploy(WEB);
   docker.write('docker', '#!/bin/sh\necho permission denied >&2; exit 1');

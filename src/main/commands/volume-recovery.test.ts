@@ -217,7 +217,7 @@ describe('commands for recovery', () => {
     );
   });
 
-  test('[POOL2] a volume whose pool cannot be used is not lost, unless its node is down', async () => {
+  test('[POOL13] a volume whose pool cannot be used is not lost, unless its node is down', async () => {
     const data = {
       state: VolumeRecordState.MISSING,
       rejection: unusablePoolText('data', 'm1', 'no mount'),

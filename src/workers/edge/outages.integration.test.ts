@@ -6,7 +6,7 @@ import { until } from '../../../test/support/until.ts';
 import { testCluster } from '../../main/cluster/ca/testing/identities.ts';
 import { LOSSES_REASON, TIMEOUTS_REASON } from '../../shared/model/routes/http-routes.ts';
 
-test('[EDG16] three timeouts in a row are an outage, until a task responds', async () => {
+test('[EDG98] three timeouts in a row are an outage, until a task responds', async () => {
   await using edge = await TestEdge.start(await testCluster(), { route: { timeoutMs: 100 } });
   await edge.task(({ url }, response) => url === '/hangs' || response.end());
   const client = edge.client('HTTP/2');
@@ -22,7 +22,7 @@ test('[EDG16] three timeouts in a row are an outage, until a task responds', asy
   await until('the outage ends', TIMEOUT_MS, () => outages()?.length === 0);
 });
 
-test('[EDG16] so are three closed connections, unless the task responds to a probe', async () => {
+test('[EDG98] so are three closed connections, unless the task responds to a probe', async () => {
   await using edge = await TestEdge.start(await testCluster());
   const task = { isBroken: false, responses: 0 };
   await edge.task(({ url, socket }, response) =>

@@ -1,4 +1,4 @@
-/** The routed ports on which no task has answered a request lately, for `skein problems` (EDG16). */
+/** The routed ports on which no task has answered a request lately, for `skein problems` (EDG16, EDG98). */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { deepEqual } from '../../shared/kit/deep-equal.ts';
 import { LOSSES_REASON, TIMEOUTS_REASON } from '../../shared/model/routes/http-routes.ts';

@@ -14,7 +14,7 @@ import { until } from '../../../test/support/until.ts';
 import { NO_PORT_OPTIONS } from '../../shared/model/networks/port-options.ts';
 import { RefusingTasks } from './refusing-tasks.ts';
 
-test('[MSH3] a port reports its task that refuses connections', async () => {
+test('[MSH3] [MSH61] a port reports its task that refuses connections', async () => {
   await using mesh = new TestMesh(['127.0.0.1']);
   const port = await freePort();
   mesh.routes(service(port, { holdSeconds: 1 }));
@@ -24,7 +24,7 @@ test('[MSH3] a port reports its task that refuses connections', async () => {
   await until('the report', 3 * TIMEOUT_MS, () => mesh.ports[0]?.refusingTasks === 1);
 });
 
-test('[MSH3] a port counts as refusing only if all ports of its task refuse, or if it has worked before', async () => {
+test('[MSH61] a port counts as refusing only if all ports of its task refuse, or if it has worked before', async () => {
   const [unused, used] = [await freePort(), await freePort()];
   const common = { protocol: 0, host: '127.0.0.1', published: 0, options: NO_PORT_OPTIONS };
   const ports = [unused, used].map((port) => ({ ...common, port, target: port }));

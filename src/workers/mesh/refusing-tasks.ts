@@ -1,5 +1,5 @@
 /**
- * The local tasks that listen on none of their published ports, or have closed one (MSH3). A client's failed connection
+ * The local tasks that listen on none of their published ports, or have closed one (MSH61). A client's failed connection
  * only starts the check, so neither a flood nor a visit to a port that the program does not use makes a task count.
  */
 import { connect } from 'node:net';

@@ -200,7 +200,7 @@ test('[PEER1] [PEER4] tasks behind a silent tunnel are a last resort, and waitin
   assert.deepEqual(await after(() => virtualIps.setSilent([])), [[11, 20], [syn]]);
 });
 
-test('[VIP9] open connections leave a task that is unhealthy only if it is also silent', async (t) => {
+test('[VIP32] open connections leave a task that is unhealthy only if it is also silent', async (t) => {
   const { kernel, virtualIps, left } = await serving(t);
   const open = (kernel.sockets = [connection(2, 10), connection(2, 20)]);
   const givenUp = fromLeader([task(10)], [{ ...task(20, false), lastResort: true }]);
@@ -211,7 +211,7 @@ test('[VIP9] open connections leave a task that is unhealthy only if it is also 
   assert.deepEqual(await left(givenUp), [connection(2, 10)]);
 });
 
-test("[VIP9] the connections to a service's only task stay until it has a replacement", async (t) => {
+test("[VIP32] the connections to a service's only task stay until it has a replacement", async (t) => {
   const { kernel, virtualIps, left } = await serving(t);
   const open = (kernel.sockets = [connection(2, 20)]);
   virtualIps.drain(['t10']);
@@ -237,7 +237,7 @@ test('[VIP9] connections stay with a task that drains, and leave one that has en
   assert.deepEqual(await left(fromLeader([task(10)], [])), others);
 });
 
-test('[VIP9] connections leave an abandoned task on a host that answers, also on their own, and with dnsrr', async (t) => {
+test('[VIP32] connections leave an abandoned task on a host that answers, also on their own, and with dnsrr', async (t) => {
   const { kernel, left } = await serving(t);
   const [old, successor] = [task(30, true, 'dnsrr'), task(31, true, 'dnsrr')];
   await left(fromLeader([task(10)], [old]));
@@ -247,7 +247,7 @@ test('[VIP9] connections leave an abandoned task on a host that answers, also on
   assert.deepEqual(await left(fromLeader([abandoned(task(10))], [lastResort, successor])), []);
 });
 
-test('[AWAY2] [VIP9] clients leave a fenced task before another serves, and do not wait for a late SYN', async (t) => {
+test('[AWAY2] [VIP33] clients leave a fenced task before another serves, and do not wait for a late SYN', async (t) => {
   const { kernel, virtualIps, left } = await serving(t);
   virtualIps.drain(['t10']);
   const client = task(10, false);

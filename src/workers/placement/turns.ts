@@ -1,4 +1,7 @@
-/** Feeds the lane's messages to the placement core, and sends its decisions back. */
+/**
+ * Feeds the lane's messages to the placement core, and sends its decisions back. Unlike SwarmKit's scheduler it needs
+ * no debounce: a turn's cost is proportional to the changes, and the messages that arrive during it form the next batch.
+ */
 import type { FromPlacement, ToPlacement } from '../../shared/lanes/placement.ts';
 import { Placer, type Outcome } from './core/placer.ts';
 

@@ -5,6 +5,7 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'no
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { DatabaseSync } from 'node:sqlite';
 import { describe, test, type TestContext } from 'node:test';
 import { OLD_RSYNCS } from '../../../test/support/rsync-versions.ts';
 import { TEST_SEED } from '../../../test/support/seed.ts';
@@ -158,7 +159,7 @@ describe('verified copies', { skip: whyNoCopies() }, () => {
     assert.equal(describeTree(copy), describeTree(path));
   });
 
-  test('[VND11] a live pass that reads a hard link through a renamed directory leaves it to the next pass', async (t) => {
+  test('[VND43] a live pass that reads a hard link through a renamed directory leaves it to the next pass', async (t) => {
     const { a, b, path, copy } = await twoNodes(t);
     shell(path, 'mkdir a b c; echo linked >a/file; ln a/file b/file; echo others >c/file');
     shell(path, 'cp -p a/file old; touch -r old c/file');
@@ -198,6 +199,20 @@ describe('verified copies', { skip: whyNoCopies() }, () => {
     );
   }
 
+  test('[VND41] a move includes writes through mmap', { skip: whyNoDisk('ext4') }, async (t) => {
+    // The source has its own disk, which the receiver does not flush.
+    const [a, b] = await Promise.all([startNode(t, 'a', 'ext4'), startNode(t, 'b')]);
+    const { path } = await a.engine.create('data');
+    // SQLite writes the index of its write-ahead log through mmap.
+    using database = new DatabaseSync(join(path, 'db'));
+    database.exec('PRAGMA synchronous=OFF; PRAGMA journal_mode=WAL; CREATE TABLE t(a)');
+    await settle();
+    await transfer(a, b, LIVE);
+    database.exec('INSERT INTO t VALUES (1)');
+    await transfer(a, b, FINAL);
+    assert.equal(describeTree(b.engine.pathOf('data.skein-x')), describeTree(path));
+  });
+
   test('[VND11] the last pass hashes only what the passes before it have left', async (t) => {
     const { a, b, path } = await twoNodes(t);
     shell(path, 'mkdir db; echo 1 >db/hot; seq -f db/%0100g 1500 | xargs touch');
@@ -215,7 +230,7 @@ describe('verified copies', { skip: whyNoCopies() }, () => {
     );
   });
 
-  test('[VND11] a node that cannot verify neither sends nor receives, and its copies do not complete a job', async (t) => {
+  test('[VND44] a node that cannot verify neither sends nor receives, and its copies do not complete a job', async (t) => {
     const { a, b } = await twoNodes(t);
     const { receive } = await transfer(a, b, FINAL);
     const stateFile = join(b.engine.root, 'data.skein-x', 'skein-copy.json');

@@ -191,7 +191,7 @@ test('[VMOV31] on another node, a volume goes into the pool if it is in one, or 
   assert.equal(storageOf(cluster), POOL);
 });
 
-test('[POOL2] a volume whose pool cannot be used is listed as missing only if it is gone too', async () => {
+test('[POOL13] a volume whose pool cannot be used is listed as missing only if it is gone too', async () => {
   const cluster = await oneServer();
   const { engine } = cluster.home();
   const { POOL_FAULT, MISSING, READY } = NamedVolumeStatus;

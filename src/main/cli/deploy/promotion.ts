@@ -105,7 +105,7 @@ export function withImagesOf<T extends Files>(files: T, release: Release): T {
   return { ...files, builds: [], services: files.services.map(promoted) };
 }
 
-/** A stored image is named after the stack that built it. The same image under another name is no change (CHG11). */
+/** A stored image is named after the stack that built it. The same image under another name is no change (CHG28). */
 export async function withRunningImageNames(
   { control }: Pick<Cluster, 'control'>,
   specs: readonly ServiceSpec[],

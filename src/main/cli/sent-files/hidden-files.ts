@@ -1,6 +1,6 @@
 /**
  * On one host, `./data/users.json` is the same file whether it is mounted by itself or with `./data`. In the cluster,
- * its own mount starts with the version of this machine (CHG16).
+ * its own mount starts with the version of this machine (CHG33).
  */
 import { relative, sep } from 'node:path';
 import { type Finding, warning } from '../../../shared/client/consequences/facts.ts';

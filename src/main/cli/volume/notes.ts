@@ -24,7 +24,7 @@ const { MISSING, NODE_DOWN, NODE_REMOVED, POOL_FAULT } = NamedVolumeStatus;
 const LOST: ReadonlySet<NamedVolumeStatus> = new Set([MISSING, NODE_DOWN, NODE_REMOVED]);
 export const isLost = ({ status }: NamedVolume): boolean => LOST.has(status);
 
-/** A volume in a pool that cannot be used is not lost: its data may be intact (POOL2). */
+/** A volume in a pool that cannot be used is not lost: its data may be intact (POOL13). */
 export const isUnavailable = (volume: NamedVolume): boolean =>
   isLost(volume) || volume.status === POOL_FAULT;
 

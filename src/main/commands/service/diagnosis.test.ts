@@ -11,6 +11,7 @@ import { DIAGNOSIS_CODES } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { serviceRows } from '../../../shared/client/lists.ts';
 import { followRollout, type RolloutEvent } from '../../../shared/client/rollout/rollout.ts';
 import { withRouteBaselines } from '../../../shared/client/rollout/route-baseline.ts';
+import { RouteVerdict } from '../../../shared/client/rollout/route-verdict.ts';
 import { GRACE_MS } from '../../../shared/client/unanswered.ts';
 import { withNeeds } from '../../../shared/model/depends-on.ts';
 import { rollbackCauseOf } from '../../../shared/model/services/rollback-cause.ts';
@@ -412,7 +413,7 @@ test('[EDG64] [EDG68] a lasting 5xx fails a change only if the route answered be
   }
 });
 
-test('[EDG64] a check that cannot be made is not a good one', async () => {
+test('[EDG94] a check that cannot be made is not a good one', async () => {
   const silent = new RpcError(Code.FAILED_PRECONDITION, 'node h2: timeout');
   const busy = new RpcError(Code.RESOURCE_EXHAUSTED, 'too many calls');
   const unanswered = Array.from({ length: 30 }, () => silent);
@@ -422,6 +423,48 @@ test('[EDG64] a check that cannot be made is not a good one', async () => {
   const followed = await withRouteBaselines(lab.cluster, lab.web);
   await lab.update('new');
   assert.deepEqual(await lab.follow(followed), UNDONE);
+});
+
+test('[EDG96] errors count only from the end of the replacement of another service', async () => {
+  await using lab = await setUpRouted({ old: [200], new: [500] });
+  const [followed] = await withRouteBaselines(lab.cluster, lab.web);
+  await lab.update('new');
+  const verdict = new RouteVerdict(lab.cluster, {
+    baseline: followed?.baseline,
+    rollsBack: false,
+    hasRunJobs: false,
+    acceptsRollback: false,
+    signal: undefined,
+  });
+  const seen = {
+    service: lab.stored(),
+    desiredTasks: 1,
+    completedTasks: 0,
+    tasks: [],
+    upToDate: new Set<string>(),
+    pausedNodes: new Set<string>(),
+    downNodes: new Map<string, string>(),
+  };
+  const judgement = {
+    outcome: 'converged',
+    ready: 1,
+    wanted: 1,
+    older: 0,
+    problem: '',
+    transitions: [],
+  } as const;
+  const failsWithin = async (seconds: number, othersChange: boolean): Promise<boolean> => {
+    for (let second = 0; second < seconds; second += 1) {
+      const { outcome } = await verdict.judge(seen, judgement, { isLast: false, othersChange });
+      if (outcome === 'failed') return true;
+      await lab.cluster.clock.sleep(1000);
+    }
+    return false;
+  };
+  assert.equal(await failsWithin(3, false), false);
+  assert.equal(await failsWithin(60, true), false);
+  assert.equal(await failsWithin(3, false), false);
+  assert.equal(await failsWithin(3, false), true);
 });
 
 test('[EDG64] a release that hangs is rolled back, and the error names the path', async () => {
@@ -508,7 +551,7 @@ test('[EDG64] the error for a lasting 503 names a health check and maintenance, 
   assert.doesNotMatch(error, /another service/);
 });
 
-test('[EDG64] a repeated deploy keeps the baseline of the killed one, and so does a further change', async () => {
+test('[EDG95] a repeated deploy keeps the baseline of the killed one, and so does a further change', async () => {
   for (const [next, expected] of [
     [undefined, UNDONE],
     ['newer', KEPT.map((text) => text.replace('before this change', 'in an earlier release'))],

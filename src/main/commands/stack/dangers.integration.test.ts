@@ -39,7 +39,7 @@ const allowOf = async (name: string) =>
 const commits = async () => (await listReleases(cluster, 'shop')).map((each) => each.commit);
 const REFUSED = { message: /^cannot apply the plan: it has a dangerous change/ };
 
-test('[CHG6] --refuse-dangerous changes nothing, and a script without it gets a warning', async () => {
+test('[CHG6] [CHG21] --refuse-dangerous changes nothing, and a script without it gets a warning', async () => {
   await using project = await openProject(socket);
   const flags = ['--refuse-dangerous', '--detach', 'site'];
   await project.deploy(site('a.test:80'), ...flags);
@@ -83,7 +83,7 @@ services:
   web: { image: web, deploy: { replicas: 0 }, x-skein: { routes: ["${route}"] } }
   worker: { image: worker, labels: { ${labels} }, deploy: { update_config: { monitor: 200ms } } }`;
 
-longTest('[CHG6] the rollback of --atomic warns, and is never refused', async () => {
+longTest('[CHG22] the rollback of --atomic warns, and is never refused', async () => {
   await using project = await openProject(socket);
   await project.deploy(withWorker('c.test:80', ''), 'atomic');
   const crash = 'skein.sim.run-ms: "0", skein.sim.exit-code: "1"';
@@ -195,7 +195,7 @@ test('Ctrl-C ends the build of a deploy, and releases the lock', async () => {
 
 const skip = missingCommands('script').length > 0 && 'needs script';
 
-longTest('[CHG6] a terminal is asked, and the lock outlasts the question', { skip }, async () => {
+longTest('[CHG21] a terminal is asked, and the lock outlasts the question', { skip }, async () => {
   await using project = await openProject(socket);
   await project.deploy(site('b.test:80,allow=::1'), '--detach', 'asked');
   const file = await project.write('compose.yaml', site('b.test:80'));
@@ -221,7 +221,7 @@ longTest('[CHG6] a terminal is asked, and the lock outlasts the question', { ski
   assert.equal(await allowOf('asked_web'), undefined);
 });
 
-test('[CHG16] [REM33] a build needs the files of its context, and a repository that Git can read', async () => {
+test('[CHG31] [REM33] a build needs the files of its context, and a repository that Git can read', async () => {
   await using project = await openProject(socket);
   const git = (...args: string[]) => execFileSync('git', args, { cwd: project.path });
   const deploy = (...flags: string[]) =>

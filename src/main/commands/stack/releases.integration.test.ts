@@ -82,7 +82,7 @@ services:
 `;
 
 describe('releases', { concurrency: 10 }, () => {
-  test('[RLS1] [RLS3] after three releases and a prune, a rollback without files restores the first', async () => {
+  test('[RLS1] [RLS3] [CHG28] after three releases and a prune, a rollback without files restores the first', async () => {
     using docker = new FakeDocker(directory.path);
     await using project = await openProject(socket);
     const git = (...args: string[]): string =>

@@ -110,7 +110,7 @@ test('[MSH40] ports are served again by the successor of a thread that was kille
   assert.ok(!thread.isOpen('t'));
 });
 
-test('[MSH11] [NODE30] under a manager without routes, ports keep their addresses across restarts of node and thread', async () => {
+test('[MSH63] [NODE30] under a manager without routes, ports keep their addresses across restarts of node and thread', async () => {
   await using stack = new AsyncDisposableStack();
   const directory = await mkdtemp(join(tmpdir(), 'skein-mesh-'));
   stack.defer(() => rm(directory, { recursive: true }));

@@ -65,7 +65,7 @@ async function isExcused(scene: Scene): Promise<boolean> {
 
 const needs = (name: string) => withNeeds({}, [{ name, condition: 'started' }]);
 
-test('[MNG84] an exit is excused while another service of the stack starts', async () => {
+test('[MNG84] [MNG93] an exit is excused while another service of the stack starts', async () => {
   const scenes: Scene[] = [
     {},
     { states: [STARTING], afterMs: 200_000 },
@@ -76,7 +76,7 @@ test('[MNG84] an exit is excused while another service of the stack starts', asy
   for (const scene of scenes) assert.ok(await isExcused(scene), JSON.stringify(scene));
 });
 
-test('[MNG84] any other exit is a crash', async () => {
+test('[MNG93] any other exit is a crash', async () => {
   const scenes: Scene[] = [
     { afterMs: 61_000 },
     { states: [STARTING], afterMs: 301_000 },

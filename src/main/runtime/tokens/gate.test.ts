@@ -42,6 +42,15 @@ test('[TOK2] an unknown role grants nothing', async () => {
   await assert.rejects(call(SERVICES.Operations.Status), { code: Code.PERMISSION_DENIED });
 });
 
+test('[POOL15] only an admin changes a volume pool', async () => {
+  const { ChangePool } = SERVICES.Volumes;
+  for (const role of ['viewer', 'operator', 'deployer']) {
+    const { call } = await gateFor(role, {});
+    await assert.rejects(call(ChangePool), { code: Code.PERMISSION_DENIED }, role);
+  }
+  await assert.doesNotReject((await gateFor('admin', {})).call(ChangePool));
+});
+
 test('[TOK3] every hidden field exists in the schema', () => {
   for (const [type, fields] of Object.entries(HIDDEN)) {
     const rows = MESSAGES[type] ?? MESSAGES[`docker.swarmkit.v1.${type}`] ?? assert.fail(type);

@@ -303,7 +303,7 @@ const abandonedCount = (request: Visit): number => {
   return parts.flatMap((each) => each.abandoned).length;
 };
 
-test('[EDG66] uploads, streams and impatient clients are not sampled as abandoned', () => {
+test('[EDG97] uploads, streams and impatient clients are not sampled as abandoned', () => {
   const hung = visitOf([1, '/', HANGS], 0);
   const others: Partial<Visit>[] = [
     { hasBody: true },

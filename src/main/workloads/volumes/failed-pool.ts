@@ -1,4 +1,4 @@
-/** Tells a volume in a pool that cannot be used from one that was deleted (POOL2). */
+/** Tells a volume in a pool that cannot be used from one that was deleted (POOL13). */
 import { isPoolFault, missingVolumeOf } from '../../../shared/model/tasks/task-cause.ts';
 import { type VolumeRecord, VolumeRecordState } from '../../../shared/wire/gen/volume_records.ts';
 import type { View } from '../../cluster/store/view.ts';

@@ -1,4 +1,4 @@
-/** Asks the leader what a change would do, or compares in the client if the leader cannot (CHG1). */
+/** Asks the leader what a change would do, or compares in the client if the leader cannot (CHG20). */
 import { specDataUses } from '../../model/data/data.ts';
 import { BRIEF } from '../../rpc/brief.ts';
 import { Code, unless } from '../../rpc/errors.ts';

@@ -1,10 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DIRECTORY_ORIGIN_LABEL } from '../../model/data/sent-archives.ts';
+import { withContainer } from '../../spec/edit.ts';
 import { PlannedChange } from '../../wire/gen/consequences.ts';
 import { ServiceData } from '../../wire/gen/mounts.ts';
 import { Service } from '../../wire/gen/objects.ts';
 import { MountType } from '../../wire/gen/types.ts';
+import { withOrigin } from '../build-origin.ts';
 import { consequences } from './compare.ts';
 import { specFacts } from './facts.ts';
 
@@ -62,4 +64,24 @@ test('[ANON14] a stop or removal warns about exactly the volumes that a plain pr
     assert.match(textOf(verb, ['old', 'new']), /\(old\).*docker volume prune/);
   assert.equal(textOf('stop', ['new']), '');
   assert.equal(textOf('restart', ['old']), '');
+});
+
+test('[CHG23] an update that discards data is a danger, unless the service is built', () => {
+  const mounts = [{ type: MountType.VOLUME, target: '/data' }];
+  const { spec: pulled } = Service.create({
+    spec: {
+      annotations: { name: 'a' },
+      mode: { case: 'replicated', value: { replicas: 1n } },
+      task: { runtime: { case: 'container', value: { image: 'a:1', mounts } } },
+    },
+  });
+  const built = withOrigin(pulled, { commit: '', dirty: false, committedMs: 0, builtMs: 1 });
+  for (const spec of [pulled, built]) {
+    const facts = { ...specFacts([Service.create({ spec })]), nodeIdsOf: () => ['n1'] };
+    const change = PlannedChange.create({ specs: [withContainer(spec, { image: 'a:2' })] });
+    assert.deepEqual(
+      consequences(facts, change).map(({ code, dangerous }) => [code, dangerous]),
+      [['discarded', spec === pulled]],
+    );
+  }
 });

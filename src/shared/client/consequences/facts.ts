@@ -80,7 +80,7 @@ export type Finding = Consequence & {
   readonly severity: 'note' | 'warning' | 'refusal' | 'failure';
 };
 
-/** Data that is left behind can be fetched later, so that alone is no danger (CHG6). */
+/** Data that is left behind can be fetched later, so that alone is no danger (CHG23). */
 export const warning = (
   code: Finding['code'],
   service: string,

@@ -1,4 +1,4 @@
-/** Variables that a deployed stack had, and that fall back to a default or disappear (CHG17). No text contains a value. */
+/** Variables that a deployed stack had, and that fall back to a default or disappear (CHG17, CHG25). No text contains a value. */
 import type { ServiceVariables, VariableSetting } from '../../stack/variable-uses.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { BUILD_LABEL } from '../../model/images/built.ts';

@@ -1,4 +1,4 @@
-/** Routes that admit more clients after a change (CHG7). */
+/** Routes that admit more clients after a change (CHG7, CHG24). */
 import { containsSubnet, parseSubnet } from '../../model/addresses.ts';
 import { routeName } from '../../model/routes/http-routes.ts';
 import { admitsMore, match, routesIn } from '../../model/routes/route-matching.ts';

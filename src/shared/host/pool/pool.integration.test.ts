@@ -101,7 +101,7 @@ System,DUP: Size:8000, Used:16 (0.20%)`;
   assert.throws(() => parseUsage('Overall:'), /cannot read the output/);
 });
 
-test('[POOL2] the settings that the first version with pools has stored are still read', async (t) => {
+test('[POOL12] the settings that the first version with pools has stored are still read', async (t) => {
   const { root, pool } = host(t);
   fs.writeFileSync(`${pool.path}.json`, '{"kind":"device","source":"/dev/sdb","uuid":"0b0e"}\n');
   assert.deepEqual(await readConfig(root), { kind: 'device', source: '/dev/sdb', uuid: '0b0e' });
@@ -122,7 +122,7 @@ test('[POOL3] the lock excludes another thread, and ends with its thread', async
 });
 
 describe('pools', { skip: whyNoDisk('btrfs') }, () => {
-  test('[POOL2] [POOL8] a file is mounted again, once, with direct I/O and without discards', async (t) => {
+  test('[POOL12] [POOL8] a file is mounted again, once, with direct I/O and without discards', async (t) => {
     const { root, pool, file, status, write } = host(t);
     await createPool(root, FILE);
     const data = await write('db', 'rows');
@@ -157,7 +157,7 @@ describe('pools', { skip: whyNoDisk('btrfs') }, () => {
     assert.match((await status('db')).fault, /is read-only/);
   });
 
-  test('[POOL2] systemd accepts the unit, which runs before Docker and does not hold it up', (t) => {
+  test('[POOL14] systemd accepts the unit, which runs before Docker and does not hold it up', (t) => {
     const { top, root } = host(t);
     const uuid = '0b0e7a52-5c1d-4f0e-9a57-3f0c4d1e2a6b';
     const text = unitText(root, { kind: 'device', source: '/dev/sdb', uuid });
@@ -168,7 +168,7 @@ describe('pools', { skip: whyNoDisk('btrfs') }, () => {
     assert.equal(sh('systemd-analyze verify "$1" 2>&1', join(top, 'skein-pool.service')), '');
   });
 
-  test('[POOL8] holes in the file are filled, or reported while the disk has no room', async (t) => {
+  test('[POOL8] [POOL18] holes in the file are filled, or reported while the disk has no room', async (t) => {
     const { root, file, mount, status, warnings } = host(t);
     mount('ext4', root, { mib: 400 });
     await assert.rejects(createPool(root, { kind: 'file', bytes: 340 * MIB }), /must leave/);
@@ -184,7 +184,7 @@ describe('pools', { skip: whyNoDisk('btrfs') }, () => {
     assert.equal((await status()).unreservedBytes, 0);
   });
 
-  test('[POOL3] data that Docker has forgotten is kept apart, reported, and deleted on request', async (t) => {
+  test('[POOL3] [POOL19] data that Docker has forgotten is kept apart, reported, and deleted on request', async (t) => {
     const { root, pool, status, write } = host(t);
     await createPool(root, FILE);
     const [directory, live] = [join(pool.volumesPath, 'db'), await write('live', 'kept')];
@@ -209,7 +209,7 @@ describe('pools', { skip: whyNoDisk('btrfs') }, () => {
     assert.equal(fs.readFileSync(live, 'utf8'), 'kept');
   });
 
-  test('[POOL5] a file grows, does not shrink, and is deleted with its empty pool', async (t) => {
+  test('[POOL5] [POOL16] [POOL17] a file grows, does not shrink, and is deleted with its empty pool', async (t) => {
     const { root, pool, file, status, write } = host(t);
     await assert.rejects(createPool(root, { kind: 'file', bytes: MIB }), /at least 256MiB/);
     await assert.rejects(
@@ -343,7 +343,7 @@ describe('pools', { skip: whyNoDisk('btrfs') }, () => {
   });
 
   longTest(
-    '[POOL5] a pool on a device is found by its UUID, and grows with the device',
+    '[POOL5] [POOL17] a pool on a device is found by its UUID, and grows with the device',
     async (t) => {
       const { root, pool, device, status, write } = host(t);
       const [loop, file] = device();
@@ -362,7 +362,7 @@ describe('pools', { skip: whyNoDisk('btrfs') }, () => {
   );
 
   longTest(
-    '[POOL2] [POOL5] a pool in a directory needs its file system, with checksums',
+    '[POOL2] [POOL5] [POOL19] a pool in a directory needs its file system, with checksums',
     async (t) => {
       const { top, root, pool, mount, status, write } = host(t);
       const [disk, path] = [join(top, 'btrfs'), join(top, 'btrfs/skein')];

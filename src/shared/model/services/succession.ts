@@ -6,7 +6,7 @@ const HTTP_LABEL = 'com.skein.succession.http';
 const ANYWHERE_LABEL = 'com.skein.succession.anywhere';
 const REQUIRED_LABEL = 'com.skein.succession.required';
 
-/** Tasks of the previous version serve until this one is healthy, so it gets no early checks (DOC121). */
+/** Tasks of the previous version serve until this one is healthy, so it gets no early checks (DOC176). */
 export const TRIAL_LABEL = 'com.skein.succession.trial';
 
 /** A task that listens on more ports is not waited for. */

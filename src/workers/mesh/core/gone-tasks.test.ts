@@ -25,7 +25,7 @@ function resetsAfter(tasks: ReadonlyMap<string, PlannedTask>) {
   return { toTask: isReset(false), fromTask: isReset(true) };
 }
 
-test('[VIP9] an abandoned task keeps the connections that it has opened, unlike a removed one', () => {
+test('[VIP34] an abandoned task keeps the connections that it has opened, unlike a removed one', () => {
   const abandoned = new Map([[ADDRESS, { ...TASK, isHealthy: false, isAbandoned: true }]]);
   assert.deepEqual(resetsAfter(abandoned), { toTask: true, fromTask: false });
   assert.deepEqual(resetsAfter(new Map()), { toTask: true, fromTask: true });

@@ -1,4 +1,4 @@
-/** Which TCP connections lead to a task that is gone permanently (SPEC.md, rules VIP9 to VIP12). Pure. */
+/** Which TCP connections lead to a task that is gone permanently (SPEC.md, rules VIP9 to VIP12 and VIP32 to VIP34). Pure. */
 import type { PlannedTask, Targets } from './virtual-ip-plan.ts';
 
 /** After a shorter outage, as in an update, connection attempts keep waiting. */

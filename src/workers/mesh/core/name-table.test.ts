@@ -36,7 +36,7 @@ function setUp(networks = ['back']) {
   return { table, client, find: (name: string, nowMs = 0) => table.find(client, name, nowMs) };
 }
 
-test('[NAM1] a service name resolves to the healthy tasks of all nodes', () => {
+test('[NAM1] [NAM22] a service name resolves to the healthy tasks of all nodes', () => {
   const { table, find } = setUp();
   table.update(task(1, 'web'));
   table.update(task(2, 'web', { isHealthy: false }));
@@ -52,7 +52,7 @@ test('[NAM1] a service name resolves to the healthy tasks of all nodes', () => {
   assert.deepEqual(find('web'), ['10.0.1.3'], 'a draining task does not come back');
 });
 
-test('[NAM1] a network that is stored with a hash is also a suffix under its name in Compose', () => {
+test('[NAM22] a network that is stored with a hash is also a suffix under its name in Compose', () => {
   const { table, find } = setUp(['back', HASHED]);
   table.update(task(1, 'web', { networks: [HASHED], alias: 'xmpp.meet.jitsi' }));
   for (const host of ['web', 'tasks.web', 'xmpp.meet.jitsi'])
@@ -82,7 +82,7 @@ test('[NAM1] a remote task whose place is unchanged follows its health', () => {
   assert.deepEqual(find('web'), ['10.0.1.1']);
 });
 
-test('[NAM1] names and aliases resolve to a virtual IP only while it is served', () => {
+test('[NAM21] names and aliases resolve to a virtual IP only while it is served', () => {
   const { table, find } = setUp();
   const served = new Map([['back-id/web-id', '10.0.1.200']]);
   table.setVirtualIps((networkId, serviceId) => served.get(`${networkId}/${serviceId}`));
@@ -101,7 +101,7 @@ test('[NAM1] names and aliases resolve to a virtual IP only while it is served',
   assert.deepEqual(find('web'), ['10.0.1.3']);
 });
 
-test('[NAM1] an alias of two services leaves out the one without a healthy task', () => {
+test('[NAM21] an alias of two services leaves out the one without a healthy task', () => {
   const { table, find } = setUp();
   table.setVirtualIps((_, serviceId) => (serviceId === 'blue-id' ? '10.0.1.200' : undefined));
   table.update(task(1, 'blue'));

@@ -392,7 +392,7 @@ test('[PL13] tasks spread evenly over label values before nodes', () => {
   assert.deepEqual(sorted(bench.decide()), [0, 1, 2, 2]);
 });
 
-test('[PL13] tasks in a branch count even on nodes that take no more', () => {
+test('[PL84] tasks in a branch count even on nodes that take no more', () => {
   const zones = ['a', 'a', 'b'].map((zone) => nodeFacts({}, { labels: { zone } }));
   const bench = new Bench(zones);
   const shape = bench.shape({ preferences: ['node.labels.zone'] }, 7);

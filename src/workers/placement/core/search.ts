@@ -1,4 +1,7 @@
-/** Finds the best node for each waiting task of a shape, one task at a time. */
+/**
+ * Finds the best node for each waiting task of a shape, one task at a time (PL12). SwarmKit fills each node up to the
+ * level of the next and then continues round robin, which leaves three or more unbalanced nodes unbalanced.
+ */
 import type { GenericClaim } from '../../../shared/lanes/placement.ts';
 import type { CompiledProfile } from './compiled-profile.ts';
 import { Choice } from './choice.ts';

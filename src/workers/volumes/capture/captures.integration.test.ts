@@ -196,7 +196,7 @@ describe('captures', { skip: whyNoCopies(), concurrency: true }, () => {
     assert.deepEqual(isOpen, [true, false, false, true]);
   });
 
-  test('[VND7] a capture fails if a writer was not paused for all of it', async (t) => {
+  test('[VND42] a capture fails if a writer was not paused for all of it', async (t) => {
     const { engine, capture } = await setUp(t);
     engine.onCall = (call) => void (call === 'pause db' && engine.run('db', 'data'));
     await assert.rejects(capture(), /was unpaused or stopped during the capture/);
@@ -206,7 +206,7 @@ describe('captures', { skip: whyNoCopies(), concurrency: true }, () => {
     await assert.rejects(capture(), /started to write to the volume during the capture/);
   });
 
-  test('[VND7] a capture that meets a restart is repeated, with its hooks', async (t) => {
+  test('[VND42] a capture that meets a restart is repeated, with its hooks', async (t) => {
     const { engine, capture } = await setUp(t);
     engine.containers.clear();
     engine.run('old', 'data');
@@ -218,7 +218,7 @@ describe('captures', { skip: whyNoCopies(), concurrency: true }, () => {
     assert.deepEqual(engine.calls, ['exec before', ...ALL_CALLS]);
   });
 
-  test('[VND7] a capture is repeated if a container has started, written and exited during it', async (t) => {
+  test('[VND42] a capture is repeated if a container has started, written and exited during it', async (t) => {
     const { engine, path, capture } = await setUp(t, 8 << 20);
     engine.containers.clear();
     shell(path, 'echo 1 >table');

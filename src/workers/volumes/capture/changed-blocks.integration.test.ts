@@ -80,7 +80,7 @@ describe('changed blocks', { skip: whyNoCopies() || whyNoDisk('ext4') }, () => {
     }
   });
 
-  test('[VND17] [VND12] a file that has another name is replaced, and never written to', async (t) => {
+  test('[VND45] [VND12] a file that has another name is replaced, and never written to', async (t) => {
     const { path, copy, mirror, open, change, finish } = await setUp(
       t,
       'put table 0 2M; put left 0 2M; ln left right',
@@ -108,7 +108,7 @@ describe('changed blocks', { skip: whyNoCopies() || whyNoDisk('ext4') }, () => {
     await finish();
   });
 
-  test('[VND17] a symbolic link in the mirror leads no write out of it', async (t) => {
+  test('[VND45] a symbolic link in the mirror leads no write out of it', async (t) => {
     const { copy, change, finish } = await setUp(t, 'mkdir db; put db/table 0 2M');
     const outside = join(copy, '../outside');
     change(`mv ${copy}/db ${outside}; ln -s ../outside ${copy}/db; put db/table 0 100`);

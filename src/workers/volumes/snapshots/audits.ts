@@ -1,4 +1,4 @@
-/** Digests of whole snapshots that are computed beside the jobs, so that copies continue meanwhile (VND33). */
+/** Digests of whole snapshots that are computed beside the jobs, so that copies continue meanwhile (VND49). */
 import { whyOf } from '../../../shared/kit/why.ts';
 import type { VolumeLog } from '../tools.ts';
 import { digesterFor, type Priority } from './contents.ts';

@@ -8,7 +8,7 @@ import { digesterFor, digestOf } from './contents.ts';
 
 const skip = process.getuid?.() !== 0 && 'needs root';
 
-test("[VND33] a digest does not include the output of root's .bashrc", { skip }, async () => {
+test("[VND51] a digest does not include the output of root's .bashrc", { skip }, async () => {
   using home = mkdtempDisposableSync(join(tmpdir(), 'skein-home-'));
   writeFileSync(join(home.path, '.bashrc'), 'echo welcome\n');
   writeFileSync(join(home.path, 'passwd'), `root:x:0:0::${home.path}:/bin/bash\n`);
@@ -23,7 +23,7 @@ test("[VND33] a digest does not include the output of root's .bashrc", { skip },
   );
 });
 
-test('[VND33] a digest does not depend on how b2sum prints names, except for an older node', async (t) => {
+test('[VND51] a digest does not depend on how b2sum prints names, except for an older node', async (t) => {
   using tree = mkdtempDisposableSync(join(tmpdir(), 'skein-tree-'));
   using programs = mkdtempDisposableSync(join(tmpdir(), 'skein-programs-'));
   const write = (text: string): string =>

@@ -1,5 +1,5 @@
 /**
- * Receives a snapshot of one volume into a pooled directory (VND32). The directory's `_data` is replaced only at the
+ * Receives a snapshot of one volume into a pooled directory (VND32, VND46). The directory's `_data` is replaced only at the
  * end, by a writable snapshot of what has arrived. The inbox follows the newest copy from one directory to the next.
  */
 import { readdir, rename } from 'node:fs/promises';

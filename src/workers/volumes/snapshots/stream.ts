@@ -1,4 +1,4 @@
-/** Runs `btrfs send` or `btrfs receive` on a connection, and hashes what passes (VND32). */
+/** Runs `btrfs send` or `btrfs receive` on a connection, and hashes what passes (VND46). */
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import type { Duplex } from 'node:stream';

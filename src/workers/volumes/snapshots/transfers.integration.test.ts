@@ -194,7 +194,7 @@ describe('transfers between pools', { skip: whyNoCopies() || whyNoDisk('btrfs') 
     await copy('x');
   });
 
-  test('[VND32] a flipped byte in a stream, or its missing end, never counts', async (t) => {
+  test('[VND46] a flipped byte in a stream, or its missing end, never counts', async (t) => {
     const { b, path, copy, copyOf, attempt, check } = await twoPools(t);
     shell(path, 'head -c 1M /dev/urandom >table');
     await copy('x');
@@ -301,7 +301,7 @@ describe('transfers between pools', { skip: whyNoCopies() || whyNoDisk('btrfs') 
     },
   );
 
-  longTest('[VND32] [VND36] an interrupted stream leaves both copies and the base', async (t) => {
+  longTest('[VND46] [VND36] an interrupted stream leaves both copies and the base', async (t) => {
     const { a, b, path, copy, copyOf, check } = await twoPools(t);
     shell(path, 'head -c 1M /dev/urandom >table');
     await copy('x');
@@ -324,7 +324,7 @@ describe('transfers between pools', { skip: whyNoCopies() || whyNoDisk('btrfs') 
     assert.ok((await copy('x')) < MIB / 8);
   });
 
-  longTest('[VND32] a stream reaches nothing outside its inbox', async (t) => {
+  longTest('[VND47] a stream reaches nothing outside its inbox', async (t) => {
     const { b, path, standby, copy, copyOf, attempt } = await twoPools(t);
     await copy('x');
     // A valid stream whose parent is another volume of the standby's pool.
@@ -340,7 +340,7 @@ describe('transfers between pools', { skip: whyNoCopies() || whyNoDisk('btrfs') 
     assert.deepEqual(fs.readdirSync(copyOf('y')), []);
   });
 
-  longTest('[VND32] a path in a stream does not lead out of its inbox', async (t) => {
+  longTest('[VND47] a path in a stream does not lead out of its inbox', async (t) => {
     const { b, path, copy, copyOf, attempt, check } = await twoPools(t);
     shell(path, 'echo old >up-up-outside');
     await copy('x');
@@ -355,7 +355,7 @@ describe('transfers between pools', { skip: whyNoCopies() || whyNoDisk('btrfs') 
   });
 
   longTest(
-    '[VND33] both ends read at idle priority for the daily comparison, and other copies hash no file',
+    '[VND49] both ends read at idle priority for the daily comparison, and other copies hash no file',
     async (t) => {
       const { a, path, copy } = await twoPools(t);
       shell(path, 'echo row >page');
@@ -399,7 +399,7 @@ describe('transfers between pools', { skip: whyNoCopies() || whyNoDisk('btrfs') 
   });
 
   longTest(
-    '[VND33] copies continue during the daily comparison, and a difference makes them unusable',
+    '[VND50] copies continue during the daily comparison, and a difference makes them unusable',
     async (t) => {
       const { a, b, path, home, standby, copy, copyOf, attempt, check } = await twoPools(t);
       /** Returns the error of the copy after the comparison. */
@@ -437,7 +437,7 @@ describe('transfers between pools', { skip: whyNoCopies() || whyNoDisk('btrfs') 
     },
   );
 
-  longTest('[VND32] a copy and the final pass of a move list no directory', async (t) => {
+  longTest('[VND48] a copy and the final pass of a move list no directory', async (t) => {
     const { a, b, path, copy } = await twoPools(t);
     shell(path, 'mkdir files; cd files; seq 100 | xargs touch');
     await copy('x');

@@ -1,4 +1,4 @@
-/** Many programs exit until their broker or database listens, and rely on being restarted. That is no crash (MNG84). */
+/** Many programs exit until their broker or database listens, and rely on being restarted. That is no crash (MNG84, MNG93). */
 import { isJob } from '../../../../shared/model/checks/service-checks.ts';
 import { hasComposeDefaults } from '../../../../shared/model/compose-defaults.ts';
 import { dependsOn } from '../../../../shared/model/depends-on.ts';

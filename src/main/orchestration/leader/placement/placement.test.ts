@@ -22,7 +22,7 @@ const gpu = (value: string): GenericResource => ({
   resource: { case: 'namedResourceSpec', value: { kind: 'gpu', value } },
 });
 
-test('[PL70] waiting tasks are assigned evenly, and say so', async () => {
+test('[PL85] waiting tasks are assigned evenly, and say so', async () => {
   await using cluster = new PlacementCluster();
   await cluster.lead();
   for (const id of ['a', 'b', 'c']) await cluster.node(id);
@@ -62,7 +62,7 @@ test('[PL70] tasks without a service are placed each by what it asks for', async
   assert.deepEqual(cluster.errors, []);
 });
 
-test('[PL70] a task with a given node is confirmed when the node can take it', async () => {
+test('[PL85] a task with a given node is confirmed when the node can take it', async () => {
   await using cluster = new PlacementCluster();
   await cluster.node('a', { status: { state: NodeStatusState.DOWN } });
   await cluster.lead();

@@ -417,7 +417,7 @@ test('[SVC95] the last replica stops if the others have no node', async () => {
   assert.equal(fleet.running(), 0, fleet.print());
 });
 
-test('[DOC121] a new task is on trial if old ones serve until it is healthy', async () => {
+test('[DOC176] a new task is on trial if old ones serve until it is healthy', async () => {
   const cases: Record<string, readonly [InspectPorts, replicas: bigint, onTrial: number]> = {
     'start-first': [API, 2n, 2],
     'stop-first': [CACHE, 1n, 0],
@@ -436,7 +436,7 @@ test('[DOC121] a new task is on trial if old ones serve until it is healthy', as
   }
 });
 
-test('[DOC121] no task of the last stop-first wave is on trial', async () => {
+test('[DOC176] no task of the last stop-first wave is on trial', async () => {
   const variant = { ...PULLED, mode: replicated(4n), update: { parallelism: 4 } };
   const fleet = await running(CACHE, variant);
   await deploy(fleet, 'next', variant);

@@ -97,7 +97,7 @@ export class BindMounts implements Controller {
 function forgetService(view: View, serviceId: string): Write | undefined {
   const [record] = serviceMountsRecords.find(view, serviceId);
   if (record === undefined || view.services.get(serviceId) !== undefined) return undefined;
-  // A deploy that creates the service again must learn where its written files are (CHG16).
+  // A deploy that creates the service again must learn where its written files are (CHG32).
   const changedFiles = record.value.changedFiles.filter(({ key }) => key !== '');
   if (changedFiles.length === 0) return (tx) => serviceMountsRecords.remove(tx, record.id);
   const rest = ServiceMountsRecord.create({ serviceId, changedFiles });

@@ -1,4 +1,4 @@
-/** The single files that removed services have written to, which stay on their nodes (CHG16). */
+/** The single files that removed services have written to, which stay on their nodes (CHG32). */
 import { type Finding, warning } from '../../../../shared/client/consequences/facts.ts';
 import { claimantOfSlot, possibleDataUses } from '../../../../shared/model/data/data.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';

@@ -9,7 +9,7 @@ import { changingPool } from '../../../../shared/host/pool/setup.ts';
 import { silentLog } from '../../../log.ts';
 import { NodePool } from './node-pool.ts';
 
-test('[POOL5] a node deletes the unfinished file of a pool, but not while the pool is being created', async () => {
+test('[POOL16] a node deletes the unfinished file of a pool, but not while the pool is being created', async () => {
   await using root = await mkdtempDisposable(join(tmpdir(), 'skein-pool-'));
   for (const name of ['skein-pool.img', 'skein-pool.img.new'])
     await writeFile(join(root.path, name), 'x');

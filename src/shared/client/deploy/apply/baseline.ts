@@ -1,4 +1,4 @@
-/** Which of a stack's routes answer before a release, and the services that are checked after it (EDG64). */
+/** Which of a stack's routes answer before a release, and the services that are checked after it (EDG64, EDG95). */
 import { millisOf } from '../../../model/time.ts';
 import { ofStack } from '../../../stack/labels.ts';
 import type { AnsweredRoute, Release, ReleaseCheck } from '../../../wire/gen/releases.ts';

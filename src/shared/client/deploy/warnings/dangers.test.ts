@@ -82,7 +82,7 @@ test('[CHG7] a route that admits more clients is a danger, and other changes of 
     );
   }));
 
-test('[CHG7] a public path below a protected route is a danger once, in any stack', () =>
+test('[CHG24] a public path below a protected route is a danger once, in any stack', () =>
   inCluster(async (cluster) => {
     const [auth, api] = ['a.test:80,auth-basic=staff', ['a.test/api:80']];
     const open =
@@ -228,7 +228,7 @@ test('[CHG17] an edited default, a new variable and a value that stays are no da
     }
   }));
 
-test('[CHG17] a key that an env_file lacks is a danger, and one deleted from environment is none', () =>
+test('[CHG25] a key that an env_file lacks is a danger, and one deleted from environment is none', () =>
   inCluster(async (cluster) => {
     const [web, files] = [{ env_file: 'app.env' }, { 'app.env': 'A=1\nTOKEN=hunter2' }];
     const older = project(web, { 'app.env': 'A=1' });
@@ -363,7 +363,7 @@ test('[CHG11] an older build is a danger, and the same image is no change', () =
 const db = (...volumes: string[]) =>
   stack({ services: { db: { image: 'db', volumes } }, volumes: { a: {}, b: {} } });
 
-test('[CHG6] replaced data is a danger, and data that is only left behind is none', () =>
+test('[CHG23] replaced data is a danger, and data that is only left behind is none', () =>
   inCluster(async (cluster) => {
     assert.equal(await dangersOf(cluster, db('a:/d', '/scratch')), '');
     await deployStack(cluster, db('a:/d'));

@@ -26,14 +26,14 @@ function nodeWith(source: PortSource, ...labels: readonly string[]): Backends {
 const served = (backends: Backends): readonly string[] =>
   backends.ports().map((port) => `${port.published} ${portOptionsText(port)}`.trim());
 
-test('[MSH11] without routes only loopback ports are served, with their options', () => {
+test('[MSH62] without routes only loopback ports are served, with their options', () => {
   const label = 'address=127.0.0.1 proxy-protocol hold=30s';
   assert.deepEqual(served(nodeWith('routes', label)), [`9090 ${label}`]);
   assert.deepEqual(served(nodeWith('routes', '')), []);
   assert.deepEqual(served(nodeWith('routes', 'address=192.0.2.1')), []);
 });
 
-test('[MSH11] under managers without routes the narrowest label of the tasks applies', () => {
+test('[MSH63] under managers without routes the narrowest label of the tasks applies', () => {
   assert.deepEqual(served(nodeWith('both', 'proxy-protocol')), ['9090 proxy-protocol']);
   assert.deepEqual(served(nodeWith('both', 'address=127.0.0.1', '')), ['9090 address=127.0.0.1']);
   assert.deepEqual(served(nodeWith('both', 'address=192.0.2.1', 'address=0.0.0.0')), [
@@ -45,7 +45,7 @@ test('[MSH11] under managers without routes the narrowest label of the tasks app
   assert.deepEqual(served(nodeWith('both', 'address=192.0.2.1', 'address=192.0.2.2')), []);
 });
 
-test('[MSH11] the last routes restrict a port whose task is older than its address', () => {
+test('[MSH63] the last routes restrict a port whose task is older than its address', () => {
   const services = [
     { id: 's', ports: [{ published: 9090, target: 80, address: '127.0.0.1' }] },
     { id: 'elsewhere', ports: [{ published: 8080, target: 80 }] },

@@ -82,7 +82,7 @@ export class Backends {
     return this.#tasks.get(taskId)?.ports ?? [];
   }
 
-  /** Every port to serve (MSH11). */
+  /** Every port to serve (MSH11, MSH62, MSH63). */
   ports(): readonly ServedPort[] {
     const { isLoaded, services } = this.routes;
     const routed = [...services.values()].flatMap(({ id, ports }) =>

@@ -158,7 +158,7 @@ test("[DOC5] a check's output becomes one short line of plain text", async (t) =
 
 const NEW: Case = { ageS: 0, intervalS: 300, startTimeoutS: 300, listens: async () => true };
 
-test('[DOC121] early checks begin when the container listens, and their failures do not count', async (t) => {
+test('[DOC121] [DOC176] early checks begin when the container listens, and their failures do not count', async (t) => {
   const steps: string[] = [];
   const listens = async (): Promise<boolean> => steps.push('port') > 1;
   const { health, judge } = await open(t, { ...NEW, retries: 1, listens }, () =>

@@ -1,4 +1,4 @@
-/** Decides whether a container ended by itself, or with its host or its Docker Engine (DOC80), or was stopped (MNG11, DOC157). */
+/** Decides whether a container ended by itself, or with its host or its Docker Engine (DOC80, DOC174), or was stopped (MNG11, DOC157). */
 import { constants } from 'node:os';
 import type Docker from 'dockerode';
 import { callOptional } from '../../../../shared/host/docker/calls.ts';

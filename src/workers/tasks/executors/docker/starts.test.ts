@@ -170,7 +170,7 @@ test('a container that is killed and removed at once fails its task with the exi
   await assert.rejects(waited, { name: 'ExitError', exitCode: 137 });
 });
 
-test('[DOC70] an exit between the start and the wait is noticed, also if its event is lost', async (t) => {
+test('[DOC173] an exit between the start and the wait is noticed, also if its event is lost', async (t) => {
   for (const isLost of [false, true]) {
     const { state, emit, controller } = await open(t);
     await controller.prepare(go());
@@ -213,7 +213,7 @@ test("[DOC10] another container with the task's name is not adopted", async (t) 
   await assert.rejects(controller.prepare(go()), /name is in use/);
 });
 
-test('[DOC70] a container that is removed before its start fails the task, also before the event arrives', async (t) => {
+test('[DOC173] a container that is removed before its start fails the task, also before the event arrives', async (t) => {
   const { state, controller } = await open(t);
   await controller.prepare(go());
   state.container = undefined;
@@ -222,7 +222,7 @@ test('[DOC70] a container that is removed before its start fails the task, also 
 
 const exited = (ExitCode: number): Container => ({ ...running(), Running: false, ExitCode });
 
-test('[DOC80] a container that a reboot has ended or lost can start again, and its next exit is its own', async (t) => {
+test('[DOC80] [DOC175] a container that a reboot has ended or lost can start again, and its next exit is its own', async (t) => {
   for (const container of [exited(255), exited(0), { ...exited(0), StartedAt: NEVER }, undefined]) {
     const { state, calls, emit, controller } = await open(t, { wasRebooted: true });
     state.container = container;
@@ -244,7 +244,7 @@ test('[DOC80] a reboot is not taken for an out-of-memory kill that the container
   await assert.rejects(controller.wait(go()), { message: /\(137\): out of memory$/ });
 });
 
-test('[DOC80] a job that exited with code 0 while its host shut down is not complete', async (t) => {
+test('[DOC174] a job that exited with code 0 while its host shut down is not complete', async (t) => {
   const task = { ...TASK, jobIteration: { index: 1 } };
   const { state, controller } = await open(t, { task, wasRebooted: true });
   state.container = { ...exited(0), StartedAt: NEVER };
@@ -267,7 +267,7 @@ test('[DOC80] a restart of the engine is named, also if no worker saw it', async
   await assert.rejects(controller.wait(go()), { message: CAUSE_WORDS.engineRestart });
 });
 
-test('[DOC80] a job that exits with 0 on the stop signal of a stopping engine is not complete', async (t) => {
+test('[DOC174] a job that exits with 0 on the stop signal of a stopping engine is not complete', async (t) => {
   for (const signal of ['15', '1', undefined]) {
     const task = { ...TASK, jobIteration: { index: 1 } };
     const { state, emit, controller } = await open(t, { task });
@@ -283,7 +283,7 @@ test('[DOC80] a job that exits with 0 on the stop signal of a stopping engine is
   }
 });
 
-test('[DOC80] a stopped job is not complete while its engine responds only on old connections', async (t) => {
+test('[DOC174] a stopped job is not complete while its engine responds only on old connections', async (t) => {
   const task = { ...TASK, jobIteration: { index: 1 } };
   const { state, emit, controller } = await open(t, { task });
   await controller.prepare(go());
@@ -408,7 +408,7 @@ test('[RUN3] a run whose output a restart of the engine has cut off does not suc
   }
 });
 
-test('[DOC80] a container that a power cut has damaged can be replaced, or stopped and removed', async (t) => {
+test('[DOC175] a container that a power cut has damaged can be replaced, or stopped and removed', async (t) => {
   const resumed = await open(t, { wasRebooted: true });
   resumed.state.isDamaged = true;
   await assert.rejects(resumed.controller.wait(go()), { message: CAUSE_WORDS.hostRestart });

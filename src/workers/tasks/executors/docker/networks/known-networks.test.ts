@@ -5,7 +5,7 @@ import { Cancellation } from '../../../../../shared/host/tasks/cancellation.ts';
 import { engineClient } from '../../../../../shared/host/docker/client.ts';
 import { KnownNetworks } from './known-networks.ts';
 
-test('[DOC70] a bridge is inspected again if its interface is missing or the engine has restarted', async () => {
+test('[DOC173] a bridge is inspected again if its interface is missing or the engine has restarted', async () => {
   await using engine = await MockEngine.start(({ url = '' }, response) => {
     const Options = { 'com.docker.network.bridge.name': url.split('/').at(-1) };
     response.end(JSON.stringify({ Id: 'abc', Options }));

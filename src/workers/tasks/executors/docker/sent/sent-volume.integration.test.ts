@@ -134,6 +134,15 @@ test("[SENT3] a conflict keeps the container's version, and is reported until th
   assert.deepEqual(await start(next), []);
 });
 
+test("[SENT14] a container's file is not deleted after the same content was sent", async (t) => {
+  const { start, write, files } = open(t);
+  await start({ page: '1' });
+  write('upload', 'mine');
+  await start({ page: '1', upload: 'mine' });
+  await start({ page: '1' });
+  assert.deepEqual(files(), { page: '1', upload: 'mine' });
+});
+
 test('[SENT3] with a damaged manifest, nothing is overwritten or removed unreported', async (t) => {
   const { start, write, files } = open(t);
   await start({ a: '1', b: '1' });
@@ -153,7 +162,7 @@ test("[SENT10] a volume that was copied without its attributes keeps the contain
   assert.deepEqual(files(), { a: 'mine', b: '2' });
 });
 
-test('[SENT2] links that a container has left in the volume are not followed', async (t) => {
+test('[SENT11] links that a container has left in the volume are not followed', async (t) => {
   const { start, files, at, top } = open(t);
   const outside = join(top, 'outside');
   fs.mkdirSync(outside);
@@ -174,7 +183,7 @@ test('[SENT2] links that a container has left in the volume are not followed', a
   assert.equal(fs.readFileSync(join(outside, 'x'), 'utf8'), '1');
 });
 
-test('[SENT2] an interrupted update is continued or undone without a conflict', async (t) => {
+test('[SENT12] an interrupted update is continued or undone without a conflict', async (t) => {
   const before = { a: '1', z: '1' };
   for (const then of [before, { a: '2', b: '2', z: '2' }]) {
     const { start, files } = open(t);

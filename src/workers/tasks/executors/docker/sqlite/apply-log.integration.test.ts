@@ -24,7 +24,7 @@ for (const [name, suffix, sql] of [
   ['a hot journal', '-journal', ''],
   ['a journal without a record count', '-journal', 'PRAGMA synchronous=OFF'],
 ] as const) {
-  test(`[DOC154] ${name} is applied as by SQLite, also if it is torn or applied twice`, async () => {
+  test(`[DOC154] [DOC172] ${name} is applied as by SQLite, also if it is torn or applied twice`, async () => {
     using directory = mkdtempDisposableSync(join(tmpdir(), 'skein-sqlite-'));
     const at = (file: string): string => join(directory.path, file);
     using live = new DatabaseSync(at('live'));
@@ -107,7 +107,7 @@ function crashed(suffix: string) {
 
 for (const suffix of ['-wal', '-journal']) {
   test(
-    `[DOC154] a cut or bit-flipped ${suffix} file is applied as by SQLite, or not at all`,
+    `[DOC172] a cut or bit-flipped ${suffix} file is applied as by SQLite, or not at all`,
     { timeout: 60_000 },
     async () => {
       using lab = crashed(suffix);
@@ -126,7 +126,7 @@ for (const suffix of ['-wal', '-journal']) {
   );
 
   test(
-    `[DOC154] wrong sizes in a ${suffix} file neither cut the database nor inflate it`,
+    `[DOC172] wrong sizes in a ${suffix} file neither cut the database nor inflate it`,
     { timeout: 60_000 },
     async () => {
       using lab = crashed(suffix);

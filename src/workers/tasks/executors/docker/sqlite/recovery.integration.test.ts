@@ -101,7 +101,7 @@ function open(engine: OwnEngine) {
   };
 }
 
-test("[DOC154] a kept database gets its ended writer's log", { skip }, async (t) => {
+test("[DOC154] [DOC171] a kept database gets its ended writer's log", { skip }, async (t) => {
   await using engine = await OwnEngine.start();
   await using node = open(engine);
   const { at, start, sent, whole, warnings, executor } = node;

@@ -1,4 +1,4 @@
-/** What a task needs of the node's volume pool before its container is created or started (POOL2, POOL4, POOL7). */
+/** What a task needs of the node's volume pool before its container is created or started (POOL2, POOL12, POOL4, POOL7). */
 import { stat, statfs } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type Docker from 'dockerode';
