@@ -78,7 +78,7 @@ export const DIFFERENCES = {
     applies: hasHealthCheck,
   },
   'waits-for-health': {
-    text: 'published ports answer only once the health check has passed; use mode: host to reach a starting task',
+    text: "published ports skip a starting task while another is healthy, and always with Swarm's defaults; use mode: host to reach it",
     applies: (spec) =>
       hasHealthCheck(spec) &&
       (spec.endpoint?.ports ?? []).some(
