@@ -5,7 +5,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { Undo } from '../../test/support/undo.ts';
-import { BASELINE, type Base, extractBase, preparedBase } from './base.ts';
+import { LAST_RELEASE } from '../../test/support/old-version.ts';
+import { type Base, extractBase, preparedBase } from './base.ts';
 
 function git(cwd: string, ...args: string[]): void {
   const env = { PATH: process.env['PATH'], GIT_CONFIG_NOSYSTEM: '1' };
@@ -50,7 +51,7 @@ test('a shallow clone fetches the release', () => {
 test('a missing base is named', () => {
   using undo = new Undo();
   const tree = repository(undo, ['first']);
-  assert.throws(() => extractBase(tree, undefined, undo), new RegExp(`"${BASELINE}" not found`));
+  assert.throws(() => extractBase(tree, undefined, undo), new RegExp(`"${LAST_RELEASE}" not found`));
   assert.throws(() => extractBase(tree, 'typo', undo), /"typo" not found/);
   assert.throws(() => preparedBase(tree), /has no bin\/skein\.ts/);
 });

@@ -5,10 +5,8 @@ import { join, resolve } from 'node:path';
 import * as v from 'valibot';
 import type { Undo } from '../../test/support/undo.ts';
 import { CannotRun } from '../kit/cannot-run.ts';
+import { LAST_RELEASE } from '../../test/support/old-version.ts';
 import { onDisk } from '../raft/disk.ts';
-
-/** The last release, in a clone without tags. */
-export const BASELINE = 'c30df389';
 
 export type Base = { readonly name: string; readonly checkout: string };
 
@@ -20,7 +18,7 @@ function run(cwd: string, command: string, ...args: string[]): string {
 
 function lastRelease(tree: string): string {
   const tags = run(tree, 'git', 'tag', '--list', '--sort=-version:refname', 'v*').split('\n');
-  return tags.find((tag) => /^v[\d.]+$/.test(tag)) ?? BASELINE;
+  return tags.find((tag) => /^v[\d.]+$/.test(tag)) ?? LAST_RELEASE;
 }
 
 function commitOf(tree: string, name: string): string | undefined {
