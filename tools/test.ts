@@ -9,6 +9,7 @@ import { hash, randomInt } from 'node:crypto';
 import { existsSync, mkdtempDisposableSync, realpathSync } from 'node:fs';
 import { availableParallelism, tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { changedPaths } from './test-runner/changed-paths.ts';
 import { changedArguments } from './test-runner/changed.ts';
 import { failuresByChance, HISTORY } from './test-runner/history.ts';
 import { startMeasuring } from './test-runner/machine-time.ts';
@@ -285,7 +286,9 @@ async function main(words: readonly string[]): Promise<boolean> {
   // The default of macOS is behind a symbolic link, and too long for the tests' sockets.
   if (process.platform === 'darwin') process.env['TMPDIR'] = realpathSync('/tmp');
   const files = testFiles();
-  const named = args.flatMap((word) => (word === '--changed' ? changedArguments(files) : word));
+  const named = args.flatMap((word) =>
+    word === '--changed' ? changedArguments(changedPaths(), files) : word,
+  );
   // npm runs scripts in the repository's root, and INIT_CWD is where the user typed the command.
   const plan = planOf(named, files, process.env['INIT_CWD'] ?? process.cwd());
   const problem = await withTemporarySocketMounts(() =>

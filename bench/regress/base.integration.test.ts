@@ -51,7 +51,10 @@ test('a shallow clone fetches the release', () => {
 test('a missing base is named', () => {
   using undo = new Undo();
   const tree = repository(undo, ['first']);
-  assert.throws(() => extractBase(tree, undefined, undo), new RegExp(`"${LAST_RELEASE}" not found`));
+  assert.throws(
+    () => extractBase(tree, undefined, undo),
+    new RegExp(`"${LAST_RELEASE}" not found`),
+  );
   assert.throws(() => extractBase(tree, 'typo', undo), /"typo" not found/);
   assert.throws(() => preparedBase(tree), /has no bin\/skein\.ts/);
 });

@@ -3,9 +3,9 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import * as v from 'valibot';
+import { LAST_RELEASE } from '../../test/support/old-version.ts';
 import type { Undo } from '../../test/support/undo.ts';
 import { CannotRun } from '../kit/cannot-run.ts';
-import { LAST_RELEASE } from '../../test/support/old-version.ts';
 import { onDisk } from '../raft/disk.ts';
 
 export type Base = { readonly name: string; readonly checkout: string };

@@ -1,24 +1,8 @@
 /** `npm test -- --changed`: the tests that belong to what a branch has changed. */
-import { spawnSync } from 'node:child_process';
 import { globSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { testsOfAreas } from './areas.ts';
-import { ROOT, stageOf, UsageError } from './stages.ts';
-
-function git(...args: readonly string[]): string {
-  const { status, stdout, stderr, error } = spawnSync('git', args, { cwd: ROOT, encoding: 'utf8' });
-  if (status === 0) return stdout;
-  throw new UsageError(`cannot find the changed files: ${error?.message ?? stderr.trim()}`);
-}
-
-/** What differs from the commit at which the branch left main, including uncommitted and new files. */
-function changedPaths(): readonly string[] {
-  const main = git('branch', '--remotes', '--list', 'origin/main').trim() || 'main';
-  return [
-    git('diff', '--name-only', '--no-renames', '-z', '--merge-base', main, '--'),
-    git('ls-files', '--others', '--exclude-standard', '-z'),
-  ].flatMap((list) => list.split('\0').filter(Boolean));
-}
+import { ROOT, stageOf } from './stages.ts';
 
 /** The paths, and the code outside the product that imports them, directly or through other such code. */
 function withImporters(paths: readonly string[]): ReadonlySet<string> {
@@ -59,8 +43,11 @@ export function testsOfChanges(paths: readonly string[], tests: readonly string[
 }
 
 /** The arguments of `npm test` that `--changed` stands for. */
-export function changedArguments(tests: readonly string[]): readonly string[] {
-  const selected = testsOfChanges(changedPaths(), tests);
+export function changedArguments(
+  paths: readonly string[],
+  tests: readonly string[],
+): readonly string[] {
+  const selected = testsOfChanges(paths, tests);
   const build = selected.some((test) => stageOf(test) === 'e2e') ? ['build'] : [];
   return ['types', 'lint', ...build, ...selected.map((test) => join(ROOT, test))];
 }
