@@ -7,6 +7,7 @@ import type { RequestOptions } from 'node:https';
 import { createServer } from 'node:net';
 import { createInterface } from 'node:readline';
 import { createSecureContext, type SecureContext } from 'node:tls';
+import { ByteLoad } from '../../support/bytes/load.ts';
 import type { Host } from './lab/host.ts';
 import type { Audit, Cut, Observations, Order, Path, Sample } from './observations.ts';
 import { openRequest, requestJson, takeSample } from './requests.ts';
@@ -17,6 +18,8 @@ export const PUBLIC_SITE = `shop.${ZONE}`;
 const ORDER_PERIOD_MS = 3000;
 const CHECK_TIMEOUT_MS = 20_000;
 const DOWNLOAD_TIMEOUT_MS = 600_000;
+/** Small enough to leave room on a slow link. */
+const BYTE_LOAD = { clientsPerPath: 1, pauseMs: 1500, maxBytes: 64 << 10, timeoutMs: 10_000 };
 
 type Entry = 'port' | 'route' | 'name';
 export type Page = { readonly release: string; readonly replica: string };
@@ -31,6 +34,8 @@ type Download = {
 export class Clients {
   /** Set once `PUBLIC_SITE` has address records. */
   resolver: Resolver | undefined;
+  /** Set by `start`. */
+  bytes: ByteLoad | undefined;
   readonly #seen: Observations;
   readonly #hosts: readonly Host[];
   #secureContext: SecureContext | undefined;
@@ -50,7 +55,11 @@ export class Clients {
   }
 
   /** Sends requests at a fixed rate, also while earlier ones hang, until the process exits. */
-  start(ca: string, periodMs: number): void {
+  start(ca: string, periodMs: number, seed: string): void {
+    const site = { host: SITE, port: 443, publishedPort: 8080, ca };
+    const entries = this.#hosts.map(({ name, address }) => ({ ...site, name, address }));
+    this.bytes = new ByteLoad({ ...BYTE_LOAD, seed, entries });
+    this.#seen.corruptions = this.bytes.corruptions;
     this.#secureContext = createSecureContext({ ca });
     for (const entry of ['port', 'route'] as const)
       this.#repeat(entry, periodMs, (host) => this.request(host, entry, 'GET /'));

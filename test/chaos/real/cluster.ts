@@ -37,6 +37,8 @@ import { CONVERGE_MS, remaining } from './remaining.ts';
 import { COPY_EVERY_MS, hasVolumePool, healthCheckOf, recoveryMsOf, type Trait } from './traits.ts';
 
 export type ClusterOptions = RunPaths & {
+  /** The run's name, which seeds the checked bodies. */
+  readonly name: string;
   readonly traits: readonly Trait[];
   readonly binary: string;
   /** The version that the cluster starts with. */
@@ -44,6 +46,9 @@ export type ClusterOptions = RunPaths & {
   /** The time between two requests on one path at one host. */
   readonly periodMs: number;
 };
+
+/** How many exchanges of the byte check each path must complete after each step. */
+const INTACT_EXCHANGES = 2;
 
 /** The results of the calls that succeed. During a fault, some hosts do not respond. */
 async function responses<T>(calls: readonly Promise<T>[]): Promise<T[]> {
@@ -167,7 +172,7 @@ export class Cluster {
     await (await this.hostOf('shop_db')).shell('sync -f /var/lib/docker');
     // Not earlier, because a failover to a copy without the tables would end the run.
     await skein('volume', 'update', '--copies=1', `--copy-every=${COPY_EVERY_MS / 1000}s`, VOLUME);
-    this.clients.start(await skein('cert', 'root'), this.options.periodMs);
+    this.clients.start(await skein('cert', 'root'), this.options.periodMs, this.options.name);
   }
 
   /** A run that starts on the last release gets its pools after the upgrade. */
@@ -383,6 +388,7 @@ export class Cluster {
     let loggedMs = sinceMs;
     const wrong = await remaining(async () => {
       const found = await this.#differences(sinceMs);
+      found.push(...(this.clients.bytes?.lacking(INTACT_EXCHANGES, sinceMs) ?? []));
       if (found.length > 0 && Date.now() - loggedMs > 15_000) {
         loggedMs = Date.now();
         this.log(`waiting: ${found.join('; ')}`);

@@ -140,6 +140,8 @@ export type Observations = {
   readonly steps: StepRecord[];
   readonly samples: Sample[];
   readonly cuts: Cut[];
+  /** Wrong bytes, and short bodies that were presented as complete. */
+  corruptions: readonly Violation[];
   readonly acceptQueues: AcceptQueue[];
   readonly orders: Order[];
   readonly audits: Audit[];
@@ -175,6 +177,7 @@ export const noObservations = (traits: readonly Trait[] = []): Observations => (
   steps: [],
   samples: [],
   cuts: [],
+  corruptions: [],
   acceptQueues: [],
   orders: [],
   audits: [],

@@ -3,6 +3,7 @@ import { randomInt } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { queryAt } from '../../../../examples/shop/app/postgres.ts';
+import { serveBytes } from '../../../support/bytes/backend.ts';
 import { ACCOUNTS } from '../observations.ts';
 
 const release = readFileSync('/app/release', 'utf8');
@@ -53,6 +54,10 @@ const server = createServer((request, response) => {
   if (request.url === '/download') {
     const timer = setInterval(() => response.write(replica), 1000);
     response.on('close', () => clearInterval(timer));
+    return;
+  }
+  if (request.url?.startsWith('/bytes?') && !release.startsWith('errors')) {
+    void serveBytes(request, response);
     return;
   }
   respond(request.url ?? '').then(

@@ -118,6 +118,11 @@ test('all wrong results and failures to converge are reported', () => {
   fails({ results: [wrong], convergence: [wrong] }, /\[commands\] a: b\n.*\[convergence\] a: b/);
 });
 
+test('no fault excuses a corrupt body', () => {
+  const corruptions = [{ atMs: 1000, text: 'wrong bytes' }];
+  fails({ steps: [step('power-cut', 'h1')], corruptions }, /\[bytes\] power-cut: wrong bytes/);
+});
+
 test('an outage of 20 s needs a cause, unless the operator has asked for it', () => {
   const seen = {
     steps: [step('drop-udp', 'h3')],

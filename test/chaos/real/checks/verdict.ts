@@ -22,6 +22,7 @@ const failed = (findings: readonly Finding[]): Violation[] =>
 
 const CHECKS: Readonly<Record<string, (seen: Observations) => Iterable<Violation>>> = {
   data: checkData,
+  bytes: ({ corruptions }) => corruptions,
   'one writer': checkOneWriter,
   failover: checkFailovers,
   health: checkHealth,
