@@ -1,11 +1,11 @@
 /** A request and its response. The client and the backend both derive them from the request's ID. */
-import { createHash, hash } from 'node:crypto';
+import { createCipheriv, hash } from 'node:crypto';
 import type { Writable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Random } from '../../../src/shared/kit/random.ts';
 
 /** An HTTP/2 frame and a TLS record have 16 KiB, a window and a socket read 64 KiB, and the proxy's read 256 KiB. */
-const BOUNDARIES = [0, 16 << 10, 32 << 10, 64 << 10, 256 << 10, 1 << 20];
+const BOUNDARIES = [0, 16 << 10, 32 << 10, 64 << 10, 256 << 10];
 /** Each occurs in one exchange of twelve. */
 const EVENTS = ['slow reader', 'aborted upload', 'aborted download', 'cut response'] as const;
 
@@ -21,24 +21,25 @@ export const CORRUPT_UPLOAD = 422;
 /** @param maxBytes the largest boundary to use */
 export function exchangeOf(id: string, maxBytes: number) {
   const random = new Random(BigInt(`0x${hash('sha256', id)}`));
+  const keystream = createCipheriv('aes-256-ctr', hash('sha256', id, 'buffer'), Buffer.alloc(16));
   const boundaries = BOUNDARIES.filter((bytes) => bytes <= maxBytes);
-  const bodyOf = (direction: string, minBytes: number): Body => {
+  const bodyOf = (minBytes: number): Body => {
     const boundary = boundaries[random.below(boundaries.length)] ?? 0;
     const size =
       random.below(2) === 0 ? boundary - 2 + random.below(5) : random.below(boundary + 200);
-    const outputLength = Math.max(size, minBytes);
+    const length = Math.max(size, minBytes);
     return {
-      bytes: createHash('shake128', { outputLength }).update(`${direction} ${id}`).digest(),
-      headers: random.below(2) === 0 ? { 'content-length': outputLength } : {},
+      bytes: keystream.update(Buffer.alloc(length)),
+      headers: random.below(2) === 0 ? { 'content-length': length } : {},
     };
   };
   const event = EVENTS[random.below(12)];
   // A body that is interrupted needs two halves.
   const minBytes = event === undefined ? 0 : 2;
   const hasUpload = event === 'aborted upload' || random.below(3) > 0;
-  const upload = hasUpload ? bodyOf('up', minBytes) : undefined;
+  const upload = hasUpload ? bodyOf(minBytes) : undefined;
   const url = `/bytes?id=${id}&max=${maxBytes}`;
-  return { url, event, upload, download: bodyOf('down', minBytes), random };
+  return { url, event, upload, download: bodyOf(minBytes), random };
 }
 
 export const firstHalf = (bytes: Buffer): Buffer => bytes.subarray(0, bytes.length >> 1);

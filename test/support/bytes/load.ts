@@ -144,7 +144,11 @@ export class ByteLoad implements AsyncDisposable {
     const { url, event } = exchange;
     const timeout = AbortSignal.timeout(this.#options.timeoutMs);
     try {
-      await perform(client, exchange, timeout);
+      await perform(client, exchange, timeout).catch((error: unknown) => {
+        // A request that crosses a GOAWAY frame is refused unprocessed, and clients repeat it (RFC 9113, 8.7).
+        if (!String(error).includes('NGHTTP2_REFUSED_STREAM')) throw error;
+        return perform(client, exchange, timeout);
+      });
       return true;
     } catch (error) {
       const incident = { atMs: Date.now(), text: `${url} (${event ?? 'plain'}): ${String(error)}` };
