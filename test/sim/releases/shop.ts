@@ -27,6 +27,7 @@ import { millisOf } from '../../../src/shared/model/time.ts';
 import { Code, RpcError } from '../../../src/shared/rpc/errors.ts';
 import { containerOf } from '../../../src/shared/spec/edit.ts';
 import { readStack } from '../../../src/shared/stack/in-memory.ts';
+import type { ListBackupsResponse } from '../../../src/shared/wire/gen/backups.ts';
 import { ListRouteChecksResponse } from '../../../src/shared/wire/gen/edge.ts';
 import type { Task } from '../../../src/shared/wire/gen/objects.ts';
 import { ManagerFeatures } from '../../../src/shared/wire/gen/operations.ts';
@@ -77,6 +78,8 @@ export class Shop {
   notListening = false;
   /** The services that the managers list as crashing. */
   readonly listed = new Set<string>();
+  /** What the backup target lists. Without it, reading the target fails the test. */
+  target: ListBackupsResponse | undefined;
   readonly #context;
   readonly #services: readonly Implementation[];
 
@@ -102,7 +105,13 @@ export class Shop {
         ListReleases: ({ stack }) => list(context, stack),
         GetRelease: (request) => get(context, request),
         GetWayBack: (request) =>
-          wayBack({ ...context, backupsOf: () => assert.fail('there is no target') }, request),
+          wayBack(
+            {
+              ...context,
+              backupsOf: () => Promise.resolve(this.target ?? assert.fail('there is no target')),
+            },
+            request,
+          ),
         LockStack: (request) => lock(context, request),
         UnlockStack: (request) => unlock(context, request),
         BeginRelease: (request) => begin(context, request),

@@ -5,6 +5,7 @@ import { changeBackupState } from '../../../src/main/workloads/volumes/backup-st
 import { updatePolicy, volumeRecords } from '../../../src/main/workloads/volumes/stored.ts';
 import { planRollback } from '../../../src/shared/client/deploy/rollback/rollback.ts';
 import { timestampOf } from '../../../src/shared/model/time.ts';
+import { ListBackupsResponse } from '../../../src/shared/wire/gen/backups.ts';
 import { api, imageOf, Shop, web } from './shop.ts';
 import { VolumeSettings } from '../../../src/shared/wire/gen/volume_records.ts';
 
@@ -64,6 +65,36 @@ for (const [without, isConfigured, advice] of [
     const settings = VolumeSettings.create({ backup: { to: 'vault' } });
     if (isConfigured)
       await shop.nodes.write((tx) => updatePolicy(tx, without, { settings }, () => 'policy'));
+    await shop.nodes.during(assert.rejects(planRollback(shop.connect(), 'shop'), advice));
+  });
+}
+
+for (const [second, advice] of [
+  ['crash', /--id tuesday && skein stack rollback shop 1$/],
+  ['2', WAY_BACK],
+] as const) {
+  test(`[BAK54] a point from after an earlier failed release is offered, but none from the middle of a successful one: api:${second}`, async () => {
+    const shop = await backedUpShop();
+    const backupOf = (id: string, point: object) => ({
+      id,
+      name: 'shop_data',
+      recordId: 'data',
+      createdAt: timestampOf(shop.nodes.stage.nowMs()),
+      point: { ...point, parts: [{ recordId: 'data', name: 'shop_data' }] },
+    });
+    const monday = backupOf('monday', { release: 1 });
+    await shop.settle();
+    await shop.deploy(migrated(second));
+    const tuesday = backupOf('tuesday', { unfinishedRelease: 2 });
+    shop.target = ListBackupsResponse.create({ backups: [monday, tuesday] });
+    await shop.nodes.write((tx) => {
+      for (const volume of volumeRecords.all(tx))
+        changeBackupState(tx, volume, () => ({ lastPoint: undefined }));
+    });
+    await shop.settle();
+    assert.equal(await shop.deploy(migrated('3')), 'ok');
+    await shop.deploy(migrated('crash'));
+    await shop.settle();
     await shop.nodes.during(assert.rejects(planRollback(shop.connect(), 'shop'), advice));
   });
 }

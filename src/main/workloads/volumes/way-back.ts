@@ -196,9 +196,10 @@ async function ofRollback(
   const known = WayBack.create({ jobs: jobsOf(later), release: target.number });
   const first = later.at(-1);
   if (first === undefined || records.length === 0) return known;
+  // A point from the middle of a migration fits no release. After a failed release, the stack has run on that data.
   const isEarlier = ({ timeMs, apartMs, unfinishedRelease }: RestorePoint): boolean =>
     timeMs + apartMs < millisOf(first.time) &&
-    !runs.some((each) => each.number === unfinishedRelease);
+    !runs.some((each) => each.number === unfinishedRelease && each.outcome !== 'failed');
   const point =
     newest !== undefined && newest.release < first.number
       ? newest
