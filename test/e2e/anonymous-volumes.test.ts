@@ -1,4 +1,4 @@
-/** The anonymous volumes of a Compose service on two real engines. Each test continues from the one before. */
+/** The anonymous volumes of a Compose service on real engines. Each test continues from the one before. */
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -6,6 +6,7 @@ import { after, before, describe, test } from 'node:test';
 import type { Daemon } from '../support/daemon.ts';
 import { type DockerEngine, whyNoEngine } from '../support/dockerd.ts';
 import { Lab } from '../support/lab.ts';
+import { longTest, RUNS_LONG } from '../support/long.ts';
 import { until } from '../support/until.ts';
 
 const LIMIT_MS = 180_000;
@@ -102,7 +103,7 @@ describe('anonymous volumes', { skip: whyNoEngine() ?? false }, () => {
   before(async () => {
     lab = new Lab();
     await lab.startManager();
-    hosts = await Promise.all(['a', 'b'].map(startHost));
+    hosts = await Promise.all((RUNS_LONG ? ['a', 'b'] : ['a']).map(startHost));
     await deploy(1);
   });
   after(() => lab[Symbol.dispose]());
@@ -116,13 +117,13 @@ describe('anonymous volumes', { skip: whyNoEngine() ?? false }, () => {
     assert.equal(await inside('cat /static/file /app/node_modules/file'), '2\n2');
   });
 
-  test('[ANON6] a rollback keeps the data', async () => {
+  longTest('[ANON6] a rollback keeps the data', async () => {
     await skein('stack', 'rollback', 'site');
     await assertData();
     assert.equal(await inside('cat /static/file'), '1');
   });
 
-  test('[ANON6] the data outlives all containers of a stopped service', async () => {
+  longTest('[ANON6] the data outlives all containers of a stopped service', async () => {
     const { engine } = (await running()).host;
     await skein('service', 'stop', 'site_blog');
     await until(
@@ -134,7 +135,7 @@ describe('anonymous volumes', { skip: whyNoEngine() ?? false }, () => {
     await assertData();
   });
 
-  test('[ANON9] the task waits for a reboot', async () => {
+  longTest('[ANON9] the task waits for a reboot', async () => {
     const { host } = await running();
     await host.daemon.stop();
     await host.engine.stop();
@@ -147,14 +148,14 @@ describe('anonymous volumes', { skip: whyNoEngine() ?? false }, () => {
     await assertData([host]);
   });
 
-  test('[ANON6] a drain moves the data', async () => {
+  longTest('[ANON6] a drain moves the data', async () => {
     const { host } = await running();
     await skein('node', 'drain', host.name);
     await assertData(others(host));
     await skein('node', 'update', '--availability=active', host.name);
   });
 
-  test('[ANON9] [ANON10] without its host the task starts empty, and the command of the problem returns to the data', async () => {
+  longTest('[ANON9] [ANON10] without its host the task starts empty, and the command of the problem returns to the data', async () => {
     const { host } = await running();
     await host.daemon.kill();
     await host.engine.stop();

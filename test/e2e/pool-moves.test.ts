@@ -9,6 +9,7 @@ import type { Daemon } from '../support/daemon.ts';
 import { type DockerEngine, whyNoEngine } from '../support/dockerd.ts';
 import { WAIT_MS } from '../support/hosts.ts';
 import { Lab } from '../support/lab.ts';
+import { longTest } from '../support/long.ts';
 import { until } from '../support/until.ts';
 
 const VOLUMES = ['shop_data', 'shop_wal'];
@@ -91,7 +92,7 @@ describe('moves within a node', { skip: whyNoEngine() ?? whyNoDisk('btrfs') }, (
     await assertIntact(false);
   });
 
-  test('[VMOV1] [VMOV30] a move continues after its node or its leader is killed in any step', async () => {
+  longTest('[VMOV1] [VMOV30] a move continues after its node or its leader is killed in any step', async () => {
     const { COPYING, STOPPING, FINAL, SWAPPING } = VolumeOperationStep;
     const kills = [
       async () => {
@@ -133,7 +134,7 @@ describe('moves within a node', { skip: whyNoEngine() ?? whyNoDisk('btrfs') }, (
     }
   });
 
-  test('[VMOV13] a revert returns to the data in the pool, and then to the data outside it', async () => {
+  longTest('[VMOV13] a revert returns to the data in the pool, and then to the data outside it', async () => {
     await skein('volume', 'move', '--pool', 'shop_data');
     await skein('volume', 'move', '--no-pool', 'shop_data');
     for (const isPooled of [true, false]) {

@@ -5,6 +5,7 @@ import { HOST_BINDING } from '../../src/shared/model/networks/default-address.ts
 import { findDockerd } from '../../src/workers/tasks/executors/docker/testing/engine-versions.ts';
 import { COMPOSE_DIRECTORY, hasCompose, NO_COMPOSE } from '../compose/docker-compose.ts';
 import { whyNoCli } from '../docker-clients/clients.ts';
+import { RUNS_LONG } from '../support/long.ts';
 import { type RentedHosts, rentHosts } from '../support/rented-hosts.ts';
 import { whyNoSshHosts } from '../support/ssh-hosts.ts';
 import { Undo } from '../support/undo.ts';
@@ -149,6 +150,7 @@ test(
     await hosts.onBoth('systemctl restart docker');
     await hosts.skein(`cluster init ssh://root@${SKEIN} --package=skein --timeout=3m`);
     await t.test('default addresses', () => checkAddresses(hosts));
+    if (!RUNS_LONG) return;
     await t.test('refusals', () => checkRefusals(hosts));
     await t.test('DOCKER-USER', () => checkDockerUser(hosts));
   },

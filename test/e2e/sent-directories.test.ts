@@ -1,8 +1,9 @@
-/** A project's directories and large files, from a laptop to containers on two servers. */
+/** A project's directories and large files, from a laptop to containers on its servers. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LabNetwork } from '../support/lab-network.ts';
 import { bootLaptop, SETUP, whyNoLaptop } from '../support/laptop.ts';
+import { RUNS_LONG } from '../support/long.ts';
 import { Undo } from '../support/undo.ts';
 import { until } from '../support/until.ts';
 
@@ -23,7 +24,8 @@ test('directories are sent, shared and updated', { skip: whyNoLaptop() }, async 
     stack: 'app',
     images: ['redis'],
   });
-  const servers = await Promise.all(['h1', 'h2'].map((name) => addServer(name, 'redis')));
+  const names = RUNS_LONG ? ['h1', 'h2'] : ['h1'];
+  const servers = await Promise.all(names.map((name) => addServer(name, 'redis')));
   for (const [index, { address }] of servers.entries()) {
     const command = index === 0 ? ['cluster', 'init'] : ['node', 'add'];
     await skein(...command, `ssh://root@${address}`, ...SETUP);
@@ -54,9 +56,12 @@ test('directories are sent, shared and updated', { skip: whyNoLaptop() }, async 
     assert.match(await deploy(), /nothing to change|up to date/);
   });
 
-  await t.test('[SENT2] [SENT3] after a move, a deploy merges and names the conflict', async () => {
+  if (RUNS_LONG) {
     const isOnFirst = (await skein('service', 'ps', 'web')).includes(' h1 ');
     await skein('volume', 'move', 'app_dir-conf', isOnFirst ? 'h2' : 'h1');
+}
+
+await t.test('[SENT2] [SENT3] a deploy merges and names the conflict', async () => {
     await laptop.sh('echo 2 | tee conf/a plugins/p; rm -r conf/old');
     const output = await deploy();
     assert.match(output, /\.\/conf replaces files that a container has written: a\./);
@@ -67,6 +72,8 @@ test('directories are sent, shared and updated', { skip: whyNoLaptop() }, async 
       (await laptop.try('./skein', 'problems')).stdout.includes('files-replaced'),
     );
   });
+
+  if (!RUNS_LONG) return;
 
   await t.test('[SENT4] a rollback brings the earlier files back', async () => {
     await skein('stack', 'rollback', 'app');

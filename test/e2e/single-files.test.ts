@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LabNetwork } from '../support/lab-network.ts';
 import { bootLaptop, SETUP, whyNoLaptop } from '../support/laptop.ts';
+import { RUNS_LONG } from '../support/long.ts';
 import { Undo } from '../support/undo.ts';
 import { until } from '../support/until.ts';
 
@@ -87,6 +88,8 @@ test('single files are sent and protected', { skip: whyNoLaptop() }, async (t) =
       assert.equal(await rows(), 'start-1 stop-1 start-2 stop-2 start-3');
     },
   );
+
+  if (!RUNS_LONG) return;
 
   await t.test('[BIND13] a worker that has restarted still reports writes', async () => {
     await server.sh('systemctl restart skein-manager');

@@ -309,4 +309,17 @@ test('from a laptop to HTTPS in three commands', { skip, timeout: 900_000 }, asy
       'DOCKER_BUILDKIT=1 DOCKER_HOST=unix://$(ls /run/skein/*docker.sock) docker build -q image';
     assert.match(await one.sh(build), /^sha256:/);
   });
+
+  await t.test("[TOK25] a new manager accepts a teammate's key, until its token is removed", async () => {
+    await laptop.sh('ssh-keygen -q -t ed25519 -N "" -f ana');
+    await laptop.write('.ssh/config', `Host ana\nHostName ${two.address}\nUser root\nIdentityFile ~/ana\n`);
+    await skein('token', 'create', 'ana', '--role=viewer', '--ssh-key=ana.pub');
+    await skein('node', 'promote', 'two');
+    const hasKey = async (): Promise<boolean> => (await two.sh('cat .ssh/authorized_keys')).includes('--as ana ');
+    await until('two has the key', WAIT_MS, hasKey);
+    assert.match(await skein('service', 'ls', '--socket=ssh://ana'), /shop_web/);
+    assert.match((await trySkein('service', 'rm', '--socket=ssh://ana', 'shop_web')).stderr, /token "?ana/);
+    await skein('token', 'rm', 'ana');
+    await until('two has no key', WAIT_MS, async () => !(await hasKey()));
+  });
 });

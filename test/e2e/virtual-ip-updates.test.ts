@@ -7,6 +7,7 @@ import { TaskState } from '../../src/shared/wire/gen/types.ts';
 import { lastRelease } from '../chaos/real/lab/cache.ts';
 import { whyNoEngine } from '../support/dockerd.ts';
 import { Lab } from '../support/lab.ts';
+import { RUNS_LONG } from '../support/long.ts';
 import { containerOf, type Swarm } from '../support/swarm.ts';
 import { until } from '../support/until.ts';
 import { NODE_MOUNTS } from '../support/web.ts';
@@ -109,6 +110,7 @@ async function update(swarm: Swarm, web: Service): Promise<void> {
 }
 
 for (const old of [undefined, 'worker', 'manager'] as const) {
+  if (!RUNS_LONG && old !== undefined) continue;
   const mixed = old === undefined ? '' : `, with each ${old} on the last release`;
   const title = `[JRN9] [JRN11] [JRN12] updates lose no request before and after an election and a reconnection${mixed}`;
   test(title, { skip: whyNoEngine() ?? false }, async (t) => {

@@ -37,7 +37,6 @@ export const LONG_FILES: ReadonlySet<string> = new Set([
   // Further cases of features that another file tests in CI.
   'test/e2e/cluster-file.test.ts',
   'test/e2e/compose-names.test.ts',
-  'test/e2e/single-files.test.ts',
   'test/e2e/client-address.test.ts',
   'test/e2e/cluster-init.test.ts',
   'test/e2e/container-names.test.ts',
@@ -46,7 +45,6 @@ export const LONG_FILES: ReadonlySet<string> = new Set([
   'test/e2e/exit-zero.test.ts',
   'test/e2e/follow-logs.test.ts',
   'test/e2e/host-networks.test.ts',
-  'test/e2e/restricted-ports.test.ts',
   'test/e2e/pool-snapshots.test.ts',
   'test/e2e/pool-host.test.ts',
   'test/e2e/guides.test.ts',
@@ -57,20 +55,15 @@ export const LONG_FILES: ReadonlySet<string> = new Set([
   'test/e2e/mixed-certificates.test.ts',
   'test/e2e/node-pools.test.ts',
   'test/e2e/package.test.ts',
-  'test/e2e/anonymous-volumes.test.ts',
-  'test/e2e/pool-moves.test.ts',
   'test/e2e/published-containers.test.ts',
   'test/e2e/published-nodes.test.ts',
   'test/e2e/regressions.test.ts',
   'test/e2e/remote.test.ts',
-  'test/e2e/sent-directories.test.ts',
   'test/e2e/stacks.test.ts',
   'test/e2e/team-access.test.ts',
   'test/e2e/traffic-process.test.ts',
   'test/e2e/tutorial.test.ts',
-  'test/e2e/virtual-ip-updates.test.ts',
   'test/e2e/waiting.test.ts',
-  'test/e2e/way-back.test.ts',
 ]);
 
 const VARIABLES = {
