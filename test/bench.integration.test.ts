@@ -62,7 +62,7 @@ longTest('tasks prints one table, and the single figures only with --verbose', {
   assert.match(verbose.out, /ms of CPU/);
 });
 
-test('report makes a page with all goals and the plots of what a benchmark wrote', () => {
+longTest('report makes a page with all goals and the plots of what a benchmark wrote', () => {
   const json = join(folder, 'reported.jsonl');
   const out = join(folder, 'page');
   assert.equal(bench('codecs', '--tiny', '--json', json).status, 0);
@@ -75,7 +75,7 @@ test('report makes a page with all goals and the plots of what a benchmark wrote
   for (const file of plots) assert.match(readFileSync(join(out, file), 'utf8'), /^<svg /);
 });
 
-test('list names every benchmark; an unknown one is refused', () => {
+longTest('list names every benchmark; an unknown one is refused', () => {
   const { status, out } = bench('list');
   assert.equal(status, 0, out);
   for (const name of Object.keys(BENCHES)) assert.match(out, new RegExp(`^${name} `, 'm'));
@@ -91,7 +91,7 @@ test('--help prints the usage, and so does an unknown flag', () => {
   assert.equal(wrong.out, `Unknown option '--bogus'\n\n${help.out}`);
 });
 
-test('a benchmark that cannot run says why, without a stack', () => {
+longTest('a benchmark that cannot run says why, without a stack', () => {
   const { status, out } = bench('peers', '--rounds=0');
   assert.equal(status, 2);
   assert.match(

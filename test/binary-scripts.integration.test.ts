@@ -7,6 +7,7 @@ import { runInThisContext } from 'node:vm';
 import { bundleDaemons, bundleFrequent } from '../tools/binary/bundle.ts';
 import { type Carrier, FREQUENT, type Main } from '../tools/binary/carrier.ts';
 import { LIBRARIES } from '../tools/binary/libraries.ts';
+import { longTest } from './support/long.ts';
 
 const THREADS = readdirSync(new URL('../src/workers', import.meta.url)).toSorted();
 
@@ -52,7 +53,7 @@ test("the traffic process's script has no other part of a node", () => {
   assert.deepEqual(matches('traffic', /^src\/workers\/|node_modules\/(?:@oclif|lmdb|pino)\//), []);
 });
 
-test('the script of frequent commands has exactly these commands, and no part of a node', async () => {
+longTest('the script of frequent commands has exactly these commands, and no part of a node', async () => {
   const command =
     /^late:src\/main\/commands\/(?!(?:index|main|configuration|typed-words)\.)(.*)\.ts$/;
   for (const [name, { inputs }] of Object.entries(await bundleFrequent())) {

@@ -17,7 +17,7 @@ import { median } from '../../bench/kit/stats.ts';
 import { archiveName, debName } from '../../src/main/cli/setup/release-files.ts';
 import { manualFiles } from '../../tools/packages/manual.ts';
 import { freePort } from '../support/cluster.ts';
-import { longTest } from '../support/long.ts';
+import { longTest, RUNS_LONG } from '../support/long.ts';
 import { endProcess, type Finished, missingCommands, run, tryRun } from '../support/run.ts';
 import { timedRun } from '../support/timed-run.ts';
 import { consoleScenario, whyNoConsole } from './console-scenario.ts';
@@ -120,6 +120,7 @@ describe('the single file', { timeout: 1_200_000, skip: whyNot ?? false }, () =>
     assert.match(up, /web +replicated +3\/3[^]*\/skein service ls/);
     assert.equal(await page(), PAGE);
     assert.match(await succeeds('service', 'scale', 'web=5', ...socket), /web scaled to 5/);
+if (RUNS_LONG) {
     const list = [
       join(ROOT, 'out/skein'),
       'service',
@@ -129,6 +130,7 @@ describe('the single file', { timeout: 1_200_000, skip: whyNot ?? false }, () =>
     ];
     const times = timesAnEmptyNode(list);
     assert.ok(times < TIMES_MAX, `service ls takes ${times} times an empty Node`);
+}
     const tasks = processesIn(root, '/busybox');
     const [manager = 0, ...others] = processesIn(root, 'manager');
     assert.deepEqual(others, []);
@@ -184,7 +186,7 @@ describe('the single file', { timeout: 1_200_000, skip: whyNot ?? false }, () =>
     }
   });
 
-  test(
+  longTest(
     'the archive and the Debian package contain the manual',
     { skip: hasPackages ? false : 'there is no dpkg' },
     () => {

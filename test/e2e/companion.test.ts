@@ -10,6 +10,7 @@ import { silentLog } from '../../src/main/log.ts';
 import { whyNoEngine } from '../support/dockerd.ts';
 import { filesContaining } from '../support/files-containing.ts';
 import { Lab } from '../support/lab.ts';
+import { longTest, RUNS_LONG } from '../support/long.ts';
 import { TestRegistry } from '../support/registry.ts';
 import { run } from '../support/run.ts';
 import { importSkeinImage } from '../support/skein-image.ts';
@@ -147,7 +148,7 @@ test('the companion of a Docker Engine', { skip: whyNoEngine() ?? false }, async
     assert.equal(await skein('problems'), 'No problems found\n');
   });
 
-  await t.test('[CMP2] it follows a rotation of the root CA', async () => {
+  if (RUNS_LONG) await t.test('[CMP2] it follows a rotation of the root CA', async () => {
     await skein('cluster', 'ca', '--rotate');
     // A new worker trusts only the new root, and has no old connection.
     const late = lab.network.namespace();
@@ -156,7 +157,7 @@ test('the companion of a Docker Engine', { skip: whyNoEngine() ?? false }, async
     await until('exec works', TIMEOUT_MS, () => skein('exec', 'web', '--', 'true'));
   });
 
-  await t.test('[CMP7] another image replaces it, and the stored logs stay', async () => {
+  if (RUNS_LONG) await t.test('[CMP7] another image replaces it, and the stored logs stay', async () => {
     const first = await startOf('skein-companion');
     await engine.docker('tag', IMAGE, 'local/skein:2');
     await skein('node', 'equip', nodeId, '--image=local/skein:2', ...equip.slice(1));
@@ -187,7 +188,7 @@ test('the companion of a Docker Engine', { skip: whyNoEngine() ?? false }, async
   });
 });
 
-test(
+longTest(
   "[REG2] [REG6] an engine pulls with the cluster's login, and its companion removes the image",
   { skip: whyNoEngine() ?? false },
   async (t) => {

@@ -2,10 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { compareRuns, type Outcome, reportOf, whyNoRuns } from '../compose/running/seeds.ts';
-import { RUNS_LONG } from '../support/long.ts';
 import { TEST_SEED } from '../support/seed.ts';
 
-const COUNT = RUNS_LONG ? 40 : 2;
+const COUNT = 40;
 const FIRST = (Math.abs(Number(TEST_SEED - 1n)) % 1_000_000) * COUNT + 1;
 
 test(

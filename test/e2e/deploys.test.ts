@@ -15,7 +15,7 @@ import { DockerEngine } from '../support/dockerd.ts';
 import { HttpsClient, type Site } from '../support/https-client.ts';
 import { imagesDirectory, whyNoImages } from '../support/images.ts';
 import { LabNetwork } from '../support/lab-network.ts';
-import { longTest, RUNS_LONG } from '../support/long.ts';
+import { longTest } from '../support/long.ts';
 import { missingCommands } from '../support/run.ts';
 import { skeinCommand } from '../support/skein-command.ts';
 import { Swarm } from '../support/swarm.ts';
@@ -155,7 +155,7 @@ describe("the README's file", { skip }, () => {
 
   after(() => undo[Symbol.dispose]());
 
-  test('[SVC70] a good release fails no request', async () => {
+  longTest('[SVC70] a good release fails no request', async () => {
     const { code, stderr } = await deployInUse('setTimeout(() => server.listen(8000), 1000)');
     assert.equal(code, 0, stderr);
     assert.doesNotMatch(stderr, /Warning: shop_web/);
@@ -182,8 +182,7 @@ describe("the README's file", { skip }, () => {
       /starting: waiting for port 8000.*no port/,
     ],
   ] as const) {
-    if (!RUNS_LONG && what !== 'exits at its start') continue;
-    test(`[SVC70] [DOC95] a release that ${what} is rolled back, and fails no request`, async () => {
+    longTest(`[SVC70] [DOC95] a release that ${what} is rolled back, and fails no request`, async () => {
       // Only --verbose has the states of the task.
       const flags = what === 'never listens' ? ['--verbose'] : [];
       const { code, stdout, stderr, isCut } = await deployInUse(program, more, flags);

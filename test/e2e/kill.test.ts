@@ -103,7 +103,7 @@ longTest(
   },
 );
 
-test('workers keep their tasks while the manager is gone, and it goes on where it was', async () => {
+longTest('workers keep their tasks while the manager is gone, and it goes on where it was', async () => {
   using undo = new Undo();
   const cluster = await Cluster.start({ undo, executor: 'process', heartbeatPeriodMs: 3000 });
   const { manager } = cluster;

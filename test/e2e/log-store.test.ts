@@ -8,6 +8,7 @@ import { readUsage, readUsageHistory } from '../../src/shared/client/monitoring/
 import type { Daemon } from '../support/daemon.ts';
 import { type DockerEngine, whyNoEngine } from '../support/dockerd.ts';
 import { Lab } from '../support/lab.ts';
+import { longTest } from '../support/long.ts';
 import { until } from '../support/until.ts';
 
 const TIMEOUT_MS = 60_000;
@@ -103,7 +104,7 @@ describe('the log store on a Docker Engine', { skip: whyNoEngine() ?? false }, (
     await remove('noisy', 'calm');
   });
 
-  test('[REC4] a killed worker continues the log without loss or repetition', async () => {
+  longTest('[REC4] a killed worker continues the log without loss or repetition', async () => {
     const count =
       'i=0; while :; do echo out $i; echo err $i >&2; i=$((i + 1)); [ $((i % 10)) = 0 ] && sleep 0.1; done';
     await create('count', count, '--stop-grace-period=1s');

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { NodeRole, NodeStatusState, TaskState } from '../../src/shared/wire/gen/types.ts';
 import { Code, hasCode } from '../../src/shared/rpc/errors.ts';
+import { longTest } from '../support/long.ts';
 import { type ManagerProcess, Managers } from '../support/managers.ts';
 import { Undo } from '../support/undo.ts';
 
@@ -117,7 +118,7 @@ test('three managers survive the kill of their leader, and it comes back by a sn
   assert.equal((await namesOf(survivor)).length, 108);
 });
 
-test('[MGR4] what one manager has acknowledged all show at once, one that was frozen meanwhile too', async () => {
+longTest('[MGR4] what one manager has acknowledged all show at once, one that was frozen meanwhile too', async () => {
   using undo = new Undo();
   const managers = new Managers(undo);
   await managers.start(3);

@@ -13,7 +13,7 @@ import type { Daemon } from '../support/daemon.ts';
 import { type DockerEngine, whyNoEngine } from '../support/dockerd.ts';
 import type { Namespace } from '../support/lab-network.ts';
 import { Lab } from '../support/lab.ts';
-import { RUNS_LONG } from '../support/long.ts';
+import { longTest, RUNS_LONG } from '../support/long.ts';
 import { run } from '../support/run.ts';
 import { containerOf } from '../support/swarm.ts';
 import { until } from '../support/until.ts';
@@ -102,7 +102,7 @@ describe('a network of two machines', { skip: whyNoEngine() ?? false }, () => {
   // CI runs the rest only on Docker 28.
   if (!RUNS_LONG && defaultEngineVersion() === '20.10') return;
 
-  test('[TUN4] they do so on when a worker is killed, and with one that comes then', async () => {
+  longTest('[TUN4] they do so on when a worker is killed, and with one that comes then', async () => {
     const [web, db] = await Promise.all(['web', 'db'].map((name) => taskOf(name)));
     assert.ok(web !== undefined && db !== undefined);
     await machine('two').worker.kill();
@@ -115,7 +115,7 @@ describe('a network of two machines', { skip: whyNoEngine() ?? false }, () => {
     await Promise.all([reaches('two', db, 'late', late), reaches('one', late, 'db', db)]);
   });
 
-  test('[TUN5] [NODE30] a worker that restarts without a manager keeps tunnels and names', async () => {
+  longTest('[TUN5] [NODE30] a worker that restarts without a manager keeps tunnels and names', async () => {
     const [web, db] = await Promise.all(['web', 'db'].map((name) => taskOf(name)));
     assert.ok(web !== undefined && db !== undefined);
     const { worker, namespace } = machine('one');

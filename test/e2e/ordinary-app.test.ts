@@ -125,6 +125,7 @@ test('the ordinary application serves every upload through every node', { skip }
     await overrideServices(laptop, { api: { scale: 3 } });
     await withoutFailures(() => skein(...DEPLOY, ...SCALED));
   });
+if (RUNS_LONG) {
   await step('a deploy of three replicas does not wait either, and fails no upload', 3, () =>
     withoutFailures(() => deployWhileBusy(...SCALED)),
   );
@@ -136,6 +137,7 @@ test('the ordinary application serves every upload through every node', { skip }
   await step('the API is scaled back', 1, () =>
     withoutFailures(() => skein('service', 'scale', 'app_api=1')),
   );
+}
 
   await visitors.stop();
   await visitors.assertServed();

@@ -9,7 +9,7 @@ import type { ServiceSpec } from '../../src/shared/wire/gen/specs.ts';
 import { TaskState, UpdateConfigUpdateOrder as Order } from '../../src/shared/wire/gen/types.ts';
 import type { Init } from '../../src/shared/wire/runtime.ts';
 import { Cluster, freePort, TIMEOUT_MS } from '../support/cluster.ts';
-import { RUNS_LONG } from '../support/long.ts';
+import { longTest, RUNS_LONG } from '../support/long.ts';
 import { isAlive } from '../support/run.ts';
 import { Undo } from '../support/undo.ts';
 import { until } from '../support/until.ts';
@@ -103,7 +103,7 @@ describe('published ports', () => {
     }
   }
 
-  test('a task that is killed takes only those requests with it that were in it', async () => {
+  longTest('a task that is killed takes only those requests with it that were in it', async () => {
     const port = await freePort();
     const id = await cluster.createService('killed', 4, specOf('it', port, Order.STOP_FIRST));
     const [task] = await cluster.settles(id, 4);

@@ -225,7 +225,7 @@ test('from a laptop to HTTPS in three commands', { skip, timeout: 900_000 }, asy
     });
   }
 
-  await t.test(
+  if (RUNS_LONG) await t.test(
     '[REM6] [REM7] files of the laptop are sent, and a directory keeps its data',
     async () => {
       // As on Debian and Ubuntu.

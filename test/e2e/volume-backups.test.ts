@@ -19,7 +19,7 @@ import { test, type TestContext } from 'node:test';
 import { BACKUP_PROGRAMS } from '../support/backup-programs.ts';
 import { type Host, type Hosts, WAIT_MS } from '../support/hosts.ts';
 import { Lab } from '../support/lab.ts';
-import { longTest } from '../support/long.ts';
+import { longTest, RUNS_LONG } from '../support/long.ts';
 import { endProcess, missingCommands, tryRun } from '../support/run.ts';
 import { type Order, request } from '../support/shop/customers.ts';
 import { DRILL_CHECK, testDrills } from '../support/shop/drills.ts';
@@ -234,7 +234,7 @@ test("backups of the shop's database", { skip }, async (t) => {
   using undo = new Undo();
   const vault = new Vault(undo);
   const backup = await firstCluster(t, vault);
-  await t.test('[BAK14] after all hosts are destroyed, the shop runs again from the target', () =>
+  if (RUNS_LONG) await t.test('[BAK14] after all hosts are destroyed, the shop runs again from the target', () =>
     restoreEverything(vault, backup),
   );
 });

@@ -17,6 +17,8 @@ export const LONG_FILES: ReadonlySet<string> = new Set([
   'test/e2e/threads.test.ts',
   // A server that runs out of memory, in an emulator.
   'test/e2e/vm-reserve.test.ts',
+  // Growth with very large input.
+  'src/shared/stack/compose/size.integration.test.ts',
   // Versions before the last release.
   'test/e2e/mixed-versions.test.ts',
   'test/e2e/shop-upgrade.test.ts',
@@ -26,6 +28,7 @@ export const LONG_FILES: ReadonlySet<string> = new Set([
   'test/e2e/virtual-machines.test.ts',
   // Comparisons with Docker, and further clusters with Docker Engines.
   'test/e2e/compose-containers.test.ts',
+  'test/e2e/compose-runs.test.ts',
   'test/e2e/docker-clients.test.ts',
   'test/e2e/docker-stack-deploy.test.ts',
   'test/e2e/engine-managers.test.ts',
@@ -57,8 +60,10 @@ export const LONG_FILES: ReadonlySet<string> = new Set([
   'test/e2e/package.test.ts',
   'test/e2e/published-containers.test.ts',
   'test/e2e/published-nodes.test.ts',
+  'test/e2e/recovery.test.ts',
   'test/e2e/regressions.test.ts',
   'test/e2e/remote.test.ts',
+  'test/e2e/roles.test.ts',
   'test/e2e/stacks.test.ts',
   'test/e2e/team-access.test.ts',
   'test/e2e/traffic-process.test.ts',

@@ -7,6 +7,7 @@
  */
 import assert from 'node:assert/strict';
 import { test, type TestContext } from 'node:test';
+import { longTest } from '../../../test/support/long.ts';
 import { Allocator } from './core/allocator.ts';
 
 /** The large size is so many times the small one, which is what a scan would cost more. */
@@ -101,7 +102,7 @@ test('a task costs no more on a network of 60,000 than on one of 6,000', (t) => 
   );
 });
 
-test('a task that ends costs no more where 60,000 wait for a full network than where 6,000 do', (t) => {
+longTest('a task that ends costs no more where 60,000 wait for a full network than where 6,000 do', (t) => {
   const [ended, waiting] = [20_000, 6000];
   assertLevel(
     t,

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
 import { test } from 'node:test';
+import { longTest } from '../../../test/support/long.ts';
 
 const skip =
   spawnSync('unshare', ['--net', 'nft', 'list', 'tables']).status !== 0 && 'needs root and nft';
@@ -206,7 +207,7 @@ test('[NAM13] no query is redirected to another program on port 253', { skip }, 
   assert.deepEqual(lines, ['true', '10.0.0.11']);
 });
 
-test(
+longTest(
   "[NAM16] version 0.3's standby sees a second socket, and port 53 is then free",
   { skip },
   () => {

@@ -6,6 +6,7 @@ import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, test, type TestContext } from 'node:test';
+import { RUNS_LONG } from '../../../test/support/long.ts';
 import { OLD_RSYNCS } from '../../../test/support/rsync-versions.ts';
 import { TEST_SEED } from '../../../test/support/seed.ts';
 import { until } from '../../../test/support/until.ts';
@@ -84,6 +85,7 @@ const SETUPS = [
 
 describe('verified copies', { skip: whyNoCopies() }, () => {
   for (const { version, type } of SETUPS) {
+    if (!RUNS_LONG && version !== undefined) continue;
     const program = version === undefined ? 'rsync' : oldRsync(version);
     const isMissing = version !== undefined && !existsSync(program);
     const skip = whyNoDisk(type) || (isMissing && `needs rsync ${version}`);

@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { RUNS_LONG } from '../../support/long.ts';
 import { FIXED_SEEDS } from '../seeds.ts';
 import { playSeed } from './outages.ts';
 
-const SEEDS = FIXED_SEEDS['--outages'];
+const SEEDS = RUNS_LONG ? FIXED_SEEDS['--outages'] : 20n;
 
 test('many seeds: restarts and partitions evict nothing, and dead nodes lose their tasks in time', async () => {
   const tried = new Set<string>();
@@ -14,6 +15,8 @@ test('many seeds: restarts and partitions evict nothing, and dead nodes lose the
     }
     for (const what of Object.keys(counts)) tried.add(what);
   }
+  // Only many seeds cover every event.
+  if (!RUNS_LONG) return;
   assert.deepEqual([...tried].toSorted(), [
     'a host shuts down',
     'a node dies',

@@ -1,11 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { longTest } from '../../support/long.ts';
 import { FIXED_SEEDS } from '../seeds.ts';
 import { playSeed } from './rebalancing.ts';
 
 const SEEDS = FIXED_SEEDS['--rebalancing'];
 
-test('[REB7] moves are safe under faults, and rebalancing comes to rest after them', async (t) => {
+longTest('[REB7] moves are safe under faults, and rebalancing comes to rest after them', async (t) => {
   t.diagnostic(`seeds 1 to ${SEEDS}: npm run sim -- --rebalancing --seeds ${SEEDS}`);
   const total = { 'a move finishes': 0, 'a move is undone': 0 };
   for (let seed = 1n; seed <= SEEDS; seed += 1n) {

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { RUNS_LONG } from '../../support/long.ts';
+import { longTest, RUNS_LONG } from '../../support/long.ts';
 import { TEST_SEED } from '../../support/seed.ts';
 import { FIXED_SEEDS, playInThread } from '../seeds.ts';
 import { playSeed } from './simulation.ts';
 
-const SEEDS = RUNS_LONG ? FIXED_SEEDS['--leader'] : 24n;
+const SEEDS = RUNS_LONG ? FIXED_SEEDS['--leader'] : 8n;
 const RANDOM_SEEDS = 5n;
 
 const play = playInThread(import.meta.resolve('./simulation.ts'));
@@ -22,12 +22,14 @@ test('many seeds: what a leader runs is right under faults, and comes to rest af
       total.set(what, (total.get(what) ?? 0) + count);
     }
   }
+  // These rates hold only over many seeds.
+  if (!RUNS_LONG) return;
   for (const [what, count] of total) {
     assert.ok(count >= SEEDS / 3n, `only ${count} times ${what}: too little was tried`);
   }
 });
 
-test('a few seeds that follow the seed of the test run', async (t) => {
+longTest('a few seeds that follow the seed of the test run', async (t) => {
   const first = SEEDS + (TEST_SEED - 1n) * RANDOM_SEEDS + 1n;
   t.diagnostic(`npm run sim -- --leader --seeds ${RANDOM_SEEDS} --from ${first}`);
   for (let seed = first; seed < first + RANDOM_SEEDS; seed += 1n) {
@@ -42,7 +44,7 @@ async function trace(seed: bigint): Promise<readonly [string, string]> {
   return [digest, lines.join('\n')];
 }
 
-test('the same seed gives the same run, to the byte; another seed another', async () => {
+longTest('the same seed gives the same run, to the byte; another seed another', async () => {
   const first = await trace(7n);
   assert.deepEqual(await trace(7n), first);
   assert.notEqual((await trace(8n))[0], first[0]);

@@ -1,7 +1,7 @@
 /** A release has the same outcome whenever its client ends, and whenever another leader is elected. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { longTest } from '../../support/long.ts';
+import { longTest, RUNS_LONG } from '../../support/long.ts';
 import { api, type DeployOptions, Shop, web } from './shop.ts';
 
 const OLD = ['api:1', 'web:1'];
@@ -21,6 +21,7 @@ const CASES = [
 const isWrite = (method: string): boolean => !/^(Get|List)/.test(method);
 
 for (const { tag, atomic, ...expected } of CASES) {
+  if (!RUNS_LONG && tag === '500') continue;
   const name = `api:${tag}${atomic ? ' with --atomic' : ''}`;
 
   const outcomeWith = async (options: (shop: Shop) => DeployOptions, seed = 1) => {

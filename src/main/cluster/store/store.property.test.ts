@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
 import { fc } from '../../../../test/support/fast-check.ts';
+import { RUNS_LONG } from '../../../../test/support/long.ts';
 import type { Task } from '../../../shared/wire/gen/objects.ts';
 import { InternalRaftRequest, type StoreAction } from '../../../shared/wire/gen/raft.ts';
 import { StoreSnapshot } from '../../../shared/wire/gen/snapshot.ts';
@@ -398,6 +399,6 @@ test('[STO1] [STO19] the store does what its slow twin does, on both views, in a
       }
       await run.end();
     }),
-    { numRuns: 60 },
+    { numRuns: RUNS_LONG ? 60 : 20 },
   );
 });

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { RUNS_LONG } from '../../../../test/support/long.ts';
 import { resuming } from '../../../shared/client/deploy/apply/resume.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { noLeader } from '../../../shared/rpc/unavailable.ts';
@@ -22,7 +23,7 @@ const FAILURES = [
   noLeader(),
 ];
 
-for (const isStored of [true, false]) {
+for (const isStored of RUNS_LONG ? [true, false] : [true]) {
   test(`deploy and rm continue when the leader is lost ${isStored ? 'after' : 'before'} a write`, async (t) => {
     for (const offset of [0, 1, 2]) {
       await using socket = await openControlSocket();

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { longTest } from '../../../../test/support/long.ts';
 import { containerOf, withContainer } from '../../../shared/spec/edit.ts';
 import { Node, Service, Task } from '../../../shared/wire/gen/objects.ts';
 import { NodeStatusState, TaskState } from '../../../shared/wire/gen/types.ts';
@@ -51,7 +52,7 @@ test('the stack commands need no arguments', async (t) => {
   }
 });
 
-test('deploy and rollback work without the word stack', async (t) => {
+longTest('deploy and rollback work without the word stack', async (t) => {
   const { run, write, running } = await enter(t);
   for (const image of ['db:1', 'db:2']) {
     const services = { db: { image, deploy: { replicas: 0 } } };
@@ -160,7 +161,7 @@ test("[CHG18] a promotion takes the checkout's commit, or refuses", async (t) =>
   assert.equal(await promoted(), 'db:dirty');
 });
 
-test('[RLS3] commits that change nothing leave a target for a rollback', async (t) => {
+longTest('[RLS3] commits that change nothing leave a target for a rollback', async (t) => {
   const { run, deploy, running } = await enter(t);
   inGit('init', '-q');
   for (let count = 0; count < 13; count += 1) {

@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { after, describe, test } from 'node:test';
 import { promisify } from 'node:util';
 import { HttpApi, startWithConsole } from '../../../../test/support/http-api.ts';
+import { longTest } from '../../../../test/support/long.ts';
 import { Nodes, TIMEOUT_MS } from '../../../../test/support/nodes.ts';
 import { until } from '../../../../test/support/until.ts';
 import { holds } from '../../../shared/client/deploy/versions.ts';
@@ -182,7 +183,7 @@ describe('releases', { concurrency: 10 }, () => {
     );
   });
 
-  test('[RLS1] each rollback goes further back, also after scaling; an unchanged deploy is no release', async () => {
+  longTest('[RLS1] each rollback goes further back, also after scaling; an unchanged deploy is no release', async () => {
     await using project = await openProject(socket);
     for (const version of [1, 2, 3, 3]) await project.deploy(plain(version), 'back');
     assert.equal((await outcomes('back')).length, 3);
@@ -232,7 +233,7 @@ describe('releases', { concurrency: 10 }, () => {
     });
   }
 
-  test('[RLS7] --atomic also returns the services that did not fail, and removes new ones', async () => {
+  longTest('[RLS7] --atomic also returns the services that did not fail, and removes new ones', async () => {
     await using project = await openProject(socket);
     const broken = `services:
       web: { image: "web:2", ${QUICK} }
@@ -291,7 +292,7 @@ describe('releases', { concurrency: 10 }, () => {
     await assert.rejects(project.run('stack:rollback', ['undone']), /release, 1, already runs/);
   });
 
-  test('after two bad releases, the suggested command returns to the good one', async () => {
+  longTest('after two bad releases, the suggested command returns to the good one', async () => {
     await using project = await openProject(socket);
     await project.deploy(plain(1), 'twice');
     await assert.rejects(project.deploy(plain(2, CRASH), 'twice'), { exitCode: 4 });
@@ -308,7 +309,7 @@ describe('releases', { concurrency: 10 }, () => {
     assert.equal((await containerNamed('twice_web')).image, 'web:1');
   });
 
-  test('[RLS5] a rollback passes over failed releases, runs no job, and does not wait for a failed one', async () => {
+  longTest('[RLS5] a rollback passes over failed releases, runs no job, and does not wait for a failed one', async () => {
     await using project = await openProject(socket);
     for (const version of [1, 2]) await project.deploy(withMigration(version, 0), 'jobs');
     await assert.rejects(project.deploy(withMigration(3, 1), 'jobs'), /jobs_migrate/);
@@ -341,7 +342,7 @@ describe('releases', { concurrency: 10 }, () => {
     }
   });
 
-  test('[RLS5] a rollback does not run a failed migration that has left the files', async () => {
+  longTest('[RLS5] a rollback does not run a failed migration that has left the files', async () => {
     await using project = await openProject(socket);
     await project.deploy(plain(1), 'left');
     const failing = withMigration(2, 1).replace(/deploy: . mode.*/, 'restart: "no"');

@@ -4,6 +4,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
+import { longTest } from '../../../../test/support/long.ts';
 import { Config } from '../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../shared/wire/gen/specs.ts';
 import { until } from '../../../../test/support/until.ts';
@@ -80,7 +81,7 @@ function threads(): number {
   return Array.isArray(workers) ? workers.length : assert.fail('no workers in the report');
 }
 
-test('[MGR5] leadership that goes round leaves nothing of an earlier term running', async () => {
+longTest('[MGR5] leadership that goes round leaves nothing of an earlier term running', async () => {
   const led = new Set<Manager>();
   let leading = await leader();
   for (let turn = 0; turn < TURNS; turn += 1) {

@@ -5,6 +5,7 @@ import { appendFileSync, existsSync, mkdirSync, mkdtempSync, rmSync, statSync } 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { RUNS_LONG } from '../../../../test/support/long.ts';
 import { CALL, Nodes, STEADY_LEADER, TIMEOUT_MS } from '../../../../test/support/nodes.ts';
 import { Undo } from '../../../../test/support/undo.ts';
 import { until } from '../../../../test/support/until.ts';
@@ -14,7 +15,7 @@ import { Channel } from '../../cluster/rpc/client.ts';
 const skip = process.getuid?.() !== 0 && 'mounting a file system needs root';
 const FULL = /manager has stopped: cannot write \S+: the disk is full/;
 
-for (const others of [[], ['b', 'c']]) {
+for (const others of RUNS_LONG ? [[], ['b', 'c']] : [[]]) {
   test(
     `[NODE40] [NODE41] with ${others.length} other managers, a full disk stops only the manager, until there is space`,
     { skip },

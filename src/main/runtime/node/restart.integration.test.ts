@@ -5,6 +5,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
+import { longTest } from '../../../../test/support/long.ts';
 import { CALL, Nodes, TIMEOUT_MS } from '../../../../test/support/nodes.ts';
 import { freePort } from '../../../../test/support/cluster.ts';
 import { until } from '../../../../test/support/until.ts';
@@ -106,7 +107,7 @@ test('[NODE44] a manager does not start on an address that its host has lost', a
   );
 });
 
-test('[NODE32] a node whose clock is behind its certificate waits for the clock, or until it is stopped', async (t) => {
+longTest('[NODE32] a node whose clock is behind its certificate waits for the clock, or until it is stopped', async (t) => {
   const { cluster, manager, log, logged } = await setUp(t);
   await cluster.stop('manager');
   let behindMs = 365 * 86_400_000;
@@ -124,7 +125,7 @@ test('[NODE32] a node whose clock is behind its certificate waits for the clock,
   await cluster.becomes('manager', NodeRole.MANAGER);
 });
 
-test('[NODE33] flags set the availability of a restored manager at its first start, and only then', async (t) => {
+longTest('[NODE33] flags set the availability of a restored manager at its first start, and only then', async (t) => {
   const { cluster, log, logged } = await setUp(t);
   const backup = cluster.stateDir('backup');
   using channel = new Channel({ to: 'socket', path: cluster.socket('manager') });

@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { expire, rootOf } from '../../../../test/support/expired.ts';
+import { longTest } from '../../../../test/support/long.ts';
 import { Nodes, STEADY_LEADER, TIMEOUT_MS } from '../../../../test/support/nodes.ts';
 import { freePort } from '../../../../test/support/cluster.ts';
 import { until } from '../../../../test/support/until.ts';
@@ -55,7 +56,7 @@ async function managersOf(t: TestContext, names: readonly string[]) {
   };
 }
 
-test('[NODE21] managers that slept until their certificates had expired renew them: one of three, and all three', async (t) => {
+longTest('[NODE21] managers that slept until their certificates had expired renew them: one of three, and all three', async (t) => {
   const names = ['one', 'two', 'three'];
   const { cluster, sleep } = await managersOf(t, names);
   const ids = (): readonly (string | undefined)[] =>

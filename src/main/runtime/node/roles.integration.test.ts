@@ -4,6 +4,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
+import { longTest } from '../../../../test/support/long.ts';
 import { until } from '../../../../test/support/until.ts';
 import type { Node as NodeObject } from '../../../shared/wire/gen/objects.ts';
 import { NodeRole, RaftMemberStatusReachability } from '../../../shared/wire/gen/types.ts';
@@ -93,7 +94,7 @@ describe('roles of running nodes', () => {
     await cluster.keepsNothing('three');
   });
 
-  test('[NODE11] what a crash left of a wiping goes at the next start', async () => {
+  longTest('[NODE11] what a crash left of a wiping goes at the next start', async () => {
     await managersAre('one', 'two', 'three');
     await managersAre('one', 'two');
     await cluster.keepsNothing('three');
@@ -136,7 +137,7 @@ describe('roles of running nodes', () => {
     await cluster.becomes(name, MANAGER);
   }
 
-  test('[NODE12] one of two managers, neither of which can lead alone, starts at another address', async () => {
+  longTest('[NODE12] one of two managers, neither of which can lead alone, starts at another address', async () => {
     await managersAre('one', 'two');
     for (const name of ['one', 'two']) await move(name);
   });

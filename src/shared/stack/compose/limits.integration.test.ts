@@ -1,6 +1,7 @@
 /** No file exhausts the client, and the work of reading grows with the size of the files. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { longTest } from '../../../../test/support/long.ts';
 import { readClusterFile } from '../cluster-file.ts';
 import { FOLDER, readCompose, withFiles } from '../testing/compose.ts';
 
@@ -182,7 +183,7 @@ const GROWING: Readonly<Record<string, (count: number) => readonly [string, File
 };
 
 for (const [what, project] of Object.entries(GROWING)) {
-  test(`5,000 services cost about ten times the work of 500: ${what}`, () => {
+  longTest(`5,000 services cost about ten times the work of 500: ${what}`, () => {
     const [small, large] = [workOf(...project(500)), workOf(...project(5000))];
     assert.deepEqual([small.services, large.services], [500, 5000]);
     assert.ok(

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fc } from '../../../../test/support/fast-check.ts';
+import { longTest } from '../../../../test/support/long.ts';
 import { NEW_CLUSTER_POOL } from '../../../shared/model/networks/address-pools.ts';
 import { parseSubnet } from '../../../shared/model/addresses.ts';
 import type { NetworkInit } from '../testing/world.ts';
@@ -267,7 +268,7 @@ test('property: any mix of networks has its own subnets, or none and a reason', 
   );
 });
 
-test('[AL46] a new cluster has room for 50,000 tasks on its ingress network', () => {
+longTest('[AL46] a new cluster has room for 50,000 tasks on its ingress network', () => {
   const world = new World({ pools: [NEW_CLUSTER_POOL], subnetSize: 24 });
   const [ingress, other] = [world.network({ ingress: true }), world.network()];
   const tasks = world.request(50_000, { networks: [ingress] });

@@ -1,6 +1,7 @@
 /** Which pool a profile gets, and what a narrow one saves. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { longTest } from '../../../../test/support/long.ts';
 import { compileProfile } from './compiled-profile.ts';
 import { NodeTable } from './node-table.ts';
 import { Pools } from './pools.ts';
@@ -44,7 +45,7 @@ test('[PL52] after many wasted steps a profile gets a pool without the full node
   assert.equal(narrow.isEligible(1), true);
 });
 
-test('[PL52] pools that are not used are given up when there are too many', () => {
+longTest('[PL52] pools that are not used are given up when there are too many', () => {
   const nodes = new NodeTable();
   nodes.ensure(1_100_000);
   const pools = new Pools(nodes);

@@ -8,6 +8,7 @@ import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { test } from 'node:test';
 import { BACKUP_PROGRAMS, needsRestic } from '../../../../test/support/backup-programs.ts';
+import { longTest } from '../../../../test/support/long.ts';
 import { until } from '../../../../test/support/until.ts';
 import { TARGET_ID_FILE } from '../../../shared/model/backups/backups.ts';
 import {
@@ -208,7 +209,7 @@ test('with the restic of the host', needsRestic, async (t) => {
   await t.test('[BAK9] maintenance finds damage', () => findsDamage(site));
 });
 
-test('[BAK6] with the newest restic', { skip: !existsSync(BACKUP_PROGRAMS) }, async (t) => {
+longTest('[BAK6] with the newest restic', { skip: !existsSync(BACKUP_PROGRAMS) }, async (t) => {
   const { PATH } = process.env;
   process.env['PATH'] = `${BACKUP_PROGRAMS}${delimiter}${PATH}`;
   t.after(() => void (process.env['PATH'] = PATH));

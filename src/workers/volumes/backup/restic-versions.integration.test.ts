@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
 import { needsRestic } from '../../../../test/support/backup-programs.ts';
+import { RUNS_LONG } from '../../../../test/support/long.ts';
 import {
   NEW_PROGRAMS,
   OLD_PROGRAMS,
@@ -137,7 +138,7 @@ test(
 
 const HOST = { name: 'the host', directory: '/usr/bin', ...needsRestic };
 
-for (const { name, directory, skip } of [HOST, NEW_PROGRAMS]) {
+for (const { name, directory, skip } of RUNS_LONG ? [HOST, NEW_PROGRAMS] : [HOST]) {
   test(
     `[BAK25] an incomplete snapshot that stays is marked, with the restic of ${name}`,
     { skip },

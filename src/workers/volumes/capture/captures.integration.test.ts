@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { Duplex } from 'node:stream';
 import { describe, test, type TestContext } from 'node:test';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
+import { RUNS_LONG } from '../../../../test/support/long.ts';
 import { TEST_SEED } from '../../../../test/support/seed.ts';
 import { until } from '../../../../test/support/until.ts';
 import { tryEnter } from '../../../shared/host/docker/pause-gate.ts';
@@ -246,6 +247,7 @@ describe('captures', { skip: whyNoCopies(), concurrency: true }, () => {
   });
 
   for (const type of ['ext4', 'xfs'] as const) {
+    if (!RUNS_LONG && type !== 'ext4') continue;
     test(
       `[VND12] on ${type}, copies continue during a backup's hooks and upload, and leave its data alone, seed ${TEST_SEED}`,
       { skip: whyNoDisk(type) },

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { longTest } from '../../../../../test/support/long.ts';
 import { TEST_SEED } from '../../../../../test/support/seed.ts';
 import { fc } from '../../../../../test/support/fast-check.ts';
 import { withCluster } from '../../../../main/cli/connection.ts';
@@ -351,7 +352,7 @@ function rotationCost(size: number, times: number): number {
   return user + system;
 }
 
-test('a plan of 5,000 services costs about as much as 20 plans of 250', (t) => {
+longTest('a plan of 5,000 services costs about as much as 20 plans of 250', (t) => {
   const [small, large] = [5 * rotationCost(250, 4), rotationCost(5000, 1)];
   t.diagnostic(`${small} and ${large} microseconds of CPU`);
   assert.ok(large < 4 * small);
