@@ -49,7 +49,7 @@ async function startHost(lab: Lab, name: string) {
 }
 
 test(
-  '[LEASE1] the standby takes over with both volumes, and the old task is fenced',
+  'the standby takes over with both volumes, and the old task is fenced',
   { skip: whyNoEngine() ?? false },
   async () => {
     using lab = new Lab();

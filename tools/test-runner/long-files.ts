@@ -17,6 +17,9 @@ export const LONG_FILES: ReadonlySet<string> = new Set([
   'test/e2e/threads.test.ts',
   // A server that runs out of memory, in an emulator.
   'test/e2e/vm-reserve.test.ts',
+  // The benchmarks' tools.
+  'bench/crowd/crowd.integration.test.ts',
+  'bench/regress/base.integration.test.ts',
   // Growth with very large input.
   'src/shared/stack/compose/size.integration.test.ts',
   // Versions before the last release.

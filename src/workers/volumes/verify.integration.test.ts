@@ -85,7 +85,7 @@ const SETUPS = [
 
 describe('verified copies', { skip: whyNoCopies() }, () => {
   for (const { version, type } of SETUPS) {
-    if (!RUNS_LONG && version !== undefined) continue;
+    if (!RUNS_LONG && type !== 'ext4') continue;
     const program = version === undefined ? 'rsync' : oldRsync(version);
     const isMissing = version !== undefined && !existsSync(program);
     const skip = whyNoDisk(type) || (isMissing && `needs rsync ${version}`);
