@@ -53,20 +53,23 @@ test("the traffic process's script has no other part of a node", () => {
   assert.deepEqual(matches('traffic', /^src\/workers\/|node_modules\/(?:@oclif|lmdb|pino)\//), []);
 });
 
-longTest('the script of frequent commands has exactly these commands, and no part of a node', async () => {
-  const command =
-    /^late:src\/main\/commands\/(?!(?:index|main|configuration|typed-words)\.)(.*)\.ts$/;
-  for (const [name, { inputs }] of Object.entries(await bundleFrequent())) {
-    const paths = Object.keys(inputs);
-    const commands = paths.flatMap((path) => command.exec(path)?.[1] ?? []);
-    assert.deepEqual(commands.toSorted(), FREQUENT[name]);
-    const ofNodes = /^late:src\/workers\/|node_modules\/(?:lmdb|piscina|pino|@grpc|dockerode)\//;
-    assert.deepEqual(
-      paths.filter((path) => ofNodes.test(path)),
-      [],
-    );
-  }
-});
+longTest(
+  'the script of frequent commands has exactly these commands, and no part of a node',
+  async () => {
+    const command =
+      /^late:src\/main\/commands\/(?!(?:index|main|configuration|typed-words)\.)(.*)\.ts$/;
+    for (const [name, { inputs }] of Object.entries(await bundleFrequent())) {
+      const paths = Object.keys(inputs);
+      const commands = paths.flatMap((path) => command.exec(path)?.[1] ?? []);
+      assert.deepEqual(commands.toSorted(), FREQUENT[name]);
+      const ofNodes = /^late:src\/workers\/|node_modules\/(?:lmdb|piscina|pino|@grpc|dockerode)\//;
+      assert.deepEqual(
+        paths.filter((path) => ofNodes.test(path)),
+        [],
+      );
+    }
+  },
+);
 
 test('a large library is only in its own script', () => {
   for (const [library, { entry }] of Object.entries(LIBRARIES)) {

@@ -51,7 +51,9 @@ test('CI runs the end-to-end tests that the manual lists for each feature', () =
   const page = readFileSync(join(ROOT, 'docs/contributing/testing.md'), 'utf8');
   const table = /^\| feature \| files \|\n(?:\|.*\n)+/m.exec(page)?.[0] ?? assert.fail('no table');
   const names = table.match(/(?<=`)[\w./-]+(?=`[^|\n]*\|$)/gm) ?? assert.fail('no files');
-  const listed = new Set(names.map((name) => (name.includes('/') ? name : `test/e2e/${name}.test.ts`)));
+  const listed = new Set(
+    names.map((name) => (name.includes('/') ? name : `test/e2e/${name}.test.ts`)),
+  );
   assert.deepEqual(listed.difference(filesOf('--ci')), new Set());
 });
 

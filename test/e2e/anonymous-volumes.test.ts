@@ -155,23 +155,26 @@ describe('anonymous volumes', { skip: whyNoEngine() ?? false }, () => {
     await skein('node', 'update', '--availability=active', host.name);
   });
 
-  longTest('[ANON9] [ANON10] without its host the task starts empty, and the command of the problem returns to the data', async () => {
-    const { host } = await running();
-    await host.daemon.kill();
-    await host.engine.stop();
-    assert.equal(await inside('ls /data; echo later >/data/file', others(host)), '');
-    await powerOn(host);
-    const [command] = await until(
-      'the problem is listed',
-      LIMIT_MS,
-      async () => /volume adopt \w+ \w+/.exec(await problems()) ?? false,
-    );
-    await skein(...command.split(' '), '--yes');
-    await assertData([host]);
-    await until(
-      'the problem has ended',
-      LIMIT_MS,
-      async () => !(await problems()).includes('volume adopt'),
-    );
-  });
+  longTest(
+    '[ANON9] [ANON10] without its host the task starts empty, and the command of the problem returns to the data',
+    async () => {
+      const { host } = await running();
+      await host.daemon.kill();
+      await host.engine.stop();
+      assert.equal(await inside('ls /data; echo later >/data/file', others(host)), '');
+      await powerOn(host);
+      const [command] = await until(
+        'the problem is listed',
+        LIMIT_MS,
+        async () => /volume adopt \w+ \w+/.exec(await problems()) ?? false,
+      );
+      await skein(...command.split(' '), '--yes');
+      await assertData([host]);
+      await until(
+        'the problem has ended',
+        LIMIT_MS,
+        async () => !(await problems()).includes('volume adopt'),
+      );
+    },
+  );
 });

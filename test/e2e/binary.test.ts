@@ -120,17 +120,17 @@ describe('the single file', { timeout: 1_200_000, skip: whyNot ?? false }, () =>
     assert.match(up, /web +replicated +3\/3[^]*\/skein service ls/);
     assert.equal(await page(), PAGE);
     assert.match(await succeeds('service', 'scale', 'web=5', ...socket), /web scaled to 5/);
-if (RUNS_LONG) {
-    const list = [
-      join(ROOT, 'out/skein'),
-      'service',
-      'ls',
-      '--socket',
-      join(root, socket[1] ?? ''),
-    ];
-    const times = timesAnEmptyNode(list);
-    assert.ok(times < TIMES_MAX, `service ls takes ${times} times an empty Node`);
-}
+    if (RUNS_LONG) {
+      const list = [
+        join(ROOT, 'out/skein'),
+        'service',
+        'ls',
+        '--socket',
+        join(root, socket[1] ?? ''),
+      ];
+      const times = timesAnEmptyNode(list);
+      assert.ok(times < TIMES_MAX, `service ls takes ${times} times an empty Node`);
+    }
     const tasks = processesIn(root, '/busybox');
     const [manager = 0, ...others] = processesIn(root, 'manager');
     assert.deepEqual(others, []);

@@ -2,7 +2,14 @@
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { test } from 'node:test';
-import { APPLY, bootServers, commandsIn, deployData, wipe, writeClusterFile } from '../support/cluster-file-lab.ts';
+import {
+  APPLY,
+  bootServers,
+  commandsIn,
+  deployData,
+  wipe,
+  writeClusterFile,
+} from '../support/cluster-file-lab.ts';
 import { WAIT_MS } from '../support/hosts.ts';
 import { whyNoLaptop } from '../support/laptop.ts';
 import { Undo } from '../support/undo.ts';

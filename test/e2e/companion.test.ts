@@ -148,23 +148,25 @@ test('the companion of a Docker Engine', { skip: whyNoEngine() ?? false }, async
     assert.equal(await skein('problems'), 'No problems found\n');
   });
 
-  if (RUNS_LONG) await t.test('[CMP2] it follows a rotation of the root CA', async () => {
-    await skein('cluster', 'ca', '--rotate');
-    // A new worker trusts only the new root, and has no old connection.
-    const late = lab.network.namespace();
-    await lab.startWorkerIn(late.prefix, 'late', '--executor=simulated');
-    await untilServed(late.address);
-    await until('exec works', TIMEOUT_MS, () => skein('exec', 'web', '--', 'true'));
-  });
+  if (RUNS_LONG)
+    await t.test('[CMP2] it follows a rotation of the root CA', async () => {
+      await skein('cluster', 'ca', '--rotate');
+      // A new worker trusts only the new root, and has no old connection.
+      const late = lab.network.namespace();
+      await lab.startWorkerIn(late.prefix, 'late', '--executor=simulated');
+      await untilServed(late.address);
+      await until('exec works', TIMEOUT_MS, () => skein('exec', 'web', '--', 'true'));
+    });
 
-  if (RUNS_LONG) await t.test('[CMP7] another image replaces it, and the stored logs stay', async () => {
-    const first = await startOf('skein-companion');
-    await engine.docker('tag', IMAGE, 'local/skein:2');
-    await skein('node', 'equip', nodeId, '--image=local/skein:2', ...equip.slice(1));
-    assert.notEqual(await startOf('skein-companion'), first);
-    assert.match(await skein('logs', 'brief'), /last words\n$/);
-    assert.match(await skein('logs', 'web'), /^[^\n]*serving\n$/);
-  });
+  if (RUNS_LONG)
+    await t.test('[CMP7] another image replaces it, and the stored logs stay', async () => {
+      const first = await startOf('skein-companion');
+      await engine.docker('tag', IMAGE, 'local/skein:2');
+      await skein('node', 'equip', nodeId, '--image=local/skein:2', ...equip.slice(1));
+      assert.notEqual(await startOf('skein-companion'), first);
+      assert.match(await skein('logs', 'brief'), /last words\n$/);
+      assert.match(await skein('logs', 'web'), /^[^\n]*serving\n$/);
+    });
 
   await t.test('[CMP8] a paused node cannot be equipped, but can be unequipped', async () => {
     await skein('node', 'update', '--availability=pause', nodeId);

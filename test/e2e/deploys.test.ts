@@ -182,13 +182,16 @@ describe("the README's file", { skip }, () => {
       /starting: waiting for port 8000.*no port/,
     ],
   ] as const) {
-    longTest(`[SVC70] [DOC95] a release that ${what} is rolled back, and fails no request`, async () => {
-      // Only --verbose has the states of the task.
-      const flags = what === 'never listens' ? ['--verbose'] : [];
-      const { code, stdout, stderr, isCut } = await deployInUse(program, more, flags);
-      assert.deepEqual([code, stdout, isCut], [5, '', false], stderr);
-      assert.match(stderr, reason);
-    });
+    longTest(
+      `[SVC70] [DOC95] a release that ${what} is rolled back, and fails no request`,
+      async () => {
+        // Only --verbose has the states of the task.
+        const flags = what === 'never listens' ? ['--verbose'] : [];
+        const { code, stdout, stderr, isCut } = await deployInUse(program, more, flags);
+        assert.deepEqual([code, stdout, isCut], [5, '', false], stderr);
+        assert.match(stderr, reason);
+      },
+    );
   }
 
   test('[EDG60] with a volume the old task stops first, and an event stream fails no request', async () => {

@@ -27,6 +27,7 @@ import { Undo } from '../support/undo.ts';
 /** Begins to listen late and dies at once on SIGTERM, so only the proxy can prevent a loss. */
 const PROGRAM = `
   const server = require('node:http').createServer((request, response) => {
+    if (request.headers['x-fail']) response.statusCode = 500;
     response.flushHeaders();
     request.resume().on('end', () => setTimeout(() => response.end(process.env.WHO), 20));
   });
@@ -204,6 +205,21 @@ describe('HTTPS routes', () => {
     assert.match(found.reason, new RegExp(`on two get 503.* port ${closed}: .*ECONNREFUSED`));
     await update(specOf(current, Order.STOP_FIRST));
     await cluster.until('the problem is gone', async () => (await problem()) === undefined);
+  });
+
+  test('a request that worked before and keeps failing is a problem, until it works again', async () => {
+    using client = new HttpsClient({ host: 'shop.test', port: ports.two, ca }, 'HTTP/2');
+    const problemAfter = async (status: 200 | 500) => {
+      const headers = { 'x-fail': status === 500 ? 'yes' : '' };
+      assert.equal((await client.fetch('/orders', { headers })).status, status);
+      const { problems } = await cluster.client.problems.ListProblems({});
+      return problems.find(({ code }) => code === 'route-errors');
+    };
+    const works = async (): Promise<boolean> => (await problemAfter(200)) === undefined;
+    await cluster.until('the request works', works);
+    const { reason } = await cluster.until('the problem is listed', () => problemAfter(500));
+    assert.match(reason, /GET \/orders \(500\)/);
+    await cluster.until('the problem is gone', works);
   });
 
   test('[OPT8] [OPT13] a password, a sticky cookie and maintenance work on both nodes', async () => {

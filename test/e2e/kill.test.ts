@@ -103,45 +103,48 @@ longTest(
   },
 );
 
-longTest('workers keep their tasks while the manager is gone, and it goes on where it was', async () => {
-  using undo = new Undo();
-  const cluster = await Cluster.start({ undo, executor: 'process', heartbeatPeriodMs: 3000 });
-  const { manager } = cluster;
-  await cluster.addWorker('one', 'process');
-  const serviceId = await sleeper(cluster, 6);
-  const before = await settled(cluster, serviceId, 6);
-  const nodes = new Set((await cluster.tasks(serviceId)).map((task) => task.nodeId));
-  assert.equal(nodes.size, 2, 'the manager runs tasks as well');
+longTest(
+  'workers keep their tasks while the manager is gone, and it goes on where it was',
+  async () => {
+    using undo = new Undo();
+    const cluster = await Cluster.start({ undo, executor: 'process', heartbeatPeriodMs: 3000 });
+    const { manager } = cluster;
+    await cluster.addWorker('one', 'process');
+    const serviceId = await sleeper(cluster, 6);
+    const before = await settled(cluster, serviceId, 6);
+    const nodes = new Set((await cluster.tasks(serviceId)).map((task) => task.nodeId));
+    assert.equal(nodes.size, 2, 'the manager runs tasks as well');
 
-  await manager.kill();
-  const [[victim, pid] = assert.fail()] = before;
-  process.kill(pid, 'SIGKILL');
-  await cluster.until('the process is gone', async () => cluster.programs().size === 5);
-  manager.start();
-  await cluster.answers();
-  await cluster.until('the one that ended meanwhile is replaced', async () => {
-    const tasks = await cluster.settles(serviceId, 6);
-    return tasks.every((task) => task.id !== victim);
-  });
-  const after = await settled(cluster, serviceId, 6);
-  for (const [id, own] of before) {
-    if (id !== victim) assert.equal(after.get(id), own, `${id} was not left alone`);
-  }
-
-  // Acknowledged is kept: each change is followed by a kill at once.
-  for (const replicas of [12, 4, 9]) {
-    await cluster.scale(serviceId, replicas);
     await manager.kill();
+    const [[victim, pid] = assert.fail()] = before;
+    process.kill(pid, 'SIGKILL');
+    await cluster.until('the process is gone', async () => cluster.programs().size === 5);
     manager.start();
     await cluster.answers();
-    await cluster.settles(serviceId, replicas);
-    await cluster.until('what runs is what is meant to run', async () => {
-      return cluster.programs().size === replicas;
+    await cluster.until('the one that ended meanwhile is replaced', async () => {
+      const tasks = await cluster.settles(serviceId, 6);
+      return tasks.every((task) => task.id !== victim);
     });
-    await settled(cluster, serviceId, replicas);
-  }
-  await finish(cluster, serviceId);
-});
+    const after = await settled(cluster, serviceId, 6);
+    for (const [id, own] of before) {
+      if (id !== victim) assert.equal(after.get(id), own, `${id} was not left alone`);
+    }
+
+    // Acknowledged is kept: each change is followed by a kill at once.
+    for (const replicas of [12, 4, 9]) {
+      await cluster.scale(serviceId, replicas);
+      await manager.kill();
+      manager.start();
+      await cluster.answers();
+      await cluster.settles(serviceId, replicas);
+      await cluster.until('what runs is what is meant to run', async () => {
+        return cluster.programs().size === replicas;
+      });
+      await settled(cluster, serviceId, replicas);
+    }
+    await finish(cluster, serviceId);
+  },
+);
 
 longTest('hundreds of tasks of a killed worker are spread over the others', async () => {
   using undo = new Undo();

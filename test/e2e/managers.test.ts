@@ -118,28 +118,31 @@ test('three managers survive the kill of their leader, and it comes back by a sn
   assert.equal((await namesOf(survivor)).length, 108);
 });
 
-longTest('[MGR4] what one manager has acknowledged all show at once, one that was frozen meanwhile too', async () => {
-  using undo = new Undo();
-  const managers = new Managers(undo);
-  await managers.start(3);
-  const written: string[] = [];
-  for (let i = 0; i < 30; i += 1) {
-    const name = `calm-${String(i).padStart(2, '0')}`;
-    await create(managers.all[i % 3] ?? assert.fail(), name, 0);
-    written.push(name);
-    assert.deepEqual(await Promise.all(managers.all.map(namesOf)), [written, written, written]);
-  }
-  for (let round = 0; round < 3; round += 1) {
-    const old = await managers.leader();
-    const [other = assert.fail()] = managers.all.filter((manager) => manager !== old);
-    old.daemon.freeze();
-    const name = `frozen-${round}`;
-    await accepted(managers, other, name);
-    written.push(name);
-    // The old leader finds it when it wakes up, beside the news of its successor.
-    const read = namesOf(old);
-    old.daemon.thaw();
-    assert.deepEqual(await read, written);
-    for (const manager of managers.all) assert.deepEqual(await namesOf(manager), written);
-  }
-});
+longTest(
+  '[MGR4] what one manager has acknowledged all show at once, one that was frozen meanwhile too',
+  async () => {
+    using undo = new Undo();
+    const managers = new Managers(undo);
+    await managers.start(3);
+    const written: string[] = [];
+    for (let i = 0; i < 30; i += 1) {
+      const name = `calm-${String(i).padStart(2, '0')}`;
+      await create(managers.all[i % 3] ?? assert.fail(), name, 0);
+      written.push(name);
+      assert.deepEqual(await Promise.all(managers.all.map(namesOf)), [written, written, written]);
+    }
+    for (let round = 0; round < 3; round += 1) {
+      const old = await managers.leader();
+      const [other = assert.fail()] = managers.all.filter((manager) => manager !== old);
+      old.daemon.freeze();
+      const name = `frozen-${round}`;
+      await accepted(managers, other, name);
+      written.push(name);
+      // The old leader finds it when it wakes up, beside the news of its successor.
+      const read = namesOf(old);
+      old.daemon.thaw();
+      assert.deepEqual(await read, written);
+      for (const manager of managers.all) assert.deepEqual(await namesOf(manager), written);
+    }
+  },
+);

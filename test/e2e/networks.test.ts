@@ -102,52 +102,58 @@ describe('a network of two machines', { skip: whyNoEngine() ?? false }, () => {
   // CI runs the rest only on Docker 28.
   if (!RUNS_LONG && defaultEngineVersion() === '20.10') return;
 
-  longTest('[TUN4] they do so on when a worker is killed, and with one that comes then', async () => {
-    const [web, db] = await Promise.all(['web', 'db'].map((name) => taskOf(name)));
-    assert.ok(web !== undefined && db !== undefined);
-    await machine('two').worker.kill();
-    const { engine } = machine('one');
-    const ask = ['timeout', '5', 'wget', '-qO-', 'http://db/'];
-    assert.equal(await engine.inside(containerOf(web), ...ask), containerOf(db).slice(0, 12));
-    machine('two').worker.start();
-    const { networks } = await lab.swarm.control.ListNetworks({ filters: { names: ['inner'] } });
-    const late = await serve('late', 'one', [networks[0]?.id ?? '']);
-    await Promise.all([reaches('two', db, 'late', late), reaches('one', late, 'db', db)]);
-  });
+  longTest(
+    '[TUN4] they do so on when a worker is killed, and with one that comes then',
+    async () => {
+      const [web, db] = await Promise.all(['web', 'db'].map((name) => taskOf(name)));
+      assert.ok(web !== undefined && db !== undefined);
+      await machine('two').worker.kill();
+      const { engine } = machine('one');
+      const ask = ['timeout', '5', 'wget', '-qO-', 'http://db/'];
+      assert.equal(await engine.inside(containerOf(web), ...ask), containerOf(db).slice(0, 12));
+      machine('two').worker.start();
+      const { networks } = await lab.swarm.control.ListNetworks({ filters: { names: ['inner'] } });
+      const late = await serve('late', 'one', [networks[0]?.id ?? '']);
+      await Promise.all([reaches('two', db, 'late', late), reaches('one', late, 'db', db)]);
+    },
+  );
 
-  longTest('[TUN5] [NODE30] a worker that restarts without a manager keeps tunnels and names', async () => {
-    const [web, db] = await Promise.all(['web', 'db'].map((name) => taskOf(name)));
-    assert.ok(web !== undefined && db !== undefined);
-    const { worker, namespace } = machine('one');
-    const [command = '', ...words] = namespace.prefix;
-    const inside = (...more: readonly string[]): string => run(command, ...words, ...more);
-    const entries = (): readonly string[] =>
-      inside('ip', 'neigh', 'show', 'nud', 'permanent').trim().split('\n').toSorted();
-    const known = entries();
-    assert.ok(known.join().includes(TUNNEL_PREFIX));
-    const restart = async (): Promise<void> => {
-      // A traffic process that kept running would hide whether the saved tables work.
-      await worker.kill();
-      worker.start();
-      await until('the worker answers for names', TIMEOUT_MS, () =>
-        inside('ss', '-Hulpn', 'sport = 253').includes(`pid=${worker.trafficPids[0]},`),
-      );
-    };
-    await lab.endManager('SIGKILL');
-    await worker.stop();
-    await restart();
-    await reaches('one', web, 'db', db);
-    assert.deepEqual(entries(), known);
+  longTest(
+    '[TUN5] [NODE30] a worker that restarts without a manager keeps tunnels and names',
+    async () => {
+      const [web, db] = await Promise.all(['web', 'db'].map((name) => taskOf(name)));
+      assert.ok(web !== undefined && db !== undefined);
+      const { worker, namespace } = machine('one');
+      const [command = '', ...words] = namespace.prefix;
+      const inside = (...more: readonly string[]): string => run(command, ...words, ...more);
+      const entries = (): readonly string[] =>
+        inside('ip', 'neigh', 'show', 'nud', 'permanent').trim().split('\n').toSorted();
+      const known = entries();
+      assert.ok(known.join().includes(TUNNEL_PREFIX));
+      const restart = async (): Promise<void> => {
+        // A traffic process that kept running would hide whether the saved tables work.
+        await worker.kill();
+        worker.start();
+        await until('the worker answers for names', TIMEOUT_MS, () =>
+          inside('ss', '-Hulpn', 'sport = 253').includes(`pid=${worker.trafficPids[0]},`),
+        );
+      };
+      await lab.endManager('SIGKILL');
+      await worker.stop();
+      await restart();
+      await reaches('one', web, 'db', db);
+      assert.deepEqual(entries(), known);
 
-    // Without the file, as after an upgrade, the kernel's entries still stay.
-    await worker.stop();
-    rmSync(join(lab.folder('one'), 'worker', 'mesh.bin'));
-    await restart();
-    await reaches('one', web, db.networks[0]?.addresses[0]?.split('/')[0] ?? '', db);
-    assert.deepEqual(entries(), known);
-    await lab.startManager();
-    await reaches('one', web, 'db', db);
-  });
+      // Without the file, as after an upgrade, the kernel's entries still stay.
+      await worker.stop();
+      rmSync(join(lab.folder('one'), 'worker', 'mesh.bin'));
+      await restart();
+      await reaches('one', web, db.networks[0]?.addresses[0]?.split('/')[0] ?? '', db);
+      assert.deepEqual(entries(), known);
+      await lab.startManager();
+      await reaches('one', web, 'db', db);
+    },
+  );
 
   test('[TUN1] a service on two networks is reached from another machine on both', async () => {
     const left = await network({ annotations: { name: 'left' } });

@@ -125,19 +125,19 @@ test('the ordinary application serves every upload through every node', { skip }
     await overrideServices(laptop, { api: { scale: 3 } });
     await withoutFailures(() => skein(...DEPLOY, ...SCALED));
   });
-if (RUNS_LONG) {
-  await step('a deploy of three replicas does not wait either, and fails no upload', 3, () =>
-    withoutFailures(() => deployWhileBusy(...SCALED)),
-  );
-  await step('the node with the uploads is drained', 3, async () => {
-    const node = await home();
-    await skein('node', 'drain', node);
-    assert.notEqual(await home(), node);
-  });
-  await step('the API is scaled back', 1, () =>
-    withoutFailures(() => skein('service', 'scale', 'app_api=1')),
-  );
-}
+  if (RUNS_LONG) {
+    await step('a deploy of three replicas does not wait either, and fails no upload', 3, () =>
+      withoutFailures(() => deployWhileBusy(...SCALED)),
+    );
+    await step('the node with the uploads is drained', 3, async () => {
+      const node = await home();
+      await skein('node', 'drain', node);
+      assert.notEqual(await home(), node);
+    });
+    await step('the API is scaled back', 1, () =>
+      withoutFailures(() => skein('service', 'scale', 'app_api=1')),
+    );
+  }
 
   await visitors.stop();
   await visitors.assertServed();

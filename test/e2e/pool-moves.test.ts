@@ -92,72 +92,78 @@ describe('moves within a node', { skip: whyNoEngine() ?? whyNoDisk('btrfs') }, (
     await assertIntact(false);
   });
 
-  longTest('[VMOV1] [VMOV30] a move continues after its node or its leader is killed in any step', async () => {
-    const { COPYING, STOPPING, FINAL, SWAPPING } = VolumeOperationStep;
-    const kills = [
-      async () => {
-        await worker.kill();
-        worker.start();
-      },
-      async () => {
-        await lab.endManager('SIGKILL');
-        await lab.startManager();
-      },
-    ];
-    const { services } = await lab.swarm.client.control.ListServices({});
-    const service = services[0] ?? assert.fail('no service');
-    let isPooled = false;
-    for (const step of [COPYING, STOPPING, FINAL, SWAPPING]) {
-      for (const kill of step % 2 ? kills : kills.toReversed()) {
-        const { epoch } = await record();
-        await skein('volume', 'move', '-d', isPooled ? '--no-pool' : '--pool', 'shop_data');
-        // A step can be shorter than the interval of `until`.
-        while (((await record()).operation?.step ?? SWAPPING) < step);
-        await kill();
-        const ended = await until('the move has ended', WAIT_MS, async () => {
-          const now = await record();
-          return now.operation === undefined && now.trial === undefined && now;
-        });
-        // A restart that takes long fails the move.
-        const hasMoved = ended.outcome?.error !== 'node a is down';
-        assert.deepEqual(
-          [ended.outcome?.error === '', ended.epoch],
-          [hasMoved, epoch + Number(hasMoved)],
-          ended.outcome?.error ?? 'no outcome',
-        );
-        if (hasMoved) isPooled = !isPooled;
-        await lab.swarm.readyNode('a', WAIT_MS);
-        // After a failed move, the old task may still write until its node has carried out the stop.
-        await lab.swarm.running(service, 1, WAIT_MS);
-        await assertIntact(isPooled);
+  longTest(
+    '[VMOV1] [VMOV30] a move continues after its node or its leader is killed in any step',
+    async () => {
+      const { COPYING, STOPPING, FINAL, SWAPPING } = VolumeOperationStep;
+      const kills = [
+        async () => {
+          await worker.kill();
+          worker.start();
+        },
+        async () => {
+          await lab.endManager('SIGKILL');
+          await lab.startManager();
+        },
+      ];
+      const { services } = await lab.swarm.client.control.ListServices({});
+      const service = services[0] ?? assert.fail('no service');
+      let isPooled = false;
+      for (const step of [COPYING, STOPPING, FINAL, SWAPPING]) {
+        for (const kill of step % 2 ? kills : kills.toReversed()) {
+          const { epoch } = await record();
+          await skein('volume', 'move', '-d', isPooled ? '--no-pool' : '--pool', 'shop_data');
+          // A step can be shorter than the interval of `until`.
+          while (((await record()).operation?.step ?? SWAPPING) < step);
+          await kill();
+          const ended = await until('the move has ended', WAIT_MS, async () => {
+            const now = await record();
+            return now.operation === undefined && now.trial === undefined && now;
+          });
+          // A restart that takes long fails the move.
+          const hasMoved = ended.outcome?.error !== 'node a is down';
+          assert.deepEqual(
+            [ended.outcome?.error === '', ended.epoch],
+            [hasMoved, epoch + Number(hasMoved)],
+            ended.outcome?.error ?? 'no outcome',
+          );
+          if (hasMoved) isPooled = !isPooled;
+          await lab.swarm.readyNode('a', WAIT_MS);
+          // After a failed move, the old task may still write until its node has carried out the stop.
+          await lab.swarm.running(service, 1, WAIT_MS);
+          await assertIntact(isPooled);
+        }
       }
-    }
-  });
+    },
+  );
 
-  longTest('[VMOV13] a revert returns to the data in the pool, and then to the data outside it', async () => {
-    await skein('volume', 'move', '--pool', 'shop_data');
-    await skein('volume', 'move', '--no-pool', 'shop_data');
-    for (const isPooled of [true, false]) {
-      const lines = witnessed();
-      const directory = (await record()).setAside.at(-1)?.directory ?? '';
-      const old = `shop_data.skein-${directory}`;
-      const expected = await engine.docker(
-        'run',
-        '--rm',
-        `--volume=${old}:/old`,
-        'busybox',
-        'cat',
-        '/old/lines',
-      );
-      await skein('volume', 'revert', '--yes', old);
-      const found = await engine.inside(await writer(), 'cat', '/data/lines');
-      assert.ok(found.startsWith(expected));
-      assert.equal(
-        await skein('volume', 'ls', '--format={{.InPool}}'),
-        `${isPooled}\n${isPooled}\n`,
-      );
-      assert.ok(!found.startsWith(lines.trim()), 'the later lines are gone');
-    }
-    await skein('volume', 'confirm', 'shop_data');
-  });
+  longTest(
+    '[VMOV13] a revert returns to the data in the pool, and then to the data outside it',
+    async () => {
+      await skein('volume', 'move', '--pool', 'shop_data');
+      await skein('volume', 'move', '--no-pool', 'shop_data');
+      for (const isPooled of [true, false]) {
+        const lines = witnessed();
+        const directory = (await record()).setAside.at(-1)?.directory ?? '';
+        const old = `shop_data.skein-${directory}`;
+        const expected = await engine.docker(
+          'run',
+          '--rm',
+          `--volume=${old}:/old`,
+          'busybox',
+          'cat',
+          '/old/lines',
+        );
+        await skein('volume', 'revert', '--yes', old);
+        const found = await engine.inside(await writer(), 'cat', '/data/lines');
+        assert.ok(found.startsWith(expected));
+        assert.equal(
+          await skein('volume', 'ls', '--format={{.InPool}}'),
+          `${isPooled}\n${isPooled}\n`,
+        );
+        assert.ok(!found.startsWith(lines.trim()), 'the later lines are gone');
+      }
+      await skein('volume', 'confirm', 'shop_data');
+    },
+  );
 });

@@ -59,9 +59,9 @@ test('directories are sent, shared and updated', { skip: whyNoLaptop() }, async 
   if (RUNS_LONG) {
     const isOnFirst = (await skein('service', 'ps', 'web')).includes(' h1 ');
     await skein('volume', 'move', 'app_dir-conf', isOnFirst ? 'h2' : 'h1');
-}
+  }
 
-await t.test('[SENT2] [SENT3] a deploy merges and names the conflict', async () => {
+  await t.test('[SENT2] [SENT3] a deploy merges and names the conflict', async () => {
     await laptop.sh('echo 2 | tee conf/a plugins/p; rm -r conf/old');
     const output = await deploy();
     assert.match(output, /\.\/conf replaces files that a container has written: a\./);

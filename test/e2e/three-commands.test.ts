@@ -225,24 +225,25 @@ test('from a laptop to HTTPS in three commands', { skip, timeout: 900_000 }, asy
     });
   }
 
-  if (RUNS_LONG) await t.test(
-    '[REM6] [REM7] files of the laptop are sent, and a directory keeps its data',
-    async () => {
-      // As on Debian and Ubuntu.
-      for (const host of hosts) await host.sh('mount -o remount,bind,noexec /run');
-      await laptop.write('binds/compose.yaml', BINDS_STACK);
-      await laptop.write('binds/tools/show', '#!/bin/sh\ncat /data/starts\n', '755');
-      await laptop.sh('cd binds/tools; mkdir -p a/none; touch a/empty');
-      for (const note of ['one', 'two']) {
-        await laptop.write('binds/note', `${note}\n`);
-        await skein('stack', 'deploy', '-c', 'binds/compose.yaml', '--timeout=5m', 'binds');
-      }
-      const script =
-        'show; cd /usr/local/bin; find . | sort; wc -c <a/empty; touch b 2>&-; echo $?';
-      const { stdout, stderr } = await trySkein('exec', 'binds_app', '--', 'sh', '-c', script);
-      assert.equal(stdout, 'one\ntwo\n.\n./a\n./a/empty\n./a/none\n./show\n0\n1\n', stderr);
-    },
-  );
+  if (RUNS_LONG)
+    await t.test(
+      '[REM6] [REM7] files of the laptop are sent, and a directory keeps its data',
+      async () => {
+        // As on Debian and Ubuntu.
+        for (const host of hosts) await host.sh('mount -o remount,bind,noexec /run');
+        await laptop.write('binds/compose.yaml', BINDS_STACK);
+        await laptop.write('binds/tools/show', '#!/bin/sh\ncat /data/starts\n', '755');
+        await laptop.sh('cd binds/tools; mkdir -p a/none; touch a/empty');
+        for (const note of ['one', 'two']) {
+          await laptop.write('binds/note', `${note}\n`);
+          await skein('stack', 'deploy', '-c', 'binds/compose.yaml', '--timeout=5m', 'binds');
+        }
+        const script =
+          'show; cd /usr/local/bin; find . | sort; wc -c <a/empty; touch b 2>&-; echo $?';
+        const { stdout, stderr } = await trySkein('exec', 'binds_app', '--', 'sh', '-c', script);
+        assert.equal(stdout, 'one\ntwo\n.\n./a\n./a/empty\n./a/none\n./show\n0\n1\n', stderr);
+      },
+    );
 
   await t.test('[SET20] the set-up has installed what encryption needs', () => {
     assert.match(added, /installing wireguard-tools/);
@@ -310,16 +311,26 @@ test('from a laptop to HTTPS in three commands', { skip, timeout: 900_000 }, asy
     assert.match(await one.sh(build), /^sha256:/);
   });
 
-  await t.test("[TOK25] a new manager accepts a teammate's key, until its token is removed", async () => {
-    await laptop.sh('ssh-keygen -q -t ed25519 -N "" -f ana');
-    await laptop.write('.ssh/config', `Host ana\nHostName ${two.address}\nUser root\nIdentityFile ~/ana\n`);
-    await skein('token', 'create', 'ana', '--role=viewer', '--ssh-key=ana.pub');
-    await skein('node', 'promote', 'two');
-    const hasKey = async (): Promise<boolean> => (await two.sh('cat .ssh/authorized_keys')).includes('--as ana ');
-    await until('two has the key', WAIT_MS, hasKey);
-    assert.match(await skein('service', 'ls', '--socket=ssh://ana'), /shop_web/);
-    assert.match((await trySkein('service', 'rm', '--socket=ssh://ana', 'shop_web')).stderr, /token "?ana/);
-    await skein('token', 'rm', 'ana');
-    await until('two has no key', WAIT_MS, async () => !(await hasKey()));
-  });
+  await t.test(
+    "[TOK25] a new manager accepts a teammate's key, until its token is removed",
+    async () => {
+      await laptop.sh('ssh-keygen -q -t ed25519 -N "" -f ana');
+      await laptop.write(
+        '.ssh/config',
+        `Host ana\nHostName ${two.address}\nUser root\nIdentityFile ~/ana\n`,
+      );
+      await skein('token', 'create', 'ana', '--role=viewer', '--ssh-key=ana.pub');
+      await skein('node', 'promote', 'two');
+      const hasKey = async (): Promise<boolean> =>
+        (await two.sh('cat .ssh/authorized_keys')).includes('--as ana ');
+      await until('two has the key', WAIT_MS, hasKey);
+      assert.match(await skein('service', 'ls', '--socket=ssh://ana'), /shop_web/);
+      assert.match(
+        (await trySkein('service', 'rm', '--socket=ssh://ana', 'shop_web')).stderr,
+        /token "?ana/,
+      );
+      await skein('token', 'rm', 'ana');
+      await until('two has no key', WAIT_MS, async () => !(await hasKey()));
+    },
+  );
 });

@@ -234,9 +234,10 @@ test("backups of the shop's database", { skip }, async (t) => {
   using undo = new Undo();
   const vault = new Vault(undo);
   const backup = await firstCluster(t, vault);
-  if (RUNS_LONG) await t.test('[BAK14] after all hosts are destroyed, the shop runs again from the target', () =>
-    restoreEverything(vault, backup),
-  );
+  if (RUNS_LONG)
+    await t.test('[BAK14] after all hosts are destroyed, the shop runs again from the target', () =>
+      restoreEverything(vault, backup),
+    );
 });
 
 longTest(

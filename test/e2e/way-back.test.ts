@@ -99,19 +99,25 @@ describe('the way back from a migration', { skip }, () => {
     assert.equal(await journalOf(() => skein(...deployOf(2))), 'migrate 2\napi 2 on 2');
   });
 
-  longTest('[BAK52] [BAK53] after a restore alone, the migration is missing until the next deploy', async () => {
-    assert.equal(await journalOf(restore), 'api 2 on 1');
-    assert.equal(await lacksMigration(), true);
-    assert.equal(await journalOf(() => skein(...deployOf(2))), 'migrate 2');
-    assert.equal(await lacksMigration(), false);
-  });
+  longTest(
+    '[BAK52] [BAK53] after a restore alone, the migration is missing until the next deploy',
+    async () => {
+      assert.equal(await journalOf(restore), 'api 2 on 1');
+      assert.equal(await lacksMigration(), true);
+      assert.equal(await journalOf(() => skein(...deployOf(2))), 'migrate 2');
+      assert.equal(await lacksMigration(), false);
+    },
+  );
 
-  longTest('[BAK54] a failed migration names the last point, and the release that belongs to it', async () => {
-    await skein('backup', 'create', 'shop_data', 'shop_uploads');
-    const { stderr } = await lab.skein(...deployOf(3, 1));
-    assert.equal(await journalOf(() => follow(stderr)), 'api 2 on 2');
-    assert.equal(await lacksMigration(), false);
-  });
+  longTest(
+    '[BAK54] a failed migration names the last point, and the release that belongs to it',
+    async () => {
+      await skein('backup', 'create', 'shop_data', 'shop_uploads');
+      const { stderr } = await lab.skein(...deployOf(3, 1));
+      assert.equal(await journalOf(() => follow(stderr)), 'api 2 on 2');
+      assert.equal(await lacksMigration(), false);
+    },
+  );
 
   longTest('[BAK54] a rollback works without the backup target', async () => {
     await skein(...deployOf(4));

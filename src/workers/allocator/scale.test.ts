@@ -102,11 +102,14 @@ test('a task costs no more on a network of 60,000 than on one of 6,000', (t) => 
   );
 });
 
-longTest('a task that ends costs no more where 60,000 wait for a full network than where 6,000 do', (t) => {
-  const [ended, waiting] = [20_000, 6000];
-  assertLevel(
-    t,
-    () => costMs(serveOneByOne(ended, waiting)),
-    () => costMs(serveOneByOne(ended, waiting * GROWTH)),
-  );
-});
+longTest(
+  'a task that ends costs no more where 60,000 wait for a full network than where 6,000 do',
+  (t) => {
+    const [ended, waiting] = [20_000, 6000];
+    assertLevel(
+      t,
+      () => costMs(serveOneByOne(ended, waiting)),
+      () => costMs(serveOneByOne(ended, waiting * GROWTH)),
+    );
+  },
+);

@@ -183,18 +183,24 @@ describe('releases', { concurrency: 10 }, () => {
     );
   });
 
-  longTest('[RLS1] each rollback goes further back, also after scaling; an unchanged deploy is no release', async () => {
-    await using project = await openProject(socket);
-    for (const version of [1, 2, 3, 3]) await project.deploy(plain(version), 'back');
-    assert.equal((await outcomes('back')).length, 3);
-    await scaleService(cluster, (await findService(control, 'back_web')).id, 2);
-    for (const image of ['web:2', 'web:1']) {
-      await project.run('stack:rollback', ['back']);
-      assert.equal((await containerNamed('back_web')).image, image);
-    }
-    await assert.rejects(project.run('stack:rollback', ['back']), /no earlier successful release/);
-    await assert.rejects(project.run('stack:rollback', ['back', '9']), /has no release 9/);
-  });
+  longTest(
+    '[RLS1] each rollback goes further back, also after scaling; an unchanged deploy is no release',
+    async () => {
+      await using project = await openProject(socket);
+      for (const version of [1, 2, 3, 3]) await project.deploy(plain(version), 'back');
+      assert.equal((await outcomes('back')).length, 3);
+      await scaleService(cluster, (await findService(control, 'back_web')).id, 2);
+      for (const image of ['web:2', 'web:1']) {
+        await project.run('stack:rollback', ['back']);
+        assert.equal((await containerNamed('back_web')).image, image);
+      }
+      await assert.rejects(
+        project.run('stack:rollback', ['back']),
+        /no earlier successful release/,
+      );
+      await assert.rejects(project.run('stack:rollback', ['back', '9']), /has no release 9/);
+    },
+  );
 
   test('[RLS94] a rollback after a refused deploy leaves the good release alone', async () => {
     await using project = await openProject(socket);
@@ -233,30 +239,33 @@ describe('releases', { concurrency: 10 }, () => {
     });
   }
 
-  longTest('[RLS7] --atomic also returns the services that did not fail, and removes new ones', async () => {
-    await using project = await openProject(socket);
-    const broken = `services:
+  longTest(
+    '[RLS7] --atomic also returns the services that did not fail, and removes new ones',
+    async () => {
+      await using project = await openProject(socket);
+      const broken = `services:
       web: { image: "web:2", ${QUICK} }
       new: { image: new, ${CRASH}, deploy: { restart_policy: { delay: 10ms } } }`;
-    await assert.rejects(project.deploy(broken, '--atomic', 'atomic'), {
-      exitCode: 1,
-      message: /no successful release$/,
-    });
-    await project.deploy(plain(1), '--prune', 'atomic');
-    await assert.rejects(project.deploy(broken, '--atomic', 'atomic'), {
-      exitCode: 5,
-      message: /atomic_new has failed[^]*rolled back to release 2$/,
-    });
-    assert.equal((await containerNamed('atomic_web')).image, 'web:1');
-    await assert.rejects(containerNamed('atomic_new'), /not found/);
-    assert.deepEqual(await outcomes('atomic'), ['failed', 'succeeded', 'failed', 'succeeded']);
-    await project.deploy(plain(3), 'atomic');
-    await assert.rejects(project.deploy(broken, '--atomic', 'atomic'), { exitCode: 5 });
-    await assert.rejects(
-      project.run('stack:rollback', ['atomic']),
-      /release 6 failed.*already runs/,
-    );
-  });
+      await assert.rejects(project.deploy(broken, '--atomic', 'atomic'), {
+        exitCode: 1,
+        message: /no successful release$/,
+      });
+      await project.deploy(plain(1), '--prune', 'atomic');
+      await assert.rejects(project.deploy(broken, '--atomic', 'atomic'), {
+        exitCode: 5,
+        message: /atomic_new has failed[^]*rolled back to release 2$/,
+      });
+      assert.equal((await containerNamed('atomic_web')).image, 'web:1');
+      await assert.rejects(containerNamed('atomic_new'), /not found/);
+      assert.deepEqual(await outcomes('atomic'), ['failed', 'succeeded', 'failed', 'succeeded']);
+      await project.deploy(plain(3), 'atomic');
+      await assert.rejects(project.deploy(broken, '--atomic', 'atomic'), { exitCode: 5 });
+      await assert.rejects(
+        project.run('stack:rollback', ['atomic']),
+        /release 6 failed.*already runs/,
+      );
+    },
+  );
 
   test('[RLS13] [RLS16] the leader checks a detached release, undoes it, and reports that', async () => {
     await using project = await openProject(socket);
@@ -309,20 +318,23 @@ describe('releases', { concurrency: 10 }, () => {
     assert.equal((await containerNamed('twice_web')).image, 'web:1');
   });
 
-  longTest('[RLS5] a rollback passes over failed releases, runs no job, and does not wait for a failed one', async () => {
-    await using project = await openProject(socket);
-    for (const version of [1, 2]) await project.deploy(withMigration(version, 0), 'jobs');
-    await assert.rejects(project.deploy(withMigration(3, 1), 'jobs'), /jobs_migrate/);
-    assert.match(
-      (await project.run('stack:rollback', ['--dry-run', 'jobs'])).stderr,
-      /^Rollback to release 2 /,
-    );
-    const { jobStatus } = await findService(control, 'jobs_migrate');
-    const { stderr } = await project.run('stack:rollback', ['jobs', '1']);
-    assert.match(stderr, /jobs have run since release 1 \(jobs_migrate\)/);
-    assert.equal((await containerNamed('jobs_web')).image, 'web:1');
-    assert.deepEqual((await findService(control, 'jobs_migrate')).jobStatus, jobStatus);
-  });
+  longTest(
+    '[RLS5] a rollback passes over failed releases, runs no job, and does not wait for a failed one',
+    async () => {
+      await using project = await openProject(socket);
+      for (const version of [1, 2]) await project.deploy(withMigration(version, 0), 'jobs');
+      await assert.rejects(project.deploy(withMigration(3, 1), 'jobs'), /jobs_migrate/);
+      assert.match(
+        (await project.run('stack:rollback', ['--dry-run', 'jobs'])).stderr,
+        /^Rollback to release 2 /,
+      );
+      const { jobStatus } = await findService(control, 'jobs_migrate');
+      const { stderr } = await project.run('stack:rollback', ['jobs', '1']);
+      assert.match(stderr, /jobs have run since release 1 \(jobs_migrate\)/);
+      assert.equal((await containerNamed('jobs_web')).image, 'web:1');
+      assert.deepEqual((await findService(control, 'jobs_migrate')).jobStatus, jobStatus);
+    },
+  );
 
   test('[RLS5] a service whose completion is awaited counts as a job, also after a rollback', async () => {
     await using project = await openProject(socket);
@@ -342,21 +354,24 @@ describe('releases', { concurrency: 10 }, () => {
     }
   });
 
-  longTest('[RLS5] a rollback does not run a failed migration that has left the files', async () => {
-    await using project = await openProject(socket);
-    await project.deploy(plain(1), 'left');
-    const failing = withMigration(2, 1).replace(/deploy: . mode.*/, 'restart: "no"');
-    await assert.rejects(project.deploy(failing, 'left'), /left_migrate/);
-    for (const version of [3, 4]) await project.deploy(plain(version), 'left');
-    const { specVersion } = await findService(control, 'left_migrate');
-    await project.run('stack:rollback', ['left']);
-    assert.equal((await containerNamed('left_web')).image, 'web:3');
-    assert.deepEqual((await findService(control, 'left_migrate')).specVersion, specVersion);
+  longTest(
+    '[RLS5] a rollback does not run a failed migration that has left the files',
+    async () => {
+      await using project = await openProject(socket);
+      await project.deploy(plain(1), 'left');
+      const failing = withMigration(2, 1).replace(/deploy: . mode.*/, 'restart: "no"');
+      await assert.rejects(project.deploy(failing, 'left'), /left_migrate/);
+      for (const version of [3, 4]) await project.deploy(plain(version), 'left');
+      const { specVersion } = await findService(control, 'left_migrate');
+      await project.run('stack:rollback', ['left']);
+      assert.equal((await containerNamed('left_web')).image, 'web:3');
+      assert.deepEqual((await findService(control, 'left_migrate')).specVersion, specVersion);
 
-    await project.deploy(plain(5), '--prune', 'left');
-    await project.run('stack:rollback', ['left', '3']);
-    await assert.rejects(findService(control, 'left_migrate'), /not found/);
-  });
+      await project.deploy(plain(5), '--prune', 'left');
+      await project.run('stack:rollback', ['left', '3']);
+      await assert.rejects(findService(control, 'left_migrate'), /not found/);
+    },
+  );
 
   test('[RLS4] [RLS6] other commands wait for a deploy and name it, unless they break its lock', async () => {
     await using project = await openProject(socket);

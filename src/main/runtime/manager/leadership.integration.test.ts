@@ -81,20 +81,23 @@ function threads(): number {
   return Array.isArray(workers) ? workers.length : assert.fail('no workers in the report');
 }
 
-longTest('[MGR5] leadership that goes round leaves nothing of an earlier term running', async () => {
-  const led = new Set<Manager>();
-  let leading = await leader();
-  for (let turn = 0; turn < TURNS; turn += 1) {
-    const old = leading.threads ?? assert.fail();
-    await leading.handOver(AbortSignal.timeout(TIMEOUT_MS));
-    led.add(leading);
-    leading = await leader();
-    await until('the threads of the term before are gone', TIMEOUT_MS, () => !run(old));
-    const one = 'the cluster has one thread, which placement and the allocator share';
-    await until(one, TIMEOUT_MS, () => threads() === 1);
-  }
-  assert.ok(led.size > 1);
-});
+longTest(
+  '[MGR5] leadership that goes round leaves nothing of an earlier term running',
+  async () => {
+    const led = new Set<Manager>();
+    let leading = await leader();
+    for (let turn = 0; turn < TURNS; turn += 1) {
+      const old = leading.threads ?? assert.fail();
+      await leading.handOver(AbortSignal.timeout(TIMEOUT_MS));
+      led.add(leading);
+      leading = await leader();
+      await until('the threads of the term before are gone', TIMEOUT_MS, () => !run(old));
+      const one = 'the cluster has one thread, which placement and the allocator share';
+      await until(one, TIMEOUT_MS, () => threads() === 1);
+    }
+    assert.ok(led.size > 1);
+  },
+);
 
 test('[MGR3] a manager that stops leaves leadership to another before it stops listening', async () => {
   const old = await leader();

@@ -107,45 +107,51 @@ test('[NODE44] a manager does not start on an address that its host has lost', a
   );
 });
 
-longTest('[NODE32] a node whose clock is behind its certificate waits for the clock, or until it is stopped', async (t) => {
-  const { cluster, manager, log, logged } = await setUp(t);
-  await cluster.stop('manager');
-  let behindMs = 365 * 86_400_000;
-  const env = { ...realEnv, nowMs: () => Date.now() - behindMs };
-  const reason = new Error('stopped');
-  const stopped = cluster.start('manager', undefined, 0, {
-    env,
-    givesUp: AbortSignal.abort(reason),
-  });
-  await assert.rejects(stopped, reason);
-  const starting = cluster.start('manager', undefined, 0, { env, log });
-  await logged(/^this host's clock reads .* waiting/);
-  behindMs = 0;
-  assert.equal((await starting).nodeId, manager.nodeId);
-  await cluster.becomes('manager', NodeRole.MANAGER);
-});
+longTest(
+  '[NODE32] a node whose clock is behind its certificate waits for the clock, or until it is stopped',
+  async (t) => {
+    const { cluster, manager, log, logged } = await setUp(t);
+    await cluster.stop('manager');
+    let behindMs = 365 * 86_400_000;
+    const env = { ...realEnv, nowMs: () => Date.now() - behindMs };
+    const reason = new Error('stopped');
+    const stopped = cluster.start('manager', undefined, 0, {
+      env,
+      givesUp: AbortSignal.abort(reason),
+    });
+    await assert.rejects(stopped, reason);
+    const starting = cluster.start('manager', undefined, 0, { env, log });
+    await logged(/^this host's clock reads .* waiting/);
+    behindMs = 0;
+    assert.equal((await starting).nodeId, manager.nodeId);
+    await cluster.becomes('manager', NodeRole.MANAGER);
+  },
+);
 
-longTest('[NODE33] flags set the availability of a restored manager at its first start, and only then', async (t) => {
-  const { cluster, log, logged } = await setUp(t);
-  const backup = cluster.stateDir('backup');
-  using channel = new Channel({ to: 'socket', path: cluster.socket('manager') });
-  await writeFrom(channel.service('Operations').Backup({}), backup);
-  await cluster.stop('manager');
-  const cases = [
-    ['unflagged', PAUSE, {}, PAUSE],
-    ['none', ACTIVE, { executor: undefined }, DRAIN],
-    ['flagged', ACTIVE, { requestedAvailability: DRAIN }, DRAIN],
-  ] as const;
-  for (const [name, availability, options, expected] of cases) {
-    using file = new BackupFile(backup, undefined);
-    await restore({ file, stateDir: cluster.stateDir(name), availability, env: realEnv });
-    await (
-      await cluster.start(name, undefined, 0, options)
-    ).ready;
-    assert.equal((await cluster.object(name)).spec.availability, expected, name);
-    await cluster.stop(name);
-  }
-  await cluster.start('flagged', undefined, 0, { requestedAvailability: ACTIVE, log });
-  await logged(/^--availability active .* is "drain"/);
-  assert.equal((await cluster.object('flagged')).spec.availability, DRAIN);
-});
+longTest(
+  '[NODE33] flags set the availability of a restored manager at its first start, and only then',
+  async (t) => {
+    const { cluster, log, logged } = await setUp(t);
+    const backup = cluster.stateDir('backup');
+    using channel = new Channel({ to: 'socket', path: cluster.socket('manager') });
+    await writeFrom(channel.service('Operations').Backup({}), backup);
+    await cluster.stop('manager');
+    const cases = [
+      ['unflagged', PAUSE, {}, PAUSE],
+      ['none', ACTIVE, { executor: undefined }, DRAIN],
+      ['flagged', ACTIVE, { requestedAvailability: DRAIN }, DRAIN],
+    ] as const;
+    for (const [name, availability, options, expected] of cases) {
+      using file = new BackupFile(backup, undefined);
+      await restore({ file, stateDir: cluster.stateDir(name), availability, env: realEnv });
+      await (
+        await cluster.start(name, undefined, 0, options)
+      ).ready;
+      assert.equal((await cluster.object(name)).spec.availability, expected, name);
+      await cluster.stop(name);
+    }
+    await cluster.start('flagged', undefined, 0, { requestedAvailability: ACTIVE, log });
+    await logged(/^--availability active .* is "drain"/);
+    assert.equal((await cluster.object('flagged')).spec.availability, DRAIN);
+  },
+);

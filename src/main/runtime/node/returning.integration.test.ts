@@ -56,17 +56,20 @@ async function managersOf(t: TestContext, names: readonly string[]) {
   };
 }
 
-longTest('[NODE21] managers that slept until their certificates had expired renew them: one of three, and all three', async (t) => {
-  const names = ['one', 'two', 'three'];
-  const { cluster, sleep } = await managersOf(t, names);
-  const ids = (): readonly (string | undefined)[] =>
-    names.map((name) => cluster.nodes.get(name)?.nodeId);
-  const before = ids();
-  await sleep(['three']);
-  await sleep(names);
-  for (const name of names) await cluster.becomes(name, NodeRole.MANAGER);
-  assert.deepEqual(ids(), before);
-});
+longTest(
+  '[NODE21] managers that slept until their certificates had expired renew them: one of three, and all three',
+  async (t) => {
+    const names = ['one', 'two', 'three'];
+    const { cluster, sleep } = await managersOf(t, names);
+    const ids = (): readonly (string | undefined)[] =>
+      names.map((name) => cluster.nodes.get(name)?.nodeId);
+    const before = ids();
+    await sleep(['three']);
+    await sleep(names);
+    for (const name of names) await cluster.becomes(name, NodeRole.MANAGER);
+    assert.deepEqual(ids(), before);
+  },
+);
 
 test('[NODE20] a cluster that slept until all its certificates had expired comes up as it was', async (t) => {
   const directory = await mkdtemp(join(tmpdir(), 'skein-returning-'));

@@ -137,10 +137,13 @@ describe('roles of running nodes', () => {
     await cluster.becomes(name, MANAGER);
   }
 
-  longTest('[NODE12] one of two managers, neither of which can lead alone, starts at another address', async () => {
-    await managersAre('one', 'two');
-    for (const name of ['one', 'two']) await move(name);
-  });
+  longTest(
+    '[NODE12] one of two managers, neither of which can lead alone, starts at another address',
+    async () => {
+      await managersAre('one', 'two');
+      for (const name of ['one', 'two']) await move(name);
+    },
+  );
 
   test('[NODE12] a manager that starts at another address tells the others, the leader too', async () => {
     await managersAre('one', 'two', 'three');
