@@ -14,6 +14,7 @@ const STACK = `x-skein:
 services:
   db:
     image: busybox
+    pull_policy: never
     command: [sleep, '9999']
     restart: always
     stop_signal: SIGKILL

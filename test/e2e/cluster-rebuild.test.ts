@@ -7,7 +7,6 @@ import {
   bootServers,
   commandsIn,
   deployData,
-  wipe,
   writeClusterFile,
 } from '../support/cluster-file-lab.ts';
 import { WAIT_MS } from '../support/hosts.ts';
@@ -23,7 +22,7 @@ test(
     // The hosts have a /tmp of their own.
     const vault = mkdtempSync('/var/tmp/skein-vault-');
     undo.add('remove the backups', () => rmSync(vault, { recursive: true }));
-    const lab = await bootServers(undo, 'a');
+    const lab = await bootServers(undo, 'a', 'b');
     await lab.laptop.write('passphrase', 'for this test only\n');
     const targets = `backup_targets: { vault: { location: ${vault}, passphrase: { file: passphrase } } }`;
     await writeClusterFile(lab, { a: 'role: manager' }, targets);
@@ -31,16 +30,21 @@ test(
     await deployData(lab);
     await lab.skein('backup create app_data');
 
-    await wipe(lab, 'a');
+    lab.host('a').kill();
+    await writeClusterFile(lab, { b: 'role: manager' }, targets);
     const output = await lab.skein(`${APPLY} --yes --restore vault`, 1);
-    assert.match(output, /skein backup restore --lost[^]*skein backup resume/);
+    assert.match(
+      output,
+      /skein backup restore --lost[^]*skein backup resume/,
+      output + (await lab.skein('volume inspect app_data')),
+    );
     // Some of them ask on a terminal.
     for (const command of commandsIn(output))
       await lab.laptop.sh('echo y | script -qec "./skein $1" /dev/null', command);
     const row = await until('the task runs', WAIT_MS, () =>
-      lab.host('a').sh('docker exec $(docker ps -qf name=app_db) /busybox cat /data/row'),
+      lab.host('b').sh('docker exec $(docker ps -qf name=app_db) /busybox cat /data/row'),
     );
     assert.equal(row, 'kept\n');
-    assert.match(await lab.skein(APPLY), /^Cluster prod matches cluster\.yaml/m);
+    assert.match(await lab.skein(`${APPLY} --yes`), /^Cluster prod matches cluster\.yaml/m);
   },
 );

@@ -18,6 +18,7 @@ export const APPLY = `cluster apply ${SETUP.join(' ')}`;
 const STACK = `services:
   db:
     image: box
+    pull_policy: never
     command: [/busybox, sleep, '9999']
     volumes: ['data:/data']
     deploy: { placement: { constraints: [node.role==manager] } }

@@ -24,6 +24,9 @@ const briefly = (tasks: readonly Task[]): string =>
     )
     .join('\n');
 
+/** For a call that is not retried. A manager on a busy machine can take several seconds. */
+const SINGLE_CALL = { timeoutMs: 20_000 } as const;
+
 export class Swarm implements Disposable {
   readonly #channel: Channel;
 
@@ -44,7 +47,7 @@ export class Swarm implements Disposable {
   }
 
   async cluster(): Promise<Cluster> {
-    const { clusters } = await this.control.ListClusters({}, { timeoutMs: 2000 });
+    const { clusters } = await this.control.ListClusters({}, SINGLE_CALL);
     const [cluster] = clusters;
     if (cluster === undefined) throw new Error('there is no cluster yet');
     return cluster;
@@ -67,7 +70,7 @@ export class Swarm implements Disposable {
   }
 
   async node(nodeId: string): Promise<Node> {
-    const { node } = await this.control.GetNode({ nodeId }, { timeoutMs: 2000 });
+    const { node } = await this.control.GetNode({ nodeId }, SINGLE_CALL);
     if (node === undefined) throw new Error(`there is no node ${nodeId}`);
     return node;
   }
