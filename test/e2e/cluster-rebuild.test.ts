@@ -30,14 +30,11 @@ test(
     await deployData(lab);
     await lab.skein('backup create app_data');
 
+    // A wiped host keeps its boot ID and network namespace, so Skein would take it for the old machine.
     lab.host('a').kill();
     await writeClusterFile(lab, { b: 'role: manager' }, targets);
     const output = await lab.skein(`${APPLY} --yes --restore vault`, 1);
-    assert.match(
-      output,
-      /skein backup restore --lost[^]*skein backup resume/,
-      output + (await lab.skein('volume inspect app_data')),
-    );
+    assert.match(output, /skein backup restore --lost[^]*skein backup resume/);
     // Some of them ask on a terminal.
     for (const command of commandsIn(output))
       await lab.laptop.sh('echo y | script -qec "./skein $1" /dev/null', command);
