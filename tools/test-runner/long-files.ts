@@ -17,6 +17,11 @@ export const LONG_FILES: ReadonlySet<string> = new Set([
   'test/e2e/threads.test.ts',
   // A server that runs out of memory, in an emulator.
   'test/e2e/vm-reserve.test.ts',
+  // The benchmarks' tools.
+  'bench/crowd/crowd.integration.test.ts',
+  'bench/regress/base.integration.test.ts',
+  // Growth with very large input.
+  'src/shared/stack/compose/size.integration.test.ts',
   // Versions before the last release.
   'test/e2e/mixed-versions.test.ts',
   'test/e2e/shop-upgrade.test.ts',
@@ -26,6 +31,7 @@ export const LONG_FILES: ReadonlySet<string> = new Set([
   'test/e2e/virtual-machines.test.ts',
   // Comparisons with Docker, and further clusters with Docker Engines.
   'test/e2e/compose-containers.test.ts',
+  'test/e2e/compose-runs.test.ts',
   'test/e2e/docker-clients.test.ts',
   'test/e2e/docker-stack-deploy.test.ts',
   'test/e2e/engine-managers.test.ts',
@@ -37,7 +43,6 @@ export const LONG_FILES: ReadonlySet<string> = new Set([
   // Further cases of features that another file tests in CI.
   'test/e2e/cluster-file.test.ts',
   'test/e2e/compose-names.test.ts',
-  'test/e2e/single-files.test.ts',
   'test/e2e/client-address.test.ts',
   'test/e2e/cluster-init.test.ts',
   'test/e2e/container-names.test.ts',
@@ -46,7 +51,6 @@ export const LONG_FILES: ReadonlySet<string> = new Set([
   'test/e2e/exit-zero.test.ts',
   'test/e2e/follow-logs.test.ts',
   'test/e2e/host-networks.test.ts',
-  'test/e2e/restricted-ports.test.ts',
   'test/e2e/pool-snapshots.test.ts',
   'test/e2e/pool-host.test.ts',
   'test/e2e/guides.test.ts',
@@ -57,20 +61,17 @@ export const LONG_FILES: ReadonlySet<string> = new Set([
   'test/e2e/mixed-certificates.test.ts',
   'test/e2e/node-pools.test.ts',
   'test/e2e/package.test.ts',
-  'test/e2e/anonymous-volumes.test.ts',
-  'test/e2e/pool-moves.test.ts',
   'test/e2e/published-containers.test.ts',
   'test/e2e/published-nodes.test.ts',
+  'test/e2e/recovery.test.ts',
   'test/e2e/regressions.test.ts',
   'test/e2e/remote.test.ts',
-  'test/e2e/sent-directories.test.ts',
+  'test/e2e/roles.test.ts',
   'test/e2e/stacks.test.ts',
   'test/e2e/team-access.test.ts',
   'test/e2e/traffic-process.test.ts',
   'test/e2e/tutorial.test.ts',
-  'test/e2e/virtual-ip-updates.test.ts',
   'test/e2e/waiting.test.ts',
-  'test/e2e/way-back.test.ts',
 ]);
 
 const VARIABLES = {

@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { describe, test, type TestContext } from 'node:test';
+import { RUNS_LONG } from '../../../test/support/long.ts';
 import { OLD_RSYNCS } from '../../../test/support/rsync-versions.ts';
 import { TEST_SEED } from '../../../test/support/seed.ts';
 import { until } from '../../../test/support/until.ts';
@@ -85,6 +86,7 @@ const SETUPS = [
 
 describe('verified copies', { skip: whyNoCopies() }, () => {
   for (const { version, type } of SETUPS) {
+    if (!RUNS_LONG && type !== 'ext4') continue;
     const program = version === undefined ? 'rsync' : oldRsync(version);
     const isMissing = version !== undefined && !existsSync(program);
     const skip = whyNoDisk(type) || (isMissing && `needs rsync ${version}`);
