@@ -90,8 +90,9 @@ test('an argument that selects nothing is an error', () => {
   }
 });
 
+const find = (patterns: string | readonly string[]) => globSync(patterns, { cwd: ROOT });
+
 test('each simulation and end-to-end test is in an area, and the areas name only what exists', () => {
-  const find = (patterns: string | readonly string[]) => globSync(patterns, { cwd: ROOT });
   const patterns = AREAS.flatMap(patternsOf);
   assert.deepEqual(new Set(find(patterns)), new Set(find('test/{e2e,sim}/**/*.test.ts')));
   for (const pattern of patterns) assert.notDeepEqual(find(pattern), [], pattern);

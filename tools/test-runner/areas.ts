@@ -39,14 +39,14 @@ export const AREAS: readonly Area[] = [
   { folders: 'stack stacks spec', e2e: 'compose-* stacks stack-specs restricted-ports' },
   {
     folders: 'volume volumes volume-moves data consequences',
-    e2e: 'anonymous-volumes foreign-data one-host ordinary-failover volume-moves volumes',
+    e2e: 'anonymous-volumes foreign-data one-host *-failover volume-moves volumes',
     sim: 'volumes/* failover/*',
   },
   { folders: 'sent sent-files node-data', e2e: 'sent-directories single-files' },
   { folders: 'pool snapshots', e2e: 'node-pools pool-*' },
   {
     folders: 'backup backups restic restore drills',
-    e2e: 'postgres-upgrade recovery volume-backups way-back',
+    e2e: 'cluster-rebuild postgres-upgrade recovery volume-backups way-back',
   },
   {
     folders: 'mesh networks',

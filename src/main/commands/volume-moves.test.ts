@@ -200,18 +200,19 @@ describe('commands for moves and copies', () => {
   });
 
   test('[VMOV46] a failover refuses a copy that is older than the confirmed one', async () => {
-    await addRecord('older', {
+    const id = 'older';
+    await addRecord(id, {
       home: DOWN,
       standbys: [{ ...COPY, capturedAt: timestampOf(1000) }],
     });
     const confirm = (atMs: number) => {
-      const request = FailOverVolumeRequest.create({ id: 'older', dataAt: timestampOf(atMs) });
+      const request = FailOverVolumeRequest.create({ id, dataAt: timestampOf(atMs) });
       return socket.store.update((tx) => beginFailover(tx, realEnv, request));
     };
     await assert.rejects(confirm(2000), /an older one would lose more/);
-    assert.equal(recordOf('older').operation, undefined);
+    assert.equal(recordOf(id).operation, undefined);
     await confirm(1000);
-    assert.equal(recordOf('older').operation?.sourceDirectory, 'c1');
+    assert.equal(recordOf(id).operation?.sourceDirectory, 'c1');
   });
 
   test('[VMOV44] a copy that an older version made is shown as not verified, also by a failover', async () => {

@@ -72,7 +72,7 @@ async function* receive(body: Readable, { event, random }: Exchange): AsyncGener
 async function perform(client: Client, exchange: Exchange, signal: AbortSignal): Promise<void> {
   const asked = exchange.upload && { method: 'POST', headers: exchange.upload.headers };
   const { upload, response } = client.open(exchange.url, asked);
-  using _timeout = addAbortListener(signal, () => upload.destroy(new Error('timed out')));
+  using _ = addAbortListener(signal, () => upload.destroy(new Error('timed out')));
   const check = async ({ status, headers, body }: Response): Promise<void> => {
     if (status === 200) return verify(receive(body, exchange), exchange.download.bytes);
     body.destroy();
