@@ -99,6 +99,17 @@ for (const [second, advice] of [
   });
 }
 
+test('[BAK54] after several releases with jobs, the advice says that a newer point may do', async () => {
+  const shop = await backedUpShop();
+  for (const image of ['migrate:2', 'migrate:3']) {
+    await shop.deploy({ ...migrated('crash'), migrate: { image, depends_on: ['db'] } });
+    await shop.settle();
+  }
+  const advice =
+    /ran in releases 2, 3 is monday .* still good after release 2, look for a newer point/;
+  await shop.nodes.during(assert.rejects(planRollback(shop.connect(), 'shop'), advice));
+});
+
 test("[BAK54] a service's rollback names the database among the data that stays", async () => {
   const volumes = ['files:/files'];
   const shop = await backedUpShop({ api: { ...api('1'), volumes } });

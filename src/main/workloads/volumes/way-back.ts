@@ -193,7 +193,11 @@ async function ofRollback(
     records.length === 0 || records.some((record) => !lacksWritesAt(record, timeMs));
   const runs = releases.filter(({ jobs, time }) => jobs.length > 0 && isInData(millisOf(time)));
   const later = runs.filter((each) => each.number > target.number);
-  const known = WayBack.create({ jobs: jobsOf(later), release: target.number });
+  const known = WayBack.create({
+    jobs: jobsOf(later),
+    jobReleases: later.map((each) => each.number).toReversed(),
+    release: target.number,
+  });
   const first = later.at(-1);
   if (first === undefined || records.length === 0) return known;
   // A point from the middle of a migration fits no release. After a failed release, the stack has run on that data.

@@ -3130,6 +3130,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['is_stopped', 'isStopped', 8, 'bool', 'optional'],
     ['restore', 'restore', 9, 'string', 'repeated'],
     ['lacking', 'lacking', 10, 'string', 'repeated'],
+    ['job_releases', 'jobReleases', 11, 'uint32', 'repeated'],
   ],
   'skein.v1.LockStackRequest': [
     ['stack', 'stack', 1, 'string', 'optional'],

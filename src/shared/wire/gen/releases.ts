@@ -1565,9 +1565,10 @@ export type WayBack = {
   readonly isStopped: boolean;
   readonly restore: readonly string[];
   readonly lacking: readonly string[];
+  readonly jobReleases: readonly number[];
 };
 
-const KNOWN_WayBack: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 10]);
+const KNOWN_WayBack: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11]);
 export const WayBack: Codec<WayBack> = {
   name: 'skein.v1.WayBack',
   create(init: Init<WayBack> = {}): WayBack {
@@ -1582,12 +1583,17 @@ export const WayBack: Codec<WayBack> = {
       isStopped: init.isStopped ?? false,
       restore: [...(init.restore ?? [])],
       lacking: [...(init.lacking ?? [])],
+      jobReleases: [...(init.jobReleases ?? [])],
     };
   },
   encode: (message) => encodeWith(WayBack.write, message),
   decode: (bytes) => decodeWith('skein.v1.WayBack', WayBack.read, bytes),
   write(w: Writer, m: WayBack): void {
     let mark = 0;
+    for (let i = m.jobReleases.length - 1; i >= 0; i -= 1) {
+      w.varint(m.jobReleases[i]!);
+      w.varint(88);
+    }
     for (let i = m.lacking.length - 1; i >= 0; i -= 1) {
       w.string(m.lacking[i]!);
       w.varint(82);
@@ -1643,6 +1649,7 @@ export const WayBack: Codec<WayBack> = {
     let _isStopped: boolean = false;
     const _restore: string[] = [];
     const _lacking: string[] = [];
+    const _jobReleases: number[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1677,6 +1684,14 @@ export const WayBack: Codec<WayBack> = {
         case 82:
           _lacking.push(r.string());
           break;
+        case 88:
+          _jobReleases.push(r.uint32());
+          break;
+        case 90:
+          inner = r.nested(end);
+          while (r.position < inner) _jobReleases.push(r.uint32());
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_WayBack);
       }
@@ -1692,6 +1707,7 @@ export const WayBack: Codec<WayBack> = {
       isStopped: _isStopped,
       restore: _restore,
       lacking: _lacking,
+      jobReleases: _jobReleases,
     };
   },
 };

@@ -27,18 +27,24 @@ export function stepsText(
 
 /** Undefined if no job has changed the data since the release. */
 export function wayBackText(stack: string, way: WayBack): string | undefined {
-  const { jobs, pointId, release } = way;
+  const { jobs, jobReleases, pointId, release } = way;
   if (jobs.length === 0) return undefined;
-  const before = `before ${jobs.join(', ')} ran`;
+  // Only the user knows which of several runs did the damage.
+  const isRepeated = jobReleases.length > 1;
+  const before = `before ${jobs.join(', ')} ran${isRepeated ? ` in releases ${jobReleases.join(', ')}` : ''}`;
+  const between = isRepeated
+    ? `. If the data was still good after release ${jobReleases[0]}, look for a newer point in "skein backup ls"`
+    : '';
   if (way.isUnread) {
     const again = skeinCommand('stack', 'rollback', '--dry-run', stack, String(release));
     return `cannot find the last restore point ${before}: a backup target is slow or cannot be read. "${again}" waits longer, and "skein backup ls" shows the cause`;
   }
-  if (pointId === '') return `stack ${stack} has no complete restore point from ${before}`;
+  if (pointId === '')
+    return `stack ${stack} has no complete restore point from ${before}${between}`;
   const lacking = way.lacking.length > 0 ? `, which lacks ${way.lacking.join(', ')}` : '';
   return (
-    `the last restore point ${before} is ${pointId} of ${secondText(millisOf(way.pointAt))}${lacking}. To give up all later ` +
-    `writes and return to it with ${release === 0 ? 'its release' : `release ${release}`}, ` +
+    `the last restore point ${before} is ${pointId} of ${secondText(millisOf(way.pointAt))}${lacking}${between}. To give up all later ` +
+    `writes and return to ${isRepeated ? pointId : 'it'} with ${release === 0 ? 'its release' : `release ${release}`}, ` +
     stepsText(stack, way, [...way.restore, '--id', pointId])
   );
 }
