@@ -61,6 +61,7 @@ const PACKAGES = {
   iptables: 'iptables',
   kmod: 'modprobe',
   nftables: 'nft',
+  'nghttp2-client': 'h2load',
   'openssh-client': 'ssh',
   openssl: 'openssl',
   procps: 'ps',
