@@ -46,5 +46,6 @@ export const SLOW_FILES: ReadonlySet<string> = new Set([
   'src/workers/telemetry/logs/log-store.test.ts',
   'test/docker-api-objects.test.ts',
   'test/security.test.ts',
+  'test/test-runner.test.ts',
   'test/wire/wire.test.ts',
 ]);
