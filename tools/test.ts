@@ -28,8 +28,10 @@ import {
 } from './test-runner/stages.ts';
 import { buildTestBinary } from './test-runner/test-binary.ts';
 
-/** Tests that fail when other tests starve them of CPU. */
+/** Files whose long tests fail when other tests starve them of CPU. */
 const RUN_ALONE: ReadonlySet<string> = new Set([
+  // A stopping task waits five seconds for a worker that restarts.
+  'test/e2e/virtual-ip-updates.test.ts',
   // A restarted node has ten seconds to find its tasks before it resets the connections that wait.
   'test/e2e/published-nodes.test.ts',
   // A task has a quarter of a second to read the connections from other containers before it is stopped.
@@ -191,7 +193,7 @@ async function runStep(
     case 'e2e': {
       // Each file has its own engines, ports and networks, and waits for most of its time.
       const { together = [], alone = [] } = Object.groupBy(files, (file) =>
-        RUN_ALONE.has(file) ? 'alone' : 'together',
+        !isCi && RUN_ALONE.has(file) ? 'alone' : 'together',
       );
       // In CI the few files in the background end early, which leaves room for a fourth here.
       const parts = [

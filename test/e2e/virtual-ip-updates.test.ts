@@ -111,6 +111,8 @@ async function update(swarm: Swarm, web: Service): Promise<void> {
 
 for (const old of [undefined, 'worker', 'manager'] as const) {
   if (!RUNS_LONG && old !== undefined) continue;
+  // A stop waits only five seconds for a node (JRN12), and beside other tests a restart takes longer.
+  const awaitsFeeds = old !== undefined || !RUNS_LONG;
   const mixed = old === undefined ? '' : `, with each ${old} on the last release`;
   const title = `[JRN9] [JRN11] [JRN12] updates lose no request before and after an election and a reconnection${mixed}`;
   test(title, { skip: whyNoEngine() ?? false }, async (t) => {
@@ -122,11 +124,11 @@ for (const old of [undefined, 'worker', 'manager'] as const) {
     await update(lab.swarm, web);
     await lab.endManager('SIGKILL');
     await lab.startManager();
-    if (old !== undefined) await awaitNetworkFeeds(lab.swarm, 'elected');
+    if (awaitsFeeds) await awaitNetworkFeeds(lab.swarm, 'elected');
     await update(lab.swarm, web);
     await a.worker.stop();
     a.worker.start();
-    if (old !== undefined) await awaitNetworkFeeds(lab.swarm, 'reconnected');
+    if (awaitsFeeds) await awaitNetworkFeeds(lab.swarm, 'reconnected');
     await update(lab.swarm, web);
 
     await a.engine.inside(client, 'touch', '/stop');
