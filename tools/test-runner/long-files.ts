@@ -71,6 +71,7 @@ export const LONG_FILES: ReadonlySet<string> = new Set([
   'test/e2e/team-access.test.ts',
   'test/e2e/traffic-process.test.ts',
   'test/e2e/tutorial.test.ts',
+  'test/e2e/upgrade.test.ts',
   'test/e2e/waiting.test.ts',
 ]);
 
