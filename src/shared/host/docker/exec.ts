@@ -11,13 +11,14 @@ import {
 } from '../../model/tasks/task-access.ts';
 import { AccessStart, type TerminalSize } from '../../wire/gen/access.ts';
 import { feed } from '../tasks/access-streams.ts';
-import { call, callOptional, ignoring } from './calls.ts';
+import { call, callOptional, EngineError, ignoring } from './calls.ts';
 import { frames } from './logs.ts';
 import { withTail } from './output-tail.ts';
 import { enter, leaveWhenStarted } from './pause-gate.ts';
 
 const POLL_MS = 50;
 const OUTPUT_CHARS_MAX = 300;
+const PAUSED_RETRIES = 20;
 
 /** Signals the processes whose environment contains $2. */
 const KILL_MARKED =
@@ -30,6 +31,22 @@ type Running = {
   /** An entry of the command's environment that no other process has. */
   readonly mark: string;
 };
+
+/**
+ * After a short pause, Docker may process containerd's event for it only when `unpause` has returned. It then calls the
+ * container paused until the next event. A refused call has started nothing, so it is safe to repeat.
+ */
+async function callUnpaused<T>(make: () => Promise<T>, signal: AbortSignal): Promise<T> {
+  for (let retries = 0; ; retries += 1) {
+    try {
+      return await call(make);
+    } catch (error) {
+      const isPaused = error instanceof EngineError && error.message.includes('is paused, unpause');
+      if (!isPaused || retries === PAUSED_RETRIES) throw error;
+    }
+    await sleep(POLL_MS, undefined, { signal });
+  }
+}
 
 /**
  * Waits for a capture's pause, so `container` must be named by its full ID.
@@ -46,21 +63,21 @@ export async function* execIn(
   const Tty = terminal !== undefined;
   using starting = new DisposableStack();
   starting.use(await enter(container.id, access.signal));
-  const exec = await call(() =>
-    container.exec({
-      Cmd: [...command],
-      Env: [...env, mark],
-      User: user,
-      WorkingDir: workingDir,
-      AttachStdin: stdin,
-      AttachStdout: true,
-      AttachStderr: true,
-      Tty,
-      ...(terminal && { ConsoleSize: [terminal.rows, terminal.columns] }),
-    }),
-  );
+  const options: Docker.ExecCreateOptions = {
+    Cmd: [...command],
+    Env: [...env, mark],
+    User: user,
+    WorkingDir: workingDir,
+    AttachStdin: stdin,
+    AttachStdout: true,
+    AttachStderr: true,
+    Tty,
+    ...(terminal && { ConsoleSize: [terminal.rows, terminal.columns] }),
+  };
+  const exec = await callUnpaused(() => container.exec(options), access.signal);
   access.signal.throwIfAborted();
-  const socket = await call(() => exec.start({ hijack: true, stdin: true, Tty }));
+  const start = () => exec.start({ hijack: true, stdin: true, Tty });
+  const socket = await callUnpaused(start, access.signal);
   void leaveWhenStarted(starting.move(), () => exec.inspect()).then(onStarted);
   let exitCode: number | undefined;
   try {
