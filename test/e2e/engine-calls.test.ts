@@ -14,6 +14,17 @@ const TIMEOUT_MS = 120_000;
 /** What a node asks when it starts, and then by the clock, whether it has tasks or not. */
 const PERIODIC = /^GET \/(?:_ping|info|events|networks|volumes|(?:containers|images)\/json)$/;
 
+/** The periodic check of forwarding (DOC170) inspects a network by its ID, and then two of its containers. */
+function withoutForwardChecks(calls: readonly string[]): string[] {
+  let members = 0;
+  return calls.filter((call) => {
+    if (/^GET \/networks\/[\da-f]{64}$/.test(call)) members = 2;
+    else if (members > 0 && /^GET \/containers\/[\da-f]{64}\/json$/.test(call)) members -= 1;
+    else return true;
+    return false;
+  });
+}
+
 /** Passes requests on to the engine, and appends their methods and paths to `calls`. */
 async function recordingProxy(
   path: string,
@@ -87,7 +98,7 @@ test(
         });
         return tasks.some(({ used }) => used !== undefined);
       });
-      return calls
+      return withoutForwardChecks(calls)
         .filter((call) => !PERIODIC.test(call))
         .map((call) => call.replace(id, 'ID').replace(`${name}.1.${task.id}`, 'NAME'));
     };
