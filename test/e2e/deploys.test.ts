@@ -260,14 +260,24 @@ describe("the README's file", { skip }, () => {
   );
 
   longTest(
-    '[EDG61] a release that accepts connections and does not speak HTTP is rolled back',
+    '[DOC96] a release that accepts connections and does not speak HTTP is rolled back',
     async () => {
       const { code, stdout, stderr } = await deploy(
         "server.on('connection', (socket) => socket.destroy()).listen(8000)",
-        WITH_VOLUME,
+        SHORT_TIMEOUT + WITH_VOLUME,
       );
       assert.deepEqual([code, stdout], [5, ''], stderr);
-      assert.match(stderr, /shop\.example\.com got 50[23] from the proxy on node one/);
+      assert.match(stderr, /start timeout: port 8000 replied to no HTTP request/);
     },
   );
+
+  longTest("[EDG61] a release that drops only the proxy's requests is rolled back", async () => {
+    const { code, stdout, stderr } = await deploy(
+      `server.prependListener('request', ({ headers, socket }) => headers['x-forwarded-host'] && socket.destroy());
+       server.listen(8000)`,
+      WITH_VOLUME,
+    );
+    assert.deepEqual([code, stdout], [5, ''], stderr);
+    assert.match(stderr, /shop\.example\.com got 50[23] from the proxy on node one/);
+  });
 });
