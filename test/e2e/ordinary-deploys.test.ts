@@ -51,7 +51,8 @@ const UPGRADED: Variant = {
 const LONG_VARIANTS: readonly Variant[] = [
   {
     title: 'one replica without a volume',
-    override: '{ api: { volumes: !reset [] } }',
+    // Without a port it would stop first, and a rollback to the slow release can take longer than requests wait.
+    override: '{ api: { volumes: !reset [], expose: [8000] } }',
     replicas: 1,
     hasVolume: false,
     releases: ['good', 'slow', 'crashing', 'erring'],
