@@ -205,6 +205,10 @@ test('a cluster of version 0.3', OPTIONS, async (t) => {
     '[CFL7] it is upgraded only if the file names the version, and no task restarts',
     async () => {
       await writeClusterFile(lab, servers);
+      assert.equal(
+        await lab.skein(APPLY),
+        `${MATCHES}Warning: these servers are the cluster of your context "${lab.host('a').address}"\n`,
+      );
       await assertConverged(lab, servers);
       await lab.onAll(`cmp '${old}' /usr/local/bin/skein`);
       await writeClusterFile(
