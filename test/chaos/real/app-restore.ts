@@ -36,6 +36,22 @@ const ROUNDS = [
   ['SWAPPING', 'api'],
 ] as const;
 
+/**
+ * After a power cut, ext4 can leave zeros in place of a file's last unsynced bytes, and Redis refuses to load such a
+ * log. This log has only text, so shortening it by its number of zeros repairs that damage and no other.
+ */
+const TRIM_REDIS_LOG = String.raw`
+services:
+  redis:
+    entrypoint:
+      - sh
+      - -ec
+      - |
+        for log in $$(find /data -name '*.incr.aof'); do truncate -s $$(tr -d '\000' <$$log | wc -c) $$log; done
+        exec docker-entrypoint.sh "$$@"
+      - sh
+`;
+
 type App = Scene & {
   readonly stack: string;
   readonly victim: (typeof RESTORE_VICTIMS)[number];
@@ -75,8 +91,10 @@ async function deploy(app: App): Promise<void> {
     await step.command(host, 'stack', 'rm', stack);
     await step.command(host, 'volume', 'rm', '--yes', ...volumesOf(app));
   });
-  const file = join(directory, 'app/compose.yaml');
-  await step.command(host, 'stack', 'deploy', '--resolve-image=never', '-c', file, stack);
+  const override = join(directory, 'app/compose.override.yaml');
+  await writeFile(override, TRIM_REDIS_LOG);
+  const files = ['-c', join(directory, 'app/compose.yaml'), '-c', override];
+  await step.command(host, 'stack', 'deploy', '--resolve-image=never', ...files, stack);
   const api = await hostOf(app, 'api');
   const allowed = layout === 'apart' ? cluster.others(api) : ([api] as const);
   if (!allowed.includes(await hostOf(app, 'db')))
