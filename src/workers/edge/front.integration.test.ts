@@ -2,10 +2,13 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import type { ServerResponse } from 'node:http';
+import { constants } from 'node:http2';
 import { connect, createServer, type Socket } from 'node:net';
 import { before, test } from 'node:test';
 import { connect as connectTls } from 'node:tls';
 import { TestEdge, type TestEdgeOptions } from '../../../test/support/edge.ts';
+import { reported } from '../../../test/support/handover.ts';
+import { beginHttp2, resetAfterGoaway } from '../../../test/support/http2-frames.ts';
 import { VERSIONS } from '../../../test/support/https-client.ts';
 import { TIMEOUT_MS } from '../../../test/support/mesh.ts';
 import { until } from '../../../test/support/until.ts';
@@ -171,6 +174,16 @@ for (const version of VERSIONS) {
     },
   );
 }
+
+test('[EDG13] a connection that is reset after an HTTP/2 error is closed', options, async () => {
+  await using edge = await start({ limits: { headersMs: 2000 } });
+  const socket = secure(edge, 'shop.test', 'h2').setNoDelay();
+  await beginHttp2(socket, 'client');
+  resetAfterGoaway(socket, constants.NGHTTP2_INTERNAL_ERROR);
+  // A retired proxy reports when it has no connection left.
+  edge.handle({ t: 'retire' });
+  await reported(edge, 'drained');
+});
 
 test('[EDG13] a service whose tasks hang leaves room for the others', options, async () => {
   await using edge = await start({ limits: { requests: 6 } });

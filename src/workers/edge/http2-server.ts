@@ -96,7 +96,7 @@ export class Http2Server {
       if (state.streams.values().some((stream) => !stream.writableEnded)) {
         state.deadlineMs = nowMs + idleMs;
       } else if (nowMs >= state.deadlineMs) {
-        if (session.closed) state.socket.destroy();
+        if (session.closed || session.destroyed) state.socket.destroy();
         else session.close();
         state.deadlineMs = nowMs + headersMs / 10;
       }
