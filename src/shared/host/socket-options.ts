@@ -15,6 +15,7 @@ const TCP_NOTSENT_LOWAT: Option = [6, 25];
 /** Byte offsets of `tcpi_state`, `tcpi_retransmits`, `SK_MEMINFO_RMEM_ALLOC` and `SK_MEMINFO_WMEM_QUEUED`. */
 const AT = { state: 0, retransmits: 2, received: 0, queued: 20 } as const;
 const TCP_CLOSE = 7;
+const RESET_CHECK_MS = 1000;
 
 function openLibc() {
   if (process.platform !== 'linux' || loadFfi() === undefined) return false;
@@ -78,6 +79,20 @@ export const retransmitsOf = (socket: Socket): number =>
 /** Whether the peer has reset the connection. A socket that is not being read emits no event for that. */
 export const wasReset = (socket: Socket): boolean =>
   read(socket, TCP_INFO).readUInt8(AT.state) === TCP_CLOSE;
+
+/**
+ * For the TLS socket of an HTTP/2 session. If Node.js replies to frames that arrived before a reset, the session can
+ * wait for that write forever, and no longer reads.
+ */
+export function destroyAfterReset(socket: Socket): void {
+  let isReset = false;
+  const timer = setInterval(() => {
+    // One more period lets a working session read the data that came before the reset.
+    if (isReset) socket.destroy();
+    isReset = wasReset(socket);
+  }, RESET_CHECK_MS).unref();
+  socket.once('close', () => clearInterval(timer));
+}
 
 /** The memory of the socket's queues, which the kernel charges to the process's cgroup. */
 export function kernelBytes(socket: Socket): number {

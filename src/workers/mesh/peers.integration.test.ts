@@ -1,8 +1,12 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
-import { createSecureContext } from 'node:tls';
-import { TestMesh } from '../../../test/support/mesh.ts';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { connect, createSecureContext, createServer } from 'node:tls';
+import { reported } from '../../../test/support/handover.ts';
+import { beginHttp2, resetAfterGoaway } from '../../../test/support/http2-frames.ts';
+import { TestMesh, TIMEOUT_MS } from '../../../test/support/mesh.ts';
+import { until } from '../../../test/support/until.ts';
 import { testCluster } from '../../main/cluster/ca/testing/identities.ts';
 import { Role } from '../../main/cluster/rpc/authorise.ts';
 import { PEER } from '../../shared/host/peers/peer-limits.ts';
@@ -55,4 +59,37 @@ test('[MSH34] a connection that shows no certificate in time is closed, and that
   t.mock.method(performance, 'now', () => now() + 10_000);
   await silent.untilAtMost(0);
   assert.ok(await session.answers(60_000));
+});
+
+test('[PEER8] a node that has reset its connection does not keep a retired thread running', async () => {
+  const cluster = await testCluster();
+  await using mesh = new TestMesh([]);
+  await mesh.identify(cluster, 'peer');
+  const { certificatePem: cert, keyPem: key, rootPem: ca } = await cluster.member('a', Role.WORKER);
+  const port = Number((await mesh.address()).split(':')[1]);
+  const identity = { cert, key, ca, servername: 'peer', ALPNProtocols: ['h2'] };
+  const socket = connect({ host: '127.0.0.1', port, ...identity });
+  await beginHttp2(socket.setNoDelay(), 'client');
+  resetAfterGoaway(socket);
+  // The mesh reads the frames before it retires.
+  await sleep(100);
+  mesh.handle({ t: 'retire' });
+  await reported(mesh, 'drained');
+});
+
+test('[PEER8] a node closes its own connection when the other node has reset it', async (t) => {
+  const cluster = await testCluster();
+  const { certificatePem: cert, keyPem: key, rootPem: ca } = await cluster.member('a', Role.WORKER);
+  const server = createServer({ cert, key, ALPNProtocols: ['h2'], noDelay: true });
+  t.after(() => server.close());
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const context = createSecureContext({ ca });
+  const peers = new Peers(() => ({ clusterId: cluster.organization, context }));
+  t.after(() => peers.end());
+  const address = `127.0.0.1:${server.address().port}`;
+  const session = peers.session({ nodeId: 'a', address }) ?? assert.fail();
+  const [socket] = await once(server, 'secureConnection');
+  await beginHttp2(socket, 'server');
+  resetAfterGoaway(socket);
+  await until('the session has ended', TIMEOUT_MS, () => session.http.destroyed);
 });

@@ -1,9 +1,8 @@
 /** The gRPC server that a node runs on its links. Every caller is the manager at the other end. */
 import type { PeerCertificate, TLSSocket } from 'node:tls';
 import { type Server, ServerCredentials } from '@grpc/grpc-js';
-import { wasReset } from '../../../shared/host/socket-options.ts';
+import { destroyAfterReset } from '../../../shared/host/socket-options.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
-import { REAL_TURNS } from '../../base/kit/turns.ts';
 import type { Log } from '../../log.ts';
 import type { Caller } from '../rpc/authorise.ts';
 import type { Gate, RawCall } from '../rpc/calls.ts';
@@ -47,11 +46,8 @@ export class LinkServer {
     socket.authorized = true;
     Object.defineProperty(socket, 'getPeerCertificate', { value: () => certificate });
     this.#injector.injectConnection(socket);
-    // If the manager gave up while this process was frozen, the HTTP/2 session can miss the reset and stay open forever.
-    const stopChecking = REAL_TURNS.every(LINK.silence.checkMs, () => {
-      if (wasReset(socket)) socket.destroy();
-    });
-    socket.once('close', stopChecking);
+    // The manager may give up while this process is frozen.
+    destroyAfterReset(socket);
   }
 
   stop(): void {

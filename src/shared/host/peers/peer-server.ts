@@ -15,6 +15,7 @@ import { TLSSocket } from 'node:tls';
 import type { Duplex } from 'node:stream';
 import { PortConfigProtocol } from '../../wire/gen/types.ts';
 import { Listeners } from '../listeners/listeners.ts';
+import { destroyAfterReset } from '../socket-options.ts';
 import { pipeBoth, cut } from './pipe-both.ts';
 import { clientIn } from './client-address.ts';
 import type { Destination } from './core/backends.ts';
@@ -77,6 +78,7 @@ export class PeerServer {
       streamResetRate: PEER.resetsPerSecond,
     });
     this.#port = new PeerPort((socket) => this.#server.emit('connection', socket), options.allows);
+    this.#server.on('secureConnection', destroyAfterReset);
     this.#server.on('session', (session) => {
       const caller = this.#callerOf(session);
       if (caller !== '' && !options.isRevoked(caller)) this.#port.trust(session.socket);

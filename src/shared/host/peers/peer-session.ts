@@ -5,6 +5,7 @@
  */
 import type { ClientHttp2Session, ClientHttp2Stream, OutgoingHttpHeaders } from 'node:http2';
 import type { Socket } from 'node:net';
+import { destroyAfterReset } from '../socket-options.ts';
 import { whenConnected } from './http/streams.ts';
 import { PEER } from './peer-limits.ts';
 
@@ -28,6 +29,7 @@ export class PeerSession {
     this.#socket = socket;
     // A session that is closing gracefully cannot ping.
     socket.setKeepAlive(true, PEER.checkMs);
+    destroyAfterReset(socket);
     const timer = setInterval(() => void this.#check(), PEER.checkMs);
     socket.once('close', () => {
       clearInterval(timer);
