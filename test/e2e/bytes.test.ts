@@ -3,6 +3,7 @@
  * run on the worker, so requests to the manager cross nodes.
  */
 import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
 import { test } from 'node:test';
 import { localRootCertificate } from '../../src/shared/client/routes/certificates.ts';
 import type { ServiceSpec } from '../../src/shared/wire/gen/specs.ts';
@@ -39,6 +40,12 @@ const specOf = (cluster: Cluster, publishedPort: number, release: string): Init<
 
 /** A diff of thousands of entries would be slow and unreadable. */
 const assertNone = (all: readonly Incident[]): void => assert.deepEqual(all.slice(0, 5), []);
+
+/** A process's TCP connections, and the number of all its sockets, because `ss` leaves out those that were reset. */
+function socketsOf(pid: number | undefined): string {
+  const script = `ss -Htanp | grep pid=${pid},; ls -l /proc/${pid}/fd | grep -c socket:`;
+  return spawnSync('sh', ['-c', script], { encoding: 'utf8' }).stdout;
+}
 
 test('[EDG7] [EDG46] bodies arrive intact, and no request fails', async (t) => {
   using undo = new Undo();
@@ -127,7 +134,8 @@ test('[EDG7] [EDG46] bodies arrive intact, and no request fails', async (t) => {
       daemon.start();
       const retired = 'the old traffic process is finishing its connections';
       assert.ok(await daemon.description(retired, TIMEOUT_MS), daemon.tail());
-      await cluster.until('only the successor runs', async () => {
+      const state = (): string => `only the successor runs. The old one has:\n${socketsOf(old)}`;
+      await cluster.until(state, async () => {
         const { trafficPids } = daemon;
         return trafficPids.length === 1 && trafficPids[0] !== old;
       });
