@@ -11,7 +11,7 @@ import { test } from 'node:test';
 import { BACKUP_PROGRAMS } from '../../../../../test/support/backup-programs.ts';
 import { until } from '../../../../../test/support/until.ts';
 import { StoredBackupTarget } from '../../../../shared/wire/gen/backups.ts';
-import { changeS3Object, listS3Directories } from './s3.ts';
+import { bucketUrl, changeS3Object, listS3Directories } from './s3.ts';
 import { tryTarget } from './target-trial.ts';
 
 const CREDENTIALS = { AWS_ACCESS_KEY_ID: 'test', AWS_SECRET_ACCESS_KEY: 'se/cr+et' };
@@ -92,4 +92,34 @@ test('[BAK13] a bucket that keeps locks is refused unless it has backups, and ot
   await assert.rejects(trial(/^DELETE/), /cannot delete files in .*locks .*It is locked/);
   listing = '<Prefix>v/volumes/data-r/</Prefix>';
   assert.match(await trial(/^DELETE/), /allow deletions/);
+});
+
+test('[BAK73] a request is repeated after a server error or a reset, but not after a refusal', async (t) => {
+  let failures: (number | 'reset')[] = [];
+  await using server = createServer((_, response) => {
+    const status = failures.shift() ?? 200;
+    if (status === 'reset') response.destroy();
+    else
+      response.writeHead(status).end('<ListBucketResult><Prefix>v/a/</Prefix></ListBucketResult>');
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const address = server.address();
+  const location = `s3:http://127.0.0.1:${typeof address === 'object' && address?.port}/bucket/v`;
+  const list = () => listS3Directories(location, CREDENTIALS, t.signal);
+  failures = [503, 'reset'];
+  assert.deepEqual(await list(), ['a']);
+  failures = [500, 429];
+  await changeS3Object('PUT', location, CREDENTIALS, t.signal);
+  failures = [403];
+  await assert.rejects(list(), /status 403/);
+  failures = [500, 500, 500, 500, 500, 503];
+  await assert.rejects(list(), /status 503/);
+});
+
+test("Amazon is reached at the dual-stack host of the bucket's region", () => {
+  for (const host of ['s3', 's3.us-east-1', 's3.dualstack.us-east-1'])
+    assert.equal(
+      bucketUrl(new URL(`https://${host}.amazonaws.com`), 'shop', 'eu-west-1'),
+      'https://shop.s3.dualstack.eu-west-1.amazonaws.com/',
+    );
 });

@@ -1,13 +1,16 @@
 /** The S3 calls that restic has no command for, signed with Signature Version 4. It finds the server as restic does. */
 import { createHash, createHmac } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { getCACertificates } from 'node:tls';
-import { httpRequest, isLoopback } from '../../../../shared/host/http.ts';
+import { httpRequest, HttpTimeoutError, isLoopback } from '../../../../shared/host/http.ts';
+import { backoffMs } from '../../../../shared/kit/backoff.ts';
 import type { Credentials } from '../../../../shared/model/backups/backups.ts';
 import { printable } from '../../../../shared/restic/output.ts';
 
 /** A page has up to 1,000 entries. */
 const PAGES_MAX = 100;
 const LIMITS = { timeoutMs: 60_000, bodyBytesMax: 4 << 20 };
+const RETRIES = { count: 5, firstMs: 200, maxMs: 2000 };
 /** By default, restic puts the bucket into the host name for these, and into the path for all other servers. */
 const VIRTUAL_HOSTS = /(?:^|\.)(?:amazonaws\.com(?:\.cn)?|googleapis\.com|aliyuncs\.com)$/;
 const AMAZON = /^s3(?:[.-](?:dualstack\.)?([a-z]{2}-[a-z-]+-\d))?\.amazonaws\.com$/;
@@ -71,6 +74,22 @@ async function send(
   return { status: response.status, region, body: response.body.toString() };
 }
 
+type Reply = Awaited<ReturnType<typeof send>>;
+
+/** Repeats a request after throttling, a server error or a network error. A timeout has already taken a minute. */
+async function retrying(request: () => Promise<Reply>, signal: AbortSignal): Promise<Reply> {
+  for (let retries = 0; retries < RETRIES.count; retries += 1) {
+    try {
+      const reply = await request();
+      if (reply.status < 500 && reply.status !== 429) return reply;
+    } catch (error) {
+      if (signal.aborted || error instanceof HttpTimeoutError) throw error;
+    }
+    await sleep(backoffMs(RETRIES, retries), undefined, { signal });
+  }
+  return request();
+}
+
 const ENTITIES: Readonly<Record<string, string>> = {
   amp: '&',
   lt: '<',
@@ -87,16 +106,15 @@ const textsOf = (xml: string, name: string): string[] =>
     ),
   );
 
-function bucketUrl(server: URL, bucket: string, region: string, lookup = 'auto'): string {
-  const host = AMAZON.test(server.host) ? `s3.${region}.amazonaws.com` : server.host;
+export function bucketUrl(server: URL, bucket: string, region: string, lookup = 'auto'): string {
+  // Like restic, it uses Amazon's dual-stack hosts, which are the only ones with IPv6 addresses.
+  const host = AMAZON.test(server.host) ? `s3.dualstack.${region}.amazonaws.com` : server.host;
   // No certificate covers a bucket's name with dots.
   const suitsHost = VIRTUAL_HOSTS.test(server.hostname) && /^[a-z\d-]+$/.test(bucket);
   return lookup === 'dns' || (lookup === 'auto' && suitsHost)
     ? `${server.protocol}//${bucket}.${host}/`
     : `${server.protocol}//${host}/${encoded(bucket)}/`;
 }
-
-type Reply = { readonly status: number; readonly body: string };
 
 const causeIn = ({ status, body }: Reply, otherwise: string): string =>
   `the server responded with status ${status}: ${textsOf(body, 'Message')[0] ?? textsOf(body, 'Code')[0] ?? otherwise}`;
@@ -116,7 +134,8 @@ function openBucket(location: string, credentials: Credentials, signal: AbortSig
   let isRedirected = false;
   const call = async (method: Method, rest: string): Promise<Reply> => {
     const url = new URL(bucketUrl(server, bucket, region, credentials['s3.bucket-lookup']) + rest);
-    const reply = await send(method, url, signedHeaders(method, url, credentials, region), signal);
+    const headers = signedHeaders(method, url, credentials, region);
+    const reply = await retrying(() => send(method, url, headers, signal), signal);
     const actual = String(reply.region ?? textsOf(reply.body, 'Region')[0] ?? region);
     if (reply.status < 300 || isRedirected || actual === region || !/^[\w-]{1,64}$/.test(actual))
       return reply;
