@@ -8,7 +8,7 @@ import { type ChannelTarget, dial } from '../rpc/connection.ts';
 import { subjectField } from '../../base/x509/chains.ts';
 import type { SshAddress } from './address.ts';
 import { dialStdioFailure } from './failures.ts';
-import { type Login, logIn } from './login.ts';
+import { type Login, logInIfNeeded } from './login.ts';
 import { openSession, type Session, SSH_LIMITS } from './session.ts';
 import { userName } from './user-name.ts';
 
@@ -75,7 +75,8 @@ async function connectTo(
   signal: AbortSignal,
 ): Promise<Connected> {
   const path = address.socket === undefined ? '' : ` --socket ${shellQuote(address.socket)}`;
-  const { connectSeconds, failure }: Login = isBatch === true ? {} : await logIn(address, signal);
+  const { connectSeconds, failure }: Login =
+    isBatch === true ? {} : await logInIfNeeded(address, signal);
   if (failure !== undefined) throw unavailable(address, dialStdioFailure(address, failure));
   if (signal.aborted) throw unavailable(address, 'the client was closed');
   const session = openSession(address, {

@@ -39,12 +39,9 @@ function shownFile(path: string): Disposable & { readonly descriptor: number } {
 async function openShared(
   address: SshAddress,
   { connectSeconds, hasProxyCommand }: SshConfig,
+  directory: string,
   signal: AbortSignal | undefined,
 ): Promise<Exit | undefined> {
-  const directory = sharingDirectory();
-  if (directory === undefined) return undefined;
-  const isOpen = (await askSsh(['-O', 'check', ...sshArguments(address, {})])) !== undefined;
-  if (isOpen) return undefined;
   const log = join(directory, `${randomUUID()}.log`);
   using messages = isatty(2) ? undefined : shownFile(`${log}.messages`);
   writeFileSync(log, '');
@@ -77,16 +74,38 @@ async function openShared(
   }
 }
 
+/** Logins run one at a time, because each may prompt. */
+let lastLogin: Promise<unknown> = Promise.resolve();
+
+async function ensureShared(
+  address: SshAddress,
+  config: SshConfig,
+  signal: AbortSignal | undefined,
+): Promise<Exit | undefined> {
+  const directory = sharingDirectory();
+  if (directory === undefined) return undefined;
+  const isOpen = (await askSsh(['-O', 'check', ...sshArguments(address, {})])) !== undefined;
+  if (isOpen) return undefined;
+  const login = lastLogin.then(() => openShared(address, config, directory, signal));
+  lastLogin = Promise.allSettled([login]);
+  return login;
+}
+
 /** Sessions that start together prompt once. */
 const opening = new Map<string, Promise<Exit | undefined>>();
 
 /** Call it before `openSession`. */
 export async function logIn(address: SshAddress, signal?: AbortSignal): Promise<Login> {
   const config = await configOf(address);
-  if (!isatty(2) && !config.hasProxyCommand) return config;
   const opened =
     opening.get(address.text) ??
-    openShared(address, config, signal).finally(() => opening.delete(address.text));
+    ensureShared(address, config, signal).finally(() => opening.delete(address.text));
   opening.set(address.text, opened);
   return { ...config, failure: await opened };
+}
+
+/** For a caller that opens one session at a time. It saves round trips where that session loses no prompt. */
+export async function logInIfNeeded(address: SshAddress, signal: AbortSignal): Promise<Login> {
+  const config = await configOf(address);
+  return isatty(2) || config.hasProxyCommand ? logIn(address, signal) : config;
 }

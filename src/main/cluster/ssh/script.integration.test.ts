@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { missingCommands } from '../../../../test/support/run.ts';
 import { shellQuote } from '../../../shared/kit/shell-quote.ts';
+import { sshAddress } from './address.ts';
 import { SshDialer } from './dialer.ts';
 import { showSshMessagesWith } from './messages.ts';
 import { runScript } from './script.ts';
@@ -79,6 +80,29 @@ test('a connection is not shared with another key or agent', (t) => {
   assert.notEqual(pathWith('b'), first);
   writeFileSync(join(directory, '.ssh/id_ed25519'), 'staging');
   assert.notEqual(pathWith('a'), first);
+});
+
+test('[SSH7] hosts that are used together log in one at a time, and once each', async (t) => {
+  const { address, directory } = localSsh(t, {
+    ssh: `cd "$(dirname "$0")"; for last; do :; done
+case $1 in
+  -G) ;;
+  -O) exit 255 ;;
+  -E*) echo prompt >>logins; sleep 0.2; echo answer >>logins ;;
+  *) exec sh -c "$last" ;;
+esac`,
+  });
+  const hosts = [address, address, sshAddress('ssh://other.invalid')];
+  await Promise.all(hosts.map((host) => runScript(host, 'true', OPTIONS)));
+  assert.equal(readFileSync(join(directory, 'logins'), 'utf8'), 'prompt\nanswer\n'.repeat(2));
+});
+
+test('[SSH8] connections are shared although XDG_RUNTIME_DIR is unusable', () => {
+  const { env } = process;
+  using _ = { [Symbol.dispose]: () => void (process.env = env) };
+  process.env = { ...env, XDG_RUNTIME_DIR: '/dev/null/user' };
+  const words = sshArguments(sshAddress('ssh://host.invalid'), {});
+  assert.match(words.join(' '), /ControlPath=\/tmp\/skein-ssh-/);
 });
 
 const block = (): void => void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 300);

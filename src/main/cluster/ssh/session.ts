@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { existsSync, lstatSync, mkdirSync, statSync } from 'node:fs';
+import { accessSync, constants, existsSync, lstatSync, mkdirSync, statSync } from 'node:fs';
 import { Socket } from 'node:net';
 import { destinationOf, type SshAddress } from './address.ts';
 import { type Exit, SSH_FAILED, SSH_MISSING } from './failures.ts';
@@ -42,24 +42,27 @@ export type Session = {
   readonly close: () => void;
 };
 
-/**
- * For the sockets that share one login among commands. Undefined if another user could reach it.
- * The path is short because macOS allows a socket 104 bytes, and its TMPDIR takes half of them.
- */
-export function sharingDirectory(): string | undefined {
-  const uid = process.getuid?.();
-  const runtime = process.env['XDG_RUNTIME_DIR'] ?? '';
-  const directory = `${/^\/[\w/.-]{1,23}$/.test(runtime) ? runtime : '/tmp'}/skein-ssh-${uid}`;
+/** False if it cannot be created or written, or if another user could reach it. */
+function makePrivate(directory: string): boolean {
   try {
     mkdirSync(directory, { mode: 0o700, recursive: true });
+    accessSync(directory, constants.W_OK);
     const stat = lstatSync(directory);
-    return stat.isDirectory() && stat.uid === uid && (stat.mode & 0o077) === 0
-      ? directory
-      : undefined;
+    return stat.isDirectory() && stat.uid === process.getuid?.() && (stat.mode & 0o077) === 0;
   } catch {
-    return undefined;
+    return false;
   }
 }
+
+/**
+ * For the sockets that share one login among commands. Undefined if there is no private directory.
+ * The path is short because macOS allows a socket 104 bytes, and its TMPDIR takes half of them.
+ */
+export const sharingDirectory = (): string | undefined =>
+  [process.env['XDG_RUNTIME_DIR'] ?? '', '/tmp']
+    .filter((parent) => /^\/[\w/.-]{1,23}$/.test(parent))
+    .map((parent) => `${parent}/skein-ssh-${process.getuid?.()}`)
+    .find(makePrivate);
 
 const DEFAULT_KEYS = ['id_rsa', 'id_ecdsa', 'id_ecdsa_sk', 'id_ed25519', 'id_ed25519_sk'];
 
