@@ -13,6 +13,8 @@ type Walk = {
   readonly isForwarded: boolean;
   /** Collects the conditions of the drops that it passes, with those of the jumps to them. */
   readonly drops: Set<string>;
+  /** Collects the actions of the rules that name the port, each followed by its conditions. */
+  readonly named: Set<string>;
 };
 
 const isIn = (ranges: readonly PortRange[], port: number): boolean =>
@@ -24,6 +26,9 @@ const applies = (rule: FilterRule, { port, isForwarded }: Walk): boolean =>
   isIn(rule.originalPorts, port.publishedPort) &&
   isIn(rule.ports, isForwarded ? port.targetPort : port.publishedPort);
 
+const namesPort = ({ ports, originalPorts }: FilterRule): boolean =>
+  [...ports, ...originalPorts].some(({ first, last }) => first === last);
+
 /** In doubt, DOCKER-USER drops and the input rules accept. The kernel refuses loops between chains. */
 function verdictOf(walk: Walk, chain: string, outer = ''): string {
   for (const rule of walk.host.rules) {
@@ -31,6 +36,7 @@ function verdictOf(walk: Walk, chain: string, outer = ''): string {
     const { action, target } = rule;
     const conditions = rule.clients === 'all' ? outer : `${outer} ${rule.condition}`;
     if (action === 'drop') walk.drops.add(conditions);
+    if (namesPort(rule)) walk.named.add(action + conditions);
     const verdict =
       action === 'jump' || action === 'goto' ? verdictOf(walk, target, conditions) : action;
     if (action === 'jump' && verdict === 'return') continue;
@@ -42,13 +48,20 @@ function verdictOf(walk: Walk, chain: string, outer = ''): string {
 
 /** The target of an input rule that closes the port; undefined if it bypasses no drop. */
 export function closingTarget(host: DockerUserRules, port: MappedPort): string | undefined {
-  const forwarded: Walk = { host, port, isForwarded: true, drops: new Set() };
-  verdictOf(forwarded, DOCKER_USER);
-  const isClosedBy = (chains: readonly string[]): boolean => {
-    const input: Walk = { host, port, isForwarded: false, drops: new Set() };
-    const verdicts = chains.map((chain) => verdictOf(input, chain));
-    return verdicts.includes('drop') || forwarded.drops.isSubsetOf(input.drops);
+  const walked = (
+    chains: readonly string[],
+    isForwarded: boolean,
+  ): Walk & { isDropped: boolean } => {
+    const walk: Walk = { host, port, isForwarded, drops: new Set(), named: new Set() };
+    return { ...walk, isDropped: chains.map((chain) => verdictOf(walk, chain)).includes('drop') };
   };
-  if (isClosedBy(host.inputs)) return undefined;
-  return isClosedBy([DOCKER_USER]) ? DOCKER_USER : 'DROP';
+  const [forwarded, input] = [walked([DOCKER_USER], true), walked(host.inputs, false)];
+  const asInput = walked([DOCKER_USER], false);
+  // A rule that opens this port to everyone outranks a default for all containers, such as ufw-docker's.
+  if (input.named.has('accept') && forwarded.named.size === 0 && !asInput.isDropped)
+    forwarded.drops.delete('');
+  const closes = ({ isDropped, drops }: typeof input): boolean =>
+    isDropped || forwarded.drops.isSubsetOf(drops);
+  if (closes(input)) return undefined;
+  return closes(asInput) ? DOCKER_USER : 'DROP';
 }

@@ -79,6 +79,26 @@ test('[FWL3] input rules that drop the same clients raise nothing', () => {
   assert.equal(advice([...filtersOf([ONE_CLIENT], 'DROP'), ...ipv6]), 'DOCKER-USER');
 });
 
+test('[FWL6] an input rule for the port outranks only a default for all containers', () => {
+  const allow = 'INPUT -p tcp -m multiport --dports 8081,443 -j ACCEPT';
+  const newer = [
+    'DOCKER-USER -d 172.16.0.0/12 -m conntrack --ctstate NEW -j other',
+    'other -j DROP',
+  ];
+  for (const [expected, ...rules] of [
+    ['', allow, ...UFW_DOCKER],
+    ['', allow, ...newer],
+    ['DROP', 'INPUT -p tcp --dport 443 -j ACCEPT', ...newer],
+    ['DROP', 'INPUT -p tcp --dport 1024:65535 -j ACCEPT', ...newer],
+    ['DROP', 'INPUT -s 192.0.2.2/32 -p tcp --dport 8081 -j ACCEPT', ...newer],
+    ['DROP', allow, 'DOCKER-USER -s 192.0.2.2/32 -p tcp --dport 80 -j ACCEPT', ...newer],
+    ['DROP', allow, 'DOCKER-USER -p tcp --dport 80 -j DROP'],
+    ['DOCKER-USER', allow, 'DOCKER-USER -s 192.0.2.9/32 -j DROP', ...newer],
+    ['DOCKER-USER', allow, ONE_CLIENT, ...newer],
+  ])
+    assert.equal(advice(filtersOf(rules)), expected, rules.join('\n'));
+});
+
 test('[FWL3] a report is small, names no client, and has only the listeners that outsiders reach', () => {
   const bans = Array.from({ length: 250 }, (_, at) => `DOCKER-USER -s 192.0.2.${at}/32 -j DROP`);
   const [report = assert.fail()] = reportOf(filtersOf(bans));
