@@ -5,6 +5,7 @@
 import { existsSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import { wireGuardNames } from '../../src/shared/model/networks/tunnels.ts';
+import { delayLink, type Latency } from './latency.ts';
 import { run } from './run.ts';
 import type { Undo } from './undo.ts';
 
@@ -20,6 +21,8 @@ export type Namespace = {
   readonly unplug: () => void;
   /** Reverses `unplug`. */
   readonly plugIn: () => void;
+  /** Delays its link from now on, also after `reset`. Call it at most once. */
+  readonly delay: (latency: Latency) => void;
   /** Discards all interfaces but `eth0`, and all routes and firewall rules, as a reboot does. No process may be inside. */
   readonly reset: () => void;
 };
@@ -60,7 +63,8 @@ export class LabNetwork {
     this.#subnet = freeSubnet(range);
     this.#undo = undo;
     undo.add('remove the bridge', () => run('ip', 'link', 'del', this.#bridge));
-    run('ip', 'link', 'add', this.#bridge, 'type', 'bridge');
+    // Without a MAC address of its own, a bridge has its lowest port's, which changes with the ports.
+    run('ip', 'link', 'add', this.#bridge, 'address', '02:00:00:00:00:01', 'type', 'bridge');
     run('ip', 'addr', 'add', `${this.address}/24`, 'dev', this.#bridge);
     run('ip', 'link', 'set', this.#bridge, 'up');
   }
@@ -123,6 +127,7 @@ export class LabNetwork {
     };
     const unplug = (): void => void run('ip', 'link', 'set', link, 'down');
     const plugIn = (): void => void run('ip', 'link', 'set', link, 'up');
-    return { name, address, prefix, wireGuard, unplug, plugIn, reset };
+    const delay = (latency: Latency): void => delayLink(link, this.#bridge, latency, this.#undo);
+    return { name, address, prefix, wireGuard, unplug, plugIn, delay, reset };
   }
 }

@@ -5,6 +5,7 @@ import { cliDirectory, DEFAULT_CLI, whyNoCli } from '../docker-clients/clients.t
 import { whyNoEngine } from './dockerd.ts';
 import { imagesDirectory, whyNoImages } from './images.ts';
 import type { LabNetwork } from './lab-network.ts';
+import type { Latencies } from './latency.ts';
 import { skeinCommand } from './skein-command.ts';
 import { type ServerSuite, SshHost, whyNoSshHosts } from './ssh-hosts.ts';
 import type { Undo } from './undo.ts';
@@ -37,9 +38,15 @@ export type Laptop = {
 export async function bootLaptop(
   undo: Undo,
   network: LabNetwork,
-  options: { readonly stack: string; readonly images: readonly string[] },
+  options: {
+    readonly stack: string;
+    readonly images: readonly string[];
+    readonly latencies?: Latencies;
+  },
 ): Promise<Laptop> {
   const laptop = await SshHost.boot('laptop', '', network, undo);
+  const { latencies = {} } = options;
+  if (latencies.client !== undefined) laptop.namespace.delay(latencies.client);
   await installDocker(laptop, options.images);
   const publicKey = await laptop.sh(
     'mkdir .ssh; ssh-keygen -q -t ed25519 -N "" -f .ssh/id_ed25519; cat .ssh/id_ed25519.pub',
@@ -51,6 +58,7 @@ export async function bootLaptop(
   async function trust(server: SshHost, keyFile: string): Promise<SshHost> {
     const hostKey = await server.sh(`cat /etc/ssh/${keyFile}.pub`);
     await laptop.sh('echo "$1" >>.ssh/known_hosts', `${server.address} ${hostKey}`);
+    if (latencies.server !== undefined) server.namespace.delay(latencies.server);
     servers.push(server);
     return server;
   }

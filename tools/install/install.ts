@@ -75,6 +75,7 @@ const PACKAGES = {
   'wireguard-tools': 'wg',
   xfsprogs: 'mkfs.xfs',
   zsh: 'zsh',
+  ...(RUNS_LONG && { 'vde-switch': 'vde_switch', 'vde-wirefilter': 'wirefilter' }),
 } as const;
 
 /** What set-up installs on a node. */
