@@ -31,6 +31,7 @@ import { type PeerIdentity, Peers } from '../../shared/host/peers/peers.ts';
 import { type HostLimits, hostLimits } from '../../shared/host/peers/port-limits.ts';
 import { meshPaths, type PeerPath } from './core/peer-paths.ts';
 import { PeerHealth } from './peer-health.ts';
+import { lacksAddress } from './port-problems.ts';
 import { PublishedPorts } from './published-ports.ts';
 import { RefusingTasks } from './refusing-tasks.ts';
 import { DnsForwarder } from './dns-forwarder.ts';
@@ -42,6 +43,7 @@ import { VirtualIps } from './virtual-ips.ts';
 import { isLoopback } from '../../shared/model/nodes/engines.ts';
 import { SourceFilter } from './source-filter.ts';
 
+const LISTEN_RETRY_MS = 1000;
 const NO_FILTER =
   'cannot write nftables rules; hosts outside the cluster may reach the tunnel ports';
 
@@ -123,7 +125,8 @@ export class Mesh {
   #haveBackendsChanged = false;
   #nodeId = '';
   #identity: PeerIdentity | undefined;
-  #server: Promise<PeerServer | undefined> | undefined;
+  /** Resolves after the first attempt to listen. */
+  #server: Promise<PeerServer> | undefined;
   #stopReason: MeshStop | undefined;
 
   constructor(
@@ -220,7 +223,7 @@ export class Mesh {
     this.#health.close();
     this.#refusing.close();
     this.#ports.stopAccepting();
-    void this.#server?.then((server) => server?.retire());
+    void this.#server?.then((server) => server.retire());
     this.#rulesClosed = this.#closeRules(false);
     setTimeout(() => {
       this.#ports.close();
@@ -424,34 +427,42 @@ export class Mesh {
     this.#identity = { clusterId, context: createSecureContext({ cert, key, ca }) };
     this.#peers.renew();
     const shown = { clusterId, cert, key, ca };
-    if (this.#server === undefined) this.#server = this.#listen(shown);
-    else void this.#server.then((server) => server?.renew(shown));
+    if (this.#server === undefined) this.#server = this.#serve(shown);
+    else void this.#server.then((server) => server.renew(shown));
   }
 
-  /** Listens on the configured port, or else on any free one, and reports the port. */
-  async #listen(identity: ShownIdentity): Promise<PeerServer | undefined> {
+  async #serve(identity: ShownIdentity): Promise<PeerServer> {
+    const server = new PeerServer({
+      identity,
+      isRevoked: (nodeId) => this.#backends.routes.barred.has(nodeId),
+      allows: this.#filter.allows,
+      reach: (destination) => this.#dialler.here(destination),
+      requests: this.#requests,
+      takeTables: (tables) => this.#guard.fromLeader(tables),
+      host: this.#ports.host,
+      transferSocket: this.#data.transferSocket,
+    });
+    await this.#listen(server, true);
+    return server;
+  }
+
+  /** Listens on the configured port, or else on any free one, and reports the port. Retries until it succeeds (MSH64). */
+  async #listen(server: PeerServer, isFirst: boolean): Promise<void> {
+    if (this.#listeners.isClosed) return;
     const { host, port } = this.#data.listen;
     for (const wanted of port === 0 ? [0] : [port, 0]) {
-      const server = new PeerServer({
-        identity,
-        isRevoked: (nodeId) => this.#backends.routes.barred.has(nodeId),
-        allows: this.#filter.allows,
-        reach: (destination) => this.#dialler.here(destination),
-        requests: this.#requests,
-        takeTables: (tables) => this.#guard.fromLeader(tables),
-        host: this.#ports.host,
-        transferSocket: this.#data.transferSocket,
-      });
       try {
         const bound = await server.listen(host, wanted, this.#listeners);
         this.#lane.send({ t: 'listening', port: bound });
-        return server;
+        return;
       } catch (error) {
         const text = 'cannot listen on the mesh port for connections from other nodes';
-        this.#lane.send(logMessage('info', text, { error: String(error) }));
+        if (isFirst) this.#lane.send(logMessage('info', text, { error: String(error) }));
+        // If the address appeared just now, the node would get a port that no firewall allows.
+        if (lacksAddress(error)) break;
       }
     }
-    this.#lane.send({ t: 'listening', port: 0 });
-    return undefined;
+    if (isFirst) this.#lane.send({ t: 'listening', port: 0 });
+    setTimeout(() => void this.#listen(server, false), LISTEN_RETRY_MS).unref();
   }
 }

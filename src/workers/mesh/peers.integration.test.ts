@@ -11,6 +11,8 @@ import { until } from '../../../test/support/until.ts';
 import { testCluster } from '../../main/cluster/ca/testing/identities.ts';
 import { Role } from '../../main/cluster/rpc/authorise.ts';
 import { PEER } from '../../shared/host/peers/peer-limits.ts';
+import { PeerServer } from '../../shared/host/peers/peer-server.ts';
+import { probeTcp } from '../../shared/host/tcp-probe.ts';
 import { PeerSession } from '../../shared/host/peers/peer-session.ts';
 import { Peers } from '../../shared/host/peers/peers.ts';
 import { SilentClients } from '../../../test/support/silent-clients.ts';
@@ -94,4 +96,17 @@ test('[PEER8] a node closes its own connection when the other node has reset it'
   await beginHttp2(socket, 'server');
   resetAfterGoaway(socket);
   await until('the session has ended', TIMEOUT_MS, () => session.http.destroyed);
+});
+
+test('[MSH64] the mesh port opens when its address appears, and the failure is logged once', async (t) => {
+  const missing = Object.assign(new Error('no address'), { code: 'EADDRNOTAVAIL' });
+  t.mock.method(PeerServer.prototype, 'listen', () => Promise.reject(missing), { times: 2 });
+  await using mesh = new TestMesh([]);
+  await mesh.identify(await testCluster(), 'peer');
+  const ports = () => mesh.received.flatMap((each) => (each.t === 'listening' ? each.port : []));
+  const port = await until('the mesh listens', TIMEOUT_MS, () => ports().find((each) => each > 0));
+  assert.deepEqual(ports(), [0, port]);
+  assert.equal(await probeTcp({ host: '127.0.0.1', port }, TIMEOUT_MS), 'open');
+  const logs = mesh.received.filter(({ t: kind }) => kind === 'log');
+  assert.equal(JSON.stringify(logs).match(/cannot listen/g)?.length, 1);
 });

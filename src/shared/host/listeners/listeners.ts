@@ -48,6 +48,10 @@ export class Listeners {
     this.#started = this.#start({ ...options.handover, thread: options.thread });
   }
 
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
+
   get isRetired(): boolean {
     return this.#draining !== undefined;
   }
