@@ -89,7 +89,7 @@ test('service ps says where names end', () => {
   assert.equal(notesOf(pair), '');
   assert.match(
     notesOf([reached('a', 'x'), ours('b', 'y')]),
-    /: the networks on b do not extend to other hosts\n$/,
+    /: the networks on b do not extend to other hosts, which needs .* an IPv4 address\n$/,
   );
   assert.match(
     notesOf([...pair, stock]),

@@ -33,7 +33,7 @@ export function splitOf(
   if (!areApart(nodes) || networks.length === 0) return undefined;
   if (!nodes.every(hasTunnels)) {
     return (
-      'its containers are on several hosts, and some cannot reach each other by service name: ' +
+      'the containers of its network are on several hosts, and some cannot reach each other by service name: ' +
       endsText(nodes)
     );
   }
@@ -54,7 +54,9 @@ function endsText(nodes: readonly Node[]): string {
   const ending = nodes.filter((node) => runsOurs(node) && !hasTunnels(node));
   return [
     ...(ending.length > 0
-      ? [`the networks on ${nodeNames(ending)} do not extend to other hosts`]
+      ? [
+          `the networks on ${nodeNames(ending)} do not extend to other hosts, which needs root, a local Docker Engine and an IPv4 address`,
+        ]
       : []),
     ...(engines.length > 0
       ? [`Docker Engine nodes (${nodeNames(engines)}) share networks only with each other`]

@@ -10,16 +10,24 @@ import { stoppedSpec } from '../../../../shared/model/stopped.ts';
 import { CAUSE_WORDS } from '../../../../shared/model/tasks/task-cause.ts';
 import { durationOf } from '../../../../shared/model/time.ts';
 import { DOCKER_LABEL } from '../../../../shared/stack/labels.ts';
-import { Cluster, NetworkAttachment, Node } from '../../../../shared/wire/gen/objects.ts';
+import {
+  Cluster,
+  NetworkAttachment,
+  Node,
+  Service,
+  Task,
+} from '../../../../shared/wire/gen/objects.ts';
 import type { ServiceCondition } from '../../../../shared/wire/gen/problems.ts';
 import type { ProbeResult } from '../../../../shared/wire/gen/routes.ts';
 import { NodeSpecAvailability, type ServiceSpec } from '../../../../shared/wire/gen/specs.ts';
 import {
   NodeStatusState,
   RestartPolicyRestartCondition,
+  TaskState,
 } from '../../../../shared/wire/gen/types.ts';
 import type { Init } from '../../../../shared/wire/runtime.ts';
 import { type MemoryReports, reportingLeader } from '../../../cli/testing/problems.ts';
+import { LeaderLab } from '../../../orchestration/leader/testing/lab.ts';
 import { Fleet } from '../../../orchestration/leader/services/testing/fleet.ts';
 import { ClosedPortProblems } from '../closed-ports.ts';
 import { unreachableRoutes } from '../network/entry-nodes.ts';
@@ -284,6 +292,30 @@ test('[PRB84] a split network is a cause and a problem, until the hosts have tun
   assert.match((await fleet.problems()).join(), /^network-split: .*do not extend to other hosts/);
   await describeNodes({ type: TUNNEL_PLUGIN, name: 'vxlan' });
   assert.equal(await fleet.brief(), 'serving 2/2');
+});
+
+test('[PRB84] a network is judged by the tasks of all its services', async () => {
+  const lab = new LeaderLab();
+  const context = labContext(lab);
+  const source = new SplitNetworks(context);
+  context.store.watch(({ changes }) => source.onChanges(changes));
+  const split = async () => (await source.read()).found.map(({ name }) => name).toSorted();
+  const description = { engine: { plugins: [{ type: RUNTIME_PLUGIN, name: 'docker' }] } };
+  const runOnNewNode = (id: string, networkId: string) =>
+    lab.write((tx) => {
+      tx.nodes.create(Node.create({ id, description, status: { state: NodeStatusState.READY } }));
+      tx.services.create(Service.create({ id, spec: { annotations: { name: id } } }));
+      const networks = [{ network: { id: networkId }, addresses: ['10.1.0.2/24'] }];
+      const running = { desiredState: TaskState.RUNNING, status: { state: TaskState.RUNNING } };
+      tx.tasks.create(Task.create({ id, serviceId: id, nodeId: id, networks, ...running }));
+    });
+  await runOnNewNode('web', 'shop');
+  await runOnNewNode('blog', 'other');
+  assert.deepEqual(await split(), []);
+  await runOnNewNode('db', 'shop');
+  assert.deepEqual(await split(), ['db', 'web']);
+  await lab.write((tx) => tx.services.remove('db'));
+  assert.deepEqual(await split(), []);
 });
 
 test('[PRB13] the conditions for a stack include no other service, even by its ID', async () => {
