@@ -15,6 +15,7 @@ import {
 import { ListDnsHostsResponse, ListDnsProvidersResponse } from '../../shared/wire/gen/dns.ts';
 import { ListEntryNodesResponse } from '../../shared/wire/gen/edge.ts';
 import { Cluster, Node, Task } from '../../shared/wire/gen/objects.ts';
+import { Problem } from '../../shared/wire/gen/problems.ts';
 import { NodeRole, NodeStatusState, TaskState } from '../../shared/wire/gen/types.ts';
 import { VolumeAbilities, VolumeCaptures } from '../../shared/wire/gen/volume_jobs.ts';
 import {
@@ -548,4 +549,16 @@ test("[VMOV14] a stack's volumes on two hosts are a risk, and the smaller one mo
   assert.equal(moving?.value.operation?.target?.nodeId, 'a');
   await cluster.type('skein service update --constraint-add node.id!=a shop_db');
   assert.equal((await cluster.find('volumes-apart')).severity, 'note');
+});
+
+test('nothing is said to survive the loss of a host while a node is unreachable', async () => {
+  await using cluster = await openCluster();
+  await cluster.service('web', '', 'a', 'b');
+  const facts = await withCluster(cluster.path, readFacts);
+  assert.equal(reportText(facts, findingsOf(facts)).match(/any one host dies/g)?.length, 2);
+  const reason = 'b, c cannot reach TCP port 2377';
+  const problems = [Problem.create({ code: 'node-unreachable', name: 'a', reason })];
+  const text = reportText(facts, findingsOf({ ...facts, problems }));
+  assert.match(text, /Now:\n +outage +node a: b, c cannot reach TCP port 2377/);
+  assert.doesNotMatch(text, /any one host dies/);
 });

@@ -41,6 +41,9 @@ const missing = (n: number): Init<PeerReport> => ({
   error: `10.0.0.${n}:2377 refused the connection`,
 });
 
+const FIREWALL =
+  'If they are running, allow TCP port 2377 between the nodes in the firewalls of the hosts and the provider.';
+
 const statusOf = (own: Init<ManagerReport>, ...peers: Init<PeerReport>[]) =>
   clusterStatus(StatusResponse.create({ manager: own, peers }));
 
@@ -102,10 +105,13 @@ test('one that does not answer is a warning while a majority does', () => {
   const { works, problem } = statusOf(report(1), peer(2), missing(3));
   assert.deepEqual(
     [works, problem],
-    [true, '1 of 3 managers are unreachable; one more failure loses quorum.'],
+    [true, `1 of 3 managers are unreachable; one more failure loses quorum. ${FIREWALL}`],
   );
   const five = statusOf(report(1), peer(2), peer(3), peer(4), missing(5));
-  assert.equal(five.problem, '1 of 5 managers are unreachable; the cluster tolerates 1 more.');
+  assert.equal(
+    five.problem,
+    `1 of 5 managers are unreachable; the cluster tolerates 1 more. ${FIREWALL}`,
+  );
 });
 
 test('without a quorum it says who is missing, and what to do', () => {
@@ -115,13 +121,20 @@ test('without a quorum it says who is missing, and what to do', () => {
     alone.problem,
     `No quorum: 1 of 3 managers is reachable, and 2 are needed. Tasks keep running, but nothing can be changed. Tasks with automatic failover may be fenced; see "skein problems".
 Unreachable: m2 (10.0.0.2:2377 refused the connection), m3 (10.0.0.3:2377 refused the connection).
-Restart 1 of them. If they are permanently lost, restart this manager with --force-new-cluster: it becomes the only manager and keeps its cluster state.`,
+${FIREWALL}
+Otherwise, restart 1 of them. If they are permanently lost, restart this manager with --force-new-cluster: it becomes the only manager and keeps its cluster state.`,
   );
   const pair = statusOf(report(1, { leader: 0n }), missing(2));
-  assert.match(pair.problem ?? '', /\nRestart them\./);
+  assert.match(pair.problem ?? '', /\nOtherwise, restart them\./);
   const json = statusJson(alone);
   assert.ok(typeof json === 'object' && json !== null && 'quorum' in json);
   assert.deepEqual([json['quorum'], json['leader'], json['needed']], [false, null, 2]);
+});
+
+test('managers that still have a leader are told to open the port, and not to restart', () => {
+  const { works, problem = '' } = statusOf(report(2), missing(1), missing(3));
+  assert.ok(!works && problem.endsWith(FIREWALL));
+  assert.doesNotMatch(problem, /restart|force-new-cluster|nothing can be changed/i);
 });
 
 test('a leader is one that says so in the newest term', () => {

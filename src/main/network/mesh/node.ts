@@ -50,6 +50,7 @@ import { FEED_REQUESTS, REPORT_PAUSES_MS } from './feed-requests.ts';
 import { FirewallWatch } from './firewall/watch.ts';
 import { MeshThread } from './thread.ts';
 import { NetworkStream } from './network-stream.ts';
+import { PathChecks } from './path-checks.ts';
 import { clientAddressPlugins } from './client-address.ts';
 import { wireGuardKeyPlugins } from './wireguard-keys.ts';
 import type { PortProbe } from './port-probe.ts';
@@ -109,6 +110,7 @@ export class NodeMesh {
   readonly #thread: MeshThread;
   readonly #networks: NetworkStream;
   readonly #firewall: FirewallWatch;
+  readonly #checks = new PathChecks(() => this.#onReportChanged?.());
   readonly #unwatch: () => void;
   /** Tasks that are draining, until their controllers have received the stop. */
   readonly #ending = new Map<string, Promise<void>>();
@@ -376,7 +378,7 @@ export class NodeMesh {
         watch: (changed) => (this.#onReportChanged = changed),
         read: () => ({
           ports: this.#ports,
-          silentPaths: this.#thread.peers.silentPaths,
+          silentPaths: this.#checks.addTo(this.#thread.peers.silentPaths),
           blocked: this.#firewall.blocked,
           dockerUser: this.#firewall.dockerUser,
           publishesNothing: this.#options.settings.publish.every((host) => isLoopback(host)),
@@ -387,6 +389,7 @@ export class NodeMesh {
       void follow(stream, "watch the host's firewall", (watching) =>
         this.#firewall.watch(watching, () => this.#onReportChanged?.()),
       );
+      void this.#checks.follow(stream, routes);
       const { probe } = this.#options;
       if (probe !== undefined) {
         const send = routes.ReportProbes;

@@ -8,7 +8,7 @@ import type {
   PushedTables,
   ReportPortsRequest,
 } from '../../../shared/wire/gen/routes.ts';
-import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
+import { NodeStatusState, type WeightedPeer } from '../../../shared/wire/gen/types.ts';
 import { Feed, notLeader } from '../../cluster/link/feed.ts';
 import type { Caller } from '../../cluster/rpc/authorise.ts';
 import { Encoded } from '../../../shared/rpc/service.ts';
@@ -18,6 +18,7 @@ import type { Store } from '../../cluster/store/transaction.ts';
 import type { View } from '../../cluster/store/view.ts';
 import { LastResorts } from './core/last-resorts.ts';
 import { PathReports } from './core/path-reports.ts';
+import { PathTargets } from './core/path-targets.ts';
 import { PortIndex } from './core/port-index.ts';
 import { ProbeReports } from './core/probe-reports.ts';
 import { NeighbourIndex } from './core/neighbours.ts';
@@ -54,7 +55,8 @@ export class MeshService {
   /** Set while this manager leads. */
   #indexes: Indexes | undefined;
 
-  constructor(store: Store) {
+  constructor(store: Store, managers: () => readonly WeightedPeer[] = () => []) {
+    const targets = new PathTargets(managers);
     this.#store = store;
     this.#networks = new NetworkFeed(store, gatherMs);
     this.implementation = implement('Routes', {
@@ -67,6 +69,8 @@ export class MeshService {
         return {};
       },
       Report: (request, caller) => this.#report(caller, request),
+      ListPathTargets: (_request, { nodeId }) =>
+        store.view((view) => targets.list(nodeId, view, performance.now())),
       ReportProbes: ({ groups }, { nodeId }) => {
         this.#routes.requireLeader();
         store.view((view) => this.#probes.set(nodeId, groups, view, Date.now()));

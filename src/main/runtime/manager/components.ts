@@ -187,7 +187,7 @@ export class ManagerComponents {
     const { served: store, clusterEnv: env, log, security, managers, listeners } = context;
     this.#secretDrivers = secretDrivers(context.pluginDirectories ?? PLUGIN_DIRECTORIES);
     this.#nodeVolumes = new NodeVolumes(store, env, log);
-    this.#mesh = new MeshService(store);
+    this.#mesh = new MeshService(store, () => managers.peers());
     this.#volumeJobs = new JobBoard({ store, env, withLogin: withLoginOfImage, restoreOrder });
     this.#leases = this.#newLeases();
     this.dispatcher = new Dispatcher({

@@ -112,7 +112,7 @@ function whyStopped(status: Counted, own: ManagerReport): string | undefined {
   if (members.some(({ report }) => report?.removedMembers.includes(own.raftId))) {
     return 'This manager was removed from the cluster and can no longer make changes.';
   }
-  if (answering < needed) return lostQuorum(status);
+  if (answering < needed) return lostQuorum(status, own);
   if (leader !== undefined) return undefined;
   const hasUnknownLeader =
     own.leader !== 0n && !members.some(({ raftId }) => raftId === own.leader);
@@ -121,26 +121,39 @@ function whyStopped(status: Counted, own: ManagerReport): string | undefined {
   return 'There is no leader: an election is in progress. Try again in a few seconds.';
 }
 
+function firewallAdvice(members: readonly MemberRow[]): string {
+  const missing = members.filter(({ answers }) => !answers);
+  const ports = new Set(missing.map(({ address }) => address.split(':').at(-1)));
+  return `If they are running, allow TCP port ${[...ports].join(', ')} between the nodes in the firewalls of the hosts and the provider.`;
+}
+
 function warning({ members, needed, answering }: Counted): string | undefined {
   if (answering === members.length) return undefined;
   const more =
     answering === needed
       ? 'one more failure loses quorum'
       : `the cluster tolerates ${answering - needed} more`;
-  return `${members.length - answering} of ${members.length} managers are unreachable; ${more}.`;
+  return `${members.length - answering} of ${members.length} managers are unreachable; ${more}. ${firewallAdvice(members)}`;
 }
 
-function lostQuorum({ members, needed, answering }: Counted): string {
+function lostQuorum({ members, needed, answering }: Counted, own: ManagerReport): string {
   const missing = members.filter(({ answers }) => !answers);
   const short = needed - answering;
   const who = short === missing.length ? 'them' : `${short} of them`;
+  // A leader steps down within seconds unless a majority answers it.
+  const isLed = own.leader !== 0n;
+  const effect = isLed
+    ? 'There is still a leader. If that lasts, a firewall blocks only new connections, and the next election will fail.'
+    : 'Tasks keep running, but nothing can be changed. Tasks with automatic failover may be fenced; see "skein problems".';
+  const recovery =
+    `Otherwise, restart ${who}. If they are permanently lost, restart this manager with ` +
+    '--force-new-cluster: it becomes the only manager and keeps its cluster state.';
   return [
     `No quorum: ${answering} of ${members.length} managers ` +
-      `${answering === 1 ? 'is' : 'are'} reachable, and ${needed} are needed. Tasks ` +
-      'keep running, but nothing can be changed. Tasks with automatic failover may be fenced; see "skein problems".',
+      `${answering === 1 ? 'is' : 'are'} reachable, and ${needed} are needed. ${effect}`,
     `Unreachable: ${missing.map(({ name, error }) => `${name} (${error})`).join(', ')}.`,
-    `Restart ${who}. If they are permanently lost, restart this manager with ` +
-      '--force-new-cluster: it becomes the only manager and keeps its cluster state.',
+    firewallAdvice(members),
+    ...(isLed ? [] : [recovery]),
   ].join('\n');
 }
 

@@ -3280,6 +3280,16 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['port', 'port', 4, 'uint32', 'optional'],
     ['is_host_silent', 'isHostSilent', 5, 'bool', 'optional'],
   ],
+  'skein.v1.ListPathTargetsRequest': [],
+  'skein.v1.PathTarget': [
+    ['peer_id', 'peerId', 1, 'string', 'optional'],
+    ['host', 'host', 2, 'string', 'optional'],
+    ['port', 'port', 3, 'uint32', 'optional'],
+  ],
+  'skein.v1.ListPathTargetsResponse': [
+    ['targets', 'targets', 1, 'skein.v1.PathTarget', 'repeated'],
+    ['period_ms', 'periodMs', 2, 'uint32', 'optional'],
+  ],
   'skein.v1.BrokenPath': [
     ['from_node_id', 'fromNodeId', 1, 'string', 'optional'],
     ['to_node_id', 'toNodeId', 2, 'string', 'optional'],

@@ -1292,6 +1292,145 @@ export const SilentPath: Codec<SilentPath> = {
   },
 };
 
+export type ListPathTargetsRequest = {};
+
+const KNOWN_ListPathTargetsRequest: ReadonlySet<number> = new Set([]);
+export const ListPathTargetsRequest: Codec<ListPathTargetsRequest> = {
+  name: 'skein.v1.ListPathTargetsRequest',
+  create(_init: Init<ListPathTargetsRequest> = {}): ListPathTargetsRequest {
+    return {};
+  },
+  encode: (message) => encodeWith(ListPathTargetsRequest.write, message),
+  decode: (bytes) =>
+    decodeWith('skein.v1.ListPathTargetsRequest', ListPathTargetsRequest.read, bytes),
+  write(_w: Writer, _m: ListPathTargetsRequest): void {},
+  read(r: Reader, end: number): ListPathTargetsRequest {
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        default:
+          r.skip(tag, KNOWN_ListPathTargetsRequest);
+      }
+    }
+    return {};
+  },
+};
+
+export type PathTarget = {
+  readonly peerId: string;
+  readonly host: string;
+  readonly port: number;
+};
+
+const KNOWN_PathTarget: ReadonlySet<number> = new Set([1, 2, 3]);
+export const PathTarget: Codec<PathTarget> = {
+  name: 'skein.v1.PathTarget',
+  create(init: Init<PathTarget> = {}): PathTarget {
+    return {
+      peerId: init.peerId ?? '',
+      host: init.host ?? '',
+      port: init.port ?? 0,
+    };
+  },
+  encode: (message) => encodeWith(PathTarget.write, message),
+  decode: (bytes) => decodeWith('skein.v1.PathTarget', PathTarget.read, bytes),
+  write(w: Writer, m: PathTarget): void {
+    if (m.port !== 0) {
+      w.varint(m.port);
+      w.varint(24);
+    }
+    if (m.host !== '') {
+      w.string(m.host);
+      w.varint(18);
+    }
+    if (m.peerId !== '') {
+      w.string(m.peerId);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): PathTarget {
+    let _peerId: string = '';
+    let _host: string = '';
+    let _port: number = 0;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _peerId = r.string();
+          break;
+        case 18:
+          _host = r.string();
+          break;
+        case 24:
+          _port = r.uint32();
+          break;
+        default:
+          r.skip(tag, KNOWN_PathTarget);
+      }
+    }
+    return {
+      peerId: _peerId,
+      host: _host,
+      port: _port,
+    };
+  },
+};
+
+export type ListPathTargetsResponse = {
+  readonly targets: readonly PathTarget[];
+  readonly periodMs: number;
+};
+
+const KNOWN_ListPathTargetsResponse: ReadonlySet<number> = new Set([1, 2]);
+export const ListPathTargetsResponse: Codec<ListPathTargetsResponse> = {
+  name: 'skein.v1.ListPathTargetsResponse',
+  create(init: Init<ListPathTargetsResponse> = {}): ListPathTargetsResponse {
+    return {
+      targets: (init.targets ?? []).map((v) => PathTarget.create(v)),
+      periodMs: init.periodMs ?? 0,
+    };
+  },
+  encode: (message) => encodeWith(ListPathTargetsResponse.write, message),
+  decode: (bytes) =>
+    decodeWith('skein.v1.ListPathTargetsResponse', ListPathTargetsResponse.read, bytes),
+  write(w: Writer, m: ListPathTargetsResponse): void {
+    let mark = 0;
+    if (m.periodMs !== 0) {
+      w.varint(m.periodMs);
+      w.varint(16);
+    }
+    for (let i = m.targets.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      PathTarget.write(w, m.targets[i]!);
+      w.close(mark);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): ListPathTargetsResponse {
+    let inner = 0;
+    const _targets: PathTarget[] = [];
+    let _periodMs: number = 0;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _targets.push(PathTarget.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        case 16:
+          _periodMs = r.uint32();
+          break;
+        default:
+          r.skip(tag, KNOWN_ListPathTargetsResponse);
+      }
+    }
+    return {
+      targets: _targets,
+      periodMs: _periodMs,
+    };
+  },
+};
+
 export type BrokenPath = {
   readonly fromNodeId: string;
   readonly toNodeId: string;

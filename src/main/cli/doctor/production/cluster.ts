@@ -49,6 +49,15 @@ export function* ofManagers(facts: Facts): Iterable<Finding> {
   };
 }
 
+/** Every failover needs new connections between the remaining nodes. */
+export function* ofUnreachableNodes({ problems }: Facts): Iterable<Finding> {
+  for (const { code, name, reason } of problems) {
+    if (code !== 'node-unreachable' && code !== 'address') continue;
+    const text = `node ${name}: ${reason}`;
+    yield { ...CLUSTER, code: 'node-unreachable', severity: 'outage', hosts: [], text };
+  }
+}
+
 export function* ofAlerts({ alerts, hosts, nowMs }: Facts): Iterable<Finding> {
   const base = { ...CLUSTER, severity: 'risk', hosts: [] } as const;
   const covering = alerts.filter(

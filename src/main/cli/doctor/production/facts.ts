@@ -7,6 +7,7 @@ import { constraintTest } from '../../../../shared/model/placement/constraints.t
 import { isAvailable } from '../../../../shared/model/nodes/node-status.ts';
 import { isRun } from '../../../../shared/model/services/runs.ts';
 import { isServing } from '../../../../shared/model/tasks/task-condition.ts';
+import { Code, unless } from '../../../../shared/rpc/errors.ts';
 import type { Node, Service, Task } from '../../../../shared/wire/gen/objects.ts';
 import {
   NodeStatusState,
@@ -35,6 +36,7 @@ export async function readFacts(cluster: Cluster) {
     { providers },
     records,
     conditions,
+    listed,
   ] = await Promise.all([
     control.ListClusters({}),
     control.ListNodes({}),
@@ -50,6 +52,7 @@ export async function readFacts(cluster: Cluster) {
     cluster.dns.ListProviders({}),
     cluster.dns.ListHosts({}),
     serviceConditions(cluster),
+    unless(Code.UNIMPLEMENTED, cluster.problems.ListProblems({})),
   ]);
   const repeating = await readRepeating(control, services);
   const hosts = new Hosts(nodes);
@@ -76,6 +79,7 @@ export async function readFacts(cluster: Cluster) {
     targets,
     backupStates: states,
     alerts,
+    problems: listed?.problems ?? [],
     entryNodes: entry.nodes,
     dnsProviders: providers,
     dnsHosts: records.hosts,

@@ -3,7 +3,7 @@ import { byAlphabet } from '../../../../shared/kit/alphabet.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
 import { singleLine } from '../../terminal/terminal-text.ts';
 import { ofClientAddresses } from './client-address.ts';
-import { ofAlerts, ofManagers } from './cluster.ts';
+import { ofAlerts, ofManagers, ofUnreachableNodes } from './cluster.ts';
 import type { Facts } from './facts.ts';
 import { type Finding, SEVERITIES, type Fix } from './finding.ts';
 import { ofRoutes } from './routes.ts';
@@ -17,7 +17,16 @@ const HOSTS_SHOWN = 5;
 const rankOf = ({ severity }: Finding): number => SEVERITIES.indexOf(severity);
 
 export const findingsOf = (facts: Facts): readonly Finding[] =>
-  [ofManagers, ofAlerts, ofVolumes, ofVolumesApart, ofServices, ofRoutes, ofClientAddresses]
+  [
+    ofUnreachableNodes,
+    ofManagers,
+    ofAlerts,
+    ofVolumes,
+    ofVolumesApart,
+    ofServices,
+    ofRoutes,
+    ofClientAddresses,
+  ]
     .flatMap((find) => [...find(facts)])
     .map((finding) => withStackPolicy(facts, finding))
     .toSorted(
@@ -45,7 +54,8 @@ export function findingJson({
 }
 
 function conditionOf({ hosts, kind, code }: Finding): string {
-  if (['not-running', 'degraded', 'client-address'].includes(code)) return 'Now:';
+  if (['not-running', 'degraded', 'client-address', 'node-unreachable'].includes(code))
+    return 'Now:';
   if (hosts.length === 0 && kind === 'volume') return 'While all hosts are up:';
   if (hosts.length === 0) return 'Whichever host dies:';
   return hosts.length > HOSTS_SHOWN
@@ -82,7 +92,7 @@ const stackFixLines = ({ advice, compose = '', commands = [] }: Fix): readonly s
   '  If its data may be lost, as in staging, set this instead: x-skein: { expendable: true }',
 ];
 
-function section(title: string, findings: readonly Finding[]): readonly string[] {
+function section(title: string, findings: readonly Finding[], ifNone: string): readonly string[] {
   const lines = [...Map.groupBy(findings, conditionOf)].flatMap(([condition, group]) => [
     `  ${singleLine(condition)}`,
     ...group.flatMap(linesOf),
@@ -90,7 +100,7 @@ function section(title: string, findings: readonly Finding[]): readonly string[]
   const stackFix = findings.find((each) => each.stackFix)?.stackFix;
   return [
     singleLine(title),
-    ...(lines.length > 0 ? lines : ['  Keeps running if any one host dies.']),
+    ...(lines.length > 0 ? lines : [`  ${ifNone}`]),
     ...(stackFix ? stackFixLines(stackFix) : []),
     '',
   ];
@@ -102,12 +112,19 @@ export function reportText({ services }: Facts, findings: readonly Finding[]): s
   );
   const byStack = Map.groupBy(other, ({ stack }) => stack);
   const stacks = new Set([...services.map((each) => stackOf(each) ?? ''), ...byStack.keys()]);
+  const ifNone = cluster.some(({ code }) => code === 'node-unreachable')
+    ? 'May not survive the loss of a host until the nodes can reach each other.'
+    : 'Keeps running if any one host dies.';
   return [
-    ...section('Cluster', cluster),
+    ...section('Cluster', cluster, ifNone),
     ...[...stacks]
       .toSorted(byAlphabet)
       .flatMap((stack) =>
-        section(stack === '' ? 'Outside stacks' : `Stack ${stack}`, byStack.get(stack) ?? []),
+        section(
+          stack === '' ? 'Outside stacks' : `Stack ${stack}`,
+          byStack.get(stack) ?? [],
+          ifNone,
+        ),
       ),
     losesData(findings)
       ? 'The loss of one host would destroy data permanently.'

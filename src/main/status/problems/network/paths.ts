@@ -1,13 +1,15 @@
-/** Nodes that are not down, but that other nodes cannot send traffic to. The nodes report this to the leader. */
+/** Nodes that are not down, but that other nodes cannot connect or send traffic to. The nodes report this to the leader. */
 import { nodeName, skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
 import { DISCARD_PORT } from '../../../../shared/host/tcp-probe.ts';
+import { TUNNEL_PORT, WIREGUARD_PORT } from '../../../../shared/model/networks/tunnels.ts';
+import { meshAddress } from '../../../../shared/model/nodes/engines.ts';
 import { isRestarting } from '../../../../shared/model/nodes/node-status.ts';
 import { millisOf } from '../../../../shared/model/time.ts';
 import { Code, hasCode } from '../../../../shared/rpc/errors.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import type { BrokenPath } from '../../../../shared/wire/gen/routes.ts';
 import { SERVICES } from '../../../../shared/wire/gen/services.ts';
-import { NodeStatusState } from '../../../../shared/wire/gen/types.ts';
+import { NodeRole, NodeStatusState } from '../../../../shared/wire/gen/types.ts';
 import type { View } from '../../../cluster/store/view.ts';
 import { nodesOfMachine } from '../../../workloads/volumes/machines.ts';
 import { ask } from '../ask.ts';
@@ -62,6 +64,17 @@ const hasRejoined = (node: Node, view: View): boolean =>
     (other) => other.status.state === NodeStatusState.READY && nodeName(other) === nodeName(node),
   );
 
+function effectOf({ toNodeId, path }: BrokenPath, view: View): string {
+  const node = view.nodes.get(toNodeId);
+  const isClusterPort =
+    node?.role === NodeRole.MANAGER &&
+    path?.isTunnel === false &&
+    meshAddress(node)?.endsWith(`:${path.port}`) !== true;
+  return isClusterPort
+    ? 'Without new connections to a manager, elections fail and nodes cannot reconnect'
+    : 'Requests that cannot get through go to other replicas, and fail if there is none';
+}
+
 function problemOf(node: Node, paths: readonly BrokenPath[], view: View, nowMs: number): Found {
   const sentence = ({ toNodeId, path }: BrokenPath, others: string): string => {
     const port = `${path?.isTunnel === true ? 'UDP' : 'TCP'} port ${path?.port}`;
@@ -76,6 +89,7 @@ function problemOf(node: Node, paths: readonly BrokenPath[], view: View, nowMs: 
   const probes = paths.some(({ path }) => path?.isTunnel === true)
     ? `. A sender that filters its outgoing traffic must also allow probes to TCP port ${DISCARD_PORT} on Docker's bridges`
     : '';
+  const effects = [...new Set(paths.map((path) => effectOf(path, view)))].toSorted();
   return {
     code: 'node-unreachable',
     kind: 'node',
@@ -83,8 +97,9 @@ function problemOf(node: Node, paths: readonly BrokenPath[], view: View, nowMs: 
     name: nodeName(node),
     sinceMs: nowMs - Math.max(...paths.map(({ ageMs }) => ageMs)),
     reason:
-      `${parts.toSorted().join('; ')}. Such requests go to other replicas, and fail if there ` +
-      `is none; check this host, and the firewalls and the network between the hosts. A sender behind NAT may need --mesh-allow (docs/networking/networks.md)${probes}`,
+      `${parts.toSorted().join('; ')}. ${effects.join('. ')}. Check this host and the network, and allow ` +
+      `these ports between the nodes in the firewalls of the hosts and the provider; networks need UDP ${TUNNEL_PORT} and ${WIREGUARD_PORT}. ` +
+      `A sender behind NAT may need --mesh-allow (docs/networking/networks.md)${probes}`,
     command: skeinCommand('doctor'),
     ...(hasRejoined(node, view) && {
       reason: 'its host has joined again as another node; remove this old node once it is down',
