@@ -1,10 +1,12 @@
 /** Makes the servers match the file: plans, asks, changes, and compares again (CFL1). */
 import { type StackLock, withStackLock } from '../../../shared/client/deploy/apply/lock.ts';
 import { resuming } from '../../../shared/client/deploy/apply/resume.ts';
+import { listTokens } from '../../../shared/client/tokens.ts';
 import { RpcError } from '../../../shared/rpc/errors.ts';
 import { asCommandError, CommandError } from '../command-error.ts';
 import { confirm } from '../confirm.ts';
 import { withRemote } from '../connection.ts';
+import { validTokensText } from '../present/tokens.ts';
 import { socketOfContext } from '../remote/selection.ts';
 import type { Terminal } from '../terminal/terminal.ts';
 import { checkContext, recordContext } from './context.ts';
@@ -16,9 +18,18 @@ import {
   startFirstManager,
 } from './founding.ts';
 import { type InstallFlags, Installer } from './installer.ts';
-import { changesText, isChange, isDifference, leftoversText, planOf } from './plan.ts';
+import {
+  changesText,
+  isChange,
+  isDifference,
+  leftoversText,
+  planOf,
+  type Verdict,
+  verdictOf,
+} from './plan.ts';
 import type { Change, Item, Session } from './section.ts';
 import { findCluster, type Found, type Survey, surveyServers } from './survey.ts';
+import { requirePublicKeys } from './tokens.ts';
 
 /** No stack can have this name. */
 const LOCK = { stack: 'cluster apply', action: 'deploy', command: 'apply' } as const;
@@ -40,13 +51,14 @@ export class Apply {
     this.#installer = new Installer(file, flags, terminal.err);
   }
 
-  /** Resolves with whether the cluster matches the file. */
-  async run(): Promise<boolean> {
+  /** Resolves with the result of the last comparison. */
+  async run(): Promise<Verdict> {
     const { name } = this.#file;
+    if (!this.#flags['dry-run']) await requirePublicKeys(this.#file.tokens);
     let survey = await surveyServers(this.#file);
     if (survey.members.length === 0 || this.#flags.restore !== undefined) {
       await this.#found(survey);
-      if (this.#flags['dry-run']) return false;
+      if (this.#flags['dry-run']) return { matches: false, uncompared: [] };
       survey = await surveyServers(this.#file);
     }
     const found = await findCluster(survey);
@@ -59,7 +71,7 @@ export class Apply {
       ),
     );
     this.#terminal.out(leftoversText(rest, name));
-    return !rest.some(isDifference);
+    return verdictOf(rest, this.#flags['dry-run']);
   }
 
   async #found(survey: Survey): Promise<void> {
@@ -96,6 +108,8 @@ export class Apply {
     const onNote = (line: string): void => err(`${line}\n`);
     const plan = (now: Survey): Promise<readonly Item[]> =>
       resuming(cluster, () => planOf(this.#file, now, this.#installer, session), { onNote });
+    if (this.#flags.restore !== undefined)
+      err(validTokensText(await listTokens(cluster), cluster.clock.nowMs(), this.#file.name));
     const shown = await plan(survey);
     const { create, 'dry-run': isDryRun } = this.#flags;
     const hasWork = !isDryRun && shown.some(isChange);

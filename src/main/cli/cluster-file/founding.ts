@@ -18,6 +18,9 @@ import { type Survey, surveyServers, unreachableLines } from './survey.ts';
 
 export type FoundingFlags = { readonly create: boolean; readonly restore: string | undefined };
 
+/** Starts the line of the script's output that has the JSON of `cluster restore`. */
+const RESTORED = 'restored=';
+
 function requireBlank(survey: Survey): void {
   if (survey.members.length > 0) {
     throw listed(
@@ -61,6 +64,14 @@ export async function checkFounding(
   );
 }
 
+function restoreSummary(output: string): string {
+  const line = output.split('\n').find((each) => each.startsWith(RESTORED));
+  assert(line !== undefined);
+  const result: unknown = JSON.parse(line.slice(RESTORED.length));
+  assert(result instanceof Object && 'clusterId' in result && 'time' in result);
+  return `restored cluster ${String(result.clusterId)} as of ${String(result.time)}`;
+}
+
 /** The secrets arrive on standard input, and are kept in memory under /run. */
 export async function restorePrelude(file: ClusterFile, name: string): Promise<Prelude> {
   const target = file.backup_targets?.get(name);
@@ -72,15 +83,15 @@ trap 'rm -rf "$secrets"' EXIT
 trap '' HUP PIPE
 for name in passphrase credentials; do read -r line; printf %s "$line" | base64 -d >"$secrets/$name"; done
 echo '${PROGRESS}downloading the backup of the cluster state'
-said=$(skein cluster restore --context default --from ${shellQuote(location)} --state-dir ${STATE_DIR} \\
+restored=$(skein cluster restore --context default --format json --from ${shellQuote(location)} --state-dir ${STATE_DIR} \\
   --passphrase-file "$secrets/passphrase" ${credentialsText && '--credentials-file "$secrets/credentials"'} </dev/null 2>"$secrets/errors") ||
-  { sed 's/^Error: //' "$secrets/errors" >&2; exit 1; }
+  { cat "$secrets/errors" >&2; exit 1; }
 # The client may be gone by now.
-{ echo "$said" | sed 's/, index .*//; q'; cat "$secrets/errors"; } | sed '/^$/d; s/^ *skein .*/& --context ${file.name}/; s/^/${PROGRESS}/' || true`;
+printf '${RESTORED}%s\\n' "$restored" || true`;
   const input = [passphrase, credentialsText]
     .map((text) => `${Buffer.from(text).toString('base64')}\n`)
     .join('');
-  return { action: 'start the first manager', script, input };
+  return { action: 'start the first manager', script, input, summary: restoreSummary };
 }
 
 /** The plan that follows finishes the manager's set-up, and adds the other servers. */

@@ -69,6 +69,17 @@ export async function planOf(
   ];
 }
 
+export type Verdict = { readonly matches: boolean; readonly uncompared: readonly string[] };
+
+/** A secret that cannot be compared is known to match only after it was sent. */
+export const verdictOf = (items: readonly Item[], isDryRun: boolean): Verdict => ({
+  matches: !items.some(isDifference),
+  uncompared: items.flatMap((item) => {
+    if (item.kind === 'note') return item.uncompared ?? [];
+    return item.kind === 'resend' && isDryRun ? `${item.detail} of ${item.subject}` : [];
+  }),
+});
+
 const VERBS = { add: 'add', change: 'change', resend: 'send again', note: 'note' } as const;
 
 const described = ({ subject, detail }: Item): string =>

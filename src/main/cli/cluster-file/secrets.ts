@@ -81,6 +81,7 @@ export const notCompared = (subject: string, secret: Reference): Note => ({
   kind: 'note',
   subject,
   detail: `${secret.key} not compared: ${absence(secret)}`,
+  uncompared: `${secret.key} of ${subject}`,
 });
 
 /** What an exported file has in place of a secret. */

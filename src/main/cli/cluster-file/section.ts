@@ -34,7 +34,13 @@ export type Leftover = {
   readonly commands: readonly string[];
 };
 
-export type Note = { readonly kind: 'note'; readonly subject: string; readonly detail: string };
+export type Note = {
+  readonly kind: 'note';
+  readonly subject: string;
+  readonly detail: string;
+  /** What the last line of the apply lists as not compared, such as `url of alert team`. */
+  readonly uncompared?: string;
+};
 
 export type Item = Change | Leftover | Note;
 

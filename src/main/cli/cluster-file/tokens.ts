@@ -6,14 +6,21 @@ import { listTokens, removeToken } from '../../../shared/client/tokens.ts';
 import { durationMs, millisOf } from '../../../shared/model/time.ts';
 import { TOKEN_ROLES } from '../../../shared/model/tokens.ts';
 import { durationOf } from '../../../shared/spec/syntax/quantities.ts';
-import { keys, matching, text, word } from '../../../shared/stack/source/shapes.ts';
+import {
+  keys,
+  matching,
+  type Names,
+  type Output,
+  text,
+  word,
+} from '../../../shared/stack/source/shapes.ts';
 import { type ApiToken, CreateTokenRequest } from '../../../shared/wire/gen/tokens.ts';
 import { keyText, publicKeyOf } from '../../cluster/ssh/authorized-key.ts';
 import { realEnv } from '../../env.ts';
 import { addressOf, tokenProblem } from '../../runtime/tokens/service.ts';
 import { installTokenKey } from '../hosts/key-token.ts';
 import { exactSpanText } from '../present/age.ts';
-import { refuseIf } from './checks.ts';
+import { allChecked, refuseIf } from './checks.ts';
 import { asFlags, type Fields, namedObjects, sortedSet, words } from './named-objects.ts';
 import { fileArgument, needed, readSecret, reference } from './secrets.ts';
 import { converted } from './section.ts';
@@ -44,6 +51,14 @@ const fieldsOf = (
   ssh_key: token.sshKey,
 });
 
+/** Without its public key, a token could keep a key that the file has replaced (CFL29). @throws ConfigError */
+export async function requirePublicKeys(
+  wanted: Names<Output<typeof KEYS>> | undefined,
+): Promise<void> {
+  const sources = [...(wanted?.values() ?? [])].flatMap((token) => token?.ssh_key ?? []);
+  await allChecked(sources.map(async (source) => needed(await readSecret(source))));
+}
+
 export const tokens = namedObjects({
   noun: 'token',
   keys: KEYS,
@@ -58,7 +73,7 @@ export const tokens = namedObjects({
   draft: async (wanted, stored) => {
     const { name, role, allow, stack, hosts, images_from: imagesFrom, expires: lifetime } = wanted;
     const secret = wanted.ssh_key && (await readSecret(wanted.ssh_key));
-    // Without the file of its key, an existing token is assumed to keep that key.
+    // A dry run needs no key file to compare the other settings.
     const keptKey = secret && secret.text === undefined ? stored?.sshKey : undefined;
     const key = secret && !keptKey ? publicKeyOf(needed(secret)) : undefined;
     const settings = { name, role, allow, stack, hosts, imagesFrom, lifetime };

@@ -34,18 +34,23 @@ export const tokenColumns = (nowMs: number): readonly Column<ApiToken>[] => [
 ];
 
 /** The tokens that work after a restore or a new root CA, for review (TOK28). Empty if there are none. */
-export function validTokensText(tokens: readonly ApiToken[], nowMs: number): string {
+export function validTokensText(
+  tokens: readonly ApiToken[],
+  nowMs: number,
+  context?: string,
+): string {
   const valid = tokens
     .filter(({ expiresAt }) => expiresAt === undefined || millisOf(expiresAt) > nowMs)
     .toSorted((a, b) => (a.name < b.name ? -1 : 1));
   if (valid.length === 0) return '';
   const key: Column<ApiToken> = { title: 'SSH KEY', cell: ({ sshKey }) => sshKey };
+  const flags = context === undefined ? [] : ['--context', context];
   return `
 These API tokens and their SSH keys are valid:
 
 ${tableOf(valid, [...tokenColumns(nowMs), key], undefined)}
 Remove any that you do not know, had removed before, or that may have leaked. This removes all:
 
-    ${skeinCommand('token', 'rm', ...valid.map(({ name }) => name))}
+    ${skeinCommand('token', 'rm', ...valid.map(({ name }) => name), ...flags)}
 `;
 }

@@ -111,6 +111,8 @@ export type Prelude = {
   readonly script: string;
   /** Lines that the script must read from its standard input. */
   readonly input: string;
+  /** What to report, given the standard output. */
+  readonly summary: (output: string) => string;
 };
 
 export const isReady = ({ status, managerStatus }: Node, role: Role): boolean =>
@@ -275,7 +277,7 @@ export class HostSetup {
       ...(join === undefined ? [] : [`--join-addr ${join.address}`]),
     ];
     this.report(`starting ${unitName(role)}`);
-    await runScript(
+    const output = await runScript(
       this.address,
       `${prelude?.script ?? ''}\n${configureScript(role)}\n${startScript(role, facts.skeinPath)}`,
       {
@@ -286,6 +288,7 @@ export class HostSetup {
         report: (line) => this.report(line),
       },
     );
+    if (prelude !== undefined) this.report(prelude.summary(output));
   }
 
   /** For a host that is already a node: installs missing programs, and starts it if it is stopped. Returns its unit. */

@@ -59,9 +59,12 @@ export class ClusterApplyCommand extends OutputCommand {
       this.terminal.err(
         twoManagersWarning(file.servers.filter(({ role }) => role === 'manager').length),
       );
-      const matches = await new Apply(file, flags, this.terminal).run();
+      const { matches, uncompared } = await new Apply(file, flags, this.terminal).run();
       if (flags.create) this.terminal.err(overrideWarning());
-      this.print(`Cluster ${file.name} ${matches ? 'matches' : 'differs from'} ${args.file}.`);
+      const rest = uncompared.length === 0 ? '' : ` Not compared: ${uncompared.join(', ')}.`;
+      this.print(
+        `Cluster ${file.name} ${matches ? 'matches' : 'differs from'} ${args.file}.${rest}`,
+      );
       if (!matches) this.exit(ExitCode.FAILED);
     } catch (error) {
       if (!(error instanceof ConfigError)) throw error;
