@@ -6,14 +6,17 @@ import {
   type ServerHttp2Stream,
 } from 'node:http2';
 import type { Socket } from 'node:net';
+import {
+  StreamWindow,
+  widenConnection,
+  WideStreams,
+  WINDOW_BYTES,
+} from '../../shared/host/flow-control.ts';
 import { ignoreError } from '../../shared/host/peers/http/streams.ts';
 import { answer, type Incoming, type Connection } from './incoming.ts';
 import { Http2Incoming } from './http2-incoming.ts';
 import type { EdgeLimits } from './limits.ts';
 import { type ConnectionAccount, COST } from './connection-account.ts';
-
-/** The defaults of 64 KiB would limit an upload to that much per round trip. */
-const WINDOW = { stream: 1 << 18, session: 1 << 20 } as const;
 
 type State = {
   readonly socket: Socket;
@@ -26,6 +29,7 @@ export class Http2Server {
   readonly #limits: EdgeLimits;
   readonly #onRequest: (client: Incoming) => void;
   readonly #sessions = new Map<ServerHttp2Session, State>();
+  readonly #uploads: WideStreams;
   /** Runs while there are sessions. */
   #sweeper: NodeJS.Timeout | undefined;
   #isClosing = false;
@@ -33,6 +37,7 @@ export class Http2Server {
   constructor(limits: EdgeLimits, onRequest: (client: Incoming) => void) {
     this.#limits = limits;
     this.#onRequest = onRequest;
+    this.#uploads = WideStreams.within(limits.memoryBytes);
   }
 
   accept(socket: Socket, connection: Connection, account: ConnectionAccount): void {
@@ -42,7 +47,7 @@ export class Http2Server {
       settings: {
         maxConcurrentStreams,
         maxHeaderListSize: headerBytes,
-        initialWindowSize: WINDOW.stream,
+        initialWindowSize: WINDOW_BYTES.narrow,
       },
       // Each cookie may be a header of its own.
       maxHeaderListPairs: 1000,
@@ -53,7 +58,8 @@ export class Http2Server {
     const state: State = { socket, streams: new Set(), deadlineMs: performance.now() + headersMs };
     this.#sessions.set(session, state);
     this.#sweeper ??= setInterval(() => this.#sweep(), headersMs / 10).unref();
-    session.setLocalWindowSize(WINDOW.session);
+    const window = new StreamWindow(session);
+    widenConnection(session);
     session.on('error', () => session.destroy());
     socket.once('close', () => this.#sessions.delete(session));
     session.on(
@@ -68,6 +74,8 @@ export class Http2Server {
           stream.on('aborted', () => setImmediate(() => stream.destroy()));
         const client = new Http2Incoming(connection, stream, headers, raw);
         account.addStream(client, stream);
+        const bodyBytes = client.hasBody ? Number(headers['content-length'] ?? Infinity) : 0;
+        if (bodyBytes > WINDOW_BYTES.narrow) this.#uploads.add(stream, window);
         // Until the client has acknowledged the settings, the limit in them is 64 KiB.
         const bytes = raw.reduce((sum, { length }) => sum + length, 0);
         if (bytes <= headerBytes) this.#onRequest(client);

@@ -5,7 +5,7 @@ import type { Duplex } from 'node:stream';
 import tls from 'node:tls';
 import * as v from 'valibot';
 import { whyOf } from '../../shared/kit/why.ts';
-import { PEER } from '../../shared/host/peers/peer-limits.ts';
+import { widenConnection, WINDOW_BYTES } from '../../shared/host/flow-control.ts';
 import type { ShownIdentity } from '../../shared/host/peers/peer-server.ts';
 import { nodeOf, type Peer } from '../../shared/host/peers/peers.ts';
 import { VOLUMES_PATH } from '../../shared/host/peers/volume-relay.ts';
@@ -38,7 +38,7 @@ export class PeerConnection implements Disposable {
     }));
     const session = (this.#session = connect(url, {
       createConnection: () => socket,
-      settings: { enablePush: false, initialWindowSize: PEER.streamWindow },
+      settings: { enablePush: false, initialWindowSize: WINDOW_BYTES.wide },
     }));
     session.on('error', (error: Error) => (this.#failure ??= error));
     const silent = (): Error => (this.#failure ??= new Error('the node does not respond'));
@@ -46,7 +46,7 @@ export class PeerConnection implements Disposable {
     session.once('connect', () => {
       clearTimeout(this.#connecting);
       if (session.destroyed) return;
-      session.setLocalWindowSize(PEER.sessionWindow);
+      widenConnection(session);
       watchSession(session, socket, SILENCE, silent).begin();
     });
   }

@@ -1,20 +1,18 @@
 /** The gRPC server that a node runs on its links. Every caller is the manager at the other end. */
 import type { PeerCertificate, TLSSocket } from 'node:tls';
-import { type Server, ServerCredentials } from '@grpc/grpc-js';
 import { destroyAfterReset } from '../../../shared/host/socket-options.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import type { Log } from '../../log.ts';
 import type { Caller } from '../rpc/authorise.ts';
 import type { Gate, RawCall } from '../rpc/calls.ts';
 import { LINK } from '../rpc/connection.ts';
-import { grpcServer } from '../rpc/grpc-server.ts';
+import { GrpcServer } from '../rpc/grpc-server.ts';
 import { LiveCalls } from '../rpc/live-calls.ts';
 import { RequestQueue } from '../rpc/request-queue.ts';
 import type { Implementation } from '../rpc/service.ts';
 
 export class LinkServer {
-  readonly #server: Server;
-  readonly #injector: ReturnType<Server['createConnectionInjector']>;
+  readonly #grpc: GrpcServer;
   readonly #calls = new LiveCalls();
   /** By the object that stands in for a connection's certificate: gRPC passes nothing else to a call. */
   readonly #callers = new WeakMap<Partial<PeerCertificate>, Caller>();
@@ -28,15 +26,11 @@ export class LinkServer {
       line: new RequestQueue(),
       log,
     };
-    this.#server = grpcServer(services, gate, {
+    this.#grpc = new GrpcServer(services, gate, {
       'grpc.max_receive_message_length': LINK.messageBytesMax,
       'grpc.max_send_message_length': LINK.messageBytesMax,
-      // TCP keepalive finds a lost host sooner. These pings find a manager that hangs.
-      'grpc.keepalive_time_ms': 3 * LINK.keepaliveMs,
-      'grpc.keepalive_timeout_ms': LINK.keepaliveMs,
       'grpc.enable_channelz': 0,
     });
-    this.#injector = this.#server.createConnectionInjector(ServerCredentials.createInsecure());
   }
 
   /** Answers calls on the socket, whose peer was verified as `manager`. */
@@ -45,14 +39,15 @@ export class LinkServer {
     this.#callers.set(certificate, manager);
     socket.authorized = true;
     Object.defineProperty(socket, 'getPeerCertificate', { value: () => certificate });
-    this.#injector.injectConnection(socket);
+    // TCP keepalive finds a lost host sooner. This one finds a manager that hangs.
+    this.#grpc.serve(socket, { isWide: true, keepaliveMs: LINK.keepaliveMs });
     // The manager may give up while this process is frozen.
     destroyAfterReset(socket);
   }
 
   stop(): void {
     this.#calls.endAll();
-    this.#server.forceShutdown();
+    this.#grpc.server.forceShutdown();
   }
 
   #callerOf(call: RawCall): Caller {

@@ -16,7 +16,11 @@ import {
 import { type Gate, headerOf, type RawCall } from './calls.ts';
 
 /** The node that opened a link, and when its certificate expires. */
-export type LinkPeer = { readonly nodeId: string; readonly expiresMs: number };
+export type LinkPeer = {
+  readonly nodeId: string;
+  readonly expiresMs: number;
+  readonly isWorker: boolean;
+};
 
 export type Admission = Pick<Gate, 'admit' | 'screen'> &
   Pick<Policy, 'isRemoved'> & {
@@ -66,7 +70,11 @@ function nodeByCertificate({ organization }: Policy): Admission['nodeOf'] {
     const roles = subjectField(certificate, 'OU');
     const isNode = nodeId !== '' && (roles.includes(Role.WORKER) || roles.includes(Role.MANAGER));
     if (!isNode || subjectField(certificate, 'O').at(0) !== organization) return undefined;
-    return { nodeId, expiresMs: certificate.validToDate.getTime() };
+    return {
+      nodeId,
+      expiresMs: certificate.validToDate.getTime(),
+      isWorker: !roles.includes(Role.MANAGER),
+    };
   };
 }
 
@@ -90,6 +98,6 @@ export const admitAsSelf = (
   self: () => Identity & { readonly remoteAddress: string },
 ): Admission => ({
   admit: () => ({ ...self(), local: true, forwardedBy: undefined }),
-  nodeOf: () => ({ nodeId: self().nodeId, expiresMs: Infinity }),
+  nodeOf: () => ({ nodeId: self().nodeId, expiresMs: Infinity, isWorker: false }),
   isRemoved: () => false,
 });

@@ -15,6 +15,13 @@ import {
 import type { Socket } from 'node:net';
 import tls from 'node:tls';
 import {
+  StreamWindow,
+  UNSENT_BYTES,
+  widenConnection,
+  WINDOW_BYTES,
+} from '../../../shared/host/flow-control.ts';
+import { limitUnsent } from '../../../shared/host/socket-options.ts';
+import {
   SILENCE,
   type SilenceLimits,
   type SilenceWatch,
@@ -70,9 +77,6 @@ const CONNECTION_LIMITS = {
   dialTimeoutMs: 10_000,
   /** The kernel repeats a SYN after a second, and then ever more rarely. A new socket starts over. */
   redialMs: 2000,
-  /** Flow-control windows, per stream and per connection. */
-  streamWindowBytes: 1 << 20,
-  sessionWindowBytes: 4 << 20,
   /** The send buffer limit in megabytes. Node closes the session above it; its 10 is too low. */
   sessionMemoryMb: 1024,
 } as const;
@@ -85,8 +89,8 @@ export const LINK = {
   /** Checked rarely, because a manager may follow the logs of thousands of nodes. */
   silence: { checkMs: 5000, probeMs: 10_000, hostMs: 15_000, processMs: 35_000 },
   messageBytesMax: 4 << 20,
-  /** Small, so that bulk data takes little of each turn of the manager's event loop. */
-  streamWindowBytes: 256 << 10,
+  /** The window is wide only during these calls. Others, such as log searches, go to thousands of nodes at once. */
+  transferPath: '/skein.v1.NodeAccess/',
 } as const;
 
 /** When a connection to another host is given up. */
@@ -307,6 +311,8 @@ export class Connection {
   #watch: SilenceWatch | undefined;
   #dialling: Promise<ClientHttp2Session> | undefined;
   #isLinkTaken = false;
+  #linkWindow: StreamWindow | undefined;
+  #transfers = 0;
 
   /** `onLost` is called when the connection ends, except by `close`. */
   constructor(target: ChannelTarget, onLost?: () => void) {
@@ -329,11 +335,19 @@ export class Connection {
     const isWatched = this.timeouts.silence?.probeMs !== Infinity || 'grpc-timeout' in headers;
     const watch = isWatched ? this.#watch : undefined;
     watch?.begin();
+    this.#countTransfer(path, 1);
     void call.ended.finally(() => {
       this.#calls.delete(call);
       watch?.end();
+      this.#countTransfer(path, -1);
     });
     return call;
+  }
+
+  #countTransfer(path: string, change: number): void {
+    if (!path.startsWith(LINK.transferPath)) return;
+    this.#transfers += change;
+    this.#linkWindow?.setWide(this.#transfers > 0);
   }
 
   #request(session: ClientHttp2Session, path: string, headers: Headers): ClientHttp2Stream {
@@ -384,22 +398,22 @@ export class Connection {
       : await (target.to === 'dialer'
           ? target.dial(signal)
           : dial(target, signal, this.timeouts.connectMs));
-    const { streamWindowBytes } = isLink ? LINK : CONNECTION_LIMITS;
+    const initialWindowSize = isLink ? WINDOW_BYTES.narrow : WINDOW_BYTES.wide;
     const session = connectHttp2(`https://${this.#authority}`, {
       createConnection: () => socket,
       maxSessionMemory: CONNECTION_LIMITS.sessionMemoryMb,
-      settings: { enablePush: false, initialWindowSize: streamWindowBytes },
+      settings: { enablePush: false, initialWindowSize },
     });
     if (target.to !== 'socket' && target.to !== 'dialer') {
+      limitUnsent(socket, UNSENT_BYTES);
       const { silence = isLink ? LINK.silence : SILENCE } = this.timeouts;
       const peer = isLink ? 'the node' : `the manager at ${target.address}`;
       this.#watch = watchSession(session, socket, silence, () =>
         errorWithCode('ETIMEDOUT', `${peer} does not answer`),
       );
     }
-    session.once('connect', () => {
-      if (!session.destroyed) session.setLocalWindowSize(CONNECTION_LIMITS.sessionWindowBytes);
-    });
+    widenConnection(session);
+    if (isLink) this.#linkWindow = new StreamWindow(session);
     // Its calls get their own errors; the next call dials again.
     session.on('error', () => this.#forget(session));
     session.on('goaway', () => this.#forget(session));

@@ -9,7 +9,7 @@ import { constants, type X509Certificate } from 'node:crypto';
 import { chmod } from 'node:fs/promises';
 import net from 'node:net';
 import tls from 'node:tls';
-import { type Server, ServerCredentials, type ServerOptions } from '@grpc/grpc-js';
+import type { ServerOptions } from '@grpc/grpc-js';
 import { parseCertificates } from '../../base/x509/chains.ts';
 import { prepareSocketPath } from '../../base/kit/socket-path.ts';
 import type { Log } from '../../log.ts';
@@ -29,7 +29,7 @@ import { LiveCalls } from './live-calls.ts';
 import { type LocalCall, LocalCalls } from './local-calls.ts';
 import type { Implementation, Relay } from './service.ts';
 import type { Method } from '../../../shared/rpc/service.ts';
-import { grpcServer } from './grpc-server.ts';
+import { GrpcServer } from './grpc-server.ts';
 import { clientCertificate } from './peer-certificate.ts';
 import { subjectOf } from './subject.ts';
 import { budgetBytes } from '../../../shared/host/memory-budget.ts';
@@ -56,9 +56,8 @@ const LISTENER_LIMITS = {
   anonymousBytes: budgetBytes('rpc'),
   /** A connection without any call is closed after this. */
   idleConnectionMs: 300_000,
-  /** Interval and timeout of the keepalive pings to a silent client. */
-  keepalivePeriodMs: 60_000,
-  keepaliveTimeoutMs: 20_000,
+  /** How often a connection is checked for silence. */
+  keepaliveMs: 20_000,
   /** How long `stop` waits for calls in progress. */
   stopGraceMs: 8000,
   /** How long `stop` then waits for responses to be sent. */
@@ -151,22 +150,10 @@ const BACKLOG = 4096;
 
 const NO_BYTES = Buffer.alloc(0);
 
-type Backend = {
-  readonly server: Server;
-  readonly injector: ReturnType<Server['createConnectionInjector']>;
-};
-
-const backendOf = (server: Server): Backend => ({
-  server,
-  injector: server.createConnectionInjector(ServerCredentials.createInsecure()),
-});
-
 const serverOptions = (limits: ListenerLimits): ServerOptions => ({
   'grpc.max_receive_message_length': limits.receiveBytesMax,
   ...(limits.streamsMax < Infinity && { 'grpc.max_concurrent_streams': limits.streamsMax }),
   'grpc.max_send_message_length': -1,
-  'grpc.keepalive_time_ms': limits.keepalivePeriodMs,
-  'grpc.keepalive_timeout_ms': limits.keepaliveTimeoutMs,
   'grpc.max_connection_idle_ms': limits.idleConnectionMs,
   'grpc.enable_channelz': 0,
 });
@@ -181,10 +168,10 @@ const ANONYMOUS_OPTIONS: ServerOptions = {
 /** One accepted port or socket with its gRPC server. */
 class TlsListener {
   readonly local: LocalCalls;
-  readonly #grpc: Backend;
+  readonly #grpc: GrpcServer;
   /** gRPC's limits apply to a whole server, so anonymous clients have their own. */
-  #anonymousGrpc: Backend | undefined;
-  readonly #newAnonymousGrpc: () => Backend;
+  #anonymousGrpc: GrpcServer | undefined;
+  readonly #newAnonymousGrpc: () => GrpcServer;
   /** Undefined for the control socket, whose clients are trusted. */
   readonly #anonymous: MeteredConnections | undefined;
   readonly #net: net.Server;
@@ -230,14 +217,12 @@ class TlsListener {
       log,
     };
     this.local = new LocalCalls(options.services, gate);
-    this.#grpc = backendOf(grpcServer(options.services, gate, serverOptions(limits)));
+    this.#grpc = new GrpcServer(options.services, gate, serverOptions(limits));
     this.#newAnonymousGrpc = () =>
-      backendOf(
-        grpcServer(
-          options.services,
-          { ...gate, line: this.#anonymousLine, refusesCompression: true },
-          ANONYMOUS_OPTIONS,
-        ),
+      new GrpcServer(
+        options.services,
+        { ...gate, line: this.#anonymousLine, refusesCompression: true },
+        ANONYMOUS_OPTIONS,
       );
     this.#anonymous =
       policy && new MeteredConnections({ ...ANONYMOUS_LIMITS, bytes: limits.anonymousBytes });
@@ -351,9 +336,13 @@ class TlsListener {
     if (socket.alpnProtocol === false) Object.assign(socket, { alpnProtocol: 'h2' });
     this.#served.add(socket);
     socket.once('close', () => this.#served.delete(socket));
-    const { injector } = isMember ? this.#grpc : (this.#anonymousGrpc ??= this.#newAnonymousGrpc());
-    injector.injectConnection(socket);
-    if (!isMember) this.#anonymous?.charge(socket, CONNECTION_BYTES.http2);
+    if (isMember) {
+      // Workers are many, and upload only logs, which must not delay their heartbeats.
+      this.#grpc.serve(socket, { isWide: !peer.isWorker, keepaliveMs: this.#limits.keepaliveMs });
+    } else {
+      (this.#anonymousGrpc ??= this.#newAnonymousGrpc()).serve(socket);
+      this.#anonymous?.charge(socket, CONNECTION_BYTES.http2);
+    }
   }
 
   #shookHands(socket: net.Socket | undefined): void {

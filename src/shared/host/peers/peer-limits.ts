@@ -9,10 +9,6 @@ export const PEER = {
   /** To one node. Another is opened only while bulk data delays the others. */
   connections: 4,
   idleMs: 60_000,
-  streamWindow: 1 << 20,
-  /** For responses, on a node with little memory: each slow client fills one. */
-  smallStreamWindow: 1 << 18,
-  sessionWindow: 16 << 20,
   streams: 20_000,
   sessionMegabytes: 1024,
   /** One connection carries the requests of all clients, and each may abort its own. */

@@ -14,6 +14,7 @@ import {
 import { TLSSocket } from 'node:tls';
 import type { Duplex } from 'node:stream';
 import { PortConfigProtocol } from '../../wire/gen/types.ts';
+import { widenConnection, WINDOW_BYTES } from '../flow-control.ts';
 import { Listeners } from '../listeners/listeners.ts';
 import { destroyAfterReset } from '../socket-options.ts';
 import { pipeBoth, cut } from './pipe-both.ts';
@@ -70,7 +71,7 @@ export class PeerServer {
       rejectUnauthorized: true,
       minVersion: 'TLSv1.3',
       settings: {
-        initialWindowSize: PEER.streamWindow,
+        initialWindowSize: WINDOW_BYTES.wide,
         maxConcurrentStreams: PEER.streams,
       },
       maxSessionMemory: PEER.sessionMegabytes,
@@ -83,7 +84,7 @@ export class PeerServer {
       const caller = this.#callerOf(session);
       if (caller !== '' && !options.isRevoked(caller)) this.#port.trust(session.socket);
       this.#sessions.set(session, caller);
-      session.setLocalWindowSize(PEER.sessionWindow);
+      widenConnection(session);
       session.on('error', () => session.destroy());
       session.once('close', () => this.#sessions.delete(session));
       if (this.#isRetired) session.close();

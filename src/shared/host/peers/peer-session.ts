@@ -5,6 +5,7 @@
  */
 import type { ClientHttp2Session, ClientHttp2Stream, OutgoingHttpHeaders } from 'node:http2';
 import type { Socket } from 'node:net';
+import { StreamWindow, type WideStreams } from '../flow-control.ts';
 import { destroyAfterReset } from '../socket-options.ts';
 import { whenConnected } from './http/streams.ts';
 import { PEER } from './peer-limits.ts';
@@ -14,6 +15,8 @@ export class PeerSession {
   /** Resolves with '' once the other node has responded, and otherwise with the error message. */
   readonly connected: Promise<string>;
   readonly #socket: Socket;
+  readonly #window: StreamWindow;
+  readonly #wideStreams: WideStreams | undefined;
   readonly #waiting = new Set<(isThere: boolean) => void>();
   readonly #kept = new WeakMap<ClientHttp2Stream, () => boolean>();
   readonly #streams = new Set<ClientHttp2Stream>();
@@ -24,9 +27,12 @@ export class PeerSession {
   #respondedMs = -Infinity;
   #usedMs = performance.now();
 
-  constructor(http: ClientHttp2Session, socket: Socket) {
+  /** Without `wideStreams`, the session keeps its window. */
+  constructor(http: ClientHttp2Session, socket: Socket, wideStreams?: WideStreams) {
     this.http = http;
     this.#socket = socket;
+    this.#window = new StreamWindow(http);
+    this.#wideStreams = wideStreams;
     // A session that is closing gracefully cannot ping.
     socket.setKeepAlive(true, PEER.checkMs);
     destroyAfterReset(socket);
@@ -64,6 +70,7 @@ export class PeerSession {
       { endStream },
     );
     this.#streams.add(stream);
+    this.#wideStreams?.add(stream, this.#window);
     stream.on('response', this.#responded).on('close', () => this.#streams.delete(stream));
     return stream;
   }

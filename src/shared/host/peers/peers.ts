@@ -10,7 +10,8 @@ import { clientHeader } from './client-address.ts';
 import type { Destination } from './core/backends.ts';
 import { CALLER_HEADER, PEER } from './peer-limits.ts';
 import { PeerSession } from './peer-session.ts';
-import { isSmallNode } from '../memory-budget.ts';
+import { widenConnection, WideStreams, WINDOW_BYTES } from '../flow-control.ts';
+import { budgetBytes, isSmallNode } from '../memory-budget.ts';
 
 export type Peer = { readonly nodeId: string; readonly address: string };
 
@@ -43,6 +44,8 @@ export class Peers {
   keepsStreams = true;
   readonly #identity: () => PeerIdentity | undefined;
   readonly #onSuspect: ((nodeId: string) => void) | undefined;
+  /** Each slow client fills a window with its response. Other nodes have the memory for that. */
+  readonly #wideStreams = isSmallNode() ? WideStreams.within(budgetBytes('ports')) : undefined;
   /** By address. */
   readonly #sessions = new Map<string, Set<PeerSession>>();
 
@@ -151,16 +154,14 @@ export class Peers {
       createConnection: () => socket,
       settings: {
         enablePush: false,
-        initialWindowSize: isSmallNode() ? PEER.smallStreamWindow : PEER.streamWindow,
+        initialWindowSize:
+          this.#wideStreams === undefined ? WINDOW_BYTES.wide : WINDOW_BYTES.narrow,
       },
       peerMaxConcurrentStreams: PEER.streams,
       maxSessionMemory: PEER.sessionMegabytes,
     });
-    const session = new PeerSession(http, socket);
-    http.once('connect', () => {
-      // Node.js also emits this for a session that was destroyed while connecting.
-      if (!http.destroyed) http.setLocalWindowSize(PEER.sessionWindow);
-    });
+    const session = new PeerSession(http, socket, this.#wideStreams);
+    widenConnection(http);
     http.on('error', () => session.destroy());
     const all = this.#sessions.getOrInsert(address, new Set()).add(session);
     socket.once('close', () => {

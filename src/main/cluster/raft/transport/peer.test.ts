@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { createServer } from 'node:tls';
 import { until } from '../../../../../test/support/until.ts';
 import { RaftMember } from '../../../../shared/wire/gen/raft.ts';
-import { Message, MessageType } from '../../../../shared/wire/gen/raftpb.ts';
+import { Message, MessageType, SnapshotMetadata } from '../../../../shared/wire/gen/raftpb.ts';
 import { testCluster } from '../../ca/testing/identities.ts';
 import { silentLog } from '../../../log.ts';
 import { Role } from '../../rpc/authorise.ts';
@@ -86,7 +86,11 @@ function peerAt(at: string): Peer {
     raftId: 2n,
     address: at,
     ownAddress: () => 'h:1',
-    openSnapshot: () => assert.fail('no snapshot is sent'),
+    openSnapshot: () => ({
+      metadata: SnapshotMetadata.create({}),
+      pieces: [],
+      [Symbol.dispose]: () => undefined,
+    }),
     connect: (address, onLost) =>
       new Channel({ to: 'manager', address, rootPem, identity }, onLost),
     events: {
@@ -204,4 +208,19 @@ test('a member that is removed hears of it by what it sends in one call with oth
   await until('the call has failed', TIMEOUT_MS, () => reported.length > 0);
   assert.deepEqual(reported, ['removed', 'unreachable']);
   assert.equal(peer.active, false);
+});
+
+test('[FLOW4] messages pass a snapshot whose connection has stalled', async () => {
+  const snapshot = Message.create({ type: MessageType.MsgSnap, from: 1n, to: 2n });
+  peer.send(snapshot);
+  await until('a snapshot arrives', TIMEOUT_MS, () => reported.includes('snapshot'));
+  assert.ok(received.includes(MessageType.MsgSnap));
+  // Only for new connections.
+  wire.mode = 'silent';
+  received = [];
+  reported = [];
+  peer.send(snapshot);
+  await deliver();
+  await deliver();
+  assert.deepEqual(received, [MessageType.MsgHeartbeatResp, MessageType.MsgHeartbeatResp]);
 });

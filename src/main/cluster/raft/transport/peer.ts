@@ -13,6 +13,7 @@ import {
 } from '../../../../shared/wire/gen/raft.ts';
 import { type Message, MessageType } from '../../../../shared/wire/gen/raftpb.ts';
 import { CarryRequest } from '../../../../shared/wire/gen/replication.ts';
+import { SILENCE } from '../../../../shared/host/silence-watch.ts';
 import type { Log } from '../../../log.ts';
 import { LISTENS_AT } from '../../rpc/authorise.ts';
 import type { CallOptions } from '../../../../shared/rpc/service.ts';
@@ -78,6 +79,7 @@ export class Peer {
   readonly address: string;
   readonly #options: PeerOptions;
   #channel: Channel;
+  readonly #snapshotChannels = new Set<Channel>();
   readonly #queue: Message[] = [];
   readonly #carrier: Carrier;
   /** Whether the peer is a Skein manager, which supports `Carry`; undefined if unknown. */
@@ -150,6 +152,7 @@ export class Peer {
     this.#queue.length = 0;
     this.#carrier.close();
     this.#channel.close();
+    for (const channel of this.#snapshotChannels) channel.close();
   }
 
   #connect(): Channel {
@@ -250,7 +253,8 @@ export class Peer {
     const isCarried = message.type !== MessageType.MsgSnap && (await this.#carry(message));
     if (isCarried) return;
     try {
-      await this.#stream(message);
+      if (message.type === MessageType.MsgSnap) await this.#sendSnapshot(message);
+      else await this.#stream(message, this.#channel, PEER_LIMITS.sendTimeoutMs);
     } catch (error) {
       if (!hasCode(error, Code.UNIMPLEMENTED)) throw error;
       // An older peer without streaming.
@@ -280,13 +284,23 @@ export class Peer {
     return { signal, metadata: { [LISTENS_AT]: this.#options.ownAddress() } };
   }
 
-  async #stream(message: Message): Promise<void> {
+  /** On a connection of its own: heartbeats would time out behind a window of its data on a slow link. */
+  async #sendSnapshot(message: Message): Promise<void> {
+    const silence = { ...PEER_LIMITS.silence, processMs: SILENCE.processMs };
+    using channel = this.#options.connect(this.address, () => undefined).withTimeouts({ silence });
+    this.#snapshotChannels.add(channel);
+    try {
+      await this.#stream(message, channel, PEER_LIMITS.chunkTimeoutMs);
+    } finally {
+      this.#snapshotChannels.delete(channel);
+    }
+  }
+
+  async #stream(message: Message, channel: Channel, timeoutMs: number): Promise<void> {
     const late = new AbortController();
-    const { chunkTimeoutMs, sendTimeoutMs } = PEER_LIMITS;
-    const timeoutMs = message.type === MessageType.MsgSnap ? chunkTimeoutMs : sendTimeoutMs;
     const timer = setTimeout(() => late.abort(), timeoutMs);
     try {
-      const call = this.#channel.service('Raft').StreamRaftMessage(this.#callOptions(late.signal));
+      const call = channel.service('Raft').StreamRaftMessage(this.#callOptions(late.signal));
       for await (const piece of this.#pieces(message)) {
         timer.refresh();
         await call.write(new Encoded(StreamRaftMessageRequest.encode({ message: piece })));

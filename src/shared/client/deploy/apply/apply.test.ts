@@ -278,3 +278,19 @@ test('a digest that Docker found for an image is no difference from the file', a
     assert.deepEqual(await changes('nginx:latest'), ['updated service shop_web']);
   });
 });
+
+test('[FLOW5] a deploy has several secrets in flight', async (t) => {
+  await using socket = await openControlSocket();
+  await withCluster(socket.path, async (cluster) => {
+    const { CreateSecret } = cluster.control;
+    let [running, most] = [0, 0];
+    t.mock.method(cluster.control, 'CreateSecret', (...call: Parameters<typeof CreateSecret>) => {
+      most = Math.max(most, (running += 1));
+      return CreateSecret(...call).finally(() => (running -= 1));
+    });
+    const secrets = Array.from({ length: 20 }, (_, index) => `s${index}: { content: x }`);
+    await apply(cluster, `name: demo\nservices: {}\nsecrets: { ${secrets.join(', ')} }\n`);
+    assert.equal((await cluster.control.ListSecrets({})).secrets.length, secrets.length);
+    assert.ok(most > 1);
+  });
+});

@@ -3,6 +3,7 @@ import { Code, hasCode, RpcError, retryingConflicts } from '../../../rpc/errors.
 import type { Service } from '../../../wire/gen/objects.ts';
 import { ConfigSpec, NetworkSpec, SecretSpec, ServiceSpec } from '../../../wire/gen/specs.ts';
 import type { Cluster } from '../../cluster.ts';
+import { runOverlapping } from './overlap.ts';
 import { portsHaveToBeFree, tasksHaveToEnd, tasksHaveToStop } from './waits.ts';
 import { ClientError } from '../../errors.ts';
 import { withIds } from '../../references.ts';
@@ -50,13 +51,15 @@ export async function apply(cluster: Cluster, plan: Plan): Promise<Applied> {
   requireAccepted(plan);
   const execution = new Execution(cluster);
   await execution.prepare(plan);
-  for (const [done, step] of plan.steps.entries()) {
+  let done = 0;
+  await runOverlapping(plan.steps, carriesData, async (step) => {
     try {
       await execution.run(step);
+      done += 1;
     } catch (error) {
       throw stepError(error, step, `${done} of ${plan.steps.length}`);
     }
-  }
+  });
   return {
     changes: plan.changes.map((change) =>
       change.kind === 'network' && execution.busyNetworks.has(change.name)
@@ -100,6 +103,8 @@ function stepError(error: unknown, step: Step, progress: string): unknown {
 type StepOf<Op extends Step['op']> = Step & { readonly op: Op };
 type Update = StepOf<'update' | 'release-ports' | 'resume'>;
 
+const carriesData = (step: Step): boolean =>
+  step.op === 'create' && (step.kind === 'secret' || step.kind === 'config');
 const isUpdate = (step: Step): step is Update => 'specVersion' in step;
 const specVersionOf = (service: Service | undefined): number | undefined =>
   service && (service.specVersion?.index ?? -1);
