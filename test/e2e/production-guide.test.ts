@@ -1,6 +1,6 @@
 /**
  * Runs docs/guides/production.md for a reader who starts there, with three empty servers, and then loses one server and
- * all of them. guides.test.ts comes from the earlier guides.
+ * all of them. The servers are far from the laptop and from each other. guides.test.ts comes from the earlier guides.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -8,6 +8,7 @@ import { bootGuideLab } from '../support/guides/lab.ts';
 import { readGuide, stepsIn } from '../support/guides/pages.ts';
 import { Reader } from '../support/guides/reader.ts';
 import { whyNoLaptop } from '../support/laptop.ts';
+import { DISTANT, whyNoLatency } from '../support/latency.ts';
 import { Undo } from '../support/undo.ts';
 import { until } from '../support/until.ts';
 
@@ -173,10 +174,10 @@ test('the production guide has one deploy and at most four other commands', () =
 
 test(
   "[CFL10] [CFL12] the production guide ends with a clean doctor, and its file replaces the database's server and then all three",
-  { skip: whyNoLaptop() ?? false, timeout: 2_400_000 },
+  { skip: whyNoLaptop() ?? whyNoLatency() ?? false, timeout: 2_400_000 },
   async (t) => {
     using undo = new Undo();
-    const lab = await bootGuideLab(undo, 3);
+    const lab = await bootGuideLab(undo, 3, DISTANT);
     const outputs: string[] = [];
     const reader = new Reader(lab, (text) => {
       outputs.push(text);

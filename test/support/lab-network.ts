@@ -5,7 +5,7 @@
 import { existsSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import { wireGuardNames } from '../../src/shared/model/networks/tunnels.ts';
-import { delayLink, type Latency } from './latency.ts';
+import { delayedBridge, type Latency } from './latency.ts';
 import { run } from './run.ts';
 import type { Undo } from './undo.ts';
 
@@ -127,7 +127,16 @@ export class LabNetwork {
     };
     const unplug = (): void => void run('ip', 'link', 'set', link, 'down');
     const plugIn = (): void => void run('ip', 'link', 'set', link, 'up');
-    const delay = (latency: Latency): void => delayLink(link, this.#bridge, latency, this.#undo);
+    const delay = (latency: Latency): void => {
+      run(
+        'ip',
+        'link',
+        'set',
+        link,
+        'master',
+        delayedBridge(link, this.#bridge, latency, this.#undo),
+      );
+    };
     return { name, address, prefix, wireGuard, unplug, plugIn, delay, reset };
   }
 }

@@ -1,6 +1,5 @@
 /** A constant delay, and optionally a rate limit, on a link between test hosts. */
 import { globSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { missingCommands, run, signalIfThere } from './run.ts';
 import type { Undo } from './undo.ts';
@@ -22,13 +21,13 @@ export const DISTANT = {
 
 export const whyNoLatency = (): string | undefined =>
   missingCommands('vde_switch', 'wirefilter').length > 0
-    ? "needs Debian's vde-switch and vde-wirefilter"
+    ? 'needs vde-switch and vde-wirefilter: run "npm test -- install"'
     : undefined;
 
-/** Connects `link` to `bridge` through a delay. It adds interfaces whose names are one letter longer than `link`. */
-export function delayLink(link: string, bridge: string, latency: Latency, undo: Undo): void {
+/** Returns a new bridge that reaches `bridge` through a delay. The new interfaces' names are `link` and one more letter. */
+export function delayedBridge(link: string, bridge: string, latency: Latency, undo: Undo): string {
   const [near, far, joint] = [`${link}n`, `${link}f`, `${link}j`];
-  const directory = mkdtempSync(join(tmpdir(), 'skein-latency-'));
+  const directory = mkdtempSync('/run/skein-latency-');
   undo.add(`remove the delay of ${link}`, () => {
     for (const file of globSync(join(directory, '*.pid'))) {
       signalIfThere(Number.parseInt(readFileSync(file, 'utf8'), 10), 'SIGKILL');
@@ -41,7 +40,7 @@ export function delayLink(link: string, bridge: string, latency: Latency, undo: 
   undo.add(`remove ${joint}`, () => run('ip', 'link', 'del', joint));
   // Otherwise this machine would answer for its own addresses here, ahead of the delay.
   run('ip', 'link', 'set', joint, 'arp', 'off');
-  run('ip', 'link', 'set', link, 'master', joint);
   run('ip', 'link', 'set', near, 'master', joint);
   run('ip', 'link', 'set', far, 'master', bridge);
+  return joint;
 }

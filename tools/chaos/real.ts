@@ -1,6 +1,7 @@
 /** `npm run chaos -- --real`. docs/contributing/chaos.md describes the flags. */
 import { randomInt } from 'node:crypto';
 import { parseArgs } from 'node:util';
+import { whyNoLatency } from '../../test/support/latency.ts';
 import { TEST_BINARY } from '../../test/support/skein-command.ts';
 import { buildBinary, lastRelease } from '../../test/chaos/real/lab/cache.ts';
 import {
@@ -65,7 +66,8 @@ const runs = given
 const empty = runs.find(({ steps }) => steps.length === 0);
 if (values.only !== '' && empty !== undefined)
   throw new Error(`cannot run ${empty.name}: none of its steps begins with "${values.only}"`);
-const obstacle = whyNoRealChaos();
+const isDistant = runs.some(({ traits }) => traits.includes('distant'));
+const obstacle = whyNoRealChaos() ?? (isDistant ? whyNoLatency() : undefined);
 if (obstacle !== undefined) throw new Error(`cannot start the hosts: ${obstacle}`);
 if (runs.some(({ steps }) => startsOnLastRelease(steps))) await lastRelease();
 const shared = {

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { until } from '../../support/until.ts';
 import type { Host } from './lab/host.ts';
-import { type Effect, PATHS, POOL_PATH } from './observations.ts';
+import { CLUSTER_PORTS, type Effect, PATHS, POOL_PATH } from './observations.ts';
 import type { StepRun } from './step.ts';
 
 type Scene = {
@@ -104,6 +104,22 @@ export const FAULTS = {
           }),
         );
       }),
+  },
+  /** Its duration counts from when Skein's traffic process runs, which takes longer on a busy machine. */
+  'late-address': {
+    ...POWER_CUT,
+    weight: 0,
+    async run({ host, lasts }) {
+      await host.cutPower();
+      host.isAddressGiven = true;
+      await host.powerOn(async () => {
+        await until(`Skein starts on ${host.name} without its address`, 60_000, async () => {
+          await sleep(500);
+          return host.shell('pgrep --exact skein-traffic');
+        });
+        await lasts();
+      });
+    },
   },
   'kill-skein': {
     ...ONLY_DAEMON,
@@ -238,6 +254,22 @@ const signalTraffic = (signal: 'KILL' | 'STOP'): Fault => ({
 });
 
 export const TRAFFIC_FAULTS = { kill: signalTraffic('KILL'), freeze: signalTraffic('STOP') };
+
+const NEW_CONNECTIONS = `tcp dport { ${CLUSTER_PORTS.join(', ')} } tcp flags & (syn | ack) == syn`;
+
+/** As after `ufw enable`, open connections keep working. */
+export const FIREWALLS = {
+  one: { keeps: PATHS, run: (scene) => drop(inbound(scene), scene.lasts, NEW_CONNECTIONS) },
+  all: {
+    hits: 'all',
+    keeps: PATHS,
+    run(scene) {
+      const [a, b] = scene.others;
+      const links = [...inbound(scene), ...outbound(scene), [a, b], [b, a]] as const;
+      return drop(links, scene.lasts, NEW_CONNECTIONS);
+    },
+  },
+} as const satisfies Record<string, Fault>;
 
 /** These keep Skein away for as long as they last: nothing restarts it. */
 export const LASTING_FAULTS = {

@@ -8,7 +8,7 @@ import { INVENTORY, leftovers } from './checks/convergence.ts';
 import { unresolved } from './checks/status.ts';
 import { Cluster } from './cluster.ts';
 import { joinCgroup } from './lab/cgroups.ts';
-import { createNetwork, GATEWAY, type Host } from './lab/host.ts';
+import { addLatency, createNetwork, GATEWAY, type Host } from './lab/host.ts';
 import { shell } from './lab/shell.ts';
 import { parseStep } from './plan.ts';
 import { remaining } from './remaining.ts';
@@ -24,6 +24,7 @@ joinCgroup(options.cgroup);
 // Clients that wait for a CPU would count their own delay as an outage. The hosts do not inherit the priority.
 await shell(`chrt --other --reset-on-fork --pid 0 ${process.pid}; renice -n -15 ${process.pid}`);
 await createNetwork();
+if (options.traits.includes('distant')) addLatency();
 const cluster = new Cluster(options, await Webhook.start(GATEWAY));
 const { seen } = cluster;
 

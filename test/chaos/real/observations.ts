@@ -11,6 +11,9 @@ export const HOST_NAMES = ['h1', 'h2', 'h3'] as const;
 export const PATHS = ['port', 'route', 'vip', 'single', 'name', 'outbound', 'order'] as const;
 export type Path = (typeof PATHS)[number];
 
+/** The TCP ports of the managers and of the mesh. */
+export const CLUSTER_PORTS = [2377, 7947] as const;
+
 export const VOLUME = 'shop_pgdata';
 export const POOL_PATH = '/var/lib/docker/skein-pool';
 export const PASSWORD = 'the password of a test';

@@ -14,6 +14,7 @@ import { assertRecorded, assertRelease, DEPLOYS } from './deploys.ts';
 import { FAILOVER_OPERATIONS, failOver } from './failovers.ts';
 import { FAULTS } from './faults.ts';
 import { DISK_COPIES } from './disk-copies.ts';
+import { FIREWALL_OPERATIONS } from './firewalls.ts';
 import { HAZARDS } from './hazards.ts';
 import type { Host } from './lab/host.ts';
 import { POOL_PATH, VOLUME } from './observations.ts';
@@ -406,6 +407,7 @@ export const OPERATIONS = {
   'return-old-server': RETURN_OLD_SERVER,
   ...FAILOVER_OPERATIONS,
   ...HAZARDS,
+  ...FIREWALL_OPERATIONS,
   ...DISK_COPIES,
   ...TRAFFIC_OPERATIONS,
   ...APP_DEPLOYS,

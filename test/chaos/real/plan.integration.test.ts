@@ -14,10 +14,10 @@ import {
   traitsOf,
 } from './plan.ts';
 
-const plans = Array.from({ length: 100 }, (_, seed) => planOf(seed, 16));
+const plans = Array.from({ length: 100 }, (_, seed) => planOf(seed, 17));
 
 test('a seed always gives the same steps, and a longer run only adds steps', () => {
-  for (const [seed, plan] of plans.entries()) assert.deepEqual(planOf(seed, 20).slice(0, 16), plan);
+  for (const [seed, plan] of plans.entries()) assert.deepEqual(planOf(seed, 20).slice(0, 17), plan);
   assert.equal(new Set(plans.map(String)).size, plans.length);
 });
 
@@ -105,6 +105,15 @@ test('any five consecutive seeds deploy each API behind nginx, and lose the clie
   ];
   for (let first = 0; first + 5 <= steps.length; first += 1)
     for (const choice of choices) assert.match(steps.slice(first, first + 5).join('\n'), choice);
+});
+
+test('the three seeds from a multiple of six are distant, and have the late address and both firewalls', () => {
+  for (const seed of plans.keys()) assert.equal(traitsOf(seed).includes('distant'), seed % 6 < 3);
+  for (let first = 0; first + 3 <= plans.length; first += 6)
+    assert.match(
+      String(plans.slice(first, first + 3)),
+      /late-firewall@.*late-address@.*late-firewall-all@/,
+    );
 });
 
 test('an upgrade is always the first step', () => {

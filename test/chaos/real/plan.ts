@@ -149,6 +149,7 @@ export function traitsOf(seed: number): Trait[] {
     ...inTurn<Trait[]>(seed, [['slow-start'], ['long-check'], []]),
     ...inTurn<Trait[]>(seed, [[], ['pooled'], ['pooled'], ['pooled']]),
     ...inTurn<Trait[]>(seed, [['registry'], []]),
+    ...inTurn<Trait[]>(Math.floor(seed / 3), [['distant'], []]),
     ...volumePoolsOf(seed),
   ];
 }
@@ -181,15 +182,21 @@ function openingOf(seed: number, dice: Dice): string[] {
   ]);
   const opening = steps.toSpliced(dice.between(1, 2), 0, hazard);
   const deploy = pickStep(dice, [inTurn(seed, Object.entries(DEPLOYS))]);
+  const target = inTurn(seed, TARGETS.slice(1));
   const ofPools = ['fill-pool@db:0:25', `switch-pool@leader+power-cut@db:${dice.between(1, 8)}:8`];
   return [
     ...opening,
     deploy,
     ...(volumePoolsOf(seed).length > 0 ? ofPools : []),
+    inTurn(seed, [
+      `late-firewall@${target}`,
+      `late-address@${target}:0:8`,
+      `late-firewall-all@${target}`,
+    ]),
     pickAppDeploy(seed, dice),
     `app-restore-${inTurn(seed, RESTORE_VICTIMS)}-${inTurn(seed, RESTORE_LAYOUTS)}@follower`,
     `traffic-${inTurn(seed, ['kill', 'freeze'])}-daemon@${inTurn(seed, ['db', 'leader', 'follower'])}`,
-    `traffic-${inTurn(seed, ['freeze', 'kill'])}-proxy@${inTurn(seed, TARGETS.slice(1))}`,
+    `traffic-${inTurn(seed, ['freeze', 'kill'])}-proxy@${target}`,
     ...inTurn(seed, [
       ['traffic-failover@db'],
       ['return-old-server@h1'],

@@ -1,9 +1,16 @@
-/** What a seed chooses about the shop for its whole run, and the shop's timing. */
+/** What a seed chooses about the shop and its hosts for its whole run, and the shop's timing. */
 
 /** The host has a volume pool. `pooled` is about connection pools. */
 const VOLUME_POOLS = ['btrfs-h1', 'btrfs-h2', 'btrfs-h3'] as const;
 
-export const TRAITS = ['slow-start', 'long-check', 'pooled', 'registry', ...VOLUME_POOLS] as const;
+export const TRAITS = [
+  'slow-start',
+  'long-check',
+  'pooled',
+  'registry',
+  'distant',
+  ...VOLUME_POOLS,
+] as const;
 export type Trait = (typeof TRAITS)[number];
 
 export const isTrait = (text: string): text is Trait => TRAITS.some((trait) => trait === text);

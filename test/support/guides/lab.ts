@@ -8,6 +8,7 @@ import { BACKUP_PROGRAMS } from '../backup-programs.ts';
 import { CloudflareStandIn } from '../cloudflare.ts';
 import { LabNetwork } from '../lab-network.ts';
 import { bootLaptop, type Laptop } from '../laptop.ts';
+import type { Latencies } from '../latency.ts';
 import type { SshHost } from '../ssh-hosts.ts';
 import type { Undo } from '../undo.ts';
 import { Webhook } from '../webhook.ts';
@@ -38,9 +39,17 @@ net.createServer((client) => require('stream').pipeline(client, net.connect(${po
   await startService(server, 'forward', `${process.execPath} /etc/forward.cjs`);
 }
 
-export async function bootGuideLab(undo: Undo, serverCount: number): Promise<GuideLab> {
+export async function bootGuideLab(
+  undo: Undo,
+  serverCount: number,
+  latencies: Latencies = {},
+): Promise<GuideLab> {
   const network = new LabNetwork(undo, 'public');
-  const booted = await bootLaptop(undo, network, { stack: 'shop', images: ['postgres', 'node'] });
+  const booted = await bootLaptop(undo, network, {
+    stack: 'shop',
+    images: ['postgres', 'node'],
+    latencies,
+  });
   const { laptop, addServer } = booted;
   const webhook = await Webhook.start(network.address);
   undo.add('stop the webhook', () => webhook[Symbol.dispose]());

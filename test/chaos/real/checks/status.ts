@@ -1,5 +1,6 @@
 /** Checks that `skein problems` and the alerts tell the truth. */
 import {
+  CLUSTER_PORTS,
   HOST_NAMES,
   type Observations,
   type ProblemList,
@@ -101,6 +102,19 @@ function* unalerted(
       }
     }
   }
+}
+
+/** Each port of a closed host needs a problem that names it, the host, and a host that cannot connect. */
+export function unlistedPorts(lists: readonly ProblemList[], closed: readonly string[]): string[] {
+  const texts = lists
+    .flatMap(({ problems }) => problems)
+    .map(({ name, reason }) => new Set(`${name} ${reason}`.split(/\W+/)))
+    .filter((words) => HOST_NAMES.filter((name) => words.has(name)).length > 1);
+  return closed.flatMap((host) =>
+    CLUSTER_PORTS.filter(
+      (port) => !texts.some((words) => words.has(host) && words.has(String(port))),
+    ).map((port) => `no problem names port ${port} of ${host}`),
+  );
 }
 
 /** The problems that should be gone once the faults are over. */

@@ -15,6 +15,7 @@ import {
   type StepRecord,
 } from '../observations.ts';
 import { poolTimesOf } from './pools.ts';
+import { unlistedPorts } from './status.ts';
 import { figuresOf, violationsOf } from './verdict.ts';
 
 const verdict = (seen: Partial<Observations>): string =>
@@ -291,4 +292,16 @@ test('the figures leave out the host that is off', () => {
     figuresOf({ ...noObservations(), steps: [step('power-cut', 'h1')], samples }, 1000),
     /^power-cut +4\.0 +0 \(2\.0\) +-/m,
   );
+});
+
+test('a closed port needs a problem with its number and both hosts', () => {
+  for (const [reason, count] of [
+    ['h2 cannot connect to TCP 2377, TCP 7947', 0],
+    ['h2 cannot connect to TCP 7947', 1],
+    ['it does not accept TCP 2377, TCP 7947', 2],
+  ] as const) {
+    const lists = [{ ...list(0), problems: [{ code: 'any', name: 'h1', reason }] }];
+    assert.equal(unlistedPorts(lists, ['h1']).length, count, reason);
+    assert.equal(unlistedPorts(lists, ['h3']).length, 2, reason);
+  }
 });

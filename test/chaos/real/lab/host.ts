@@ -8,7 +8,9 @@ import { text } from 'node:stream/consumers';
 import type Docker from 'dockerode';
 import { type Client, connect } from '../../../../src/main/api.ts';
 import { requireDockerd } from '../../../../src/workers/tasks/executors/docker/testing/engine-versions.ts';
+import { delayedBridge, DISTANT } from '../../../support/latency.ts';
 import { type Finished, run, tryRun } from '../../../support/run.ts';
+import { Undo } from '../../../support/undo.ts';
 import { until } from '../../../support/until.ts';
 import type { Container } from '../checks/convergence.ts';
 import { HOST_NAMES } from '../observations.ts';
@@ -53,6 +55,18 @@ export async function createNetwork(): Promise<void> {
     mount --bind /run/resolv.conf /etc/resolv.conf`);
 }
 
+/** The bridge for a host's cable. */
+let bridgeOf = (_host: string): string => 'lan';
+
+/** Moves the hosts that boot from now on away from this process and from each other. A host's delay outlasts its cable. */
+export function addLatency(): void {
+  const undo = new Undo();
+  const provider = delayedBridge('wan', 'lan', DISTANT.client, undo);
+  const bridges = new Map<string, string>();
+  bridgeOf = (host) =>
+    bridges.getOrInsertComputed(host, () => delayedBridge(host, provider, DISTANT.server, undo));
+}
+
 /** Stops a file system at once, so that it loses the writes that were not synced. */
 function shutDown(mountPoint: string): void {
   const { functions: libc } = process.getBuiltinModule('node:ffi').dlopen(null, {
@@ -89,6 +103,8 @@ export class Host {
   binary: string;
   flags: readonly string[] = [];
   hasPool = false;
+  /** Whether Skein starts as on a server with `advertise_addr` in its cluster file. */
+  isAddressGiven = false;
   readonly #cgroup: string;
   #initPid: number | undefined;
   #client: Client | undefined;
@@ -122,7 +138,9 @@ export class Host {
         '--state-dir=/var/lib/skein/state',
         '--executor=docker',
         `--listen-control-api=${this.directory}/skein.sock`,
-        `--listen-remote-api=${this.address}:2377`,
+        ...(this.isAddressGiven
+          ? [`--advertise-addr=${this.address}`, `--listen-mesh=${this.address}:7947`]
+          : [`--listen-remote-api=${this.address}:2377`]),
         ...this.flags,
       ),
     );
@@ -200,8 +218,12 @@ export class Host {
     });
   }
 
-  /** Resolves when Docker responds and Skein, if it is enabled, has been started. */
-  async powerOn(): Promise<void> {
+  /**
+   * Resolves when Docker responds and Skein, if it is enabled, has been started.
+   *
+   * @param beforeAddress runs after Skein's start, and the host has no address until it ends
+   */
+  async powerOn(beforeAddress?: () => Promise<unknown>): Promise<void> {
     const { name, directory } = this;
     const namespaces = ['--net', '--mount', '--uts', '--pid', '--fork', '--mount-proc'];
     const init = ['bash', join(import.meta.dirname, 'init.sh'), name, directory];
@@ -212,17 +234,20 @@ export class Host {
     await once(unshare.stdout, 'readable');
     const pid = (await forkedBy(unshare)) ?? assert.fail(`cannot boot ${name}: ${await errors}`);
     await shell(
-      `ip link add ${name} up master lan type veth peer name eth0 address ${macOf(name)} netns ${pid}`,
+      `ip link add ${name} up master ${bridgeOf(name)} type veth peer name eth0 address ${macOf(name)} netns ${pid}`,
     );
+    const network = ['nsenter', `--target=${pid}`, '-n'];
+    const addAddress = `ip addr add ${this.address}/24 dev eth0
+      ip route add default via ${GATEWAY}; ${fixNeighbours('eth0')}`;
     await shell(
-      `ip link set lo up; ip link set eth0 up; ip addr add ${this.address}/24 dev eth0
-      ip route add default via ${GATEWAY}; ${fixNeighbours('eth0')}`,
-      ['nsenter', `--target=${pid}`, '-n'],
+      `ip link set lo up; ip link set eth0 up; ${beforeAddress ? '' : addAddress}`,
+      network,
     );
     this.#initPid = pid;
     this.docker.start();
     await until(`Docker responds on ${name}`, WAIT_MS, () => this.containers());
     this.skein.startIfEnabled();
+    await beforeAddress?.().finally(() => shell(addAddress, network));
   }
 
   async cutPower(): Promise<void> {
