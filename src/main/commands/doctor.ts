@@ -39,7 +39,7 @@ const COLUMNS: readonly Column<Finding>[] = [
 
 const MANAGER_TIMEOUT_MS = 5000;
 
-type Addresses = { readonly own: string; readonly meshes: readonly Endpoint[] };
+type Addresses = { readonly own: string; readonly others: readonly Endpoint[] };
 
 /** Where this host's manager and the other ready nodes take connections; undefined if no manager here can list them. */
 async function clusterAddresses(socket: string): Promise<Addresses | undefined> {
@@ -52,12 +52,16 @@ async function clusterAddresses(socket: string): Promise<Addresses | undefined> 
         operations.Status({}, options),
       ]);
       const companions = await listCompanions(cluster, nodes, options);
-      const meshes = nodes
+      const others = nodes
         .filter(({ id, status }) => id !== manager.nodeId && status.state === NodeStatusState.READY)
-        .flatMap((node) => meshAddress(node) ?? (companions.get(node.id)?.meshAddress || []))
+        .flatMap((node) => [
+          meshAddress(node) ?? companions.get(node.id)?.meshAddress ?? '',
+          node.managerStatus?.addr ?? '',
+        ])
+        .filter((address) => address !== '')
         .map((address) => hostPort('listen-mesh', address, 0));
       const own = nodes.find(({ id }) => id === manager.nodeId)?.managerStatus?.addr ?? '';
-      return { own, meshes };
+      return { own, others };
     });
   } catch (error) {
     if (error instanceof CommandError || error instanceof RpcError) return undefined;
@@ -156,7 +160,7 @@ export class DoctorCommand extends Command {
       { check: 'nftables', ...triedPrograms([nft], nodes) },
       { check: 'wireguard', ...wireGuard(machine) },
       { check: 'volume programs', ...triedPrograms([rsync, restic], nodes) },
-      { check: 'node ports', ...(await nodePorts(addresses?.meshes)) },
+      { check: 'node ports', ...(await nodePorts(addresses?.others)) },
     ];
     this.terminal.out(
       flags.format === 'json'
