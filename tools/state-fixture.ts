@@ -9,6 +9,7 @@ import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { hashSync } from 'bcryptjs';
 import { HOST_BINDING } from '../src/shared/model/networks/default-address.ts';
+import { DETECTED_ADDRESS_LABEL } from '../src/shared/model/networks/public-addresses.ts';
 import { VolumeOperationStep } from '../src/shared/wire/gen/volume_records.ts';
 import { filesContaining } from '../test/support/files-containing.ts';
 import { LabNetwork } from '../test/support/lab-network.ts';
@@ -385,6 +386,7 @@ async function writeHost(undo: Undo, entry: string): Promise<Written> {
   running.defer(knot.stop);
   await a.sh(`
     skein node update --public-addr 192.0.2.1 a
+    skein node update --label-add ${DETECTED_ADDRESS_LABEL}=192.0.2.1 a
     skein dns provider create rfc2136 --zone ${zone.zone} --server ${knot.server} \\
       --key-name ${knot.keyName} --key-file ${knot.keyFile}`);
   await addCopyAndKill(a);

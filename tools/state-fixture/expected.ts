@@ -12,6 +12,7 @@ import { serviceMountsRecords } from '../../src/main/workloads/volumes/node-data
 import { volumePolicies, volumeRecords } from '../../src/main/workloads/volumes/stored.ts';
 import { unpackArchive } from '../../src/shared/host/file-archive.ts';
 import { archivesOf } from '../../src/shared/model/data/sent-archives.ts';
+import { hasDetectedAddress } from '../../src/shared/model/networks/public-addresses.ts';
 import { containerOf } from '../../src/shared/spec/edit.ts';
 import { StoredCheck, StoredRelease } from '../../src/shared/wire/gen/releases.ts';
 import { NetworkChanges, RouteChanges } from '../../src/shared/wire/gen/routes.ts';
@@ -86,6 +87,8 @@ const EXPECTED = {
       .some(({ changedFiles }) => changedFiles.some(({ key }) => key !== '')),
   'an expendable stack': ({ resources }) =>
     volumePolicies.among(resources).some(({ coverage }) => coverage?.expendable === true),
+  'a detected address': ({ nodes }) =>
+    nodes.some(({ spec }) => hasDetectedAddress(spec.annotations.labels)),
   'a carried archive': hasCarriedArchive,
   'a port on all addresses': serviceLabel('com.skein.port.18090/tcp', 'all-addresses'),
   'a peer': serviceLabel('com.skein.peer', 'true'),

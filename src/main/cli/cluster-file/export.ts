@@ -2,7 +2,10 @@
 import { Document, isMap, visit } from 'yaml';
 import manifest from '../../../../package.json' with { type: 'json' };
 import { nodeName } from '../../../shared/client/diagnosis/diagnosis.ts';
-import { PUBLIC_ADDRESS_LABEL } from '../../../shared/model/networks/public-addresses.ts';
+import {
+  hasDetectedAddress,
+  PUBLIC_ADDRESS_LABEL,
+} from '../../../shared/model/networks/public-addresses.ts';
 import { advertisedAddress, isEngineNode } from '../../../shared/model/nodes/engines.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import type { VolumePool } from '../../../shared/wire/gen/volume_jobs.ts';
@@ -36,10 +39,11 @@ async function serverOf(
 ): Promise<object> {
   const unit = await readUnit(await inspectNetwork(address), await inspectHost(address));
   const labels = userLabels(node);
+  const stored = node.spec.annotations.labels;
   return {
     role: roleOf(node),
     advertise_addr: unit?.isGiven === true ? advertisedAddress(node) : undefined,
-    public_addr: node.spec.annotations.labels[PUBLIC_ADDRESS_LABEL],
+    public_addr: hasDetectedAddress(stored) ? undefined : stored[PUBLIC_ADDRESS_LABEL],
     labels: labels.length === 0 ? undefined : new Map(labels),
     pool: pool?.fault === '' ? exportedPool(pool) : undefined,
   };

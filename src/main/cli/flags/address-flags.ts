@@ -1,7 +1,10 @@
 /** `--advertise-addr` and `--public-addr`. */
 import { Flags } from '@oclif/core';
 import { formatAddress, parseAddress } from '../../../shared/model/addresses.ts';
-import { PUBLIC_ADDRESS_LABEL } from '../../../shared/model/networks/public-addresses.ts';
+import {
+  DETECTED_ADDRESS_LABEL,
+  PUBLIC_ADDRESS_LABEL,
+} from '../../../shared/model/networks/public-addresses.ts';
 import { CommandError, ExitCode } from '../command-error.ts';
 
 type Labels = Readonly<Record<string, string>>;
@@ -21,12 +24,17 @@ export const publicAddrFlag = {
   }),
 };
 
+const withoutPublicAddr = (labels: Labels): Labels =>
+  Object.fromEntries(
+    Object.entries(labels).filter(
+      ([key]) => key !== PUBLIC_ADDRESS_LABEL && key !== DETECTED_ADDRESS_LABEL,
+    ),
+  );
+
 /** Returns the flag's change to a node's labels. @throws CommandError for an invalid value */
 export function publicAddrChange(text: string | undefined): (labels: Labels) => Labels {
   if (text === undefined) return (labels) => labels;
-  if (text === 'auto')
-    return (labels) =>
-      Object.fromEntries(Object.entries(labels).filter(([key]) => key !== PUBLIC_ADDRESS_LABEL));
+  if (text === 'auto') return withoutPublicAddr;
   const words = text.split(',').map((word) => word.trim());
   if (text !== 'none' && words.some((word) => (parseAddress(word)?.value ?? 0n) === 0n)) {
     throw new CommandError(
@@ -34,5 +42,5 @@ export function publicAddrChange(text: string | undefined): (labels: Labels) => 
       ExitCode.USAGE,
     );
   }
-  return (labels) => ({ ...labels, [PUBLIC_ADDRESS_LABEL]: words.join(',') });
+  return (labels) => ({ ...withoutPublicAddr(labels), [PUBLIC_ADDRESS_LABEL]: words.join(',') });
 }

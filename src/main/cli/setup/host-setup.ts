@@ -5,6 +5,7 @@ import manifest from '../../../../package.json' with { type: 'json' };
 import type { Control } from '../../../shared/client/cluster.ts';
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
 import {
+  detectedLabels,
   PUBLIC_ADDRESS_LABEL,
   publicAddresses,
 } from '../../../shared/model/networks/public-addresses.ts';
@@ -403,11 +404,11 @@ export class HostSetup {
       if (node === undefined) throw new CommandError(`cannot label node ${nodeId}: it was removed`);
       const { annotations } = node.spec;
       const { ipv4, ipv6 } = publicAddresses(node);
+      const given = { ...annotations.labels, ...this.#labels };
+      const detects = nat !== undefined && ipv4.length === 0 && !(PUBLIC_ADDRESS_LABEL in given);
       const labels = this.#withPublicAddr({
-        ...(nat !== undefined &&
-          ipv4.length === 0 && { [PUBLIC_ADDRESS_LABEL]: [nat, ...ipv6].join(',') }),
-        ...annotations.labels,
-        ...this.#labels,
+        ...given,
+        ...(detects && detectedLabels([nat, ...ipv6])),
       });
       if (deepEqual(labels, { ...annotations.labels })) return node;
       const spec = { ...node.spec, annotations: { ...annotations, labels } };

@@ -8,10 +8,20 @@ import { isWildcard } from './port-options.ts';
 
 /** The node label that replaces what the node reports: addresses separated by commas, or `none`. */
 export const PUBLIC_ADDRESS_LABEL = 'com.skein.public-addr';
+/** A copy of that label's value, if set-up has detected it. A client that sets another address need not know this label. */
+export const DETECTED_ADDRESS_LABEL = 'com.skein.detected-addr';
 /** Type of the plugins by which a node reports its host's public addresses. */
 export const PUBLIC_ADDRESS_PLUGIN = 'PublicAddress';
 
 export type PublicAddresses = Readonly<Record<'ipv4' | 'ipv6', readonly string[]>>;
+
+export const detectedLabels = (addresses: readonly string[]): Record<string, string> => ({
+  [PUBLIC_ADDRESS_LABEL]: addresses.join(','),
+  [DETECTED_ADDRESS_LABEL]: addresses.join(','),
+});
+
+export const hasDetectedAddress = (labels: Readonly<Record<string, string>>): boolean =>
+  PUBLIC_ADDRESS_LABEL in labels && labels[PUBLIC_ADDRESS_LABEL] === labels[DETECTED_ADDRESS_LABEL];
 
 /** Global unicast addresses are in 2000::/3. */
 export function isPublicIpv6(text: string): boolean {
