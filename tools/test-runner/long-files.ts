@@ -41,6 +41,7 @@ export const LONG_FILES: ReadonlySet<string> = new Set([
   'test/e2e/stack-specs.test.ts',
   'test/e2e/takeover.test.ts',
   // Further cases of features that another file tests in CI.
+  'test/e2e/cluster-drift.test.ts',
   'test/e2e/cluster-file.test.ts',
   'test/e2e/compose-names.test.ts',
   'test/e2e/client-address.test.ts',

@@ -2,6 +2,7 @@
 import { type StackLock, withStackLock } from '../../../shared/client/deploy/apply/lock.ts';
 import { resuming } from '../../../shared/client/deploy/apply/resume.ts';
 import { listTokens } from '../../../shared/client/tokens.ts';
+import type { MemberRow } from '../../../shared/client/nodes/cluster-status.ts';
 import { RpcError } from '../../../shared/rpc/errors.ts';
 import { asCommandError, CommandError } from '../command-error.ts';
 import { confirm } from '../confirm.ts';
@@ -28,6 +29,7 @@ import {
   verdictOf,
 } from './plan.ts';
 import type { Change, Item, Session } from './section.ts';
+import { programItems } from './servers.ts';
 import { findCluster, type Found, type Survey, surveyServers } from './survey.ts';
 import { requirePublicKeys } from './tokens.ts';
 
@@ -42,7 +44,8 @@ export class Apply {
   readonly #terminal: Terminal;
   readonly #installer: Installer;
   readonly #approved: Change[] = [];
-  #hasFounded = false;
+  /** What has been changed before the plan of the running cluster. */
+  #done: string | undefined;
 
   constructor(file: ClusterFile, flags: ApplyFlags, terminal: Terminal) {
     this.#file = file;
@@ -55,13 +58,13 @@ export class Apply {
   async run(): Promise<Verdict> {
     const { name } = this.#file;
     if (!this.#flags['dry-run']) await requirePublicKeys(this.#file.tokens);
-    let survey = await surveyServers(this.#file);
+    let survey = await surveyServers(this.#file, this.#terminal.err);
     if (survey.members.length === 0 || this.#flags.restore !== undefined) {
       await this.#found(survey);
       if (this.#flags['dry-run']) return { matches: false, uncompared: [] };
       survey = await surveyServers(this.#file);
     }
-    const found = await findCluster(survey);
+    const found = await findCluster(survey, (rows) => this.#reconnectManagers(survey, rows));
     this.#terminal.err(await checkContext(name, found, this.#flags.restore !== undefined));
     const rest = await withRemote(found, (cluster) =>
       this.#converge(
@@ -99,7 +102,32 @@ export class Apply {
     if (this.#flags['dry-run']) return this.#terminal.out(changesText(items));
     await this.#approve(items);
     await startFirstManager(this.#file, this.#installer, prelude);
-    this.#hasFounded = true;
+    this.#done = 'the first manager runs';
+  }
+
+  /** For a cluster without a leader. It takes no lock, because that needs one (CFL14). */
+  async #reconnectManagers(survey: Survey, rows: readonly MemberRow[]): Promise<void> {
+    const { name } = this.#file;
+    const managerIds = rows.map(({ nodeId }) => nodeId);
+    const managers = survey.members.filter(({ identity }) => managerIds.includes(identity.nodeId));
+    const addresses = managers.map(({ address }) => address);
+    const found = { addresses, managerIds, clusterId: managers[0]?.identity.clusterId };
+    await checkContext(name, found, this.#flags.restore !== undefined);
+    await this.#installer.check(survey);
+    const ports = await this.#installer.ports.ofManagers(survey, rows);
+    const opening = ports.find((item) => 'run' in item);
+    if (opening !== undefined && !this.#flags['dry-run']) {
+      await this.#approve(ports);
+      await opening.run();
+      this.#done = "the managers' ports were opened";
+      return this.#terminal.out(leftoversText(ports, name));
+    }
+    const items = [...ports, ...programItems(survey, this.#installer)];
+    this.#terminal.out(changesText(items) + leftoversText(items, name));
+    if (opening !== undefined)
+      throw new CommandError(
+        'cannot compare the rest of the file: the managers cannot reach each other; apply without --dry-run to open their ports',
+      );
   }
 
   /** Returns the last comparison. */
@@ -147,9 +175,7 @@ export class Apply {
     this.#terminal.out(
       `${this.#approved.length > 0 ? 'Further changes:\n' : ''}${changesText(unseen)}`,
     );
-    const outcome = this.#hasFounded
-      ? 'the first manager runs; continue with "skein cluster apply"'
-      : undefined;
+    const outcome = this.#done && `${this.#done}; continue with "skein cluster apply"`;
     await confirm(this.#flags, `This applies the plan to cluster ${this.#file.name}.`, outcome);
     this.#approved.push(...unseen.filter(isChange));
   }

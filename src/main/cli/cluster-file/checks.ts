@@ -15,6 +15,12 @@ export function refuseIf(problem: string | undefined): void {
 
 export const keyOfFlag = (flag: string): string => flag.replace(/-file$/, '').replaceAll('-', '_');
 
+/** For the messages of set-up, which also quote the flags of other commands. */
+export const withKeys = (line: string): string =>
+  line
+    .replace('--install-docker', '"install_docker: true"')
+    .replace('with --advertise-addr', 'with "advertise_addr"');
+
 /** @param check makes no call to the cluster. @throws ConfigError that names keys instead of flags */
 export async function checkedAt<T>(
   place: SourcePosition,

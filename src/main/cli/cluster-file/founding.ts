@@ -7,7 +7,6 @@ import { withRemote } from '../connection.ts';
 import { readContexts } from '../remote/contexts.ts';
 import { firstAddress } from '../setup/address-choice.ts';
 import { STATE_DIR } from '../setup/facts.ts';
-import { inspectNetwork } from '../setup/host-network.ts';
 import { nodeById, type Prelude, readyAt } from '../setup/host-setup.ts';
 import { listed } from '../setup/node-addresses.ts';
 import { targetAccess } from './backup-targets.ts';
@@ -114,7 +113,7 @@ export async function startFirstManager(
     first,
     prelude === undefined ? { pools: file.settings?.addressPools } : {},
   );
-  const host = await inspectNetwork(first.address);
+  const { host } = first;
   await markUnfinished(first, true);
   await setup.start(first.facts, 'manager', setup.choose(host, firstAddress(host)), { prelude });
   await setup.untilReady('manager', ({ nodeId }) =>

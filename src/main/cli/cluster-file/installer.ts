@@ -1,5 +1,6 @@
 /** Sets up the file's servers with the steps of `node add`. */
 import { whyOf } from '../../../shared/kit/why.ts';
+import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { runScript } from '../../cluster/ssh/script.ts';
 import { asCommandError, combined, CommandError } from '../command-error.ts';
 import { addHost } from '../hosts/add-host.ts';
@@ -7,11 +8,18 @@ import { UNFINISHED_FILE } from '../setup/facts.ts';
 import { HostSetup } from '../setup/host-setup.ts';
 import type { Package } from '../setup/install.ts';
 import { listed } from '../setup/node-addresses.ts';
-import type { Role } from '../setup/units.ts';
+import { findOffers, installRequirements, type Offers } from '../setup/requirements.ts';
+import { type Role, unitName } from '../setup/units.ts';
+import { chooseAddresses, type PlannedAddress } from './addresses.ts';
+import { withKeys } from './checks.ts';
 import type { ClusterFile, Server } from './file.ts';
-import type { Reachable } from './survey.ts';
+import { PortCheck } from './ports.ts';
+import { type ProgramPlan, programPlan } from './programs.ts';
+import type { Reachable, Survey } from './survey.ts';
 
 export type InstallFlags = { readonly package: string | undefined; readonly timeout: string };
+
+const NOT_INSTALLED: Offers = { versions: new Map(), whyNot: 'its installation failed' };
 
 /** Waits for all, so that no server is still changing when the command ends. @throws CommandError with every failure */
 async function sideBySide(work: readonly Promise<void>[]): Promise<void> {
@@ -20,22 +28,27 @@ async function sideBySide(work: readonly Promise<void>[]): Promise<void> {
     .map(({ reason }) => asCommandError(reason) ?? new CommandError(whyOf(reason)));
   if (failures.length === 0) return;
   const { lines, exitCode } = combined(failures);
-  throw new CommandError(
-    lines.map((line) => line.replace('--install-docker', '"install_docker: true"')),
-    exitCode,
-  );
+  throw new CommandError(lines.map(withKeys), exitCode);
+}
+
+function refuse({ address }: Server, obstacles: readonly string[]): void {
+  if (obstacles.length > 0) throw listed(`cannot set up a node on ${address.text}:`, obstacles);
 }
 
 export class Installer {
   readonly flags: InstallFlags;
+  readonly ports: PortCheck;
   readonly #file: ClusterFile;
   readonly #err: (text: string) => void;
   /** By address. */
   readonly #uploads = new Map<string, Package | undefined>();
+  readonly #offers = new Map<string, Offers>();
+  readonly #addresses = new Map<string, PlannedAddress>();
   readonly #installed = new Set<string>();
 
   constructor(file: ClusterFile, flags: InstallFlags, err: (text: string) => void) {
     this.flags = flags;
+    this.ports = new PortCheck(file.open_ufw ?? true, err);
     this.#file = file;
     this.#err = err;
   }
@@ -51,6 +64,7 @@ export class Installer {
       'install-programs': this.#file.install_programs ?? true,
       'open-ufw': this.#file.open_ufw ?? true,
       'advertise-addr': server.advertise_addr,
+      plannedAddress: this.addressOf(server)?.ip,
       'public-addr': server.public_addr?.value,
       label: Object.entries(server.labels).map(([key, value]) => `${key}=${value}`),
       executor: 'docker',
@@ -59,19 +73,64 @@ export class Installer {
     return new HostSetup(server.address.text, flags, this.#err);
   }
 
-  /** Changes nothing. @throws CommandError with everything that the servers lack */
-  check(blank: readonly Reachable[]): Promise<void> {
+  /** Changes nothing. @throws CommandError with everything that the blank servers lack */
+  check({ blank, members }: Survey): Promise<void> {
     const check = async (server: Reachable): Promise<void> => {
-      const upload = await this.setupOf(server, this.flags).check(server.facts, server.role);
-      this.#uploads.set(server.address.text, upload);
+      const { address, facts, role } = server;
+      const isNew = facts.identity === undefined;
+      const upload = isNew ? await this.setupOf(server, this.flags).check(facts, role) : undefined;
+      const offers = await findOffers(address, facts, {
+        upload,
+        installsDocker: isNew && this.#file.install_docker === true,
+        installsPrograms: this.#file.install_programs ?? true,
+      });
+      this.#offers.set(address.text, offers);
+      if (isNew) refuse(server, [...offers.obstacles, ...this.programsOf(server).obstacles]);
+      this.#uploads.set(address.text, upload);
     };
-    return sideBySide(blank.filter(({ address }) => !this.#uploads.has(address.text)).map(check));
+    return sideBySide(
+      [...blank, ...members].filter(({ address }) => !this.#uploads.has(address.text)).map(check),
+    );
+  }
+
+  /** Each server keeps the address of the first plan that has it. */
+  async chooseAddresses(survey: Survey, nodes: readonly Node[]): Promise<void> {
+    const blank = survey.blank.filter((server) => this.addressOf(server) === undefined);
+    const leader = nodes.find(({ managerStatus }) => managerStatus?.leader === true);
+    if (leader === undefined && nodes.length > 0 && blank.length > 0)
+      throw new CommandError('cannot choose addresses: the cluster reports no leader; apply again');
+    for (const [text, planned] of await chooseAddresses({ ...survey, blank }, leader))
+      this.#addresses.set(text, planned);
+  }
+
+  addressOf({ address }: Server): PlannedAddress | undefined {
+    return this.#addresses.get(address.text);
+  }
+
+  programsOf(server: Reachable): ProgramPlan {
+    return programPlan(this.#file, server, this.#offers.get(server.address.text) ?? NOT_INSTALLED);
+  }
+
+  /** For a node. A failure is a warning here, and an obstacle in the next plan. */
+  async installPrograms(server: Reachable): Promise<void> {
+    const { address, facts, role } = server;
+    const setup = this.setupOf(server);
+    await installRequirements(address, facts, undefined, (line) => setup.report(line));
+    this.#offers.delete(address.text);
+    if (facts.missing.includes('wg'))
+      setup.report(
+        `warning: the node uses WireGuard only after "systemctl restart ${unitName(facts.activeUnits[0] ?? role)}" there`,
+      );
   }
 
   /** Installs Docker and Skein on checked servers, which stay blank. */
   install(blank: readonly Reachable[]): Promise<void> {
     const install = async (server: Reachable): Promise<void> => {
-      await this.setupOf(server).install(server.facts, this.#uploads.get(server.address.text));
+      const facts = await this.setupOf(server).install(
+        server.facts,
+        this.#uploads.get(server.address.text),
+      );
+      refuse(server, programPlan(this.#file, { ...server, facts }, NOT_INSTALLED).obstacles);
       this.#installed.add(server.address.text);
     };
     return sideBySide(

@@ -13,7 +13,7 @@ import type { Installer } from './installer.ts';
 import { recoveryItems } from './recovery.ts';
 import { registries } from './registries.ts';
 import type { Change, Item, Section, Session } from './section.ts';
-import { serverItems } from './servers.ts';
+import { programItems, serverItems } from './servers.ts';
 import { settings } from './settings.ts';
 import type { Survey } from './survey.ts';
 import { tokens } from './tokens.ts';
@@ -58,9 +58,13 @@ export async function planOf(
   session?: Session,
 ): Promise<readonly Item[]> {
   const { ofSettings, ofObjects } = await sectionItems(file, session?.cluster);
-  await installer.check(survey.blank);
+  await installer.check(survey);
   const state = session === undefined ? NO_NODES : await readState(session.cluster, session.err);
+  await installer.chooseAddresses(survey, state.nodes);
   return [
+    // An upgrade restarts the nodes, which then need new connections.
+    ...(session === undefined ? [] : await installer.ports.ofNodes(survey, state.nodes, session)),
+    ...programItems(survey, installer),
     ...versionItems(file.skein, survey, state, installer.flags),
     ...ofSettings,
     ...(session === undefined ? [] : await recoveryItems(session.cluster, survey, state)),

@@ -8,7 +8,10 @@ import { poolNode, poolSize, poolSummary } from '../volume/pool.ts';
 import type { Item, Session } from './section.ts';
 import type { Reachable } from './survey.ts';
 
-export function poolItems(server: Reachable, pool: VolumePool | undefined): readonly Item[] {
+export function poolItems(
+  server: Omit<Reachable, 'host'>,
+  pool: VolumePool | undefined,
+): readonly Item[] {
   const { address, facts, pool: source } = server;
   const subject = `pool of ${address.text}`;
   const running =

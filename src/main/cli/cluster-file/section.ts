@@ -44,6 +44,11 @@ export type Note = {
 
 export type Item = Change | Leftover | Note;
 
+/** An item that needs only SSH, and so no leader. */
+export type HostItem =
+  | Exclude<Item, Change>
+  | (Omit<Change, 'run'> & { readonly run: () => Promise<void> });
+
 export type Section<Wanted> = {
   readonly shape: Shape<Wanted>;
   /**

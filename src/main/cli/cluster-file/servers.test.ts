@@ -1,15 +1,19 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import manifest from '../../../../package.json' with { type: 'json' };
+import {
+  detectedLabels,
+  PUBLIC_ADDRESS_LABEL,
+} from '../../../shared/model/networks/public-addresses.ts';
 import { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeRole, NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import { VolumePool } from '../../../shared/wire/gen/volume_jobs.ts';
-import { factsIn } from '../setup/facts.ts';
 import type { ClusterState } from './cluster-state.ts';
 import { readServersFile } from './file.ts';
 import { Installer } from './installer.ts';
 import { changesText, leftoversText } from './plan.ts';
 import { serverItems } from './servers.ts';
+import { surveyed } from './testing/servers.ts';
 import { versionItems } from './version.ts';
 
 const FLAGS = { package: undefined, timeout: '2m' };
@@ -18,21 +22,28 @@ const FLAGS = { package: undefined, timeout: '2m' };
 function planFor(
   a: string,
   b: string,
-  { version = manifest.version, top = '', isOneSilent = false } = {},
+  {
+    version = manifest.version,
+    top = '',
+    isOneSilent = false,
+    labels = {},
+    dialled = '192.0.2.1',
+  } = {},
 ) {
   const text = `name: prod\n${top}\nservers:\n  ssh://a: { ${a} }\n  ssh://b: { ${b} }\n`;
   const file = readServersFile(Buffer.from(text), 'cluster.yaml');
   const [first, second] = file.servers;
   assert.ok(first && second);
   const identity = { clusterId: 'c', nodeId: 'n1', role: 'manager' } as const;
+  const running = surveyed(first, 'daemon=yes', dialled);
   const survey = {
-    members: [{ ...first, identity, facts: { ...factsIn('daemon=yes'), identity } }],
-    blank: [{ ...second, facts: factsIn('docker=running') }],
+    members: [{ ...running, identity, facts: { ...running.facts, identity } }],
+    blank: [surveyed(second, 'docker=running')],
     unreachable: [],
   };
   const node = Node.create({
     id: 'n1',
-    spec: { desiredRole: NodeRole.MANAGER, annotations: { labels: { zone: 'a' } } },
+    spec: { desiredRole: NodeRole.MANAGER, annotations: { labels: { zone: 'a', ...labels } } },
     description: { engine: { plugins: [{ type: 'Skein', name: `${version}+abc` }] } },
     status: { state: NodeStatusState.READY },
     managerStatus: { leader: true },
@@ -56,7 +67,7 @@ const SAME = 'role: manager, labels: { zone: a }, pool: { size: 512M }';
 
 test('[CFL2] a role, label or pool that the file lacks is left to its command', () => {
   const { changes, left } = planFor('role: worker', 'role: manager');
-  assert.equal(changes, 'add        server ssh://b: manager, install Skein\n');
+  assert.equal(changes, 'add        server ssh://b: manager, install Skein, public address none\n');
   assert.deepEqual(left.match(/skein .*/g), [
     'skein node demote n1 --context prod',
     'skein node update --label-rm zone n1 --context prod',
@@ -69,7 +80,7 @@ test('[CFL6] while a manager is down, a worker joins and a manager does not', ()
   assert.equal(held.changes, '');
   assert.match(held.left, /ssh:\/\/b: cannot become a manager while old does not answer/);
   assert.deepEqual(planFor(SAME, 'role: worker', { isOneSilent: true }), {
-    changes: 'add        server ssh://b: worker, install Skein\n',
+    changes: 'add        server ssh://b: worker, install Skein, public address none\n',
     left: '',
   });
 });
@@ -98,4 +109,34 @@ test('[CFL7] only a version in the file upgrades, and none downgrades', () => {
     () => planFor(SAME, 'role: worker', { version: '0.100.0', top }),
     /cannot downgrade/,
   );
+});
+
+const DETECTED = detectedLabels(['192.0.2.9']);
+const afterDetection = (keys: string, dialled: string): string =>
+  planFor(SAME + keys, 'role: worker', { labels: DETECTED, dialled }).changes;
+
+test("[CFL17] a detected address is replaced by SSH's, unless that is private or the file has one", () => {
+  assert.match(afterDetection('', '192.0.2.1'), /public-addr 192.0.2.9 -> 192.0.2.1\n +DANGEROUS/);
+  assert.doesNotMatch(
+    afterDetection('', '192.0.2.9') + afterDetection('', '100.64.0.1'),
+    /ssh:\/\/a/,
+  );
+  assert.match(
+    afterDetection(', public_addr: 192.0.2.9', '192.0.2.1'),
+    /no longer counts as detected\n$/,
+  );
+});
+
+test('[CFL17] an address that an older client has stored or overwritten stays, with a note', () => {
+  for (const before of [{}, DETECTED]) {
+    const labels = { ...before, [PUBLIC_ADDRESS_LABEL]: '192.0.2.7' };
+    const { changes, left } = planFor(SAME, 'role: worker', { labels });
+    assert.match(changes, /^note .*192.0.2.7 stays.* SSH connects to 192.0.2.1/m);
+    assert.doesNotMatch(changes + left, /labels of/);
+  }
+});
+
+test('[CFL13] a node that cannot listen on its given address is a difference', () => {
+  const { left } = planFor(`${SAME}, advertise_addr: 10.0.0.1`, 'role: worker');
+  assert.match(left, /host does not have 10.0.0.1/);
 });

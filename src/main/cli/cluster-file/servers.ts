@@ -1,7 +1,8 @@
 /** Plans what each server of the file needs: to join, a role, an address, labels and a pool. */
 import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { askForRole, untilRole } from '../../../shared/client/nodes/roles.ts';
-import { advertisedAddress } from '../../../shared/model/nodes/engines.ts';
+import { DETECTED_ADDRESS_LABEL } from '../../../shared/model/networks/public-addresses.ts';
+import { advertisedAddress, meshAddress } from '../../../shared/model/nodes/engines.ts';
 import { retryingConflicts } from '../../../shared/rpc/errors.ts';
 import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeRole } from '../../../shared/wire/gen/types.ts';
@@ -13,11 +14,12 @@ import { isUp } from '../hosts/readiness.ts';
 import { recordHosts } from '../remote/context-hosts.ts';
 import { timeoutMsOf } from '../rollout/wait.ts';
 import { advertises } from '../setup/address-choice.ts';
+import { plannedPublicAddresses, publicAddressNotes, redetectedLabels } from './addresses.ts';
 import { type ClusterState, roleOf, silentManagers, userLabels } from './cluster-state.ts';
 import type { Server } from './file.ts';
 import type { Installer } from './installer.ts';
 import { poolItems } from './pools.ts';
-import type { Change, Item, Leftover, Session } from './section.ts';
+import type { Change, HostItem, Item, Leftover, Session } from './section.ts';
 import type { Member, Reachable, Survey } from './survey.ts';
 
 const subjectOf = ({ address }: Server): string => `server ${address.text}`;
@@ -43,16 +45,35 @@ function asManager(server: Server, state: ClusterState, change: Change): Item {
   return { ...change, run };
 }
 
-function joinText({ role, facts, labels, advertise_addr, public_addr }: Reachable): string {
+function joinText(server: Reachable, installer: Installer): string {
+  const { role, facts, labels } = server;
+  const ip = installer.addressOf(server)?.ip;
   return [
     role,
     ...(facts.docker === 'running' ? [] : ['install Docker']),
     ...(facts.skeinVersion === '' ? ['install Skein'] : []),
-    ...(advertise_addr === undefined ? [] : [`advertise ${advertise_addr}`]),
-    ...(public_addr === undefined ? [] : [`public address ${public_addr.value}`]),
+    ...(ip === undefined ? [] : [`advertise ${ip}`]),
+    `public address ${plannedPublicAddresses(server, ip)}`,
     ...Object.entries(labels).map(([key, value]) => `label ${key}=${value}`),
   ].join(', ');
 }
+
+/** A blank server gets its programs with its set-up. */
+export const programItems = (
+  { members, blank }: Survey,
+  installer: Installer,
+): readonly HostItem[] =>
+  [...members, ...blank].flatMap((server) => {
+    const { packages, obstacles, notes } = installer.programsOf(server);
+    const subject = `programs of ${server.address.text}`;
+    const items: HostItem[] = [
+      ...notes.map((detail) => ({ kind: 'note', subject, detail }) as const),
+      ...obstacles.map((detail) => ({ ...leftover(server, detail), subject })),
+    ];
+    if (packages.length === 0 || blank.includes(server)) return items;
+    const run = (): Promise<void> => installer.installPrograms(server);
+    return [...items, { kind: 'add', subject, detail: packages.join(', '), run }];
+  });
 
 /** Repeats the set-up of a node, if an earlier one was interrupted or its address differs. */
 function setupItems(server: Member, node: Node, installer: Installer): readonly Item[] {
@@ -68,6 +89,14 @@ function setupItems(server: Member, node: Node, installer: Installer): readonly 
   }
   if (facts.hasUnfinishedFile || facts.isJoining)
     return [{ ...change, detail: 'finish its set-up' }];
+  // Such a node reports no port that could be tested.
+  if (ip !== undefined && meshAddress(node) === undefined && !server.host.own.includes(ip))
+    return [
+      leftover(
+        server,
+        `the host does not have ${ip}, and its mesh does not listen; restore that address, or correct "advertise_addr"`,
+      ),
+    ];
   if (isUp(node) && facts.hasDaemon) return [];
   const detail = 'its node is down; this starts it and tests its ports';
   return [leftover(server, detail, skeinCommand('node', 'add', address.text))];
@@ -102,10 +131,14 @@ function roleItems(
   return [asManager(server, state, { kind: 'change', subject, detail: 'worker -> manager', run })];
 }
 
-function labelItems(server: Server, node: Node): readonly Item[] {
+function labelItems(server: Member, node: Node): readonly Item[] {
   const subject = `labels of ${server.address.text}`;
-  const wantedFor = ({ spec }: Node): Server['labels'] => {
-    const labels = { ...spec.annotations.labels, ...server.labels };
+  const wantedFor = (now: Node): Server['labels'] => {
+    const labels = {
+      ...now.spec.annotations.labels,
+      ...redetectedLabels(server, now),
+      ...server.labels,
+    };
     return server.public_addr?.change(labels) ?? labels;
   };
   const items: Item[] = userLabels(node)
@@ -131,10 +164,16 @@ function labelItems(server: Server, node: Node): readonly Item[] {
       };
       await control.UpdateNode({ nodeId: node.id, nodeVersion: now.meta.version, spec });
     });
-  const detail = changed
+  const shown = changed.filter((key) => key !== DETECTED_ADDRESS_LABEL);
+  if (shown.length === 0)
+    return [
+      ...items,
+      { kind: 'change', subject, detail: 'the public address no longer counts as detected', run },
+    ];
+  const detail = shown
     .map((key) => `${key} ${before.get(key) ?? '(none)'} -> ${after.get(key) ?? '(none)'}`)
     .join(', ');
-  const danger = `tasks, routes and DNS records that depend on ${changed.join(', ')} can move or stop`;
+  const danger = `tasks, routes and DNS records that depend on ${shown.join(', ')} can move or stop`;
   return [...items, { kind: 'change', subject, detail, danger, run }];
 }
 
@@ -156,7 +195,7 @@ export function serverItems(
   const join = (server: Reachable): Change => ({
     kind: 'add',
     subject: subjectOf(server),
-    detail: joinText(server),
+    detail: joinText(server, installer),
     run: async ({ socket }) => {
       await installer.install(joining);
       await installer.join(socket, server, server.role);
@@ -183,6 +222,11 @@ export function serverItems(
     ...eachNode((server, node) => roleItems(server, node, state, installer)),
     ...manager.map((server) => asManager(server, state, join(server))),
     ...worker.map(join),
+    ...joining.flatMap((server): readonly Item[] => {
+      const detail = installer.addressOf(server)?.note;
+      return detail === undefined ? [] : [{ kind: 'note', subject: subjectOf(server), detail }];
+    }),
+    ...eachNode(publicAddressNotes),
     ...eachNode(labelItems),
     ...eachNode((server, node) =>
       isUp(node) && server.facts.hasDaemon ? poolItems(server, state.pools.get(node.id)) : [],

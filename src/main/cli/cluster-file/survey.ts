@@ -1,6 +1,10 @@
 /** Finds out what the file's servers are, and which cluster they form. Changes nothing on them. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type ClusterStatus, clusterStatus } from '../../../shared/client/nodes/cluster-status.ts';
+import {
+  type ClusterStatus,
+  clusterStatus,
+  type MemberRow,
+} from '../../../shared/client/nodes/cluster-status.ts';
 import { rootCommand, type SshAddress } from '../../cluster/ssh/address.ts';
 import type { Remote } from '../../cluster/ssh/dialer.ts';
 import { sshFailure } from '../../cluster/ssh/failures.ts';
@@ -8,7 +12,9 @@ import { logIn } from '../../cluster/ssh/login.ts';
 import { realEnv } from '../../env.ts';
 import { asCommandError, CommandError } from '../command-error.ts';
 import { withRemote } from '../connection.ts';
-import { type Facts, type Identity, inspectHost } from '../setup/facts.ts';
+import { batched } from '../setup/batched-shell.ts';
+import { type Facts, type Identity, inspectBootedHost, inspectHost } from '../setup/facts.ts';
+import { type Host, inspectNetwork } from '../setup/host-network.ts';
 import { reasonOf } from '../setup/host-setup.ts';
 import { listed } from '../setup/node-addresses.ts';
 import { unitName } from '../setup/units.ts';
@@ -17,7 +23,7 @@ import type { ClusterFile, Server } from './file.ts';
 const ELECTION_MS = 20_000;
 const POLL_MS = 500;
 
-export type Reachable = Server & { readonly facts: Facts };
+export type Reachable = Server & { readonly facts: Facts; readonly host: Host };
 export type Member = Reachable & { readonly identity: Identity };
 type Unreachable = Server & { readonly why: string };
 
@@ -28,9 +34,18 @@ export type Survey = {
   readonly unreachable: readonly Unreachable[];
 };
 
-async function inspect(server: Server): Promise<Reachable | Unreachable> {
+async function inspect(
+  server: Server,
+  err?: (text: string) => void,
+): Promise<Reachable | Unreachable> {
   try {
-    return { ...server, facts: await inspectHost(server.address) };
+    const { address } = server;
+    const facts =
+      err === undefined
+        ? await inspectHost(address)
+        : await inspectBootedHost(address, (line) => err(`${address.host}: ${line}\n`));
+    const host = await inspectNetwork(address);
+    return { ...server, facts, host: { ...host, shell: batched(host.shell, host.name) } };
   } catch (error) {
     const known = asCommandError(error);
     if (known === undefined) throw error;
@@ -38,14 +53,20 @@ async function inspect(server: Server): Promise<Reachable | Unreachable> {
   }
 }
 
-/** @throws CommandError for servers of several clusters, or two with one certificate (CFL3) */
-export async function surveyServers({ servers }: ClusterFile): Promise<Survey> {
+/**
+ * @param err given for a command's first survey, which waits for cloud-init
+ * @throws CommandError for servers of several clusters, or two with one certificate (CFL3)
+ */
+export async function surveyServers(
+  { servers }: ClusterFile,
+  err?: (text: string) => void,
+): Promise<Survey> {
   const pending: Promise<Reachable | Unreachable>[] = [];
   for (const server of servers) {
     // One login at a time, because ssh may prompt.
     const { failure } = await logIn(server.address);
     const why = failure && (sshFailure(server.address, failure) ?? failure.stderr);
-    pending.push(why === undefined ? inspect(server) : Promise.resolve({ ...server, why }));
+    pending.push(why === undefined ? inspect(server, err) : Promise.resolve({ ...server, why }));
   }
   const found = await Promise.all(pending);
   const reachable = found.filter((each) => 'facts' in each);
@@ -76,31 +97,40 @@ export async function surveyServers({ servers }: ClusterFile): Promise<Survey> {
 export const unreachableLines = ({ unreachable }: Survey): readonly string[] =>
   unreachable.map(({ address, why }) => `${address.host}: ${why}`);
 
-/** Returns the reason if the manager cannot make changes. */
+/** Returns the reason if the manager does not answer. */
 async function statusOf({ address, facts }: Member): Promise<ClusterStatus | string> {
   if (!facts.hasDaemon) {
     const start = `systemctl start ${unitName(facts.enabledUnits[0] ?? 'manager')}`;
     return `Skein is not running; run "${rootCommand(address, start)}"`;
   }
-  return withRemote({ addresses: [address] }, async ({ operations }) => {
-    const status = clusterStatus(await operations.Status({ withPeers: true }));
-    return status.works ? status : (status.problem ?? '').replaceAll('\n', ' ');
-  }).catch(reasonOf);
+  return withRemote({ addresses: [address] }, async ({ operations }) =>
+    clusterStatus(await operations.Status({ withPeers: true })),
+  ).catch(reasonOf);
 }
 
-/** If none works, it waits for one that is starting, or for an election. */
-async function askManagers({
-  members,
-}: Survey): Promise<readonly (readonly [Member, ClusterStatus | string])[]> {
+type Repair = (raftMembers: readonly MemberRow[]) => Promise<void>;
+
+/** If none works, it calls `repair` once, and waits for one that is starting, or for an election. */
+async function askManagers(
+  { members }: Survey,
+  repair: Repair,
+): Promise<readonly (readonly [Member, ClusterStatus | string])[]> {
   const managers = members.filter(({ identity }) => identity.role === 'manager');
   const isRunning = managers.some(({ facts }) => facts.hasDaemon);
-  const endMs = realEnv.nowMs() + ELECTION_MS;
+  let hasRepaired = false;
+  let endMs = realEnv.nowMs() + ELECTION_MS;
   for (;;) {
     const answers = await Promise.all(
       managers.map(async (each) => [each, await statusOf(each)] as const),
     );
-    const works = answers.some(([, status]) => typeof status !== 'string');
-    if (works || !isRunning || realEnv.nowMs() >= endMs) return answers;
+    const statuses = answers.flatMap(([, status]) => (typeof status === 'string' ? [] : status));
+    if (statuses.some(({ works }) => works) || !isRunning) return answers;
+    if (!hasRepaired && statuses.length > 0) {
+      await repair(statuses.flatMap((status) => status.members));
+      hasRepaired = true;
+      endMs = realEnv.nowMs() + ELECTION_MS;
+    }
+    if (realEnv.nowMs() >= endMs) return answers;
     await sleep(POLL_MS);
   }
 }
@@ -111,15 +141,16 @@ export type Found = Remote & {
 };
 
 /** The file's servers decide which cluster is meant. @throws CommandError */
-export async function findCluster(survey: Survey): Promise<Found> {
+export async function findCluster(survey: Survey, repair: Repair): Promise<Found> {
   const clusterId = survey.members[0]?.identity.clusterId;
-  const answers = await askManagers(survey);
+  const answers = await askManagers(survey, repair);
   const causes = [...unreachableLines(survey)];
   const addresses: SshAddress[] = [];
   let managerIds: readonly string[] = [];
   for (const [{ address }, status] of answers) {
-    if (typeof status === 'string') {
-      causes.push(`${address.host}: ${status}`);
+    if (typeof status === 'string' || !status.works) {
+      const cause = typeof status === 'string' ? status : (status.problem ?? '');
+      causes.push(`${address.host}: ${cause.replaceAll('\n', ' ')}`);
       continue;
     }
     const ids = status.members.map(({ nodeId }) => nodeId);

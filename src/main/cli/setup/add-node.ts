@@ -8,7 +8,7 @@ import { NodeRole } from '../../../shared/wire/gen/types.ts';
 import { rootCommand } from '../../cluster/ssh/address.ts';
 import { CommandError } from '../command-error.ts';
 import { addressToward } from './address-choice.ts';
-import { type Facts, inspectHost, STATE_DIR } from './facts.ts';
+import { type Facts, inspectBootedHost, inspectHost, STATE_DIR } from './facts.ts';
 import { type Host, inspectNetwork, isUsable, sourceTo } from './host-network.ts';
 import { type HostSetup, isReady } from './host-setup.ts';
 import {
@@ -113,7 +113,7 @@ async function withSettledLeader(joining: Joining): Promise<Joining> {
 async function joinCluster(before: Joining): Promise<{ node: Node; peers: readonly Peer[] }> {
   const { control, setup, role, facts, host, token } = before;
   const upload = await setup.check(facts, role);
-  const joining = await withSettledLeader(before);
+  const joining = setup.plannedAddress === undefined ? await withSettledLeader(before) : before;
   const { leader, peers } = joining;
   const choice = setup.choose(
     host,
@@ -145,7 +145,7 @@ export async function addNode(addition: Addition): Promise<Added> {
       'cannot add a node: the cluster reports no leader address or no join token; see "skein cluster status"',
     );
   }
-  const facts = await inspectHost(setup.address);
+  const facts = await inspectBootedHost(setup.address, (line) => setup.report(line));
   const existing = existingNode(addition, facts, cluster.id, nodes);
   const joinedAs = existing?.spec.desiredRole === NodeRole.MANAGER ? 'manager' : role;
   const isUnfinished =

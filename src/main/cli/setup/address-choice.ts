@@ -41,7 +41,7 @@ export function addressToward(
 export function managerCandidates(
   manager: HostNetwork,
   current: string,
-  joining: HostNetwork,
+  joining: Pick<HostNetwork, 'own'>,
 ): readonly string[] {
   // Unrelated private networks often use the same addresses.
   const others = [...manager.own, natAddress(manager) ?? ''].filter(

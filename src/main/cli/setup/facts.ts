@@ -15,6 +15,8 @@ import {
 } from './system-packages.ts';
 import { JOINING_NOTE, ROLES, type Role } from './units.ts';
 
+const CLOUD_INIT_MINUTES = 10;
+
 export const STATE_DIR = '/var/lib/skein';
 
 /** Exists from the start of a node's set-up by `cluster apply` until its ports have passed their test. */
@@ -54,7 +56,8 @@ export type Facts = {
   /** The file names of programs and libraries. */
   readonly missing: readonly string[];
   /** For rsync and restic, if they are installed but too old: why, and the fix. */
-  readonly outdatedPrograms: readonly string[];
+  readonly outdatedPrograms: ReadonlyMap<string, string>;
+  readonly isCloudInitRunning: boolean;
 };
 
 /** A daemon listens on the lock of its state directory. */
@@ -65,6 +68,7 @@ done`;
 
 const SCRIPT = `set +e
 has() { command -v "$1" >/dev/null; }
+has cloud-init && [ ! -e /run/cloud-init/result.json ] && echo "cloud-init=$(timeout 20 cloud-init status 2>/dev/null | grep status:)"
 echo "os=$(uname -s)"; echo "arch=$(uname -m)"; echo "hostname=$(uname -n)"
 echo "glibc=$(getconf GNU_LIBC_VERSION 2>/dev/null)"
 [ -d /run/systemd/system ] && echo systemd=yes
@@ -144,13 +148,34 @@ export function factsIn(output: string): Facts {
     listeningPorts: all('listening').map((hex) => Number.parseInt(hex, 16)),
     packageManager: PACKAGE_MANAGERS.find((name) => all('packages').includes(name)),
     missing: all('missing'),
-    outdatedPrograms: (['rsync', 'restic'] as const).flatMap((name) =>
-      all(name).flatMap((text) => versionProblem(name, versionIn(text)) || []),
+    outdatedPrograms: new Map(
+      (['rsync', 'restic'] as const)
+        .flatMap((name) =>
+          all(name).map((text) => [name, versionProblem(name, versionIn(text))] as const),
+        )
+        .filter(([, problem]) => problem !== ''),
     ),
+    isCloudInitRunning: last('cloud-init').endsWith('running'),
   };
 }
 
 /** Changes nothing. */
 export async function inspectHost(address: SshAddress): Promise<Facts> {
   return factsIn(await runScript(address, SCRIPT, { action: 'run commands', asRoot: true }));
+}
+
+/** Waits for cloud-init, which may still change the package sources and the firewall, or install Docker (SET43). */
+export async function inspectBootedHost(
+  address: SshAddress,
+  report: (line: string) => void,
+): Promise<Facts> {
+  const early = await inspectHost(address);
+  if (!early.isCloudInitRunning) return early;
+  report(`waiting up to ${CLOUD_INIT_MINUTES} minutes for cloud-init to finish`);
+  // Its exit code is also set by failed modules that do not concern Skein.
+  const script = `timeout ${CLOUD_INIT_MINUTES}m cloud-init status --wait >/dev/null || true`;
+  await runScript(address, script, { action: 'wait for cloud-init', asRoot: true });
+  const facts = await inspectHost(address);
+  if (facts.isCloudInitRunning) report('warning: cloud-init has not finished; continuing');
+  return facts;
 }

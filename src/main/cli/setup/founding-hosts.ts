@@ -1,7 +1,7 @@
 /** The hosts of `cluster init`: their roles, and the check of all before any is changed (SET60). */
 import { rootCommand } from '../../cluster/ssh/address.ts';
 import { CommandError } from '../command-error.ts';
-import { type Facts, inspectHost } from './facts.ts';
+import { type Facts, inspectBootedHost } from './facts.ts';
 import type { HostSetup } from './host-setup.ts';
 import type { Role } from './units.ts';
 
@@ -31,7 +31,8 @@ export async function checkHosts(setups: readonly HostSetup[], first: Facts): Pr
   const lines: string[] = [];
   for (const [index, setup] of setups.entries()) {
     try {
-      const facts = index === 0 ? first : await inspectHost(setup.address);
+      const facts =
+        index === 0 ? first : await inspectBootedHost(setup.address, (line) => setup.report(line));
       await checkHost(setup, facts, roleAt(index, setups.length), first);
     } catch (error) {
       if (!(error instanceof CommandError)) throw error;

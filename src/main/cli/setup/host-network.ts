@@ -5,6 +5,8 @@ import { ClientError } from '../../../shared/client/errors.ts';
 import { run } from '../../../shared/host/run.ts';
 import { shellQuote } from '../../../shared/kit/shell-quote.ts';
 import { whyOf } from '../../../shared/kit/why.ts';
+import { isPublicIpv4 } from '../../../shared/model/networks/network-encryption.ts';
+import { isPublicIpv6 } from '../../../shared/model/networks/public-addresses.ts';
 import { isDockerBridge } from '../../../shared/model/networks/tunnels.ts';
 import { destinationOf, type SshAddress } from '../../cluster/ssh/address.ts';
 import { runScript } from '../../cluster/ssh/script.ts';
@@ -17,6 +19,12 @@ export type HostNetwork = {
   readonly nodeId: string | undefined;
   /** Those of the interface with the largest MTU come first, so a private link precedes a VPN. */
   readonly own: readonly string[];
+  /** The interface of each own address. */
+  readonly devices: ReadonlyMap<string, string>;
+  /** The own addresses that a node would report as public. */
+  readonly public: Readonly<Record<'ipv4' | 'ipv6', string | undefined>>;
+  /** The port at which the SSH connection arrived. */
+  readonly sshPort: number;
   /** The address at which the SSH connection arrived. */
   readonly arrived: string | undefined;
   /** The IPv4 address of the name that was given to SSH. Behind NAT, it is not one of `own`. */
@@ -42,7 +50,7 @@ const printSource = (to: string): string =>
 const SCRIPT = `set +e
 ${PRINT_CERTIFICATE}
 echo "ssh=$SSH_CONNECTION"
-ip -o address show up 2>/dev/null | sed -n 's/^[0-9]*: \\([^ ]*\\) *inet6* \\([0-9a-f.:]*\\).* scope global.*/own=\\2 \\1/p'
+ip -o address show up 2>/dev/null | sed -n 's/^[0-9]*: \\([^ ]*\\) *inet6* \\([0-9a-f.:]*\\).* scope global/own=\\2 \\1/p'
 ip -o link 2>/dev/null | sed -n 's/^[0-9]*: \\([^:@]*\\).* mtu \\([0-9]*\\).*/mtu \\1=\\2/p'
 ${printSource('192.0.2.1')}
 ss -Hltn 2>/dev/null | while read -r _ _ _ at _; do echo "listener=$at"; done
@@ -58,14 +66,19 @@ export function networkIn(output: string, dialled?: string): HostNetwork {
   const all = (key: string): readonly string[] => valuesOf(output, key);
   const mtuOf = (device = ''): number => Number(all(`mtu ${device}`)[0] ?? 0);
   const arrived = [all('ssh')[0]?.split(' ')[2] ?? ''].filter(isUsable);
-  const own = all('own')
+  const rows = all('own')
     .map((line) => line.split(' '))
-    .filter(([ip, device = '']) => isUsable(ip) && !isDockerBridge(device))
-    .toSorted(([, a], [, b]) => mtuOf(b) - mtuOf(a))
+    .filter(([ip, device = '']) => isUsable(ip) && !isDockerBridge(device));
+  const stable = rows
+    .filter((words) => !words.some((word) => /^(?:temporary|deprecated|dadfailed)$/.test(word)))
     .map(([ip = '']) => ip);
+  const own = rows.toSorted(([, a], [, b]) => mtuOf(b) - mtuOf(a)).map(([ip = '']) => ip);
   return {
     nodeId: identityIn(output)?.nodeId,
     own: [...new Set([...own, ...arrived])],
+    devices: new Map(rows.map(([ip = '', device = '']) => [ip, device])),
+    public: { ipv4: stable.find(isPublicIpv4), ipv6: stable.find(isPublicIpv6) },
+    sshPort: Number(all('ssh')[0]?.split(' ')[3] ?? 22),
     arrived: arrived[0],
     dialled,
     outgoing: all('source').find(isUsable),

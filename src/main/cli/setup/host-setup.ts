@@ -101,6 +101,8 @@ export const setupFlags = {
 };
 
 type SetupFlags = Omit<Interfaces.InferredFlags<typeof setupFlags>, 'json' | 'format'> & {
+  /** The address that a plan has shown. With it, set-up chooses none, and moves no other node. */
+  readonly plannedAddress?: string | undefined;
   readonly 'default-addr-pool'?: readonly string[] | undefined;
 };
 
@@ -146,6 +148,7 @@ export class HostSetup {
   readonly address: SshAddress;
   /** From `--advertise-addr`. */
   readonly givenAddress: string | undefined;
+  readonly plannedAddress: string | undefined;
   readonly paths: Paths;
   readonly #withPublicAddr: ReturnType<typeof publicAddrChange>;
   readonly addressPools: readonly string[];
@@ -164,6 +167,7 @@ export class HostSetup {
     this.#timeoutMs = timeoutMsOf(flags.timeout);
     this.#err = err;
     this.givenAddress = advertiseAddrOf(flags['advertise-addr']);
+    this.plannedAddress = flags.plannedAddress;
     this.#withPublicAddr = publicAddrChange(flags['public-addr']);
     this.paths = new Paths(flags['open-ufw'], (line) => this.report(line));
     if (this.address.socket !== undefined) {
@@ -179,9 +183,9 @@ export class HostSetup {
     return new HostSetup(text, this.#flags, this.#err);
   }
 
-  /** The given address, or else `found`. Undefined if it is left to the node. */
+  /** The given or planned address, or else `found`. Undefined if it is left to the node. */
   choose({ own }: Host, found?: string): AddressChoice | undefined {
-    const ip = this.givenAddress ?? found;
+    const ip = this.givenAddress ?? this.plannedAddress ?? found;
     const isGiven = this.givenAddress !== undefined;
     return ip === undefined ? undefined : { ip, isGiven, isOwn: own.includes(ip) };
   }

@@ -28,7 +28,7 @@ import {
 import { type Facts, valuesOf } from './facts.ts';
 import { type Host, inspectNetwork } from './host-network.ts';
 import { type HostSetup, isReady } from './host-setup.ts';
-import { closedLines, type PortResult } from './paths.ts';
+import { closedLines, type Paths, type PortResult } from './paths.ts';
 import { type Peer, testPeers } from './peers.ts';
 import { type Endpoint, endpointOf, isOpenFromHere } from './ports.ts';
 import {
@@ -85,14 +85,14 @@ export async function writeAddress(
 }
 
 /** For a node without peers. A NAT gateway need not forward a host's own connections, so this machine tries too. */
-async function testAlone(
-  setup: HostSetup,
+export async function testAlone(
+  paths: Paths,
   host: Host,
   endpoint: Endpoint,
   isListening = true,
 ): Promise<PortResult> {
   const isOwn = host.own.includes(endpoint.host);
-  const result = await setup.paths.tcp(host, host, endpoint, isListening || !isOwn);
+  const result = await paths.tcp(host, host, endpoint, isListening || !isOwn);
   if (result.state !== 'closed' || isOwn) return result;
   if (await isOpenFromHere(endpoint)) return { ...result, state: 'open' };
   // The gateway's firewall may well admit only other nodes.
@@ -157,7 +157,7 @@ export async function correctAddress(setup: HostSetup, correction: Correction): 
     const mustAccept = ![...host.own, host.dialled].includes(choice.ip);
     for (const from of senders)
       results.push(await setup.paths.tcp(from, host, endpoint, mustAccept));
-    if (senders.length === 0) results.push(await testAlone(setup, host, endpoint, false));
+    if (senders.length === 0) results.push(await testAlone(setup.paths, host, endpoint, false));
   }
   const closed = closedLines(results);
   if (closed.length > 0) throw listed(heading, closed, 'The node keeps its address');
@@ -210,7 +210,9 @@ export async function showAndTest(
   await warnOfUfw(setup, host);
   if (peers.length > 0)
     return { addresses, closedPorts: await testPeers(setup, control, { node, host }, peers) };
-  const results = await Promise.all(endpointsOf(node).map((each) => testAlone(setup, host, each)));
+  const results = await Promise.all(
+    endpointsOf(node).map((each) => testAlone(setup.paths, host, each)),
+  );
   for (const { state, line } of results) if (state === 'untested') setup.report(`warning: ${line}`);
   return { addresses, closedPorts: closedLines(results) };
 }

@@ -71,6 +71,8 @@ export class Paths {
         [...outcomes.values()].filter((each) => each === wanted).length;
       // The receiver may only just have learned of a new node.
       if (count('senders') + count('network') > 0) outcomes = await probe();
+      if (count('open') === ports.length)
+        return ports.map((port) => ({ port: `UDP ${port}`, state: 'open', line: '' }));
       const path = await this.#pathOf(from, to, { host, port: 0 });
       const dropped = count('firewall');
       if (dropped > 0) {

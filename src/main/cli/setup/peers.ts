@@ -86,19 +86,32 @@ export async function findPeers(
   return peers;
 }
 
-async function testDirection(paths: Paths, from: Peer, to: Peer): Promise<readonly PortResult[]> {
-  if (from.host === undefined) return [];
-  const results: PortResult[] = [];
-  for (const endpoint of endpointsOf(to.node))
-    results.push(await paths.tcp(from.host, to.host, endpoint));
+export type PortTest = (paths: Paths) => Promise<readonly PortResult[]>;
+
+/** The tests of all ports in one direction. @param isListening false if a refusal counts as an open port */
+export function portTests(from: Peer, to: Peer, isListening = true): readonly PortTest[] {
+  const [sender, receiver] = [from.host, to.host];
+  if (sender === undefined) return [];
+  const tcp = endpointsOf(to.node).map((endpoint): PortTest => async (paths) => [
+    await paths.tcp(sender, receiver, endpoint, isListening),
+  ]);
   const tunnel = tunnelAddress(to.node);
-  if (to.host === undefined || tunnel === undefined || tunnelAddress(from.node) === undefined)
-    return results;
-  return [...results, ...(await paths.udp(from.host, to.host, tunnel, UDP_PORTS))];
+  if (receiver === undefined || tunnel === undefined || tunnelAddress(from.node) === undefined)
+    return tcp;
+  return [...tcp, (paths) => paths.udp(sender, receiver, tunnel, UDP_PORTS)];
+}
+
+async function testDirection(paths: Paths, from: Peer, to: Peer): Promise<readonly PortResult[]> {
+  const results: PortResult[] = [];
+  for (const test of portTests(from, to)) results.push(...(await test(paths)));
+  return results;
 }
 
 /** The tunnel port that neither an existing network nor a new one would use, if there is one. */
-async function unusedPort(control: Control, nodes: readonly Node[]): Promise<string | undefined> {
+export async function unusedPort(
+  control: Control,
+  nodes: readonly Node[],
+): Promise<string | undefined> {
   const [cluster, { networks }] = await Promise.all([
     theCluster(control),
     control.ListNetworks({}),

@@ -1,12 +1,15 @@
 /** Gives a host the libraries and programs that it lacks (SET20). */
 import { ClientError } from '../../../shared/client/errors.ts';
+import { versionIn } from '../../../shared/model/nodes/programs.ts';
 import type { SshAddress } from '../../cluster/ssh/address.ts';
 import { runScript } from '../../cluster/ssh/script.ts';
-import type { Facts } from './facts.ts';
+import { type Facts, valuesOf } from './facts.ts';
 import type { Package } from './install.ts';
 import {
   ARCHIVERS,
+  DOCKER_PACKAGES,
   LIBRARIES,
+  offersScript,
   packageName,
   packagesScript,
   PROGRAMS,
@@ -21,6 +24,55 @@ export const missingEssentials = (facts: Facts, upload: Package | undefined): re
   upload === undefined || upload.kind === 'deb'
     ? []
     : lacking(facts, upload.kind === 'archive' ? [...LIBRARIES, ...ARCHIVERS] : LIBRARIES);
+
+export type Offers = {
+  /** Of the packages that can be installed, by name. Empty if the version is unknown. */
+  readonly versions: ReadonlyMap<string, string>;
+  /** Why the others cannot. */
+  readonly whyNot: string;
+};
+
+/** Asks about the packages that set-up would install. `obstacles` names those without which the node cannot run. */
+export async function findOffers(
+  address: SshAddress,
+  facts: Facts,
+  wanted: {
+    readonly upload: Package | undefined;
+    readonly installsDocker: boolean;
+    readonly installsPrograms: boolean;
+  },
+): Promise<Offers & { readonly obstacles: readonly string[] }> {
+  const { packageManager: manager } = facts;
+  if (manager === undefined)
+    return {
+      versions: new Map(),
+      whyNot: 'the host has none of apt-get, dnf and zypper',
+      obstacles: [],
+    };
+  const engines =
+    wanted.installsDocker && facts.docker === 'absent' ? DOCKER_PACKAGES[manager] : [];
+  const essentials = missingEssentials(facts, wanted.upload);
+  const names = [
+    ...engines,
+    ...essentials,
+    ...(wanted.installsPrograms ? lacking(facts, PROGRAMS) : []),
+  ];
+  const options = { action: 'look up packages', asRoot: true };
+  const output =
+    names.length === 0 ? '' : await runScript(address, offersScript(manager, names), options);
+  const versions = new Map(
+    names.flatMap((name) =>
+      valuesOf(output, `offer ${name}`).map((text) => [name, versionIn(text)] as const),
+    ),
+  );
+  const [whyNot = `${manager} finds no installable package`] = valuesOf(output, 'error');
+  const lacksEngine = engines.length > 0 && !engines.some((name) => versions.has(name));
+  const obstacles = [
+    ...(lacksEngine ? ['Docker Engine'] : []),
+    ...essentials.filter((name) => !versions.has(name)),
+  ].map((name) => `${name} cannot be installed (${whyNot}); install it by hand`);
+  return { versions, whyNot, obstacles };
+}
 
 /** Returns whether it tried to install anything. @throws ClientError only for a package that the upload needs */
 export async function installRequirements(
@@ -52,7 +104,7 @@ export const programWarnings = (facts: Facts): readonly string[] => [
       (name) => `warning: ${each.feature} need the package ${name}, which is not installed`,
     ),
   ),
-  ...facts.outdatedPrograms.map(
-    (problem) => `warning: some features of volumes will be refused: ${problem}`,
-  ),
+  ...facts.outdatedPrograms
+    .values()
+    .map((problem) => `warning: some features of volumes will be refused: ${problem}`),
 ];

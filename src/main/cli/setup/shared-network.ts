@@ -18,7 +18,7 @@ import { Paths } from './paths.ts';
 import type { Endpoint } from './ports.ts';
 
 /** Each one that is silent takes seconds. */
-const CANDIDATES_MAX = 6;
+export const CANDIDATES_MAX = 6;
 
 type Meeting = {
   readonly setup: HostSetup;

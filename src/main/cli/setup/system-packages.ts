@@ -91,6 +91,31 @@ code=0
 for name; do ${INSTALL[manager]} $name || code=1; done
 exit $code`;
 
+/** Each defines `offer NAME`, which fails if the package cannot be installed, and may print its version. */
+const OFFER: Readonly<Record<PackageManager, string>> = {
+  'apt-get': `mkdir -p "$cache/lists/partial" "$cache/archives/partial"
+query() { apt-get -o Dir::State::lists="$cache/lists" -o Dir::Cache="$cache" -o Dir::Log="$cache" "$@"; }
+query -qq update 2>&1 | sed -n 's/^[EW]: \\(Failed to fetch\\|The repository\\)/error=\\1/p'
+offer() { said=$(query -s install --no-install-recommends --no-remove "$1") && echo "$said" | sed -n "s/^Inst $1 //p"; }`,
+  dnf: `query() { dnf -q -y --setopt=cachedir="$cache" "$@"; }
+said=$(query makecache 2>&1) || echo "error=$(echo "$said" | tail -n 1)"
+offer() { said=$(query info "$1") && echo "$said" | sed -n 's/^Version *: //p' | sort -V | tail -n 1; }`,
+  zypper: `offer() { ${ZYPPER} --dry-run --no-recommends "$1" >/dev/null; }`,
+};
+
+/** Installs nothing. A new host has no package lists, so apt and dnf fetch them into a temporary directory. */
+export const offersScript = (manager: PackageManager, names: readonly string[]): string =>
+  `cache=$(mktemp -d); trap 'rm -rf "$cache"' EXIT; chmod 755 "$cache"
+${OFFER[manager]}
+for name in ${names.join(' ')}; do if version=$(offer $name); then echo "offer $name=$version"; fi; done`;
+
+/** `DOCKER_SCRIPT` installs the first that is offered. */
+export const DOCKER_PACKAGES: Readonly<Record<PackageManager, readonly string[]>> = {
+  'apt-get': ['docker.io'],
+  dnf: ['moby-engine', 'docker'],
+  zypper: ['docker'],
+};
+
 /** Debian only recommends AppArmor and, since version 13, the docker command. Some cloud images turn recommendations off. */
 export const DOCKER_SCRIPT = `${SHELL_FUNCTIONS}
 has() { command -v "$1" >/dev/null; }

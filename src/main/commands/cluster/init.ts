@@ -16,7 +16,7 @@ import {
   readContexts,
   updateContexts,
 } from '../../cli/remote/contexts.ts';
-import { type Identity, inspectHost, type Facts } from '../../cli/setup/facts.ts';
+import { type Identity, inspectBootedHost, type Facts } from '../../cli/setup/facts.ts';
 import {
   HostSetup,
   isReady,
@@ -83,7 +83,7 @@ export class ClusterInitCommand extends OutputCommand {
     const name = flags.name ?? address.host.replaceAll(':', '_').slice(0, CONTEXT_NAME_MAX);
     checkContextName(name);
     const context = (await readContexts()).all.get(name);
-    const facts = await inspectHost(address);
+    const facts = await inspectBootedHost(address, (line) => setup.report(line));
     refuseOtherCluster(setup, facts.identity, name, context);
     if (others.length > 0) await checkHosts(all, facts);
 
