@@ -37,9 +37,13 @@ const shuffled = <T>(random: Random, items: readonly T[]): T[] =>
     .toSorted((a, b) => a.rank - b.rank)
     .map(({ item }) => item);
 
+/** Earlier steps and older versions leave settings that the file lacks. */
+const withoutSettings = (output: string): string =>
+  output.replaceAll(/^note +settings: .*\n| Not compared: settings \([^)]*\)\./gm, '');
+
 /** Also asks `node ls`, so that the apply is not its own judge. */
 async function assertConverged(lab: UpgradeLab, servers: Servers): Promise<void> {
-  assert.equal(await lab.skein(APPLY), MATCHES);
+  assert.equal(withoutSettings(await lab.skein(APPLY)), MATCHES);
   const rows = await lab.skein('node ls --format "{{.Hostname}} {{.Status}} {{.ManagerStatus}}"');
   assert.deepEqual(
     rows.toLowerCase().replace('leader', 'reachable').trim().split(/ *\n/).toSorted(),
@@ -206,7 +210,7 @@ test('a cluster of version 0.3', OPTIONS, async (t) => {
     async () => {
       await writeClusterFile(lab, servers);
       assert.equal(
-        await lab.skein(APPLY),
+        withoutSettings(await lab.skein(APPLY)),
         `${MATCHES}Warning: these servers are the cluster of your context "${lab.host('a').address}"\n`,
       );
       await assertConverged(lab, servers);

@@ -34,6 +34,7 @@ test(
     lab.host('a').kill();
     await writeClusterFile(lab, { b: 'role: manager' }, targets);
     const output = await lab.skein(`${APPLY} --yes --restore vault`, 1);
+    assert.match(output, /: restored cluster \w+ as of \d{4}-/);
     assert.match(output, /skein backup restore --lost[^]*skein backup resume/);
     // Some of them ask on a terminal.
     for (const command of commandsIn(output))

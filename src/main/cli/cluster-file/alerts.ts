@@ -1,10 +1,11 @@
-/** `alerts`. There is no call that updates one, so a change replaces it. */
+/** `alerts`. A change replaces one. The leader compares the URL, which it never returns. */
 import assert from 'node:assert/strict';
 import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { requireFeature } from '../../../shared/client/features.ts';
 import { listAlerts, removeAlert } from '../../../shared/client/monitoring/alerts.ts';
 import { ALERT_TYPES } from '../../../shared/model/monitoring/alerts.ts';
 import { durationMs, durationText } from '../../../shared/model/time.ts';
+import { Code, unless } from '../../../shared/rpc/errors.ts';
 import { durationOf } from '../../../shared/spec/syntax/quantities.ts';
 import { keys, text, word } from '../../../shared/stack/source/shapes.ts';
 import type { AddAlertRequest, Alert } from '../../../shared/wire/gen/alerts.ts';
@@ -13,9 +14,12 @@ import { settingsProblem } from '../../status/alerts/settings.ts';
 import type { Clients } from '../connection.ts';
 import { heartbeatWarning } from '../present/object-warnings.ts';
 import { refuseIf } from './checks.ts';
-import { asFlags, type Fields, namedObjects, sortedSet, words } from './named-objects.ts';
+import { asFlags, type Fields, namedObjects, replace, sortedSet, words } from './named-objects.ts';
 import { fileArgument, placeholder, readSecret, reference } from './secrets.ts';
 import { converted } from './section.ts';
+
+/** `hasSameUrl` is undefined if a manager is too old to compare URLs, and to replace an alert in one write. */
+type Stored = Alert & { readonly hasSameUrl?: boolean | undefined };
 
 const duration = converted(text('a duration'), durationOf);
 
@@ -39,10 +43,16 @@ export const alerts = namedObjects({
     ['url'],
   ),
   removal: ['alert', 'rm'],
-  list: async (cluster: Clients) => (await listAlerts(cluster)).map(({ alert }) => alert),
+  list: async (cluster: Clients): Promise<readonly Stored[]> =>
+    (await listAlerts(cluster)).map(({ alert }) => alert),
   nameOf: ({ name }) => name,
   fieldsOf,
   exported: ({ name }, fields) => ({ ...fields, url: placeholder('alert', name, 'url') }),
+  inspect: async (cluster, { name, url: source }, stored) => {
+    const url = source && (await readSecret(source)).text?.trim();
+    const result = await unless(Code.UNIMPLEMENTED, cluster.alerts.CompareAlertUrl({ name, url }));
+    return { ...stored, hasSameUrl: result?.isSame };
+  },
   draft: async (wanted, stored) => {
     const { name, type = 'json', after, only = [], heartbeat } = wanted;
     assert(wanted.url !== undefined);
@@ -59,22 +69,36 @@ export const alerts = namedObjects({
     );
     const removal = skeinCommand('alert', 'rm', name);
     const isSigned = stored !== undefined && [stored.type, type].includes('json');
+    const hasOldManager = stored?.hasSameUrl === undefined;
+    const keepsKey = isSigned && stored.type === type && !hasOldManager;
     return {
       fields,
       secrets: [secret],
-      note: `url not compared; to change it, run "${removal}" and apply again`,
+      changedSecret: secret.text !== undefined && stored?.hasSameUrl === false ? 'url' : undefined,
+      whyNotCompared: hasOldManager
+        ? `a manager runs an older version; to change it, upgrade the managers or run "${removal}", and apply again`
+        : undefined,
       remark:
-        type === 'json'
+        type === 'json' && !keepsKey
           ? `its signing key is not shown; to get one, run "${removal}" and "${command}"`
           : undefined,
-      manual: isSigned
-        ? { reason: 'a JSON alert has a signing key that is shown only once', command }
-        : undefined,
+      manual:
+        isSigned && !keepsKey
+          ? { reason: 'a JSON alert has a signing key that is shown only once', command }
+          : undefined,
       danger: stored && 'the alert is replaced, which ends a mute and sends open problems again',
       run: async ({ cluster, err }) => {
         await requireFeature(cluster, 'alerts', 'managers');
-        if (stored !== undefined) await removeAlert(cluster, name);
-        await cluster.alerts.AddAlert(request);
+        const add = () => cluster.alerts.AddAlert(request);
+        const remove = () => removeAlert(cluster, name);
+        if (stored === undefined) await add();
+        else if (keepsKey) await cluster.alerts.ReplaceAlert(request);
+        else
+          await replace(`alert ${name}`, cluster.alerts.ReplaceAlert(request), {
+            remove,
+            add,
+            err,
+          });
         err(heartbeatWarning(type, heartbeat && durationMs(heartbeat)));
       },
     };

@@ -9,6 +9,7 @@ import type { CertificateStatus } from '../../../shared/wire/gen/certificates.ts
 import { realEnv } from '../../env.ts';
 import { certificatesIn, dnsNamesOf, issuerOf } from '../../network/https/key-pair.ts';
 import { checkedPair } from '../../network/https/service.ts';
+import { chainDigestOf } from '../../network/https/status.ts';
 import type { Clients } from '../connection.ts';
 import { chainWarning } from '../present/object-warnings.ts';
 import { type Fields, namedObjects } from './named-objects.ts';
@@ -53,15 +54,16 @@ export const certificates = namedObjects({
     const same = stored && chain.find((each) => deepEqual(fieldsOf(each), fieldsOf(stored)));
     // A certificate that has expired in the cluster must not block every other change.
     const hasExpired = same !== undefined && same.notAfterMs <= realEnv.nowMs();
-    const leaf =
-      cert.text && key.text && !hasExpired
-        ? checkedPair(request, realEnv.nowMs())
-        : (same ?? chain[0]);
+    const pair =
+      cert.text && key.text && !hasExpired ? checkedPair(request, realEnv.nowMs()) : undefined;
+    const leaf = pair ?? same ?? chain[0];
+    const digest = stored?.chainDigest;
     return {
       fields: leaf === undefined ? {} : fieldsOf(leaf),
       secrets: [cert, key],
-      // The cluster lists nothing about intermediates.
-      resend: chain.length > 1 ? 'intermediate certificates' : undefined,
+      changedSecret: pair && digest && chainDigestOf(pair) !== digest ? 'cert' : undefined,
+      // Managers up to version 0.5 list no digest.
+      resend: !digest && chain.length > 1 ? 'intermediate certificates' : undefined,
       note: hasExpired ? 'it has expired' : undefined,
       danger:
         stored && leaf && leaf.notAfterMs < stored.notAfterMs

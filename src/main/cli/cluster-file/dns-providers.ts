@@ -72,10 +72,7 @@ export const dnsProviders = namedObjects({
       secrets: [secret],
       resend: secret?.key,
       // The leader tries a provider by writing a TXT record, even in a restored cluster.
-      note:
-        secret && stored?.held
-          ? `${secret.key} not compared, and not sent before "skein dns resume"`
-          : undefined,
+      whyNotCompared: stored?.held ? 'it is not sent before "skein dns resume"' : undefined,
       danger: stored && !secret ? 'a token that the provider has is removed' : undefined,
       run: async ({ cluster, err }) => {
         await createProvider(cluster, request, err);

@@ -1,6 +1,7 @@
 /** Compares the named objects of a section with those of the cluster. */
 import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { itemsOf } from '../../../shared/model/routes/https-settings.ts';
+import { Code, unless } from '../../../shared/rpc/errors.ts';
 import type { Json } from '../../../shared/spec/message-json.ts';
 import { ConfigError } from '../../../shared/stack/problems.ts';
 import {
@@ -15,7 +16,7 @@ import type { SourcePosition } from '../../../shared/stack/source/tree.ts';
 import type { Clients } from '../connection.ts';
 import { allChecked, checkedAt } from './checks.ts';
 import { notCompared, type Secret, unavailable } from './secrets.ts';
-import { type Change, converted, type Item, type Section } from './section.ts';
+import { type Change, converted, type Item, type Section, type Session } from './section.ts';
 
 const OBJECTS_MAX = 1000;
 
@@ -28,6 +29,10 @@ export type Fields = Readonly<Record<string, string | readonly string[]>>;
 type Draft = {
   readonly fields: Fields;
   readonly secrets: readonly (Secret | undefined)[];
+  /** The key of a reference whose value is known to differ from the cluster's. */
+  readonly changedSecret?: string | undefined;
+  /** Why even available secrets are neither compared nor sent. */
+  readonly whyNotCompared?: string | undefined;
   /** Adds or replaces the object. It is called only if every secret is available. */
   readonly run: Change['run'];
   readonly danger?: string | undefined;
@@ -48,6 +53,8 @@ type Kind<Keys, Stored> = {
   readonly list: (cluster: Clients) => Promise<readonly Stored[]>;
   readonly nameOf: (stored: Stored) => string;
   readonly fieldsOf: (stored: Stored) => Fields;
+  /** Completes an existing object with what only the cluster can compare. */
+  readonly inspect?: (cluster: Clients, wanted: Named<Keys>, stored: Stored) => Promise<Stored>;
   /** Validates the object, with those of its secrets that are available. */
   readonly draft: (wanted: Named<Keys>, stored: Stored | undefined) => Promise<Draft>;
   /** A field whose value no two objects may share. */
@@ -74,6 +81,22 @@ export const asFlags = (fields: Fields): string[] =>
     [value].flat().flatMap((each) => [`--${key.replaceAll('_', '-')}`, each]),
   );
 
+type Steps = Pick<Session, 'err'> & Readonly<Record<'remove' | 'add', () => Promise<unknown>>>;
+
+/** Managers up to version 0.5 lack the calls that replace an object in one write. */
+export async function replace(
+  subject: string,
+  inOneWrite: Promise<object>,
+  { remove, add, err }: Steps,
+): Promise<void> {
+  if ((await unless(Code.UNIMPLEMENTED, inOneWrite)) !== undefined) return;
+  err(
+    `Warning: a manager runs an older version, so ${subject} is removed and then added. If that fails, it is missing until you apply again\n`,
+  );
+  await remove();
+  await add();
+}
+
 /** The usual errors would quote the secret in `team: SECRET` and in `{ url:SECRET }`. */
 const unquoted = <T>(shape: Shape<T>): Shape<T> => ({
   ...shape,
@@ -98,18 +121,35 @@ type Pair = {
   readonly removal: string;
 };
 
-function compare({ subject, wanted, draft, old, removal }: Pair): Item[] {
-  const { fields, run, danger, resend, note, remark, manual } = draft;
-  const missing = draft.secrets.flatMap((each) => (each && each.text === undefined ? each : []));
-  const changed = Object.keys(fields).filter((key) => valueOf(fields, key) !== valueOf(old, key));
-  if (old !== undefined && changed.length === 0) {
-    if (missing.length > 0) return missing.map((each) => notCompared(subject, each));
-    if (note !== undefined) return [{ kind: 'note', subject, detail: note }];
-    return resend === undefined ? [] : [{ kind: 'resend', subject, detail: resend, run }];
+const missingOf = ({ secrets }: Draft): Secret[] =>
+  secrets.flatMap((each) => (each && each.text === undefined ? each : []));
+
+function unchangedItems(subject: string, draft: Draft): Item[] {
+  const { run, resend, note } = draft;
+  const [missing] = missingOf(draft);
+  const cause = draft.whyNotCompared ?? (missing && `that needs "${missing.key}" too`);
+  if (cause !== undefined) {
+    return draft.secrets
+      .filter((each) => each !== undefined)
+      .map((each) => notCompared(subject, each, each.text === undefined ? undefined : cause));
   }
+  if (note !== undefined) return [{ kind: 'note', subject, detail: note }];
+  return resend === undefined ? [] : [{ kind: 'resend', subject, detail: resend, run }];
+}
+
+function compare({ subject, wanted, draft, old, removal }: Pair): Item[] {
+  const { fields, changedSecret, run, danger, remark, manual } = draft;
+  const missing = missingOf(draft);
+  const changed = Object.keys(fields).filter((key) => valueOf(fields, key) !== valueOf(old, key));
+  if (changedSecret !== undefined) changed.push(changedSecret);
+  if (old !== undefined && changed.length === 0) return unchangedItems(subject, draft);
   const before = (key: string): string => (old ? `${valueOf(old, key) || '(default)'} -> ` : '');
   const detail = changed
-    .map((key) => `${key} ${before(key)}${valueOf(fields, key) || '(default)'}`)
+    .map((key) =>
+      key === changedSecret
+        ? `new ${key}`
+        : `${key} ${before(key)}${valueOf(fields, key) || '(default)'}`,
+    )
     .join(', ');
   if (manual !== undefined) {
     const commands = old ? [removal, manual.command] : [manual.command];
@@ -151,9 +191,10 @@ function checkNames<Keys, Stored>(kind: Kind<Keys, Stored>, all: readonly Named<
 async function planOf<Keys extends object, Stored>(
   kind: Kind<Keys, Stored>,
   all: readonly Named<Keys>[],
-  existing: readonly Stored[],
+  cluster: Clients | undefined,
 ): Promise<Item[]> {
   checkNames(kind, all);
+  const existing = cluster === undefined ? [] : await kind.list(cluster);
   const stored = new Map(existing.map((each) => [subjectOf(kind, kind.nameOf(each)), each]));
   const taken = [...stored].map(([subject, each]) => ({ subject, fields: kind.fieldsOf(each) }));
   const removalOf = (name: string): string => skeinCommand(...kind.removal, name);
@@ -162,7 +203,10 @@ async function planOf<Keys extends object, Stored>(
     const subject = subjectOf(kind, wanted.name);
     const old = stored.get(subject);
     stored.delete(subject);
-    const draft = await checkedAt(wanted.place, subject, () => kind.draft(wanted, old));
+    const inspected = cluster && old && (await kind.inspect?.(cluster, wanted, old));
+    const draft = await checkedAt(wanted.place, subject, () =>
+      kind.draft(wanted, inspected ?? old),
+    );
     const value = valueOf(draft.fields, unique);
     const other = taken.find(
       (each) => each.subject !== subject && valueOf(each.fields, unique) === value,
@@ -195,7 +239,7 @@ export function namedObjects<Keys extends object, Stored>(
     shape: unquoted(names(named)),
     plan: async (wanted, cluster) => {
       const all = [...wanted.values()].filter((each) => each !== undefined);
-      return planOf(kind, all, cluster === undefined ? [] : await kind.list(cluster));
+      return planOf(kind, all, cluster);
     },
     export: async (cluster) => {
       const entries = (await kind.list(cluster)).map((each): [string, Json] => [

@@ -1,5 +1,6 @@
 /** The plan of `cluster apply`, in the order of execution, and its text. */
 import { printedLines } from '../../../shared/kit/message-lines.ts';
+import { Code, unless } from '../../../shared/rpc/errors.ts';
 import { ConfigError } from '../../../shared/stack/problems.ts';
 import type { Problem } from '../../../shared/stack/source/tree.ts';
 import type { Clients } from '../connection.ts';
@@ -25,7 +26,37 @@ export const isChange = (item: Item): item is Change => 'run' in item;
 
 export const isDifference = ({ kind }: Item): boolean => kind !== 'note' && kind !== 'resend';
 
-/** An absent section is not compared (CFL2). @throws ConfigError with the problems of all sections */
+/** Names what the cluster has in the file's absent sections and settings. That is no difference (CFL30). */
+export async function omittedItems(file: ClusterFile, cluster: Clients): Promise<readonly Item[]> {
+  const sections = {
+    settings,
+    backup_targets: backupTargets,
+    dns_providers: dnsProviders,
+    registries,
+    certificates,
+    alerts,
+    tokens,
+  };
+  const notes = Object.entries(sections).map(async ([subject, section]): Promise<Item[]> => {
+    if (section !== settings && subject in file) return [];
+    // A manager that is too old for a section refuses with one of these codes.
+    const stored = await unless(
+      Code.FAILED_PRECONDITION,
+      unless(Code.UNIMPLEMENTED, section.export(cluster)),
+    );
+    const given = section === settings ? (file.settings?.given ?? []) : [];
+    const names = Object.keys(stored ?? {})
+      .filter((name) => !given.includes(name))
+      .join(', ');
+    const detail = `not in the file, and still in effect: ${names}`;
+    return names === ''
+      ? []
+      : [{ kind: 'note', subject, detail, uncompared: `${subject} (${names})` }];
+  });
+  return (await Promise.all(notes)).flat();
+}
+
+/** @throws ConfigError with the problems of all sections */
 async function sectionItems(file: ClusterFile, cluster: Clients | undefined) {
   const problems: Problem[] = [];
   const of = async <T>(section: Section<T>, wanted: T | undefined): Promise<readonly Item[]> => {
@@ -70,6 +101,7 @@ export async function planOf(
     ...(session === undefined ? [] : await recoveryItems(session.cluster, survey, state)),
     ...serverItems(survey, state, installer),
     ...ofObjects,
+    ...(session === undefined ? [] : await omittedItems(file, session.cluster)),
   ];
 }
 

@@ -77,10 +77,10 @@ export function needed(secret: Secret): string {
   return secret.text;
 }
 
-export const notCompared = (subject: string, secret: Reference): Note => ({
+export const notCompared = (subject: string, secret: Reference, cause = absence(secret)): Note => ({
   kind: 'note',
   subject,
-  detail: `${secret.key} not compared: ${absence(secret)}`,
+  detail: `${secret.key} not compared: ${cause}`,
   uncompared: `${secret.key} of ${subject}`,
 });
 

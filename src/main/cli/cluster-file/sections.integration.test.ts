@@ -12,18 +12,26 @@ import { CloudflareStandIn } from '../../../../test/support/cloudflare.ts';
 import { Nodes, TIMEOUT_MS } from '../../../../test/support/nodes.ts';
 import { TestRegistry } from '../../../../test/support/registry.ts';
 import { until } from '../../../../test/support/until.ts';
+import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { ConfigError } from '../../../shared/stack/problems.ts';
 import type { Problem } from '../../../shared/stack/source/tree.ts';
 import { treeOf } from '../../../shared/stack/source/yaml.ts';
-import { withCluster } from '../connection.ts';
+import type { CreateDnsProviderRequest } from '../../../shared/wire/gen/dns.ts';
+import { SERVICES } from '../../../shared/wire/gen/services.ts';
+import type { View } from '../../cluster/store/view.ts';
+import { checkedProvider } from '../../network/dns/settings.ts';
+import { alertNamed } from '../../status/alerts/stored.ts';
+import { type Clients, withCluster } from '../connection.ts';
 import { alerts } from './alerts.ts';
 import { backupTargets, targetAccess } from './backup-targets.ts';
 import { certificates } from './certificates.ts';
 import { dnsProviders } from './dns-providers.ts';
+import { CLUSTER_FILE, readServersFile } from './file.ts';
+import { omittedItems, verdictOf } from './plan.ts';
 import { registries } from './registries.ts';
 import type { Item, Section } from './section.ts';
 import { settings } from './settings.ts';
-import { tokens } from './tokens.ts';
+import { requirePublicKeys, tokens } from './tokens.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'skein-sections-'));
 const at = (name: string): string => join(directory, name);
@@ -66,9 +74,28 @@ const lineOf = (item: Item): string => {
 
 const err = (text: string): void => assert.doesNotMatch(text, /hunter/);
 
+/** Replaces calls to the manager, by service and method. */
+type Stubs = { readonly [S in keyof Clients]?: { readonly [M in keyof Clients[S]]?: unknown } };
+
+function stubbed(cluster: Clients, stubs: Stubs): Clients {
+  const services = Object.entries(stubs).map(([name, calls]) => [
+    name,
+    { ...Reflect.get(cluster, name), ...calls },
+  ]);
+  return { ...cluster, ...Object.fromEntries(services) };
+}
+
+const failing = (code: Code) => () => Promise.reject(new RpcError(code, 'the call failed'));
+
+const inStore = <T>(use: (view: View) => T): T =>
+  (nodes.nodes.get('m')?.manager ?? assert.fail()).store.view(use);
+
+const storedAlert = (name: string) => inStore((view) => alertNamed(view, name)) ?? assert.fail();
+
 /** Returns the plan, with `!` after a dangerous change. Every secret of these tests contains `hunter`. */
-const apply = <T>(section: Section<T>, yaml: string): Promise<string> =>
-  withCluster(socket, async (cluster) => {
+const apply = <T>(section: Section<T>, yaml: string, stubs: Stubs = {}): Promise<string> =>
+  withCluster(socket, async (real) => {
+    const cluster = stubbed(real, stubs);
     const items = await section.plan(read(section, yaml), cluster);
     assert.doesNotMatch(JSON.stringify(items), /hunter/);
     for (const item of items) if ('run' in item) await item.run({ cluster, socket, err });
@@ -98,6 +125,9 @@ function file(name: string, content: string): string {
   writeFileSync(at(name), `\uFEFF${content}\r\n`);
   return `{ file: ${name} }`;
 }
+
+const publicKey = (letter: string): string =>
+  file(`${letter}.pub`, `ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIA${letter.repeat(42)}`);
 
 function certificate(name: string, days: number): string {
   const options = `req -x509 -newkey ed25519 -nodes -subj /CN=a -addext subjectAltName=DNS:a.test -days ${days}`;
@@ -191,17 +221,25 @@ test('[CFL22] [CFL23] settings are compared by their effect', async () => {
   assert.equal(await apply(settings, 'default_addr_pool: [10.9.0.0/16]'), 'leftover ');
 });
 
-test('[CFL23] [CFL24] [CFL25] alerts are replaced, except JSON alerts', async () => {
+test('[CFL23] [CFL24] [CFL25] alerts are replaced, but older managers cannot keep a signing key', async () => {
   const url = file('url', `http://${sinkHost}/hunter`);
   const yaml = (team: string, heartbeat = '1h'): string =>
     `Team: { type: slack, url: ${url}, ${team} }\nmonitor: { url: ${url}, heartbeat: ${heartbeat} }`;
   assert.equal(await apply(alerts, yaml('')), 'add alert team\nadd alert monitor');
-  assert.match(await apply(alerts, yaml('after: 120s', '60m')), /^note url not.*\nnote url not/);
+  assert.equal(await apply(alerts, yaml('after: 120s', '60m')), '');
+  const unknown = failing(Code.UNIMPLEMENTED);
+  const old = { alerts: { CompareAlertUrl: unknown, ReplaceAlert: unknown } };
+  assert.match(await apply(alerts, yaml(''), old), /^note url not.*\nnote url not/);
   assert.match(
-    await apply(alerts, yaml('after: 5m', '2h')),
+    await apply(alerts, yaml('after: 5m', '2h'), old),
     /^change alert team!\nleftover skein alert rm monitor && skein alert add monitor --type json --heartbeat 2h --url-file \//,
   );
-  assert.match(await apply(alerts, yaml('')), /^leftover skein alert rm Team\n/);
+  assert.equal(await apply(alerts, yaml('')), 'leftover skein alert rm Team');
+  const { signingKey } = storedAlert('monitor');
+  file('url', `http://${sinkHost}/hunter2`);
+  assert.equal(await apply(alerts, yaml('after: 5m')), 'change alert team!\nchange alert monitor!');
+  assert.equal(storedAlert('monitor').url, `http://${sinkHost}/hunter2`);
+  assert.deepEqual(storedAlert('monitor').signingKey, signingKey);
   assert.equal(
     await apply(alerts, '{}'),
     'leftover skein alert rm Team\nleftover skein alert rm monitor',
@@ -212,7 +250,7 @@ test('[CFL23] [CFL24] [CFL25] alerts are replaced, except JSON alerts', async ()
 });
 
 test('[CFL23] [CFL24] [CFL25] tokens of SSH keys are created and replaced', async () => {
-  const key = file('key', `ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI${'A'.repeat(43)}`);
+  const key = publicKey('A');
   const yaml = (more: string): string =>
     `ci: { role: deployer, stack: shop, ssh_key: ${key}, ${more} }`;
   assert.equal(await apply(tokens, yaml('expires: 2d, hosts: [A.test, ":80"]')), 'add token ci!');
@@ -266,7 +304,8 @@ test('[CFL23] [CFL27] a certificate is compared without its key', async () => {
   assert.equal(await apply(certificates, yaml), 'add certificate a');
   assert.equal(await apply(certificates, yaml), '');
   file('chain', readFileSync(at('chain'), 'utf8').trim() + `\n${certificate('other.key', 20)}`);
-  assert.equal(await apply(certificates, yaml), 'resend certificate a');
+  assert.equal(await apply(certificates, yaml), 'change certificate a');
+  assert.equal(await apply(certificates, yaml), '');
   file('chain', certificate('a.key', 5));
   await assert.rejects(apply(certificates, yaml.replace('a.key', 'absent')), /"key" is needed/);
   assert.equal(await apply(certificates, yaml), 'change certificate a!');
@@ -287,3 +326,243 @@ test('[CFL23] [CFL28] a backup target stays with its backups', needsRestic, asyn
   await assert.rejects(apply(backupTargets, yaml('other', 'hunter2')), /not at this location/);
   assert.match(await exported(backupTargets), /vault"/);
 });
+
+test('[CFL25] a replacement that fails leaves the old alert or token', async () => {
+  const token = (role: string): string => `kept: { role: ${role}, ssh_key: ${publicKey('K')} }`;
+  const url = file('url', `http://${sinkHost}/`);
+  const alert = (type: string): string => `kept: { type: ${type}, url: ${url} }`;
+  await apply(tokens, `${token('admin')}\nother: { role: admin, ssh_key: ${publicKey('L')} }`);
+  await apply(alerts, alert('slack'));
+  const stored = storedState();
+  const lost = failing(Code.UNAVAILABLE);
+  const stubs = {
+    tokens: { CreateToken: lost, ReplaceToken: lost },
+    alerts: { AddAlert: lost, ReplaceAlert: lost },
+  };
+  await assert.rejects(apply(tokens, token('viewer'), stubs), /the call failed/);
+  await assert.rejects(apply(alerts, alert('ntfy'), stubs), /the call failed/);
+  await withCluster(socket, async (cluster) => {
+    const { sshKey } =
+      (await cluster.tokens.ListTokens({})).tokens.find(({ name }) => name === 'other') ??
+      assert.fail();
+    await assert.rejects(
+      cluster.tokens.ReplaceToken({ name: 'kept', role: 'admin', sshKey }),
+      /has this SSH key/,
+    );
+    await assert.rejects(
+      cluster.tokens.ReplaceToken({ name: 'revoked', role: 'admin' }),
+      /not found/,
+    );
+  });
+  assert.deepEqual(storedState(), stored);
+  await apply(tokens, token('viewer'), { tokens: { ReplaceToken: failing(Code.UNIMPLEMENTED) } });
+  assert.match(await exported(tokens), /"kept":\{"role":"viewer"/);
+});
+
+test('[CFL29] [CFL30] what cannot be compared is refused or named', async () => {
+  await apply(tokens, `laptop: { role: admin, ssh_key: ${publicKey('M')} }`);
+  await apply(settings, '{ log_keep: 3d, image_keep: 9 }');
+  const wanted = read(tokens, 'laptop: { role: admin, ssh_key: { file: absent.pub } }');
+  await assert.rejects(requirePublicKeys(wanted), /absent.pub was not found/);
+  const yaml =
+    'name: a\nservers: { "ssh://a.test": { role: manager } }\nalerts:\nsettings: { log_keep: 3d }';
+  await withCluster(socket, async (cluster) => {
+    assert.deepEqual(verdictOf(await tokens.plan(wanted, cluster), true).uncompared, [
+      'ssh_key of token laptop',
+    ]);
+    const items = await omittedItems(readServersFile(Buffer.from(yaml), 'a.yaml'), cluster);
+    const { matches, uncompared } = verdictOf(items, false);
+    assert.ok(matches);
+    assert.match(uncompared.join('\n'), /^settings \(.*image_keep[^]*^tokens \(.*laptop/m);
+    assert.doesNotMatch(uncompared.join(), /log_keep|alerts/);
+  });
+});
+
+/** The leader would try these objects on other servers, so they are stored here instead. */
+const sent: { targets: object[]; logins: object[]; providers: CreateDnsProviderRequest[] } = {
+  targets: [],
+  logins: [],
+  providers: [],
+};
+
+const OUTSIDE: Stubs = {
+  backups: {
+    ListTargets: async () => ({ targets: sent.targets.map((target) => ({ target })) }),
+    CreateTarget: async (target: object) => {
+      sent.targets = [target];
+      return SERVICES.Backups.CreateTarget.response.create();
+    },
+  },
+  registries: {
+    ListRegistryLogins: async () => ({ logins: sent.logins }),
+    LoginRegistry: async (login: object) => {
+      sent.logins = [login];
+      return { unverified: '' };
+    },
+  },
+  dns: {
+    ListProviders: async () => ({ providers: sent.providers.map(checkedProvider) }),
+    CreateProvider: async (request: CreateDnsProviderRequest) => {
+      sent.providers = [request];
+      return { provider: request.provider, warning: '' };
+    },
+  },
+};
+
+const storedState = (): unknown =>
+  inStore((view) => [
+    { ...sent },
+    new Map([...view.clusters.all(), ...view.secrets.all()].map(({ id, spec }) => [id, spec])),
+  ]);
+
+/** Keys with their values in YAML. An empty value deletes the key. */
+type Edit = Readonly<Record<string, string>>;
+
+/** Applies the first value, then each edit on top of it. Returns the keys that the edits changed. */
+async function applyEdits<T>(
+  section: Section<T>,
+  name: string,
+  ...edits: readonly Edit[]
+): Promise<string[]> {
+  const values: Edit = {};
+  for (const edit of edits) {
+    const entries = Object.entries(Object.assign(values, edit)).filter(([, value]) => value !== '');
+    const yaml = `${name && `${name}: `}{ ${entries.map((entry) => entry.join(': ')).join(', ')} }`;
+    const earlier = storedState();
+    await apply(section, yaml, OUTSIDE);
+    const changed = storedState();
+    assert.notDeepEqual(changed, earlier, `no effect: ${JSON.stringify(edit)}`);
+    assert.doesNotMatch(await apply(section, yaml, OUTSIDE), /^(add|change|note)/m, yaml);
+    assert.deepEqual(storedState(), changed, yaml);
+  }
+  return edits.slice(1).flatMap((edit) => Object.keys(edit));
+}
+
+const oneByOne = (edit: Edit): Edit[] =>
+  Object.entries(edit).map(([key, value]) => ({ [key]: value }));
+
+test('[CFL31] a new value of any key takes effect, and a second apply changes nothing', async () => {
+  const [one, two] = [file('one', 'hunter11'), file('two', 'hunter22')];
+  const url = (name: string): string => file(name, `http://${sinkHost}/hunter-${name}`);
+  const s3 = (name: string): string =>
+    file(name, `AWS_ACCESS_KEY_ID=a\nAWS_SECRET_ACCESS_KEY=hunter-${name}`);
+  const [leaf, other] = [certificate('1.key', 9), certificate('2.key', 20)];
+  const rekeyed = execFileSync('openssl', ['x509', '-signkey', at('2.key'), '-preserve_dates'], {
+    input: leaf,
+    encoding: 'utf8',
+  });
+  const [cert, ca] = [file('leaf', leaf), file('ca', other)];
+  const changed: Record<string, readonly string[]> = {
+    alerts: await applyEdits(
+      alerts,
+      'every',
+      { type: 'slack', url: url('u1') },
+      ...oneByOne({
+        url: url('u2'),
+        type: 'ntfy',
+        after: '9m',
+        only: 'node-down',
+        heartbeat: '3h',
+      }),
+    ),
+    tokens: await applyEdits(
+      tokens,
+      'every',
+      { role: 'viewer', ssh_key: publicKey('B') },
+      ...oneByOne({
+        ssh_key: publicKey('C'),
+        stack: 'a',
+        allow: 'exec',
+        role: 'deployer',
+        hosts: 'a.test',
+        images_from: 'b',
+        expires: '1d',
+      }),
+    ),
+    certificates: await applyEdits(
+      certificates,
+      'every',
+      { cert: file('both', leaf + other), key: '{ file: 1.key }' },
+      { cert },
+      { cert: file('rekeyed', rekeyed), key: '{ file: 2.key }' },
+    ),
+    registries: await applyEdits(
+      registries,
+      'a.test',
+      { username: 'a', password: one },
+      ...oneByOne({ username: 'b', password: two }),
+      { username: '', password: '', helper: 'a' },
+      { helper: 'b' },
+    ),
+    backup_targets: await applyEdits(
+      backupTargets,
+      'every',
+      { location: `s3:https://${sinkHost}/one`, passphrase: one, credentials: s3('c1') },
+      ...oneByOne({
+        location: `s3:https://${sinkHost}/two`,
+        passphrase: two,
+        credentials: s3('c2'),
+      }),
+    ),
+    dns_providers: await applyEdits(
+      dnsProviders,
+      'a.test',
+      { type: 'cloudflare', token: one },
+      ...oneByOne({ token: two, ttl: '5m', api_url: `http://${sinkHost}`, name_server: sinkHost }),
+      { type: 'command', api_url: '', program: 'a' },
+      { program: 'b' },
+      { type: 'rfc2136', program: '', token: '', server: 'ns.a.test', key: one, key_name: 'a' },
+      ...oneByOne({ server: sinkHost, key: two, key_name: 'b', key_algorithm: 'hmac-sha512' }),
+    ),
+    settings: [
+      // These two are only reported (CFL22).
+      'autolock',
+      'default_addr_pool',
+      ...(await applyEdits(
+        settings,
+        '',
+        {
+          engine_managers: 'allowed',
+          request_log: 'off',
+          log_driver: 'splunk',
+          log_opt: `{ a: ${one} }`,
+          acme_ca: cert,
+          acme_eab: file('eab1', 'id hunter11'),
+        },
+        ...oneByOne({
+          cert_expiry: '40d',
+          dispatcher_heartbeat: '8s',
+          task_history_limit: '1',
+          snapshot_interval: '600',
+          engine_managers: 'refused',
+          encrypt_networks: 'always',
+          mesh_allow: '10.1.0.0/16',
+          image_unused: '9d',
+          image_keep: '3',
+          log_keep: '9d',
+          acme_email: 'b@a.test',
+          acme_directory: `https://${sinkHost}/b`,
+          request_log: 'on',
+          trusted_proxies: '10.1.0.0/16',
+          entry_nodes: 'node.labels.edge==true',
+          log_driver: 'local',
+          log_opt: `{ a: ${two} }`,
+          acme_ca: ca,
+          acme_eab: file('eab2', 'id hunter22'),
+          external_ca: `[{ url: "https://${sinkHost}/" }, { url: "https://${sinkHost}/b" }]`,
+        }),
+      )),
+    ],
+  };
+  for (const [name, { schema }] of Object.entries(CLUSTER_FILE.parts)) {
+    if (name !== 'servers') assert.deepEqual(new Set(changed[name]), new Set(keysIn(schema)), name);
+  }
+});
+
+/** The keys of a section, or of its entries. */
+function keysIn(schema: unknown): string[] {
+  if (!(schema instanceof Object)) return [];
+  return 'properties' in schema
+    ? Object.keys(schema.properties ?? {})
+    : Object.values(schema).flatMap(keysIn);
+}

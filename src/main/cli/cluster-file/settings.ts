@@ -42,6 +42,8 @@ type Planner = (spec: ClusterSpec, isNew: boolean) => Promise<readonly Item[]>;
 export type Settings = {
   /** Empty for the default. */
   readonly addressPools: readonly string[];
+  /** The keys that the file has. */
+  readonly given: readonly string[];
   readonly planners: readonly Planner[];
 };
 
@@ -209,6 +211,7 @@ function exported(spec: ClusterSpec, pools: readonly string[]): Record<string, J
 export const settings: Section<Settings> = {
   shape: converted(KEYS, ({ default_addr_pool: addressPools = [], ...others }) => ({
     addressPools,
+    given: [...Object.keys(others), ...(addressPools.length > 0 ? ['default_addr_pool'] : [])],
     planners: Object.values(others).filter((each) => each !== undefined),
   })),
   plan: async ({ addressPools, planners }, cluster) => {

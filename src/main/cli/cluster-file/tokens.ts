@@ -18,10 +18,10 @@ import { type ApiToken, CreateTokenRequest } from '../../../shared/wire/gen/toke
 import { keyText, publicKeyOf } from '../../cluster/ssh/authorized-key.ts';
 import { realEnv } from '../../env.ts';
 import { addressOf, tokenProblem } from '../../runtime/tokens/service.ts';
-import { installTokenKey } from '../hosts/key-token.ts';
+import { installTokenKey, refuseUnlimitedKey } from '../hosts/key-token.ts';
 import { exactSpanText } from '../present/age.ts';
 import { allChecked, refuseIf } from './checks.ts';
-import { asFlags, type Fields, namedObjects, sortedSet, words } from './named-objects.ts';
+import { asFlags, type Fields, namedObjects, replace, sortedSet, words } from './named-objects.ts';
 import { fileArgument, needed, readSecret, reference } from './secrets.ts';
 import { converted } from './section.ts';
 
@@ -104,8 +104,17 @@ export const tokens = namedObjects({
         const { cluster, err } = session;
         assert(key !== undefined);
         await requireFeature(cluster, 'deployers');
-        if (stored !== undefined) await removeToken(cluster, name);
-        await cluster.tokens.CreateToken(request);
+        const add = () => cluster.tokens.CreateToken(request);
+        if (stored === undefined) await add();
+        else {
+          await refuseUnlimitedKey(session, name, key);
+          const remove = () => removeToken(cluster, name);
+          await replace(`token ${name}`, cluster.tokens.ReplaceToken(request), {
+            remove,
+            add,
+            err,
+          });
+        }
         const { outcome } = await installTokenKey(session, name, key);
         if (outcome !== '') err(`${outcome}\n`);
       },

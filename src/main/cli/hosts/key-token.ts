@@ -5,7 +5,13 @@ import { removeToken } from '../../../shared/client/tokens.ts';
 import { CommandError } from '../command-error.ts';
 import { managersWithout } from './key-access.ts';
 import { isRemoteSocket, remoteOf } from '../remote/selection.ts';
-import { authorizedLine, installKey, type PublicKey } from '../../cluster/ssh/authorized-key.ts';
+import {
+  authorizedLine,
+  hasLogin,
+  installKey,
+  type PublicKey,
+} from '../../cluster/ssh/authorized-key.ts';
+import type { SshAddress } from '../../cluster/ssh/address.ts';
 import { isLearned } from '../../cluster/ssh/learned.ts';
 import type { SshManager } from '../../../shared/wire/gen/tokens.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
@@ -23,6 +29,31 @@ function refusalOf({ hostname, isDown, host }: SshManager): string {
     : `Warning: ${hostname} has not installed the key; "skein problems" has the cause\n`;
 }
 
+const unlimitedKeyError = (name: string, address: SshAddress): CommandError =>
+  new CommandError(
+    `cannot create token ${name}: the key already has a login at ${address.text}, so the token would not limit it; ` +
+      'use a new key, or remove it from ~/.ssh/authorized_keys there',
+  );
+
+const warnWith =
+  (err: Connection['err']) =>
+  (error: unknown): undefined => {
+    if (!(error instanceof ClientError)) throw error;
+    err(`Warning: ${error.message}\n`);
+  };
+
+/** Call it before a token is replaced, because `installTokenKey` removes the token of such a key. */
+export async function refuseUnlimitedKey(
+  { socket, err }: Connection,
+  name: string,
+  key: PublicKey,
+): Promise<void> {
+  if (!isRemoteSocket(socket)) return;
+  const { addresses } = await remoteOf(socket);
+  for (const address of addresses.filter((each) => !isLearned(each)))
+    if (await hasLogin(address, key).catch(warnWith(err))) throw unlimitedKeyError(name, address);
+}
+
 /** Installs the key at the user's own addresses, whose managers may not do it for that SSH user. Returns its line. */
 async function install(
   { cluster, socket, err }: Connection,
@@ -32,17 +63,11 @@ async function install(
   if (!isRemoteSocket(socket)) return authorizedLine(name, key, resolve(socket));
   const { addresses } = await remoteOf(socket);
   for (const address of addresses.filter((each) => !isLearned(each))) {
-    const isInstalled = await installKey(address, name, key).catch((error: unknown) => {
-      if (!(error instanceof ClientError)) throw error;
-      err(`Warning: ${error.message}\n`);
-    });
+    const isInstalled = await installKey(address, name, key).catch(warnWith(err));
     if (isInstalled === true) err(`Installed the key on ${address.text}\n`);
     if (isInstalled !== false) continue;
     await removeToken(cluster, name);
-    throw new CommandError(
-      `cannot create token ${name}: the key already has a login at ${address.text}, so the token would not limit it; ` +
-        'use a new key, or remove it from ~/.ssh/authorized_keys there',
-    );
+    throw unlimitedKeyError(name, address);
   }
   return authorizedLine(name, key, addresses[0]?.socket);
 }

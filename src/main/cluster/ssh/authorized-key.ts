@@ -70,12 +70,21 @@ setting=$(settings | grep -i '^[[:space:]]*AuthorizedKeysFile' | head -n 1)
 [ -z "$setting" ] || printf '%s\\n' "$setting" | tr -s '="[:space:]' '\\n' | sed "s|%u|$user|g; s|^%h/||; s|^[~.]/||" |
   grep -qxF -e .ssh/authorized_keys -e ~/.ssh/authorized_keys || { echo "sshd reads another file: $setting" >&2; exit 1; }`;
 
+const HAS_LOGIN = `grep -sF "$key" ~/.ssh/authorized_keys | grep -qv -e '^#' -e 'skein dial-stdio --as '`;
+
+/** Whether the key can log in as the address's user without a token. @throws ClientError */
+export async function hasLogin(address: SshAddress, key: PublicKey): Promise<boolean> {
+  const script = `read -r key; if ${HAS_LOGIN}; then echo unrestricted; fi`;
+  const options = { action: 'check the SSH key', asRoot: false, input: `${key.base64}\n` };
+  return (await runScript(address, script, options)).includes('unrestricted');
+}
+
 /** The file may be a link, so it is replaced where that leads. A full disk must not cost the user's own key. */
 const INSTALL = `read -r key; read -r line; umask 077; user=$(id -un)
 ${REQUIRE_FILE}
 mkdir -p ~/.ssh; touch ~/.ssh/authorized_keys
 file=$(readlink -f ~/.ssh/authorized_keys)
-if grep -F "$key" "$file" | grep -qv -e '^#' -e 'skein dial-stdio --as '; then echo unrestricted; exit; fi
+if ${HAS_LOGIN}; then echo unrestricted; exit; fi
 trap 'rm -f "$file.$$"' EXIT
 grep -vF "$key" "$file" >"$file.$$" || [ $? = 1 ]
 printf '%s\\n' "$line" >>"$file.$$"

@@ -1,4 +1,5 @@
 /** What `cert ls`, the problems and the metrics show of the certificates. */
+import { hash } from 'node:crypto';
 import { CertificateStatus, StoredCertificate } from '../../../shared/wire/gen/certificates.ts';
 import type { View } from '../../cluster/store/view.ts';
 import { certificateKey, choicesIn } from './choices.ts';
@@ -28,6 +29,7 @@ function statusOf(
   if (source === 'user') {
     return {
       ...status,
+      chainDigest: issued === undefined ? '' : chainDigestOf(issued),
       error: [...new Set(choices.flatMap(({ problem }) => problem ?? []))].join('; '),
     };
   }
@@ -41,6 +43,9 @@ function statusOf(
     failingSinceMs: failure?.sinceMs ?? 0,
   };
 }
+
+export const chainDigestOf = ({ chainPem }: { readonly chainPem: string }): string =>
+  hash('sha256', chainPem);
 
 /** Ordered by name. It includes the certificates that routes need and that do not exist yet. */
 export function certificateStatuses(view: View, nowMs: number): CertificateStatus[] {

@@ -7,7 +7,7 @@ import { invalidArgument } from '../../../shared/rpc/refusals.ts';
 import type { CreateTokenRequest, CreateTokenResponse } from '../../../shared/wire/gen/tokens.ts';
 import { implement, type Implementation } from '../../cluster/rpc/service.ts';
 import { keyIn, keyText } from '../../cluster/ssh/authorized-key.ts';
-import type { Store } from '../../cluster/store/transaction.ts';
+import type { Store, Transaction } from '../../cluster/store/transaction.ts';
 import { listSshManagers, storeSshHost } from './ssh-managers.ts';
 import { allTokens, newBearer, secretFor, tokenNamed } from './stored.ts';
 
@@ -65,9 +65,20 @@ function problemOf(request: CreateTokenRequest): string | undefined {
 export const tokenProblem = (request: CreateTokenRequest): string | undefined =>
   problemOf(request) ?? deployerProblem(request);
 
+function remove(tx: Transaction, name: string): void {
+  const token = tokenNamed(tx, name);
+  if (token === undefined)
+    throw new RpcError(
+      Code.NOT_FOUND,
+      `token ${name} not found; list tokens with "skein token ls"`,
+    );
+  tx.secrets.remove(token.id);
+}
+
 async function create(
   { store, nowMs }: Context,
   request: CreateTokenRequest,
+  { replaces = false } = {},
 ): Promise<CreateTokenResponse> {
   const problem = tokenProblem(request);
   if (problem !== undefined) throw invalidArgument(`cannot create token: ${problem}`);
@@ -88,6 +99,7 @@ async function create(
   const key = keyIn(request.publicKey);
   const { secret, token } = secretFor(bearer, settings, 'token', key && keyText(key));
   await store.update((tx) => {
+    if (replaces) remove(tx, name);
     if (tokenNamed(tx, name) !== undefined) {
       throw new RpcError(
         Code.ALREADY_EXISTS,
@@ -117,6 +129,7 @@ export function tokensService(context: Context): Implementation {
   const { store } = context;
   return implement('Tokens', {
     CreateToken: (request) => create(context, request),
+    ReplaceToken: (request) => create(context, request, { replaces: true }),
     // The gate does the checking.
     GetSpecApproval: () => ({ isRestricted: false }),
     ListTokens: () => ({
@@ -131,14 +144,7 @@ export function tokensService(context: Context): Implementation {
       }),
     RemoveToken: ({ name }) =>
       store.update((tx) => {
-        const token = tokenNamed(tx, name);
-        if (token === undefined) {
-          throw new RpcError(
-            Code.NOT_FOUND,
-            `token ${name} not found; list tokens with "skein token ls"`,
-          );
-        }
-        tx.secrets.remove(token.id);
+        remove(tx, name);
         return {};
       }),
   });

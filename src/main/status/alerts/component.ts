@@ -24,6 +24,13 @@ export class Alerts {
       this.wake();
       return response;
     },
+    ReplaceAlert: async (request) => {
+      await (await handlers()).add(this.#context, request, { replaces: true });
+      return {};
+    },
+    CompareAlertUrl: async ({ name, url }) => ({
+      isSame: (await handlers()).hasUrl(this.#context, name, url),
+    }),
     ListAlerts: async () => ({ alerts: this.#context.store.view((await handlers()).list) }),
     TestAlert: async ({ name }, _, { signal }) => {
       const send = (await senders()).webhookOf(this.#context);

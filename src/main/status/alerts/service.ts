@@ -11,6 +11,7 @@ import {
   type AlertStatus,
   type MuteAlertRequest,
 } from '../../../shared/wire/gen/alerts.ts';
+import type { Transaction } from '../../cluster/store/transaction.ts';
 import type { View } from '../../cluster/store/view.ts';
 import { AFTER_DEFAULT_MS } from './core/planner.ts';
 import type { AlertsContext, Send } from './context.ts';
@@ -36,9 +37,18 @@ function existing(view: View, name: string): AlertEntry {
   throw new RpcError(Code.NOT_FOUND, text);
 }
 
+function removeFrom(tx: Transaction, name: string): AlertEntry {
+  const entry = existing(tx, name);
+  tx.secrets.remove(entry.id);
+  alertStates.remove(tx, entry.id);
+  return entry;
+}
+
+/** A replacement gets a new ID, so that the senders start again with its settings. */
 export async function add(
   { store, env, requireSupport }: AlertsContext,
   request: AddAlertRequest,
+  { replaces = false } = {},
 ): Promise<AddAlertResponse> {
   const problem = settingsProblem(request);
   if (problem !== undefined) throw invalidArgument(`cannot add alert: ${problem}`);
@@ -52,8 +62,10 @@ export async function add(
     heartbeat,
     createdAt: timestampOf(env.nowMs()),
   });
-  const signingKey = randomBytes(alert.type === 'json' ? 32 : 0);
+  const newKey = randomBytes(alert.type === 'json' ? 32 : 0);
   await store.update((tx) => {
+    const old = replaces ? removeFrom(tx, name) : undefined;
+    const signingKey = old?.alert.type === alert.type ? old.signingKey : newKey;
     if (alertNamed(tx, name) !== undefined) {
       throw new RpcError(
         Code.ALREADY_EXISTS,
@@ -68,9 +80,12 @@ export async function add(
     }
     putAlert(tx, { id: env.newId(), alert, url, signingKey });
   });
-  const shown = signingKey.length === 0 ? '' : `whsec_${signingKey.toString('base64')}`;
+  const shown = replaces || newKey.length === 0 ? '' : `whsec_${newKey.toString('base64')}`;
   return { alert, signingKey: shown };
 }
+
+export const hasUrl = ({ store }: AlertsContext, name: string, url: string): boolean =>
+  store.view((view) => existing(view, name).url === url);
 
 function statusOf(view: View, { id, alert }: AlertEntry): AlertStatus {
   const { open, pending, deliveredMs, error, failingSinceMs } = stateOf(view, id);
@@ -130,10 +145,6 @@ export function mute(context: AlertsContext, { name, duration }: MuteAlertReques
   return setMutedUntil(context, name, timestampOf(context.env.nowMs() + ms));
 }
 
-export function remove({ store }: AlertsContext, name: string): Promise<void> {
-  return store.update((tx) => {
-    const { id } = existing(tx, name);
-    tx.secrets.remove(id);
-    alertStates.remove(tx, id);
-  });
+export async function remove({ store }: AlertsContext, name: string): Promise<void> {
+  await store.update((tx) => removeFrom(tx, name));
 }

@@ -798,6 +798,118 @@ export const AddAlertResponse: Codec<AddAlertResponse> = {
   },
 };
 
+export type ReplaceAlertResponse = {};
+
+const KNOWN_ReplaceAlertResponse: ReadonlySet<number> = new Set([]);
+export const ReplaceAlertResponse: Codec<ReplaceAlertResponse> = {
+  name: 'skein.v1.ReplaceAlertResponse',
+  create(_init: Init<ReplaceAlertResponse> = {}): ReplaceAlertResponse {
+    return {};
+  },
+  encode: (message) => encodeWith(ReplaceAlertResponse.write, message),
+  decode: (bytes) => decodeWith('skein.v1.ReplaceAlertResponse', ReplaceAlertResponse.read, bytes),
+  write(_w: Writer, _m: ReplaceAlertResponse): void {},
+  read(r: Reader, end: number): ReplaceAlertResponse {
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        default:
+          r.skip(tag, KNOWN_ReplaceAlertResponse);
+      }
+    }
+    return {};
+  },
+};
+
+export type CompareAlertUrlRequest = {
+  readonly name: string;
+  readonly url: string;
+};
+
+const KNOWN_CompareAlertUrlRequest: ReadonlySet<number> = new Set([1, 2]);
+export const CompareAlertUrlRequest: Codec<CompareAlertUrlRequest> = {
+  name: 'skein.v1.CompareAlertUrlRequest',
+  create(init: Init<CompareAlertUrlRequest> = {}): CompareAlertUrlRequest {
+    return {
+      name: init.name ?? '',
+      url: init.url ?? '',
+    };
+  },
+  encode: (message) => encodeWith(CompareAlertUrlRequest.write, message),
+  decode: (bytes) =>
+    decodeWith('skein.v1.CompareAlertUrlRequest', CompareAlertUrlRequest.read, bytes),
+  write(w: Writer, m: CompareAlertUrlRequest): void {
+    if (m.url !== '') {
+      w.string(m.url);
+      w.varint(18);
+    }
+    if (m.name !== '') {
+      w.string(m.name);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): CompareAlertUrlRequest {
+    let _name: string = '';
+    let _url: string = '';
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _name = r.string();
+          break;
+        case 18:
+          _url = r.string();
+          break;
+        default:
+          r.skip(tag, KNOWN_CompareAlertUrlRequest);
+      }
+    }
+    return {
+      name: _name,
+      url: _url,
+    };
+  },
+};
+
+export type CompareAlertUrlResponse = {
+  readonly isSame: boolean;
+};
+
+const KNOWN_CompareAlertUrlResponse: ReadonlySet<number> = new Set([1]);
+export const CompareAlertUrlResponse: Codec<CompareAlertUrlResponse> = {
+  name: 'skein.v1.CompareAlertUrlResponse',
+  create(init: Init<CompareAlertUrlResponse> = {}): CompareAlertUrlResponse {
+    return {
+      isSame: init.isSame ?? false,
+    };
+  },
+  encode: (message) => encodeWith(CompareAlertUrlResponse.write, message),
+  decode: (bytes) =>
+    decodeWith('skein.v1.CompareAlertUrlResponse', CompareAlertUrlResponse.read, bytes),
+  write(w: Writer, m: CompareAlertUrlResponse): void {
+    if (m.isSame !== false) {
+      w.bool(m.isSame);
+      w.varint(8);
+    }
+  },
+  read(r: Reader, end: number): CompareAlertUrlResponse {
+    let _isSame: boolean = false;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 8:
+          _isSame = r.bool();
+          break;
+        default:
+          r.skip(tag, KNOWN_CompareAlertUrlResponse);
+      }
+    }
+    return {
+      isSame: _isSame,
+    };
+  },
+};
+
 export type ListAlertsRequest = {};
 
 const KNOWN_ListAlertsRequest: ReadonlySet<number> = new Set([]);

@@ -623,10 +623,11 @@ export type CertificateStatus = {
   readonly error: string;
   readonly failingSinceMs: number;
   readonly removeAtMs: number;
+  readonly chainDigest: string;
 };
 
 const KNOWN_CertificateStatus: ReadonlySet<number> = new Set([
-  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12,
+  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13,
 ]);
 export const CertificateStatus: Codec<CertificateStatus> = {
   name: 'skein.v1.CertificateStatus',
@@ -644,11 +645,16 @@ export const CertificateStatus: Codec<CertificateStatus> = {
       error: init.error ?? '',
       failingSinceMs: init.failingSinceMs ?? 0,
       removeAtMs: init.removeAtMs ?? 0,
+      chainDigest: init.chainDigest ?? '',
     };
   },
   encode: (message) => encodeWith(CertificateStatus.write, message),
   decode: (bytes) => decodeWith('skein.v1.CertificateStatus', CertificateStatus.read, bytes),
   write(w: Writer, m: CertificateStatus): void {
+    if (m.chainDigest !== '') {
+      w.string(m.chainDigest);
+      w.varint(106);
+    }
     if (m.removeAtMs !== 0) {
       w.varint(m.removeAtMs);
       w.varint(96);
@@ -711,6 +717,7 @@ export const CertificateStatus: Codec<CertificateStatus> = {
     let _error: string = '';
     let _failingSinceMs: number = 0;
     let _removeAtMs: number = 0;
+    let _chainDigest: string = '';
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -750,6 +757,9 @@ export const CertificateStatus: Codec<CertificateStatus> = {
         case 96:
           _removeAtMs = r.varint();
           break;
+        case 106:
+          _chainDigest = r.string();
+          break;
         default:
           r.skip(tag, KNOWN_CertificateStatus);
       }
@@ -767,6 +777,7 @@ export const CertificateStatus: Codec<CertificateStatus> = {
       error: _error,
       failingSinceMs: _failingSinceMs,
       removeAtMs: _removeAtMs,
+      chainDigest: _chainDigest,
     };
   },
 };

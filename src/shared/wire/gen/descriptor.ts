@@ -1547,6 +1547,12 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['alert', 'alert', 1, 'skein.v1.Alert', 'optional'],
     ['signing_key', 'signingKey', 2, 'string', 'optional'],
   ],
+  'skein.v1.ReplaceAlertResponse': [],
+  'skein.v1.CompareAlertUrlRequest': [
+    ['name', 'name', 1, 'string', 'optional'],
+    ['url', 'url', 2, 'string', 'optional'],
+  ],
+  'skein.v1.CompareAlertUrlResponse': [['is_same', 'isSame', 1, 'bool', 'optional']],
   'skein.v1.ListAlertsRequest': [],
   'skein.v1.ListAlertsResponse': [['alerts', 'alerts', 1, 'skein.v1.AlertStatus', 'repeated']],
   'skein.v1.TestAlertRequest': [['name', 'name', 1, 'string', 'optional']],
@@ -1893,6 +1899,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['error', 'error', 10, 'string', 'optional'],
     ['failing_since_ms', 'failingSinceMs', 11, 'uint64', 'optional'],
     ['remove_at_ms', 'removeAtMs', 12, 'uint64', 'optional'],
+    ['chain_digest', 'chainDigest', 13, 'string', 'optional'],
   ],
   'skein.v1.ListCertificatesRequest': [],
   'skein.v1.ListCertificatesResponse': [
