@@ -14,6 +14,8 @@ import { inUnit, median, short } from '../bench/kit/stats.ts';
 import { whyNoTraffic } from '../bench/traffic.ts';
 import { whyNoSite } from '../bench/volumes/site.ts';
 import { whyNoEngine } from './support/dockerd.ts';
+import { whyNoLaptop } from './support/laptop.ts';
+import { whyNoLatency } from './support/latency.ts';
 import { longTest } from './support/long.ts';
 
 const MAIN = new URL('../bench/main.ts', import.meta.url).pathname;
@@ -31,6 +33,7 @@ function bench(...args: readonly string[]): { readonly status: number | null; ou
 const WHY_NOT: Readonly<Record<string, () => string | undefined>> = {
   peers: () => whyNoEngine('28'),
   traffic: whyNoTraffic,
+  transfers: () => whyNoLaptop() ?? whyNoLatency(),
   volumes: whyNoSite,
 };
 

@@ -30,5 +30,6 @@ export const BENCHES: Readonly<Record<string, () => Promise<{ readonly bench: Be
   commands: () => import('../commands.ts'),
   memory: () => import('../memory.ts'),
   volumes: () => import('../volumes.ts'),
+  transfers: () => import('../transfers.ts'),
   soak: () => import('../soak.ts'),
 };
