@@ -8,6 +8,8 @@
 import type { Http2Session, Http2Stream } from 'node:http2';
 
 export const WINDOW_BYTES = {
+  /** As large as SSH's own. A command's data passes several processes, which lengthen its round trip. */
+  command: 2 << 20,
   /** Fills 100 Mbit/s at 50 ms, although a window is reopened only when half of it is used. */
   wide: 1 << 20,
   narrow: 256 << 10,
@@ -28,17 +30,19 @@ export function widenConnection(session: Http2Session): void {
   else if (!session.destroyed) session.setLocalWindowSize(WINDOW_BYTES.connection);
 }
 
+/** The session was created with `narrow`. */
+type WindowSizes = { readonly narrow: number; readonly wide: number };
+
 /** The window of all streams of one session, including the open ones. */
 export class StreamWindow {
   readonly #session: Http2Session;
-  readonly #narrowBytes: number;
+  readonly #sizes: WindowSizes;
   #isWide = false;
   #isSending = false;
 
-  /** @param narrowBytes the window with which the session was created */
-  constructor(session: Http2Session, narrowBytes: number = WINDOW_BYTES.narrow) {
+  constructor(session: Http2Session, sizes: WindowSizes = WINDOW_BYTES) {
     this.#session = session;
-    this.#narrowBytes = narrowBytes;
+    this.#sizes = sizes;
   }
 
   setWide(isWide: boolean): void {
@@ -51,7 +55,7 @@ export class StreamWindow {
   #send(): void {
     if (this.#session.destroyed) return;
     const isWide = this.#isWide;
-    const initialWindowSize = isWide ? WINDOW_BYTES.wide : this.#narrowBytes;
+    const initialWindowSize = isWide ? this.#sizes.wide : this.#sizes.narrow;
     this.#isSending = true;
     this.#session.settings({ initialWindowSize }, () => {
       this.#isSending = false;

@@ -398,13 +398,15 @@ export class Connection {
       : await (target.to === 'dialer'
           ? target.dial(signal)
           : dial(target, signal, this.timeouts.connectMs));
-    const initialWindowSize = isLink ? WINDOW_BYTES.narrow : WINDOW_BYTES.wide;
+    const isCommand = target.to === 'socket' || target.to === 'dialer';
+    const { narrow, wide, command } = WINDOW_BYTES;
+    const initialWindowSize = isLink ? narrow : isCommand ? command : wide;
     const session = connectHttp2(`https://${this.#authority}`, {
       createConnection: () => socket,
       maxSessionMemory: CONNECTION_LIMITS.sessionMemoryMb,
       settings: { enablePush: false, initialWindowSize },
     });
-    if (target.to !== 'socket' && target.to !== 'dialer') {
+    if (!isCommand) {
       limitUnsent(socket, UNSENT_BYTES);
       const { silence = isLink ? LINK.silence : SILENCE } = this.timeouts;
       const peer = isLink ? 'the node' : `the manager at ${target.address}`;
@@ -413,7 +415,7 @@ export class Connection {
       );
     }
     widenConnection(session);
-    if (isLink) this.#linkWindow = new StreamWindow(session);
+    if (isLink) this.#linkWindow = new StreamWindow(session, { narrow, wide: command });
     // Its calls get their own errors; the next call dials again.
     session.on('error', () => this.#forget(session));
     session.on('goaway', () => this.#forget(session));

@@ -105,7 +105,7 @@ test(
     const client = channel.service('NodeAccess');
     // Together they exceed the connection's window.
     void Promise.allSettled(
-      Array.from({ length: 20 }, () => client.Forward().write({ data: BULK })),
+      Array.from({ length: 10 }, () => client.Forward().write({ data: BULK })),
     );
     const transfer = async (): Promise<void> => {
       const echo = await openEcho(client);

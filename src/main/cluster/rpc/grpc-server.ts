@@ -26,6 +26,7 @@ import { UnaryCall } from './unary-call.ts';
 
 /** Of one connection. A follower may relay the logs of thousands of workers. */
 const WIDE_UPLOADS_MAX = 32;
+const UPLOAD_WINDOW = { narrow: WINDOW_BYTES.initial, wide: WINDOW_BYTES.command };
 
 type ConnectionOptions = {
   /** Whether the client gets windows for large uploads. */
@@ -96,7 +97,7 @@ export class GrpcServer {
   }
 
   #widen(session: ServerHttp2Session): void {
-    const window = new StreamWindow(session, WINDOW_BYTES.initial);
+    const window = new StreamWindow(session, UPLOAD_WINDOW);
     const uploads = new WideStreams(WIDE_UPLOADS_MAX);
     window.setWide(true);
     widenConnection(session);

@@ -1,7 +1,7 @@
 /** Overlaps calls that carry data, so that a distant manager does not cost a round trip for each (FLOW5). */
 
 /** The parts of sent files have 256 KiB on average, and each waits for raft too. */
-export const OVERLAP_MAX = 8;
+export const OVERLAP_MAX = 16;
 /** After a slower call they go one at a time again: on a slow link, they would only delay the cluster's other writes. */
 const PROMPT_MS = 1000;
 
