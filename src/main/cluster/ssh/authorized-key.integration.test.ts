@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { existsSync } from 'node:fs';
+import { appendFileSync, existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { installKey } from './authorized-key.ts';
+import { hasLogin, installKey } from './authorized-key.ts';
 import { localSsh } from './testing/local-ssh.ts';
 
 const KEY = { type: 'ssh-ed25519', base64: 'AAAA', fingerprint: 'SHA256:a' };
@@ -24,3 +24,13 @@ for (const [files, isRead] of [
     assert.equal(existsSync(join(directory, '.ssh/authorized_keys')), isRead);
   });
 }
+
+test("only a line that no token limits counts as a key's own login", async (t) => {
+  const { address, directory } = localSsh(t, { sshd: 'true' });
+  assert.equal(await hasLogin(address, KEY), false);
+  assert.equal(await installKey(address, 'ci', KEY), true);
+  assert.equal(await hasLogin(address, KEY), false);
+  appendFileSync(join(directory, '.ssh/authorized_keys'), 'ssh-ed25519 AAAA\n');
+  assert.equal(await hasLogin(address, KEY), true);
+  assert.equal(await installKey(address, 'ci', KEY), false);
+});
