@@ -6,6 +6,7 @@ import { whyNoLaptop } from '../support/laptop.ts';
 import { rentHosts } from '../support/rented-hosts.ts';
 import { UFW_DIRECTORY } from '../support/ssh-hosts.ts';
 import { Undo } from '../support/undo.ts';
+import { until } from '../support/until.ts';
 
 const OPTIONS = { skip: whyNoLaptop(), timeout: 900_000 };
 /** It finishes when it is waited for. */
@@ -69,7 +70,8 @@ test('two managers behind 1:1 NAT', OPTIONS, async (t) => {
     async () => {
       await onBoth(`cp -r ${UFW_DIRECTORY}/etc ${UFW_DIRECTORY}/usr /
       ufw logging off; ufw allow 22/tcp; ufw --force enable`);
-      await onBoth('systemctl restart --no-block skein-manager');
+      await onBoth('systemctl stop skein-manager; systemctl start --no-block skein-manager');
+      await until('the managers listen', 120_000, () => onBoth('ss -Hltn | grep :2377'));
       await publishAt(77, 'open_ufw: false');
       assert.match(await apply('--yes', 1), /"ufw prepend allow .* 2377"/);
       await publishAt(77);
