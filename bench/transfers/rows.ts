@@ -186,9 +186,16 @@ async function raftSnapshot({ site, bytes, measure }: Run): Promise<void> {
     async () => (await snapshotBytes(leader)) >= bytes,
   );
   await setRaft(usual);
-  await measure(site.second, () => site.setRole('manager'));
   using follower = swarmOf(site.second);
-  assert.ok((await snapshotBytes(follower)) >= bytes, 'the new manager has no snapshot');
+  await measure(site.second, async () => {
+    await site.setRole('manager');
+    // A new manager answers calls before that.
+    await until(
+      'the snapshot arrives',
+      WAIT_MS,
+      async () => (await snapshotBytes(follower)) >= bytes,
+    );
+  });
   const check = async ([configId, data]: [string, Buffer]): Promise<void> => {
     const { config } = await follower.control.GetConfig({ configId });
     assert.ok(config !== undefined && data.equals(config.spec.data), 'other data has arrived');
