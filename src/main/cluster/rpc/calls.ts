@@ -69,6 +69,10 @@ export function decode(method: Method, bytes: Buffer): unknown {
   }
 }
 
+export async function* decoded(method: Method, requests: AsyncIterable<Buffer>): AsyncGenerator {
+  for await (const bytes of requests) yield decode(method, bytes);
+}
+
 /** Reads a call's request headers. */
 export const headerOf =
   (call: RawCall): Header =>
@@ -78,9 +82,6 @@ export const headerOf =
 export async function* one(bytes: Buffer): AsyncGenerator<Buffer, void> {
   yield bytes;
 }
-
-export const noWrite = (): Promise<void> =>
-  Promise.reject(new Error('this call has no response stream'));
 
 /** Answers a call through a relay; `undefined` if it succeeds without a message. */
 export async function relayed(

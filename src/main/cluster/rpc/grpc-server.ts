@@ -1,13 +1,7 @@
-/** A listener's gRPC server, which registers each method by its call type. */
+/** A listener's gRPC server, with the windows and keepalive of its connections. */
 import type { Http2Server, ServerHttp2Session } from 'node:http2';
 import type { Socket } from 'node:net';
-import {
-  Server,
-  ServerCredentials,
-  ServerInterceptingCall,
-  type ServerInterceptor,
-  type ServerOptions,
-} from '@grpc/grpc-js';
+import { Server, ServerCredentials, type ServerOptions } from '@grpc/grpc-js';
 import {
   StreamWindow,
   UNSENT_BYTES,
@@ -17,12 +11,10 @@ import {
 } from '../../../shared/host/flow-control.ts';
 import { watchSession } from '../../../shared/host/silence-watch.ts';
 import { limitUnsent } from '../../../shared/host/socket-options.ts';
+import { register } from './call-handlers.ts';
 import type { Bound, Gate } from './calls.ts';
-import { clientStream } from './client-stream-call.ts';
-import { DuplexCall } from './duplex-call.ts';
-import { ServerStreamCall } from './server-stream-call.ts';
+import { screening } from './screening.ts';
 import type { Implementation } from './service.ts';
-import { UnaryCall } from './unary-call.ts';
 
 /** Of one connection. A follower may relay the logs of thousands of workers. */
 const WIDE_UPLOADS_MAX = 32;
@@ -35,34 +27,6 @@ type ConnectionOptions = {
   readonly keepaliveMs?: number;
 };
 
-const same = (bytes: Buffer): Buffer => bytes;
-
-/** gRPC requires a handler for each method, but the interceptor answers instead. */
-const answeredBefore = (): never => {
-  throw new Error('a unary call bypassed its interceptor');
-};
-
-function register(server: Server, bound: Bound): void {
-  const { path, requestStream, responseStream } = bound.method;
-  if (requestStream && !responseStream) {
-    server.register(path, clientStream(bound), same, same, 'clientStream');
-  } else {
-    server.register(path, answeredBefore, same, same, responseStream ? 'serverStream' : 'unary');
-  }
-}
-
-/** Answers the calls of these methods; client streams pass through to gRPC's handlers. */
-const ownCalls =
-  (methods: ReadonlyMap<string, Bound>): ServerInterceptor =>
-  (definition, call) => {
-    const bound = methods.get(definition.path);
-    if (bound === undefined) return new ServerInterceptingCall(call);
-    if (bound.method.requestStream) return new DuplexCall(bound, call);
-    return bound.method.responseStream
-      ? new ServerStreamCall(bound, call)
-      : new UnaryCall(bound, call);
-  };
-
 /** A server for these services that is not bound to a port. */
 export class GrpcServer {
   readonly server: Server;
@@ -73,9 +37,7 @@ export class GrpcServer {
 
   constructor(services: readonly Implementation[], gate: Gate, options: ServerOptions) {
     const all = services.flatMap(({ methods }) => methods.map((row): Bound => ({ ...row, gate })));
-    const own = all.filter(({ method }) => !method.requestStream || method.responseStream);
-    const interceptor = ownCalls(new Map(own.map((bound) => [bound.method.path, bound])));
-    this.server = new Server({ ...options, interceptors: [interceptor] });
+    this.server = new Server({ ...options, interceptors: [screening(all)] });
     for (const bound of all) {
       register(this.server, bound);
       if (bound.method.requestStream) this.#uploadPaths.add(bound.method.path);

@@ -13,7 +13,7 @@ export class CallEnded extends Error {
 export type CallContext = {
   /** Aborted when the call is over: its caller is gone, its deadline has passed, or it was answered. */
   readonly signal: AbortSignal;
-  /** The values of a request header. Available only in unary calls. */
+  /** The values of a request header. */
   header?(name: string): readonly string[];
 };
 

@@ -5,7 +5,16 @@
 import { Metadata } from '@grpc/grpc-js';
 import { Code, RpcError, rpcError } from '../../../shared/rpc/errors.ts';
 import { stopping } from '../../../shared/rpc/unavailable.ts';
-import { type Bound, decode, encode, failure, type Gate, type RawCall, relayed } from './calls.ts';
+import {
+  type Bound,
+  decode,
+  decoded,
+  encode,
+  failure,
+  type Gate,
+  type RawCall,
+  relayed,
+} from './calls.ts';
 import { CallEnded, type LiveCall } from './live-calls.ts';
 import type { Implementation, Sink } from './service.ts';
 
@@ -38,10 +47,6 @@ async function* requestsOf({ request, moreRequests = [] }: LocalCall): AsyncGene
   for await (const bytes of moreRequests) yield Buffer.from(bytes);
 }
 
-async function* decoded({ method }: Bound, call: LocalCall): AsyncGenerator {
-  for await (const bytes of requestsOf(call)) yield decode(method, bytes);
-}
-
 /** Handlers and relays see the token's name on the caller. */
 function forToken(bound: Bound, token: string | undefined): Bound {
   if (token === undefined) return bound;
@@ -69,7 +74,7 @@ async function answer(bound: Bound, call: LocalCall, live: LiveCall): Promise<vo
   const here = async (): Promise<Buffer | undefined> => {
     const caller = gate.admit(raw, method);
     const request = method.requestStream
-      ? decoded(bound, call)
+      ? decoded(method, requestsOf(call))
       : decode(method, Buffer.from(call.request));
     const response = await handler(request, caller, sink);
     return method.responseStream || response === undefined ? undefined : encode(method, response);

@@ -22,6 +22,7 @@ export type Sink<T> = {
   readonly signal: AbortSignal;
   /**
    * Sends one message. Resolves when there is room for the next one; a producer waits for it.
+   * The bytes of an `Encoded` are not copied, so they must not change afterwards.
    *
    * @throws CallEnded once the call is over, which ends a handler that does not catch it.
    */
