@@ -131,62 +131,21 @@ export function formatIpv4(value: number): string {
   return `${value >>> 24}.${(value >>> 16) & 255}.${(value >>> 8) & 255}.${value & 255}`;
 }
 
-const GROUP = /^[0-9a-fA-F]{1,4}$/;
+/** The form of RFC 5952, without a dotted part. URLs have the same strict syntax as Go. */
+const shortIpv6 = (text: string): string | undefined =>
+  /^[\da-f:.]+$/i.test(text) ? URL.parse(`http://[${text}]`)?.hostname.slice(1, -1) : undefined;
 
-/** The 16-bit groups of one side of `::`, the last of which may be dotted decimal. */
-function parseGroups(text: string, mayEndDotted: boolean): number[] | undefined {
-  if (text === '') return [];
-  const parts = text.split(':');
-  const groups: number[] = [];
-  for (const [i, part] of parts.entries()) {
-    if (GROUP.test(part)) {
-      groups.push(Number.parseInt(part, 16));
-      continue;
-    }
-    const dotted = mayEndDotted && i === parts.length - 1 ? parseIpv4(part) : undefined;
-    if (dotted === undefined) return undefined;
-    groups.push(Number(dotted.value >> 16n), Number(dotted.value & 0xffffn));
-  }
-  return groups;
-}
+const digitsOf = (groups: string): string =>
+  groups.replaceAll(/(\w+):?/g, (_, group: string) => group.padStart(4, '0'));
 
 function parseIpv6(text: string): Address | undefined {
-  const halves = text.split('::');
-  if (halves.length > 2) return undefined;
-  const head = parseGroups(halves[0] ?? '', halves.length === 1);
-  const tail = parseGroups(halves[1] ?? '', true);
-  if (head === undefined || tail === undefined) return undefined;
-  const missing = 8 - head.length - tail.length;
-  if (halves.length === 1 ? missing !== 0 : missing < 1) return undefined;
-  let value = 0n;
-  for (const group of head) value = (value << 16n) | BigInt(group);
-  value <<= BigInt(16 * missing);
-  for (const group of tail) value = (value << 16n) | BigInt(group);
-  return { family: 6, value };
+  const [head, tail = ''] = shortIpv6(text)?.split('::').map(digitsOf) ?? [];
+  if (head === undefined) return undefined;
+  return { family: 6, value: BigInt(`0x${head}${tail.padStart(32 - head.length, '0')}`) };
 }
 
 function formatIpv6(value: bigint): string {
-  assert.ok(value >= 0n && value >> 128n === 0n, 'an IPv6 address has 128 bits');
-  const groups: number[] = [];
-  for (let shift = 112n; shift >= 0n; shift -= 16n) {
-    groups.push(Number((value >> shift) & 0xffffn));
-  }
-  const { start, length } = longestZeroRun(groups);
-  if (length < 2) return formatGroups(groups);
-  return `${formatGroups(groups.slice(0, start))}::${formatGroups(groups.slice(start + length))}`;
-}
-
-function formatGroups(groups: readonly number[]): string {
-  return groups.map((group) => group.toString(16)).join(':');
-}
-
-function longestZeroRun(groups: readonly number[]): { start: number; length: number } {
-  let best = { start: 0, length: 0 };
-  let start = 0;
-  for (let i = 0; i <= groups.length; i++) {
-    if (groups[i] === 0) continue;
-    if (i - start > best.length) best = { start, length: i - start };
-    start = i + 1;
-  }
-  return best;
+  const digits = value.toString(16).padStart(32, '0');
+  const text = shortIpv6(digits.replaceAll(/.{4}(?!$)/g, '$&:'));
+  return text ?? assert.fail('an IPv6 address has 128 bits');
 }

@@ -1,4 +1,6 @@
 /** The PROXY protocol, version 2: tells a task whose connection it has got (SPEC.md, rule MSH8). Pure. */
+import { parseAddress } from '../../../shared/model/addresses.ts';
+
 const SIGNATURE = Buffer.from('0d0a0d0a000d0a515549540a', 'hex');
 /** Version 2, and that the connection is passed on for somebody. */
 const PROXY_COMMAND = 0x21;
@@ -12,20 +14,9 @@ const mapped = (address: string): string => address.replace(/^::ffff:(?=\d+\.)/i
 
 const bytesOf4 = (address: string): number[] => address.split('.').map(Number);
 
-const words = (text: string): number[] =>
-  text === '' ? [] : text.split(':').map((word) => Number.parseInt(word, 16));
-
 function bytesOf6(address: string): number[] {
-  const plain = address.split('%')[0] ?? '';
-  const withHex = plain.replace(/(\d+)\.(\d+)\.(\d+)\.(\d+)$/, (_, ...parts: string[]) => {
-    const [a = 0, b = 0, c = 0, d = 0] = parts.slice(0, 4).map(Number);
-    return `${((a << 8) | b).toString(16)}:${((c << 8) | d).toString(16)}`;
-  });
-  const [head = '', tail] = withHex.split('::');
-  const [first, last] = [words(head), words(tail ?? '')];
-  const gap = tail === undefined ? 0 : 8 - first.length - last.length;
-  const all = [...first, ...Array.from({ length: gap }, () => 0), ...last];
-  return all.flatMap((word) => [word >> 8, word & 255]);
+  const value = parseAddress(address.split('%')[0] ?? '')?.value ?? 0n;
+  return [...Buffer.from(value.toString(16).padStart(32, '0'), 'hex')];
 }
 
 /** What stands before the client's first byte. */
