@@ -57,7 +57,7 @@ export class CompanionCommand extends Command {
 }
 
 async function installFrom(image: string, engineSocket: string): Promise<void> {
-  const { engineClient } = await import('../cli/docker/engine-client.ts');
+  const { engineClient } = await import('../../shared/host/docker/client.ts');
   const { install } = await import('../orchestration/engines/companion/container.ts');
   try {
     const result = await install(engineClient({ socketPath: engineSocket }), {

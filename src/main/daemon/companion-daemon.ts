@@ -1,6 +1,6 @@
 /** Runs a companion in the foreground until it gets a signal or is removed. */
 import { flushCompileCache } from 'node:module';
-import { engineClient } from '../cli/docker/engine-client.ts';
+import { engineClient } from '../../shared/host/docker/client.ts';
 import { Companion, type CompanionOptions } from '../orchestration/engines/companion/companion.ts';
 import { IN_CONTAINER, removeContainer } from '../orchestration/engines/companion/container.ts';
 import { deleteState } from '../orchestration/engines/companion/state.ts';

@@ -1,7 +1,7 @@
 /** Asks a registry about a tag, through this host's Docker Engine. */
 import * as v from 'valibot';
 import { Platform } from '../../../shared/wire/gen/types.ts';
-import { engineClient } from '../docker/engine-client.ts';
+import { engineClient } from '../../../shared/host/docker/client.ts';
 
 const LOOKUP_TIMEOUT_MS = 10_000;
 

@@ -5,7 +5,7 @@ import type Docker from 'dockerode';
 import * as v from 'valibot';
 import { RUNTIME_PLUGIN } from '../../../shared/model/nodes/plugins.ts';
 import { CommandError } from '../command-error.ts';
-import { engineClient } from '../docker/engine-client.ts';
+import { engineClient } from '../../../shared/host/docker/client.ts';
 import { findEngine } from '../docker/engine.ts';
 import type { SwarmFacts } from './core/obstacles.ts';
 import type { ServiceFacts } from './core/service-findings.ts';

@@ -1,4 +1,4 @@
-/** The executor's client for its Docker Engine. */
+/** The client for a Docker Engine. dockerode is slow to load, so most commands import this lazily. */
 import Docker from 'dockerode';
 import { type Versioned, withApiVersion } from '../../kit/engine-api-version.ts';
 import { withoutVariables } from '../../kit/without-variables.ts';
