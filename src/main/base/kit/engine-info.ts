@@ -1,6 +1,7 @@
 /** What a node needs to know about the Docker Engine on its host. */
 import { existsSync, readFileSync, statSync } from 'node:fs';
-import { callEngine } from '../../../shared/host/engine-call.ts';
+import { askEngine } from '../../../shared/host/docker/ask-engine.ts';
+import type { EngineError } from '../../../shared/host/docker/calls.ts';
 import { isDiskFailure } from '../../../shared/kit/why.ts';
 
 export type EngineInfo = {
@@ -15,11 +16,11 @@ const TIMEOUT_MS = 10_000;
 const field = (value: unknown, name: string): unknown =>
   typeof value === 'object' && value !== null ? Reflect.get(value, name) : undefined;
 
-async function readInfo(socketPath: string, signal?: AbortSignal): Promise<unknown> {
-  const { status, body } = await callEngine(socketPath, '/info', { timeoutMs: TIMEOUT_MS, signal });
-  if (status !== 200) throw new Error(`cannot inspect the Docker Engine: HTTP status ${status}`);
-  return JSON.parse(body);
-}
+const describe = ({ statusCode }: EngineError): string =>
+  `cannot inspect the Docker Engine: HTTP status ${statusCode}`;
+
+const readInfo = (socketPath: string, signal?: AbortSignal): Promise<unknown> =>
+  askEngine({ socketPath, timeoutMs: TIMEOUT_MS, signal, describe }, (docker) => docker.info());
 
 /** A directory on a disk that has failed is still there. */
 function isVisible(path: string): boolean {

@@ -69,7 +69,7 @@ const withoutMountOptions = (text: string): string =>
     return `${head}${server === undefined ? '' : `${server},`}********`;
   });
 
-function engineError(error: unknown): unknown {
+export function engineError(error: unknown): unknown {
   if (!(error instanceof Error)) return new FatalError(String(error));
   const { code, statusCode } = fields(error);
   if (statusCode !== undefined) {

@@ -17,7 +17,8 @@ async function pause(
   await using directory = await mkdtempDisposable(join(tmpdir(), 'skein-pause-'));
   const socket = join(directory.path, 'engine');
   let calls = 0;
-  await using engine = createServer((_, response) => {
+  await using engine = createServer(({ url }, response) => {
+    if (url === '/_ping') return void response.end('OK');
     calls += 1;
     if (calls > failures) response.writeHead(204).end();
     else

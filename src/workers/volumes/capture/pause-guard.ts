@@ -3,7 +3,8 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { isSea } from 'node:sea';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { callEngine } from '../../../shared/host/engine-call.ts';
+import { askEngine } from '../../../shared/host/docker/ask-engine.ts';
+import { EngineError } from '../../../shared/host/docker/calls.ts';
 
 /** The first argument with which the single binary runs `unpauseAfterCrash`; see tools/binary/boot.ts. */
 const GUARD_ARGUMENT = '--unpause-containers';
@@ -30,19 +31,19 @@ export async function setPaused(
   id: string,
   action: 'pause' | 'unpause',
 ): Promise<boolean> {
-  const path = `/containers/${id}/${action}`;
-  const { status, body } = await callEngine(socketPath, path, {
-    method: 'POST',
-    timeoutMs: CALL_TIMEOUT_MS,
-  });
-  if (status === 204) return true;
-  if (status === 404 || status === 409 || NOT_PAUSED.test(body)) return false;
-  throw new Error(`cannot ${action} container ${id.slice(0, 12)}: ${messageOf(body)}`);
+  // The engine's message may name the action and the container again.
+  const describe = ({ message }: EngineError): string =>
+    `cannot ${action} container ${id.slice(0, 12)}: ${message.replace(/^cannot \w+ container \w+: /i, '')}`;
+  try {
+    const options = { socketPath, timeoutMs: CALL_TIMEOUT_MS, describe };
+    await askEngine(options, (docker) => docker.getContainer(id)[action]());
+    return true;
+  } catch (error) {
+    if (!(error instanceof EngineError)) throw error;
+    if ([404, 409].includes(error.statusCode) || NOT_PAUSED.test(error.message)) return false;
+    throw error;
+  }
 }
-
-/** The engine responds with JSON, whose message may name the action and the container again. */
-const messageOf = (body: string): string =>
-  /^\{"message":"(?:cannot \w+ container \w+: )?(.*)"\}$/i.exec(body.trim())?.[1] ?? body.trim();
 
 /** Like `setPaused`. On a busy host the runtime may give up freezing a container and resume it, so that is retried. */
 export async function pauseContainer(

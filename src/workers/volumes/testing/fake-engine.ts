@@ -46,7 +46,8 @@ export class FakeEngine implements VolumeEngine, Disposable {
   onCall: (call: string) => void | Promise<void> = () => undefined;
   readonly #labels = new Map<string, Labels>();
   readonly #server = createServer(({ url = '' }, response) => {
-    void this.#pause(url).then((status) => response.writeHead(status).end());
+    if (url === '/_ping') response.end('OK');
+    else void this.#pause(url).then((status) => response.writeHead(status).end());
   });
   readonly #pooled = new Set<string>();
   #pool: TestPool | undefined;

@@ -1,6 +1,9 @@
-/** The few calls to the Docker Engine that this directory makes. The main thread does not load dockerode. */
+/** The few calls to the Docker Engine that this directory makes. */
+import { text } from 'node:stream/consumers';
 import * as v from 'valibot';
-import { callEngine } from '../../../../shared/host/engine-call.ts';
+import { askEngine } from '../../../../shared/host/docker/ask-engine.ts';
+import { type EngineError, ignoring } from '../../../../shared/host/docker/calls.ts';
+import type { EngineClient } from '../../../../shared/host/docker/client.ts';
 
 export type Engine = { readonly socketPath: string; readonly signal: AbortSignal };
 
@@ -29,57 +32,42 @@ const Event = v.object({ Actor: v.object({ ID: v.string() }) });
 
 export type EngineImage = v.InferOutput<typeof Image>;
 
-/** @param tolerated statuses that yield undefined, not an error */
-async function call(
-  { socketPath, signal }: Engine,
-  method: 'GET' | 'DELETE',
-  path: string,
-  tolerated: readonly number[] = [],
-): Promise<string | undefined> {
-  const { status, body } = await callEngine(socketPath, path, {
-    method,
-    signal,
-    timeoutMs: TIMEOUT_MS,
-  });
-  if (status === 200) return body;
-  if (tolerated.includes(status)) return undefined;
-  throw new Error(`Docker Engine responded with HTTP status ${status}: ${body.trim()}`);
-}
+const describe = ({ statusCode, message }: EngineError): string =>
+  `Docker Engine responded with HTTP status ${statusCode}: ${message}`;
 
-const imagePath = (name: string): string => `/images/${encodeURIComponent(name)}`;
+const ask = <T>(engine: Engine, use: (docker: EngineClient) => Promise<T>): Promise<T> =>
+  askEngine({ ...engine, timeoutMs: TIMEOUT_MS, describe }, use);
+
+/** dockerode puts the name into the path as it is. */
+const imageOf = (docker: EngineClient, name: string) => docker.getImage(encodeURIComponent(name));
 
 export async function inspectImage(engine: Engine, name: string): Promise<EngineImage | undefined> {
-  const body = await call(engine, 'GET', `${imagePath(name)}/json`, [404]);
-  return body === undefined ? undefined : v.parse(Image, JSON.parse(body));
+  const asked = ask(engine, (docker) => imageOf(docker, name).inspect());
+  return v.parse(v.optional(Image), await ignoring([404], asked));
 }
 
 /** Never by force, and without the parents, which may be somebody's build. The engine refuses an image in use. */
 export async function removeImage(engine: Engine, name: string): Promise<void> {
-  await call(engine, 'DELETE', `${imagePath(name)}?noprune=1`, [404, 409]);
+  const asked = ask(engine, (docker) => imageOf(docker, name).remove({ noprune: true }));
+  await ignoring([404, 409], asked);
 }
 
-export async function listImageIds(engine: Engine): Promise<string[]> {
-  const body = await call(engine, 'GET', '/images/json');
-  const images = v.parse(v.array(v.object({ Id: v.string() })), JSON.parse(body ?? ''));
-  return images.map(({ Id }) => Id);
-}
+export const listImageIds = async (engine: Engine): Promise<string[]> =>
+  (await ask(engine, (docker) => docker.listImages())).map(({ Id }) => Id);
 
 export async function listContainers(
   engine: Engine,
   which: 'all' | 'running',
 ): Promise<v.InferOutput<typeof Containers>> {
-  const body = await call(engine, 'GET', `/containers/json?all=${which === 'all'}`);
-  return v.parse(Containers, JSON.parse(body ?? ''));
+  const all = which === 'all';
+  return v.parse(Containers, await ask(engine, (docker) => docker.listContainers({ all })));
 }
 
 /** The references that the engine has pulled since then, as far as its last 256 events show. */
 export async function listPulls(engine: Engine, sinceMs: number): Promise<string[]> {
-  const query = new URLSearchParams({
-    since: (sinceMs / 1000).toFixed(3),
-    until: (Date.now() / 1000).toFixed(3),
-    filters: JSON.stringify({ type: ['image'], event: ['pull'] }),
-  });
-  const body = await call(engine, 'GET', `/events?${query.toString()}`);
-  const lines = (body ?? '').split('\n').filter((line) => line !== '');
+  const filters = JSON.stringify({ type: ['image'], event: ['pull'] });
+  const query = { since: sinceMs / 1000, until: Date.now() / 1000, filters };
+  const body = await ask(engine, async (docker) => text(await docker.getEvents(query)));
+  const lines = body.split('\n').filter((line) => line !== '');
   return lines.map((line) => v.parse(Event, JSON.parse(line)).Actor.ID);
 }

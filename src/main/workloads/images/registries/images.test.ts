@@ -30,11 +30,11 @@ async function addNode(cluster: Linked, nodeId: string) {
   const images = new Map<string, Image>();
   const containers: object[] = [];
   const engine = await MockEngine.start(({ method, url = '' }, response) => {
-    if (url.startsWith('/containers/json')) {
+    if (url.includes('/containers/json')) {
       response.end(JSON.stringify(containers));
       return;
     }
-    const Id = decodeURIComponent(url.split(/[/?]/)[2] ?? '');
+    const Id = decodeURIComponent(url.split(/[/?]/)[3] ?? '');
     const image = images.get(Id);
     if (method === 'DELETE') images.delete(Id);
     response.writeHead(image === undefined ? 404 : 200).end(JSON.stringify({ Id, ...image }));

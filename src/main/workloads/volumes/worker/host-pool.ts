@@ -1,6 +1,6 @@
 /** Checks and changes the pool of one Docker Engine. */
 import { readdir, readFile, stat } from 'node:fs/promises';
-import { callEngine } from '../../../../shared/host/engine-call.ts';
+import { askEngine } from '../../../../shared/host/docker/ask-engine.ts';
 import { updateUnit } from '../../../../shared/host/pool/boot.ts';
 import { readConfig } from '../../../../shared/host/pool/config.ts';
 import { watchGrowth } from '../../../../shared/host/pool/growth-watch.ts';
@@ -114,10 +114,14 @@ export class HostPool {
   }
 
   readonly #pooled = async (): Promise<ReadonlySet<string>> => {
-    const options = { timeoutMs: ENGINE_TIMEOUT_MS };
-    const { status, body } = await callEngine(this.#engineSocket, '/volumes', options);
-    if (status !== 200) throw new Error(`cannot list Docker's volumes: HTTP status ${status}`);
-    const { Volumes }: { Volumes: readonly InspectedVolume[] | null } = JSON.parse(body);
+    const { Volumes }: { Volumes: readonly InspectedVolume[] | null } = await askEngine(
+      {
+        socketPath: this.#engineSocket,
+        timeoutMs: ENGINE_TIMEOUT_MS,
+        describe: ({ statusCode }) => `cannot list Docker's volumes: HTTP status ${statusCode}`,
+      },
+      (docker) => docker.listVolumes(),
+    );
     const pooled = (Volumes ?? []).filter((each) => localDataOf(each)?.poolRoot !== undefined);
     return new Set(pooled.map(({ Name }) => Name));
   };
