@@ -138,3 +138,13 @@ test('a template cannot exhaust the client', () => {
     assert.throws(() => expanded(format, records, {}), why, text);
   }
 });
+
+test('title starts a word after any ASCII punctuation but an underscore, as Docker does', () => {
+  for (const [text, want] of [
+    ['my-web.app', 'My-Web.App'],
+    ["it's a_b 1st x/y", "It'S A_b 1st X/Y"],
+    ['élan zürich a—b', 'Élan Zürich A—b'],
+  ]) {
+    assert.equal(shown(Service, service, `{{title "${text}"}}`), want);
+  }
+});

@@ -41,6 +41,9 @@ const OUTPUT_BASE = 64 * 2 ** 20;
 const OUTPUT_PER_RECORD = 1024;
 const COLUMNS_MAX = 100;
 
+/** As in Go's `strings.Title`, a word starts after white space, or after ASCII other than letters, digits and `_`. */
+const WORD_START = /(?<=^|[[\p{ASCII}--\w]\p{White_Space}])\p{Lowercase}/gv;
+
 /** A line for each record; as a table, tabs make columns, and `titles` stand over them. */
 export function expanded(
   { template, isTable }: Extract<Format, { readonly kind: 'template' }>,
@@ -99,7 +102,7 @@ const FUNCTIONS: Readonly<Record<string, TemplateFunction>> = {
   split: (text, separator) => textOf(text, 'split').split(textOf(separator, 'split')),
   lower: (text) => textOf(text, 'lower').toLowerCase(),
   upper: (text) => textOf(text, 'upper').toUpperCase(),
-  title: (text) => textOf(text, 'title').replaceAll(/(?<!\S)\S/g, (char) => char.toUpperCase()),
+  title: (text) => textOf(text, 'title').replaceAll(WORD_START, (char) => char.toUpperCase()),
   pad: growing(
     (text, before, after) =>
       text === ''
