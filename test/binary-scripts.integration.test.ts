@@ -1,11 +1,12 @@
 /** A thread of the single file keeps each script that it loads in memory, so a script must hold only its own code. */
 import assert from 'node:assert/strict';
-import { readdirSync } from 'node:fs';
+import { globSync, readdirSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { test } from 'node:test';
 import { runInThisContext } from 'node:vm';
 import { bundleDaemons, bundleFrequent } from '../tools/binary/bundle.ts';
 import { type Carrier, FREQUENT, type Main } from '../tools/binary/carrier.ts';
+import { withLateImports } from '../tools/binary/late-imports.ts';
 import { LIBRARIES } from '../tools/binary/libraries.ts';
 import { longTest } from './support/long.ts';
 
@@ -94,9 +95,46 @@ test("each library loads, and each thread's script exports the function that Pis
       return module.exports;
     },
   };
-  for (const library of Object.keys(LIBRARIES)) assert.notDeepEqual(carrier.load(library), {});
+  for (const [library, { calledBy }] of Object.entries(LIBRARIES)) {
+    assert.notDeepEqual(carrier.load(library), {});
+    if (calledBy !== undefined) assert.equal(typeof carrier.load(library), 'function', library);
+  }
   for (const thread of THREADS) {
     const exported = carrier.load(`thread-${thread}`);
     assert.equal(typeof Reflect.get(Object(exported), 'run'), 'function', thread);
   }
+});
+
+test('the libraries still import each module that the build replaces', () => {
+  const replaced = Object.values(scripts).flatMap(({ inputs }) =>
+    Object.entries(inputs).flatMap(([importer, { imports }]) =>
+      imports.flatMap(({ path }) => {
+        const module = /^stand-in:(?:.*\/)?(.*) \d+$/.exec(path)?.[1];
+        const library = /^node_modules\/((?:@[^/]+\/)?[^/]+)/.exec(importer)?.[1];
+        return module === undefined || library === undefined ? [] : `${library}: ${module}`;
+      }),
+    ),
+  );
+  assert.deepEqual([...new Set(replaced)].toSorted(), [
+    '@oclif/core: wsl-utils',
+    'lmdb: node-gyp-build-optional-packages',
+    'msgpackr-extract: node-gyp-build-optional-packages',
+    'piscina: node:worker_threads',
+    'ssh2: cpu-features',
+    'ssh2: sshcrypto.node',
+  ]);
+});
+
+test("Piscina's thread asks for its entry with require, which the single file replaces", () => {
+  // Its other imports name a module; only the entry's path is a variable.
+  assert.match(scripts['piscina']?.text ?? '', /\brequire\(\w+\)/);
+});
+
+test("the build defers most of oclif's imports", () => {
+  const paths = globSync('node_modules/@oclif/core/lib/**/*.js');
+  const texts = paths.map((path) => readFileSync(path, 'utf8'));
+  const [before = 0, after = 0] = [texts, texts.map(withLateImports)].map(
+    (each) => each.join('\n').match(/^\w.* = .*\brequire\(/gm)?.length,
+  );
+  assert.ok(after < before / 4, `${after} of ${before} imports still run at the start`);
 });

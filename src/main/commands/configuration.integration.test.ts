@@ -76,3 +76,9 @@ describe('skein --help', () => {
     assert.match(printed('service', 'update', '--help'), /^Update a service\n[^]*--image/);
   });
 });
+
+test("the error for a missing argument omits oclif's note on flags with several values", () => {
+  const { stderr } = spawnSync(process.execPath, [ENTRY, 'node', 'update'], { encoding: 'utf8' });
+  assert.match(stderr, /^Error: Missing 1 required arg/);
+  assert.doesNotMatch(stderr, /Note:|multiple|Alternatively/);
+});

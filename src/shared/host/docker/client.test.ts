@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
+import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { MockEngine } from '../../../../test/support/mock-engine.ts';
 import { NEWEST_TESTED_API } from '../../kit/engine-api-version.ts';
-import { engineClient } from './client.ts';
+import { createContainer, engineClient } from './client.ts';
 
 /** An engine that refuses versions outside its range, as dockerd does. */
 async function start(newest: number, oldest: number) {
@@ -77,4 +78,17 @@ test('[DOC20] a call can be aborted while the negotiation hangs', async () => {
   const client = engineClient({ socketPath: engine.socketPath });
   const listing = client.listContainers({ abortSignal: AbortSignal.timeout(20) });
   await assert.rejects(listing, { name: 'TimeoutError' });
+});
+
+test("a new container's settings are sent in the body only, and its name in the URL only", async () => {
+  const body = Promise.withResolvers<string>();
+  await using engine = await MockEngine.start((request, response) => {
+    body.resolve(text(request));
+    response.writeHead(201).end('{"Id":"c1"}');
+  });
+  const settings = { Image: 'web', Env: ['PASSWORD=secret'] };
+  const client = engineClient({ socketPath: engine.socketPath });
+  await createContainer(client, { name: 'web.1', ...settings });
+  assert.equal(engine.requests.at(-1), 'POST /v1.51/containers/create?name=web.1');
+  assert.deepEqual(JSON.parse(await body.promise), settings);
 });

@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
+import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { MockEngine } from '../../../../test/support/mock-engine.ts';
 import { engineClient } from './client.ts';
-import { failureOfCommand } from './exec.ts';
+import { attachTo, failureOfCommand } from './exec.ts';
 
 const PAUSED = 'Container c1 is paused, unpause the container before exec';
 
@@ -22,3 +23,14 @@ for (const refused of ['/containers/c1/exec', '/exec/e1/start']) {
     assert.deepEqual([refusals, runs], [3, 1]);
   });
 }
+
+test('attaching to a container sends no body, and returns the upgraded connection', async () => {
+  await using engine = await MockEngine.start(({ headers }, response) => {
+    const output = `${headers.upgrade} ${headers['content-length']}`;
+    response.socket?.end(`HTTP/1.1 101 OK\r\nConnection: Upgrade\r\nUpgrade: tcp\r\n\r\n${output}`);
+  });
+  const socket = await attachTo(engineClient({ socketPath: engine.socketPath }), 'c1', true);
+  assert.equal(await text(socket), 'tcp 0');
+  const query = 'stream=true&stdout=true&stderr=true&stdin=true';
+  assert.equal(engine.requests.at(-1), `POST /v1.51/containers/c1/attach?${query}`);
+});

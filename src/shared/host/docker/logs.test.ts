@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict';
 import { Readable } from 'node:stream';
 import { test } from 'node:test';
-import { ttyFrames } from './logs.ts';
+import { MockEngine } from '../../../../test/support/mock-engine.ts';
+import { engineClient } from './client.ts';
+import { containerLogs, ttyFrames } from './logs.ts';
 
 const TIME = '2026-01-02T03:04:05.000000006Z';
 
@@ -18,4 +20,23 @@ test('[EXE9] the log of a TTY is cut into lines and pieces, however it arrives',
     );
     assert.deepEqual(read, [...sent.map((text) => text.replace('\r', '')), `${TIME} prompt> `]);
   }
+});
+
+test('a log is streamed even if it is not followed, and a signal ends it', async () => {
+  await using engine = await MockEngine.start((_, response) => response.write(`${TIME} ready\r\n`));
+  const stop = new AbortController();
+  const records = containerLogs(
+    engineClient({ socketPath: engine.socketPath }),
+    { id: 'c1', hasTty: true },
+    { follow: false, tail: 5, sinceMs: 0, stdout: true, stderr: true },
+    stop.signal,
+  );
+  assert.equal((await records.next()).done, false);
+  assert.match(
+    engine.requests.at(-1) ?? '',
+    /^GET \/v1\.51\/containers\/c1\/logs\?follow=false&.*tail=5/,
+  );
+  const next = records.next();
+  stop.abort();
+  assert.equal((await next).done, true);
 });

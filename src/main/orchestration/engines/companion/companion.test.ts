@@ -5,11 +5,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { MockEngine } from '../../../../../test/support/mock-engine.ts';
+import { engineClient } from '../../../../shared/host/docker/client.ts';
 import { CompanionUpdate } from '../../../../shared/wire/gen/companions.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import { silentLog } from '../../../log.ts';
 import { EngineTasks } from './engine-tasks.ts';
-import { readCredentials } from './engine.ts';
+import { engineInfo, readCredentials } from './engine.ts';
 import { openState } from './state.ts';
 
 const { RUNNING, SHUTDOWN, STARTING } = TaskState;
@@ -64,4 +66,14 @@ test('[CMP2] an engine without a swarm has no identity, and an encrypted key is 
   for (const name of ['root-ca.crt', 'node.crt']) writeFileSync(join(folder, `swarm-${name}`), '');
   writeFileSync(join(folder, 'swarm-node.key'), key);
   await assert.rejects(readCredentials(directory.path), /autolock/);
+});
+
+test("a signal ends the wait for an engine's information", async () => {
+  const stop = new AbortController();
+  await using engine = await MockEngine.start((_, response) => {
+    stop.abort();
+    response.end('{}');
+  });
+  const docker = engineClient({ socketPath: engine.socketPath });
+  await assert.rejects(engineInfo(docker, stop.signal), { name: 'AbortError' });
 });
