@@ -5,9 +5,10 @@
 import { withServiceLabel } from '../model/services/job-runs.ts';
 import type { ServiceVariables } from '../stack/variable-uses.ts';
 import type { ServiceSpec } from '../wire/gen/specs.ts';
+import { LABELS } from '../model/labels/table.ts';
 
 /** Not below `com.skein.`, where an older manager refuses a deployer's unknown labels. */
-export const VARIABLES_LABEL = 'skein.variables';
+export const VARIABLES_LABEL = LABELS.variables.key;
 
 const WORDS_MAX = 500;
 

@@ -2,11 +2,12 @@
  * Skein keeps its own settings in labels. Docker's tools send all labels with every update and do not know which
  * ones are settings, so a `com.skein.` label that an update leaves out stays. An empty value removes it.
  */
+import { OWN_PREFIX } from '../model/labels/table.ts';
 
 type Labels = Readonly<Record<string, string>>;
 type Annotated = { readonly annotations: { readonly labels: Labels } };
 
-const isOwn = (key: string): boolean => key.startsWith('com.skein.');
+const isOwn = (key: string): boolean => key.startsWith(OWN_PREFIX);
 
 /** Skein's labels that `sent` leaves out. */
 export const omittedOwnLabels = (sent: Labels, stored: Labels): readonly string[] =>

@@ -1,7 +1,8 @@
 /** A service's start dependencies. They are stored in its labels, which every client preserves. */
 import type { Service } from '../wire/gen/objects.ts';
+import { LABELS } from './labels/table.ts';
 
-const PREFIX = 'com.skein.depends-on.';
+const PREFIX = LABELS.dependsOn.key;
 
 /** The state that a dependency must reach. */
 export type Condition = 'started' | 'healthy' | 'completed';

@@ -7,27 +7,13 @@
 import { deepEqual } from '../kit/deep-equal.ts';
 import type { ManagerFeatures } from '../wire/gen/operations.ts';
 import type { ClusterSpec, NodeSpec, ServiceSpec } from '../wire/gen/specs.ts';
-import { CLIENT_ADDRESS_LABEL } from './networks/client-address.ts';
-import { PEER_LABEL } from './networks/peer-services.ts';
-import { ENCRYPT_NETWORKS_LABEL, MESH_ALLOW_LABEL, ROTATE_NETWORK_KEYS } from './cluster-labels.ts';
-import { DEFAULTS_LABEL, hasComposeDefaults } from './compose-defaults.ts';
-import { DATA_LABEL, sharesData } from './data/data-sharing.ts';
-import { labelledSocketMode, SOCKET_LABEL } from './tasks/docker-socket.ts';
-import { FORMER_MANAGER_LABEL, isFormerManager } from './nodes/engine-managers.ts';
-import { containerLabelsOf, hasAccessConstraint, HOST_LABEL_PREFIX } from './tasks/host-access.ts';
-import { labelledRoutes, ROUTE_LABEL_PREFIX, routeName } from './routes/http-routes.ts';
-import { HTTPS_LABEL_PREFIX } from './routes/https-settings.ts';
-import { LOCAL_MANAGER_LABEL } from './nodes/local-manager.ts';
-import { LOG_KEEP_LABEL } from './monitoring/log-store.ts';
-import { BIND_LABEL, bindModeOf } from './data/node-data.ts';
-import { REBALANCE_LABEL, rebalanceModeOf } from './placement/rebalance.ts';
-import { IMAGE_UNUSED_LABEL } from './images/registries.ts';
-import { SCHEDULE_LABEL, scheduleOf } from './services/schedule.ts';
-import { IMAGE_KEEP_LABEL, IMAGE_STORE, storedImageOf } from './images/stored-images.ts';
-import { MAINTENANCE_LABEL_PREFIX } from './routes/maintenance.ts';
+import { type Carrier, isKeyOf, type Label } from './labels/label.ts';
+import { containerLabelsOf, hasAccessConstraint } from './tasks/host-access.ts';
+import { labelledRoutes, routeName } from './routes/http-routes.ts';
+import { scheduleOf } from './services/schedule.ts';
+import { IMAGE_STORE, storedImageOf } from './images/stored-images.ts';
 import { optionTexts } from './routes/route-options.ts';
-import { isRun, RUN_LABEL } from './services/runs.ts';
-import { STOPPED_JOB_LABEL } from './stopped.ts';
+import { LABELS } from './labels/table.ts';
 
 type Labels = Readonly<Record<string, string>>;
 
@@ -46,29 +32,24 @@ type Feature = {
   readonly governsUpdate?: (from: ServiceSpec, to: ServiceSpec) => boolean;
 };
 
-const labelled = (labels: Labels, prefix: string): readonly string[] =>
-  Object.entries(labels)
-    .filter(([key]) => key.startsWith(prefix))
-    .map(([key, value]) => `${key}=${value}`);
-
 const mountLabels = ({ task: { runtime } }: ServiceSpec): readonly Labels[] =>
   runtime?.case === 'container'
     ? runtime.value.mounts.map(({ volumeOptions }) => volumeOptions?.labels ?? {})
     : [];
 
-/** Managers send these names to each other: never rename or reuse one. */
+/**
+ * Managers send these names to each other: never rename or reuse one. A label names its feature in the table of
+ * labels, so a row here finds only the settings that are no label, or a part of one's value.
+ */
 const TABLE = {
   'depends-on': {
     title: 'service dependencies (depends-on)',
     without: 'tasks start without waiting for their dependencies',
-    inService: ({ annotations }) => labelled(annotations.labels, 'com.skein.depends-on.'),
     governsUpdate: (from, to) => !deepEqual(from.task, to.task),
   },
   schedule: {
     title: 'scheduled jobs',
     without: 'jobs no longer run on their schedule, and run whenever they are updated',
-    inService: (spec) =>
-      scheduleOf(spec) === undefined ? [] : [`${SCHEDULE_LABEL}=${scheduleOf(spec)}`],
     // Any other leader runs a job at every update, which only a forced update asks for.
     governsUpdate: (from, to) => from.task.forceUpdate === to.task.forceUpdate,
   },
@@ -81,27 +62,19 @@ const TABLE = {
   'port-options': {
     title: 'port options (address, proxy-protocol, balance, hold)',
     without: 'the options are ignored, and Docker Engines publish the port on every address',
-    inService: ({ annotations }) => labelled(annotations.labels, 'com.skein.port.'),
   },
   'network-key-rotation': {
     title: 'network key rotation on request',
     without: 'the requested rotation does not happen',
-    inCluster: ({ annotations }) => labelled(annotations.labels, ROTATE_NETWORK_KEYS),
   },
   'private-networks': {
     title: 'encryption by default and the address filter of the tunnel ports',
     without:
       'new networks are encrypted only on request, and nodes keep the allowed addresses that they have',
-    inCluster: ({ annotations }) =>
-      [ENCRYPT_NETWORKS_LABEL, MESH_ALLOW_LABEL].flatMap((name) =>
-        labelled(annotations.labels, name),
-      ),
   },
   volumes: {
     title: 'volume records',
     without: 'a task may start on another node with an empty volume',
-    inService: (spec) =>
-      mountLabels(spec).flatMap((labels) => labelled(labels, 'com.skein.volume.')),
   },
   'volume-moves': {
     title: 'volume moves, standby copies and failover',
@@ -137,12 +110,10 @@ const TABLE = {
     title: 'pinned bind mounts',
     without:
       'a task may start on another node without the data of its bind mounts, and a restart loses anonymous volumes',
-    inService: (spec) => (bindModeOf(spec) === 'pinned' ? [BIND_LABEL] : []),
   },
   'shared-data': {
     title: 'data that replicas share',
     without: 'replicas may start on other nodes, each with volumes and directories of its own',
-    inService: (spec) => (sharesData(spec) ? [DATA_LABEL] : []),
   },
   'written-files': {
     title: 'the protection of sent files that containers write to',
@@ -153,41 +124,31 @@ const TABLE = {
     title: "Compose's defaults",
     without:
       'services of Compose files behave partly as in Swarm, and one without "restart" may stay down after Docker restarts',
-    inService: ({ annotations }) => [
-      ...(hasComposeDefaults(annotations) ? [DEFAULTS_LABEL] : []),
-      ...(annotations.labels[CLIENT_ADDRESS_LABEL] === 'keep' ? [CLIENT_ADDRESS_LABEL] : []),
-    ],
   },
   'host-access': {
     title: 'host access (devices, GPUs, privileged, namespaces, cpuset)',
     without:
       "tasks run only on Skein's workers, and are placed without regard to their devices, GPUs, CPUs and --refuse",
-    inService: ({ task }) => labelled(containerLabelsOf(task), HOST_LABEL_PREFIX),
     // Any other leader would accept the removal of the constraint.
     governsUpdate: (_, to) => !hasAccessConstraint(to.task),
   },
   'former-managers': {
     title: 'former managers in constraints',
     without: 'their tasks that are constrained to managers are stopped',
-    inNode: (spec) => (isFormerManager(spec) ? [FORMER_MANAGER_LABEL] : []),
   },
   'read-only-socket': {
     title: 'read-only Docker sockets',
     without: 'new tasks of such services fail on Docker Engines',
-    inService: ({ annotations }) =>
-      labelledSocketMode(annotations.labels) === 'read-only' ? [SOCKET_LABEL] : [],
     // Any other leader would store a new socket mount without its guard.
     governsUpdate: (from, to) => !deepEqual(from.task, to.task),
   },
   'local-managers': {
     title: 'Docker Engines on the hosts of Skein managers',
     without: "they count as workers only, and their new tasks get the engine's socket",
-    inNode: ({ annotations }) => labelled(annotations.labels, LOCAL_MANAGER_LABEL),
   },
   'log-keep': {
     title: 'a retention time for task logs',
     without: 'nodes keep the last retention time that they received',
-    inCluster: ({ annotations }) => labelled(annotations.labels, LOG_KEEP_LABEL),
   },
   'registry-logins': {
     title: 'registry logins',
@@ -196,25 +157,20 @@ const TABLE = {
   'image-unused': {
     title: 'the removal of unused images',
     without: 'nodes keep all images',
-    inCluster: ({ annotations }) => labelled(annotations.labels, IMAGE_UNUSED_LABEL),
   },
   rebalance: {
     title: 'rebalancing',
     without: 'no task is moved',
-    inService: (spec) => (rebalanceModeOf(spec) === 'auto' ? [REBALANCE_LABEL] : []),
   },
   images: {
     title: 'the image store',
     without:
       'nodes cannot fetch stored images, so their tasks start only where the image already is',
     inService: ({ task }) => (storedImageOf(task) === undefined ? [] : [IMAGE_STORE.domain]),
-    inCluster: ({ annotations }) => labelled(annotations.labels, IMAGE_KEEP_LABEL),
   },
   'http-routes': {
     title: 'HTTP routes and their certificates',
     without: 'nodes keep the routes and certificates that they have, and no certificate is renewed',
-    inService: ({ annotations }) => labelled(annotations.labels, ROUTE_LABEL_PREFIX),
-    inCluster: ({ annotations }) => labelled(annotations.labels, HTTPS_LABEL_PREFIX),
   },
   'route-options': {
     title:
@@ -225,7 +181,6 @@ const TABLE = {
       labelledRoutes(annotations.labels).flatMap((route) =>
         optionTexts(route).map((option) => `${routeName(route)},${option}`),
       ),
-    inCluster: ({ annotations }) => labelled(annotations.labels, MAINTENANCE_LABEL_PREFIX),
   },
   dns: {
     title: 'DNS providers and managed address records',
@@ -242,7 +197,6 @@ const TABLE = {
   'job-stop': {
     title: '"service stop" for jobs',
     without: 'stopped jobs run again',
-    inService: (spec) => labelled(spec.annotations.labels, STOPPED_JOB_LABEL),
   },
   'abandoned-runs': {
     title: 'the end of the jobs of a failed deploy',
@@ -255,7 +209,6 @@ const TABLE = {
   peers: {
     title: 'peers',
     without: 'such services do not see each other under their virtual IPs',
-    inService: ({ annotations }) => (annotations.labels[PEER_LABEL] === 'true' ? [PEER_LABEL] : []),
   },
   'unlock-key': {
     title: 'unlock keys that the client generates',
@@ -264,7 +217,6 @@ const TABLE = {
   runs: {
     title: 'one-off commands ("skein run")',
     without: 'those that end are not removed',
-    inService: ({ annotations }) => (isRun(annotations) ? [RUN_LABEL] : []),
   },
   companions: {
     title: 'companions',
@@ -305,12 +257,46 @@ const TABLE = {
 
 export type FeatureName = keyof typeof TABLE;
 
-export const FEATURES: Readonly<Record<FeatureName, Feature>> = TABLE;
+const DECLARED: readonly (Label & { readonly feature?: FeatureName })[] = Object.values(LABELS);
+
+/** Adds the labels that need the feature to its settings. */
+function withLabels(name: FeatureName): Feature {
+  const row: Feature = TABLE[name];
+  const declared = DECLARED.filter(({ feature }) => feature === name);
+  if (declared.length === 0) return row;
+  const settings = (carrier: Carrier, labels: Labels): readonly string[] =>
+    declared
+      .filter(({ on }) => on.includes(carrier))
+      .flatMap((label) =>
+        Object.entries(labels)
+          .filter(([key, value]) => isKeyOf(label, key) && (label.needsFeature?.(value) ?? true))
+          .map(([key, value]) => (label.needsFeature ? key : `${key}=${value}`)),
+      );
+  return {
+    ...row,
+    inService: (spec) => [
+      ...settings('service', spec.annotations.labels),
+      ...settings('container', containerLabelsOf(spec.task)),
+      ...mountLabels(spec).flatMap((labels) => settings('mount', labels)),
+      ...(row.inService?.(spec) ?? []),
+    ],
+    inCluster: (spec) => [
+      ...settings('cluster', spec.annotations.labels),
+      ...(row.inCluster?.(spec) ?? []),
+    ],
+    inNode: (spec) => [...settings('node', spec.annotations.labels), ...(row.inNode?.(spec) ?? [])],
+  };
+}
 
 const isFeatureName = (name: string): name is FeatureName => Object.hasOwn(TABLE, name);
 
 /** The features of this version. */
 export const FEATURE_NAMES: readonly FeatureName[] = Object.keys(TABLE).filter(isFeatureName);
+
+export const FEATURES: Readonly<Record<FeatureName, Feature>> = {
+  ...TABLE,
+  ...Object.fromEntries(FEATURE_NAMES.map((name) => [name, withLabels(name)])),
+};
 
 /** The features of the last release that did not announce any. This list never changes. */
 export const UNANNOUNCED_FEATURES: readonly FeatureName[] = [

@@ -5,14 +5,15 @@ import { parseTimerMs } from './quantities.ts';
 import { routesOf } from './routes/http-routes.ts';
 import { routedPorts } from './routes/routed-ports.ts';
 import { declaredTcpPorts } from './services/declared-ports.ts';
+import { LABELS } from './labels/table.ts';
 
 type Labels = Readonly<Record<string, string>>;
 
 /** A service label. Zero turns off the wait for the ports, and the request after a deploy. */
-export const START_TIMEOUT_LABEL = 'com.skein.start-timeout';
+export const START_TIMEOUT_LABEL = LABELS.startTimeout.key;
 
 /** A service label: another service waits for its image's health check. Not below `com.skein.`, like `EXPOSED_LABEL`. */
-export const AWAITED_HEALTHY_LABEL = 'skein.awaited-healthy';
+export const AWAITED_HEALTHY_LABEL = LABELS.awaitedHealthy.key;
 
 const START_TIMEOUT_MS = 300_000;
 

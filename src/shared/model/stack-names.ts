@@ -1,9 +1,10 @@
 /** The names that the services and networks of a Compose file have in the cluster (MNG21, MNG22). */
 import type { Annotations } from '../wire/gen/types.ts';
 import { isLabelName, LABEL_LENGTH_MAX } from './checks/name-checks.ts';
+import { LABELS } from './labels/table.ts';
 
 /** As Docker labels what belongs to a stack. */
-export const STACK_LABEL = 'com.docker.stack.namespace';
+export const STACK_LABEL = LABELS.stack.key;
 
 /** What Compose accepts as the name of a service or network. */
 const COMPOSE_NAME = /^[\w.-]+$/;

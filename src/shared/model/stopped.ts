@@ -7,9 +7,10 @@ import { deepEqual } from '../kit/deep-equal.ts';
 import type { ServiceSpec } from '../wire/gen/specs.ts';
 import { Placement } from '../wire/gen/types.ts';
 import { withServiceLabel } from './services/job-runs.ts';
+import { LABELS } from './labels/table.ts';
 
-const STOPPED_LABEL = 'com.skein.stopped-replicas';
-export const STOPPED_JOB_LABEL = 'com.skein.stopped-job';
+const STOPPED_LABEL = LABELS.stoppedReplicas.key;
+export const STOPPED_JOB_LABEL = LABELS.stoppedJob.key;
 const STOPPED_CONSTRAINT = 'node.id==stopped';
 
 /** The replica count that a start restores; undefined unless this is a stopped replicated service. */

@@ -56,6 +56,7 @@ import {
   volumeSettingsOf,
 } from './volume-settings.ts';
 import type { StackPolicy } from '../model/data/stack-policy.ts';
+import { LABELS } from '../model/labels/table.ts';
 
 type Labels = Readonly<Record<string, string>>;
 
@@ -500,7 +501,7 @@ class Reader {
       const hint =
         meant === undefined
           ? 'to depend on a service that is already in the cluster, set ' +
-            `the label com.skein.depends-on.${name}: healthy`
+            `the label ${LABELS.dependsOn.key}${name}: healthy`
           : `did you mean "${meant}"?`;
       this.#problem([...path, at], `"${name}" is not defined under services; ${hint}`);
     };

@@ -1,12 +1,13 @@
 /** Stacks: what one cluster file has brought, or one `docker stack deploy` before Skein took the swarm over. */
 import { STACK_LABEL } from '../model/stack-names.ts';
 import type { Mount } from '../wire/gen/types.ts';
+import { LABELS } from '../model/labels/table.ts';
 
 /** The label that says which cluster file an object comes from. */
-export const CLUSTER_LABEL = 'com.skein.cluster';
+export const CLUSTER_LABEL = LABELS.cluster.key;
 export const DOCKER_LABEL = STACK_LABEL;
 /** The image as the file names it, on services of a stack. */
-export const IMAGE_LABEL = 'com.docker.stack.image';
+export const IMAGE_LABEL = LABELS.stackImage.key;
 
 type Owned = {
   readonly spec: {

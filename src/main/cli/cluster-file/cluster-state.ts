@@ -8,6 +8,7 @@ import type { Node } from '../../../shared/wire/gen/objects.ts';
 import { NodeRole, NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import type { VolumePool } from '../../../shared/wire/gen/volume_jobs.ts';
 import type { Role } from '../setup/units.ts';
+import { OWN_PREFIX } from '../../../shared/model/labels/table.ts';
 
 const SETTLE_MS = 60_000;
 const POLL_MS = 500;
@@ -55,4 +56,4 @@ export const versionOf = (node: Node): string | undefined => nodeVersion(node)?.
 
 /** Without those that Skein sets. */
 export const userLabels = ({ spec }: Node): readonly (readonly [string, string])[] =>
-  Object.entries(spec.annotations.labels).filter(([key]) => !key.startsWith('com.skein.'));
+  Object.entries(spec.annotations.labels).filter(([key]) => !key.startsWith(OWN_PREFIX));

@@ -9,6 +9,7 @@ import { MORE_LIKE_IT } from '../../../shared/stack/problems.ts';
 import { briefOf } from '../brief-terminal.ts';
 import { briefPlanOf, namesText, planOf, warningsOf } from '../present/plan.ts';
 import type { Terminal } from '../terminal/terminal.ts';
+import { LABELS } from '../../../shared/model/labels/table.ts';
 
 const ignoredKey = (note: string): string | undefined =>
   /:\d+: "([^"]+)" is ignored/.exec(note)?.[1];
@@ -18,7 +19,7 @@ const createsService = (changes: readonly Change[]): boolean =>
 
 export const hasNewRoutes = (changes: readonly Change[]): boolean =>
   createsService(changes) ||
-  changes.some(({ details = [] }) => details.some((text) => text.includes('com.skein.route.')));
+  changes.some(({ details = [] }) => details.some((text) => text.includes(LABELS.route.key)));
 
 export function printPlan(terminal: Terminal, { changes }: Plan, isRollback: boolean): void {
   const brief = briefOf(terminal);

@@ -9,9 +9,10 @@ import { STATE_DIR, valuesOf } from '../setup/facts.ts';
 import { BINARY_PATH } from '../setup/install.ts';
 import { NEEDRESTART_PATH, ROLES, unitName } from '../setup/units.ts';
 import { ownNodeFlag, RUN_DIR, TRAFFIC_DIR, WORK_DIR } from './switch-script.ts';
+import { LABELS } from '../../../shared/model/labels/table.ts';
 
 const UNITS = ROLES.map(unitName).join(' ');
-const HOLDER_LABEL = 'com.skein.retiring';
+const HOLDER_LABEL = LABELS.retiring.key;
 
 /** A host without an engine has no containers and no volumes. */
 const ENGINE = `engine() { [ ! -S /var/run/docker.sock ] || docker -H unix:///var/run/docker.sock "$@"; }`;
@@ -63,7 +64,7 @@ echo "$said" >&2; exit 1`;
   await runScript(address, script, { action: 'leave the cluster', asRoot: true });
 }
 
-export const LIST_VOLUMES = `all=$(engine volume ls -f driver=local --format '{{.Name}}|{{.Mountpoint}}|{{.Label "com.skein.data-of"}}{{.Label "com.docker.stack.namespace"}}')
+export const LIST_VOLUMES = `all=$(engine volume ls -f driver=local --format '{{.Name}}|{{.Mountpoint}}|{{.Label "${LABELS.dataOf.key}"}}{{.Label "com.docker.stack.namespace"}}')
 echo "$all" | while IFS='|' read -r name path label; do
   pooled=${poolPathOf('${path%/volumes/*}')}/volumes/$name
   if [ -n "$label" ] || ${IS_MARKED} || [ -f "$pooled/skein.json" ]; then echo "volume=$name"; fi

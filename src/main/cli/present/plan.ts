@@ -5,6 +5,7 @@ import { isOrderLine } from '../../../shared/client/deploy/plan/order-line.ts';
 import type { Warning } from '../../../shared/client/consequences/check.ts';
 import { parseStoredImage } from '../../../shared/model/images/stored-images.ts';
 import type { Terminal } from '../terminal/terminal.ts';
+import { LABELS, OWN_PREFIX } from '../../../shared/model/labels/table.ts';
 
 const TO_DO = { created: 'create', updated: 'update', removed: 'remove', kept: 'keep' };
 
@@ -96,8 +97,17 @@ const grouped = (changes: readonly Detailed[]): readonly Detailed[] =>
 
 const BUILDS = /^image: build \w+ -> build \w+$/;
 /** Labels that follow from other settings, or in which Skein keeps its own records. */
-const INTERNAL_LABEL =
-  /^labels\.com\.(?:docker\.|skein\.(?:abandoned-run|cluster|completed-for|stopped-job|stopped-replicas|update-defaults)\b)/;
+const INTERNAL_LABELS = [
+  LABELS.abandonedRun,
+  LABELS.cluster,
+  LABELS.completedFor,
+  LABELS.stoppedJob,
+  LABELS.stoppedReplicas,
+  LABELS.updateDefaults,
+].map(({ key }) => RegExp.escape(key));
+const INTERNAL_LABEL = new RegExp(
+  `^labels\\.(?:com\\.docker\\.|(?:${INTERNAL_LABELS.join('|')})\\b)`,
+);
 
 const shorten = (image: string): string => {
   const [, name, digest] = /^(.*)@sha256:(\w{12})/.exec(image) ?? [];
@@ -105,9 +115,11 @@ const shorten = (image: string): string => {
   return parseStoredImage(image) === undefined ? `${name}@${digest}` : `build ${digest}`;
 };
 
+const OWN_LABEL = new RegExp(`^${RegExp.escape(`labels.${OWN_PREFIX}`)}`);
+
 function briefDetail(detail: string): readonly string[] {
   if (INTERNAL_LABEL.test(detail)) return [];
-  if (!detail.startsWith('image: ')) return [detail.replace(/^labels\.com\.skein\./, '')];
+  if (!detail.startsWith('image: ')) return [detail.replace(OWN_LABEL, '')];
   return [detail.split(' ').map(shorten).join(' ')];
 }
 

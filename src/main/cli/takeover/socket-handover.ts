@@ -22,9 +22,10 @@ import { isKeptOnManagers } from './core/service-findings.ts';
 import { isRunning, type Workload } from './core/stopped-tasks.ts';
 import { type Journey, nameOf } from './journey.ts';
 import { someOf, workloadOf } from './tasks.ts';
+import { LABELS } from '../../../shared/model/labels/table.ts';
 
 /** A cluster label with the IDs of the services that are still to be restarted, so that the command can resume. */
-const PENDING_LABEL = 'com.skein.socket-handover';
+const PENDING_LABEL = LABELS.socketHandover.key;
 
 /** Managers label their engines within seconds of a Skein manager becoming the leader. */
 const LABELS_TIMEOUT_MS = 30_000;

@@ -5,13 +5,14 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { deepEqual } from '../../kit/deep-equal.ts';
 import { withoutOwner } from '../../stack/labels.ts';
+import { LABELS } from '../../model/labels/table.ts';
 
 /** The name that the file has for a secret or config whose own name carries its version. */
-export const NAME_LABEL = 'com.skein.name';
+export const NAME_LABEL = LABELS.name.key;
 /** Salt and digest of a secret's data, which the manager never shows. */
-export const DIGEST_LABEL = 'com.skein.digest';
+export const DIGEST_LABEL = LABELS.digest.key;
 /** On a secret that holds a file of a relative bind mount: the file's path. */
-export const SENT_LABEL = 'com.skein.sent-file';
+export const SENT_LABEL = LABELS.sentFile.key;
 
 type Labels = Readonly<Record<string, string>>;
 type Spec = { readonly annotations: { readonly name: string; readonly labels: Labels } };

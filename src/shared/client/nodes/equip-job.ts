@@ -7,11 +7,12 @@ import type { Companion } from '../../wire/gen/companions.ts';
 import type { Node } from '../../wire/gen/objects.ts';
 import { ServiceSpec } from '../../wire/gen/specs.ts';
 import { MountType, RestartPolicyRestartCondition } from '../../wire/gen/types.ts';
+import { LABELS } from '../../model/labels/table.ts';
 
 /** The job of all engines. That of one node has the node's ID appended. */
 export const EQUIP_JOB = 'skein-equip';
 /** Marks these jobs, so that no other service of that name is replaced. */
-export const EQUIP_LABEL = 'com.skein.equip';
+export const EQUIP_LABEL = LABELS.equip.key;
 
 export type Equipment = {
   /** An image of Skein whose entrypoint is `skein`. */
@@ -24,7 +25,11 @@ export type Equipment = {
 
 function jobSpec(name: string, equipment: Equipment, constraints: readonly string[]): ServiceSpec {
   const { image, engineSocket: socket, registryAuth } = equipment;
-  const labels = { [EQUIP_LABEL]: 'true', [SOCKET_LABEL]: 'engine', 'com.skein.runtime': 'docker' };
+  const labels = {
+    [EQUIP_LABEL]: 'true',
+    [SOCKET_LABEL]: 'engine',
+    [LABELS.runtime.key]: 'docker',
+  };
   const container = {
     image,
     args: installArguments(image, socket),

@@ -8,10 +8,11 @@ import { containerLabelsOf, hostSetting } from '../../model/tasks/host-access.ts
 import { addressesIn, isPredefined, namesIn } from '../../model/networks/named-places.ts';
 import { macOf } from '../../model/networks/tunnels.ts';
 import type { NetworkAttachment, Task } from '../../wire/gen/objects.ts';
+import { LABELS } from '../../model/labels/table.ts';
 
-export const NETWORK_LABEL = 'skein.network.id';
+export const NETWORK_LABEL = LABELS.networkId.key;
 /** Which DNS server the bridge's containers use: `mesh`, or the engine's if the label is absent. */
-export const NAMES_LABEL = 'skein.network.names';
+export const NAMES_LABEL = LABELS.networkNames.key;
 
 export type NetworkSettings = {
   /** The container's network mode: a network's name, or the engine's default. */

@@ -19,6 +19,7 @@ import { BIND_LABEL, BIND_MODES } from '../data/node-data.ts';
 import { DRAIN_LABEL } from '../networks/port-options.ts';
 import { parseTimerMs } from '../quantities.ts';
 import { START_TIMEOUT_LABEL } from '../readiness.ts';
+import { LABELS } from '../labels/table.ts';
 
 /** The first count that a signed 64-bit integer cannot hold. */
 const COUNT_LIMIT = 1n << 63n;
@@ -95,7 +96,7 @@ function* durationProblems(spec: ServiceSpec, stored: Stored | undefined): Probl
 
 function durationsInLabel(key: string, value: string): readonly string[] {
   if (key === DRAIN_LABEL || key === START_TIMEOUT_LABEL) return [value];
-  return (key.startsWith('com.skein.port.') && value.match(/(?<=(?:^|[\s,])hold=)[^\s,]*/g)) || [];
+  return (key.startsWith(LABELS.port.key) && value.match(/(?<=(?:^|[\s,])hold=)[^\s,]*/g)) || [];
 }
 
 function* sizeProblems(spec: ServiceSpec): Problems {

@@ -8,16 +8,17 @@ import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { type DataUse, enclosingPaths, isOnNode, specDataUses } from './data.ts';
 import { mountsSocket } from '../tasks/docker-socket.ts';
 import { containerLabelsOf, joinsOf } from '../tasks/host-access.ts';
+import { LABELS } from '../labels/table.ts';
 
 /** The name of one of the group's services. */
-export const GROUP_LABEL = 'com.skein.data-group';
+export const GROUP_LABEL = LABELS.dataGroup.key;
 /** The placement constraints of all of them, separated by commas. */
-export const GROUP_CONSTRAINTS_LABEL = 'com.skein.data-group.constraints';
+export const GROUP_CONSTRAINTS_LABEL = LABELS.dataGroupConstraints.key;
 
 /** The group's tasks stay on one node even where no data holds them (HOST1). */
-export const ONE_HOST_LABEL = 'com.skein.data-group.one-host';
+export const ONE_HOST_LABEL = LABELS.dataGroupOneHost.key;
 /** Compose's `volumes_from`: names of services, each with an optional `:ro`, separated by commas. */
-export const VOLUMES_OF_LABEL = 'com.skein.volumes-of';
+export const VOLUMES_OF_LABEL = LABELS.volumesOf.key;
 
 export const needsOneHost = ({ annotations: { labels } }: ServiceSpec): boolean =>
   labels[ONE_HOST_LABEL] === 'true' && GROUP_LABEL in labels;

@@ -13,9 +13,10 @@ import { preferenceOf } from '../placement/preferences.ts';
 import { isStopped } from '../stopped.ts';
 import { hasPrivateLog } from './sqlite.ts';
 import { isSticky, MODE_LABEL, parseMode } from './volumes.ts';
+import { LABELS } from '../labels/table.ts';
 
 /** The service label that gives local data Compose's meaning: all tasks that mount it see the same files. */
-export const DATA_LABEL = 'com.skein.data';
+export const DATA_LABEL = LABELS.data.key;
 export const SHARED = 'shared';
 
 export const sharesData = ({ annotations }: ServiceSpec): boolean =>

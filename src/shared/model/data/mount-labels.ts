@@ -2,18 +2,19 @@
 import type { Node } from '../../wire/gen/objects.ts';
 import type { TaskSpec } from '../../wire/gen/specs.ts';
 import { cleanPath } from '../tasks/docker-socket.ts';
+import { LABELS } from '../labels/table.ts';
 
 type Labels = Readonly<Record<string, string>>;
 
 export const MOUNT_LABELS = {
   /** On a service, `true`: the leader may have the bind mount's source created (BIND8). */
-  createPath: 'com.skein.create-path.',
+  createPath: LABELS.createPath.key,
   /** On a container: the options of a tmpfs, as `mount` takes them. */
-  tmpfs: 'com.skein.tmpfs.',
+  tmpfs: LABELS.tmpfs.key,
   /** On a container: `z` or `Z`. */
-  relabel: 'com.skein.relabel.',
+  relabel: LABELS.relabel.key,
   /** On a container: `OWNED`, or a `KeptFile`. */
-  file: 'com.skein.file.',
+  file: LABELS.file.key,
 } as const;
 
 export type MountLabel = keyof typeof MOUNT_LABELS;
@@ -37,10 +38,10 @@ export const isTmpfsOption = (option: string): boolean =>
 export const OWNED = 'owned';
 
 /** On the secret of a writable file, `true`: Git ignores the file, so what a container writes to it is data. */
-export const IGNORED_LABEL = 'com.skein.sent-file.ignored';
+export const IGNORED_LABEL = LABELS.sentFileIgnored.key;
 
 /** On the secret of a file: its owner in a container that starts as root, as `UID:GID` or `ANY_OWNER`. */
-export const OWNER_LABEL = 'com.skein.sent-file.owner';
+export const OWNER_LABEL = LABELS.sentFileOwner.key;
 
 /** The file is from a machine on which Docker Desktop lets every user of a container use it. */
 export const ANY_OWNER = 'any';

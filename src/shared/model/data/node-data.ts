@@ -5,19 +5,20 @@ import type { ServiceSpec, TaskSpec } from '../../wire/gen/specs.ts';
 import type { Mount } from '../../wire/gen/types.ts';
 import { dataKindOf, hostPathOf, isNamedVolume } from './data.ts';
 import { cleanPath, mountsOf } from '../tasks/docker-socket.ts';
+import { LABELS } from '../labels/table.ts';
 
 /** The service label that overrides whether a task stays with its bind mounts. */
-export const BIND_LABEL = 'com.skein.bind-mounts';
+export const BIND_LABEL = LABELS.bindMounts.key;
 export const BIND_MODES = ['pinned', 'unpinned'] as const;
 
 export const bindModeOf = ({ annotations }: ServiceSpec): (typeof BIND_MODES)[number] | undefined =>
   BIND_MODES.find((mode) => mode === annotations.labels[BIND_LABEL]);
 
 /** In an assignment: the task on the same node whose anonymous volumes this task takes over. */
-export const VOLUMES_FROM_LABEL = 'com.skein.volumes-from';
+export const VOLUMES_FROM_LABEL = LABELS.volumesFrom.key;
 
 /** In an assignment: the same, but only for the volumes that a container has written to (ANON7). */
-export const DATA_FROM_LABEL = 'com.skein.data-from';
+export const DATA_FROM_LABEL = LABELS.dataFrom.key;
 
 /** Engines name anonymous volumes like this. */
 export const ANONYMOUS = /^[0-9a-f]{64}$/;
@@ -26,7 +27,7 @@ export const ANONYMOUS = /^[0-9a-f]{64}$/;
 export const WRITTEN_FILE = 'skein-written';
 
 /** On a container, and then on its stored task: the container with those volumes was gone (GONE3). */
-export const VOLUMES_LOST_LABEL = 'com.skein.volumes-lost';
+export const VOLUMES_LOST_LABEL = LABELS.volumesLost.key;
 
 /** Of one report about mounts: its tasks, the paths in each list, and the length of a path. */
 export const MOUNT_REPORT_LIMITS = { tasks: 100, targets: 32, pathLength: 256 } as const;

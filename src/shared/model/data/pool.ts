@@ -1,4 +1,5 @@
 /** A node's volume pool: where it is, and how a volume in it looks to Docker. */
+import { LABELS } from '../labels/table.ts';
 
 /** Where a volume's data is: in the node's pool, or in Docker's own directory. */
 export type VolumePlace = 'pool' | 'docker';
@@ -54,7 +55,7 @@ export function localDataOf(volume: InspectedVolume): LocalData | undefined {
 }
 
 /** A volume label of a task's mount, from the leader: a new volume goes into the node's pool, if it has one. */
-export const POOL_LABEL = 'com.skein.volume.pool';
+export const POOL_LABEL = LABELS.volumePool.key;
 
 /**
  * What snapshots must leave for the volumes. btrfs takes some seconds to free a deleted snapshot's space, and

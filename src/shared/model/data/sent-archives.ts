@@ -4,6 +4,7 @@
  */
 import type { ContainerSpec } from '../../wire/gen/specs.ts';
 import type { Mount, SecretReference } from '../../wire/gen/types.ts';
+import { LABELS } from '../labels/table.ts';
 
 /** For one stack. Every manager keeps the compressed parts in memory, which releases share. */
 export const ARCHIVE_LIMITS = {
@@ -13,22 +14,22 @@ export const ARCHIVE_LIMITS = {
 } as const;
 
 /** The engine label of the workers that unpack archives. */
-export const ARCHIVES_LABEL = 'com.skein.sent-archives';
+export const ARCHIVES_LABEL = LABELS.sentArchives.key;
 
 /** Any other node would start the task with an empty directory. */
 export const ARCHIVES_CONSTRAINT = `engine.labels.${ARCHIVES_LABEL}==true`;
 
 /** On the mount of a volume that stands for a directory: its `Origin`, as `UID:GID:MODE`. Older volumes lack it. */
-export const DIRECTORY_ORIGIN_LABEL = 'com.skein.directory';
+export const DIRECTORY_ORIGIN_LABEL = LABELS.directory.key;
 
 /** On such a mount: its empty subdirectories are sent too. Version 0.3 sent them only with a file. */
-export const WHOLE_DIRECTORY_LABEL = 'com.skein.directory.whole';
+export const WHOLE_DIRECTORY_LABEL = LABELS.directoryWhole.key;
 
 /** At the top of such a volume: the containers' versions of replaced files. */
 export const STATE_DIRECTORY = '.skein-sent';
 
 /** On a stored task: the paths of those versions in its container, as a JSON list. */
-export const KEPT_FILES_LABEL = 'com.skein.kept-files';
+export const KEPT_FILES_LABEL = LABELS.keptFiles.key;
 
 /** Begins the names of the engine volumes that hold read-only archives. */
 export const UNPACKED_VOLUME_PREFIX = 'skein-sent-';

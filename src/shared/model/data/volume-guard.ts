@@ -4,6 +4,7 @@
  */
 import { CAUSE_WORDS } from '../tasks/task-cause.ts';
 import { shellQuote } from '../../kit/shell-quote.ts';
+import { LABELS } from '../labels/table.ts';
 
 /**
  * A driver option that no driver knows. An engine ignores options for a volume that exists, and
@@ -12,17 +13,17 @@ import { shellQuote } from '../../kit/shell-quote.ts';
 export const GUARD_OPTION = 'skein-volume-is-missing';
 
 /** Volume labels of the mount: the record's id and epoch, for the marker on Skein's workers. */
-export const RECORD_LABEL = 'com.skein.volume.record';
-export const EPOCH_LABEL = 'com.skein.volume.epoch';
+export const RECORD_LABEL = LABELS.volumeRecord.key;
+export const EPOCH_LABEL = LABELS.volumeEpoch.key;
 
 /** A label of the task: the leader lets it start only after its predecessors have stopped (VOL3). */
-export const GATED_LABEL = 'com.skein.gated';
+export const GATED_LABEL = LABELS.gated.key;
 
 /** A label of a task that writes to data: it is a migration, which may run beside the last release's tasks (DOC156). */
-export const MIGRATION_LABEL = 'com.skein.migration';
+export const MIGRATION_LABEL = LABELS.migration.key;
 
 /** A label of the task: the targets of the mounts on whose data no task has started yet, one in a line (FOR1). */
-export const FIRST_USE_LABEL = 'com.skein.first-use';
+export const FIRST_USE_LABEL = LABELS.firstUse.key;
 
 /** The error of a task that was rejected because its volume is gone or holds other data. */
 export const missingVolumeText = (name: string, hostname: string): string =>

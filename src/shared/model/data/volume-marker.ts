@@ -1,9 +1,10 @@
 /** The file beside a volume's `_data` directory that says which record's data this is. */
+import { LABELS } from '../labels/table.ts';
 
 export const MARKER_FILE = 'skein.json';
 
 /** On an engine volume that holds a copy, or data that was set aside: the name of the original volume. */
-export const DIRECTORY_LABEL = 'com.skein.data-of';
+export const DIRECTORY_LABEL = LABELS.dataOf.key;
 
 /** The file in which a worker remembers the marker that it has written for a volume. */
 export const memoryFileOf = (volume: string): string => encodeURIComponent(volume);

@@ -4,9 +4,10 @@ import type { Mount } from '../../wire/gen/types.ts';
 import { VolumeMode } from '../../wire/gen/volume_records.ts';
 import { dataKindOf, isNamedVolume } from './data.ts';
 import { hasComposeDefaults } from '../compose-defaults.ts';
+import { LABELS } from '../labels/table.ts';
 
 /** The volume label with which any client can set the mode. */
-export const MODE_LABEL = 'com.skein.volume.mode';
+export const MODE_LABEL = LABELS.volumeMode.key;
 
 const MODE_NAMES: ReadonlyMap<VolumeMode, string> = new Map([
   [VolumeMode.FOLLOW, 'follow'],

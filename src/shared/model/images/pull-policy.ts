@@ -1,10 +1,11 @@
 /** When a tag is looked up in its registry (docs/deploy/images.md). */
+import { LABELS } from '../labels/table.ts';
 
 /** `always`: for every task. `missing`: only if the engine does not have the image. */
 export type PullPolicy = 'always' | 'missing';
 
 /** A service label, so that changing it restarts no task. Docker Engines ignore it. */
-export const PULL_LABEL = 'com.skein.pull';
+export const PULL_LABEL = LABELS.pull.key;
 
 /** The policy that a service's labels ask for, if any. */
 export function pullPolicyOf(labels: Readonly<Record<string, string>>): PullPolicy | undefined {

@@ -1,6 +1,7 @@
 /** Registry hosts and credentials, and the setting for the removal of unused images. */
 import type { ClusterSpec } from '../../wire/gen/specs.ts';
 import { parseImageReference } from './image-reference.ts';
+import { LABELS } from '../labels/table.ts';
 
 export const DOCKER_HUB = 'docker.io';
 /** The name of Docker Hub in Docker's configuration, credential helpers and API. */
@@ -32,7 +33,7 @@ export function encodeAuth(host: string, { username, password }: Credentials): s
 }
 
 /** On the cluster: seconds after which nodes remove an unused image, or `never`. */
-export const IMAGE_UNUSED_LABEL = 'com.skein.image-unused';
+export const IMAGE_UNUSED_LABEL = LABELS.imageUnused.key;
 
 const DAY_MS = 86_400_000;
 

@@ -3,6 +3,7 @@ import type { ClusterSpec, TaskSpec } from '../../wire/gen/specs.ts';
 import { parseImageReference } from './image-reference.ts';
 import { hasRuntime } from '../nodes/node-fit.ts';
 import type { Plugin } from '../nodes/plugins.ts';
+import { LABELS } from '../labels/table.ts';
 
 export const IMAGE_STORE = {
   /** The registry part of every stored image's name: the endpoint on each node's loopback. */
@@ -21,7 +22,7 @@ export const IMAGE_STORE = {
 } as const;
 
 /** A cluster label: how many of the newest images of each name are kept although nothing uses them. */
-export const IMAGE_KEEP_LABEL = 'com.skein.image-keep';
+export const IMAGE_KEEP_LABEL = LABELS.imageKeep.key;
 
 export function imageKeepOf(spec: ClusterSpec | undefined): number {
   const text = spec?.annotations.labels[IMAGE_KEEP_LABEL] ?? '';
@@ -32,7 +33,7 @@ export function imageKeepOf(spec: ClusterSpec | undefined): number {
 export const IMAGE_ENDPOINT_PLUGIN: Plugin = { type: 'Images', name: 'store' };
 
 /** A node label, which the leader sets on a Docker Engine whose companion serves stored images. */
-export const IMAGE_ENDPOINT_LABEL = 'com.skein.image-endpoint';
+export const IMAGE_ENDPOINT_LABEL = LABELS.imageEndpoint.key;
 
 /** Only nodes that run containers need their images. */
 export const canGetStoredImages = (

@@ -2,11 +2,12 @@
 import type { SearchLogsRequest } from '../../wire/gen/log_store.ts';
 import type { ClusterSpec } from '../../wire/gen/specs.ts';
 import { filterProblem } from './request-log.ts';
+import { LABELS } from '../labels/table.ts';
 
 /** On a service, `false` keeps the output of its new tasks out of the store. */
-export const LOG_STORE_LABEL = 'com.skein.logs.store';
+export const LOG_STORE_LABEL = LABELS.logsStore.key;
 /** On the cluster: how long lines are kept, in seconds. */
-export const LOG_KEEP_LABEL = 'com.skein.log-keep';
+export const LOG_KEEP_LABEL = LABELS.logKeep.key;
 
 export const LOG_STORE = {
   bytesDefault: 512 << 20,

@@ -1,8 +1,9 @@
 /** Where a service's tasks serve their own metrics, and the limits of a scrape. */
+import { LABELS } from '../labels/table.ts';
 
 /** Service labels. A service with a port is a scrape target. */
-export const METRICS_PORT_LABEL = 'com.skein.metrics.port';
-export const METRICS_PATH_LABEL = 'com.skein.metrics.path';
+export const METRICS_PORT_LABEL = LABELS.metricsPort.key;
+export const METRICS_PATH_LABEL = LABELS.metricsPath.key;
 
 export const SCRAPE_LIMITS = {
   /** Of a task's whole response. */

@@ -1,8 +1,9 @@
 /** Whether the tasks of a service see the address of a client of its published ports (MNG30, MNG31). */
 import { hasComposeDefaults } from '../compose-defaults.ts';
+import { LABELS } from '../labels/table.ts';
 
 /** A service label: `keep` or `hide`. */
-export const CLIENT_ADDRESS_LABEL = 'com.skein.client-address';
+export const CLIENT_ADDRESS_LABEL = LABELS.clientAddress.key;
 export const CLIENT_ADDRESS_MODES = ['keep', 'hide'] as const;
 
 /** Type of the plugin of a node that passes a client's address on to other nodes. */

@@ -3,9 +3,10 @@
  * so no task or node has it.
  */
 import type { NetworkSpec, ServiceSpec } from '../../wire/gen/specs.ts';
+import { LABELS } from '../labels/table.ts';
 
 /** A service label: the addresses that it asks for, separated by commas. */
-export const FIXED_ADDRESSES_LABEL = 'com.skein.virtual-ips';
+export const FIXED_ADDRESSES_LABEL = LABELS.virtualIps.key;
 
 /** An address's name among the reserved ones of a subnet. Those with other names belong to someone else. */
 export const reservationOf = (address: string): string => `skein-service-${address}`;

@@ -6,6 +6,7 @@ import { hasComposeDefaults } from '../compose-defaults.ts';
 import { type NamedTask, taskName } from '../names.ts';
 import { serviceKey, STACK_LABEL } from '../stack-names.ts';
 import { expandTemplate, templateContext } from '../tasks/templates.ts';
+import { LABELS } from '../labels/table.ts';
 
 /** `tasks.NAME` always resolves to task addresses, never to a virtual IP. */
 export const TASKS_PREFIX = 'tasks.';
@@ -17,9 +18,9 @@ export const TASKS_PREFIX = 'tasks.';
 export const SEARCH_DOMAIN = 'skein.internal';
 
 /** A container label: Compose's `domainname`. */
-export const DOMAIN_NAME_LABEL = 'com.skein.domainname';
+export const DOMAIN_NAME_LABEL = LABELS.domainName.key;
 /** A container label: the TCP ports that the engine lists as exposed, separated by commas. */
-export const EXPOSE_LABEL = 'com.skein.expose';
+export const EXPOSE_LABEL = LABELS.expose.key;
 
 const MAX_NAME_LENGTH = 253;
 const SHORT_ID_LENGTH = 12;

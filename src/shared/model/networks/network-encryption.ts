@@ -10,9 +10,10 @@ import {
   isIngressNetwork,
   networkDriver,
 } from './networks.ts';
+import { LABELS } from '../labels/table.ts';
 
 /** The driver option with which one network opts out. In Docker, even `encrypted=false` turns encryption on. */
-const UNENCRYPTED_OPTION = 'com.skein.unencrypted';
+const UNENCRYPTED_OPTION = LABELS.unencrypted.key;
 /** The value of the option `encrypted` if the cluster has added it. */
 const BY_DEFAULT = 'default';
 

@@ -2,13 +2,14 @@
 import type { Network, Node } from '../../wire/gen/objects.ts';
 import type { NetworkSpec } from '../../wire/gen/specs.ts';
 import { isEncrypted } from './networks.ts';
+import { LABELS } from '../labels/table.ts';
 
 /** Type of the plugin that names the smallest MTU of a worker's default route and its routes to the cluster. */
 export const HOST_MTU_PLUGIN = 'HostMTU';
 /** Docker's driver option, with which a user asks for an MTU. */
 export const MTU_OPTION = 'com.docker.network.driver.mtu';
 /** The leader's choice, in the network's driver state. */
-export const CHOSEN_MTU_OPTION = 'com.skein.network.mtu';
+export const CHOSEN_MTU_OPTION = LABELS.networkMtu.key;
 export const ETHERNET_MTU = 1500;
 
 const VXLAN_BYTES = 50;

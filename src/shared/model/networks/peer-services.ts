@@ -6,8 +6,9 @@
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { hasComposeDefaults } from '../compose-defaults.ts';
 import { serviceKey } from '../stack-names.ts';
+import { LABELS } from '../labels/table.ts';
 
-export const PEER_LABEL = 'com.skein.peer';
+export const PEER_LABEL = LABELS.peer.key;
 export const PEER_VALUES: readonly string[] = ['true', 'false'];
 
 const REDIS = /redis|valkey/i;

@@ -7,6 +7,7 @@ import { keepsClientAddress } from './client-address.ts';
 import { parseTimerMs } from '../quantities.ts';
 import type { Service } from '../../wire/gen/objects.ts';
 import type { RoutePort } from '../../wire/gen/routes.ts';
+import { LABELS } from '../labels/table.ts';
 
 export type PortOptions = {
   /** The address on which each node publishes the port; empty for all of its publish addresses. */
@@ -33,7 +34,7 @@ export const NO_PORT_OPTIONS: PortOptions = {
 };
 
 /** A service label: how long a task gets no new connections or requests before its stop signal. */
-export const DRAIN_LABEL = 'com.skein.drain';
+export const DRAIN_LABEL = LABELS.drain.key;
 
 type Port = { readonly publishedPort: number; readonly protocol: PortConfigProtocol };
 
@@ -50,7 +51,7 @@ export const protocolWord = (protocol: number): string => PROTOCOL_WORDS[protoco
 
 /** The label that holds a port's options. */
 export const portLabel = ({ publishedPort, protocol }: Port): string =>
-  `com.skein.port.${publishedPort}/${protocolWord(protocol)}`;
+  `${LABELS.port.key}${publishedPort}/${protocolWord(protocol)}`;
 
 /**
  * The options that a service's labels give to a port. A mistake in a label never widens the port: an unknown

@@ -5,11 +5,12 @@ import { advertisedAddress } from '../nodes/engines.ts';
 import { HOST_ADDRESS_PLUGIN } from './mesh-sources.ts';
 import { isPublicIpv4 } from './network-encryption.ts';
 import { isWildcard } from './port-options.ts';
+import { LABELS } from '../labels/table.ts';
 
 /** The node label that replaces what the node reports: addresses separated by commas, or `none`. */
-export const PUBLIC_ADDRESS_LABEL = 'com.skein.public-addr';
+export const PUBLIC_ADDRESS_LABEL = LABELS.publicAddr.key;
 /** A copy of that label's value, if set-up has detected it. A client that sets another address need not know this label. */
-export const DETECTED_ADDRESS_LABEL = 'com.skein.detected-addr';
+export const DETECTED_ADDRESS_LABEL = LABELS.detectedAddr.key;
 /** Type of the plugins by which a node reports its host's public addresses. */
 export const PUBLIC_ADDRESS_PLUGIN = 'PublicAddress';
 

@@ -6,10 +6,11 @@
  */
 import type { ClusterSpec, NodeSpec } from '../../wire/gen/specs.ts';
 import { withLabel } from '../cluster-labels.ts';
+import { LABELS } from '../labels/table.ts';
 
-const LABEL = 'com.skein.engine-managers';
+const LABEL = LABELS.engineManagers.key;
 const ALLOWED = 'allowed';
-const FORMER_LABEL = 'com.skein.former-managers';
+const FORMER_LABEL = LABELS.formerManagers.key;
 
 /** How it is allowed, for whoever was refused. */
 export const HOW_TO_ALLOW = 'skein cluster update --engine-managers allowed';
@@ -32,7 +33,7 @@ export const withFormerManagers = (spec: ClusterSpec, nodeIds: readonly string[]
  * A node label: the node counts as a manager in placement constraints, whatever its role. It is not
  * derived from the cluster's list, which older takeovers also wrote: their tasks were placed without it.
  */
-export const FORMER_MANAGER_LABEL = 'com.skein.former-manager';
+export const FORMER_MANAGER_LABEL = LABELS.formerManager.key;
 
 export const isFormerManager = (spec: NodeSpec): boolean =>
   spec.annotations.labels[FORMER_MANAGER_LABEL] === 'true';

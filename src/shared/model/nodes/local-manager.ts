@@ -1,9 +1,10 @@
 /** The node labels of a Docker Engine that shares its host with a Skein manager. That manager maintains them. */
 import type { ClusterSpec, NodeSpec } from '../../wire/gen/specs.ts';
 import { withLabel } from '../cluster-labels.ts';
+import { LABELS } from '../labels/table.ts';
 
-export const LOCAL_MANAGER_LABEL = 'com.skein.local-manager';
-const SOCKETS_LABEL = `${LOCAL_MANAGER_LABEL}.sockets`;
+export const LOCAL_MANAGER_LABEL = LABELS.localManager.key;
+const SOCKETS_LABEL = LABELS.localManagerSockets.key;
 
 export type LocalManager = {
   readonly nodeId: string;
@@ -27,7 +28,7 @@ export function withLocalManager(spec: NodeSpec, manager: LocalManager | undefin
 }
 
 /** A cluster label, set while `skein takeover --back` runs: new tasks on engines get the engine's socket. */
-const HANDING_BACK_LABEL = 'com.skein.handing-back';
+const HANDING_BACK_LABEL = LABELS.handingBack.key;
 
 export const isHandingBack = (spec: ClusterSpec): boolean =>
   spec.annotations.labels[HANDING_BACK_LABEL] === 'true';

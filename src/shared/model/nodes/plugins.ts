@@ -1,6 +1,7 @@
 /** The plugins that a node lists, and the drivers that a task needs. The scheduler and the diagnosis share these rules. */
 import type { Node, Task } from '../../wire/gen/objects.ts';
 import { MountType } from '../../wire/gen/types.ts';
+import { LABELS } from '../labels/table.ts';
 
 export type Plugin = { readonly type: string; readonly name: string };
 
@@ -67,4 +68,4 @@ function logPlugins(task: Task): Plugin[] {
 }
 
 /** The service label that names the executor its tasks must run on. */
-export const RUNTIME_LABEL = 'com.skein.runtime';
+export const RUNTIME_LABEL = LABELS.runtime.key;

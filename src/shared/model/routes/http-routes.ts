@@ -6,10 +6,11 @@
  */
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { parseRoute, type Route, routeText } from './route-syntax.ts';
+import { LABELS } from '../labels/table.ts';
 
 type Labels = Readonly<Record<string, string>>;
 
-export const ROUTE_LABEL_PREFIX = 'com.skein.route.';
+export const ROUTE_LABEL_PREFIX = LABELS.route.key;
 export const ROUTES_PER_SERVICE_MAX = 100;
 export const ROUTE_HOSTS_MAX = 500;
 
@@ -22,7 +23,8 @@ export const TIMEOUT_ADVICE = `if the requests need longer, raise the route's "t
 export const LOSSES_REASON = 'the tasks send no valid response';
 
 /** See route-fallbacks.ts. */
-export const isFallbackLabel = (key: string): boolean => /^com\.skein\.route\.\d+\.[ab]$/.test(key);
+export const isFallbackLabel = (key: string): boolean =>
+  key.startsWith(ROUTE_LABEL_PREFIX) && /^\d+\.[ab]$/.test(key.slice(ROUTE_LABEL_PREFIX.length));
 
 /** The route labels, in the order of their numbers. */
 export const routeLabels = (labels: Labels): (readonly [key: string, text: string])[] =>

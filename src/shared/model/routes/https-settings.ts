@@ -3,20 +3,19 @@ import type { Node } from '../../wire/gen/objects.ts';
 import type { ClusterSpec } from '../../wire/gen/specs.ts';
 import { formatSubnet, parseAddress, parseSubnet } from '../addresses.ts';
 import { constraintTest, NODE_LABEL_PREFIX, parseConstraints } from '../placement/constraints.ts';
-
-export const HTTPS_LABEL_PREFIX = 'com.skein.https.';
+import { LABELS } from '../labels/table.ts';
 
 export const HTTPS_LABELS = {
-  acmeEmail: `${HTTPS_LABEL_PREFIX}acme-email`,
-  acmeDirectory: `${HTTPS_LABEL_PREFIX}acme-directory`,
+  acmeEmail: LABELS.httpsAcmeEmail.key,
+  acmeDirectory: LABELS.httpsAcmeDirectory.key,
   /** PEM: the roots that the ACME server's own certificate is verified with. */
-  acmeCa: `${HTTPS_LABEL_PREFIX}acme-ca`,
+  acmeCa: LABELS.httpsAcmeCa.key,
   /** Comma-separated subnets. */
-  trustedProxies: `${HTTPS_LABEL_PREFIX}trusted-proxies`,
+  trustedProxies: LABELS.httpsTrustedProxies.key,
   /** Comma-separated constraints. */
-  entryNodes: `${HTTPS_LABEL_PREFIX}entry-nodes`,
+  entryNodes: LABELS.httpsEntryNodes.key,
   /** `on` or `off`. */
-  requestLog: `${HTTPS_LABEL_PREFIX}request-log`,
+  requestLog: LABELS.httpsRequestLog.key,
 } as const;
 
 export type HttpsSetting = keyof typeof HTTPS_LABELS;

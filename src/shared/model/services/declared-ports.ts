@@ -2,9 +2,10 @@
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { PortConfigProtocol } from '../../wire/gen/types.ts';
 import { routedPorts } from '../routes/routed-ports.ts';
+import { LABELS } from '../labels/table.ts';
 
 /** The TCP ports of `expose`. Not below `com.skein.`, where an older manager refuses a deployer's unknown labels. */
-export const EXPOSED_LABEL = 'skein.expose';
+export const EXPOSED_LABEL = LABELS.exposedPorts.key;
 
 /** A service's spec, or the copies in a task: its `serviceAnnotations` and `endpoint`. */
 type Declaring = {

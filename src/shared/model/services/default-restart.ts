@@ -1,9 +1,10 @@
 /** Services of Compose files that have no `restart` key. Most are servers, and some run once (MNG10). */
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { RestartPolicyRestartCondition } from '../../wire/gen/types.ts';
+import { LABELS } from '../labels/table.ts';
 
 /** The condition `on-failure` is a default, so the user has not said that the program may finish. */
-export const RESTART_DEFAULT_LABEL = 'com.skein.restart-default';
+export const RESTART_DEFAULT_LABEL = LABELS.restartDefault.key;
 
 export const hasDefaultRestart = ({ annotations, task }: ServiceSpec): boolean =>
   RESTART_DEFAULT_LABEL in annotations.labels &&

@@ -1,11 +1,12 @@
 /** The labels in which the leader keeps facts about a job's run. A job may also be a service that runs once. */
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
+import { LABELS } from '../labels/table.ts';
 
 /** The run's deploy has failed or was rolled back, so no further task starts (RLS10). Any update removes the label. */
-export const ABANDONED_LABEL = 'com.skein.abandoned-run';
+export const ABANDONED_LABEL = LABELS.abandonedRun.key;
 
 /** Digests of the dependents for which an earlier run has completed, separated by commas (SVC72). */
-export const COMPLETED_FOR_LABEL = 'com.skein.completed-for';
+export const COMPLETED_FOR_LABEL = LABELS.completedFor.key;
 
 export const isAbandoned = ({ annotations }: ServiceSpec): boolean =>
   ABANDONED_LABEL in annotations.labels;

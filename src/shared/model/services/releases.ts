@@ -5,6 +5,7 @@ import { isJob } from '../checks/service-checks.ts';
 import { needsOf } from '../depends-on.ts';
 import { isAbandoned } from './job-runs.ts';
 import { scheduleOf } from './schedule.ts';
+import { LABELS } from '../labels/table.ts';
 
 export const RELEASES = {
   /** Per stack. The newest successful release is kept as well. */
@@ -38,7 +39,7 @@ export const LOCK_ACTIONS = ['deploy', 'rollback', 'removal'] as const;
 export type LockAction = (typeof LOCK_ACTIONS)[number];
 
 /** The jobs for which a restored service no longer waits, separated by commas. They still count as jobs. */
-export const SKIPPED_JOBS_LABEL = 'com.skein.skipped-jobs';
+export const SKIPPED_JOBS_LABEL = LABELS.skippedJobs.key;
 
 /** The services whose completion this one awaits, or awaited before a rollback. */
 export const awaitedJobs = ({ annotations: { labels } }: ServiceSpec): string[] => [

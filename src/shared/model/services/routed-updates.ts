@@ -13,8 +13,9 @@ import { specDataUses } from '../data/data.ts';
 import { routedPorts } from '../routes/routed-ports.ts';
 import { hasComposeDefaults } from '../compose-defaults.ts';
 import { defaultStopCauseOf, type OrderFacts, type StopCause } from './update-order.ts';
+import { LABELS } from '../labels/table.ts';
 
-const DEFAULTS_LABEL = 'com.skein.update-defaults';
+const DEFAULTS_LABEL = LABELS.updateDefaults.key;
 const ROUTED = 'routed';
 /** The spec has an update config, and its failure action is a default. */
 const ROUTED_ACTION = 'routed-action';

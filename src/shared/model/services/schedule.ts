@@ -1,8 +1,9 @@
 /** Jobs that run at certain times: a label of the service says when. */
 import type { Service } from '../../wire/gen/objects.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
+import { LABELS } from '../labels/table.ts';
 
-export const SCHEDULE_LABEL = 'com.skein.schedule';
+export const SCHEDULE_LABEL = LABELS.schedule.key;
 
 /** When the job runs, in cron's syntax; undefined for one that runs when it is created or updated. */
 export const scheduleOf = ({ annotations }: Pick<ServiceSpec, 'annotations'>): string | undefined =>

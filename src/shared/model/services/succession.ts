@@ -1,13 +1,14 @@
 /** What a new task must do to take the place of one that listened. The leader stores this in the task's labels (SVC92). */
+import { LABELS } from '../labels/table.ts';
 
-const PORTS_LABEL = 'com.skein.succession.ports';
+const PORTS_LABEL = LABELS.successionPorts.key;
 /** Lists the ports that must reply. Version 0.4 writes `true` for a server, and reads any value as that. */
-const HTTP_LABEL = 'com.skein.succession.http';
-const ANYWHERE_LABEL = 'com.skein.succession.anywhere';
-const REQUIRED_LABEL = 'com.skein.succession.required';
+const HTTP_LABEL = LABELS.successionHttp.key;
+const ANYWHERE_LABEL = LABELS.successionAnywhere.key;
+const REQUIRED_LABEL = LABELS.successionRequired.key;
 
 /** Tasks of the previous version serve until this one is healthy, so it gets no early checks (DOC176). */
-export const TRIAL_LABEL = 'com.skein.succession.trial';
+export const TRIAL_LABEL = LABELS.successionTrial.key;
 
 /** A task that listens on more ports is not waited for. */
 export const SUCCESSION_PORTS_MAX = 64;

@@ -7,9 +7,10 @@ import {
   MountBindOptionsPropagation,
   MountType,
 } from '../../wire/gen/types.ts';
+import { LABELS } from '../labels/table.ts';
 
 /** A service label. */
-export const SOCKET_LABEL = 'com.skein.docker-socket';
+export const SOCKET_LABEL = LABELS.dockerSocket.key;
 
 export const SOCKET_MODES = ['cluster', 'read-only', 'engine'] as const;
 export type SocketMode = (typeof SOCKET_MODES)[number];

@@ -6,6 +6,8 @@
  */
 import type { TaskSpec } from '../../wire/gen/specs.ts';
 import { cpusetProblem } from './cpuset.ts';
+import { workerConstraint } from '../labels/label.ts';
+import { LABELS, OWN_PREFIX } from '../labels/table.ts';
 
 export type Device = {
   /** A path on the host, or a CDI name such as `nvidia.com/gpu=all`. */
@@ -45,19 +47,19 @@ export type HostAccess = Readonly<Record<HostSetting, string>> & {
   readonly requests: readonly DeviceRequest[];
 };
 
-export const HOST_LABEL_PREFIX = 'com.skein.host.';
+export const HOST_LABEL_PREFIX = LABELS.anyHost.key;
 const DEVICE = 'device.';
 const REQUEST = 'request.';
 const OPTION = 'option.';
 
 /** The engine label of the workers that implement these labels. */
-export const HOST_ACCESS_LABEL = 'com.skein.host-access';
+export const HOST_ACCESS_LABEL = LABELS.hasHostAccess.key;
 
 /**
  * Every service with these labels has this constraint. Any leader honors it, even a Docker Engine, so the task
  * never reaches a node that would ignore the labels.
  */
-export const HOST_ACCESS_CONSTRAINT = `engine.labels.${HOST_ACCESS_LABEL}==true`;
+export const HOST_ACCESS_CONSTRAINT = workerConstraint(LABELS.anyHost);
 
 /** The namespaces that a container can share with the container of another service, as `service:NAME`. */
 const NAMESPACES = ['network', 'pid', 'ipc'] as const;
@@ -66,7 +68,7 @@ export type Join = { readonly namespace: Namespace; readonly service: string };
 export const JOIN_PREFIX = 'service:';
 
 /** The engine label of the workers that implement that. Older ones reject such a task. */
-export const JOIN_LABEL = 'com.skein.joins';
+export const JOIN_LABEL = LABELS.joins.key;
 export const JOIN_CONSTRAINT = `engine.labels.${JOIN_LABEL}==true`;
 
 /** Devices and device requests of one service. Placement compares each with every node. */
@@ -221,4 +223,4 @@ export function* hostLabelProblems(labels: Labels): Generator<string, void> {
 }
 
 /** Skein adds these for a node's abilities. */
-export const OWN_CONSTRAINT = /^engine\.labels\.com\.skein\./;
+export const OWN_CONSTRAINT = new RegExp(`^${RegExp.escape(`engine.labels.${OWN_PREFIX}`)}`);

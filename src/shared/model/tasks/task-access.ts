@@ -1,5 +1,6 @@
 /** Exec, copy and port forwarding: one shape of call from the manager's API down to the executor. */
 import type { AccessRequest, AccessResponse, AccessStart } from '../../wire/gen/access.ts';
+import { LABELS } from '../labels/table.ts';
 
 export type AccessKind = 'Attach' | 'Exec' | 'CopyFrom' | 'CopyTo' | 'Forward';
 
@@ -26,7 +27,7 @@ export const ACCESS_LIMITS = {
 } as const;
 
 /** A service label. `false` forbids exec, copy and port forwarding. */
-export const EXEC_LABEL = 'com.skein.exec';
+export const EXEC_LABEL = LABELS.exec.key;
 
 /** A mistyped value forbids too. */
 export const allowsAccess = (labels: Readonly<Record<string, string>>): boolean =>

@@ -2,6 +2,7 @@
  * Why a task waits or has failed, as a code. SwarmKit's task status has no field for one, and Docker Engines and older
  * nodes send only text, so the code travels as fixed words in `status.err`. Only this file reads those words.
  */
+import { LABELS } from '../labels/table.ts';
 
 /**
  * Code that reports one of these causes builds its error from this entry. The words are stored and sent between
@@ -106,7 +107,7 @@ export const hasExitError = ({ err }: { readonly err: string }): boolean =>
   err.startsWith(W.nonZeroExit);
 
 /** Marks a task that exited while a service that it may need was starting. That fails no update and no deploy. */
-export const EXITED_WAITING_LABEL = 'com.skein.exited-waiting';
+export const EXITED_WAITING_LABEL = LABELS.exitedWaiting.key;
 
 /** The volume for whose absence a task was rejected. */
 export const missingVolumeOf = (err: string): string | undefined => MISSING.exec(err)?.[1];

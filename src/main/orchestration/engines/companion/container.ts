@@ -4,12 +4,13 @@ import { dirname, join } from 'node:path';
 import type Docker from 'dockerode';
 import { COMPANION } from '../../../../shared/model/nodes/companion.ts';
 import { engineInfo } from './engine.ts';
+import { LABELS } from '../../../../shared/model/labels/table.ts';
 
 /** Set to 1 in the container, where the companion can remove itself. */
 export const IN_CONTAINER = 'SKEIN_COMPANION_CONTAINER';
 
 /** A digest of the container's image and settings. */
-const LABEL = 'com.skein.companion';
+const LABEL = LABELS.companion.key;
 /** The volume of Skein's image. */
 const STATE_DIR = '/var/lib/skein';
 /** Where the container has the host's files, for backup targets that are directories. */

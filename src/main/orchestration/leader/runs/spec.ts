@@ -40,16 +40,18 @@ import type { View } from '../../../cluster/store/view.ts';
 import { dataOfRun, writesOnlySharedFiles } from './data.ts';
 import { hostGroupOf } from '../../../workloads/volumes/host-groups.ts';
 import { placedTasksOf } from '../volumes/host-pin.ts';
+import { workerConstraint } from '../../../../shared/model/labels/label.ts';
+import { LABELS } from '../../../../shared/model/labels/table.ts';
 
 /** Any other node would start the task without its client. */
-export const CAN_RUN = `engine.labels.${RUN_LABEL}==true`;
+export const CAN_RUN = workerConstraint(LABELS.run);
 const NAME = { max: 63, random: 6 } as const;
 
 /** Other labels could make a proxy, a scheduler or a monitor treat the run as the service. */
 const KEPT_LABELS: ReadonlySet<string> = new Set([
   CLUSTER_LABEL,
   'com.docker.stack.namespace',
-  'com.skein.runtime',
+  LABELS.runtime.key,
   SOCKET_LABEL,
   PULL_LABEL,
   LOG_STORE_LABEL,

@@ -1,85 +1,44 @@
-/** The labels that a deployer may set. Skein and Docker act on their own, so those are refused unless listed here. */
+/** The labels that a deployer may set. Skein and Docker act on their own, so those are refused unless the table allows them. */
+import { type Carrier, isKeyOf, type Label } from '../../../../shared/model/labels/label.ts';
 import { HOST_LABEL_PREFIX } from '../../../../shared/model/tasks/host-access.ts';
 import { ROUTE_LABEL_PREFIX } from '../../../../shared/model/routes/http-routes.ts';
-import {
-  IGNORED_LABEL,
-  MOUNT_LABELS,
-  OWNER_LABEL,
-} from '../../../../shared/model/data/mount-labels.ts';
 import { routeFindings } from './addresses.ts';
 import { type Checking, type Finding, hostAccess, unlessAllowed } from './finding.ts';
+import { LABELS, OWN_PREFIX } from '../../../../shared/model/labels/table.ts';
 
 type Labels = Readonly<Record<string, string>>;
 
-const RESERVED = /^com\.(?:skein|docker\.(?:swarm|stack))\./i;
-const OF_STACK = new Set(['com.docker.stack.namespace', 'com.skein.cluster']);
+const RESERVED = new RegExp(
+  `^(?:${RegExp.escape(OWN_PREFIX)}|com\\.docker\\.(?:swarm|stack)\\.)`,
+  'i',
+);
+const DECLARED: readonly Label[] = Object.values(LABELS);
 
-/** Keys, or `KEY=VALUE` where other values are refused. */
-const ALLOWED = {
-  service: [
-    'com.skein.client-address',
-    'com.docker.stack.image',
-    'com.skein.abandoned-run',
-    'com.skein.completed-for',
-    'com.skein.data',
-    'com.skein.data-group',
-    'com.skein.data-group.constraints',
-    'com.skein.defaults',
-    'com.skein.data-group.one-host',
-    'com.skein.drain',
-    'com.skein.exec',
-    'com.skein.logs.store',
-    'com.skein.metrics.path',
-    'com.skein.metrics.port',
-    'com.skein.peer',
-    'com.skein.pull',
-    'com.skein.rebalance',
-    'com.skein.restart-default',
-    'com.skein.runtime=docker',
-    'com.skein.runtime=simulated',
-    'com.skein.schedule',
-    'com.skein.skipped-jobs',
-    'com.skein.start-timeout',
-    'com.skein.stopped-job',
-    'com.skein.stopped-replicas',
-    'com.skein.update-defaults',
-    'com.skein.virtual-ips',
-    'com.skein.volumes-of',
-  ],
-  container: [
-    'com.skein.domainname',
-    'com.skein.expose',
-    'com.skein.host.ipc=none',
-    'com.skein.host.ipc=private',
-    'com.skein.host.network=none',
-  ],
-  volume: ['com.skein.directory', 'com.skein.directory.whole', 'com.skein.volume.mode'],
-  network: [],
-  payload: [
-    'com.skein.digest',
-    'com.skein.name',
-    'com.skein.sent-file',
-    IGNORED_LABEL,
-    OWNER_LABEL,
-  ],
-} satisfies Readonly<Record<string, readonly string[]>>;
+/** The objects whose labels a deployer writes. Secrets and configs have the same rules. */
+const CARRIERS = {
+  service: ['service'],
+  container: ['container'],
+  volume: ['mount'],
+  network: ['network'],
+  payload: ['secret', 'config'],
+} satisfies Readonly<Record<string, readonly Carrier[]>>;
 
-/** They reach nothing outside the container. The node checks their values. */
-const OF_OWN_MOUNTS = [MOUNT_LABELS.file, MOUNT_LABELS.tmpfs];
+const allowsValue = ({ deployer }: Label, value: string): boolean =>
+  typeof deployer === 'object' ? deployer.includes(value) : deployer === true;
 
 export function labelFindings(
-  on: keyof typeof ALLOWED,
+  on: keyof typeof CARRIERS,
   labels: Labels,
   stack: string,
 ): readonly Finding[] {
-  const allowed: readonly string[] = ALLOWED[on];
   return Object.entries(labels).flatMap(([key, value]) => {
-    const isListed =
-      (on === 'container' && OF_OWN_MOUNTS.some((prefix) => key.startsWith(prefix))) ||
-      (!key.includes('=') && allowed.includes(key)) ||
-      allowed.includes(`${key}=${value}`);
+    const declared = DECLARED.filter((label) => isKeyOf(label, key));
+    const isOfStack = declared.some(({ deployer }) => deployer === 'own-stack');
+    const isListed = declared.some(
+      (label) => CARRIERS[on].some((each) => label.on.includes(each)) && allowsValue(label, value),
+    );
     return unlessAllowed(
-      OF_STACK.has(key) ? value === stack : isListed || !RESERVED.test(key),
+      isOfStack ? value === stack : isListed || !RESERVED.test(key),
       `the label ${key}=${value}`,
     );
   });
@@ -90,9 +49,10 @@ export function serviceLabelFindings(labels: Labels, checking: Checking): readon
   return Object.entries(labels).flatMap(([key, value]) => {
     if (key.startsWith(ROUTE_LABEL_PREFIX)) return routeFindings(value, checking);
     // Checked with their ports.
-    if (key.startsWith('com.skein.port.')) return [];
-    const [, needed] = /^com\.skein\.depends-on\.(.*)$/s.exec(key) ?? [];
-    if (needed === undefined) return labelFindings('service', { [key]: value }, own.token.stack);
+    if (isKeyOf(LABELS.port, key)) return [];
+    if (!isKeyOf(LABELS.dependsOn, key))
+      return labelFindings('service', { [key]: value }, own.token.stack);
+    const needed = key.slice(LABELS.dependsOn.key.length);
     return unlessAllowed(own.mayName('service', needed), `a dependency on service ${needed}`);
   });
 }

@@ -19,12 +19,13 @@ import { anonymousRecords, anonymousRecordsOf, volumeRecordOf } from './kept-vol
 import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import { updateMountsRecord, mountsRecordOf } from './stored.ts';
+import { LABELS } from '../../../../shared/model/labels/table.ts';
 
 /** Limits what a faulty node can make the leader store. */
 const RECORDS_PER_SLOT_MAX = 256;
 
 /** On a task that `volume adopt` or a restore has stopped. The user has chosen other data than what it writes. */
-const INTERIM_LABEL = 'com.skein.interim';
+const INTERIM_LABEL = LABELS.interim.key;
 
 export const ATTACHED = { isDetached: false, leftAt: undefined } as const;
 

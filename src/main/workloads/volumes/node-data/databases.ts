@@ -8,9 +8,10 @@ import type { Service } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import type { Transaction } from '../../../cluster/store/transaction.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
+import { LABELS } from '../../../../shared/model/labels/table.ts';
 
 /** On a stored task: a list of `FileState`. */
-const LABEL = 'com.skein.state-files';
+const LABEL = LABELS.stateFiles.key;
 
 type FileState = {
   readonly secretId: string;

@@ -28,6 +28,7 @@ import {
   type SecretReference,
 } from '../../../wire/gen/types.ts';
 import type { Draft } from '../draft.ts';
+import { LABELS } from '../../../model/labels/table.ts';
 
 /** Its own first, then those that come with `volumes_from`. @param seen ends a circle */
 function optionsOf(
@@ -163,7 +164,7 @@ export function ignoredMountOptions(spec: ServiceSpec, draft: Draft): readonly s
     if (ignored.length === 0) return [];
     return (
       `service ${spec.annotations.name} has Swarm's defaults, so "${ignored.join(',')}" is ignored at ${target}; ` +
-      'to apply it, set the service label com.skein.defaults=compose'
+      `to apply it, set the service label ${LABELS.defaults.key}=compose`
     );
   });
 }

@@ -22,8 +22,9 @@ import { nameOf } from '../draft.ts';
 import type { ClusterState } from '../state.ts';
 import type { DesiredStack, Refusal } from '../steps.ts';
 import { ARCHIVES_CONSTRAINT, isPart, sentPathOf } from '../../../model/data/sent-archives.ts';
+import { LABELS } from '../../../model/labels/table.ts';
 
-const ADOPT = 'add "com.skein.defaults: compose" to the deploy.labels of both services';
+const ADOPT = `add "${LABELS.defaults.key}: compose" to the deploy.labels of both services`;
 
 const withServiceLabels = (spec: ServiceSpec, labels: Record<string, string>): ServiceSpec => ({
   ...spec,

@@ -20,6 +20,7 @@ import { isPart } from '../../../model/data/sent-archives.ts';
 import { parseStoredImage } from '../../../model/images/stored-images.ts';
 import { withStoredFileLabels } from '../compose/file-labels.ts';
 import { VARIABLES_LABEL } from '../../variables-label.ts';
+import { LABELS, OWN_PREFIX, SHORT_PREFIX } from '../../../model/labels/table.ts';
 
 /** Of a spec's parts, those that say nothing to a reader. */
 const ABOVE = /^(?:task\.runtime\.container|task|mode\.\w+|annotations|endpoint)\./;
@@ -50,7 +51,9 @@ const WORDS: ReadonlyMap<string, string> = new Map([
 /** Text that Skein only passes on to a program, and into which files put passwords (VAL1). */
 const PASSED_ON = [
   /^(?:args|command|healthcheck\.test)$/,
-  /(?:^|\.)labels\.(?!(?:com\.skein|skein|com\.docker\.stack)\.)/,
+  new RegExp(
+    `(?:^|\\.)labels\\.(?!${[OWN_PREFIX, SHORT_PREFIX, 'com.docker.stack.'].map((each) => RegExp.escape(each)).join('|')})`,
+  ),
   /(?:logDriver\.options|driverConfig\.options|driverAttachmentOpts|pullOptions)\./,
 ];
 
@@ -140,8 +143,10 @@ function routeChange(name: string, before: Json, after: Json): string {
   return old === now ? `${name}: changed` : changeText(name, old, now);
 }
 
+const DEPENDENCY = new RegExp(`^${RegExp.escape(`labels.${LABELS.dependsOn.key}`)}(.+)`);
+
 function changeText(name: string, before: Json, after: Json): string {
-  const [, job] = /^labels\.com\.skein\.depends-on\.(.+)/.exec(name) ?? [];
+  const [, job] = DEPENDENCY.exec(name) ?? [];
   if (job !== undefined && after === 'completed') return `wait for job ${job}`;
   if (job !== undefined && before === 'completed' && after === null)
     return `do not wait for job ${job}`;

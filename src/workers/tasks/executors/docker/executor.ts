@@ -49,13 +49,14 @@ import { VolumeController } from './volumes/volume-controller.ts';
 import { VolumeMarkers } from './volumes/volume-markers.ts';
 import { VolumeChecks, volumesOf } from './volumes/volumes.ts';
 import type { DockerParts } from './parts.ts';
-import { isRun, RUN_LABEL } from '../../../../shared/model/services/runs.ts';
+import { isRun } from '../../../../shared/model/services/runs.ts';
 import type { PullImageRequest } from '../../../../shared/wire/gen/registries.ts';
 import { ARCHIVES_LABEL } from '../../../../shared/model/data/sent-archives.ts';
 import { canUnpack } from './sent/task-archives.ts';
 import { RunController } from './run-controller.ts';
 import { usesOfMounts } from './volumes/foreign-containers.ts';
 import { engineBindings } from './networks/engine-process.ts';
+import { LABELS } from '../../../../shared/model/labels/table.ts';
 
 export type DockerOptions = {
   readonly socketPath: string | undefined;
@@ -192,7 +193,7 @@ class DockerExecutor implements Executor {
           ...this.#options.labels,
           [HOST_ACCESS_LABEL]: 'true',
           [JOIN_LABEL]: 'true',
-          [RUN_LABEL]: 'true',
+          [LABELS.startsRuns.key]: 'true',
           ...(unpacks && { [ARCHIVES_LABEL]: 'true' }),
         },
         plugins: [

@@ -4,6 +4,7 @@
  */
 import type { Task } from '../../../../shared/wire/gen/objects.ts';
 import { FatalError } from '../../../../shared/host/tasks/errors.ts';
+import { LABELS } from '../../../../shared/model/labels/table.ts';
 
 /** A range in milliseconds, from which each task draws uniformly. */
 export type Span = readonly [leastMs: number, mostMs: number];
@@ -31,7 +32,7 @@ export const DEFAULT_PLAN: SimulatedPlan = {
   exitCode: 0,
 };
 
-const PREFIX = 'skein.sim.';
+const PREFIX = LABELS.sim.key;
 
 /** The plan for a task; `base` itself if no label overrides it. @throws FatalError */
 export function planFor(base: SimulatedPlan, task: Task): SimulatedPlan {

@@ -30,9 +30,10 @@ import {
   removeUnlessMounted,
   writtenAmong,
 } from '../../../../../shared/host/docker/written-volumes.ts';
+import { LABELS } from '../../../../../shared/model/labels/table.ts';
 
 /** The volumes that a container has taken over. The engine treats them as named, and would keep them. */
-const INHERITED_LABEL = 'com.skein.anonymous-volumes';
+const INHERITED_LABEL = LABELS.anonymousVolumes.key;
 
 type Container = LabeledContainer & { readonly Id: string };
 

@@ -1,0 +1,30 @@
+/** Skein's own records on nodes, and the abilities that workers announce as engine labels. */
+import { label } from './label.ts';
+
+export const NODES = {
+  startsRuns: label('com.skein.run', ['engine'], {
+    meaning: '`true` on workers that can start a one-off command',
+  }),
+  imageEndpoint: label('com.skein.image-endpoint', ['node'], {
+    meaning:
+      '`companion` on a Docker Engine whose companion serves [stored images](../deploy/build.md#how-nodes-get-images)',
+  }),
+  sentArchives: label('com.skein.sent-archives', ['engine'], {
+    meaning: '`true` on workers that unpack the secrets with targets below `/.skein-archive`',
+  }),
+  joins: label('com.skein.joins', ['engine'], {
+    meaning: "`true` on workers that can put a task into another service's namespaces",
+  }),
+  hasHostAccess: label('com.skein.host-access', ['engine'], {
+    meaning: '`true` on workers that support host access',
+  }),
+  localManager: label('com.skein.local-manager', ['node'], {
+    feature: 'local-managers',
+    meaning:
+      "The ID of the Skein manager on this [Docker Engine's host](../operate/swarm.md#former-managers)",
+  }),
+  localManagerSockets: label('com.skein.local-manager.sockets', ['node'], {
+    feature: 'local-managers',
+    meaning: "The directory of that manager's sockets",
+  }),
+};

@@ -1,0 +1,113 @@
+/** Skein's own records on services. */
+import { label } from './label.ts';
+import { NODES } from './nodes.ts';
+
+export const SERVICES = {
+  routeFallback: label('com.skein.route.', ['service'], {
+    suffix: 'NUMBER.LETTER',
+    deployer: 'checked',
+    meaning:
+      'Added with the letters `a` and `b`, and the word `guarded`, for [route options](../networking/proxy.md#route-options). They affect only older versions',
+  }),
+  build: label('skein.build', ['service'], {
+    deployer: true,
+    meaning: "The commit and the time of a built service's image",
+  }),
+  source: label('skein.source', ['service'], {
+    deployer: true,
+    meaning:
+      '`build` or `image`, as its Compose file says. It decides the [update order](../deploy/how-a-deploy-works.md#1-order)',
+  }),
+  exposedPorts: label('skein.expose', ['service'], {
+    deployer: true,
+    meaning:
+      'The TCP ports of `expose` in its Compose file. They decide the [update order](../deploy/how-a-deploy-works.md#1-order)',
+  }),
+  awaitedHealthy: label('skein.awaited-healthy', ['service'], {
+    deployer: true,
+    meaning:
+      "Another service of its stack waits for it with `service_healthy`, so its image's [health check](../deploy/health-checks.md) counts",
+  }),
+  variables: label('skein.variables', ['service'], {
+    deployer: true,
+    meaning:
+      'Up to 500 names: the variables that were set or unset for this spec, and the keys that no `env_file` gave it',
+  }),
+  skippedJobs: label('com.skein.skipped-jobs', ['service'], {
+    deployer: true,
+    meaning: 'The jobs that it no longer waits for after a [rollback](../deploy/releases.md)',
+  }),
+  abandonedRun: label('com.skein.abandoned-run', ['service'], {
+    deployer: true,
+    meaning:
+      "The job's [deploy has failed](../deploy/jobs.md#migrations), so no further task starts. The value is `undone` after a rollback. The next update removes it",
+  }),
+  completedFor: label('com.skein.completed-for', ['service'], {
+    deployer: true,
+    meaning: "Digests of the dependents' specs for which an earlier run of the job has completed",
+  }),
+  restartDefault: label('com.skein.restart-default', ['service'], {
+    deployer: true,
+    meaning:
+      'Its restart condition `on-failure` is the default for a Compose file [without `restart`](../deploy/health-checks.md#without-restart)',
+  }),
+  stoppedJob: label('com.skein.stopped-job', ['service'], {
+    deployer: true,
+    feature: 'job-stop',
+    meaning: 'The job is [stopped](../deploy/jobs.md#jobs)',
+  }),
+  stoppedReplicas: label('com.skein.stopped-replicas', ['service'], {
+    deployer: true,
+    meaning:
+      'The replica count of a [stopped service](../deploy/stacks.md#stop-start-and-restart-services)',
+  }),
+  dataGroup: label('com.skein.data-group', ['service'], {
+    deployer: true,
+    meaning:
+      'One of the services that its [data connects](../data/volumes.md#share-data-between-tasks)',
+  }),
+  dataGroupConstraints: label('com.skein.data-group.constraints', ['service'], {
+    deployer: true,
+    meaning:
+      "The constraints of all services in its group. A service with new volumes under its stack's `copies` gets the constraints of all such services",
+  }),
+  dataGroupOneHost: label('com.skein.data-group.one-host', ['service'], {
+    deployer: true,
+    meaning:
+      '`true` if its group [needs one host](../reference/compose.md#services-that-need-one-host) even without data',
+  }),
+  volumesOf: label('com.skein.volumes-of', ['service'], {
+    deployer: true,
+    meaning: 'The services of its `volumes_from`',
+  }),
+  createPath: label('com.skein.create-path.', ['service'], {
+    suffix: 'TARGET',
+    meaning:
+      'The source of this bind mount [may be created](../data/bind-mounts.md) at the first start',
+  }),
+  run: label('com.skein.run', ['service'], {
+    feature: 'runs',
+    worker: NODES.startsRuns.key,
+    meaning:
+      'The service from which this [one-off command](../operate/exec.md#run-a-one-off-command) is derived',
+  }),
+  runDetached: label('com.skein.run.detached', ['service'], {
+    meaning: '`true` after `skein run --detach`',
+  }),
+  runSharesVolumes: label('com.skein.run.shares-volumes', ['service'], {
+    meaning: '`true` after `skein run --write-volumes`, or on shared files',
+  }),
+  equip: label('com.skein.equip', ['service'], {
+    meaning: '`true` on the jobs of [`skein node equip`](../operate/swarm.md#the-companion)',
+  }),
+  virtualIps: label('com.skein.virtual-ips', ['service'], {
+    deployer: true,
+    meaning:
+      "Compose's `ipv4_address` values. Each applies on a network that reserves it as `skein-service-ADDRESS`",
+  }),
+  sim: label('skein.sim.', ['service', 'container'], {
+    suffix: 'NAME',
+    deployer: true,
+    meaning: 'The behavior of a [simulated task](benchmarks.md)',
+  }),
+};
