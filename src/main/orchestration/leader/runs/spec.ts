@@ -151,7 +151,7 @@ function containerFor(
 const groupLabels = ({ spec }: Service): Annotations['labels'] =>
   Object.fromEntries(
     Object.entries(spec.annotations.labels).filter(([key]) =>
-      [DATA_LABEL, GROUP_LABEL, GROUP_CONSTRAINTS_LABEL].includes(key),
+      [DATA_LABEL, GROUP_LABEL, GROUP_CONSTRAINTS_LABEL].some((each) => each === key),
     ),
   );
 
