@@ -36,7 +36,8 @@ const carriersOf = ({ on }: Label): string => on.join(', ');
 function deployerText({ deployer }: Label): string {
   if (deployer === undefined) return 'No';
   if (deployer === true) return 'Yes';
-  if (typeof deployer === 'object') return deployer.map(code).join(', ');
+  if (typeof deployer === 'object')
+    return 'max' in deployer ? `Up to ${deployer.max}` : deployer.map(code).join(', ');
   return {
     'own-stack': 'Its own stack',
     checked: '[Within limits](../operate/access.md#what-a-deployer-may-do)',

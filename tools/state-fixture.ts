@@ -62,6 +62,7 @@ services:
     image: busybox
     command: [httpd, -f, -h, /site]
     stop_grace_period: 1s
+    cpu_shares: 512
     configs: [{ source: site, target: /site/index.html }]
     ports: ['18080:80']
     deploy: { placement: { constraints: [node.labels.zone==a] } }

@@ -91,6 +91,7 @@ const COMPOSE_OUTPUT = v.object({
         environment: v.optional(v.record(v.string(), v.nullable(text)), {}),
         labels: v.optional(v.record(v.string(), text), {}),
         dns: words,
+        cpu_shares: v.optional(v.number(), 0),
       }),
     ),
     {},
@@ -112,11 +113,17 @@ export function essentialsOfCompose(json: string): readonly string[] {
 export const essentialsOf = ({ services }: DesiredCluster): readonly string[] =>
   services.flatMap((spec) => {
     const { image, args, command, user, dir, env, labels, dnsConfig } = containerOf(spec);
-    const { 'com.docker.stack.namespace': _, ...own } = labels;
+    const { 'com.docker.stack.namespace': _, 'com.skein.cpu-shares': shares = 0, ...own } = labels;
     const environment = Object.fromEntries(env.map((pair) => pair.split(/=(.*)/s)));
     const values = { image, command: args, entrypoint: command, user, working_dir: dir };
     return linesOf(
-      { ...values, environment, labels: own, dns: dnsConfig?.nameservers },
+      {
+        ...values,
+        environment,
+        labels: own,
+        dns: dnsConfig?.nameservers,
+        cpu_shares: Number(shares),
+      },
       spec.annotations.name,
     );
   });

@@ -281,6 +281,7 @@ function settings(scope: Scope): Makers {
     dns_opt: () => dice.some(['ndots:2', 'use-vc']),
     tmpfs: () => oneOrSome(dice, '/run', '/tmp:size=1m', '/scratch:mode=1777,size=2m'),
     shm_size: () => bytes(scope),
+    cpu_shares: () => typed(scope, 0, 2, 512, 2048),
     oom_score_adj: () => typed(scope, -500, 100),
     security_opt: () => dice.some(['no-new-privileges:true', 'apparmor=unconfined']),
     pull_policy: () => dice.pick(['always', 'missing', 'if_not_present']),

@@ -74,6 +74,8 @@ const EXPECTED = {
     backupStates.among(resources).some(({ hookOperationId }) => hookOperationId !== ''),
   'an unset variable': ({ services }) =>
     services.some(({ spec }) => containerOf(spec).env.includes('UNSET_IN_FIXTURE')),
+  'CPU shares': ({ services }) =>
+    services.some(({ spec }) => containerOf(spec).labels['com.skein.cpu-shares'] === '512'),
   'an empty entrypoint': ({ services }) =>
     services.some(({ spec }) => containerOf(spec).command[0] === ''),
   'log options without a driver': ({ services }) =>

@@ -26,7 +26,7 @@ type Feature = {
   readonly inService?: (spec: ServiceSpec) => readonly string[];
   /** The same for the cluster spec. */
   readonly inCluster?: (spec: ClusterSpec) => readonly string[];
-  /** The same for a node spec. */
+  /** The same for a node spec. Only labels provide these. */
   readonly inNode?: (spec: NodeSpec) => readonly string[];
   /** Whether an update that keeps the settings still needs a leader that implements them. */
   readonly governsUpdate?: (from: ServiceSpec, to: ServiceSpec) => boolean;
@@ -131,6 +131,10 @@ const TABLE = {
       "tasks run only on Skein's workers, and are placed without regard to their devices, GPUs, CPUs and --refuse",
     // Any other leader would accept the removal of the constraint.
     governsUpdate: (_, to) => !hasAccessConstraint(to.task),
+  },
+  'cpu-shares': {
+    title: 'CPU shares',
+    without: 'their values are not checked, and Docker Engines ignore them',
   },
   'former-managers': {
     title: 'former managers in constraints',
@@ -284,7 +288,7 @@ function withLabels(name: FeatureName): Feature {
       ...settings('cluster', spec.annotations.labels),
       ...(row.inCluster?.(spec) ?? []),
     ],
-    inNode: (spec) => [...settings('node', spec.annotations.labels), ...(row.inNode?.(spec) ?? [])],
+    inNode: (spec) => settings('node', spec.annotations.labels),
   };
 }
 

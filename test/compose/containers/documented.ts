@@ -47,7 +47,6 @@ export const IGNORED_KEYS: Readonly<Record<string, RegExp>> = {
   cpu_percent: /^CpuPercent$/,
   cpu_period: /^CpuPeriod$/,
   cpu_quota: /^CpuQuota$/,
-  cpu_shares: /^CpuShares$/,
   device_cgroup_rules: /^DeviceCgroupRules$/,
   mac_address: /^MacAddress$/,
   runtime: /^Runtime$/,

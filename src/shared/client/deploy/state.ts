@@ -30,6 +30,7 @@ import { readEndedServices } from './plan/ended-services.ts';
 import { type LastRun, readJobs } from './plan/last-runs.ts';
 import { mayBeLinked } from '../../model/data/data-groups.ts';
 import { stackPolicyName } from '../../model/data/stack-policy.ts';
+import { hasCpuShares } from './compose/cpu-shares.ts';
 
 /** The leader's answer to a dry run of setting a volume's mode. */
 export type ModeCheck =
@@ -48,7 +49,7 @@ export type ClusterState = KnownVolumes & {
   readonly services: readonly Service[];
   /** One-off commands, which are not among `services`. */
   readonly runs?: readonly Service[];
-  /** Empty if every desired service exists and has a command, and none writes data, or has mount options, a port or a route. */
+  /** Empty if every desired service exists and has a command, and none writes data, or has mount options, CPU shares, a port or a route. */
   readonly nodes: readonly Node[];
   /** What the nodes report of their firewalls. Empty if no desired service has a port or a route. */
   readonly ports?: readonly NodePorts[];
@@ -106,7 +107,12 @@ export async function readState(cluster: Cluster, desired: DesiredStack): Promis
   const listens =
     routes.length > 0 || desired.services.some(({ endpoint }) => endpoint?.ports.length);
   const needsNodes =
-    hasLinks || hasData || isGrowing || listens || !desired.services.every(hasCommand);
+    hasLinks ||
+    hasData ||
+    isGrowing ||
+    listens ||
+    !desired.services.every(hasCommand) ||
+    desired.services.some(hasCpuShares);
   const reported = listens
     ? await unless(Code.UNIMPLEMENTED, cluster.routes.ListPorts({}))
     : undefined;

@@ -20,10 +20,10 @@ type Details = {
   /** Set if the key is a prefix: what the manual calls the rest, such as `TARGET`. */
   readonly suffix?: string;
   /**
-   * The values that a deployer may set, by default none: any, the listed ones, or the name of its own stack.
-   * A `checked` label has a rule of its own in `src/main/runtime/tokens/deployer/`.
+   * The values that a deployer may set, by default none: any, the listed ones, numbers up to `max`, or the name
+   * of its own stack. A `checked` label has a rule of its own in `src/main/runtime/tokens/deployer/`.
    */
-  readonly deployer?: true | readonly string[] | 'own-stack' | 'checked';
+  readonly deployer?: true | readonly string[] | { readonly max: number } | 'own-stack' | 'checked';
   /** The feature that managers need before the label may be set (`features.ts`). */
   readonly feature?: string;
   /** Set if only some values need the feature. */

@@ -15,6 +15,9 @@ export const NODES = {
   joins: label('com.skein.joins', ['engine'], {
     meaning: "`true` on workers that can put a task into another service's namespaces",
   }),
+  appliesCpuShares: label('com.skein.cpu-shares', ['engine'], {
+    meaning: '`true` on workers that apply `cpu_shares`',
+  }),
   hasHostAccess: label('com.skein.host-access', ['engine'], {
     meaning: '`true` on workers that support host access',
   }),

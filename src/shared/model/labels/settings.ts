@@ -1,5 +1,6 @@
 /** The labels that users may set directly. */
 import { label } from './label.ts';
+import { NODES } from './nodes.ts';
 
 export const SETTINGS = {
   bindMounts: label('com.skein.bind-mounts', ['service'], {
@@ -15,6 +16,14 @@ export const SETTINGS = {
     value: '`keep`, `hide`',
     meaning:
       "Whether tasks see [the client's address](../networking/published-ports.md#the-clients-address)",
+  }),
+  cpuShares: label('com.skein.cpu-shares', ['container'], {
+    // Docker's default. More would take CPU time from other stacks, and from Skein itself.
+    deployer: { max: 1024 },
+    feature: 'cpu-shares',
+    worker: NODES.appliesCpuShares.key,
+    value: '2 to 262144',
+    meaning: '[`cpu_shares`](../deploy/placement.md#cpu-shares)',
   }),
   data: label('com.skein.data', ['service'], {
     deployer: true,

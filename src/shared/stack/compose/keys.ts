@@ -88,7 +88,6 @@ const LOST: Readonly<Record<string, string>> = {
   cpu_quota: USE_RESOURCES,
   cpu_rt_period: USE_RESOURCES,
   cpu_rt_runtime: USE_RESOURCES,
-  cpu_shares: USE_RESOURCES,
   device_cgroup_rules: 'list the devices under devices',
   external_links: "join the other service's network",
   mac_address: 'each task gets its own address',
@@ -121,6 +120,9 @@ export const SERVICE_KEYS: Readonly<Record<string, KeySupport>> = {
   entrypoint: same('entrypoint', SHELL_WORDS),
   hostname: same('hostname', {
     note: 'May contain [templates](../deploy/secrets.md#templates). See [the default](../networking/service-discovery.md#names)',
+  }),
+  cpu_shares: rule({
+    note: "Only on Skein's workers. See [CPU shares](../deploy/placement.md#cpu-shares)",
   }),
   domainname: rule({ note: "Needs Compose's defaults and a Skein node" }),
   platform: rule(

@@ -40,6 +40,7 @@ const PINNED: Readonly<Record<On, readonly string[]>> = {
     'com.skein.volumes-of',
   ],
   container: [
+    'com.skein.cpu-shares=1024',
     'com.skein.domainname',
     'com.skein.expose',
     'com.skein.file.',
@@ -66,7 +67,11 @@ const VALUES = new Set([
   'true',
   'host',
   'process',
-  ...DECLARED.flatMap(({ deployer }) => (typeof deployer === 'object' ? deployer : [])),
+  '1024',
+  '1025',
+  ...DECLARED.flatMap(({ deployer }) =>
+    typeof deployer === 'object' && !('max' in deployer) ? deployer : [],
+  ),
 ]);
 
 const allows = (on: On, key: string, value: string): boolean =>

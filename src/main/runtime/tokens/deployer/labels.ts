@@ -23,8 +23,10 @@ const CARRIERS = {
   payload: ['secret', 'config'],
 } satisfies Readonly<Record<string, readonly Carrier[]>>;
 
-const allowsValue = ({ deployer }: Label, value: string): boolean =>
-  typeof deployer === 'object' ? deployer.includes(value) : deployer === true;
+function allowsValue({ deployer }: Label, value: string): boolean {
+  if (typeof deployer !== 'object') return deployer === true;
+  return 'max' in deployer ? Number(value) <= deployer.max : deployer.includes(value);
+}
 
 export function labelFindings(
   on: keyof typeof CARRIERS,

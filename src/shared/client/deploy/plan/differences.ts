@@ -46,6 +46,7 @@ const WORDS: ReadonlyMap<string, string> = new Map([
   ['healthcheck.test', 'healthcheck.test'],
   [`labels.${EXPOSED_LABEL}`, 'expose'],
   [`labels.${AWAITED_HEALTHY_LABEL}`, 'awaited as healthy'],
+  [`labels.${LABELS.cpuShares.key}`, 'cpu_shares'],
 ]);
 
 /** Text that Skein only passes on to a program, and into which files put passwords (VAL1). */

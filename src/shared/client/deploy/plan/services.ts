@@ -48,6 +48,7 @@ import { runsOf } from './phases.ts';
 import { variablesOf, withRecord, withStoredRecord } from '../../variables-label.ts';
 import { variableWarnings, withStoredVariables } from '../compose/unset-variables.ts';
 import { loadersFirst } from './volumes.ts';
+import { withStoredCpuShares, withSupportedCpuShares } from '../compose/cpu-shares.ts';
 
 const { PAUSED, ROLLBACK_PAUSED } = UpdateStatusUpdateState;
 
@@ -125,7 +126,10 @@ function transitionsOf(
   for (const desired of draft.desired.services) {
     const subject = { kind: 'service', name: desired.annotations.name } as const;
     const holder = byName.get(subject.name.toLowerCase());
-    const asJob = jobs.withDefaults(desired, holder?.spec);
+    const asJob = jobs.withDefaults(
+      withSupportedCpuShares(desired, holder?.spec, draft),
+      holder?.spec,
+    );
     const meant = isRollback
       ? asJob
       : withComposeDefaults(draft, withStoredRecord(asJob, holder?.spec), holder?.spec);
@@ -145,7 +149,8 @@ function transitionsOf(
     } else if (draft.claim(subject, holder)) {
       const compared = withStoredFileLabels(spec, holder.spec);
       const asStored = withStoredDefaults(withStoredDataLabels(compared, holder.spec), holder.spec);
-      const asRunning = withStoredEntrypoint(asStored, holder.spec, draft);
+      const asWeighted = isRollback ? asStored : withStoredCpuShares(asStored, holder.spec);
+      const asRunning = withStoredEntrypoint(asWeighted, holder.spec, draft);
       const kept = updateOf(holder, withStoredVariables(asRunning, holder.spec, draft));
       const isKept = kept.role === 'unchanged' && !data.isRegrouped(spec);
       draft.warnings.push(...entrypointWarnings(isKept ? holder.spec : spec, draft));

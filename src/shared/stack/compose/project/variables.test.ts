@@ -130,7 +130,7 @@ test('stack config fails on an error in the file, but not on a warning or a miss
   for (const [text, isInvalid] of [
     [service('prots: []'), true],
     [service('restart: sometimes'), true],
-    [service('user: $NO, cpu_shares: 2'), false],
+    [service('user: $NO, cpu_count: 2'), false],
     [withSecret('file: missing'), false],
     [withSecret('environment: NO'), false],
     [withSecret('flie: missing'), true],

@@ -29,6 +29,7 @@ import { refusing } from '../refusing.ts';
 import { dockerExecutor } from './executor.ts';
 import { defaultEngineVersion } from './testing/engine-versions.ts';
 import { IMAGE, OwnEngine, whyNoEngine } from './testing/own-engine.ts';
+import type { HostInfo } from './host-inventory.ts';
 
 const sh = promisify(execFile);
 const LOG = { info: () => undefined, warn: () => undefined };
@@ -272,6 +273,26 @@ describe('docker', { skip: skip ?? false }, () => {
     assert.match(await outputWith('r'), /from the host.*denied/);
     assert.doesNotMatch(await outputWith('rw'), /denied/);
     assert.match(await readFile(device, 'utf8'), /^from the task\n/);
+  });
+
+  test('[DOC177] cpu_shares reaches the engine', async (t) => {
+    const { CPUShares: isSupported }: HostInfo = await ownEngine().docker.info();
+    if (isSupported !== true) {
+      t.skip('the engine has no CPU controller');
+      return;
+    }
+    assert.equal((await executor.describe()).engine?.labels['com.skein.cpu-shares'], 'true');
+    await using weighted = make(taskOf({ ...shell('true'), labels: labelsFor('cpu_shares: 512') }));
+    await weighted.prepare(go());
+    assert.equal((await inspect(weighted)).HostConfig.CpuShares, 512);
+
+    await using invalid = make(
+      taskOf({ ...shell('true'), labels: { 'com.skein.cpu-shares': '1' } }),
+    );
+    await assert.rejects(invalid.prepare(go()), {
+      name: 'FatalError',
+      message: /from 2 to 262144/,
+    });
   });
 
   test('[DOC50] privileged mode, namespaces, CPUs and GPUs reach the engine', async () => {

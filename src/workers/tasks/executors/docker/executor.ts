@@ -194,6 +194,8 @@ class DockerExecutor implements Executor {
           [HOST_ACCESS_LABEL]: 'true',
           [JOIN_LABEL]: 'true',
           [LABELS.startsRuns.key]: 'true',
+          // An engine without the CPU controller drops the setting.
+          ...(info.CPUShares === true && { [LABELS.appliesCpuShares.key]: 'true' }),
           ...(unpacks && { [ARCHIVES_LABEL]: 'true' }),
         },
         plugins: [

@@ -12,6 +12,7 @@ export type HostInfo = {
   readonly ServerVersion: string;
   readonly NCPU: number;
   readonly CPUSet?: boolean;
+  readonly CPUShares?: boolean;
   readonly DockerRootDir?: string;
   readonly Runtimes?: Readonly<Record<string, unknown>> | null;
   readonly SecurityOptions?: readonly string[] | null;

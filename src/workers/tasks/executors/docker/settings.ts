@@ -38,6 +38,7 @@ import {
   networkSettings,
 } from '../../../../shared/host/docker/network-settings.ts';
 import { isRun } from '../../../../shared/model/services/runs.ts';
+import { CPU_SHARES_LABEL, cpuSharesProblem } from '../../../../shared/model/tasks/cpu-shares.ts';
 
 const LABEL = 'com.docker.swarm';
 export const NODE_ID_LABEL = `${LABEL}.node.id`;
@@ -83,6 +84,7 @@ export function containerSettings(
     ),
     HostConfig: {
       ...resources(task.spec.resources),
+      ...cpuShares(spec),
       ...spaces(spec),
       ...hostSettings(spec),
       ...storage(spec, files, api),
@@ -136,6 +138,13 @@ function resources(requirements: ResourceRequirements | undefined): HostConfig {
     ...(swap !== undefined && memory > 0 && { MemorySwap: swap < 0 ? -1 : memory + swap }),
     ...(swappiness !== undefined && { MemorySwappiness: swappiness }),
   };
+}
+
+/** @throws FatalError for a label that is not valid, which an older leader stores unchecked */
+function cpuShares({ labels: own }: ContainerSpec): HostConfig {
+  const problem = cpuSharesProblem(own);
+  if (problem !== undefined) throw new FatalError(problem);
+  return CPU_SHARES_LABEL in own ? { CpuShares: Number(own[CPU_SHARES_LABEL]) } : {};
 }
 
 /** Groups, privileges, process limits and DNS settings. */

@@ -1,0 +1,60 @@
+/** When a deploy applies `cpu_shares`, which version 0.5 ignored, and where it has no effect (MNG94, MNG95). */
+import { featureRefusal } from '../../../model/features.ts';
+import { LABELS } from '../../../model/labels/table.ts';
+import { constraintTest } from '../../../model/placement/constraints.ts';
+import { CPU_SHARES_LABEL } from '../../../model/tasks/cpu-shares.ts';
+import { containerLabelsOf } from '../../../model/tasks/host-access.ts';
+import { withContainer } from '../../../spec/edit.ts';
+import type { ServiceSpec } from '../../../wire/gen/specs.ts';
+import { listText } from '../../consequences/emptied.ts';
+import type { Draft } from '../draft.ts';
+
+export const hasCpuShares = ({ task }: ServiceSpec): boolean =>
+  CPU_SHARES_LABEL in containerLabelsOf(task);
+
+/** For comparing with the stored spec, because an unchanged file must restart nothing. */
+export function withStoredCpuShares(
+  spec: ServiceSpec,
+  stored: ServiceSpec | undefined,
+): ServiceSpec {
+  if (!hasCpuShares(spec) || (stored !== undefined && hasCpuShares(stored))) return spec;
+  const { [CPU_SHARES_LABEL]: _, ...labels } = containerLabelsOf(spec.task);
+  return withContainer(spec, { labels });
+}
+
+const refusalOf = ({ current }: Draft): string | undefined =>
+  featureRefusal([{ feature: LABELS.cpuShares.feature, of: 'managers' }], current.managers);
+
+/** Older managers would refuse the label, and the file has always deployed to them. */
+export const withSupportedCpuShares = (
+  spec: ServiceSpec,
+  stored: ServiceSpec | undefined,
+  draft: Draft,
+): ServiceSpec => (refusalOf(draft) === undefined ? spec : withStoredCpuShares(spec, stored));
+
+/** @param planned the cluster's services as the deploy leaves them */
+export function cpuSharesWarnings(
+  draft: Draft,
+  planned: readonly { readonly spec: ServiceSpec }[],
+): readonly string[] {
+  return draft.desired.services.filter(hasCpuShares).flatMap(({ annotations: { name } }) => {
+    const spec = planned.find((each) => each.spec.annotations.name === name)?.spec;
+    if (spec === undefined) return [];
+    if (!hasCpuShares(spec)) {
+      const why = refusalOf(draft) ?? "the service's next change applies it";
+      return `service ${name} runs without its cpu_shares; ${why}`;
+    }
+    const ignoring = draft.current.nodes
+      .filter(constraintTest(spec.task.placement?.constraints ?? []))
+      .flatMap(({ description }) =>
+        description === undefined || description.engine?.labels[LABELS.cpuShares.worker] === 'true'
+          ? []
+          : description.hostname,
+      );
+    if (ignoring.length === 0) return [];
+    return (
+      `the cpu_shares of service ${name} has no effect on ${listText(ignoring.toSorted())}; it needs a current Skein worker with Docker. ` +
+      `To use only those, add the constraint engine.labels.${LABELS.cpuShares.worker}==true`
+    );
+  });
+}

@@ -1,0 +1,18 @@
+/** Compose's `cpu_shares`: a container's weight when a host's CPUs are busy. SwarmKit's spec has no field for it. */
+import { LABELS } from '../labels/table.ts';
+
+export const CPU_SHARES_LABEL = LABELS.cpuShares.key;
+
+/** The kernel's range. */
+const SHARES = { min: 2, max: 262_144 } as const;
+
+export const CPU_SHARES_EXPECTED = `a whole number from ${SHARES.min} to ${SHARES.max}`;
+
+export const isCpuShares = (text: string): boolean =>
+  /^[1-9]\d*$/.test(text) && Number(text) >= SHARES.min && Number(text) <= SHARES.max;
+
+export function cpuSharesProblem(labels: Readonly<Record<string, string>>): string | undefined {
+  const text = labels[CPU_SHARES_LABEL];
+  if (text === undefined || isCpuShares(text)) return undefined;
+  return `container label ${CPU_SHARES_LABEL}: ${JSON.stringify(text)} is not valid; use ${CPU_SHARES_EXPECTED}`;
+}
