@@ -30,7 +30,7 @@ import { readEndedServices } from './plan/ended-services.ts';
 import { type LastRun, readJobs } from './plan/last-runs.ts';
 import { mayBeLinked } from '../../model/data/data-groups.ts';
 import { stackPolicyName } from '../../model/data/stack-policy.ts';
-import { hasCpuShares } from './compose/cpu-shares.ts';
+import { hasCpuShares } from '../../model/tasks/cpu-shares.ts';
 
 /** The leader's answer to a dry run of setting a volume's mode. */
 export type ModeCheck =

@@ -1,7 +1,12 @@
 /** Compose's `cpu_shares`: a container's weight when a host's CPUs are busy. SwarmKit's spec has no field for it. */
+import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { LABELS } from '../labels/table.ts';
+import { containerLabelsOf } from './host-access.ts';
 
 export const CPU_SHARES_LABEL = LABELS.cpuShares.key;
+
+export const hasCpuShares = ({ task }: ServiceSpec): boolean =>
+  CPU_SHARES_LABEL in containerLabelsOf(task);
 
 /** The kernel's range. */
 const SHARES = { min: 2, max: 262_144 } as const;

@@ -1,16 +1,14 @@
 /** When a deploy applies `cpu_shares`, which version 0.5 ignored, and where it has no effect (MNG94, MNG95). */
 import { featureRefusal } from '../../../model/features.ts';
+import { workerConstraint } from '../../../model/labels/label.ts';
 import { LABELS } from '../../../model/labels/table.ts';
 import { constraintTest } from '../../../model/placement/constraints.ts';
-import { CPU_SHARES_LABEL } from '../../../model/tasks/cpu-shares.ts';
+import { CPU_SHARES_LABEL, hasCpuShares } from '../../../model/tasks/cpu-shares.ts';
 import { containerLabelsOf } from '../../../model/tasks/host-access.ts';
 import { withContainer } from '../../../spec/edit.ts';
 import type { ServiceSpec } from '../../../wire/gen/specs.ts';
 import { listText } from '../../consequences/emptied.ts';
 import type { Draft } from '../draft.ts';
-
-export const hasCpuShares = ({ task }: ServiceSpec): boolean =>
-  CPU_SHARES_LABEL in containerLabelsOf(task);
 
 /** For comparing with the stored spec, because an unchanged file must restart nothing. */
 export function withStoredCpuShares(
@@ -54,7 +52,7 @@ export function cpuSharesWarnings(
     if (ignoring.length === 0) return [];
     return (
       `the cpu_shares of service ${name} has no effect on ${listText(ignoring.toSorted())}; it needs a current Skein worker with Docker. ` +
-      `To use only those, add the constraint engine.labels.${LABELS.cpuShares.worker}==true`
+      `To use only those, add the constraint ${workerConstraint(LABELS.cpuShares)}`
     );
   });
 }
