@@ -30,7 +30,7 @@ import { readEndedServices } from './plan/ended-services.ts';
 import { type LastRun, readJobs } from './plan/last-runs.ts';
 import { mayBeLinked } from '../../model/data/data-groups.ts';
 import { stackPolicyName } from '../../model/data/stack-policy.ts';
-import { hasCpuShares } from '../../model/tasks/cpu-shares.ts';
+import { hasAdminCpuShares, hasCpuShares } from '../../model/tasks/cpu-shares.ts';
 
 /** The leader's answer to a dry run of setting a volume's mode. */
 export type ModeCheck =
@@ -57,6 +57,8 @@ export type ClusterState = KnownVolumes & {
   readonly taskNodes?: ReadonlyMap<string, readonly string[]>;
   /** Empty if no desired service is new or uses a feature that an older manager may lack. */
   readonly managers: readonly ManagerFeatures[];
+  /** Whether the caller is a deployer. Absent if no desired service has more CPU shares than a deployer may set. */
+  readonly isRestricted?: boolean;
   /** One live task for each outdated spec version of the stack's services. */
   readonly oldTasks: readonly Task[];
   /** The stack's releases, the newest first. Empty if the plan can remove nothing. */
@@ -125,6 +127,8 @@ export async function readState(cluster: Cluster, desired: DesiredStack): Promis
     nodes: needsNodes ? (await control.ListNodes({})).nodes : [],
     ports: reported?.nodes ?? [],
     managers: usesFeatures ? await managerFeatures(cluster) : [],
+    ...(desired.services.some(hasAdminCpuShares) &&
+      (await unless(Code.UNIMPLEMENTED, cluster.tokens.GetSpecApproval({})))),
     ...(hasLinks && { taskNodes: await taskNodes(control, ofStack(stack, services)) }),
     oldTasks: mayRemove ? await oldTasks(control, ofStack(stack, services)) : [],
     releases: mayRemove ? await listReleases(cluster, stack) : [],

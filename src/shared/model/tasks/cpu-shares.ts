@@ -8,6 +8,9 @@ export const CPU_SHARES_LABEL = LABELS.cpuShares.key;
 export const hasCpuShares = ({ task }: ServiceSpec): boolean =>
   CPU_SHARES_LABEL in containerLabelsOf(task);
 
+export const hasAdminCpuShares = ({ task }: ServiceSpec): boolean =>
+  Number(containerLabelsOf(task)[CPU_SHARES_LABEL]) > LABELS.cpuShares.deployer.max;
+
 /** The kernel's range. */
 const SHARES = { min: 2, max: 262_144 } as const;
 

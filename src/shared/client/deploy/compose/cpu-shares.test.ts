@@ -67,6 +67,19 @@ test('[MNG95] a service that has its cpu_shares keeps them under an older leader
     assert.deepEqual(again.steps, []);
   }));
 
+test("[MNG95] a deployer's file deploys without shares that need an admin, with a warning", () =>
+  inCluster(async (cluster) => {
+    const tokens = { ...cluster.tokens, GetSpecApproval: async () => ({ isRestricted: true }) };
+    const deployer = Object.create(cluster, { tokens: { value: tokens } });
+    const high = await deployFile(deployer, fileWith({ cpu_shares: 2048 }));
+    assert.match(warningsOf(high), /runs without its cpu_shares; a value above 1024 .* an admin/);
+    assert.equal(await sharesIn(cluster), undefined);
+
+    await deployFile(cluster, fileWith({ cpu_shares: 2048, user: '1' }));
+    await deployFile(deployer, fileWith({ cpu_shares: 2048, user: '2' }));
+    assert.equal(await sharesIn(cluster), '2048');
+  }));
+
 test('[MNG95] the plan names the nodes that would ignore cpu_shares', () =>
   inCluster(async (cluster) => {
     const nodes = Object.entries({ old: {}, current: { [CPU_SHARES_LABEL]: 'true' } }).map(

@@ -3,7 +3,11 @@ import { featureRefusal } from '../../../model/features.ts';
 import { workerConstraint } from '../../../model/labels/label.ts';
 import { LABELS } from '../../../model/labels/table.ts';
 import { constraintTest } from '../../../model/placement/constraints.ts';
-import { CPU_SHARES_LABEL, hasCpuShares } from '../../../model/tasks/cpu-shares.ts';
+import {
+  CPU_SHARES_LABEL,
+  hasAdminCpuShares,
+  hasCpuShares,
+} from '../../../model/tasks/cpu-shares.ts';
 import { containerLabelsOf } from '../../../model/tasks/host-access.ts';
 import { withContainer } from '../../../spec/edit.ts';
 import type { ServiceSpec } from '../../../wire/gen/specs.ts';
@@ -20,26 +24,31 @@ export function withStoredCpuShares(
   return withContainer(spec, { labels });
 }
 
-const refusalOf = ({ current }: Draft): string | undefined =>
-  featureRefusal([{ feature: LABELS.cpuShares.feature, of: 'managers' }], current.managers);
+function refusalOf(spec: ServiceSpec, { current }: Draft): string | undefined {
+  const { feature, deployer } = LABELS.cpuShares;
+  return current.isRestricted === true && hasAdminCpuShares(spec)
+    ? `a value above ${deployer.max} applies when an admin next changes the service`
+    : featureRefusal([{ feature, of: 'managers' }], current.managers);
+}
 
-/** Older managers would refuse the label, and the file has always deployed to them. */
+/** Leaves out shares that the managers would refuse, because the file has always deployed. */
 export const withSupportedCpuShares = (
   spec: ServiceSpec,
   stored: ServiceSpec | undefined,
   draft: Draft,
-): ServiceSpec => (refusalOf(draft) === undefined ? spec : withStoredCpuShares(spec, stored));
+): ServiceSpec => (refusalOf(spec, draft) === undefined ? spec : withStoredCpuShares(spec, stored));
 
 /** @param planned the cluster's services as the deploy leaves them */
 export function cpuSharesWarnings(
   draft: Draft,
   planned: readonly { readonly spec: ServiceSpec }[],
 ): readonly string[] {
-  return draft.desired.services.filter(hasCpuShares).flatMap(({ annotations: { name } }) => {
+  return draft.desired.services.filter(hasCpuShares).flatMap((desired) => {
+    const { name } = desired.annotations;
     const spec = planned.find((each) => each.spec.annotations.name === name)?.spec;
     if (spec === undefined) return [];
     if (!hasCpuShares(spec)) {
-      const why = refusalOf(draft) ?? "the service's next change applies it";
+      const why = refusalOf(desired, draft) ?? "the service's next change applies it";
       return `service ${name} runs without its cpu_shares; ${why}`;
     }
     const ignoring = draft.current.nodes
