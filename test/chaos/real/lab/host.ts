@@ -10,6 +10,7 @@ import { type Client, connect } from '../../../../src/main/api.ts';
 import { requireDockerd } from '../../../../src/workers/tasks/executors/docker/testing/engine-versions.ts';
 import { delayedBridge, DISTANT } from '../../../support/latency.ts';
 import { type Finished, run, tryRun } from '../../../support/run.ts';
+import { shutDown } from '../../../support/shut-down.ts';
 import { Undo } from '../../../support/undo.ts';
 import { until } from '../../../support/until.ts';
 import type { Container } from '../checks/convergence.ts';
@@ -23,8 +24,6 @@ import { forkedBy, Unit } from './unit.ts';
 export const GATEWAY = '10.64.0.1';
 const WAIT_MS = 120_000;
 const COMMAND_SECONDS = 180;
-const FS_IOC_SHUTDOWN = 0x8004587dn;
-const NO_LOG_FLUSH = 2;
 /** This file is in a host's directory while its disk stalls. */
 const STALLED = 'stalled';
 /**
@@ -65,17 +64,6 @@ export function addLatency(): void {
   const bridges = new Map<string, string>();
   bridgeOf = (host) =>
     bridges.getOrInsertComputed(host, () => delayedBridge(host, provider, DISTANT.server, undo));
-}
-
-/** Stops a file system at once, so that it loses the writes that were not synced. */
-function shutDown(mountPoint: string): void {
-  const { functions: libc } = process.getBuiltinModule('node:ffi').dlopen(null, {
-    ioctl: { arguments: ['i32', 'u64', 'buffer'], return: 'i32' },
-  });
-  const fd = openSync(mountPoint, 'r');
-  const result = libc.ioctl(fd, FS_IOC_SHUTDOWN, Buffer.from(Uint32Array.of(NO_LOG_FLUSH).buffer));
-  closeSync(fd);
-  assert.equal(result, 0, `cannot shut down ${mountPoint}`);
 }
 
 /** No signal ends a process that waits for a stalled disk, so an interrupted run needs this. It blocks. */
