@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { Packr } from 'msgpackr';
 import { fc } from '../../../test/support/fast-check.ts';
 import { Decoder, Encoder } from './codec.ts';
 import { LaneError } from './lane-error.ts';
@@ -129,4 +130,20 @@ test('property: sequences of arbitrary values pass, many to a frame', () => {
     ),
     { numRuns: 300 },
   );
+});
+
+test("msgpackr's undocumented RESET_BUFFER_MODE reuses the buffer for each message", () => {
+  const encoder = new Encoder();
+  const [first, second] = [encoder.encode('first'), encoder.encode('second')];
+  assert.equal(second.buffer, first.buffer);
+  assert.equal(second.byteOffset, first.byteOffset);
+});
+
+test("msgpackr's undocumented maxOwnStructures limits the shapes that are remembered", () => {
+  const isDescribedAgain = [2, 3].map((maxOwnStructures) => {
+    const packr = new Packr({ sequential: true, maxOwnStructures });
+    for (const key of ['first', 'second', 'third']) packr.pack({ [key]: 1 });
+    return packr.pack({ first: 1 }).includes('first');
+  });
+  assert.deepEqual(isDescribedAgain, [true, false]);
 });
