@@ -37,7 +37,7 @@ function* damagesOf(directory: string, file: string, random: Random): Generator<
       bytes: Buffer.from(new X509Certificate(der).toString()),
     };
   }
-  // Most of the journal was never written, and the reserve is all zeros.
+  // A file may end in zeros that are never read, and the reserve is all zeros.
   const end = bytes.findLastIndex((byte) => byte !== 0) + 1 || bytes.length;
   for (let i = 0; i < FLIPS; i += 1) {
     const flipped = Buffer.from(bytes);

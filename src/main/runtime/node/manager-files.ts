@@ -51,7 +51,7 @@ export class LogLostError extends Error {
     directory: string,
     remedy = 'restore it from a copy, or start with a new --state-dir to initialize a new cluster',
   ) {
-    super(`the raft log of this manager is missing from ${directory}; ${remedy}`);
+    super(`the raft log of this manager is missing from ${join(directory, 'log.mdb')}; ${remedy}`);
   }
 }
 

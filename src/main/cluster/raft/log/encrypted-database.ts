@@ -85,11 +85,6 @@ export class EncryptedDatabase implements AsyncDisposable {
     }
   }
 
-  /** Like `write`, but synchronous. */
-  writeNow(puts: () => void): void {
-    this.#root.transactionSync(puts);
-  }
-
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#root.close();
   }

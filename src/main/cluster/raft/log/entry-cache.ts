@@ -3,7 +3,7 @@ import type { Entry } from '../../../../shared/wire/gen/raftpb.ts';
 
 /** The cache's maximum payload bytes, and the size that eviction shrinks it to. */
 const BYTES_MAX = 32 * 1024 * 1024;
-export const CACHE_BYTES_MIN = BYTES_MAX / 2;
+const BYTES_MIN = BYTES_MAX / 2;
 
 /** What `trim` keeps at least, so that a slightly lagging follower is served from memory. */
 const RECENT = { entries: 1024, bytes: 2 * 1024 * 1024 } as const;
@@ -26,7 +26,7 @@ export class EntryCache {
     let drop = 0;
     let bytes = this.#bytes;
     for (const old of this.#entries) {
-      if (bytes <= CACHE_BYTES_MIN) break;
+      if (bytes <= BYTES_MIN) break;
       bytes -= sizeOf(old);
       drop += 1;
     }

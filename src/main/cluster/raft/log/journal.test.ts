@@ -1,9 +1,12 @@
 import assert from 'node:assert/strict';
-import { mkdtemp, open, rm, truncate } from 'node:fs/promises';
+import { mkdtemp, open, rm, truncate, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, test } from 'node:test';
-import { Journal, JOURNAL_BYTES, JOURNAL_START, JournalError } from './journal.ts';
+import { crc32 } from 'node:zlib';
+import { JOURNAL_BYTES, JournalError, readJournal } from './journal.ts';
+
+const START = { number: 0, offset: 0 };
 
 let directory: string;
 let path: string;
@@ -11,25 +14,28 @@ let path: string;
 beforeEach(async () => {
   directory = await mkdtemp(join(tmpdir(), 'skein-journal-'));
   path = join(directory, 'journal');
-  new Journal(path).create();
+  await writeFile(path, Buffer.alloc(JOURNAL_BYTES));
 });
 afterEach(() => rm(directory, { recursive: true }));
 
-async function write(...texts: string[]): Promise<void> {
-  const journal = new Journal(path);
-  journal.open(JOURNAL_START, () => true);
-  for (const text of texts) await journal.append([Buffer.from(text)]);
-  journal.close();
+/** Writes records after `mark`, in the format of versions up to 0.5. */
+async function writeAfter(mark: typeof START, ...texts: string[]): Promise<void> {
+  const records = texts.map((text, i) => {
+    const record = Buffer.concat([Buffer.alloc(16), Buffer.from(text)]);
+    record.writeUInt32LE(text.length, 4);
+    record.writeDoubleLE(mark.number + 1 + i, 8);
+    record.writeUInt32LE(crc32(record.subarray(4)), 0);
+    return record;
+  });
+  await using file = await open(path, 'r+');
+  await file.writev(records, mark.offset);
 }
 
-function read(mark = JOURNAL_START, isGenuine = true): string[] {
-  const journal = new Journal(path);
-  try {
-    return journal.open(mark, () => isGenuine).map((content) => content.toString());
-  } finally {
-    journal.close();
-  }
-}
+const write = (...texts: string[]): Promise<void> =>
+  writeAfter(readJournal(path, START, () => true).end, ...texts);
+
+const read = (mark = START, isGenuine = true): string[] =>
+  readJournal(path, mark, () => isGenuine).contents.map((content) => content.toString());
 
 /** Changes so many bytes. */
 async function damage(at: number, length = 1): Promise<void> {
@@ -44,14 +50,14 @@ async function damage(at: number, length = 1): Promise<void> {
   );
 }
 
-test('[LOG1] what was added is there, in order, and goes on after a restart', async () => {
+test('[LOG20] what was added is there, in order, and goes on after a restart', async () => {
   assert.deepEqual(read(), []);
   await write('a', 'b');
   await write('c');
   assert.deepEqual(read(), ['a', 'b', 'c']);
 });
 
-test('[LOG17] a last record that is torn is none, and is written over', async () => {
+test('[LOG21] a last record that is torn is none, and is written over', async () => {
   await write('first', 'second');
   await damage(16 + 5 + 16 + 3, 3);
   assert.deepEqual(read(), ['first']);
@@ -59,7 +65,7 @@ test('[LOG17] a last record that is torn is none, and is written over', async ()
   assert.deepEqual(read(), ['first', '2nd']);
 });
 
-test('[LOG17] a record in the middle that is damaged is an error, and so is a journal that is gone', async () => {
+test('[LOG21] a record in the middle that is damaged is an error, and so is a journal that is gone', async () => {
   await write('first', 'second', 'third');
   await damage(16 + 2, 3);
   assert.throws(() => read(), JournalError);
@@ -76,7 +82,7 @@ test('[LOG18] a byte that the disk has changed is put right, in any record and a
     await damage(at);
   }
   await damage(bytes - 1);
-  assert.deepEqual(read(JOURNAL_START, false), ['first', 'second']);
+  assert.deepEqual(read(START, false), ['first', 'second']);
 });
 
 test('[LOG18] a journal that was cut is an error', async () => {
@@ -87,16 +93,10 @@ test('[LOG18] a journal that was cut is an error', async () => {
   }
 });
 
-test('[LOG17] what stands from earlier rounds is not read again', async () => {
-  const journal = new Journal(path);
-  journal.open(JOURNAL_START, () => true);
-  const big = Buffer.alloc(JOURNAL_BYTES / 3);
-  for (let i = 0; i < 2; i += 1) await journal.append([big]);
-  assert.equal(journal.fits(big.length), false);
-  const mark = journal.rewind();
-  assert.deepEqual(mark, { number: 2, offset: 0 });
+test('[LOG21] what stands from earlier rounds is not read again', async () => {
+  await write('first', 'second');
+  const mark = { number: 2, offset: 0 };
   assert.deepEqual(read(mark), []);
-  await journal.append([Buffer.from('new')]);
-  journal.close();
+  await writeAfter(mark, 'new');
   assert.deepEqual(read(mark), ['new']);
 });

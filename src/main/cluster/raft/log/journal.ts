@@ -1,24 +1,12 @@
 /**
- * A write-ahead journal of the saves since the last database write. Each save is one synced write
- * into preallocated space, which is about as fast as the disk allows.
+ * Reads and removes the write-ahead journal that versions up to 0.5 kept in front of the database.
  *
- * The file is rewound when the database has all of its records. Records have a checksum and a
- * number that never resets; the journal ends where the next number's record is missing or
- * incomplete. Writes do not overlap, so only the last record can be torn. A torn write loses whole
- * sectors, so a single wrong byte is disk corruption, and is repaired.
+ * Records have a checksum and a number that never resets; the journal ends where the next number's
+ * record is missing or incomplete. Writes did not overlap, so only the last record can be torn. A
+ * torn write loses whole sectors, so a single wrong byte is disk corruption, and is repaired.
  */
-import assert from 'node:assert/strict';
-import {
-  closeSync,
-  constants,
-  existsSync,
-  fsyncSync,
-  openSync,
-  readFileSync,
-  write,
-  writeFileSync,
-} from 'node:fs';
-import { dirname } from 'node:path';
+import { existsSync, readFileSync } from 'node:fs';
+import { open } from 'node:fs/promises';
 import { crc32 } from 'node:zlib';
 import { repairByte } from './repair-byte.ts';
 
@@ -36,148 +24,74 @@ export type JournalPosition = {
   readonly offset: number;
 };
 
-export const JOURNAL_START: JournalPosition = { number: 0, offset: 0 };
-
 /** The file is missing or truncated, or has an unreadable record before the end. */
 export class JournalError extends Error {
   override readonly name = 'JournalError';
 }
 
-export class Journal {
-  readonly #path: string;
-  #file: number | undefined;
-  #number = 0;
-  #offset = 0;
-  #repaired = 0;
-
-  constructor(path: string) {
-    this.#path = path;
-  }
-
-  /** Whether the file exists and has ever had a record. */
-  wasUsed(): boolean {
-    if (!existsSync(this.#path)) return false;
-    return readFileSync(this.#path)
-      .subarray(0, HEAD_BYTES)
-      .some((byte) => byte !== 0);
-  }
-
-  /** Creates the file, or empties it. */
-  create(): void {
-    const file = openSync(this.#path, 'w', 0o600);
-    try {
-      writeFileSync(file, Buffer.alloc(JOURNAL_BYTES));
-      fsyncSync(file);
-    } finally {
-      closeSync(file);
-    }
-    const directory = openSync(dirname(this.#path), 'r');
-    try {
-      fsyncSync(directory);
-    } finally {
-      closeSync(directory);
-    }
-  }
-
-  /**
-   * Opens the file for appending after its last record.
-   * @param isGenuine authenticates the content of a repaired record
-   * @returns the contents of the records after `mark`
-   * @throws JournalError if the file is missing or corrupt
-   */
-  open(mark: JournalPosition, isGenuine: (content: Buffer) => boolean): Buffer[] {
-    if (!existsSync(this.#path)) throw new JournalError('the journal is missing');
-    const bytes = readFileSync(this.#path);
-    if (bytes.length !== JOURNAL_BYTES) {
-      throw new JournalError(`it has ${bytes.length} bytes instead of ${JOURNAL_BYTES}`);
-    }
-    const contents: Buffer[] = [];
-    let { number, offset } = mark;
-    for (;;) {
-      const content =
-        recordAt(bytes, offset, number + 1) ??
-        this.#repair(repairedAt(bytes, offset, number + 1), isGenuine);
-      if (content === undefined) break;
-      contents.push(content);
-      number += 1;
-      offset += HEAD_BYTES + content.length;
-    }
-    this.#checkEnd(bytes, offset, number + 1);
-    this.#number = number;
-    this.#offset = offset;
-    this.#file = openSync(this.#path, constants.O_WRONLY | constants.O_DSYNC);
-    return contents;
-  }
-
-  #repair(
-    content: Buffer | undefined,
-    isGenuine: (content: Buffer) => boolean,
-  ): Buffer | undefined {
-    if (content === undefined || !isGenuine(content)) return undefined;
-    this.#repaired += 1;
-    return content;
-  }
-
+export type JournalTail = {
+  readonly contents: readonly Buffer[];
+  readonly end: JournalPosition;
   /** The number of records in which a corrupt byte was repaired. */
-  get repaired(): number {
-    return this.#repaired;
-  }
+  readonly repaired: number;
+};
 
-  /** Checks that no record follows the unreadable one, because only the last can be torn. */
-  #checkEnd(bytes: Buffer, offset: number, number: number): void {
-    const next = Buffer.alloc(8);
-    next.writeDoubleLE(number + 1);
-    for (let at = offset; (at = bytes.indexOf(next, at)) !== -1; at += 1) {
-      if (at - 8 > offset && recordAt(bytes, at - 8, number + 1) !== undefined) {
-        throw new JournalError(`cannot read the record at offset ${offset}`);
-      }
+/**
+ * Reads the records after `mark`.
+ * @param isGenuine authenticates the content of a repaired record
+ * @throws JournalError if the file is missing or corrupt
+ */
+export function readJournal(
+  path: string,
+  mark: JournalPosition,
+  isGenuine: (content: Buffer) => boolean,
+): JournalTail {
+  if (!existsSync(path)) throw new JournalError('the journal is missing');
+  const bytes = readFileSync(path);
+  if (bytes.length !== JOURNAL_BYTES) {
+    throw new JournalError(`it has ${bytes.length} bytes instead of ${JOURNAL_BYTES}`);
+  }
+  const contents: Buffer[] = [];
+  let { number, offset } = mark;
+  let repaired = 0;
+  for (;;) {
+    let content = recordAt(bytes, offset, number + 1);
+    if (content === undefined) {
+      content = repairedAt(bytes, offset, number + 1);
+      if (content === undefined || !isGenuine(content)) break;
+      repaired += 1;
     }
+    contents.push(content);
+    number += 1;
+    offset += HEAD_BYTES + content.length;
   }
+  checkEnd(bytes, offset, number + 1);
+  return { contents, end: { number, offset }, repaired };
+}
 
-  /** The end of the journal. */
-  get mark(): JournalPosition {
-    return { number: this.#number, offset: this.#offset };
-  }
+/** Whether the file exists and has had a record since it was created or marked as unused. */
+export function isJournalUsed(path: string): boolean {
+  if (!existsSync(path)) return false;
+  return readFileSync(path)
+    .subarray(0, HEAD_BYTES)
+    .some((byte) => byte !== 0);
+}
 
-  fits(bytes: number): boolean {
-    return this.#offset + HEAD_BYTES + bytes <= JOURNAL_BYTES;
-  }
+/** Durably erases the first record's header. The database must have all records. */
+export async function markJournalUnused(path: string): Promise<void> {
+  await using file = await open(path, 'r+');
+  await file.writeFile(Buffer.alloc(HEAD_BYTES));
+  await file.datasync();
+}
 
-  /** Appends a record, which must fit. Resolves when it is durable. Calls must not overlap. */
-  append(parts: readonly Uint8Array[]): Promise<void> {
-    const record = Buffer.concat([Buffer.allocUnsafe(HEAD_BYTES), ...parts]);
-    assert(this.fits(record.length - HEAD_BYTES), 'a record does not fit in the journal');
-    record.writeUInt32LE(record.length - HEAD_BYTES, 4);
-    record.writeDoubleLE((this.#number += 1), 8);
-    record.writeUInt32LE(crc32(record.subarray(4)), 0);
-    const at = this.#offset;
-    this.#offset += record.length;
-    return this.#write(record, at);
-  }
-
-  /** Rewinds to offset 0. The caller must store all records elsewhere, with the returned mark. */
-  rewind(): JournalPosition {
-    this.#offset = 0;
-    return this.mark;
-  }
-
-  close(): void {
-    if (this.#file !== undefined) closeSync(this.#file);
-    this.#file = undefined;
-  }
-
-  #write(record: Buffer, at: number): Promise<void> {
-    const file = this.#file;
-    assert(file !== undefined, 'the journal is not open');
-    const { promise, resolve, reject } = Promise.withResolvers<void>();
-    const from = (done: number): void =>
-      write(file, record, done, record.length - done, at + done, (error, written) => {
-        if (error !== null) reject(error);
-        else if (done + written < record.length) from(done + written);
-        else resolve();
-      });
-    from(0);
-    return promise;
+/** Checks that no record follows the unreadable one, because only the last can be torn. */
+function checkEnd(bytes: Buffer, offset: number, number: number): void {
+  const next = Buffer.alloc(8);
+  next.writeDoubleLE(number + 1);
+  for (let at = offset; (at = bytes.indexOf(next, at)) !== -1; at += 1) {
+    if (at - 8 > offset && recordAt(bytes, at - 8, number + 1) !== undefined) {
+      throw new JournalError(`cannot read the record at offset ${offset}`);
+    }
   }
 }
 

@@ -222,7 +222,6 @@ test('[LOG19] old entries leave memory without a compaction, and stay readable',
   await using log = await at.open();
   const saved = entries(1, 1500, 4000);
   await log.save(persist(saved));
-  // Compacting the first entry waits until the database has all of them.
   await log.saveSnapshot(meta(1), pieces(1, 10));
   await log.compact(1);
   const read = allFrom(log, 2);
@@ -234,15 +233,16 @@ test('[LOG19] old entries leave memory without a compaction, and stay readable',
 test('[LOG2] entries that are replaced while the database is written are never read again', async () => {
   await using at = await place();
   await using log = await at.open();
-  // This save starts to write the database, and the next one comes before that has ended.
   await log.save(persist(entries(1, 600, 2000)));
+  await log.saveSnapshot(meta(1), pieces(1, 10));
+  // The compaction starts to write the database, and the next save comes before that has ended.
+  const compacted = log.compact(1);
+  await Promise.resolve();
   const replaced = entries(2, 1500, 3000).map((entry) => ({ ...entry, term: 2 }));
   const progress = { isDone: false };
-  const done = log
-    .save(persist(replaced))
-    .then(() => log.saveSnapshot(meta(1), pieces(1, 10)))
-    .then(() => log.compact(1))
-    .finally(() => (progress.isDone = true));
+  const done = Promise.all([compacted, log.save(persist(replaced))]).finally(
+    () => (progress.isDone = true),
+  );
   const terms = new Set<number | undefined>();
   while (!progress.isDone) {
     terms.add(log.entries(2, 3, Infinity)?.[0]?.term);

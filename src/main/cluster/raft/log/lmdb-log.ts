@@ -1,17 +1,14 @@
 /**
- * The durable raft log: an LMDB database with a journal in front of it.
- *
- * An LMDB commit syncs twice and rewrites the path to each changed page. So a save appends one
- * synced journal record, which is all that raft waits for, and the records are periodically flushed
- * to the database in one transaction. Startup reads the database, then the journal.
+ * The durable raft log in LMDB. A save is one transaction, which LMDB's own thread writes and syncs.
  *
  * All terms and the newest entries, including all unflushed ones, are kept in memory, so the core
  * rarely reads the disk. Long operations, such as compaction or storing a snapshot, are split into
  * short transactions.
  */
 import assert from 'node:assert/strict';
-import { existsSync, statSync } from 'node:fs';
-import { join } from 'node:path';
+import { closeSync, existsSync, fsyncSync, openSync, statSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import { RaftMember } from '../../../../shared/wire/gen/raft.ts';
 import { ClusterSnapshot } from '../../../../shared/wire/gen/snapshot.ts';
 import {
@@ -28,8 +25,8 @@ import type { Persist } from '../core/ready.ts';
 import type { InitialState } from '../core/storage.ts';
 import { Cipher, DecryptError } from './cipher.ts';
 import type { DurableLog, ReceivedSnapshot, SnapshotMeta, StoredSnapshot } from './durable-log.ts';
-import { CACHE_BYTES_MIN, EntryCache } from './entry-cache.ts';
-import { Journal, JOURNAL_BYTES, JOURNAL_START, JournalError } from './journal.ts';
+import { EntryCache } from './entry-cache.ts';
+import { isJournalUsed, JournalError, markJournalUnused, readJournal } from './journal.ts';
 import {
   decodeJournalMark,
   decodePosition,
@@ -38,7 +35,6 @@ import {
   encodeJournalMark,
   encodePosition,
   encodeMeta,
-  encodeSaved,
   type Description,
   type Saved,
 } from './records.ts';
@@ -54,24 +50,20 @@ const KEY = {
   compacted: 'compacted',
   member: 'member',
   peers: 'peers',
+  /** How much of an earlier version's journal the database has. */
   journal: 'journal',
 } as const;
 
 const KEYS: ReadonlySet<string> = new Set(Object.values(KEY));
 
-/** Approximate journal bytes that trigger a flush to the database. */
-const FLUSH_BYTES = 1024 * 1024;
-
-// The cache must hold two journals: the one being flushed, and what arrives meanwhile.
-assert(
-  2 * JOURNAL_BYTES <= CACHE_BYTES_MIN,
-  'an entry that is not in the database must be in memory',
-);
+const TABLES: ReadonlySet<string> = new Set(['state', 'entries', 'pieces']);
 
 export class LmdbLog implements DurableLog {
   readonly #directory: string;
   readonly #database: EncryptedDatabase;
-  readonly #journal: Journal;
+  /** Whether an earlier version's journal is still there. The first flush removes it. */
+  #hasJournal = false;
+  #repaired = 0;
   /** Cached, because every call to a manager reads it. */
   #member: RaftMember | undefined;
   #peers: readonly RaftMember[] | undefined;
@@ -103,16 +95,14 @@ export class LmdbLog implements DurableLog {
     this.#directory = directory;
     this.#cipher = new Cipher(old ?? dataKey);
     if (old !== undefined) this.#cipher.use(dataKey);
-    this.#inWords(() => existsSync(this.#path) && checkLmdbFile(this.#path));
+    this.#inWords(() => this.#checkFile());
     this.#database = new EncryptedDatabase(this.#path, this.#cipher);
     this.#state = this.#database.table('state', (key) => key);
     this.#entries = this.#database.table('entries', (index) => `entry/${index}`);
     this.#pieces = new SnapshotPieces(this.#database);
-    this.#journal = new Journal(join(directory, 'journal'));
     try {
       this.#inWords(() => this.#load());
     } catch (error) {
-      this.#journal.close();
       void this.#database[Symbol.asyncDispose]();
       throw error;
     }
@@ -126,14 +116,24 @@ export class LmdbLog implements DurableLog {
       const isJournal = error instanceof JournalError;
       const isDamage = error instanceof DecryptError || error instanceof LmdbFileError;
       if (!isJournal && !isDamage) throw error;
-      const path = isJournal ? join(this.#directory, 'journal') : this.#path;
+      const path = isJournal ? this.#journalPath : this.#path;
       throw new DamagedFileError(path, error.message, REMEDY, { cause: error });
     }
   }
 
+  #checkFile(): void {
+    if (!existsSync(this.#path)) return;
+    for (const name of checkLmdbFile(this.#path)) {
+      // LMDB would create an empty table in place of one whose name is damaged.
+      if (!TABLES.has(name)) throw new LmdbFileError(`unexpected table "${name}"`);
+    }
+  }
+
   #load(): void {
-    for (const key of this.#state.keys()) {
+    const keys = keysOf(this.#state);
+    for (const key of keys) {
       if (!KEYS.has(key)) throw new LmdbFileError(`unexpected record "${key}"`);
+      this.#state.get(key); // detects a wrong data key, whichever records there are
     }
     const hardState = this.#state.get(KEY.hardState);
     if (hardState !== undefined) this.#hardState = HardState.decode(hardState);
@@ -141,6 +141,7 @@ export class LmdbLog implements DurableLog {
     if (snapshot !== undefined) this.#snapshot = decodeMeta(snapshot);
     const compacted = this.#state.get(KEY.compacted);
     if (compacted !== undefined) this.#compacted = decodePosition(compacted);
+    const indexes = keysOf(this.#entries);
     this.#terms = new TermRuns(this.firstIndex());
     for (const { key, value } of this.#entries.range(this.firstIndex())) {
       if (key !== this.lastIndex() + 1)
@@ -148,23 +149,31 @@ export class LmdbLog implements DurableLog {
       this.#remember(decodeEntry(key, value));
     }
     this.#stored = this.lastIndex();
+    if (this.#stored < this.firstIndex()) {
+      // With a damaged key, the only entry could pass for a compacted one.
+      const invalid = indexes.some((index) => this.#entries.get(index) === undefined);
+      if (invalid) throw new LmdbFileError('an entry has an invalid key');
+    }
     // This must precede any write.
     this.#database.assertOurs(this.#directory);
     this.#replay();
+    if (keys.length === 0) syncNewDirectory(this.#directory);
   }
 
-  /** Replays the journal's records since the last flush. */
+  /** Queues the records of an earlier version's journal for the first flush. */
   #replay(): void {
-    const stored = this.#state.get(KEY.journal);
-    const mark = stored === undefined ? JOURNAL_START : decodeJournalMark(stored);
-    if (stored === undefined) {
-      if (this.#journal.wasUsed())
+    const path = this.#journalPath;
+    this.#hasJournal = existsSync(path);
+    const mark = this.#state.get(KEY.journal);
+    if (mark === undefined) {
+      if (isJournalUsed(path))
         throw new LmdbFileError('the database does not record its position in the journal');
-      this.#journal.create();
-      // From now on, a missing journal or a wrong data key is detected.
-      this.#database.writeNow(() => this.#state.put(KEY.journal, encodeJournalMark(mark)));
+      return;
     }
-    for (const record of this.#journal.open(mark, (content) => this.#isEncrypted(content))) {
+    const tail = readJournal(path, decodeJournalMark(mark), (record) => this.#isEncrypted(record));
+    this.#repaired = tail.repaired;
+    this.#setState(KEY.journal, encodeJournalMark(tail.end));
+    for (const record of tail.contents) {
       const saved = decodeSaved(record);
       const entries = saved.entries.map(({ index, encrypted }) =>
         decodeEntry(index, this.#entries.decrypt(index, encrypted)),
@@ -175,6 +184,17 @@ export class LmdbLog implements DurableLog {
       }
       this.#show(entries, saved);
     }
+  }
+
+  /**
+   * Removes the journal once the database has its records. Every version refuses a position without
+   * a journal, and a used journal without a position. This order leaves neither after a crash.
+   */
+  async #removeJournal(): Promise<void> {
+    await markJournalUnused(this.#journalPath);
+    await this.#database.write(() => this.#state.remove(KEY.journal));
+    await rm(this.#journalPath);
+    this.#hasJournal = false;
   }
 
   #isEncrypted(record: Buffer): boolean {
@@ -190,11 +210,15 @@ export class LmdbLog implements DurableLog {
 
   /** The number of journal records in which a corrupt byte was repaired at startup. */
   get repaired(): number {
-    return this.#journal.repaired;
+    return this.#repaired;
   }
 
   get #path(): string {
     return join(this.#directory, 'log.mdb');
+  }
+
+  get #journalPath(): string {
+    return join(this.#directory, 'journal');
   }
 
   #remember(entry: Entry): void {
@@ -284,14 +308,9 @@ export class LmdbLog implements DurableLog {
   }
 
   async #saveNext(persist: Persist): Promise<void> {
-    const saved = this.#take(persist);
-    const record = encodeSaved(saved);
-    const bytes = record.reduce((sum, part) => sum + part.length, 0);
-    const written = this.#journal.fits(bytes) ? this.#journal.append(record) : this.#flush(true);
+    this.#take(persist);
     setImmediate(() => this.#cipher.prepare()); // during the disk write, after sending
-    await written;
-    // If the flush fails, the next save fails.
-    if (this.#unflushed.bytes >= FLUSH_BYTES) this.#flush().catch(() => undefined);
+    await this.#flush();
   }
 
   /** Stores a leader's snapshot with the rest of `persist`; both take effect atomically. */
@@ -310,7 +329,7 @@ export class LmdbLog implements DurableLog {
   }
 
   /** Encrypts a save and makes it visible in memory immediately. */
-  #take({ entries, hardState }: Persist): Saved {
+  #take({ entries, hardState }: Persist): void {
     const [first] = entries;
     assert((first?.index ?? 0) <= this.lastIndex() + 1, `gap before ${first?.index}`);
     if (hardState !== null) this.#hardState = hardState;
@@ -325,7 +344,6 @@ export class LmdbLog implements DurableLog {
       })),
     };
     this.#show(entries, saved);
-    return saved;
   }
 
   #show(entries: readonly Entry[], { hardState, entries: encryptedEntries }: Saved): void {
@@ -348,22 +366,16 @@ export class LmdbLog implements DurableLog {
     this.#unflushed.setState(key, this.#state.encrypt(key, plain));
   }
 
-  /**
-   * Writes all unflushed records to the database in one transaction. Resolves when that is durable.
-   *
-   * @param rewinds also rewinds the journal, which must have no write in flight
-   */
-  #flush(rewinds = false): Promise<void> {
-    const flushed = this.#flushing.then(() => this.#flushNow(rewinds));
+  /** Writes all unflushed records in one transaction. Resolves when that is durable. */
+  #flush(): Promise<void> {
+    const flushed = this.#flushing.then(() => this.#flushNow());
     this.#flushing = flushed.catch(() => undefined); // the caller gets the error
     return flushed;
   }
 
-  async #flushNow(rewinds: boolean): Promise<void> {
+  async #flushNow(): Promise<void> {
     // The records of a failed flush would be missing.
     if (this.#failure !== undefined) throw this.#failure;
-    const mark = rewinds ? this.#journal.rewind() : this.#journal.mark;
-    this.#setState(KEY.journal, encodeJournalMark(mark));
     const { entries, state } = this.#unflushed.take();
     const last = this.lastIndex();
     const stored = this.#stored;
@@ -373,9 +385,12 @@ export class LmdbLog implements DurableLog {
       for (const [index, encrypted] of entries) this.#entries.putEncrypted(index, encrypted);
       for (const [key, encrypted] of state) this.#state.putEncrypted(key, encrypted);
     };
-    await this.#database.write(puts).catch((error: unknown) => {
+    try {
+      await this.#database.write(puts);
+      if (this.#hasJournal) await this.#removeJournal();
+    } catch (error) {
       throw this.#fail(error);
-    });
+    }
     // A new leader may have replaced entries meanwhile, and the database has their old versions.
     this.#cache.trim(Math.min(last + 1, this.#unflushed.firstIndex));
   }
@@ -445,8 +460,7 @@ export class LmdbLog implements DurableLog {
       index <= (this.#snapshot?.meta.index ?? 0),
       'cannot compact entries that no snapshot covers',
     );
-    // Store the position first, so that earlier entries left by a crash are ignored. The flush also
-    // covers the journal's copies, so they are never replayed.
+    // Store the position first, so that earlier entries left by a crash are ignored.
     this.#compactTo({ index, term });
     await this.#flush();
     await this.#removeGone();
@@ -458,7 +472,7 @@ export class LmdbLog implements DurableLog {
    */
   async *rekey(key: Uint8Array): AsyncGenerator<void, void> {
     this.#cipher.use(key);
-    await this.#flush(); // after this the journal's records, under any key, are not needed
+    await this.#flush(); // queued records may have the old key
     yield* this.#state.reseal();
     yield* this.#entries.reseal();
     yield* this.#pieces.reseal();
@@ -470,13 +484,32 @@ export class LmdbLog implements DurableLog {
   }
 
   sizeBytes(): number {
-    return statSync(this.#path).size + JOURNAL_BYTES;
+    return statSync(this.#path).size;
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#flushing;
-    this.#journal.close();
     await this.#database[Symbol.asyncDispose]();
+  }
+}
+
+function keysOf<K extends string | number>(table: EncryptedTable<K>): K[] {
+  try {
+    return [...table.keys()];
+  } catch (cause) {
+    throw new LmdbFileError("cannot read a record's key", { cause });
+  }
+}
+
+/** Makes the names of a new log's directory and file durable, which LMDB does not. */
+function syncNewDirectory(directory: string): void {
+  for (const path of [directory, dirname(directory)]) {
+    const file = openSync(path, 'r');
+    try {
+      fsyncSync(file);
+    } finally {
+      closeSync(file);
+    }
   }
 }
 

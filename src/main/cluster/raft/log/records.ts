@@ -33,7 +33,7 @@ export function decodeMeta(stored: Buffer): Description {
   return { bytes, pieces, meta: { ...raft, ...ClusterSnapshot.decode(stored.subarray(split)) } };
 }
 
-/** One save's journal record. Its parts are encrypted as in the database. */
+/** One save, encrypted as in the database. */
 export type Saved = {
   readonly hardState: Buffer | undefined;
   /** In order; they replace everything from the first one's index on. */
@@ -42,18 +42,8 @@ export type Saved = {
 
 export type EncryptedEntry = { readonly index: number; readonly encrypted: Buffer };
 
-/** Each part starts with its index and length. The hard state, if any, is first, with index 0. */
+/** In a journal record, each part starts with its index and length. The hard state, if any, is first, with index 0. */
 const PART_HEAD_BYTES = 12;
-
-export function encodeSaved({ hardState, entries }: Saved): Buffer[] {
-  const parts = hardState === undefined ? [] : [{ index: 0, encrypted: hardState }];
-  return [...parts, ...entries].flatMap(({ index, encrypted }) => {
-    const head = Buffer.allocUnsafe(PART_HEAD_BYTES);
-    head.writeDoubleLE(index, 0);
-    head.writeUInt32LE(encrypted.length, 8);
-    return [head, encrypted];
-  });
-}
 
 export function decodeSaved(bytes: Buffer): Saved {
   let hardState: Buffer | undefined;

@@ -1,4 +1,4 @@
-/** Encrypted records that are in the journal but not yet in the database. */
+/** Encrypted records that wait for the database's next transaction. */
 
 export type Unflushed = {
   readonly entries: ReadonlyMap<number, Buffer>;
@@ -8,12 +8,6 @@ export type Unflushed = {
 export class UnflushedRecords {
   #entries = new Map<number, Buffer>();
   #state = new Map<string, Buffer>();
-  #entryBytes = 0;
-
-  /** Counts only entries; the state is small. */
-  get bytes(): number {
-    return this.#entryBytes;
-  }
 
   /** The lowest index; Infinity when there is no entry. Entries are added in order, and removed from the end. */
   get firstIndex(): number {
@@ -22,11 +16,9 @@ export class UnflushedRecords {
 
   addEntry(index: number, encrypted: Buffer): void {
     this.#entries.set(index, encrypted);
-    this.#entryBytes += encrypted.length;
   }
 
   removeEntry(index: number): void {
-    this.#entryBytes -= this.#entries.get(index)?.length ?? 0;
     this.#entries.delete(index);
   }
 
@@ -39,7 +31,6 @@ export class UnflushedRecords {
     const taken = { entries: this.#entries, state: this.#state };
     this.#entries = new Map();
     this.#state = new Map();
-    this.#entryBytes = 0;
     return taken;
   }
 }
