@@ -235,7 +235,12 @@ export class Host {
     this.docker.start();
     await until(`Docker responds on ${name}`, WAIT_MS, () => this.containers());
     this.skein.startIfEnabled();
-    await beforeAddress?.().finally(() => shell(addAddress, network));
+    if (beforeAddress === undefined) return;
+    try {
+      await beforeAddress();
+    } finally {
+      await shell(addAddress, network);
+    }
   }
 
   async cutPower(): Promise<void> {
