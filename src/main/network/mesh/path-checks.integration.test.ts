@@ -65,6 +65,13 @@ test('[PEER9] a node checks the ports that it may need, also without services', 
   assert.equal(list('worker').targets[0]?.host, '2001:db8::1');
 });
 
+test('[PEER9] the checks of one host stay below the six connections in 30 seconds of "ufw limit"', async () => {
+  const list = await leaderOf([nodeOf('manager'), nodeOf('worker')], ['manager']);
+  const { targets, periodMs } = list('worker');
+  assert.equal(targets.length, 2);
+  assert.ok(targets.length * (Math.floor(30_000 / periodMs) + 1) < 6);
+});
+
 for (const size of [17, 200, 3000]) {
   test(`[PEER10] each of ${size} nodes sends and receives a bounded number of checks`, async () => {
     const ids = Array.from({ length: size }, (_, at) => `n${at}`);

@@ -17,8 +17,8 @@ import { NodeSpecAvailability } from '../../../../shared/wire/gen/specs.ts';
 import { NodeStatusState, type WeightedPeer } from '../../../../shared/wire/gen/types.ts';
 import type { View } from '../../../cluster/store/view.ts';
 
-/** Slow enough for `ufw limit`, which blocks an address at its sixth connection in 30 seconds. */
-export const CHECK_PERIOD_MS = 10_000;
+/** `ufw limit` blocks an address at its sixth connection in 30 seconds, and counts a manager's two ports together. */
+export const CHECK_PERIOD_MS = 16_000;
 /** Every worker checks every manager, so the workers' period grows with the cluster. */
 const PERIOD_PER_NODE_MS = 50;
 /** A node checks the mesh ports of its successors in a ring, so no node gets more checks than it sends. */
