@@ -75,7 +75,7 @@ test('two managers behind 1:1 NAT', OPTIONS, async (t) => {
       await publishAt(77, 'open_ufw: false');
       assert.match(await apply('--yes', 1), /"ufw prepend allow .* 2377"/);
       await publishAt(77);
-      assert.match(await apply('--dry-run', 1), /allow TCP 2377 in ufw/);
+      assert.match(await apply('--dry-run', 1), /allow TCP 2377, TCP 7947 in ufw/);
       assert.doesNotMatch((await onBoth('ufw status')).join(''), /2377/);
       await apply('--yes');
       for (const rules of await onBoth('ufw status'))

@@ -182,7 +182,7 @@ export class Apply {
 }
 
 async function carryOut(
-  { kind, subject, run }: Change,
+  { kind, subject, run, hasFailed }: Change,
   session: Session,
   lock: StackLock,
 ): Promise<void> {
@@ -196,5 +196,5 @@ async function carryOut(
     const advice = `Stopped at ${subject}. The earlier changes stay; "skein cluster apply" continues from here`;
     throw new CommandError([...known.lines, advice], known.exitCode);
   }
-  if (kind !== 'resend') session.err(`Done: ${subject}\n`);
+  if (kind !== 'resend' && hasFailed?.() !== true) session.err(`Done: ${subject}\n`);
 }

@@ -22,7 +22,9 @@ const pairsOf = <T>(all: readonly T[]): (readonly [T, T])[] =>
   all.flatMap((to) => all.filter((from) => from !== to).map((from) => [from, to] as const));
 
 function openingText(findings: readonly Finding[]): string {
-  const ports = new Set(findings.flatMap(({ results }) => results.map(({ port }) => port)));
+  const ports = new Set(
+    findings.flatMap(({ results }) => results.flatMap(({ rulePorts = [] }) => rulePorts)),
+  );
   const names = (side: 'from' | 'to'): string =>
     [...new Set(findings.map((each) => each[side].name))].toSorted().join(', ');
   return `allow ${[...ports].toSorted().join(', ')} in ufw on ${names('to')}, from ${names('from')}`;
@@ -140,7 +142,8 @@ export class PortCheck {
       );
       if (this.#stillClosed.size === 0) await afterwards?.();
     };
-    return [...items, { kind: 'change', subject, detail: openingText(blocked), run }];
+    const hasFailed = (): boolean => this.#stillClosed.size > 0;
+    return [...items, { kind: 'change', subject, detail: openingText(blocked), run, hasFailed }];
   }
 
   /** One rule at a time on a host, because ufw rewrites its whole file. */

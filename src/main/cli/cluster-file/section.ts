@@ -23,6 +23,8 @@ export type Change = {
   /** The harm that it can do. */
   readonly danger?: string | undefined;
   readonly run: (session: Session) => Promise<void>;
+  /** After `run`: whether it has only warned, so that the rest of the file is still applied. */
+  readonly hasFailed?: () => boolean;
 };
 
 /** A difference that is left to the user, such as an object that only the cluster has. */

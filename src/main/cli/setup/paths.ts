@@ -13,6 +13,8 @@ export type PortResult = {
   readonly state: 'open' | 'closed' | 'untested';
   /** The cause and the fix, unless the port is open. */
   readonly line: string;
+  /** For a port that was tested and may be closed: all those that its rule in ufw would open. */
+  readonly rulePorts?: readonly string[];
 };
 
 export const closedLines = (results: readonly PortResult[]): readonly string[] =>
@@ -53,9 +55,10 @@ export class Paths {
     const path = await this.#pathOf(from, to, endpoint);
     // A worker needs the managers' port when it is promoted.
     const ports = [MANAGER_PORT, MESH_PORT, endpoint.port];
+    const rulePorts = ports.map((each) => `TCP ${each}`);
     return (await this.#allow(path, 'tcp', ports, async () => (await probe()) === 'open'))
       ? { port, state: 'open', line: '' }
-      : { port, state: 'closed', line: tcpFailure(path, outcome) };
+      : { port, state: 'closed', line: tcpFailure(path, outcome), rulePorts };
   }
 
   async udp(
@@ -85,6 +88,7 @@ export class Paths {
         port: `UDP ${port}`,
         state: outcome === 'open' ? 'open' : 'closed',
         line: outcome === 'open' ? '' : udpFailure({ ...path, endpoint: { host, port } }, outcome),
+        rulePorts: ports.map((each) => `UDP ${each}`),
       }));
     } catch (error) {
       if (!hasClientCode(error, 'failed')) throw error;
