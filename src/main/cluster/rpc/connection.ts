@@ -20,6 +20,7 @@ import {
   widenConnection,
   WINDOW_BYTES,
 } from '../../../shared/host/flow-control.ts';
+import { sourceToward } from '../../../shared/host/route-source.ts';
 import { limitUnsent } from '../../../shared/host/socket-options.ts';
 import {
   SILENCE,
@@ -77,6 +78,8 @@ const CONNECTION_LIMITS = {
   dialTimeoutMs: 10_000,
   /** The kernel repeats a SYN after a second, and then ever more rarely. A new socket starts over. */
   redialMs: 2000,
+  /** A dial that is faster has not repeated its SYN. */
+  promptMs: 900,
   /** The send buffer limit in megabytes. Node closes the session above it; its 10 is too low. */
   sessionMemoryMb: 1024,
 } as const;
@@ -241,10 +244,28 @@ function openSocket(target: DialTarget, onSecure: () => void): tls.TLSSocket {
 }
 
 /**
- * Resolves with the socket after its handshake. While the host is silent, a second socket tries beside the first,
- * which a slow link may still complete.
+ * Resolves with the socket after its handshake. A socket keeps the source address of its first SYN when a better route
+ * appears, and managers take that for the node's address. So such a socket is replaced (SIL5).
  */
 export async function dial(
+  target: DialTarget,
+  signal: AbortSignal,
+  connectMs?: number,
+): Promise<tls.TLSSocket> {
+  const startMs = performance.now();
+  const socket = await dialOnce(target, signal, connectMs);
+  const isPrompt = performance.now() - startMs < CONNECTION_LIMITS.promptMs;
+  if (target.to !== 'manager' || isPrompt) return socket;
+  const { remoteAddress, remotePort = 0 } = socket;
+  const source = remoteAddress && (await sourceToward(remoteAddress, remotePort));
+  const hasMoved = source !== undefined && source !== socket.localAddress;
+  if (!hasMoved && !socket.destroyed && !signal.aborted) return socket;
+  socket.destroy();
+  return dialOnce(target, signal, connectMs);
+}
+
+/** While the host is silent, a second socket tries beside the first, which a slow link may still complete. */
+async function dialOnce(
   target: DialTarget,
   signal: AbortSignal,
   connectMs?: number,
@@ -292,6 +313,7 @@ export async function dial(
     timers.use(setTimeout(giveUp, connectMs));
   }
   signal.addEventListener('abort', onAbort, { once: true });
+  if (signal.aborted) onAbort();
   try {
     return await promise;
   } finally {

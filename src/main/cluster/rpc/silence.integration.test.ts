@@ -7,7 +7,7 @@ const skip =
   spawnSync('unshare', ['--net', 'nft', 'list', 'tables']).status !== 0 && 'needs root and nft';
 
 test(
-  '[SIL1] [SIL2] [SIL3] [AGT17] raft, streams, dials and agents recover from dropped packets',
+  '[SIL1] [SIL2] [SIL3] [SIL5] [AGT17] raft, streams, dials and agents recover from dropped packets',
   { skip },
   () => {
     const program = join(import.meta.dirname, 'testing/dropped-packets.ts');

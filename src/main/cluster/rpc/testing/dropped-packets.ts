@@ -11,6 +11,7 @@ import { silentLog as log } from '../../../log.ts';
 import { Peer } from '../../raft/transport/peer.ts';
 import { Role } from '../authorise.ts';
 import { Channel, isHostSilent } from '../client.ts';
+import { dial } from '../connection.ts';
 import { Health } from '../health.ts';
 import { listenTcp } from '../listener.ts';
 import { implement } from '../service.ts';
@@ -41,9 +42,9 @@ const check = (channel: Channel) => channel.service('Health').Check({ service: '
 const replication = implement('Replication', {
   Carry: (messages) => Array.fromAsync(messages).then(() => ({})),
 });
-const listen = () =>
+const listen = (host = '127.0.0.1') =>
   listenTcp({
-    host: '127.0.0.1',
+    host,
     port: 0,
     credentials: identity,
     log,
@@ -105,6 +106,27 @@ async function dialTriesNewSockets(): Promise<void> {
   await checked;
 }
 
+async function dialFollowsNewRoute(): Promise<void> {
+  const [host, early, late] = ['198.18.0.1', '198.18.0.2', '198.18.0.3'];
+  for (const ip of [host, early, late]) run('ip', 'address', 'add', ip, 'dev', 'lo');
+  const routeFrom = (source: string): string =>
+    run('ip', ...`route replace table local local ${host} dev lo src ${source}`.split(' '));
+  await using listener = await listen(host);
+  routeFrom(early);
+  run('nft', `add set ip cut unrouted { type inet_service; elements = { ${listener.port} }; }`);
+  drop('dport @unrouted');
+  const { rootPem } = identity;
+  const target = { to: 'manager', address: listener.address, rootPem, identity } as const;
+  const dialling = dial(target, new AbortController().signal);
+  await sleep(10);
+  assert.ok(run('ss', '-Htn', 'dst', listener.address).includes(early));
+  routeFrom(late);
+  run('nft', 'flush set ip cut unrouted');
+  const socket = await dialling;
+  assert.equal(socket.localAddress, late);
+  socket.destroy();
+}
+
 async function agentDoesNotBackOff(): Promise<void> {
   await using dead = await ScriptedManager.start(cluster, 'm2');
   await using alive = await ScriptedManager.start(cluster, 'm3');
@@ -123,5 +145,6 @@ await Promise.all([
   raftReplacesItsConnection(),
   quietStreamIsProbed(),
   dialTriesNewSockets(),
+  dialFollowsNewRoute(),
   agentDoesNotBackOff(),
 ]);
