@@ -27,7 +27,7 @@ function openingText(findings: readonly Finding[]): string {
   );
   const names = (side: 'from' | 'to'): string =>
     [...new Set(findings.map((each) => each[side].name))].toSorted().join(', ');
-  return `allow ${[...ports].toSorted().join(', ')} in ufw on ${names('to')}, from ${names('from')}`;
+  return `allow ${[...ports].toSorted().join(', ')} in ufw on ${names('to')}, from the advertised addresses of ${names('from')}`;
 }
 
 /** The next comparison reports a node that stays down. */
