@@ -60,7 +60,7 @@ export function cpuSharesWarnings(
       );
     if (ignoring.length === 0) return [];
     return (
-      `the cpu_shares of service ${name} has no effect on ${listText(ignoring.toSorted())}; it needs a current Skein worker with Docker. ` +
+      `the cpu_shares of service ${name} has no effect on ${listText(ignoring.toSorted())}; it needs a current Skein worker whose Docker has the cgroup CPU controller. ` +
       `To use only those, add the constraint ${workerConstraint(LABELS.cpuShares)}`
     );
   });
