@@ -110,9 +110,9 @@ test('[PEER11] a port that keeps only its open connections is reported, until it
     return checks.addTo([]);
   };
   server.close();
-  assert.deepEqual(await after(2), []);
+  assert.deepEqual(await after(1), []);
   await after(1, []);
-  assert.deepEqual(await after(2), [], 'the node has restarted in between');
+  assert.deepEqual(await after(1), [], 'the node has restarted in between');
   assert.deepEqual(await after(1), [SilentPath.create(target)]);
   const silent = [SilentPath.create({ ...target, isHostSilent: true })];
   assert.deepEqual(checks.addTo(silent), silent);

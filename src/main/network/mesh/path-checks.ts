@@ -13,7 +13,7 @@ import { CHECK_PERIOD_MS } from './core/path-targets.ts';
 /** A lost packet is sent twice more in this time. */
 const PROBE_TIMEOUT_MS = 4000;
 /** By then, a node that has crashed is back or down. */
-const MISSES_MIN = 3;
+const MISSES_MIN = 2;
 
 type Failure = { readonly target: PathTarget; readonly misses: number };
 
