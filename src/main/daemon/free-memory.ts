@@ -2,6 +2,7 @@
  * Makes the C library return freed memory to the system. By default glibc keeps up to 64 MB for each thread, so a
  * node would stay as large as it was at its busiest.
  */
+import { isSmallNode } from '../../shared/host/memory-budget.ts';
 import type { Log } from '../log.ts';
 
 /** Parameters of mallopt(3). Setting either also keeps glibc from raising both as it sees large blocks. */
@@ -13,6 +14,8 @@ const THRESHOLD_BYTES = 1 << 20;
 const TRIM_PERIOD_MS = 10_000;
 /** A busier process would need the pages again at once. */
 const QUIET_CPU_SHARE = 0.1;
+/** A small node trims even while it is busy, or what one flood has freed would be missing in the next. */
+const SMALL_NODE_PERIOD_MS = 1000;
 
 function openAllocator() {
   return process.getBuiltinModule('node:ffi').dlopen(null, {
@@ -32,8 +35,12 @@ export function returnFreeMemory(log: Pick<Log, 'debug'>): void {
   }
   libc.mallopt(M_MMAP_THRESHOLD, THRESHOLD_BYTES);
   libc.mallopt(M_TRIM_THRESHOLD, THRESHOLD_BYTES);
-  let before = process.cpuUsage();
   // The thresholds cover only the end of a heap, not the gaps in it.
+  if (isSmallNode()) {
+    setInterval(() => libc.malloc_trim(0n), SMALL_NODE_PERIOD_MS).unref();
+    return;
+  }
+  let before = process.cpuUsage();
   setInterval(() => {
     const { user, system } = process.cpuUsage(before);
     if ((user + system) / 1000 < TRIM_PERIOD_MS * QUIET_CPU_SHARE) libc.malloc_trim(0n);
