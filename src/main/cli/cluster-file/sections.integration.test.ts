@@ -6,7 +6,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { homedir, tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { after, before, test } from 'node:test';
+import { after, afterEach, beforeEach, test } from 'node:test';
 import { needsRestic } from '../../../../test/support/backup-programs.ts';
 import { CloudflareStandIn } from '../../../../test/support/cloudflare.ts';
 import { Nodes, TIMEOUT_MS } from '../../../../test/support/nodes.ts';
@@ -45,14 +45,18 @@ const address = sink.address();
 assert.ok(typeof address === 'object' && address !== null);
 const sinkHost = `127.0.0.1:${address.port}`;
 
-before(async () => {
+// Each test has a new cluster, because a plan also lists the objects that others have left.
+beforeEach(async () => {
   await nodes.start('m');
   await until('the manager leads', TIMEOUT_MS, () =>
     withCluster(socket, ({ backups }) => backups.ListTargets({})),
   );
 });
-after(async () => {
+afterEach(async () => {
   await nodes.stop('m');
+  rmSync(nodes.stateDir('m'), { recursive: true });
+});
+after(() => {
   sink.close();
   rmSync(directory, { recursive: true });
 });
