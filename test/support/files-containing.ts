@@ -1,6 +1,7 @@
 /** Which files hold a text that nobody is to read there, however it is written. */
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
+import { codeOf } from '../../src/shared/kit/why.ts';
 
 /** What stands in base64 for `bytes` that follow `before` others: the letters that these alone decide. */
 function base64At(bytes: Buffer, before: number): string {
@@ -30,11 +31,18 @@ export function filesContaining(
   ...texts: readonly (string | Uint8Array)[]
 ): readonly string[] {
   const forms = texts.flatMap(formsOf);
-  return filesAt(path).flatMap((file) => {
-    const content = readFileSync(file);
-    const found = forms.filter(([, form]) => content.includes(form)).map(([name]) => name);
-    return [...new Set(found)].map((name) => `${file}: ${name}`);
-  });
+  const files = filesAt(path);
+  try {
+    return files.flatMap((file) => {
+      const content = readFileSync(file);
+      const found = forms.filter(([, form]) => content.includes(form)).map(([name]) => name);
+      return [...new Set(found)].map((name) => `${file}: ${name}`);
+    });
+  } catch (error) {
+    if (codeOf(error) !== 'ENOENT') throw error;
+    // A running node has renamed a file, so its content is under a name that may have been read already.
+    return filesContaining(path, ...texts);
+  }
 }
 
 function filesAt(path: string): readonly string[] {
