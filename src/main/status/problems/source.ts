@@ -15,6 +15,8 @@ export type Found = {
   readonly stack?: string | undefined;
   /** By default, when this manager first saw it. It never moves forward while the problem lasts. */
   readonly sinceMs?: number;
+  /** The latest evidence, such as the last failed attempt. By default, now. An alert's delay runs until then. */
+  readonly lastSeenMs?: number | undefined;
   readonly tasks?: number;
   readonly reason: string;
   readonly command: string;

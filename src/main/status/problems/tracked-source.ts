@@ -108,10 +108,12 @@ export class TrackedSource {
   }
 
   /** Returns the old object if nothing differs. */
-  #problem(key: string, { sinceMs, ...found }: Found, old: Entry | undefined): Problem {
+  #problem(key: string, { sinceMs, lastSeenMs, ...found }: Found, old: Entry | undefined): Problem {
     const knownMs = old === undefined ? this.#context.nowMs() : millisOf(old.problem.since);
     const since = timestampOf(Math.round(Math.min(sinceMs ?? Infinity, knownMs)));
-    const problem = Problem.create({ ...found, key, since, reason: shortened(found.reason) });
+    const lastSeen = lastSeenMs === undefined ? undefined : timestampOf(Math.round(lastSeenMs));
+    const reason = shortened(found.reason);
+    const problem = Problem.create({ ...found, key, since, lastSeen, reason });
     return old !== undefined && deepEqual(problem, old.problem) ? old.problem : problem;
   }
 }

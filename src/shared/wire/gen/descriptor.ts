@@ -2878,6 +2878,8 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['cause', 'cause', 11, 'string', 'optional'],
     ['down_node_ids', 'downNodeIds', 12, 'string', 'repeated'],
     ['title', 'title', 13, 'string', 'optional'],
+    ['last_seen', 'lastSeen', 14, 'google.protobuf.Timestamp', 'optional'],
+    ['caused_by', 'causedBy', 15, 'string', 'optional'],
   ],
   'skein.v1.ListProblemsRequest': [['stack', 'stack', 1, 'string', 'optional']],
   'skein.v1.ProblemList': [

@@ -23,9 +23,13 @@ export type Problem = {
   readonly cause: string;
   readonly downNodeIds: readonly string[];
   readonly title: string;
+  readonly lastSeen: Timestamp | undefined;
+  readonly causedBy: string;
 };
 
-const KNOWN_Problem: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13]);
+const KNOWN_Problem: ReadonlySet<number> = new Set([
+  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15,
+]);
 export const Problem: Codec<Problem> = {
   name: 'skein.v1.Problem',
   create(init: Init<Problem> = {}): Problem {
@@ -43,12 +47,24 @@ export const Problem: Codec<Problem> = {
       cause: init.cause ?? '',
       downNodeIds: [...(init.downNodeIds ?? [])],
       title: init.title ?? '',
+      lastSeen: init.lastSeen === undefined ? undefined : Timestamp.create(init.lastSeen),
+      causedBy: init.causedBy ?? '',
     };
   },
   encode: (message) => encodeWith(Problem.write, message),
   decode: (bytes) => decodeWith('skein.v1.Problem', Problem.read, bytes),
   write(w: Writer, m: Problem): void {
     let mark = 0;
+    if (m.causedBy !== '') {
+      w.string(m.causedBy);
+      w.varint(122);
+    }
+    if (m.lastSeen !== undefined) {
+      mark = w.length;
+      Timestamp.write(w, m.lastSeen);
+      w.close(mark);
+      w.varint(114);
+    }
     if (m.title !== '') {
       w.string(m.title);
       w.varint(106);
@@ -117,6 +133,8 @@ export const Problem: Codec<Problem> = {
     let _cause: string = '';
     const _downNodeIds: string[] = [];
     let _title: string = '';
+    let _lastSeen: Timestamp | undefined;
+    let _causedBy: string = '';
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -160,6 +178,13 @@ export const Problem: Codec<Problem> = {
         case 106:
           _title = r.string();
           break;
+        case 114:
+          _lastSeen = Timestamp.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
+        case 122:
+          _causedBy = r.string();
+          break;
         default:
           r.skip(tag, KNOWN_Problem);
       }
@@ -178,6 +203,8 @@ export const Problem: Codec<Problem> = {
       cause: _cause,
       downNodeIds: _downNodeIds,
       title: _title,
+      lastSeen: _lastSeen,
+      causedBy: _causedBy,
     };
   },
 };
