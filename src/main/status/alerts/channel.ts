@@ -28,7 +28,7 @@ export class Channel {
     this.#planner = new Planner(options.timing, options.env.newId);
   }
 
-  tick(entry: AlertEntry, found: Pick<Input, 'problems' | 'isComplete'>): void {
+  tick(entry: AlertEntry, found: Omit<Input, 'alert' | 'state'>): void {
     const { env, read } = this.#options;
     const nowMs = env.nowMs();
     const input = { alert: entry.alert, state: read(), ...found };

@@ -2,9 +2,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { TEST_SEED } from '../../../../test/support/seed.ts';
 import { Random } from '../../../shared/kit/random.ts';
+import { classOf, PROBLEM_CODES } from '../../../shared/model/monitoring/problems.ts';
 import { durationOf, timestampOf } from '../../../shared/model/time.ts';
 import { Alert, type AlertMessage, AlertState } from '../../../shared/wire/gen/alerts.ts';
 import { Problem } from '../../../shared/wire/gen/problems.ts';
+import type { Outage } from './core/outage.ts';
 import { FLAP_HOLD_MAX_MS, GIVE_UP_MS, Planner, timingOf } from './core/planner.ts';
 import { delivered, dropped, failed, OPEN_MAX, queued } from './core/state.ts';
 
@@ -25,6 +27,8 @@ class World {
   /** `unrecorded`: the message arrives, but the leader changes before it has stored that. */
   webhook: 'up' | 'down' | 'unrecorded' = 'up';
   readonly problems = new Map<string, Problem>();
+  outages: Outage[] = [];
+  readonly reported = new Set<string>();
   readonly received: AlertMessage[] = [];
   readonly attemptsMs: number[] = [];
   #ids = 0;
@@ -45,7 +49,7 @@ class World {
 
   add(key: string, fields: Partial<Problem> = {}): void {
     const since = timestampOf(this.nowMs);
-    this.problems.set(key, Problem.create({ key, code: 'crashing', name: key, since, ...fields }));
+    this.problems.set(key, Problem.create({ key, code: 'waiting', name: key, since, ...fields }));
   }
 
   run(ms: number): void {
@@ -54,9 +58,10 @@ class World {
 
   #step(): void {
     this.nowMs += STEP_MS;
-    const { alert, state, isComplete, nowMs } = this;
+    const { alert, state, outages, isComplete, nowMs } = this;
+    const reported = new Set(this.reported);
     const problems = isComplete ? [...this.problems.values()] : [];
-    this.#planner.observe({ alert, state, problems, isComplete }, nowMs);
+    this.#planner.observe({ alert, state, problems, outages, reported, isComplete }, nowMs);
     const action = this.#planner.next({ alert, state });
     if (action?.kind === 'queue') this.state = queued(state, action.message);
     if (action?.kind === 'drop') this.state = dropped(state);
@@ -88,23 +93,23 @@ test('[ALR1] problems that last are sent together and once, and so are their rec
   assert.deepEqual(world.changes.slice(1), [['-a', '-b']]);
 });
 
-test('[ALR1] failing requests and crashes in a stack are sent within a minute, unless the alert has another delay', () => {
+test('[ALR1] failing requests and crashes are sent within a minute, unless the alert has a longer delay', () => {
   const [usual, late] = [new World(), new World({ after: durationOf(5 * MINUTE) })];
   for (const world of [usual, late]) {
     world.add('other');
     world.add('errors', { code: 'route-errors' });
-    world.add('late', { code: 'crashing', stack: 'shop' });
+    world.add('late', { code: 'crashing' });
     world.run(45_000);
   }
   assert.deepEqual([usual.changes, late.changes], [[['+errors', '+late']], []]);
 });
 
-test('[PRB25] the first message after a node has died begins with the node', () => {
+test('[PRB25] a message begins with the nodes, and ends with the failed releases', () => {
   const world = new World();
   world.add('undone', { code: 'rolled-back' });
-  world.run(10_000);
+  world.run(5000);
   world.add('api');
-  world.run(MINUTE);
+  world.run(5000);
   world.add('node', { code: 'node-down' });
   world.run(10 * MINUTE);
   assert.deepEqual(world.changes, [['+node', '+api', '+undone']]);
@@ -114,13 +119,56 @@ test('[PRB25] the first message after a node has died begins with the node', () 
   assert.deepEqual(world.changes.slice(1), [['-node', '-api', '-undone']]);
 });
 
-test('[ALR2] a node that is down represents its tasks', () => {
-  const [all, some] = [new World(), new World({ only: ['crashing'] })];
+test('[ALR1] the delay runs from the first evidence to the latest', () => {
+  const world = new World();
+  const since = timestampOf(world.nowMs);
+  world.add('backup', { code: 'backup-failed', since, lastSeen: since });
+  world.run(60 * MINUTE);
+  assert.deepEqual(world.changes, []);
+  world.add('backup', { code: 'backup-failed', since, lastSeen: timestampOf(world.nowMs) });
+  world.run(MINUTE);
+  assert.deepEqual(world.changes, [['+backup']]);
+});
+
+test('[ALR1] every code is sent if it lasts, and a loss at once', () => {
+  const limitMs = { loss: 15_000, urgent: 45_000, ordinary: 160_000 };
+  for (const code of PROBLEM_CODES) {
+    const world = new World();
+    world.add(code, { code });
+    world.run(limitMs[classOf(code).urgency]);
+    assert.deepEqual(world.changes, [[`+${code}`]]);
+  }
+});
+
+test('[ALR16] a shorter delay never sends a problem later, however it flaps', (t) => {
+  t.diagnostic(`SKEIN_SEED=${TEST_SEED}`);
+  const random = new Random(TEST_SEED);
+  const codes = ['crashing', 'waiting', 'data-lost'];
+  for (let run = 0; run < 150; run += 1) {
+    const code = codes[run % codes.length] ?? assert.fail();
+    const seconds = [0, 5, 30, 60, 119, 120, 121, 300, random.below(400)].toSorted((a, b) => a - b);
+    const worlds = seconds.map((each) => new World({ after: durationOf(each * 1000) }));
+    for (let phase = 0; phase < 12; phase += 1) {
+      const [onMs, offMs] = [(1 + random.below(12)) * STEP_MS, random.below(16) * STEP_MS];
+      for (const world of worlds) {
+        world.add('a', { code });
+        world.run(onMs);
+        world.problems.clear();
+        world.run(offMs);
+      }
+    }
+    const times = worlds.map(({ received }) => received[0]?.createdMs ?? Number.MAX_VALUE);
+    assert.deepEqual(times, times.toSorted((a, b) => a - b), `${code} after ${seconds.join()} s`);
+  }
+});
+
+test('[ALR2] a cause represents its symptoms, whose delay begins again when it ends', () => {
+  const [all, some] = [new World(), new World({ only: ['waiting'] })];
   for (const world of [all, some]) {
     world.add('earlier');
     world.run(5 * MINUTE);
     world.add('node', { code: 'node-down' });
-    for (const key of ['earlier', 'db']) world.add(key, { downNodeIds: ['n1'] });
+    for (const key of ['earlier', 'db']) world.add(key, { causedBy: 'node' });
     world.run(10 * MINUTE);
   }
   assert.deepEqual(some.changes, [['+earlier'], ['+db']]);
@@ -132,18 +180,67 @@ test('[ALR2] a node that is down represents its tasks', () => {
   assert.deepEqual(all.changes, [['+earlier'], ['+node'], ['-node']]);
 });
 
+test('[ALR2] a cause is due when its symptom is', () => {
+  const world = new World();
+  world.add('node', { code: 'node-down' });
+  world.add('api', { code: 'crashing', causedBy: 'node' });
+  world.run(45_000);
+  assert.deepEqual(world.changes, [['+node']]);
+});
+
 test('[ALR2] the alert of a node names the services that have not recovered elsewhere', () => {
   const world = new World({ only: ['node-down'] });
   for (const id of ['n1', 'n2'])
     world.add(id, { code: 'node-down', objectId: id, reason: 'heartbeat failure' });
-  for (const key of ['db', 'api', 'web']) world.add(key, { kind: 'service', downNodeIds: ['n1'] });
+  for (const key of ['db', 'api', 'web']) world.add(key, { kind: 'service', causedBy: 'n1' });
   world.run(2 * MINUTE);
   world.problems.delete('web');
   world.run(5 * MINUTE);
   assert.deepEqual(
     world.received.flatMap(({ firing }) => firing.map(({ reason }) => reason)),
-    ['heartbeat failure; services that are down or lack replicas: api, db', 'heartbeat failure'],
+    ['heartbeat failure; it affects service api (waiting), service db (waiting)', 'heartbeat failure'],
   );
+});
+
+test('[ALR13] the cause of an outage is urgent, also for an alert that sends only its code', () => {
+  const world = new World({ only: ['node-down'] });
+  world.add('node', { code: 'node-down' });
+  const outage = Problem.create({ key: 'outage', code: 'outage', causedBy: 'node' });
+  world.outages = [{ ...outage, addresses: [], next: '' }];
+  world.run(45_000);
+  assert.deepEqual(world.changes, [['+node']]);
+});
+
+test('[ALR14] nothing of a stack is resolved while it is down', () => {
+  const world = new World();
+  for (const stack of ['shop', 'blog']) world.add(stack, { code: 'route-errors', stack });
+  world.run(MINUTE);
+  world.problems.clear();
+  world.run(20_000);
+  const outage = Problem.create({ key: 'outage', code: 'outage', stack: 'shop' });
+  world.outages = [{ ...outage, addresses: [], next: '' }];
+  world.run(10 * MINUTE);
+  assert.deepEqual(world.changes.slice(1).flat().toSorted(), ['+outage', '-blog']);
+  assert.deepEqual(world.received.at(-1)?.ongoing.map(({ key }) => key), ['outage']);
+  world.outages = [];
+  world.run(10 * MINUTE);
+  assert.deepEqual(world.changes.slice(-2).flat().slice(-2).toSorted(), ['-outage', '-shop']);
+});
+
+test('[ALR15] a reported problem is sent only if the alert names its code', () => {
+  const [all, named] = [new World(), new World({ only: ['rolled-back'] })];
+  for (const world of [all, named]) {
+    world.add('a', { code: 'rolled-back' });
+    world.reported.add('a');
+    world.run(10 * MINUTE);
+  }
+  assert.deepEqual([all.changes, named.changes], [[], [['+a']]]);
+  // A moment in which a service does not serve is no reason to send it.
+  all.reported.clear();
+  all.run(MINUTE);
+  assert.deepEqual(all.changes, []);
+  all.run(2 * MINUTE);
+  assert.deepEqual(all.changes, [['+a']]);
 });
 
 test('[ALR3] a flapping problem is sent, but only a few times, also across elections', () => {
@@ -181,7 +278,7 @@ test('[ALR5] the problems of a node that is down are not over', () => {
 
 test('[ALR5] a problem that changes its code is not over before its successor is sent', () => {
   const world = new World();
-  world.add('crashing/service/s1', { kind: 'service' });
+  world.add('crashing/service/s1', { kind: 'service', code: 'crashing' });
   world.run(5 * MINUTE);
   world.problems.clear();
   world.add('job-failed/service/s1', { kind: 'service', code: 'job-failed' });

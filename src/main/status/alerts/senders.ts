@@ -7,6 +7,7 @@ import type { JobTerm } from '../../cluster/store/controller.ts';
 import { Channel } from './channel.ts';
 import { type AlertsContext, type Send, TICK_MS } from './context.ts';
 import { type Timing, timingOf } from './core/planner.ts';
+import { Impact } from './impact.ts';
 import { type AlertEntry, allAlerts, changeState, stateOf } from './stored.ts';
 import { post } from './webhook.ts';
 
@@ -16,7 +17,7 @@ import { post } from './webhook.ts';
  */
 const SETTLE_MS = { min: 15_000, max: 120_000 } as const;
 
-const QUORUM_TIMING: Timing = { afterMs: 60_000, windowMs: 0, holdMs: 10_000 };
+const QUORUM_TIMING: Timing = { afterMs: 60_000, windowMs: 0, holdMs: 10_000, gapMs: 10_000 };
 
 export const webhookOf =
   ({ clusterId, hostname, env }: AlertsContext): Send =>
@@ -57,6 +58,7 @@ export class LeaderSender implements Disposable {
   readonly #term: JobTerm;
   readonly #channels: Channels;
   readonly #subscription: Disposable;
+  readonly #impact: Impact;
   readonly #startedMs: number;
   #list: ProblemList | undefined;
   #isSettled = false;
@@ -65,6 +67,7 @@ export class LeaderSender implements Disposable {
     const { store, env, log } = term;
     this.#term = term;
     this.#startedMs = env.nowMs();
+    this.#impact = new Impact(term, problems);
     this.#channels = new Channels(
       ({ id, alert }, removed) =>
         new Channel({
@@ -86,7 +89,9 @@ export class LeaderSender implements Disposable {
     const list = this.#list;
     if (list === undefined || list.stale) return;
     this.#isSettled ||= this.#knowsEnough(list);
-    this.#channels.tick(entries, { problems: list.problems, isComplete: this.#isSettled });
+    const { problems } = list;
+    const impact = this.#impact.of(problems);
+    this.#channels.tick(entries, { problems, ...impact, isComplete: this.#isSettled });
   }
 
   #knowsEnough({ warnings }: ProblemList): boolean {
@@ -145,7 +150,7 @@ export class QuorumSender implements Disposable {
       ...entry,
       alert: { ...entry.alert, heartbeat: undefined },
     }));
-    this.#channels.tick(silent, { problems, isComplete: true });
+    this.#channels.tick(silent, { problems, outages: [], reported: new Set(), isComplete: true });
   }
 
   #problem(): Problem {

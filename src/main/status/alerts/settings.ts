@@ -7,7 +7,9 @@ import {
 import { PROBLEM_CODES } from '../../../shared/model/monitoring/problems.ts';
 import { durationMs } from '../../../shared/model/time.ts';
 import type { AddAlertRequest } from '../../../shared/wire/gen/alerts.ts';
+import { OUTAGE } from './core/outage.ts';
 
+const CODES: readonly string[] = [OUTAGE, ...PROBLEM_CODES];
 const DAY_MS = 86_400_000;
 const NAME = /^[a-z0-9][\w.-]{0,63}$/i;
 
@@ -27,8 +29,8 @@ export function settingsProblem(request: AddAlertRequest): string | undefined {
     return 'invalid name; use up to 64 letters, digits, "-", "_" and ".", starting with a letter or digit';
   }
   if (type !== '' && !isAlertType(type)) return `invalid type; use ${ALERT_TYPES.join(', ')}`;
-  if (!only.every((code) => PROBLEM_CODES.some((known) => known === code))) {
-    return `unknown problem code; use ${PROBLEM_CODES.join(', ')}`;
+  if (!only.every((code) => CODES.includes(code))) {
+    return `unknown problem code; use ${CODES.join(', ')}`;
   }
   const afterMs = durationMs(after);
   if (afterMs < 0 || afterMs > DAY_MS) return 'the delay (--after) must be between 0s and 24h';

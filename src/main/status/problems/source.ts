@@ -22,7 +22,7 @@ export type Found = {
   readonly command: string;
   readonly cause?: string;
   readonly downNodeIds?: readonly string[];
-  /** Narrows the endpoints that its code makes fail (`conditions/effects.ts`) to these route names. */
+  /** Narrows the endpoints that its code makes fail (`effect` in the table of codes) to these route names. */
   readonly routes?: readonly string[];
 };
 

@@ -8,6 +8,7 @@ import type {
   ProblemList,
   ServiceConditionList,
 } from '../../../shared/wire/gen/problems.ts';
+import { withCauses } from './causes.ts';
 import { listConditions } from './conditions/list.ts';
 import type { ProblemsContext } from './context.ts';
 import type { ConditionsRequest, ProblemFeed } from './feed.ts';
@@ -49,15 +50,14 @@ export class ProblemTracker implements ProblemFeed, Disposable {
   constructor(context: ProblemsContext, sources: readonly ProblemSource[]) {
     this.#context = context;
     const track = (source: ProblemSource): TrackedSource =>
-      new TrackedSource(source, context, () => {
-        this.#sorted = undefined;
-        this.#hasNews = true;
-      });
+      new TrackedSource(source, context, () => this.#invalidate());
     this.#quorum = new QuorumSource(context);
     this.#trackedQuorum = track(this.#quorum);
     this.#sources = sources.map(track);
     this.#cleanup.defer(
       context.store.watch(({ changes }) => {
+        // Causes also depend on which tasks serve.
+        if (this.#sorted?.length !== 0) this.#invalidate();
         const isOnlyTasks = hasOnlyTasks(changes);
         for (const source of sources) {
           if (!isOnlyTasks || source.ignoresTasks !== true) source.onChanges?.(changes);
@@ -101,6 +101,11 @@ export class ProblemTracker implements ProblemFeed, Disposable {
     return { [Symbol.dispose]: () => void this.#subscribers.delete(subscriber) };
   }
 
+  #invalidate(): void {
+    this.#sorted = undefined;
+    this.#hasNews = true;
+  }
+
   #sourcesFor(stack: string): readonly TrackedSource[] {
     return this.#sources.filter(({ source }) => stack === '' || source.hasStacks === true);
   }
@@ -140,9 +145,11 @@ export class ProblemTracker implements ProblemFeed, Disposable {
   }
 
   #current(stack: string): ProblemList {
-    this.#sorted ??= distinct(
-      [this.#trackedQuorum, ...this.#sources].flatMap(({ problems }) => problems),
-    ).toSorted((a, b) => outagesFirst(a, b) || oldestFirst(a, b));
+    this.#sorted ??= this.#context.store.view((view) => {
+      const all = [this.#trackedQuorum, ...this.#sources].flatMap(({ problems }) => problems);
+      const sorted = distinct(all).toSorted((a, b) => outagesFirst(a, b) || oldestFirst(a, b));
+      return withCauses(view, sorted);
+    });
     return {
       problems: stack === '' ? this.#sorted : this.#sorted.filter((each) => each.stack === stack),
       stale: this.#trackedQuorum.problems.length > 0,

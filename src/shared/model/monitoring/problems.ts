@@ -1,100 +1,135 @@
-/** The codes of `skein problems`. docs/operate/problems.md explains each. */
-export const PROBLEM_CODES = [
-  'unplaced',
-  'no-address',
-  'image',
-  'image-missing',
-  'image-copies',
-  'rejected',
-  'crashing',
-  'out-of-memory',
-  'unhealthy',
-  'waiting',
-  'stopped',
-  'update-paused',
-  'rolled-back',
-  'release-failed',
-  'job-failed',
-  'migration-missing',
-  'mixed-images',
-  'registry-login',
-  'port-not-served',
-  'port-blocked',
-  'port-exposed',
-  'port-closed',
-  'port-at-limit',
-  'listener-closed',
-  'route-unreachable',
-  'route-errors',
-  'route-access',
-  'maintenance',
-  'overloaded',
-  'backup-failed',
-  'backup-overdue',
-  'backup-missing',
-  'backup-partial',
-  'backup-empty',
-  'backup-hook',
-  'backup-read-only',
-  'after-restore',
-  'drill-failed',
-  'drill-overdue',
-  'copy-missing',
-  'copy-partial',
-  'copy-failed',
-  'copy-overdue',
-  'standby-unusable',
-  'failover-unready',
-  'failover-blocked',
-  'failover-pending',
-  'failed-over',
-  'fenced',
-  'move-failed',
-  'move-stuck',
-  'volume-unconfirmed',
-  'volume-diverged',
-  'volume-unreadable',
-  'data-left-behind',
-  'data-lost',
-  'sqlite-wal',
-  'files-replaced',
-  'foreign-writer',
-  'data-split',
-  'group-apart',
-  'node-down',
-  'node-unreachable',
-  'disk-copy',
-  'address',
-  'traffic',
-  'disk-low',
-  'pool-fault',
-  'pool-low',
-  'pool-unreserved',
-  'pool-orphans',
-  'clock',
-  'log-store',
-  'connection-table',
-  'watchdog',
-  'nftables',
-  'docker-firewall',
-  'forward-blocked',
-  'resolver',
-  'network-route',
-  'network-split',
-  'plain-tunnels',
-  'wireguard',
-  'program',
-  'mixed-versions',
-  'quorum',
-  'certificate',
-  'route-certificate',
-  'dns-records',
-  'dns-provider',
-  'alert-failing',
-  'ssh-keys',
-] as const;
+/** The codes of `skein problems`, and how each is treated. docs/operate/problems.md explains them. */
 
-export type ProblemCode = (typeof PROBLEM_CODES)[number];
+/** What a problem means for the condition of its service. */
+export type ProblemEffect = 'fails-routes' | 'degrades' | 'none';
+
+export type ProblemClass = {
+  /** Decides an alert's delay. A loss has already happened, so there is nothing to wait for. */
+  readonly urgency: 'urgent' | 'ordinary' | 'loss';
+  /** A down node or dependency can cause it. Never set it for a loss, an open port, a backup or a certificate. */
+  readonly canBeSymptom: boolean;
+  readonly effect: ProblemEffect;
+  /** Its place in lists and alerts. */
+  readonly rank: 'first' | 'middle' | 'last';
+  /** A failed deploy can leave it behind while the previous release serves. */
+  readonly isOfDeploy: boolean;
+};
+
+const ORDINARY: ProblemClass = {
+  urgency: 'ordinary',
+  canBeSymptom: false,
+  effect: 'degrades',
+  rank: 'middle',
+  isOfDeploy: false,
+};
+const SYMPTOM: ProblemClass = { ...ORDINARY, canBeSymptom: true };
+const URGENT: ProblemClass = { ...SYMPTOM, urgency: 'urgent' };
+const LOSS: ProblemClass = { ...ORDINARY, urgency: 'loss' };
+
+const CLASSES = {
+  unplaced: SYMPTOM,
+  'no-address': SYMPTOM,
+  image: ORDINARY,
+  'image-missing': ORDINARY,
+  'image-copies': SYMPTOM,
+  rejected: ORDINARY,
+  crashing: URGENT,
+  'out-of-memory': URGENT,
+  unhealthy: URGENT,
+  waiting: SYMPTOM,
+  stopped: SYMPTOM,
+  'update-paused': SYMPTOM,
+  'rolled-back': { ...ORDINARY, effect: 'none', rank: 'last', isOfDeploy: true },
+  'release-failed': { ...ORDINARY, rank: 'last', isOfDeploy: true },
+  'job-failed': { ...ORDINARY, isOfDeploy: true },
+  'migration-missing': ORDINARY,
+  'mixed-images': ORDINARY,
+  'registry-login': ORDINARY,
+  'port-not-served': SYMPTOM,
+  'port-blocked': ORDINARY,
+  'port-exposed': ORDINARY,
+  'port-closed': SYMPTOM,
+  'port-at-limit': SYMPTOM,
+  'listener-closed': SYMPTOM,
+  'route-unreachable': { ...SYMPTOM, effect: 'fails-routes' },
+  'route-errors': { ...URGENT, effect: 'fails-routes' },
+  'route-access': { ...SYMPTOM, effect: 'fails-routes' },
+  maintenance: { ...ORDINARY, effect: 'none' },
+  overloaded: SYMPTOM,
+  'backup-failed': ORDINARY,
+  'backup-overdue': ORDINARY,
+  'backup-missing': ORDINARY,
+  'backup-partial': ORDINARY,
+  'backup-empty': ORDINARY,
+  'backup-hook': ORDINARY,
+  'backup-read-only': ORDINARY,
+  'after-restore': ORDINARY,
+  'drill-failed': ORDINARY,
+  'drill-overdue': ORDINARY,
+  'copy-missing': ORDINARY,
+  'copy-partial': ORDINARY,
+  'copy-failed': SYMPTOM,
+  'copy-overdue': SYMPTOM,
+  'standby-unusable': SYMPTOM,
+  'failover-unready': SYMPTOM,
+  'failover-blocked': ORDINARY,
+  'failover-pending': SYMPTOM,
+  'failed-over': LOSS,
+  fenced: ORDINARY,
+  'move-failed': ORDINARY,
+  'move-stuck': SYMPTOM,
+  'volume-unconfirmed': ORDINARY,
+  'volume-diverged': ORDINARY,
+  'volume-unreadable': ORDINARY,
+  'data-left-behind': LOSS,
+  'data-lost': LOSS,
+  'sqlite-wal': ORDINARY,
+  'files-replaced': LOSS,
+  'foreign-writer': ORDINARY,
+  'data-split': ORDINARY,
+  'group-apart': ORDINARY,
+  'node-down': { ...SYMPTOM, rank: 'first' },
+  'node-unreachable': SYMPTOM,
+  'disk-copy': ORDINARY,
+  address: SYMPTOM,
+  traffic: SYMPTOM,
+  'disk-low': SYMPTOM,
+  'pool-fault': ORDINARY,
+  'pool-low': SYMPTOM,
+  'pool-unreserved': ORDINARY,
+  'pool-orphans': ORDINARY,
+  clock: SYMPTOM,
+  'log-store': SYMPTOM,
+  'connection-table': SYMPTOM,
+  watchdog: ORDINARY,
+  nftables: SYMPTOM,
+  'docker-firewall': SYMPTOM,
+  'forward-blocked': SYMPTOM,
+  resolver: SYMPTOM,
+  'network-route': SYMPTOM,
+  'network-split': ORDINARY,
+  'plain-tunnels': ORDINARY,
+  wireguard: ORDINARY,
+  program: SYMPTOM,
+  'mixed-versions': ORDINARY,
+  quorum: { ...SYMPTOM, rank: 'first' },
+  certificate: ORDINARY,
+  'route-certificate': ORDINARY,
+  'dns-records': ORDINARY,
+  'dns-provider': ORDINARY,
+  'alert-failing': ORDINARY,
+  'ssh-keys': SYMPTOM,
+} satisfies Record<string, ProblemClass>;
+
+export type ProblemCode = keyof typeof CLASSES;
+
+const isProblemCode = (code: string): code is ProblemCode => Object.hasOwn(CLASSES, code);
+
+export const PROBLEM_CODES: readonly ProblemCode[] = Object.keys(CLASSES).filter(isProblemCode);
+
+/** A newer manager may report a code that this version does not know. */
+export const classOf = (code: string): ProblemClass =>
+  isProblemCode(code) ? CLASSES[code] : ORDINARY;
 
 export type ProblemKind =
   | 'service'
@@ -110,18 +145,14 @@ export type ProblemKind =
 export const problemKey = (code: ProblemCode, kind: ProblemKind, objectId: string): string =>
   `${code}/${kind}/${objectId}`;
 
-const NODE_OUTAGES: ReadonlySet<string> = new Set<ProblemCode>(['node-down', 'quorum']);
-const PAST_RELEASES: ReadonlySet<string> = new Set<ProblemCode>(['rolled-back', 'release-failed']);
+const RANKS = { first: 0, middle: 1, last: 2 } as const;
 
 type Ranked = { readonly code: string; readonly kind: string };
 
-/** A service's `node-down` is only a consequence. */
-export const isNodeOutage = ({ code, kind }: Ranked): boolean =>
-  NODE_OUTAGES.has(code) && kind !== 'service';
-
-function rankOf(problem: Ranked): number {
-  if (isNodeOutage(problem)) return 0;
-  return PAST_RELEASES.has(problem.code) ? 2 : 1;
+function rankOf({ code, kind }: Ranked): number {
+  const { rank } = classOf(code);
+  // A service's `node-down` is only a consequence.
+  return RANKS[rank === 'first' && kind === 'service' ? 'middle' : rank];
 }
 
 /** The order of problems in lists and alerts: outages of nodes first, and failed releases last (PRB25). */

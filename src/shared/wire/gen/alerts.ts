@@ -201,9 +201,14 @@ export type AlertItem = {
   readonly reason: string;
   readonly command: string;
   readonly flaps: number;
+  readonly addresses: readonly string[];
+  readonly causedBy: string;
+  readonly next: string;
 };
 
-const KNOWN_AlertItem: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11]);
+const KNOWN_AlertItem: ReadonlySet<number> = new Set([
+  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14,
+]);
 export const AlertItem: Codec<AlertItem> = {
   name: 'skein.v1.AlertItem',
   create(init: Init<AlertItem> = {}): AlertItem {
@@ -219,11 +224,26 @@ export const AlertItem: Codec<AlertItem> = {
       reason: init.reason ?? '',
       command: init.command ?? '',
       flaps: init.flaps ?? 0,
+      addresses: [...(init.addresses ?? [])],
+      causedBy: init.causedBy ?? '',
+      next: init.next ?? '',
     };
   },
   encode: (message) => encodeWith(AlertItem.write, message),
   decode: (bytes) => decodeWith('skein.v1.AlertItem', AlertItem.read, bytes),
   write(w: Writer, m: AlertItem): void {
+    if (m.next !== '') {
+      w.string(m.next);
+      w.varint(114);
+    }
+    if (m.causedBy !== '') {
+      w.string(m.causedBy);
+      w.varint(106);
+    }
+    for (let i = m.addresses.length - 1; i >= 0; i -= 1) {
+      w.string(m.addresses[i]!);
+      w.varint(98);
+    }
     if (m.flaps !== 0) {
       w.varint(m.flaps);
       w.varint(88);
@@ -281,6 +301,9 @@ export const AlertItem: Codec<AlertItem> = {
     let _reason: string = '';
     let _command: string = '';
     let _flaps: number = 0;
+    const _addresses: string[] = [];
+    let _causedBy: string = '';
+    let _next: string = '';
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -317,6 +340,15 @@ export const AlertItem: Codec<AlertItem> = {
         case 88:
           _flaps = r.uint32();
           break;
+        case 98:
+          _addresses.push(r.string());
+          break;
+        case 106:
+          _causedBy = r.string();
+          break;
+        case 114:
+          _next = r.string();
+          break;
         default:
           r.skip(tag, KNOWN_AlertItem);
       }
@@ -333,6 +365,9 @@ export const AlertItem: Codec<AlertItem> = {
       reason: _reason,
       command: _command,
       flaps: _flaps,
+      addresses: _addresses,
+      causedBy: _causedBy,
+      next: _next,
     };
   },
 };
@@ -344,9 +379,10 @@ export type AlertMessage = {
   readonly firing: readonly AlertItem[];
   readonly resolved: readonly AlertItem[];
   readonly omitted: number;
+  readonly ongoing: readonly AlertItem[];
 };
 
-const KNOWN_AlertMessage: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6]);
+const KNOWN_AlertMessage: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7]);
 export const AlertMessage: Codec<AlertMessage> = {
   name: 'skein.v1.AlertMessage',
   create(init: Init<AlertMessage> = {}): AlertMessage {
@@ -357,12 +393,19 @@ export const AlertMessage: Codec<AlertMessage> = {
       firing: (init.firing ?? []).map((v) => AlertItem.create(v)),
       resolved: (init.resolved ?? []).map((v) => AlertItem.create(v)),
       omitted: init.omitted ?? 0,
+      ongoing: (init.ongoing ?? []).map((v) => AlertItem.create(v)),
     };
   },
   encode: (message) => encodeWith(AlertMessage.write, message),
   decode: (bytes) => decodeWith('skein.v1.AlertMessage', AlertMessage.read, bytes),
   write(w: Writer, m: AlertMessage): void {
     let mark = 0;
+    for (let i = m.ongoing.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      AlertItem.write(w, m.ongoing[i]!);
+      w.close(mark);
+      w.varint(58);
+    }
     if (m.omitted !== 0) {
       w.varint(m.omitted);
       w.varint(48);
@@ -400,6 +443,7 @@ export const AlertMessage: Codec<AlertMessage> = {
     const _firing: AlertItem[] = [];
     const _resolved: AlertItem[] = [];
     let _omitted: number = 0;
+    const _ongoing: AlertItem[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -423,6 +467,10 @@ export const AlertMessage: Codec<AlertMessage> = {
         case 48:
           _omitted = r.uint32();
           break;
+        case 58:
+          _ongoing.push(AlertItem.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
         default:
           r.skip(tag, KNOWN_AlertMessage);
       }
@@ -434,6 +482,7 @@ export const AlertMessage: Codec<AlertMessage> = {
       firing: _firing,
       resolved: _resolved,
       omitted: _omitted,
+      ongoing: _ongoing,
     };
   },
 };

@@ -1510,6 +1510,9 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['reason', 'reason', 9, 'string', 'optional'],
     ['command', 'command', 10, 'string', 'optional'],
     ['flaps', 'flaps', 11, 'uint32', 'optional'],
+    ['addresses', 'addresses', 12, 'string', 'repeated'],
+    ['caused_by', 'causedBy', 13, 'string', 'optional'],
+    ['next', 'next', 14, 'string', 'optional'],
   ],
   'skein.v1.AlertMessage': [
     ['id', 'id', 1, 'string', 'optional'],
@@ -1518,6 +1521,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['firing', 'firing', 4, 'skein.v1.AlertItem', 'repeated'],
     ['resolved', 'resolved', 5, 'skein.v1.AlertItem', 'repeated'],
     ['omitted', 'omitted', 6, 'uint32', 'optional'],
+    ['ongoing', 'ongoing', 7, 'skein.v1.AlertItem', 'repeated'],
   ],
   'skein.v1.AlertState': [
     ['open', 'open', 1, 'skein.v1.AlertItem', 'repeated'],

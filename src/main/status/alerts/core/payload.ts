@@ -3,7 +3,8 @@ import type { AlertType } from '../../../../shared/model/monitoring/alerts.ts';
 import { timestampOf } from '../../../../shared/model/time.ts';
 import { timeText } from '../../../../shared/spec/message-json.ts';
 import type { AlertItem, AlertMessage } from '../../../../shared/wire/gen/alerts.ts';
-import { bodyOf, titleOf } from './text.ts';
+import { isOutage } from './outage.ts';
+import { bodyOf, secondsOf, titleOf } from './text.ts';
 
 export type Payload = { readonly headers: Readonly<Record<string, string>>; readonly body: string };
 
@@ -27,14 +28,11 @@ const asJson = (value: unknown): Payload => ({
 
 const iso = (ms: number): string => timeText(timestampOf(ms));
 
-const itemJson = ({ key, code, kind, name, stack, sinceMs }: AlertItem): object => ({
-  key,
-  code,
-  kind,
-  name,
-  stack: stack || null,
-  since: iso(sinceMs),
-});
+function itemJson(item: AlertItem): object {
+  const { key, code, kind, name, stack, sinceMs, addresses, causedBy } = item;
+  const common = { key, code, kind, name, stack: stack || null, since: iso(sinceMs) };
+  return isOutage(item) ? { ...common, addresses, causedBy: causedBy || null } : common;
+}
 
 function json(message: AlertMessage, origin: Origin): Payload {
   return asJson({
@@ -49,8 +47,14 @@ function json(message: AlertMessage, origin: Origin): Payload {
       reason: item.reason || null,
       command: item.command || null,
       flapping: item.flaps > 0,
+      ...(isOutage(item) && { next: item.next || null }),
     })),
-    resolved: message.resolved.map((item) => ({ ...itemJson(item), endedAt: iso(item.endedMs) })),
+    resolved: message.resolved.map((item) => ({
+      ...itemJson(item),
+      endedAt: iso(item.endedMs),
+      durationSeconds: secondsOf(item),
+    })),
+    ongoing: message.ongoing.map(itemJson),
     omitted: message.omitted,
   });
 }
@@ -94,7 +98,7 @@ function ntfy(message: AlertMessage, { alert, manager }: Origin): Payload {
       'content-type': 'text/plain; charset=utf-8',
       'x-title': titleOf(alert, message),
       'x-priority': isFiring ? 'high' : calm,
-      'x-tags': isFiring ? 'warning' : 'white_check_mark',
+      'x-tags': isFiring || message.ongoing.length > 0 ? 'warning' : 'white_check_mark',
     },
     body: bodyOf(message, { manager, maxBytes: TEXT_MAX.ntfy }),
   };

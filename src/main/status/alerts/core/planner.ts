@@ -4,11 +4,7 @@
  */
 import { backoffMs } from '../../../../shared/kit/backoff.ts';
 import { isMuted } from '../../../../shared/model/monitoring/alerts.ts';
-import {
-  isCrash,
-  isNodeOutage,
-  outagesFirst,
-} from '../../../../shared/model/monitoring/problems.ts';
+import { classOf, outagesFirst } from '../../../../shared/model/monitoring/problems.ts';
 import { durationMs, millisOf } from '../../../../shared/model/time.ts';
 import {
   type Alert,
@@ -17,18 +13,21 @@ import {
   type AlertState,
 } from '../../../../shared/wire/gen/alerts.ts';
 import type { Problem } from '../../../../shared/wire/gen/problems.ts';
+import { isOutage, OUTAGE, type Outage } from './outage.ts';
 import { FLAP_MEMORY_MS, OPEN_MAX } from './state.ts';
 import { clip } from './text.ts';
 
 const RETRY = { firstMs: 5000, maxMs: 300_000 } as const;
 export const AFTER_DEFAULT_MS = 120_000;
-/** Replaces the default timing for failing requests, and for crashes in a stack, which may call for a rollback. */
+/** The limits for outages and urgent problems, unless the alert has a longer delay than the default. */
 const URGENT = { afterMs: 30_000, windowMs: 5000 } as const;
+const HOLD_MAX_MS = 60_000;
 export const GIVE_UP_MS = 86_400_000;
 export const FLAP_HOLD_MAX_MS = 1_800_000;
 
 /** Only so many problems of a message have a reason and a command, which bounds its stored size. */
 const DETAILED_MAX = 50;
+const ADDRESSES_MAX = 5;
 
 export type Timing = {
   /** How long a problem must last. */
@@ -37,6 +36,8 @@ export type Timing = {
   readonly windowMs: number;
   /** How long a problem must be absent to be over. */
   readonly holdMs: number;
+  /** How long a problem that was not sent must be absent for its delay to begin again. */
+  readonly gapMs: number;
 };
 
 const between = (min: number, value: number, max: number): number =>
@@ -47,7 +48,9 @@ export function timingOf({ after }: Alert): Timing {
   return {
     afterMs,
     windowMs: between(1000, afterMs / 4, 30_000),
-    holdMs: between(1000, afterMs / 2, 60_000),
+    holdMs: between(1000, afterMs / 2, HOLD_MAX_MS),
+    // The same for every delay, or a shorter one would miss a flapping problem that a longer one sends.
+    gapMs: HOLD_MAX_MS,
   };
 }
 
@@ -55,6 +58,9 @@ export type Input = {
   readonly alert: Alert;
   readonly state: AlertState;
   readonly problems: readonly Problem[];
+  readonly outages: readonly Outage[];
+  /** The keys of the problems that a deploy has already shown to its user, and that need nobody else. */
+  readonly reported: ReadonlySet<string>;
   /** False while a problem may exist although it is not listed. */
   readonly isComplete: boolean;
 };
@@ -67,25 +73,37 @@ export type Action =
   | { readonly kind: 'drop' };
 
 type Seen = {
-  readonly problem: Problem;
+  readonly problem: Problem | Outage;
   readonly sinceMs: number;
+  /** The delay runs from `fromMs` to `lastMs`, the latest evidence. */
+  readonly fromMs: number;
   readonly lastMs: number;
-  /** A node-down problem represents it. */
-  readonly isCovered: boolean;
+  /** When it was last listed. */
+  readonly listedMs: number;
+  /** The message about its cause represents it. */
+  readonly isSymptom: boolean;
 };
 
 /** A key is CODE/KIND/ID. */
 const objectOf = ({ key }: { readonly key: string }): string => key.slice(key.indexOf('/') + 1);
 
+const isAbout = (item: AlertItem, outage: Outage): boolean =>
+  outage.stack === '' ? objectOf(item) === objectOf(outage) : item.stack === outage.stack;
+
 export class Planner {
   readonly #timing: Timing;
   readonly #newId: () => string;
-  /** The problems that exist, or did until less than the hold time ago. */
+  /** The problems that exist, or did until less than `gapMs` ago. */
   readonly #seen = new Map<string, Seen>();
   /** Since when a problem that was seen or sent is known to be absent. */
   readonly #absent = new Map<string, number>();
-  /** The services' problems that nodes cause by being down, whichever codes the alert sends. */
-  #ofDownNodes: readonly Problem[] = [];
+  /** The listed problems, whichever codes the alert sends. */
+  #problems: readonly Problem[] = [];
+  #outages: readonly Outage[] = [];
+  /** The keys of the problems that cause an outage. */
+  #ofOutages: ReadonlySet<string> = new Set();
+  /** The keys of the problems that the last observation left out as already reported. */
+  #withheld: ReadonlySet<string> = new Set();
   #observedMs = 0;
   #windowEndMs: number | undefined;
   #attempts = 0;
@@ -98,44 +116,45 @@ export class Planner {
   }
 
   /** To be called regularly, also while an action is being carried out. */
-  observe({ alert, state, problems, isComplete }: Input, nowMs: number): void {
-    this.#observedMs = nowMs;
-    this.#ofDownNodes = problems.filter(
-      ({ kind, downNodeIds }) => kind === 'service' && downNodeIds.length > 0,
-    );
-    const wants = (code: string): boolean => alert.only.length === 0 || alert.only.includes(code);
-    const present = new Set<string>();
-    for (const problem of problems) {
-      const isOwn = problem.code === 'alert-failing' && problem.name === alert.name;
-      if (isOwn || !wants(problem.code)) continue;
-      const isCovered = problem.downNodeIds.length > 0 && wants('node-down');
-      const known = this.#seen.get(problem.key)?.sinceMs ?? millisOf(problem.since);
-      // A task gets the full time to recover after its node has.
-      const sinceMs = isCovered || known <= 0 ? nowMs : Math.min(known, nowMs);
-      this.#seen.set(problem.key, { problem, sinceMs, lastMs: nowMs, isCovered });
-      present.add(problem.key);
-    }
-    const sent = [...state.open, ...(state.pending?.firing ?? [])].map(({ key }) => key);
-    // The other problems of a node that is down cannot be checked, so they are not known to be over.
-    const down = new Set(problems.filter(({ code }) => code === 'node-down').map(objectOf));
-    // Nor is a service's problem over while another that has not been sent yet takes its place.
-    const sentKeys = new Set(sent);
-    const unsent = [...present].filter((key) => !sentKeys.has(key));
-    const stillBroken = new Set(unsent.map((key) => objectOf({ key })));
-    for (const item of state.open) {
-      const object = objectOf(item);
-      if (down.has(object) || (item.kind === 'service' && stillBroken.has(object))) {
-        present.add(item.key);
-      }
-    }
-    const tracked = new Set([...sent, ...this.#seen.keys()]);
+  observe(input: Input, nowMs: number): void {
+    const { state, problems, outages, isComplete } = input;
+    [this.#observedMs, this.#problems, this.#outages] = [nowMs, problems, outages];
+    this.#ofOutages = new Set(outages.map(({ causedBy }) => causedBy));
+    const listed = this.#see(input, nowMs);
+    const sent = new Set([...state.open, ...(state.pending?.firing ?? [])].map(({ key }) => key));
+    const present = listed.union(unconfirmedRecoveries(input, listed.difference(sent)));
+    const tracked = sent.union(this.#seen);
     for (const key of this.#absent.keys()) {
       if (!isComplete || present.has(key) || !tracked.has(key)) this.#absent.delete(key);
     }
     for (const key of isComplete ? tracked.difference(present) : []) {
       const absentMs = nowMs - this.#absent.getOrInsert(key, nowMs);
-      if (absentMs >= this.#timing.holdMs) this.#seen.delete(key);
+      if (absentMs >= this.#timing.gapMs) this.#seen.delete(key);
     }
+  }
+
+  /** Updates the timers of what this alert sends, and returns the keys. */
+  #see({ alert, problems, outages, reported }: Input, nowMs: number): Set<string> {
+    const withheld = alert.only.length === 0 ? reported : new Set<string>();
+    const wanted = [...problems, ...outages].filter(
+      ({ key, code, name }) =>
+        (alert.only.length === 0 || alert.only.includes(code)) &&
+        !withheld.has(key) &&
+        !(code === 'alert-failing' && name === alert.name),
+    );
+    const keys = new Set(wanted.map(({ key }) => key));
+    for (const problem of wanted) {
+      const old = this.#seen.get(problem.key);
+      const sinceMs = old?.sinceMs ?? Math.min(millisOf(problem.since) || nowMs, nowMs);
+      const isSymptom = !isOutage(problem) && keys.has(problem.causedBy);
+      // A task gets the full time to recover after its cause has ended.
+      const beginsAgain = (old?.isSymptom === true && !isSymptom) || this.#withheld.has(problem.key);
+      const fromMs = beginsAgain ? nowMs : (old?.fromMs ?? sinceMs);
+      const lastMs = between(sinceMs, millisOf(problem.lastSeen) || nowMs, nowMs);
+      this.#seen.set(problem.key, { problem, sinceMs, fromMs, lastMs, listedMs: nowMs, isSymptom });
+    }
+    this.#withheld = withheld;
+    return keys;
   }
 
   /** The next action, as of the last `observe`. To be called only when the previous action has finished. */
@@ -165,50 +184,74 @@ export class Planner {
     return { kind: 'send', message: pending };
   }
 
+  #timingFor({ key, code }: Pick<Problem, 'key' | 'code'>): Pick<Timing, 'afterMs' | 'windowMs'> {
+    const { afterMs, windowMs } = this.#timing;
+    const urgency = code === OUTAGE || this.#ofOutages.has(key) ? 'urgent' : classOf(code).urgency;
+    if (urgency === 'ordinary' || afterMs > AFTER_DEFAULT_MS) return this.#timing;
+    return {
+      afterMs: urgency === 'loss' ? 0 : Math.min(afterMs, URGENT.afterMs),
+      windowMs: Math.min(windowMs, URGENT.windowMs),
+    };
+  }
+
   #compose(state: AlertState): Action | undefined {
     const nowMs = this.#observedMs;
-    const timingFor = ({ code, stack }: Problem): Omit<Timing, 'holdMs'> =>
-      (code === 'route-errors' || (isCrash(code) && stack !== '')) &&
-      this.#timing.afterMs === AFTER_DEFAULT_MS
-        ? URGENT
-        : this.#timing;
     const resolved = state.open.flatMap((item) => this.#recoveryOf(item) ?? []);
     const room = OPEN_MAX - state.open.length + resolved.length;
     const open = new Set(state.open.map(({ key }) => key));
-    const unsent = [...this.#seen.values()].filter(
-      ({ problem, isCovered }) => !isCovered && !open.has(problem.key),
-    );
-    const lasting = unsent.filter(
-      ({ problem, sinceMs, lastMs }) => lastMs - sinceMs >= timingFor(problem).afterMs,
+    const lasting = [...this.#seen.values()].filter(
+      ({ problem, fromMs, lastMs, isSymptom }) =>
+        !open.has(problem.key) &&
+        !(isSymptom && open.has(problem.causedBy)) &&
+        lastMs - fromMs >= this.#timingFor(problem).afterMs,
     );
     if (resolved.length === 0 && (lasting.length === 0 || room <= 0)) {
       this.#windowEndMs = undefined;
       return undefined;
     }
     this.#windowEndMs ??= nowMs + this.#timing.windowMs;
-    for (const { problem } of lasting)
-      this.#windowEndMs = Math.min(this.#windowEndMs, nowMs + timingFor(problem).windowMs);
-    const due = lasting.filter(({ lastMs }) => lastMs === nowMs);
-    if (nowMs < this.#windowEndMs || due.length + resolved.length === 0) return undefined;
+    for (const each of [...lasting.map(({ problem }) => problem), ...resolved.filter(isOutage)])
+      this.#windowEndMs = Math.min(this.#windowEndMs, nowMs + this.#timingFor(each).windowMs);
+    if (nowMs < this.#windowEndMs) return undefined;
+    const due = this.#dueOf(lasting).filter(({ problem }) => !open.has(problem.key));
+    if (due.length + resolved.length === 0) return undefined;
     this.#windowEndMs = undefined;
-    // However new it is, a node's outage may explain the other problems, or matter more (PRB25).
-    const outages = unsent.filter(
-      ({ problem, lastMs }) => isNodeOutage(problem) && lastMs === nowMs,
-    );
-    const reported = due.length === 0 ? [] : [...new Set([...outages, ...due])];
-    const firing = reported
-      .toSorted((a, b) => outagesFirst(a.problem, b.problem) || a.sinceMs - b.sinceMs)
+    for (const { key } of resolved) this.#seen.delete(key);
+    const symptoms = Map.groupBy(this.#problems, ({ causedBy }) => causedBy);
+    const firing = due
+      .toSorted(byImportance)
       .slice(0, room)
-      .map((seen) => ({ ...seen, problem: withServices(seen.problem, this.#ofDownNodes) }))
-      .map((seen, index) => itemOf(seen, flapsOf(state, seen, nowMs), index < DETAILED_MAX));
-    const omitted = reported.length - firing.length;
-    const message = this.#message({ type: 'problems', firing, resolved, omitted });
+      .map((seen, index) => ({
+        ...itemOf(seen, flapsOf(state, seen, nowMs)),
+        ...(index < DETAILED_MAX && detailsOf(seen.problem, symptoms.get(seen.problem.key))),
+      }));
+    const down = new Set(this.#outages.map(({ key }) => key));
+    const ongoing = state.open.filter(({ key }) => down.has(key)).slice(0, DETAILED_MAX);
+    const omitted = due.length - firing.length;
+    const message = this.#message({ type: 'problems', firing, resolved, ongoing, omitted });
     return { kind: 'queue', message };
+  }
+
+  /** A cause is sent with its outage and in place of its symptoms, however new it is. */
+  #dueOf(lasting: readonly Seen[]): Seen[] {
+    const isListed = ({ listedMs }: Seen): boolean => listedMs === this.#observedMs;
+    const due = new Set<Seen>();
+    for (const seen of lasting.filter(isListed)) {
+      if (!seen.isSymptom) due.add(seen);
+      const cause = this.#seen.get(seen.problem.causedBy);
+      if (cause !== undefined && isListed(cause)) due.add(cause);
+    }
+    // The service of a crash loop is up at some moments, which must not split its message in two.
+    const keys = new Set([...due].map(({ problem }) => problem.key));
+    const outages = lasting.filter(({ problem }) => isOutage(problem) && keys.has(problem.causedBy));
+    return [...due.union(new Set(outages))];
   }
 
   #recoveryOf(item: AlertItem): AlertItem | undefined {
     const endedMs = this.#absent.get(item.key);
-    if (endedMs === undefined) return undefined;
+    // "RESOLVED" would read as if the site were back.
+    const isDown = this.#outages.some((outage) => isAbout(item, outage));
+    if (endedMs === undefined || isDown) return undefined;
     const holdMs = Math.min(FLAP_HOLD_MAX_MS, this.#timing.holdMs * 4 ** item.flaps);
     return this.#observedMs - endedMs >= holdMs ? { ...item, endedMs } : undefined;
   }
@@ -218,23 +261,34 @@ export class Planner {
   }
 }
 
-/** A node's problem names the services whose problems it represents (ALR2). */
-function withServices(problem: Problem, covered: readonly Problem[]): Problem {
-  if (problem.code !== 'node-down') return problem;
-  const affected = covered.filter(({ downNodeIds }) => downNodeIds.includes(problem.objectId));
-  const names = [...new Set(affected.map(({ name }) => name))].toSorted();
-  if (names.length === 0) return problem;
-  const reason = `${problem.reason}; services that are down or lack replicas: ${names.join(', ')}`;
-  return { ...problem, reason };
+/** The keys of the open problems that do not count as over, even if they are no longer listed (ALR5). */
+function unconfirmedRecoveries(
+  { state, problems }: Input,
+  unsent: ReadonlySet<string>,
+): Set<string> {
+  // The other problems of a node that is down cannot be checked.
+  const down = new Set(problems.filter(({ code }) => code === 'node-down').map(objectOf));
+  // Another problem of the same service may have taken its place.
+  const stillBroken = new Set([...unsent].map((key) => objectOf({ key })));
+  const held = state.open.filter(
+    (item) =>
+      down.has(objectOf(item)) || (item.kind === 'service' && stillBroken.has(objectOf(item))),
+  );
+  return new Set(held.map(({ key }) => key));
 }
+
+const byImportance = (a: Seen, b: Seen): number =>
+  outagesFirst(a.problem, b.problem) ||
+  Number(isOutage(b.problem)) - Number(isOutage(a.problem)) ||
+  a.sinceMs - b.sinceMs;
 
 function flapsOf({ recent }: AlertState, { problem }: Seen, nowMs: number): number {
   const last = recent.find(({ key }) => key === problem.key);
   return last !== undefined && nowMs - last.endedMs < FLAP_MEMORY_MS ? last.flaps + 1 : 0;
 }
 
-function itemOf({ problem, sinceMs }: Seen, flaps: number, isDetailed: boolean): AlertItem {
-  const { key, code, kind, name, stack, tasks, reason, command } = problem;
+function itemOf({ problem, sinceMs }: Seen, flaps: number): AlertItem {
+  const { key, code, kind, name, stack, tasks } = problem;
   return AlertItem.create({
     key,
     code,
@@ -244,6 +298,22 @@ function itemOf({ problem, sinceMs }: Seen, flaps: number, isDetailed: boolean):
     sinceMs: Math.floor(sinceMs),
     tasks,
     flaps,
-    ...(isDetailed && { reason: clip(reason, 500), command: clip(command, 300) }),
+    ...('addresses' in problem && {
+      addresses: problem.addresses.slice(0, ADDRESSES_MAX).map((each) => clip(each, 128)),
+      causedBy: problem.causedBy,
+    }),
   });
+}
+
+function detailsOf(
+  problem: Problem | Outage,
+  symptoms: readonly Problem[] = [],
+): Pick<AlertItem, 'reason' | 'command' | 'next'> {
+  const names = symptoms.map(({ code, kind, name }) => `${kind} ${name} (${code})`).toSorted();
+  const affected = names.length === 0 ? '' : `; it affects ${names.join(', ')}`;
+  return {
+    reason: clip(problem.reason, 500) + clip(affected, 300),
+    command: clip(problem.command, 300),
+    next: 'next' in problem ? clip(problem.next, 500) : '',
+  };
 }

@@ -1,7 +1,8 @@
 /** A message as plain text. Sizes are UTF-8 bytes, which is never less than a service's count of characters. */
-import { timestampOf } from '../../../../shared/model/time.ts';
+import { durationOf, durationText, timestampOf } from '../../../../shared/model/time.ts';
 import { timeText } from '../../../../shared/spec/message-json.ts';
 import type { AlertItem, AlertMessage } from '../../../../shared/wire/gen/alerts.ts';
+import { isOutage } from './outage.ts';
 
 const encoder = new TextEncoder();
 const bytesOf = (text: string): number => encoder.encode(text).length;
@@ -14,34 +15,56 @@ export function clip(text: string, maxBytes: number): string {
   return `${line.slice(0, read)}…`;
 }
 
+const counted = (count: number, noun: string): string[] =>
+  count === 0 ? [] : [`${count} ${noun}${count === 1 ? '' : 's'}`];
+
 /** ASCII without users' text, except for the alert's name, which has only letters, digits and `-_.`. */
 export function titleOf(name: string, { type, firing, resolved, omitted }: AlertMessage): string {
   if (type === 'test') return `Skein alert ${name}: test message`;
   if (type === 'heartbeat') return `Skein alert ${name}: heartbeat`;
-  const count = firing.length + omitted;
+  const begun = firing.filter(isOutage).length;
+  const ended = resolved.filter(isOutage).length;
   const parts = [
-    ...(count === 0 ? [] : [`${count} new problem${count === 1 ? '' : 's'}`]),
-    ...(resolved.length === 0 ? [] : [`${resolved.length} resolved`]),
+    ...counted(begun, 'outage'),
+    ...counted(firing.length + omitted - begun, 'new problem'),
+    ...counted(ended, 'outage').map((text) => `${text} over`),
+    ...(resolved.length === ended ? [] : [`${resolved.length - ended} resolved`]),
   ];
   return `Skein alert ${name}: ${parts.join(', ')}`;
 }
 
-const utcText = (ms: number): string =>
+export const utcText = (ms: number): string =>
   `${timeText(timestampOf(ms)).slice(0, 19).replace('T', ' ')} UTC`;
 
 const subjectOf = ({ code, kind, name }: AlertItem): string => `${code}: ${kind} ${name}`;
 
+const siteOf = ({ kind, name, addresses }: AlertItem): string =>
+  `${kind} ${name} (${addresses.join(', ')})`;
+
+/** How long a resolved problem has lasted. */
+export const secondsOf = ({ sinceMs, endedMs }: AlertItem): number =>
+  Math.max(0, Math.round((endedMs - sinceMs) / 1000));
+
 function firingText(item: AlertItem): string {
   const flapping = item.flaps > 0 ? ' (flapping)' : '';
+  const heading = isOutage(item) ? `OUTAGE ${siteOf(item)}` : `PROBLEM ${subjectOf(item)}`;
   return [
-    `PROBLEM ${subjectOf(item)}, since ${utcText(item.sinceMs)}${flapping}`,
+    `${heading}, since ${utcText(item.sinceMs)}${flapping}`,
     ...(item.reason === '' ? [] : [`  ${item.reason}`]),
+    ...(item.next === '' ? [] : [`  Next: ${item.next}`]),
     ...(item.command === '' ? [] : [`  $ ${item.command}`]),
   ].join('\n');
 }
 
-const resolvedText = (item: AlertItem): string =>
-  `RESOLVED ${subjectOf(item)}, at ${utcText(item.endedMs)}`;
+function resolvedText(item: AlertItem): string {
+  const at = utcText(item.endedMs);
+  if (!isOutage(item)) return `RESOLVED ${subjectOf(item)}, at ${at}`;
+  const duration = durationText(durationOf(secondsOf(item) * 1000));
+  return `RESOLVED outage of ${siteOf(item)}, at ${at}, after ${duration}`;
+}
+
+const ongoingText = (item: AlertItem): string =>
+  `STILL DOWN ${siteOf(item)}, since ${utcText(item.sinceMs)}`;
 
 const moreText = (count: number): string => `... and ${count} more; run "skein problems"`;
 
@@ -54,7 +77,7 @@ export type TextOptions = {
 /** As many whole entries as fit, and the number of the others. */
 export function bodyOf(message: AlertMessage, options: TextOptions): string {
   const { manager, maxBytes, escape = (text) => text } = options;
-  const entries = [...message.firing.map(firingText), ...message.resolved.map(resolvedText)];
+  const entries = [...message.firing.map(firingText), ...message.ongoing.map(ongoingText), ...message.resolved.map(resolvedText)];
   const footer = escape(`Sent by manager ${clip(manager, 64)}`);
   const total = entries.length + message.omitted;
   let room = maxBytes - bytesOf(`${moreText(total)}\n${footer}`);

@@ -1,5 +1,5 @@
-/** What each cause means for the condition of its service. This is the only place that maps problems to states. */
-import type { ProblemCode } from '../../../../shared/model/monitoring/problems.ts';
+/** What each cause means for the condition of its service. */
+import { classOf } from '../../../../shared/model/monitoring/problems.ts';
 import type { Found } from '../source.ts';
 
 /** A problem, or what becomes one if it lasts. */
@@ -14,19 +14,8 @@ const ORDER = ['fails-routes', 'degrades', 'changes', 'none'] as const;
 
 export type Effect = (typeof ORDER)[number];
 
-/** Any other code degrades its service, so a new kind of problem is never green. */
-const EFFECTS: Partial<Record<ProblemCode, Effect>> = {
-  'route-unreachable': 'fails-routes',
-  'route-access': 'fails-routes',
-  'route-errors': 'fails-routes',
-  // The previous version serves.
-  'rolled-back': 'none',
-  // The user has asked for it.
-  maintenance: 'none',
-};
-
 export const effectOf = ({ code, isOfStart }: Cause): Effect =>
-  isOfStart === true ? 'changes' : (EFFECTS[code] ?? 'degrades');
+  isOfStart === true ? 'changes' : classOf(code).effect;
 
 export const worstFirst = (a: Cause, b: Cause): number =>
   ORDER.indexOf(effectOf(a)) - ORDER.indexOf(effectOf(b));

@@ -1,0 +1,398 @@
+/** What a webhook with default settings receives: from the store through the real sources, tracker and planner, in virtual time. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { withNeeds } from '../../../shared/model/depends-on.ts';
+import { classOf, PROBLEM_CODES, problemKey } from '../../../shared/model/monitoring/problems.ts';
+import { ROUTE_LABEL_PREFIX } from '../../../shared/model/routes/http-routes.ts';
+import { durationOf, timestampOf } from '../../../shared/model/time.ts';
+import { STACK_LABEL } from '../../../shared/model/stack-names.ts';
+import { type AlertMessage, StoredAlert } from '../../../shared/wire/gen/alerts.ts';
+import { StoredBackupTarget } from '../../../shared/wire/gen/backups.ts';
+import { Problem } from '../../../shared/wire/gen/problems.ts';
+import { StoredRelease } from '../../../shared/wire/gen/releases.ts';
+import { NodeSpecAvailability, type ServiceSpec } from '../../../shared/wire/gen/specs.ts';
+import {
+  NodeStatusState,
+  RestartPolicyRestartCondition,
+  TaskState,
+  UpdateConfigFailureAction,
+} from '../../../shared/wire/gen/types.ts';
+import {
+  VolumeMode,
+  VolumeRecord,
+  VolumeRecordState,
+  VolumeSettings,
+} from '../../../shared/wire/gen/volume_records.ts';
+import type { Init } from '../../../shared/wire/runtime.ts';
+import { controllersOf } from '../../orchestration/leader/leader.ts';
+import { NODES } from '../../orchestration/leader/nodes/core/registry.ts';
+import { Fleet } from '../../orchestration/leader/services/testing/fleet.ts';
+import { RELEASE, releaseKey } from '../../workloads/releases/stored.ts';
+import { putTarget } from '../../workloads/volumes/backups/stored.ts';
+import { changeBackupState } from '../../workloads/volumes/backup-state.ts';
+import { updatePolicy, volumeRecords } from '../../workloads/volumes/stored.ts';
+import { withCauses } from '../problems/causes.ts';
+import { VolumeProblems } from '../problems/data/volumes.ts';
+import { DownNodes } from '../problems/nodes/nodes.ts';
+import { failedReleases } from '../problems/releases.ts';
+import { ServiceProblems } from '../problems/services/source.ts';
+import { labContext } from '../problems/testing/context.ts';
+import { ProblemTracker } from '../problems/tracker.ts';
+import { type Send, TICK_MS } from './context.ts';
+import { PAYLOADS } from './core/payload.ts';
+import { AFTER_DEFAULT_MS } from './core/planner.ts';
+import { LeaderSender } from './senders.ts';
+import { allAlerts, putAlert } from './stored.ts';
+
+const MINUTE = 60_000;
+const { READY, DOWN } = NodeStatusState;
+const STACK = { [STACK_LABEL]: 'shop' };
+const ONE = { case: 'replicated', value: { replicas: 1n } } as const;
+const ORIGIN = { alert: 'team', clusterId: 'cluster', manager: 'n2' };
+
+const API: Init<ServiceSpec> = {
+  mode: ONE,
+  update: { failureAction: UpdateConfigFailureAction.ROLLBACK },
+  annotations: {
+    labels: withNeeds({ ...STACK, [`${ROUTE_LABEL_PREFIX}0`]: 'shop.example.com:80' }, [
+      { name: 'db', condition: 'started' },
+    ]),
+  },
+};
+
+/** The database can only run on n1, and its volume has a standby on n3. The API has the route, and runs on n2. */
+class Shop extends Fleet {
+  readonly received: AlertMessage[] = [];
+  isApiBroken = false;
+  #leader = new DisposableStack();
+  #listed: readonly Problem[] = [];
+
+  static async start(): Promise<Shop> {
+    const shop = new Shop();
+    const alert = { name: 'team', after: durationOf(AFTER_DEFAULT_MS), heartbeat: durationOf(MINUTE) };
+    await shop.write((tx) => putAlert(tx, { ...StoredAlert.create({ alert }), id: 'alert' }));
+    const task = { placement: { constraints: ['node.id==n1'] } };
+    const mode = { case: 'global', value: {} } as const;
+    await shop.deploy('db', 'postgres', { mode, task, annotations: { labels: STACK } });
+    await shop.deploy('api', 'v1', API);
+    await shop.release({ release: { number: 1, outcome: 'succeeded', restorable: true } });
+    shop.time.turns.every(TICK_MS, () => shop.isApiBroken && shop.crashApi());
+    shop.elect();
+    await shop.pass(5 * MINUTE);
+    return shop;
+  }
+
+  get now() {
+    return timestampOf(this.env.nowMs());
+  }
+
+  get messages(): AlertMessage[] {
+    return this.received.filter(({ type }) => type === 'problems');
+  }
+
+  /** The messages with new problems. */
+  get alerts(): string[][] {
+    return this.messages
+      .filter(({ firing }) => firing.length > 0)
+      .map(({ firing }) => firing.map(({ code, name }) => `${code} ${name}`));
+  }
+
+  get resolved(): string[] {
+    return this.messages.flatMap(({ resolved }) => resolved.map(({ code }) => code));
+  }
+
+  get codes(): string[] {
+    return this.#listed.map(({ code }) => code);
+  }
+
+  /** The nodes have no volumes, so the tests store what the controllers of volumes would. */
+  override begin(): void {
+    this.lead((leading) =>
+      controllersOf(leading, undefined, this).filter(({ name }) => !name.startsWith('volume')),
+    );
+  }
+
+  loseLeader(): void {
+    this.#leader.dispose();
+  }
+
+  /** The new leader knows only what is stored. */
+  elect(): void {
+    this.loseLeader();
+    this.begin();
+    const stack = (this.#leader = new DisposableStack());
+    const context = labContext(this);
+    const tracker = stack.use(
+      new ProblemTracker(context, [
+        new ServiceProblems(context),
+        failedReleases(context),
+        new DownNodes(context),
+        new VolumeProblems(context),
+      ]),
+    );
+    tracker.subscribe(({ problems }) => (this.#listed = problems));
+    const { store, env, log } = this;
+    const send: Send = async (_, message) => void this.received.push(message);
+    const term = { store, env, log, signal: new AbortController().signal };
+    const sender = stack.use(new LeaderSender(term, tracker, send));
+    stack.defer(this.time.turns.every(TICK_MS, () => sender.tick(store.view(allAlerts))));
+  }
+
+  async deploy(name: string, image: string, spec: Init<ServiceSpec>): Promise<void> {
+    const applied = this.apply(image, spec, name);
+    await this.pass(1000);
+    await applied;
+  }
+
+  release({ release, ...fields }: Init<StoredRelease>): Promise<void> {
+    const stored = StoredRelease.create({ ...fields, release: { stack: 'shop', time: this.now, ...release } });
+    const id = `release${stored.release.number}`;
+    return this.write((tx) => RELEASE.write(tx, id, stored, releaseKey(stored.release)));
+  }
+
+  crashApi(): void {
+    const rows = this.store.view((view) => view.tasks.byService('api').map(({ id, state }) => ({ id, state })));
+    for (const { id, state } of rows) if (state === TaskState.RUNNING) this.endTask(id, TaskState.FAILED);
+  }
+
+  setState(nodeId: string, state: NodeStatusState): void {
+    this.setNode(nodeId, state, NodeSpecAvailability.ACTIVE);
+  }
+
+  volume(fields: Init<VolumeRecord> = {}): Promise<void> {
+    const record = VolumeRecord.create({
+      name: 'shop_data',
+      source: 'shop_data',
+      mode: VolumeMode.FOLLOW,
+      state: VolumeRecordState.BOUND,
+      home: { nodeId: 'n1', hostname: 'n1' },
+      since: this.now,
+      users: [{ service: 'db' }],
+      standbys: [{ place: { nodeId: 'n3', hostname: 'n3' }, directory: 'copy', capturedAt: this.now }],
+      ...fields,
+    });
+    return this.write((tx) => {
+      if (volumeRecords.get(tx, 'v') === undefined) volumeRecords.create(tx, 'v', record);
+      else volumeRecords.update(tx, 'v', record);
+    });
+  }
+
+  settings(init: Init<VolumeSettings>): Promise<void> {
+    const settings = VolumeSettings.create(init);
+    return this.write((tx) => updatePolicy(tx, 'shop_data', { settings }, this.env.newId));
+  }
+}
+
+test('[ALR1] one crash sends nothing', async () => {
+  const shop = await Shop.start();
+  shop.crashApi();
+  await shop.pass(10 * MINUTE);
+  assert.deepEqual(shop.messages, []);
+});
+
+test('[ALR1] three crashes within ten seconds of a boot send nothing', async () => {
+  const shop = await Shop.start();
+  const task = { restart: { condition: RestartPolicyRestartCondition.ANY, delay: durationOf(2000) } };
+  await shop.deploy('api', 'v1', { ...API, task });
+  await shop.pass(5 * MINUTE);
+  const before = shop.created;
+  for (let crash = 0; crash < 3; crash += 1) {
+    shop.crashApi();
+    await shop.pass(3000);
+  }
+  await shop.pass(10 * MINUTE);
+  assert.deepEqual([shop.created - before, shop.messages], [3, []]);
+});
+
+test('[ALR2] a reboot of 90 seconds during a copy sends nothing while the site answers', async () => {
+  const shop = await Shop.start();
+  await shop.volume();
+  await shop.settings({ copies: { count: 1, every: durationOf(5 * MINUTE) } });
+  const copyFailure = { error: 'node n3 is unreachable', since: shop.now, at: shop.now, count: 1 };
+  await shop.volume({ copyFailure });
+  shop.setState('n3', DOWN);
+  await shop.pass(90_000);
+  assert.ok(shop.codes.includes('node-down'));
+  shop.setState('n3', READY);
+  // The copy is repeated as soon as its node is back.
+  await shop.pass(15_000);
+  await shop.volume();
+  await shop.pass(5 * MINUTE);
+  assert.deepEqual(shop.messages, []);
+});
+
+test('[ALR13] a fast crash loop sends one message, within a minute', async () => {
+  const shop = await Shop.start();
+  shop.isApiBroken = true;
+  await shop.pass(MINUTE);
+  assert.deepEqual(shop.alerts, [['outage shop', 'crashing api']]);
+  await shop.pass(10 * MINUTE);
+  assert.equal(shop.messages.length, 1);
+});
+
+test('[ALR1] a crash every 20 minutes is sent at the second crash', async () => {
+  const shop = await Shop.start();
+  shop.crashApi();
+  await shop.pass(20 * MINUTE);
+  assert.deepEqual(shop.alerts, []);
+  shop.crashApi();
+  await shop.pass(MINUTE);
+  assert.deepEqual(shop.alerts, [['crashing api']]);
+});
+
+test("[ALR13] [ALR14] the death of the database's node, which led, is one message within 75 seconds, and its end another", async () => {
+  const shop = await Shop.start();
+  await shop.volume({ lease: { homeId: 'n1', armed: true, after: durationOf(5 * MINUTE) } });
+  const diedMs = shop.env.nowMs();
+  shop.loseLeader();
+  // The longest election, and the longest that the next leader waits for the last one.
+  await shop.pass(20_000);
+  shop.elect();
+  await shop.pass((NODES.heartbeatPeriodMs * NODES.graceFactorUnknown) / 2);
+  shop.setState('n1', DOWN);
+  shop.isApiBroken = true;
+  await shop.pass(diedMs + 75_000 - shop.env.nowMs());
+  assert.deepEqual(shop.alerts, [['node-down n1', 'outage shop']]);
+  const [first = assert.fail()] = shop.messages;
+  const { title, firing } = JSON.parse(PAYLOADS.json(first, ORIGIN).body);
+  assert.equal(title, 'Skein alert team: 1 outage, 1 new problem');
+  assert.match(firing[0].reason, /it affects service api \(crashing\), service db /);
+  assert.partialDeepStrictEqual(firing[1], {
+    key: 'outage/stack/shop',
+    stack: 'shop',
+    addresses: ['shop.example.com'],
+    causedBy: 'node-down/node/n1',
+  });
+  assert.match(
+    PAYLOADS.ntfy(first, ORIGIN).body,
+    /^OUTAGE stack shop \(shop.example.com\), since .*\n.* down, because of node-down of node n1: .*\n {2}Next: volume shop_data fails over at about .* UTC to its copy of /m,
+  );
+
+  await shop.pass(2 * MINUTE);
+  shop.elect();
+  await shop.pass(3 * MINUTE);
+  assert.equal(shop.messages.length, 1);
+  shop.setState('n1', READY);
+  shop.isApiBroken = false;
+  const lastedSeconds = (shop.env.nowMs() - (first.firing[1]?.sinceMs ?? 0)) / 1000;
+  await shop.pass(5 * MINUTE);
+  const [, last = assert.fail(), ...others] = shop.messages;
+  assert.deepEqual([shop.resolved, others], [['node-down', 'outage'], []]);
+  const { resolved } = JSON.parse(PAYLOADS.json(last, ORIGIN).body);
+  assert.ok(Math.abs(resolved[1].durationSeconds - lastedSeconds) < 10);
+  assert.match(PAYLOADS.ntfy(last, ORIGIN).body, /^RESOLVED outage of stack shop .* after 5m\d+s$/m);
+});
+
+test('[ALR2] [ALR14] if the node returns and the API stays broken, one more message says so', async () => {
+  const shop = await Shop.start();
+  shop.setState('n1', DOWN);
+  shop.isApiBroken = true;
+  await shop.pass(5 * MINUTE);
+  shop.setState('n1', READY);
+  await shop.pass(10 * MINUTE);
+  assert.deepEqual(shop.alerts, [['node-down n1', 'outage shop'], ['crashing api']]);
+  assert.deepEqual(shop.resolved, ['node-down']);
+  const last = shop.messages.at(-1) ?? assert.fail();
+  assert.match(PAYLOADS.ntfy(last, ORIGIN).body, /^STILL DOWN stack shop/);
+});
+
+test('[ALR13] [ALR14] an outage lasts until the replacement of a lost task serves, also across an election', async () => {
+  const shop = await Shop.start();
+  shop.startMs = () => 0;
+  await shop.deploy('api', 'late', API);
+  await shop.pass(MINUTE);
+  shop.startMs = () => 6 * MINUTE;
+  const nodeId = shop.store.view((view) => view.tasks.byService('api').find(({ state }) => state === TaskState.RUNNING)?.nodeId ?? assert.fail());
+  shop.setState(nodeId, DOWN);
+  await shop.pass(MINUTE);
+  assert.deepEqual(shop.alerts, [[`node-down ${nodeId}`, 'outage shop']]);
+  shop.setState(nodeId, READY);
+  await shop.pass(MINUTE);
+  shop.elect();
+  await shop.pass(4 * MINUTE);
+  assert.deepEqual(shop.resolved, ['node-down']);
+  await shop.pass(2 * MINUTE);
+  assert.deepEqual(shop.resolved, ['node-down', 'outage']);
+});
+
+test('[ALR1] a failover is announced when it happens', async () => {
+  const shop = await Shop.start();
+  shop.setState('n1', DOWN);
+  await shop.pass(5 * MINUTE);
+  await shop.volume({ failedOver: { at: shop.now, dataAt: shop.now } });
+  await shop.pass(8000);
+  assert.deepEqual(shop.alerts.slice(1), [['failed-over shop_data']]);
+});
+
+test('[ALR1] a backup that keeps failing across an election is one message', async () => {
+  const shop = await Shop.start();
+  await shop.volume();
+  const target = StoredBackupTarget.create({ target: { name: 's3' } });
+  await shop.write((tx) => putTarget(tx, { ...target, secretId: 's' }));
+  await shop.settings({ backup: { to: 's3', schedule: '@daily' } });
+  const since = shop.now;
+  for (let count = 1; count <= 6; count += 1) {
+    const failure = { error: 'access denied', since, at: shop.now, count };
+    await shop.write((tx) =>
+      changeBackupState(tx, volumeRecords.get(tx, 'v') ?? assert.fail(), () => ({ failure })),
+    );
+    if (count % 2 === 0) shop.elect();
+    await shop.pass(5 * MINUTE);
+  }
+  assert.deepEqual([shop.alerts, shop.resolved], [[['backup-failed shop_data']], []]);
+});
+
+for (const unattended of [false, true]) {
+  test(`[ALR15] a release that was rolled back is ${unattended ? 'sent if its command had gone' : 'listed, but stops no heartbeats'}`, async () => {
+    const shop = await Shop.start();
+    const release = { number: 2, time: shop.now, changed: ['api'] };
+    await shop.release({ release: { ...release, outcome: 'deploying' } });
+    await shop.deploy('api', 'crash 100', API);
+    await shop.pass(20_000);
+    await shop.release({ release: { ...release, outcome: 'failed', undone: true }, unattended });
+    await shop.pass(5 * MINUTE);
+    const before = shop.received.length;
+    await shop.pass(5 * MINUTE);
+    assert.ok(shop.codes.includes('rolled-back'));
+    const sent = unattended ? ['release-failed shop', 'rolled-back api'] : [];
+    assert.deepEqual(shop.alerts.flat().toSorted(), sent);
+    assert.equal(shop.received.length - before, unattended ? 0 : 5);
+  });
+}
+
+test('[ALR15] a failed migration is sent only once the previous release no longer serves', async () => {
+  const shop = await Shop.start();
+  const release = { number: 2, time: shop.now, changed: ['migrate'], jobs: ['migrate'] };
+  await shop.deploy('migrate', 'crash 100', {
+    mode: { case: 'replicatedJob', value: { maxConcurrent: 1n, totalCompletions: 1n } },
+    task: { restart: { condition: RestartPolicyRestartCondition.NONE } },
+    annotations: { labels: STACK },
+  });
+  await shop.release({ release: { ...release, outcome: 'failed' } });
+  await shop.pass(5 * MINUTE);
+  assert.deepEqual([shop.codes, shop.messages], [['job-failed'], []]);
+  shop.setState('n1', DOWN);
+  await shop.pass(5 * MINUTE);
+  assert.deepEqual(shop.alerts.slice(1), [['job-failed migrate']]);
+});
+
+test('[PRB26] a down node is the cause of what needs it, but never of a loss, an open port, a backup or a certificate', async () => {
+  const shop = await Shop.start();
+  await shop.volume();
+  shop.setState('n1', DOWN);
+  await shop.pass(1000);
+  const never = /^(backup-|drill-|data-|volume-)|certificate|^(port-exposed|plain-tunnels|fenced|failover-blocked|failed-over|files-replaced)$/;
+  const node = Problem.create({ key: 'node-down/node/n1', code: 'node-down', kind: 'node', objectId: 'n1' });
+  const db = Problem.create({ key: 'db', code: 'unplaced', kind: 'service', objectId: 'db', downNodeIds: ['n1'] });
+  const objects = [['node', 'n1', true], ['volume', 'v', true], ['service', 'api', true], ['node', 'n2', false]] as const;
+  for (const code of PROBLEM_CODES.filter((each) => each !== 'node-down')) {
+    const { canBeSymptom } = classOf(code);
+    assert.ok(!canBeSymptom || !never.test(code), code);
+    for (const [kind, objectId, needsNode] of objects) {
+      const problem = Problem.create({ key: problemKey(code, kind, objectId), code, kind, objectId });
+      const found = shop.store.view((view) => withCauses(view, [node, db, problem]));
+      const expected = ['', node.key, canBeSymptom && needsNode ? node.key : ''];
+      assert.deepEqual(found.map(({ causedBy }) => causedBy), expected, problem.key);
+    }
+  }
+});
