@@ -13,7 +13,11 @@ type Item = {
   readonly key: string;
   readonly code: string;
   readonly name: string;
+  readonly stack: string | null;
   readonly reason?: string | null;
+  /** Of an outage. */
+  readonly addresses?: readonly string[];
+  readonly causedBy?: string | null;
 };
 
 export type JsonMessage = {
@@ -22,6 +26,7 @@ export type JsonMessage = {
   readonly manager: string;
   readonly firing: readonly Item[];
   readonly resolved: readonly Item[];
+  readonly ongoing: readonly Item[];
 };
 
 /** Such as `+node-down h2` for an alert and `-node-down h2` for its recovery. */

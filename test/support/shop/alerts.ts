@@ -6,9 +6,9 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { type Host, type Hosts, WAIT_MS } from '../hosts.ts';
 import { until } from '../until.ts';
-import { changesOf } from '../webhook.ts';
+import { changesOf, type JsonMessage } from '../webhook.ts';
 
-/** Checks that a webhook receives one alert and one recovery when `fault` takes a node down and back up. */
+/** Checks that a webhook receives one alert and one recovery when `fault` takes the database's node down and back up, and the shop's outage. */
 export async function assertNodeAlert(
   hosts: Hosts,
   { name }: Host,
@@ -25,14 +25,30 @@ export async function assertNodeAlert(
   createInterface({ input: webhook.stdout }).on('line', (line) => lines.push(line));
   const file = join(hosts.directory, 'webhook-url');
   writeFileSync(file, await until('the webhook listens', WAIT_MS, () => lines.shift()));
-  await hosts.skein('alert', 'add', 'shop', `--url-file=${file}`, '--after=0s', '--only=node-down');
+  await hosts.skein(
+    'alert',
+    'add',
+    'shop',
+    `--url-file=${file}`,
+    '--after=0s',
+    '--only=node-down,outage',
+  );
 
   await fault();
 
-  await until('the recovery arrives', WAIT_MS, () => lines.length >= 2);
-  await hosts.skein('alert', 'rm', 'shop');
-  assert.deepEqual(
-    lines.map((line) => changesOf(JSON.parse(line))),
-    [[`+node-down ${name}`], [`-node-down ${name}`]],
+  const messages = (): JsonMessage[] => lines.map((line) => JSON.parse(line));
+  const changes = (code: string): string[] =>
+    messages()
+      .flatMap(changesOf)
+      .filter((change) => change.slice(1).startsWith(code));
+  await until(
+    'the recoveries arrive',
+    WAIT_MS,
+    () => changes('node-down').length >= 2 && changes('outage').at(-1) === '-outage shop',
   );
+  await hosts.skein('alert', 'rm', 'shop');
+  assert.deepEqual(changes('node-down'), [`+node-down ${name}`, `-node-down ${name}`]);
+  const firing = messages().flatMap((message) => message.firing);
+  const keyOfNode = firing.find(({ code }) => code === 'node-down')?.key;
+  assert.equal(firing.find(({ code }) => code === 'outage')?.causedBy, keyOfNode);
 }

@@ -27,6 +27,7 @@ export class Impact {
   #outages: readonly Outage[] = [];
   #reported: ReadonlySet<string> = new Set();
   #againMs = 0;
+  #isOutdated = false;
   #isReading = false;
 
   constructor(term: JobTerm, feed: AlertsContext['problems']) {
@@ -41,14 +42,15 @@ export class Impact {
       this.#problems = problems;
       this.#againMs = env.nowMs() + POLL_MS;
       this.#reported = store.view((view) => reportedProblems(view, problems));
-      if (!this.#isReading) void this.#readOutages(problems);
+      this.#isOutdated = true;
     }
+    if (this.#isOutdated && !this.#isReading) void this.#readOutages(problems);
     return { outages: this.#outages, reported: this.#reported };
   }
 
   async #readOutages(problems: readonly Problem[]): Promise<void> {
     const { store, log, signal } = this.#term;
-    this.#isReading = true;
+    [this.#isOutdated, this.#isReading] = [false, true];
     try {
       const known = new Map(this.#outages.map((outage) => [outage.key, outage]));
       const begun = new Set([...known.keys(), ...store.view(sentOutages)]);

@@ -3,7 +3,6 @@ import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { portTexts } from '../../../shared/client/diagnosis/published-ports.ts';
 import { isFailoverReady, leaseOf } from '../../../shared/model/data/volume-failover.ts';
 import { newestCopyOf, operationTitle } from '../../../shared/model/data/volume-moves.ts';
-import { needsOf } from '../../../shared/model/depends-on.ts';
 import { routeName, routesOf } from '../../../shared/model/routes/http-routes.ts';
 import { isServer } from '../../../shared/model/services/servers.ts';
 import { isStopped } from '../../../shared/model/stopped.ts';
@@ -15,7 +14,7 @@ import { type VolumeRecord, VolumeRecordState } from '../../../shared/wire/gen/v
 import type { View } from '../../cluster/store/view.ts';
 import { isLost, remainingCopies } from '../../workloads/volumes/moves/wishes.ts';
 import { volumeRecords } from '../../workloads/volumes/stored.ts';
-import { Causes } from '../problems/causes.ts';
+import { Causes, neededBy } from '../problems/causes.ts';
 import { OUTAGE, type Outage } from './core/outage.ts';
 import { utcText } from './core/text.ts';
 
@@ -24,7 +23,6 @@ type Server = {
   readonly service: Service;
   /** The servers of a stack share an outage. */
   readonly outageKey: string;
-  /** Itself, and what it depends on directly or through others. It needs a job only to start. */
   readonly needed: readonly Service[];
 };
 
@@ -35,17 +33,9 @@ export type Evidence = {
 };
 
 function serverOf(view: View, service: Service): Server {
-  const needed = new Set([service]);
-  // A set's iterator also visits the entries that are added meanwhile.
-  for (const { spec } of needed) {
-    for (const { name, condition } of needsOf(spec.annotations.labels)) {
-      const other = condition === 'completed' ? undefined : view.services.byName(name);
-      if (other !== undefined) needed.add(other);
-    }
-  }
   const stack = stackOf(service);
   const outageKey = stack ? `${OUTAGE}/stack/${stack}` : `${OUTAGE}/service/${service.id}`;
-  return { service, outageKey, needed: [...needed] };
+  return { service, outageKey, needed: neededBy(view, service) };
 }
 
 const serversOf = (view: View): Server[] =>
@@ -81,14 +71,17 @@ export function outagesOf(
     const down = needed.filter((each) => isDown(each, outageKey));
     return down.length === 0 || isStopped(service.spec) ? [] : { service, outageKey, down };
   });
-  return Array.from(Map.groupBy(hit, ({ outageKey }) => outageKey), ([key, group]) => {
-    const down = [...new Set(group.flatMap((each) => each.down))];
-    const found = new Set(down.map((service) => causes.ofService(service)));
-    // The list has the most important problem first.
-    const cause = problems.find((problem) => found.has(problem));
-    const servers = group.map(({ service }) => service);
-    return described(view, key, { servers, down, cause });
-  });
+  return Array.from(
+    Map.groupBy(hit, ({ outageKey }) => outageKey),
+    ([key, group]) => {
+      const down = [...new Set(group.flatMap((each) => each.down))];
+      const found = new Set(down.map((service) => causes.ofService(service)));
+      // The list has the most important problem first.
+      const cause = problems.find((problem) => found.has(problem));
+      const servers = group.map(({ service }) => service);
+      return described(view, key, { servers, down, cause });
+    },
+  );
 }
 
 const nameOf = ({ spec }: Service): string => spec.annotations.name;
@@ -112,10 +105,15 @@ function described(view: View, key: string, { servers, down, cause }: Facts): Ou
   const stranded = volumeRecords
     .all(view)
     .map(({ value }) => value)
-    .filter(({ state, users }) => state === VolumeRecordState.BOUND && users.some(({ service }) => names.includes(service)))
+    .filter(
+      ({ state, users }) =>
+        state === VolumeRecordState.BOUND && users.some(({ service }) => names.includes(service)),
+    )
     .filter((record) => isLost(view, record));
   const hasFault = cause?.kind === 'service';
-  const otherwise = hasFault ? 'it stays down until that problem ends' : 'it returns when its tasks have started on a node that is up';
+  const otherwise = hasFault
+    ? 'it stays down until that problem ends'
+    : 'it returns when its tasks have started on a node that is up';
   return {
     ...Problem.create({
       key,
@@ -144,7 +142,8 @@ function fateOf(view: View, record: VolumeRecord): string {
     return `volume ${name} fails over at about ${utcText(atMs)} to its copy of ${copy}, unless its node returns`;
   }
   const waits = `volume ${name} waits for node ${home?.hostname ?? ''}`;
-  if (failoverObstacle !== undefined) return `${waits}, and cannot fail over: ${failoverObstacle.error}`;
+  if (failoverObstacle !== undefined)
+    return `${waits}, and cannot fail over: ${failoverObstacle.error}`;
   if (remainingCopies(view, record).length === 0) return `${waits}, and has no standby copy`;
   return `${waits}, unless you run "${skeinCommand('volume', 'failover', name)}"`;
 }

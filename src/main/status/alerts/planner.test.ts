@@ -158,7 +158,11 @@ test('[ALR16] a shorter delay never sends a problem later, however it flaps', (t
       }
     }
     const times = worlds.map(({ received }) => received[0]?.createdMs ?? Number.MAX_VALUE);
-    assert.deepEqual(times, times.toSorted((a, b) => a - b), `${code} after ${seconds.join()} s`);
+    assert.deepEqual(
+      times,
+      times.toSorted((a, b) => a - b),
+      `${code} after ${seconds.join()} s`,
+    );
   }
 });
 
@@ -198,7 +202,10 @@ test('[ALR2] the alert of a node names the services that have not recovered else
   world.run(5 * MINUTE);
   assert.deepEqual(
     world.received.flatMap(({ firing }) => firing.map(({ reason }) => reason)),
-    ['heartbeat failure; it affects service api (waiting), service db (waiting)', 'heartbeat failure'],
+    [
+      'heartbeat failure; it affects service api (waiting), service db (waiting)',
+      'heartbeat failure',
+    ],
   );
 });
 
@@ -221,7 +228,10 @@ test('[ALR14] nothing of a stack is resolved while it is down', () => {
   world.outages = [{ ...outage, addresses: [], next: '' }];
   world.run(10 * MINUTE);
   assert.deepEqual(world.changes.slice(1).flat().toSorted(), ['+outage', '-blog']);
-  assert.deepEqual(world.received.at(-1)?.ongoing.map(({ key }) => key), ['outage']);
+  assert.deepEqual(
+    world.received.at(-1)?.ongoing.map(({ key }) => key),
+    ['outage'],
+  );
   world.outages = [];
   world.run(10 * MINUTE);
   assert.deepEqual(world.changes.slice(-2).flat().slice(-2).toSorted(), ['-outage', '-shop']);

@@ -47,16 +47,20 @@ import { allAlerts, putAlert } from './stored.ts';
 const MINUTE = 60_000;
 const { READY, DOWN } = NodeStatusState;
 const STACK = { [STACK_LABEL]: 'shop' };
+const ROUTE = { [`${ROUTE_LABEL_PREFIX}0`]: 'shop.example.com:80' };
 const ONE = { case: 'replicated', value: { replicas: 1n } } as const;
 const ORIGIN = { alert: 'team', clusterId: 'cluster', manager: 'n2' };
+
+const JOB: Init<ServiceSpec> = {
+  mode: { case: 'replicatedJob', value: { maxConcurrent: 1n, totalCompletions: 1n } },
+  task: { restart: { condition: RestartPolicyRestartCondition.NONE } },
+};
 
 const API: Init<ServiceSpec> = {
   mode: ONE,
   update: { failureAction: UpdateConfigFailureAction.ROLLBACK },
   annotations: {
-    labels: withNeeds({ ...STACK, [`${ROUTE_LABEL_PREFIX}0`]: 'shop.example.com:80' }, [
-      { name: 'db', condition: 'started' },
-    ]),
+    labels: withNeeds({ ...STACK, ...ROUTE }, [{ name: 'db', condition: 'started' }]),
   },
 };
 
@@ -69,7 +73,11 @@ class Shop extends Fleet {
 
   static async start(): Promise<Shop> {
     const shop = new Shop();
-    const alert = { name: 'team', after: durationOf(AFTER_DEFAULT_MS), heartbeat: durationOf(MINUTE) };
+    const alert = {
+      name: 'team',
+      after: durationOf(AFTER_DEFAULT_MS),
+      heartbeat: durationOf(MINUTE),
+    };
     await shop.write((tx) => putAlert(tx, { ...StoredAlert.create({ alert }), id: 'alert' }));
     const task = { placement: { constraints: ['node.id==n1'] } };
     const mode = { case: 'global', value: {} } as const;
@@ -145,14 +153,20 @@ class Shop extends Fleet {
   }
 
   release({ release, ...fields }: Init<StoredRelease>): Promise<void> {
-    const stored = StoredRelease.create({ ...fields, release: { stack: 'shop', time: this.now, ...release } });
+    const stored = StoredRelease.create({
+      ...fields,
+      release: { stack: 'shop', time: this.now, ...release },
+    });
     const id = `release${stored.release.number}`;
     return this.write((tx) => RELEASE.write(tx, id, stored, releaseKey(stored.release)));
   }
 
   crashApi(): void {
-    const rows = this.store.view((view) => view.tasks.byService('api').map(({ id, state }) => ({ id, state })));
-    for (const { id, state } of rows) if (state === TaskState.RUNNING) this.endTask(id, TaskState.FAILED);
+    const rows = this.store.view((view) =>
+      view.tasks.byService('api').map(({ id, state }) => ({ id, state })),
+    );
+    for (const { id, state } of rows)
+      if (state === TaskState.RUNNING) this.endTask(id, TaskState.FAILED);
   }
 
   setState(nodeId: string, state: NodeStatusState): void {
@@ -168,7 +182,9 @@ class Shop extends Fleet {
       home: { nodeId: 'n1', hostname: 'n1' },
       since: this.now,
       users: [{ service: 'db' }],
-      standbys: [{ place: { nodeId: 'n3', hostname: 'n3' }, directory: 'copy', capturedAt: this.now }],
+      standbys: [
+        { place: { nodeId: 'n3', hostname: 'n3' }, directory: 'copy', capturedAt: this.now },
+      ],
       ...fields,
     });
     return this.write((tx) => {
@@ -192,7 +208,9 @@ test('[ALR1] one crash sends nothing', async () => {
 
 test('[ALR1] three crashes within ten seconds of a boot send nothing', async () => {
   const shop = await Shop.start();
-  const task = { restart: { condition: RestartPolicyRestartCondition.ANY, delay: durationOf(2000) } };
+  const task = {
+    restart: { condition: RestartPolicyRestartCondition.ANY, delay: durationOf(2000) },
+  };
   await shop.deploy('api', 'v1', { ...API, task });
   await shop.pass(5 * MINUTE);
   const before = shop.created;
@@ -280,7 +298,10 @@ test("[ALR13] [ALR14] the death of the database's node, which led, is one messag
   assert.deepEqual([shop.resolved, others], [['node-down', 'outage'], []]);
   const { resolved } = JSON.parse(PAYLOADS.json(last, ORIGIN).body);
   assert.ok(Math.abs(resolved[1].durationSeconds - lastedSeconds) < 10);
-  assert.match(PAYLOADS.ntfy(last, ORIGIN).body, /^RESOLVED outage of stack shop .* after 5m\d+s$/m);
+  assert.match(
+    PAYLOADS.ntfy(last, ORIGIN).body,
+    /^RESOLVED outage of stack shop .* after 5m\d+s$/m,
+  );
 });
 
 test('[ALR2] [ALR14] if the node returns and the API stays broken, one more message says so', async () => {
@@ -302,7 +323,11 @@ test('[ALR13] [ALR14] an outage lasts until the replacement of a lost task serve
   await shop.deploy('api', 'late', API);
   await shop.pass(MINUTE);
   shop.startMs = () => 6 * MINUTE;
-  const nodeId = shop.store.view((view) => view.tasks.byService('api').find(({ state }) => state === TaskState.RUNNING)?.nodeId ?? assert.fail());
+  const nodeId = shop.store.view(
+    (view) =>
+      view.tasks.byService('api').find(({ state }) => state === TaskState.RUNNING)?.nodeId ??
+      assert.fail(),
+  );
   shop.setState(nodeId, DOWN);
   await shop.pass(MINUTE);
   assert.deepEqual(shop.alerts, [[`node-down ${nodeId}`, 'outage shop']]);
@@ -313,6 +338,21 @@ test('[ALR13] [ALR14] an outage lasts until the replacement of a lost task serve
   assert.deepEqual(shop.resolved, ['node-down']);
   await shop.pass(2 * MINUTE);
   assert.deepEqual(shop.resolved, ['node-down', 'outage']);
+});
+
+test('[ALR13] a site needs what its migration depends on, but not the migration', async () => {
+  const shop = await Shop.start();
+  const labels = withNeeds({ ...STACK, ...ROUTE }, [{ name: 'migrate', condition: 'completed' }]);
+  await shop.deploy('api', 'v1', { ...API, annotations: { labels } });
+  await shop.deploy('migrate', 'crash 100', {
+    ...JOB,
+    annotations: { labels: withNeeds(STACK, [{ name: 'db', condition: 'healthy' }]) },
+  });
+  await shop.pass(3 * MINUTE);
+  assert.deepEqual(shop.alerts, [['job-failed migrate']]);
+  shop.setState('n1', DOWN);
+  await shop.pass(MINUTE);
+  assert.deepEqual(shop.alerts.slice(1), [['node-down n1', 'outage shop']]);
 });
 
 test('[ALR1] a failover is announced when it happens', async () => {
@@ -364,8 +404,7 @@ test('[ALR15] a failed migration is sent only once the previous release no longe
   const shop = await Shop.start();
   const release = { number: 2, time: shop.now, changed: ['migrate'], jobs: ['migrate'] };
   await shop.deploy('migrate', 'crash 100', {
-    mode: { case: 'replicatedJob', value: { maxConcurrent: 1n, totalCompletions: 1n } },
-    task: { restart: { condition: RestartPolicyRestartCondition.NONE } },
+    ...JOB,
     annotations: { labels: STACK },
   });
   await shop.release({ release: { ...release, outcome: 'failed' } });
@@ -381,18 +420,44 @@ test('[PRB26] a down node is the cause of what needs it, but never of a loss, an
   await shop.volume();
   shop.setState('n1', DOWN);
   await shop.pass(1000);
-  const never = /^(backup-|drill-|data-|volume-)|certificate|^(port-exposed|plain-tunnels|fenced|failover-blocked|failed-over|files-replaced)$/;
-  const node = Problem.create({ key: 'node-down/node/n1', code: 'node-down', kind: 'node', objectId: 'n1' });
-  const db = Problem.create({ key: 'db', code: 'unplaced', kind: 'service', objectId: 'db', downNodeIds: ['n1'] });
-  const objects = [['node', 'n1', true], ['volume', 'v', true], ['service', 'api', true], ['node', 'n2', false]] as const;
+  const never =
+    /^(backup-|drill-|data-|volume-)|certificate|^(port-exposed|plain-tunnels|fenced|failover-blocked|failed-over|files-replaced)$/;
+  const node = Problem.create({
+    key: 'node-down/node/n1',
+    code: 'node-down',
+    kind: 'node',
+    objectId: 'n1',
+  });
+  const db = Problem.create({
+    key: 'db',
+    code: 'unplaced',
+    kind: 'service',
+    objectId: 'db',
+    downNodeIds: ['n1'],
+  });
+  const objects = [
+    ['node', 'n1', true],
+    ['volume', 'v', true],
+    ['service', 'api', true],
+    ['node', 'n2', false],
+  ] as const;
   for (const code of PROBLEM_CODES.filter((each) => each !== 'node-down')) {
     const { canBeSymptom } = classOf(code);
     assert.ok(!canBeSymptom || !never.test(code), code);
     for (const [kind, objectId, needsNode] of objects) {
-      const problem = Problem.create({ key: problemKey(code, kind, objectId), code, kind, objectId });
+      const problem = Problem.create({
+        key: problemKey(code, kind, objectId),
+        code,
+        kind,
+        objectId,
+      });
       const found = shop.store.view((view) => withCauses(view, [node, db, problem]));
       const expected = ['', node.key, canBeSymptom && needsNode ? node.key : ''];
-      assert.deepEqual(found.map(({ causedBy }) => causedBy), expected, problem.key);
+      assert.deepEqual(
+        found.map(({ causedBy }) => causedBy),
+        expected,
+        problem.key,
+      );
     }
   }
 });

@@ -26,7 +26,9 @@ async function secondsToRecovery(state: NodeStatusState, warnings: string[]): Pr
     return new DisposableStack();
   };
   const term = { store, env, log: silentLog, signal: new AbortController().signal };
-  using sender = new LeaderSender(term, { subscribe, conditions: () => assert.fail() }, () => assert.fail());
+  using sender = new LeaderSender(term, { subscribe, conditions: () => assert.fail() }, () =>
+    assert.fail(),
+  );
   for (; seconds < 1000; seconds += 1) {
     sender.tick([entry]);
     if (store.head((view) => stateOf(view, entry.id)).pending !== undefined) break;

@@ -1,6 +1,6 @@
 /** Puts a symptom under its cause: a down node that its object needs, or a down service in its `depends_on` (PRB26). */
 import { needsOf } from '../../../shared/model/depends-on.ts';
-import { classOf, problemKey } from '../../../shared/model/monitoring/problems.ts';
+import { classOf, isCrash, problemKey } from '../../../shared/model/monitoring/problems.ts';
 import { isServing } from '../../../shared/model/tasks/task-condition.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import type { Problem } from '../../../shared/wire/gen/problems.ts';
@@ -12,6 +12,21 @@ import { volumeRecords } from '../../workloads/volumes/stored.ts';
 function isLatest(view: View, { id, serviceId, slot }: TaskRow): boolean {
   const rows = slot === 0 ? [] : newestFirst(view.tasks.bySlot(serviceId, slot));
   return rows.slice(0, 2).some((row) => row.id === id);
+}
+
+/** The service, and what it depends on directly or through others. It needs a job only to start, but also what the job needs. */
+export function neededBy(view: View, service: Service): Service[] {
+  const [reached, needed] = [new Set([service]), new Set([service])];
+  // A set's iterator also visits the entries that are added meanwhile.
+  for (const { spec } of reached) {
+    for (const { name, condition } of needsOf(spec.annotations.labels)) {
+      const other = view.services.byName(name);
+      if (other === undefined) continue;
+      reached.add(other);
+      if (condition !== 'completed') needed.add(other);
+    }
+  }
+  return [...needed];
 }
 
 /** The causes among one list of problems. It must not outlive its view. */
@@ -41,7 +56,10 @@ export class Causes {
     if (kind === 'node') return code === 'node-down' ? undefined : this.#downNode([objectId]);
     if (kind === 'volume') return this.#downNode(this.#nodesOfVolume(objectId));
     const service = kind === 'service' ? this.#view.services.get(objectId) : undefined;
-    return this.#downNode(downNodeIds) ?? (service && this.#outsideCause(service));
+    if (service === undefined) return undefined;
+    // A task that crashes runs on a node that is up.
+    const lost = isCrash(code) ? undefined : this.#lostNode(service);
+    return this.#downNode(downNodeIds) ?? lost ?? this.#outsideCause(service);
   }
 
   /** The root cause of whatever is wrong with a service. */
@@ -71,14 +89,14 @@ export class Causes {
   }
 
   #outsideCause(service: Service): Problem | undefined {
-    for (const { name, condition } of needsOf(service.spec.annotations.labels)) {
-      // A service needs a job only to start.
-      if (condition === 'completed' && this.#serves(service)) continue;
-      const needed = this.#view.services.byName(name);
-      const cause = needed && this.#causeIfDown(needed);
-      if (cause !== undefined) return cause;
-    }
-    return undefined;
+    const needs = needsOf(service.spec.annotations.labels);
+    if (needs.length === 0) return undefined;
+    const awaited = this.#serves(service) ? [] : needs;
+    const others = [
+      ...neededBy(this.#view, service).slice(1),
+      ...awaited.flatMap(({ name }) => this.#view.services.byName(name) ?? []),
+    ];
+    return others.map((other) => this.#causeIfDown(other)).find(Boolean);
   }
 
   #causeIfDown(service: Service): Problem | undefined {

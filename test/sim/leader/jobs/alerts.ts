@@ -78,7 +78,8 @@ export class Alerts implements JobScenario {
       listener(this.#list());
       return { [Symbol.dispose]: () => void this.#listeners.delete(listener) };
     };
-    const create = (): LeaderSender => new LeaderSender(term, { subscribe }, this.#webhook(term));
+    const feed = { subscribe, conditions: () => assert.fail('no service has a problem') };
+    const create = (): LeaderSender => new LeaderSender(term, feed, this.#webhook(term));
     return [alertsController(term, async () => create)];
   }
 

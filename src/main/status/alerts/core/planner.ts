@@ -148,7 +148,8 @@ export class Planner {
       const sinceMs = old?.sinceMs ?? Math.min(millisOf(problem.since) || nowMs, nowMs);
       const isSymptom = !isOutage(problem) && keys.has(problem.causedBy);
       // A task gets the full time to recover after its cause has ended.
-      const beginsAgain = (old?.isSymptom === true && !isSymptom) || this.#withheld.has(problem.key);
+      const beginsAgain =
+        (old?.isSymptom === true && !isSymptom) || this.#withheld.has(problem.key);
       const fromMs = beginsAgain ? nowMs : (old?.fromMs ?? sinceMs);
       const lastMs = between(sinceMs, millisOf(problem.lastSeen) || nowMs, nowMs);
       this.#seen.set(problem.key, { problem, sinceMs, fromMs, lastMs, listedMs: nowMs, isSymptom });
@@ -243,7 +244,9 @@ export class Planner {
     }
     // The service of a crash loop is up at some moments, which must not split its message in two.
     const keys = new Set([...due].map(({ problem }) => problem.key));
-    const outages = lasting.filter(({ problem }) => isOutage(problem) && keys.has(problem.causedBy));
+    const outages = lasting.filter(
+      ({ problem }) => isOutage(problem) && keys.has(problem.causedBy),
+    );
     return [...due.union(new Set(outages))];
   }
 

@@ -25,7 +25,13 @@ export const queued = (state: AlertState, pending: AlertMessage): AlertState => 
 export function delivered(state: AlertState, message: AlertMessage, nowMs: number): AlertState {
   const working = state.error === '' ? state : { ...state, error: '', failingSinceMs: 0 };
   if (state.pending?.id !== message.id) return working;
-  const firing = message.firing.map((item) => ({ ...item, tasks: 0, reason: '', command: '', next: '' }));
+  const firing = message.firing.map((item) => ({
+    ...item,
+    tasks: 0,
+    reason: '',
+    command: '',
+    next: '',
+  }));
   const changed = new Set([...firing, ...message.resolved].map(({ key }) => key));
   const recent = [
     ...state.recent.filter(

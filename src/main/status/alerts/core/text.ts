@@ -77,7 +77,11 @@ export type TextOptions = {
 /** As many whole entries as fit, and the number of the others. */
 export function bodyOf(message: AlertMessage, options: TextOptions): string {
   const { manager, maxBytes, escape = (text) => text } = options;
-  const entries = [...message.firing.map(firingText), ...message.ongoing.map(ongoingText), ...message.resolved.map(resolvedText)];
+  const entries = [
+    ...message.firing.map(firingText),
+    ...message.ongoing.map(ongoingText),
+    ...message.resolved.map(resolvedText),
+  ];
   const footer = escape(`Sent by manager ${clip(manager, 64)}`);
   const total = entries.length + message.omitted;
   let room = maxBytes - bytesOf(`${moreText(total)}\n${footer}`);
