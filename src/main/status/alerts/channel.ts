@@ -3,7 +3,7 @@ import type { AlertMessage, AlertState } from '../../../shared/wire/gen/alerts.t
 import type { AlertsContext, Send } from './context.ts';
 import { type Action, type Input, Planner, type Timing } from './core/planner.ts';
 import { delivered, dropped, failed, queued } from './core/state.ts';
-import type { AlertEntry, StateChange } from './stored.ts';
+import type { AlertEntry, StateChange } from '../alert-records/stored.ts';
 
 /** A message whose delivery cannot be recorded is repeated, but not more often than this. */
 const PAUSE_AFTER_ERROR_MS = 60_000;

@@ -4,7 +4,7 @@ import type { Job, JobTerm } from '../../cluster/store/controller.ts';
 import type { AlertsContext } from './context.ts';
 import { alertsController } from './controller.ts';
 import type { QuorumSender } from './senders.ts';
-import { allAlerts } from './stored.ts';
+import { allAlerts } from '../alert-records/stored.ts';
 
 const handlers = () => import('./service.ts');
 const senders = () => import('./senders.ts');

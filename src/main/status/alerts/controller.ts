@@ -2,7 +2,7 @@
 import { type Job, type JobTerm, resultOf } from '../../cluster/store/controller.ts';
 import { TICK_MS } from './context.ts';
 import type { LeaderSender } from './senders.ts';
-import { allAlerts, isAlertChange } from './stored.ts';
+import { allAlerts, isAlertChange } from '../alert-records/stored.ts';
 
 /** @param load loads the code that sends, and returns a function that creates the sender */
 export function alertsController(

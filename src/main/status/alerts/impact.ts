@@ -7,7 +7,7 @@ import { isOutage, type Outage } from './core/outage.ts';
 import type { Input } from './core/planner.ts';
 import { outagesOf, suspectsOf } from './outages.ts';
 import { reportedProblems } from './reported.ts';
-import { allAlerts, stateOf } from './stored.ts';
+import { allAlerts, stateOf } from '../alert-records/stored.ts';
 
 /** Tasks start and releases end without a change of the list. */
 const POLL_MS = 2000;

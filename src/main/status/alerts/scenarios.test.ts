@@ -42,7 +42,7 @@ import { type Send, TICK_MS } from './context.ts';
 import { PAYLOADS } from './core/payload.ts';
 import { AFTER_DEFAULT_MS } from './core/planner.ts';
 import { LeaderSender } from './senders.ts';
-import { allAlerts, putAlert } from './stored.ts';
+import { allAlerts, putAlert } from '../alert-records/stored.ts';
 
 const MINUTE = 60_000;
 const { READY, DOWN } = NodeStatusState;

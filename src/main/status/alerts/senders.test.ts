@@ -8,7 +8,7 @@ import { realEnv } from '../../env.ts';
 import { silentLog } from '../../log.ts';
 import { openMemoryStore } from '../../cluster/store/testing/memory-log.ts';
 import { LeaderSender } from './senders.ts';
-import { alertStates, putAlert, stateOf } from './stored.ts';
+import { alertStates, putAlert, stateOf } from '../alert-records/stored.ts';
 
 /** The seconds until a new leader, whose list lacks a problem that was sent, queues the recovery. */
 async function secondsToRecovery(state: NodeStatusState, warnings: string[]): Promise<number> {

@@ -8,7 +8,7 @@ import { Channel } from './channel.ts';
 import { type AlertsContext, type Send, TICK_MS } from './context.ts';
 import { type Timing, timingOf } from './core/planner.ts';
 import { Impact } from './impact.ts';
-import { type AlertEntry, allAlerts, changeState, stateOf } from './stored.ts';
+import { type AlertEntry, allAlerts, changeState, stateOf } from '../alert-records/stored.ts';
 import { post } from './webhook.ts';
 
 /**

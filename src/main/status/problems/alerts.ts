@@ -1,6 +1,6 @@
 /** Alerts whose last delivery failed. */
 import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
-import { allAlerts, stateOf } from '../alerts/stored.ts';
+import { allAlerts, stateOf } from '../alert-records/stored.ts';
 import type { View } from '../../cluster/store/view.ts';
 import type { StoreContext } from './context.ts';
 import type { Found, ProblemSource } from './source.ts';

@@ -1,6 +1,6 @@
 /** The problems that alerts have sent and not resolved. A new leader starts from them, because their evidence may have gone with the old one (PRB52). */
 import { type ProblemCode, problemKey } from '../../../shared/model/monitoring/problems.ts';
-import { allAlerts, stateOf } from '../alerts/stored.ts';
+import { allAlerts, stateOf } from '../alert-records/stored.ts';
 import type { View } from '../../cluster/store/view.ts';
 
 export class InheritedProblems {

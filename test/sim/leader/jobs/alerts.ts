@@ -4,7 +4,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { Send } from '../../../../src/main/status/alerts/context.ts';
 import { alertsController } from '../../../../src/main/status/alerts/controller.ts';
 import { LeaderSender } from '../../../../src/main/status/alerts/senders.ts';
-import { putAlert, stateOf } from '../../../../src/main/status/alerts/stored.ts';
+import { putAlert, stateOf } from '../../../../src/main/status/alert-records/stored.ts';
 import type { Job, JobTerm, Write } from '../../../../src/main/cluster/store/controller.ts';
 import { durationOf } from '../../../../src/shared/model/time.ts';
 import { type AlertMessage, StoredAlert } from '../../../../src/shared/wire/gen/alerts.ts';

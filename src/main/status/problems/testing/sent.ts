@@ -1,5 +1,5 @@
 import { AlertState, StoredAlert } from '../../../../shared/wire/gen/alerts.ts';
-import { changeState, putAlert } from '../../alerts/stored.ts';
+import { changeState, putAlert } from '../../alert-records/stored.ts';
 import type { Transaction } from '../../../cluster/store/transaction.ts';
 
 /** Stores an alert that has sent this problem, and not its recovery. */
