@@ -7,12 +7,16 @@ export type Received = {
   readonly path: string;
   readonly headers: IncomingHttpHeaders;
   readonly body: string;
+  readonly atMs: number;
 };
 
 type Item = {
   readonly key: string;
   readonly code: string;
+  readonly kind: string;
   readonly name: string;
+  readonly stack: string | null;
+  readonly since: string;
   readonly reason?: string | null;
 };
 
@@ -37,7 +41,8 @@ export class Webhook implements Disposable {
   readonly #server = createServer((request, response) => {
     text(request)
       .then((body) => {
-        const received = { path: request.url ?? '', headers: request.headers, body };
+        const { url: path = '', headers } = request;
+        const received = { path, headers, body, atMs: Date.now() };
         this.received.push(received);
         return this.respond(response, received);
       })

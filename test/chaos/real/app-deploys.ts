@@ -124,6 +124,10 @@ async function run(app: App, release: Release, isKilled: boolean): Promise<void>
 const operationOf = (release: Release, isKilled: boolean): Operation => ({
   changes: ['app'],
   weight: 0,
+  alerts: [
+    ...(release.name === 'errors' ? ['route-errors'] : []),
+    ...(isKilled ? ['rolled-back', 'release-failed'] : []),
+  ],
   prepares: true,
   run: (scene) => run({ ...scene, stack: scene.cluster.uniqueName('app') }, release, isKilled),
 });

@@ -25,6 +25,7 @@ import { shell } from './lab/shell.ts';
 import {
   clockTime,
   type DatabaseStart,
+  type AlertMessage,
   HOST_NAMES,
   noObservations,
   type Observations,
@@ -162,6 +163,13 @@ export class Cluster {
         'team',
         '--after=5s',
         `--url-file=${this.write('webhook', webhookUrl)}`,
+      ),
+      skein(
+        'alert',
+        'add',
+        'pager',
+        '--heartbeat=10s',
+        `--url-file=${this.write('pager', this.#webhook.url('/pager'))}`,
       ),
     ]);
     await skein(...this.release('first'));
@@ -306,6 +314,13 @@ export class Cluster {
     return this.#webhook.messages('/alerts').flatMap(({ firing }) => firing);
   }
 
+  /** What the alert with the default delay has sent. */
+  pages(): AlertMessage[] {
+    return this.#webhook.received
+      .filter(({ path }) => path === '/pager')
+      .map(({ body, atMs }) => ({ ...JSON.parse(body), atMs }));
+  }
+
   async raftStatus(host: Host): Promise<ManagerReport> {
     return (await host.ask(({ operations }, options) => operations.Status({}, options))).manager;
   }
@@ -374,7 +389,12 @@ export class Cluster {
         const list = {
           atMs,
           host: host.name,
-          problems: problems.map(({ code, name, reason }) => ({ code, name, reason })),
+          problems: problems.map(({ code, name, reason, lastSeen }) => ({
+            code,
+            name,
+            reason,
+            isPast: lastSeen !== undefined,
+          })),
         };
         this.seen.problemLists.push(list);
         return list;

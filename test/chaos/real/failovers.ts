@@ -170,6 +170,18 @@ export const FAILOVER_OPERATIONS = {
       });
     },
   },
+  /** A copy is due meanwhile, and nothing that visitors need is on that host. */
+  'reboot-standby': {
+    changes: [],
+    weight: 0,
+    async run({ step, cluster }) {
+      const standby = await eventually(
+        'the volume has a standby',
+        async () => (await cluster.volume()).standbys[0]?.place?.hostname,
+      );
+      await step.inject(FAULTS['power-cut'], cluster.host(standby), () => sleep(50_000));
+    },
+  },
   /** The standby becomes a worker, and the manager on the third host loses its power. */
   'lose-quorum': {
     changes: ['nodes'],

@@ -67,6 +67,7 @@ export const HAZARDS = {
   'leak-memory': {
     changes: [],
     weight: 0,
+    alerts: ['out-of-memory'],
     async run({ step, cluster, host, peer }) {
       const stack = cluster.uniqueName('leak');
       const service = `${stack}_workers`;

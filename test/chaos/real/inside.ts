@@ -115,6 +115,7 @@ async function recordingErrors<T>(action: () => Promise<T>): Promise<T | undefin
 const hasConverged = await recordingErrors(runSteps);
 if (cluster.clients.bytes) seen.measurements.push(cluster.clients.bytes.summary);
 seen.alerted.push(...cluster.alerts().map(({ name }) => name));
+seen.alerts.push(...cluster.pages());
 if (violationsOf(seen).length > 0)
   await recordingErrors(() => Promise.all(cluster.hosts.filter(({ isOn }) => isOn).map(saveState)));
 if (hasConverged) await recordingErrors(removeStack);

@@ -1,4 +1,5 @@
 /** What a run records. The checks are functions of this data. All times are from `Date.now()`. */
+import type { JsonMessage } from '../../support/webhook.ts';
 import type { Trait } from './traits.ts';
 
 export const HOST_NAMES = ['h1', 'h2', 'h3'] as const;
@@ -113,6 +114,10 @@ export type StepRecord = Span & {
   readonly changes: readonly Subject[];
   /** The volume had automatic failover. */
   readonly isLeased?: boolean;
+  /** When the cluster had converged for the last time. */
+  readonly healedMs?: number | undefined;
+  /** The codes that need a person even if the shop's visitors notice nothing. */
+  readonly rightAlerts?: readonly string[];
   readonly disturbances: readonly Disturbance[];
   readonly placement: Readonly<Record<'web' | 'single' | 'db', Placement>>;
   /** The database that ran at the end, if it started during the step. */
@@ -128,8 +133,12 @@ export type ProblemList = {
     readonly code: string;
     readonly name: string;
     readonly reason: string;
+    /** Its latest evidence is in the past. */
+    readonly isPast?: boolean;
   }[];
 };
+
+export type AlertMessage = JsonMessage & { readonly atMs: number };
 
 /** What was wrong with a command's result, or with the cluster when it should have converged. */
 export type Finding = {
@@ -169,8 +178,10 @@ export type Observations = {
   readonly finalLists: ProblemList[];
   /** Codes that stay listed by design, because a command has reported that failure. */
   readonly reportedCodes: string[];
-  /** The names of the objects about which the webhook has received an alert. */
+  /** The names of the objects that an alert with a short delay has sent. */
   readonly alerted: string[];
+  /** The messages and heartbeats of an alert with the default settings. */
+  readonly alerts: AlertMessage[];
   readonly results: Finding[];
   readonly convergence: Finding[];
 };
@@ -193,6 +204,7 @@ export const noObservations = (traits: readonly Trait[] = []): Observations => (
   finalLists: [],
   reportedCodes: [],
   alerted: [],
+  alerts: [],
   results: [],
   convergence: [],
 });

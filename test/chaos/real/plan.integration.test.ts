@@ -14,10 +14,10 @@ import {
   traitsOf,
 } from './plan.ts';
 
-const plans = Array.from({ length: 100 }, (_, seed) => planOf(seed, 17));
+const plans = Array.from({ length: 100 }, (_, seed) => planOf(seed, 18));
 
 test('a seed always gives the same steps, and a longer run only adds steps', () => {
-  for (const [seed, plan] of plans.entries()) assert.deepEqual(planOf(seed, 20).slice(0, 17), plan);
+  for (const [seed, plan] of plans.entries()) assert.deepEqual(planOf(seed, 20).slice(0, 18), plan);
   assert.equal(new Set(plans.map(String)).size, plans.length);
 });
 
@@ -49,12 +49,12 @@ test('the short seed cuts the power of the leader during a deploy and a move', (
   assert.match(String(randomStepsOf(SHORT_SEED, 1)), /^deploy@\w+\+move@\w+\+power-cut@leader/);
 });
 
-test('four seeds in five force an automatic failover within four steps', () => {
-  assert.equal(plans.filter((plan) => /protect@.*auto-/.test(String(plan.slice(0, 4)))).length, 80);
+test('four seeds in five force an automatic failover within five steps', () => {
+  assert.equal(plans.filter((plan) => /protect@.*auto-/.test(String(plan.slice(0, 5)))).length, 80);
 });
 
-test('any ten consecutive seeds have each trait and hazard several times in their first four steps', () => {
-  const runs = plans.map((plan, seed) => String([...traitsOf(seed), ...plan.slice(0, 4)]));
+test('any ten consecutive seeds have each trait and hazard several times in their first five steps', () => {
+  const runs = plans.map((plan, seed) => String([...traitsOf(seed), ...plan.slice(0, 5)]));
   const minimums: [RegExp, number][] = [
     [/slow-start.*crash-database/, 3],
     [/long-check.*break-database/, 3],
@@ -80,13 +80,13 @@ test('any ten consecutive seeds have pools on no, some and all hosts, and fill o
       (_, at) => traitsOf(first + at).filter((trait) => trait.startsWith('btrfs-')).length,
     );
     assert.deepEqual(new Set(counts), new Set([0, 1, 2, 3]));
-    assert.match(String(plans[first + counts.indexOf(3)]?.slice(0, 7)), /fill-pool.*switch-pool/);
+    assert.match(String(plans[first + counts.indexOf(3)]?.slice(0, 8)), /fill-pool.*switch-pool/);
   }
 });
 
-test('any five consecutive seeds have each of the five deploys in their first five steps', () => {
+test('any five consecutive seeds have each of the five deploys in their first six steps', () => {
   for (let first = 0; first + 5 <= plans.length; first += 1) {
-    const steps = plans.slice(first, first + 5).flatMap((plan) => plan.slice(0, 5));
+    const steps = plans.slice(first, first + 5).flatMap((plan) => plan.slice(0, 6));
     const names = new Set(steps.map((text) => text.split('@')[0]));
     assert.deepEqual(new Set(Object.keys(DEPLOYS)).difference(names), new Set());
   }

@@ -185,6 +185,8 @@ function openingOf(seed: number, dice: Dice): string[] {
   const target = inTurn(seed, TARGETS.slice(1));
   const ofPools = ['fill-pool@db:0:25', `switch-pool@leader+power-cut@db:${dice.between(1, 8)}:8`];
   return [
+    // One must alert, and the other must not.
+    inTurn(seed, ['power-cut@db:0:100', 'reboot-standby@db']),
     ...opening,
     deploy,
     ...(volumePoolsOf(seed).length > 0 ? ofPools : []),

@@ -15,6 +15,7 @@ import { createInterface } from 'node:readline';
 import { codeOf, missingCommands, pause } from '../../support/run.ts';
 import { whyNoShop } from '../../support/shop/shop.ts';
 import { Undo } from '../../support/undo.ts';
+import { alertLinesOf } from './checks/alerts.ts';
 import { lossesOf } from './checks/data.ts';
 import { poolTimesOf } from './checks/pools.ts';
 import { figuresOf, violationsOf } from './checks/verdict.ts';
@@ -144,6 +145,7 @@ export async function realChaosRun(options: RunOptions): Promise<Outcome> {
     ...seen.measurements,
     ...poolTimesOf(seen),
     ...lossesOf(seen),
+    ...alertLinesOf(seen),
     ...violations.map(({ text }) => `WRONG ${text}`),
   ];
   if (first)

@@ -5,6 +5,7 @@ import { failedOverText } from '../../../src/shared/model/data/volume-failover.t
 import type { Finished } from '../../support/run.ts';
 import { until } from '../../support/until.ts';
 import type { Container } from './checks/convergence.ts';
+import { stillTrue } from './checks/status.ts';
 import type { Cluster } from './cluster.ts';
 import { type Fault, FAULTS } from './faults.ts';
 import type { Host } from './lab/host.ts';
@@ -19,6 +20,7 @@ import {
   VOLUME,
 } from './observations.ts';
 import type { Step } from './plan.ts';
+import { remaining } from './remaining.ts';
 
 export type Scene = {
   readonly step: StepRun;
@@ -37,6 +39,8 @@ export type Operation = {
   readonly faults?: readonly (keyof typeof FAULTS)[];
   /** The problems that stay listed by design if one of its commands fails. */
   readonly leaves?: readonly string[];
+  /** The codes that it makes an alert send, although the shop's visitors notice nothing. */
+  readonly alerts?: readonly string[];
   /** The fault's delay begins when the operation calls `beginFault`, instead of at its start. */
   readonly prepares?: boolean;
   readonly run: (scene: Scene) => Promise<unknown>;
@@ -44,6 +48,8 @@ export type Operation = {
 
 const WATCH_MS = 3000;
 const RETRY_MS = 120_000;
+/** Enough for the next copy of the database, and for two checks of the nodes' ports. */
+const UNLISTED_MS = 45_000;
 
 /** Faults that take one manager away and leave the other two a quorum. */
 const LEADER_LOSSES: ReadonlySet<Fault> = new Set(
@@ -91,6 +97,7 @@ export class StepRun {
   readonly #openLosses: number[] = [];
   #hasFaultBegun = false;
   #hasConverged = false;
+  #healedMs: number | undefined;
   #rejoin: StepRecord['rejoin'];
   #newDatabase: DatabaseStart | undefined;
 
@@ -378,8 +385,23 @@ export class StepRun {
     if (webHosts.size === 1)
       this.afterwards(() => this.command(this.before.leader, 'rebalance', 'shop_web'));
     for (const action of this.#afterwards) await this.expect('the operation ends', action);
-    return (
-      this.#afterwards.length === 0 || cluster.converges('not converged after the last command')
+    const isHealed =
+      this.#afterwards.length === 0 ||
+      (await cluster.converges('not converged after the last command'));
+    if (!isHealed) return false;
+    this.#healedMs = Date.now();
+    const wrong = await remaining(
+      async () => stillTrue(await cluster.problemLists(), cluster.seen.reportedCodes),
+      UNLISTED_MS,
+    );
+    cluster.seen.results.push({ atMs: Date.now(), what: 'listed after it has healed', wrong });
+    return true;
+  }
+
+  /** A fault can also keep a command from reporting its failure. */
+  get #rightAlerts(): string[] {
+    return this.#step.operations.flatMap(({ operation: { alerts = [], leaves = [] } }) =>
+      this.hasCompany ? [...alerts, ...leaves] : alerts,
     );
   }
 
@@ -396,6 +418,8 @@ export class StepRun {
         startMs,
         endMs: Date.now(),
         changes: this.changes,
+        healedMs: this.#healedMs,
+        rightAlerts: this.#rightAlerts,
         disturbances: this.#disturbances,
         isLeased: this.#cluster.isLeased,
         newDatabase: this.#newDatabase,

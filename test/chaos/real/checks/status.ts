@@ -1,4 +1,5 @@
 /** Checks that `skein problems` and the alerts tell the truth. */
+import { isCrash } from '../../../../src/shared/model/monitoring/problems.ts';
 import {
   CLUSTER_PORTS,
   HOST_NAMES,
@@ -21,8 +22,11 @@ const UNEXPLAINED_MS = 20_000;
 const UNALERTED_MS = 30_000;
 
 /** These problems do not explain why requests fail. */
-const NO_CAUSE =
+export const NO_CAUSE =
   /^(backup-|copy-|image-copies|alert-failing|rolled-back|move-failed|failed-over|standby-unusable|failover-unready)/;
+
+/** Writes were discarded or set aside. */
+export const LOSS = /^(failed-over|data-lost|data-left-behind)$/;
 
 /** Nothing in a run makes these services exit by themselves. */
 const NEVER_CRASH = new Set(['shop_probe', 'shop_single']);
@@ -127,6 +131,18 @@ export function unresolved(
     .filter(({ code }) => !reportedCodes.includes(code));
   return [...new Set(problems.map(({ code, name, reason }) => `${code} ${name}: ${reason}`))];
 }
+
+/** The problems that a step has left behind, other than losses and past events. */
+export const stillTrue = (lists: readonly ProblemList[], reportedCodes: readonly string[]) =>
+  unresolved(
+    lists.map((list) => ({
+      ...list,
+      problems: list.problems.filter(
+        ({ code, isPast }) => !LOSS.test(code) && !(isCrash(code) && isPast === true),
+      ),
+    })),
+    reportedCodes,
+  );
 
 export function* checkStatus(seen: Observations): Generator<Violation> {
   for (const step of seen.steps)

@@ -15,7 +15,7 @@ import {
   type StepRecord,
 } from '../observations.ts';
 import { poolTimesOf } from './pools.ts';
-import { unlistedPorts } from './status.ts';
+import { stillTrue, unlistedPorts } from './status.ts';
 import { figuresOf, violationsOf } from './verdict.ts';
 
 const verdict = (seen: Partial<Observations>): string =>
@@ -169,6 +169,60 @@ test('a power cut is no crash, and causes an alert', () => {
   passes({ steps, problemLists, alerted: ['h1'] });
   passes({ steps, problemLists: [...problemLists, list(20)] });
   passes({ steps, problemLists: [10, 45].map((at) => list(at, 'node-down', 'shop_web')) });
+});
+
+const message = (at: number, change: string, since = 0) => {
+  const [, sign, code = '', name = ''] = /^([+-])(\S+) (\S+)$/.exec(change) ?? [];
+  const stack = name.startsWith('shop') ? 'shop' : null;
+  const kind = stack === null ? 'node' : 'service';
+  const item = {
+    key: code + name,
+    code,
+    kind,
+    name,
+    stack,
+    since: new Date(since * 1000).toJSON(),
+  };
+  const [firing, resolved] = sign === '+' ? [[item], []] : [[], [item]];
+  return { id: '', type: 'problems', manager: 'h2', atMs: at * 1000, firing, resolved };
+};
+const down = (length: number): Sample[] =>
+  failing('order', 'h2', length).map((sample) => ({ ...sample, error: 'timeout' }));
+
+test('an outage of over 90 s needs an alert with its cause, unless no manager runs', () => {
+  const seen = { steps: [step('power-cut', 'h3')], samples: down(100) };
+  fails(seen, /no alert named a cause/);
+  fails({ ...seen, alerts: [message(60, '+copy-failed shop_pgdata')] }, /no alert named a cause/);
+  fails({ ...seen, alerts: [message(95, '+node-down h3')] }, /no alert named a cause/);
+  passes({ ...seen, alerts: [message(60, '+node-down h3')] });
+  passes({ ...seen, samples: down(80) });
+  const allOff = { ...seen, steps: [step('power-cut-all', ...HOST_NAMES)] };
+  passes(allOff);
+  const heartbeat = { ...message(45, ''), type: 'heartbeat', resolved: [] };
+  fails({ ...allOff, alerts: [heartbeat] }, /no alert named a cause/);
+});
+
+test('no message says that the site is back while it fails', () => {
+  const seen = { steps: [step('power-cut', 'h3')], samples: down(80) };
+  fails({ ...seen, alerts: [message(50, '-route-errors shop_web')] }, /resolved while order/);
+  passes({ ...seen, alerts: [message(50, '-node-down h1'), message(85, '-unplaced shop_db')] });
+});
+
+test('a step that nobody noticed, and that healed within the delay, sends nothing', () => {
+  const quiet = { ...step('power-cut', 'h3'), healedMs: 80_000 };
+  const alerts = [message(300, '+crashing shop_db', 20)];
+  fails({ steps: [quiet], alerts }, /nobody noticed/);
+  passes({ steps: [quiet], alerts, samples: down(30) });
+  passes({ steps: [{ ...quiet, healedMs: 150_000 }], alerts });
+  passes({ steps: [{ ...quiet, rightAlerts: ['crashing'] }], alerts });
+  passes({ steps: [quiet], alerts: [message(300, '+failed-over shop_pgdata', 20)] });
+});
+
+test('only losses and past events stay listed after a step', () => {
+  const codes = ['failed-over', 'rolled-back', 'crashing', 'copy-failed'];
+  const problems = codes.map((code) => ({ code, name: 'db', reason: '', isPast: true }));
+  assert.deepEqual(stillTrue([{ ...list(0), problems }], ['rolled-back']), ['copy-failed db: ']);
+  assert.deepEqual(stillTrue([list(0, 'crashing', 'db')], []), ['crashing db: ']);
 });
 
 test('requests may fail for long only if nothing can serve them', () => {

@@ -8,6 +8,7 @@ import {
   seconds,
   type Violation,
 } from '../observations.ts';
+import { checkAlerts } from './alerts.ts';
 import { checkData, checkFailovers, checkOneWriter } from './data.ts';
 import { checkOutages, judgedSamples, outagesOf } from './outages.ts';
 import { checkPools } from './pools.ts';
@@ -30,6 +31,7 @@ const CHECKS: Readonly<Record<string, (seen: Observations) => Iterable<Violation
   pools: checkPools,
   commands: ({ results }) => failed(results),
   status: checkStatus,
+  alerts: checkAlerts,
   convergence: ({ convergence }) => failed(convergence),
   outages: checkOutages,
   traffic: checkTraffic,
