@@ -124,6 +124,9 @@ async function showsReleases({ admin }: Scene): Promise<void> {
   await admin.open('Services');
   await admin.page.getByRole('link', { name: 'shop', exact: true }).click();
   await admin.row('2').getByText('Failed', { exact: true }).waitFor();
+  const rollback = admin.page.getByRole('button', { name: 'Roll back to release 2' });
+  assert.equal(await rollback.isVisible(), false);
+  await admin.row('2').locator('summary').click();
   const dialog = await admin.ask('Roll back to release 2');
   await dialog.getByText('release 2 failed when it was deployed').waitFor();
   await dialog.getByRole('button', { name: 'Cancel' }).click();

@@ -1,16 +1,19 @@
 /** The screens and dialogs that explain or fix a problem. */
 import type { Session } from '../../shared/console/protocol.ts';
-import type { ProblemRow } from '../../shared/console/views.ts';
+import type { ProblemEntryRow, ProblemRow } from '../../shared/console/views.ts';
 import { logsAddress, requestsAddress, serviceAddress, stackAddress } from './address.ts';
 
 /** The problems that the output of an ended task usually explains. */
 const HAS_LOGS = new Set(['crashing', 'out-of-memory', 'unhealthy', 'job-failed']);
 
-export function remediesOf(
+type Can = (permission: keyof Session['can']) => boolean;
+type Remedy = [label: string, address: string];
+
+function remediesOf(
   { code, kind, name, stack, command, isOfFailedRelease }: ProblemRow,
-  can: (permission: keyof Session['can']) => boolean,
-): [label: string, address: string][] {
-  const found: [string, string][] = [];
+  can: Can,
+): Remedy[] {
+  const found: Remedy[] = [];
   if (kind !== 'service') return found;
   // A service's previous version may be broken too, so a successful release is the better target.
   const needsRelease = isOfFailedRelease || command.startsWith('skein stack rollback');
@@ -30,4 +33,10 @@ export function remediesOf(
   if (code === 'route-unreachable' || code === 'route-errors')
     found.push(['Failed requests', requestsAddress({ service: name, status: '5xx' })]);
   return found;
+}
+
+/** Those of the entry's own object, so a crash keeps the rollback of its paused update. */
+export function entryRemedies(entry: ProblemEntryRow, can: Can): Remedy[] {
+  const own = entry.under.filter(({ kind, name }) => kind === entry.kind && name === entry.name);
+  return [...new Map([entry, ...own].flatMap((problem) => remediesOf(problem, can)))];
 }

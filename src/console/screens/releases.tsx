@@ -45,8 +45,48 @@ export const ReleaseSummary = ({ release }: { readonly release: ReleaseRow }): V
   </span>
 );
 
+type RollbackButtonProps = { readonly number: number; readonly children: string };
+
+const RollbackButton = ({ number, children }: RollbackButtonProps): VNode => (
+  <ActionButton
+    icon="undo"
+    label={`Roll back to release ${number}`}
+    refusal={refusalOf('restore')}
+    onClick={() => setParameters({ rollback: String(number) })}
+  >
+    {children}
+  </ActionButton>
+);
+
+const canRollBackTo = ({ isRestorable, isCurrent }: ReleaseRow): boolean =>
+  isRestorable && !isCurrent;
+
+const Change = ({ restores, message, changed }: ReleaseRow): VNode => (
+  <>
+    {restores > 0 && <p>Rollback to release {restores}</p>}
+    {message !== '' && <p>{visible(message)}</p>}
+    <div class="muted">
+      <Clipped text={changed.join(', ')} />
+    </div>
+  </>
+);
+
+/** One line that opens. A rollback to a broken release is offered only inside. */
+const Failure = (release: ReleaseRow): VNode => (
+  <details>
+    <summary class="reason">
+      {capitalize(visible(release.error)) || `Release ${release.number} did not finish`}
+    </summary>
+    <Change {...release} />
+    {canRollBackTo(release) && release.isBroken && (
+      <RollbackButton number={release.number}>Roll back to it anyway</RollbackButton>
+    )}
+  </details>
+);
+
 function Row({ release, isCurrent }: { release: ReleaseRow; isCurrent: boolean }): VNode {
-  const { number, outcome, restores, message, error } = release;
+  const { number, outcome } = release;
+  const hasFailed = release.isBroken || release.error !== '';
   return (
     <tr>
       <th scope="row" class="c-number" data-label="Release">
@@ -55,14 +95,7 @@ function Row({ release, isCurrent }: { release: ReleaseRow; isCurrent: boolean }
       <td class="c-outcome">
         <Status tone={TONES[outcome] ?? 'unknown'}>{capitalize(outcomeText(release))}</Status>
       </td>
-      <td class="c-change">
-        {restores > 0 && <p>Rollback to release {restores}</p>}
-        {message !== '' && <p>{visible(message)}</p>}
-        <div class="muted">
-          <Clipped text={release.changed.join(', ')} />
-        </div>
-        {error !== '' && <p class="reason">{capitalize(visible(error))}</p>}
-      </td>
+      <td class="c-change">{hasFailed ? <Failure {...release} /> : <Change {...release} />}</td>
       <td class="c-commit mono">{visible(release.commit) || UNKNOWN}</td>
       <td class="c-by">
         <Clipped text={release.author} />
@@ -71,15 +104,8 @@ function Row({ release, isCurrent }: { release: ReleaseRow; isCurrent: boolean }
         <Ago ms={release.time} />
       </td>
       <td class="c-actions">
-        {release.isRestorable && !release.isCurrent && (
-          <ActionButton
-            icon="undo"
-            label={`Roll back to release ${number}`}
-            refusal={refusalOf('restore')}
-            onClick={() => setParameters({ rollback: String(number) })}
-          >
-            Roll back
-          </ActionButton>
+        {canRollBackTo(release) && !release.isBroken && (
+          <RollbackButton number={number}>Roll back</RollbackButton>
         )}
       </td>
     </tr>

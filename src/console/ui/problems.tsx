@@ -1,11 +1,11 @@
 /** The list of problems at the top of a screen. */
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { ProblemRow } from '../../shared/console/views.ts';
+import type { ProblemEntryRow, ProblemRow } from '../../shared/console/views.ts';
 import { refusalOf } from '../api/session.ts';
 import { nodeAddress, serviceAddress, stackAddress, volumeAddress } from '../lib/address.ts';
 import { capitalize, count, plural } from '../lib/format.ts';
-import { remediesOf } from '../lib/remedies.ts';
+import { entryRemedies } from '../lib/remedies.ts';
 import { visible } from '../lib/text.ts';
 import { Command } from './command.tsx';
 import { Icon } from './icon.tsx';
@@ -24,8 +24,8 @@ const addressOf = ({ kind, name }: ProblemRow): string => {
 };
 
 /** The command is shown only if the console has no button for the problem. */
-function Remedies({ problem }: { readonly problem: ProblemRow }): VNode | null {
-  const remedies = remediesOf(problem, (permission) => refusalOf(permission) === undefined);
+function Remedies({ problem }: { readonly problem: ProblemEntryRow }): VNode | null {
+  const remedies = entryRemedies(problem, (permission) => refusalOf(permission) === undefined);
   if (remedies.length === 0)
     return problem.command === '' ? null : <Command text={problem.command} />;
   return (
@@ -39,14 +39,34 @@ function Remedies({ problem }: { readonly problem: ProblemRow }): VNode | null {
   );
 }
 
-const Problem = ({ problem }: { readonly problem: ProblemRow }): VNode => (
+const Subject = ({ problem }: { readonly problem: ProblemRow }): VNode => (
+  <Link class="name" to={addressOf(problem)}>
+    {visible(problem.title ?? problem.name) || 'Cluster'}
+  </Link>
+);
+
+const Under = ({ under, underCount }: ProblemEntryRow): VNode => (
+  <ul class="under" aria-label="Problems with the same cause">
+    {under.map((problem) => (
+      <li key={problem.id}>
+        <Subject problem={problem} /> <span class="tag">{problem.code}</span>{' '}
+        <span class="reason muted">{capitalize(visible(problem.reason))}</span>
+      </li>
+    ))}
+    {underCount > under.length && (
+      <li class="muted">
+        And {count(underCount - under.length)} more. List all with <code>skein problems</code>.
+      </li>
+    )}
+  </ul>
+);
+
+const Problem = ({ problem }: { readonly problem: ProblemEntryRow }): VNode => (
   <li class={problem.severity}>
     <Icon name={TONES[problem.severity]} />
     <div class="what">
       <div class="line">
-        <Link class="name" to={addressOf(problem)}>
-          {visible(problem.title ?? problem.name) || 'Cluster'}
-        </Link>
+        <Subject problem={problem} />
         <span class="sr-only">{problem.severity}</span>
         <span class="tag">{problem.code}</span>
         <span class="muted">
@@ -56,12 +76,16 @@ const Problem = ({ problem }: { readonly problem: ProblemRow }): VNode => (
         </span>
       </div>
       <p class="reason">{capitalize(visible(problem.reason))}</p>
+      {problem.underCount > 0 && <Under {...problem} />}
     </div>
     <Remedies problem={problem} />
   </li>
 );
 
-type ProblemsProps = { readonly problems: readonly ProblemRow[]; readonly total?: number | null };
+type ProblemsProps = {
+  readonly problems: readonly ProblemEntryRow[];
+  readonly total?: number | null;
+};
 
 export function Problems({ problems, total }: ProblemsProps): VNode | null {
   const [isOpen, setOpen] = useState(false);

@@ -7,7 +7,7 @@ import {
   watchProblems,
 } from '../../shared/client/monitoring/problems.ts';
 import { stackServices } from '../../shared/client/stacks.ts';
-import type { ProblemList } from '../../shared/wire/gen/problems.ts';
+import type { Problem, ProblemList } from '../../shared/wire/gen/problems.ts';
 import { ClientCommand } from '../cli/base-commands/client-command.ts';
 import { ExitCode } from '../cli/command-error.ts';
 import { withCluster } from '../cli/connection.ts';
@@ -16,6 +16,7 @@ import {
   changeLine,
   problemChanges,
   problemColumns,
+  problemLines,
   warningsOf,
 } from '../cli/present/problems.ts';
 import { tableOf } from '../cli/present/table.ts';
@@ -26,8 +27,8 @@ type Options = { readonly stack: string | undefined; readonly isJson: boolean };
 export class ProblemsCommand extends ClientCommand {
   static override summary = 'List everything that is not as it should be';
   static override description =
-    'Shows each problem of services, nodes and the cluster with its reason and a command that ' +
-    'helps. Nodes that are down come first, and failed releases last. Exits with code 1 if there is any, or if the manager has no leader.';
+    'Shows each problem of services, nodes and the cluster with its reason. Problems with one cause form one entry, with a command that ' +
+    'helps. Refused disks and nodes that are down come first, and failed releases last. Exits with code 1 if there is any, or if the manager has no leader.';
 
   static override examples = [
     '<%= config.bin %> <%= command.id %>',
@@ -65,8 +66,9 @@ export class ProblemsCommand extends ClientCommand {
     if (isJson) for (const each of problems) this.print(JSON.stringify(problemJson(each)));
     else if (problems.length > 0) {
       const columns = problemColumns(cluster.clock.nowMs());
-      this.terminal.out(tableOf(problems, columns, this.terminal.columns));
-      this.print(['', ...adviceLines(problems)].join('\n'));
+      const lines = problemLines(problems);
+      this.terminal.out(tableOf(lines, columns, this.terminal.columns));
+      this.print(['', ...adviceLines(lines)].join('\n'));
     } else if (!stale) this.print('No problems found');
     for (const warning of warningsOf(list)) this.#warn(warning);
     if (problems.length > 0 || stale) process.exitCode = ExitCode.FAILED;
@@ -95,7 +97,9 @@ export class ProblemsCommand extends ClientCommand {
     list: ProblemList,
     { isJson, nowMs }: Options & { readonly nowMs: number },
   ): Promise<void> {
-    for (const each of problemChanges(before?.problems ?? [], list.problems)) {
+    const shown = (problems: readonly Problem[] = []) =>
+      isJson ? problems : problemLines(problems);
+    for (const each of problemChanges(shown(before?.problems), shown(list.problems))) {
       const json = { change: each.change, ...problemJson(each.problem) };
       const line = isJson ? JSON.stringify(json) : changeLine(each, nowMs);
       await this.terminal.pour('out', Buffer.from(`${line}\n`));

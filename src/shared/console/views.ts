@@ -65,6 +65,13 @@ export type ProblemRow = {
   readonly isOfFailedRelease: boolean;
 };
 
+/** One cause. Its severity is the worst of its problems. */
+export type ProblemEntryRow = ProblemRow & {
+  /** The first of the problems under it, worst first. A reason is empty if it adds nothing. */
+  readonly under: readonly ProblemRow[];
+  readonly underCount: number;
+};
+
 /** The state of the service's condition. `healthy` is `serving`, and `completed` is `idle` after a job has succeeded. */
 export type Health =
   | 'healthy'
@@ -133,6 +140,8 @@ export type ReleaseRow = {
   /** The services have its specs now. True for several after a rollback. */
   readonly isCurrent: boolean;
   readonly isRestorable: boolean;
+  /** It has failed or was interrupted, and not only because of services that were failing before it. */
+  readonly isBroken: boolean;
 };
 
 export type ServiceRow = {
@@ -165,8 +174,8 @@ export type ServiceRow = {
 
 export type ServicesView = {
   /** Worst first. The filter does not apply to them. */
-  readonly problems: readonly ProblemRow[];
-  /** Null while the problems are unknown. */
+  readonly problems: readonly ProblemEntryRow[];
+  /** The number of entries. Null while the problems are unknown. */
   readonly problemCount: number | null;
   /** By stack, then name. Services outside a stack come last. */
   readonly services: readonly ServiceRow[];
@@ -244,7 +253,7 @@ export type ServiceDetail = ServiceRow & {
 export type ServiceView = {
   /** Null if there is no such service. */
   readonly service: ServiceDetail | null;
-  readonly problems: readonly ProblemRow[];
+  readonly problems: readonly ProblemEntryRow[];
   /** The tasks that are meant to run, by slot. */
   readonly tasks: readonly TaskRow[];
   readonly paging: Paging;
@@ -282,7 +291,7 @@ export type NodeRow = {
 };
 
 export type NodesView = {
-  readonly problems: readonly ProblemRow[];
+  readonly problems: readonly ProblemEntryRow[];
   /** By name. */
   readonly nodes: readonly NodeRow[];
   readonly paging: Paging;
@@ -333,7 +342,7 @@ export type VolumeRow = {
 };
 
 export type VolumesView = {
-  readonly problems: readonly ProblemRow[];
+  readonly problems: readonly ProblemEntryRow[];
   /** By name. */
   readonly volumes: readonly VolumeRow[];
   readonly paging: Paging;

@@ -1,5 +1,6 @@
-/** Problems as a table, and their changes as lines. */
+/** Problems as a table of entries, and their changes as lines. */
 import { deepEqual } from '../../../shared/kit/deep-equal.ts';
+import { problemEntries } from '../../../shared/model/monitoring/problem-entries.ts';
 import { millisOf, timestampOf } from '../../../shared/model/time.ts';
 import { timeText } from '../../../shared/spec/message-json.ts';
 import type { Problem, ProblemList } from '../../../shared/wire/gen/problems.ts';
@@ -10,17 +11,29 @@ import type { Column } from './table.ts';
 const objectText = ({ kind, name, title }: Problem): string =>
   kind === name ? kind : `${kind} ${title || name}`;
 
-export const problemColumns = (nowMs: number): readonly Column<Problem>[] => [
-  { title: 'code', cell: ({ code }) => code },
+/** A problem, with the main problem of its entry unless it is that itself. */
+export type ProblemLine = Problem & { readonly main?: Problem };
+
+export const problemLines = (problems: readonly Problem[]): readonly ProblemLine[] =>
+  problemEntries(problems).flatMap(({ main, under }) => [
+    main,
+    ...under.map((problem) => ({ ...problem, main })),
+  ]);
+
+export const problemColumns = (nowMs: number): readonly Column<ProblemLine>[] => [
+  { title: 'code', cell: ({ code, main }) => (main === undefined ? code : `\\_ ${code}`) },
   { title: 'object', cell: objectText },
   { title: 'since', cell: ({ since }) => `${ageText(nowMs - millisOf(since))} ago` },
   { title: 'tasks', cell: ({ tasks }) => (tasks === 0 ? '' : String(tasks)) },
   { title: 'reason', cell: ({ reason }) => reason, wraps: 'below' },
 ];
 
-export const adviceLines = (problems: readonly Problem[]): readonly string[] => [
+/** One command for each entry. */
+export const adviceLines = (lines: readonly ProblemLine[]): readonly string[] => [
   ...new Set(
-    problems.map(({ name, title, command }) => singleLine(`${title || name}: try: ${command}`)),
+    lines
+      .filter(({ main }) => main === undefined)
+      .map(({ name, title, command }) => singleLine(`${title || name}: try: ${command}`)),
   ),
 ];
 
@@ -32,15 +45,20 @@ export const warningsOf = ({ stale, warnings }: ProblemList): readonly string[] 
 
 export type ProblemChange = {
   readonly change: 'open' | 'changed' | 'resolved';
-  readonly problem: Problem;
+  readonly problem: ProblemLine;
 };
 
 /** The command of a crash loop names another task after each restart, which is no news. */
-const gistOf = ({ reason, tasks, cause }: Problem): unknown => [reason, tasks, cause];
+const gistOf = ({ reason, tasks, cause, main }: ProblemLine): unknown => [
+  reason,
+  tasks,
+  cause,
+  main?.key,
+];
 
 export function problemChanges(
-  before: readonly Problem[],
-  after: readonly Problem[],
+  before: readonly ProblemLine[],
+  after: readonly ProblemLine[],
 ): readonly ProblemChange[] {
   const gone = new Map(before.map((problem) => [problem.key, problem]));
   const changes = after.flatMap((problem): ProblemChange[] => {
@@ -54,10 +72,11 @@ export function problemChanges(
 }
 
 export function changeLine({ change, problem }: ProblemChange, nowMs: number): string {
-  const { code, tasks, reason, command, since } = problem;
+  const { code, tasks, reason, command, since, main } = problem;
   const time = timeText(change === 'open' ? since : timestampOf(nowMs));
   const head = `${time}  ${change.padEnd(8)}  ${code}  ${objectText(problem)}`;
   if (change === 'resolved') return singleLine(head);
   const count = tasks === 0 ? '' : `  ${tasks} task${tasks === 1 ? '' : 's'}`;
-  return singleLine(`${head}${count}  ${reason}  (try: ${command})`);
+  const end = main === undefined ? `try: ${command}` : `see ${main.code} of ${objectText(main)}`;
+  return singleLine(`${head}${count}${reason && `  ${reason}`}  (${end})`);
 }

@@ -12,6 +12,7 @@ export type Found = {
   readonly occurrence?: number;
   readonly name: string;
   readonly title?: string;
+  readonly group?: string;
   readonly stack?: string | undefined;
   /** By default, when this manager first saw it. It never moves forward while the problem lasts. */
   readonly sinceMs?: number;

@@ -2880,6 +2880,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['title', 'title', 13, 'string', 'optional'],
     ['last_seen', 'lastSeen', 14, 'google.protobuf.Timestamp', 'optional'],
     ['caused_by', 'causedBy', 15, 'string', 'optional'],
+    ['group', 'group', 20, 'string', 'optional'],
   ],
   'skein.v1.ListProblemsRequest': [['stack', 'stack', 1, 'string', 'optional']],
   'skein.v1.ProblemList': [

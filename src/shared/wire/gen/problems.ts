@@ -25,10 +25,11 @@ export type Problem = {
   readonly title: string;
   readonly lastSeen: Timestamp | undefined;
   readonly causedBy: string;
+  readonly group: string;
 };
 
 const KNOWN_Problem: ReadonlySet<number> = new Set([
-  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15,
+  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 20,
 ]);
 export const Problem: Codec<Problem> = {
   name: 'skein.v1.Problem',
@@ -49,12 +50,17 @@ export const Problem: Codec<Problem> = {
       title: init.title ?? '',
       lastSeen: init.lastSeen === undefined ? undefined : Timestamp.create(init.lastSeen),
       causedBy: init.causedBy ?? '',
+      group: init.group ?? '',
     };
   },
   encode: (message) => encodeWith(Problem.write, message),
   decode: (bytes) => decodeWith('skein.v1.Problem', Problem.read, bytes),
   write(w: Writer, m: Problem): void {
     let mark = 0;
+    if (m.group !== '') {
+      w.string(m.group);
+      w.varint(162);
+    }
     if (m.causedBy !== '') {
       w.string(m.causedBy);
       w.varint(122);
@@ -135,6 +141,7 @@ export const Problem: Codec<Problem> = {
     let _title: string = '';
     let _lastSeen: Timestamp | undefined;
     let _causedBy: string = '';
+    let _group: string = '';
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -185,6 +192,9 @@ export const Problem: Codec<Problem> = {
         case 122:
           _causedBy = r.string();
           break;
+        case 162:
+          _group = r.string();
+          break;
         default:
           r.skip(tag, KNOWN_Problem);
       }
@@ -205,6 +215,7 @@ export const Problem: Codec<Problem> = {
       title: _title,
       lastSeen: _lastSeen,
       causedBy: _causedBy,
+      group: _group,
     };
   },
 };

@@ -67,6 +67,8 @@ export const releaseRow = (release: Release): ReleaseRow => ({
   error: clipped(release.error),
   isCurrent: release.current,
   isRestorable: release.restorable,
+  isBroken:
+    ['failed', 'interrupted'].includes(release.outcome) && (release.undone || !release.blameless),
 });
 
 export class Application {

@@ -5,6 +5,7 @@ import type { ServiceRow } from '../../../shared/client/lists.ts';
 import { nodesInOrder } from '../../../shared/client/text/node-text.ts';
 import { pageOf, wordFilter } from '../../../shared/console/paging.ts';
 import type { ClusterView, NodesView } from '../../../shared/console/views.ts';
+import { problemEntries } from '../../../shared/model/monitoring/problem-entries.ts';
 import type { StatusResponse } from '../../../shared/wire/gen/operations.ts';
 import type { ProblemList } from '../../../shared/wire/gen/problems.ts';
 import type { GetUsageResponse } from '../../../shared/wire/gen/usage.ts';
@@ -83,7 +84,7 @@ export function clusterView(context: ViewContext, isLimited: boolean): ViewSourc
       return () => ({
         manager: status?.manager.hostname ?? '',
         quorum: status === undefined ? null : quorumOf(status),
-        problemCount: problems.value?.problems.length ?? null,
+        problemCount: problems.value ? problemEntries(problems.value.problems).length : null,
       });
     },
   };

@@ -1,6 +1,12 @@
 /** Problems in the order in which a person should read them. */
-import { PAGE_ROWS, type ProblemRow, type Severity } from '../../../shared/console/views.ts';
-import { outagesFirst, type ProblemCode } from '../../../shared/model/monitoring/problems.ts';
+import {
+  PAGE_ROWS,
+  type ProblemEntryRow,
+  type ProblemRow,
+  type Severity,
+} from '../../../shared/console/views.ts';
+import { causesFirst, problemEntries } from '../../../shared/model/monitoring/problem-entries.ts';
+import type { ProblemCode } from '../../../shared/model/monitoring/problems.ts';
 import type { Problem } from '../../../shared/wire/gen/problems.ts';
 import type { Release } from '../../../shared/wire/gen/releases.ts';
 import { clipped, timeOf } from './rows.ts';
@@ -18,6 +24,7 @@ const FIXED: ReadonlyMap<string, Severity> = new Map<ProblemCode, Severity>([
   ['foreign-writer', 'critical'],
   ['data-split', 'critical'],
   ['group-apart', 'critical'],
+  ['disk-copy', 'critical'],
   ['job-failed', 'warning'],
   ['image-copies', 'minor'],
   ['mixed-images', 'minor'],
@@ -26,15 +33,19 @@ const FIXED: ReadonlyMap<string, Severity> = new Map<ProblemCode, Severity>([
 ]);
 
 const ORDER: readonly Severity[] = ['critical', 'warning', 'minor'];
+const UNDER_MAX = 20;
+
+const bySeverity = (a: ProblemRow, b: ProblemRow): number =>
+  ORDER.indexOf(a.severity) - ORDER.indexOf(b.severity);
 
 /** Problems of nodes and of the cluster come first among equals, because they cause those of services. */
 const worstFirst = (a: ProblemRow, b: ProblemRow): number =>
-  ORDER.indexOf(a.severity) - ORDER.indexOf(b.severity) ||
-  outagesFirst(a, b) ||
+  bySeverity(a, b) ||
+  causesFirst(a, b) ||
   Number(a.kind === 'service') - Number(b.kind === 'service');
 
 /**
- * The first page, worst first.
+ * The first page of entries, worst first.
  *
  * @param downIds the services without a running task
  */
@@ -42,14 +53,10 @@ export function problemRows(
   problems: readonly Problem[],
   downIds: ReadonlySet<string> = new Set(),
   releases: readonly Release[] = [],
-): ProblemRow[] {
-  const causes = new Set(
-    problems.flatMap(({ objectId, downNodeIds }) => (downIds.has(objectId) ? downNodeIds : [])),
-  );
+): ProblemEntryRow[] {
   const newest = new Map(releases.toReversed().map((each) => [each.stack, each]));
-  const rows = problems.map((problem): ProblemRow => {
+  const rowOf = (problem: Problem): ProblemRow => {
     const { key: id, code, kind, name, stack, tasks, command, objectId } = problem;
-    const isOutage = downIds.has(objectId) || (code === 'node-down' && causes.has(objectId));
     const release = newest.get(stack);
     return {
       id,
@@ -60,12 +67,19 @@ export function problemRows(
       stack,
       tasks,
       command,
-      severity: FIXED.get(code) ?? (isOutage ? 'critical' : 'warning'),
+      severity: FIXED.get(code) ?? (downIds.has(objectId) ? 'critical' : 'warning'),
       since: timeOf(problem.since),
       reason: clipped(problem.reason),
       isOfFailedRelease:
         release?.outcome === 'failed' && release.number > 1 && release.changed.includes(name),
     };
+  };
+  const rows = problemEntries(problems).map(({ main, under }): ProblemEntryRow => {
+    const row = rowOf(main);
+    const others = under.map(rowOf).toSorted(bySeverity);
+    const [worst = row] = [row, ...others].toSorted(bySeverity);
+    const { severity } = worst;
+    return { ...row, severity, under: others.slice(0, UNDER_MAX), underCount: others.length };
   });
   return rows.toSorted(worstFirst).slice(0, PAGE_ROWS);
 }

@@ -38,9 +38,9 @@ test('[CNS12] a service is healthy only if that is known', () => {
 
 test("a node's problem is listed before the problems of services, which keep their order", () => {
   const problems = [
-    Problem.create({ kind: 'service', name: 'web' }),
-    Problem.create({ kind: 'service', name: 'db' }),
-    Problem.create({ kind: 'node', name: 'two' }),
+    Problem.create({ key: 'web', kind: 'service', name: 'web' }),
+    Problem.create({ key: 'db', kind: 'service', name: 'db' }),
+    Problem.create({ key: 'two', kind: 'node', name: 'two' }),
   ];
   assert.deepEqual(
     problemRows(problems).map(({ name }) => name),
@@ -48,18 +48,50 @@ test("a node's problem is listed before the problems of services, which keep the
   );
 });
 
-test('[CNS20] an outage and its cause come before warnings, and those before minor problems', () => {
+test('[CNS20] the cause of an outage comes before warnings, and those before minor problems', () => {
   const problems = [
     { code: 'image-copies', kind: 'service', name: 'db' },
     { code: 'crashing', kind: 'service', name: 'web' },
     { code: 'node-down', kind: 'node', name: 'spare' },
     { code: 'unplaced', kind: 'service', name: 'db', downNodeIds: ['two'] },
     { code: 'node-down', kind: 'node', name: 'two' },
-  ].map((each) => Problem.create({ ...each, objectId: each.name }));
-  assert.deepEqual(
-    problemRows(problems, new Set(['db'])).map(({ name, severity }) => `${name} ${severity}`),
-    ['two critical', 'db critical', 'spare warning', 'web warning', 'db minor'],
+  ].map((each) =>
+    Problem.create({ ...each, key: `${each.code}/${each.kind}/${each.name}`, objectId: each.name }),
   );
+  const rows = problemRows(problems, new Set(['db']));
+  assert.partialDeepStrictEqual(rows[0], {
+    under: [{ name: 'db', code: 'unplaced' }],
+    underCount: 1,
+  });
+  assert.deepEqual(
+    rows.map(({ name, severity }) => `${name} ${severity}`),
+    ['two critical', 'spare warning', 'web warning', 'db minor'],
+  );
+});
+
+test('[CNS20] an entry has its worst problems, and counts the others', () => {
+  const cause = Problem.create({ key: 'two', code: 'node-down', kind: 'node' });
+  const symptoms = Array.from({ length: 30 }, (_, at) =>
+    Problem.create({ key: `s${at}`, objectId: `s${at}`, kind: 'service', causedBy: 'two' }),
+  );
+  const [entry, other] = problemRows([cause, ...symptoms], new Set(['s29']));
+  assert.deepEqual(
+    [entry?.under.length, entry?.underCount, entry?.under[0]?.id, other],
+    [20, 30, 's29', undefined],
+  );
+});
+
+test('[CNS22] a release is broken if it has failed by its own fault, or was interrupted', () => {
+  for (const [release, isBroken] of [
+    [{ outcome: 'succeeded' }, false],
+    [{ outcome: 'unverified' }, false],
+    [{ outcome: 'failed', blameless: true }, false],
+    [{ outcome: 'failed', blameless: true, undone: true }, true],
+    [{ outcome: 'failed' }, true],
+    [{ outcome: 'interrupted' }, true],
+  ] as const) {
+    assert.equal(releaseRow(Release.create(release)).isBroken, isBroken, JSON.stringify(release));
+  }
 });
 
 test('[CNS21] a built image is named by the first release that has it', () => {

@@ -3,6 +3,7 @@ import type { Cluster } from '../../../shared/client/cluster.ts';
 import { serviceRows } from '../../../shared/client/lists.ts';
 import { pageOf } from '../../../shared/console/paging.ts';
 import type { ServicesView } from '../../../shared/console/views.ts';
+import { problemEntries } from '../../../shared/model/monitoring/problem-entries.ts';
 import { CLUSTER_LABEL, DOCKER_LABEL, ofStack } from '../../../shared/stack/labels.ts';
 import type { Release } from '../../../shared/wire/gen/releases.ts';
 import type { GetUsageResponse } from '../../../shared/wire/gen/usage.ts';
@@ -78,7 +79,7 @@ export function servicesView(
         const { releases, notes } = application;
         return {
           problems: problemRows(own, downIds, releases),
-          problemCount: problems.value === undefined ? null : own.length,
+          problemCount: problems.value === undefined ? null : problemEntries(own).length,
           services: rows.map((row) => {
             const { id } = row.service;
             return serviceRow(currentRow(context, row), used.get(id), application.of(row.service));

@@ -62,10 +62,14 @@ class Lab extends LeaderLab {
     return this;
   }
 
-  mount(): Promise<void> {
+  mount(sources = ['shop_db']): Promise<void> {
     return this.write((tx) => {
       const service = tx.services.get('db') ?? assert.fail();
-      const mounts = [{ type: MountType.VOLUME, source: 'shop_db', target: '/data' }];
+      const mounts = sources.map((source) => ({
+        type: MountType.VOLUME,
+        source,
+        target: `/${source}`,
+      }));
       const task = { runtime: { case: 'container', value: { mounts } } } as const;
       const mode = { case: 'replicated', value: { replicas: 1n } } as const;
       tx.services.update(Service.create({ ...service, spec: { ...service.spec, task, mode } }));
@@ -115,6 +119,26 @@ test('[VMOV48] the advice to fail over says that the copy is from before a resto
     failoverObstacle: { error: 'no fence' },
   });
   assert.match((await lab.after(1)).join(), /no fence\. A failover undoes the restore of shop_db/);
+});
+
+test('[PRB102] failed copies name the group of their volumes, if there is one', async () => {
+  const lab = await new Lab().begin();
+  const failed = { users: [{ service: 'db', slot: 1 }], copyFailure: { error: 'no space' } };
+  await lab.mount(['shop_db', 'shop_files']);
+  await lab.settings({ copies: { count: 1, every: durationOf(60_000) } });
+  await lab.record(failed);
+  const groups = () => lab.source.read().found.map(({ code, group }) => [code, group]);
+  assert.deepEqual(groups(), [['copy-failed', undefined]]);
+  await lab.write((tx) => {
+    const { value } = volumeRecords.get(tx, 'v') ?? assert.fail();
+    volumeRecords.create(tx, 'w', { ...value, name: 'shop_files', source: 'shop_files' });
+    const settings = VolumeSettings.create({ copies: { count: 1, every: durationOf(60_000) } });
+    updatePolicy(tx, 'shop_files', { settings }, lab.env.newId);
+  });
+  assert.deepEqual(groups(), [
+    ['copy-failed', 'v'],
+    ['copy-failed', 'v'],
+  ]);
 });
 
 test("[ANON17] a problem has an anonymous volume's service and path, and its command has the name", async () => {

@@ -44,6 +44,7 @@ import { settingsOf, volumeRecords } from '../../../workloads/volumes/stored.ts'
 import { configuredMs } from '../../../workloads/volumes/untracked.ts';
 import type { StoreContext } from '../context.ts';
 import { protectionProblems, stackOfServices } from './protections.ts';
+import { withGroups } from './volume-groups.ts';
 import type { Found, ProblemSource, SourceReport } from '../source.ts';
 import {
   checkText,
@@ -321,7 +322,10 @@ export class VolumeProblems implements ProblemSource {
     if (nowMs < this.#againMs) return this.#report;
     const found = this.#context.store.view((view) =>
       titled(view, [
-        ...volumeRecords.all(view).flatMap((volume) => problemsOf(view, volume, nowMs)),
+        ...withGroups(
+          view,
+          volumeRecords.all(view).flatMap((volume) => problemsOf(view, volume, nowMs)),
+        ),
         ...protectionProblems(view, nowMs),
       ]),
     );
