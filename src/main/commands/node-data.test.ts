@@ -117,6 +117,22 @@ describe('data outside named volumes', () => {
     assert.equal(await reasons(), '');
   });
 
+  test('[ANON5] neither is one to which a removed node has reported no write', async () => {
+    await ranOn('removed');
+    await ranOn('node1');
+    await socket.store.update((tx) => {
+      const { id, spec } = tx.services.byName('s_db') ?? assert.fail();
+      for (const row of tx.tasks.byService(id))
+        tx.tasks.update({ ...row.toTask(), serviceAnnotations: spec.annotations });
+    });
+    assert.equal(await reasons(), '');
+    await socket.store.update((tx) => {
+      const { id } = tx.services.byName('s_db') ?? assert.fail();
+      updateMountsRecord(tx, id, { unwatchedNodeIds: ['removed'] }, realEnv.newId);
+    });
+    assert.match(await reasons(), /without the data/);
+  });
+
   test('[BIND7] a drain fails for a service that waits, unless that is asked for', async () => {
     await deployOnW1();
     assert.doesNotMatch(await deploy(BIND), /Warning|update/);

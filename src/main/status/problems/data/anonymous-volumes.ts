@@ -15,22 +15,21 @@ import { hasLostVolumes } from '../../../workloads/volumes/node-data/reports.ts'
 import {
   anonymousRecords,
   anonymousRecordsOf,
-  isWatched,
+  wasWatched,
   volumeRecordOf,
 } from '../../../workloads/volumes/node-data/kept-volumes.ts';
 import { keepsWrites } from '../../../../shared/model/data/sent-masks.ts';
 import { millisOf } from '../../../../shared/model/time.ts';
 import { isUp } from '../../../workloads/volumes/moves/wishes.ts';
+import { RECENT_MS } from '../windows.ts';
 
 /** Nothing can be repaired in the running service, so the problem ends by itself. */
-const LISTED_MS = 3_600_000;
-
 function lostBy(view: View, service: Service, nowMs: number): Found[] {
   const [path] = anonymousDataOf(view, service);
   if (path === undefined) return [];
   const row = view.tasks
     .byService(service.id)
-    .find((each) => nowMs - each.createdAtMs < LISTED_MS && hasLostVolumes(each));
+    .find((each) => nowMs - each.createdAtMs < RECENT_MS && hasLostVolumes(each));
   if (row === undefined) return [];
   const { name } = service.spec.annotations;
   const hostname = view.nodes.get(row.nodeId)?.description?.hostname ?? row.nodeId;
@@ -50,11 +49,11 @@ function leftBy(view: View, service: Service, nowMs: number): Found[] {
   const rows = newestFirst(view.tasks.byService(service.id)).filter(hasStarted);
   const at = rows.findIndex(({ nodeId }) => !isSameMachine(view, rows[0]?.nodeId ?? '', nodeId));
   const [first, left] = [rows[at - 1], rows[at]];
-  if (first === undefined || left?.slot !== first.slot || nowMs - first.createdAtMs >= LISTED_MS)
+  if (first === undefined || left?.slot !== first.slot || nowMs - first.createdAtMs >= RECENT_MS)
     return [];
   // Such data has a record, and any other volume was empty.
-  if (isWatched(view, left) && keepsWrites(service.spec, path)) return [];
-  // A removed node does not count as watched, but its volume may have been restored or failed over.
+  if (wasWatched(view, left) && keepsWrites(service.spec, path)) return [];
+  // Its volume may have been restored or failed over.
   const formerHomes = anonymousRecordsOf(view, left)
     .filter(({ value }) => value.target === path)
     .flatMap(({ value }) => volumeRecordOf(view, value)?.formerHomes ?? []);
@@ -85,7 +84,7 @@ function detached(view: View, kept: AnonymousRecord, nowMs: number): Found[] {
   if (leftAt === undefined || service === undefined || home === undefined) return [];
   const node = view.nodes.get(home.nodeId);
   const sinceMs = millisOf(leftAt);
-  if (node === undefined && nowMs - sinceMs >= LISTED_MS) return [];
+  if (node === undefined && nowMs - sinceMs >= RECENT_MS) return [];
   const { name } = service.spec.annotations;
   const reason =
     `its task started without the data in ${target}, which is in an anonymous volume on node ${home.hostname}. ` +

@@ -9,14 +9,13 @@ import { dnsProviders, HELD_CAUSE, hostStatuses } from '../../../network/dns/sto
 import type { View } from '../../../cluster/store/view.ts';
 import type { ProblemsContext } from '../context.ts';
 import type { Found, ProblemSource } from '../source.ts';
-
-const PENDING_MS = 60_000;
+import { GRACE_MS } from '../windows.ts';
 
 type Context = Pick<ProblemsContext, 'store' | 'nowMs' | 'security'>;
 
 const hostProblems = (view: View, nowMs: number): Found[] =>
   hostStatuses(view).flatMap(({ host, status, error, sinceMs }): Found | [] => {
-    const isStuck = status === 'pending' && sinceMs !== 0 && nowMs - sinceMs > PENDING_MS;
+    const isStuck = status === 'pending' && sinceMs !== 0 && nowMs - sinceMs > GRACE_MS;
     if (status === 'held' || (error === '' && !isStuck)) return [];
     const stacks = new Set(view.services.find('route', host).map(stackOf));
     return {

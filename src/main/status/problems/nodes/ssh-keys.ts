@@ -8,9 +8,8 @@ import { NodeStatusState } from '../../../../shared/wire/gen/types.ts';
 import { sshHostOf, staysManager } from '../../../cluster/ssh/stored.ts';
 import type { ProblemsContext } from '../context.ts';
 import type { Finding, Found, ProblemSource } from '../source.ts';
+import { GRACE_MS } from '../windows.ts';
 
-/** The time that a new manager has for its first report. */
-const GRACE_MS = 60_000;
 const NAMED_MAX = 5;
 
 const tokensText = (names: readonly string[]): string =>
@@ -61,6 +60,7 @@ export function missingSshKeys({
         ({ host }) => host !== undefined && host.accepted.length + host.unknownKeys.length > 0,
       );
       const found = managers.flatMap(({ node, host }): Found[] => {
+        // A new manager needs time for its first report.
         const isLate = hasKeys && nowMs() - millisOf(node.meta.updatedAt) > GRACE_MS;
         const finding = host === undefined ? isLate && notSetUp(node) : findingOf(host);
         return finding

@@ -95,13 +95,16 @@ export const isExpendable = (view: View, record: VolumeRecord): boolean =>
     ),
   );
 
-/** Whether the task's node reports its writes to anonymous volumes. */
-export function isWatched(view: View, row: TaskRow): boolean {
+/** Like `isWatched`, but the node may have been removed since. */
+export function wasWatched(view: View, row: TaskRow): boolean {
   const node = view.nodes.get(row.nodeId);
   return (
     hasComposeDefaults(row.shared().serviceAnnotations) &&
-    node !== undefined &&
-    !isEngineNode(node) &&
-    mountsRecordOf(view, row.serviceId)?.unwatchedNodeIds.includes(node.id) !== true
+    (node === undefined || !isEngineNode(node)) &&
+    mountsRecordOf(view, row.serviceId)?.unwatchedNodeIds.includes(row.nodeId) !== true
   );
 }
+
+/** Whether the task's node reports its writes to anonymous volumes. */
+export const isWatched = (view: View, row: TaskRow): boolean =>
+  view.nodes.get(row.nodeId) !== undefined && wasWatched(view, row);
