@@ -9,7 +9,7 @@ import { until } from '../until.ts';
 /** `CODE NAME: REASON`, and the nodes that it is due to. */
 type Line = string;
 
-/** These last for a while after a task runs again, in case it is in a crash loop. */
+/** After a second crash within an hour, these last for a while after a task runs again. */
 const FAILURES = new Set(['crashing', 'unhealthy']);
 
 export class ProblemLog implements AsyncDisposable {

@@ -42,11 +42,10 @@ import type { TaskRow, View } from '../../../cluster/store/view.ts';
 import { downText, isDown, isDownProblem } from '../nodes/nodes.ts';
 import { releaseAdvice } from '../running-release.ts';
 import type { Found } from '../source.ts';
+import { RECENT_MS } from '../windows.ts';
 import type { Finding } from './slot.ts';
 import { wasInterrupted } from '../../../../shared/model/tasks/task-cause.ts';
 
-/** How long an automatic rollback is reported, unless the service changes or its stack is deployed again. */
-const ROLLED_BACK_MS = 3_600_000;
 /** A frequent job may skip a few runs without being stuck. */
 const OVERRUN_MS = 600_000;
 
@@ -100,6 +99,7 @@ function describeGroup(subject: Subject, code: ProblemCode, group: readonly Find
       : group.map(({ sinceMs }) => sinceMs);
   const causes = down.length === ids.size ? down : [];
   const sinceMs = times.reduce((a, b) => Math.min(a, b), Infinity);
+  const lastMs = group.reduce((last, { lastSeenMs = Infinity }) => Math.max(last, lastSeenMs), 0);
   const about = aboutService(service);
   const advice = isCrash(code) ? releaseAdvice(view, about.stack, about.name) : '';
   return {
@@ -108,6 +108,7 @@ function describeGroup(subject: Subject, code: ProblemCode, group: readonly Find
     reason: words.reason + advice,
     code,
     sinceMs,
+    lastSeenMs: lastMs === Infinity ? undefined : lastMs,
     tasks: group.length,
     downNodeIds: causingNodes(subject, words, causes),
   };
@@ -244,7 +245,7 @@ export function describeOverrun({ service, view }: Subject): Found | undefined {
 export function rolledBackUntilMs({ updateStatus, previousSpec }: Service): number {
   const isDone = updateStatus?.state === UpdateStatusUpdateState.ROLLBACK_COMPLETED;
   if (!isDone || previousSpec !== undefined) return 0;
-  return millisOf(updateStatus.completedAt) + ROLLED_BACK_MS;
+  return millisOf(updateStatus.completedAt) + RECENT_MS;
 }
 
 const isDeployedAfter = ({ service, view }: Subject, timeMs: number): boolean =>

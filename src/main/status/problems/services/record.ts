@@ -35,7 +35,7 @@ export class ServiceRecord {
   found: readonly Found[] = [];
   /** When something has to be judged again although the store has not changed. */
   againMs = Infinity;
-  /** Healthy slots have no entry. */
+  /** Healthy slots have no entry, unless they have failed recently. */
   readonly slots = new Map<SlotKey, Verdict>();
   #service: Service;
   #rules: Rules;
@@ -57,6 +57,7 @@ export class ServiceRecord {
   }
 
   judge(slot: SlotKey, view: View, nowMs: number): void {
+    const before = this.slots.get(slot);
     const verdict = judgeSlot({
       isServer: this.#traits.isServer,
       hasDefaultRestart: this.#traits.hasDefaultRestart,
@@ -64,7 +65,7 @@ export class ServiceRecord {
       rows: this.#rowsOf(slot, view),
       rules: this.#rules,
       nodeOf: ({ nodeId }) => view.nodes.get(nodeId),
-      previous: this.slots.get(slot)?.finding,
+      previous: before?.finding ?? before?.recovered,
       nowMs,
     });
     if (verdict.finding === undefined && verdict.againMs === undefined) this.slots.delete(slot);

@@ -55,9 +55,17 @@ class Watched extends Fleet {
   /** Each different list that a subscriber has received. */
   readonly seen: string[] = [];
   problems: readonly Problem[] = [];
+  /** The longest time from a problem's first evidence to its latest, which an alert compares with its delay. */
+  evidenceMs = 0;
 
   constructor(seed = 1n) {
     super(seed);
+    this.time.turns.every(500, () => {
+      for (const { since, lastSeen } of this.problems) {
+        const lastMs = lastSeen === undefined ? this.env.nowMs() : millisOf(lastSeen);
+        this.evidenceMs = Math.max(this.evidenceMs, lastMs - millisOf(since));
+      }
+    });
     this.#newTracker().subscribe(({ problems, warnings }) => {
       this.problems = problems;
       const brief = [briefOf(problems), ...warnings].join('; ');
@@ -99,6 +107,13 @@ class Watched extends Fleet {
     await this.pass(1000);
   }
 
+  /** Returns when the replacement serves. */
+  async crash(): Promise<void> {
+    await this.report(TaskState.FAILED, 'task: non-zero exit (1)');
+    while (this.running() === 0) await this.pass(100);
+    await this.pass(1000);
+  }
+
   async timeOut(id: string): Promise<void> {
     await this.write((tx) => {
       const node = tx.nodes.get(id) ?? assert.fail(id);
@@ -136,6 +151,7 @@ for (const [image, limit] of [
   ['crash 100', 5],
   ['crash 45000', 5],
   ['crash 20000', 1],
+  ['crash 20000', 2],
   ['done 2000', 5],
 ] as const) {
   test(`[PRB16] "${image}" with a history of ${limit} is one problem until it is fixed`, async () => {
@@ -146,13 +162,15 @@ for (const [image, limit] of [
       const orchestration = { ...cluster.spec.orchestration, taskHistoryRetentionLimit: limit };
       tx.clusters.update({ ...cluster, spec: { ...cluster.spec, orchestration } });
     });
-    await fleet.deploy(image, replicas(2), 50_000);
+    await fleet.deploy(image, replicas(2), 100_000);
     const { since } = fleet.only;
+    const begun = fleet.seen.length - 1;
+    assert.ok(begun <= 3, 'it ends at most once, after the first crash');
     fleet.begin();
     await fleet.pass(200_000);
     assert.deepEqual([fleet.only.since, fleet.only.tasks], [since, 2]);
     await fleet.deploy('fixed', { ...replicas(2), update: { parallelism: 0 } }, 10_000);
-    assert.deepEqual(fleet.seen, ['', 'crashing web', '']);
+    assert.deepEqual(fleet.seen.slice(begun), ['crashing web', '']);
   });
 }
 
@@ -162,7 +180,7 @@ for (const [err, code] of [
   ['dockerexec: unhealthy container', 'unhealthy'],
   ['task: non-zero exit (143): dockerexec: unhealthy container', 'unhealthy'],
 ] as const) {
-  test(`[PRB2] [RLS36] one failure with "${err}" is ${code} for a minute, and names its release`, async () => {
+  test(`[PRB2] [RLS36] one failure with "${err}" is ${code} until the next task serves, and names its release`, async () => {
     const fleet = new Watched();
     const annotations = { name: 'web', labels: { [DOCKER_LABEL]: 'shop' } };
     await fleet.deploy('app', { ...replicas(1), annotations }, 100_000);
@@ -183,15 +201,83 @@ for (const [err, code] of [
         RELEASE.put(tx, fleet.env.newId, stored, releaseKey(release));
       });
     }
-    await fleet.pass(50_000);
+    await fleet.pass(1000);
     assert.equal(
       fleet.only.reason,
       `${err}; release 2 is running, and "skein stack rollback shop 1" goes back`,
     );
-    await fleet.pass(16_000);
+    await fleet.pass(5000);
     assert.deepEqual(fleet.seen, ['', `${code} web`, '']);
   });
 }
+
+const URGENT_MS = 30_000;
+
+test('[PRB18] one crash, or three within ten seconds, do not reach the delay of an alert', async () => {
+  for (const crashes of [1, 3]) {
+    const fleet = new Watched();
+    const task = { restart: { condition: ANY, delay: durationOf(2000) } };
+    await fleet.deploy('app', { ...replicas(1), task }, 100_000);
+    await fleet.report(TaskState.FAILED, CAUSE_WORDS.hostRestart);
+    for (let crash = 0; crash < crashes; crash += 1) await fleet.crash();
+    assert.equal(fleet.problems.length, crashes === 1 ? 0 : 1);
+    assert.deepEqual(await fleet.fromScratch(), fleet.problems);
+    await fleet.pass(15_000);
+    await fleet.report(TaskState.RUNNING, '');
+    await fleet.pass(600_000);
+    assert.deepEqual(fleet.problems, []);
+    assert.ok(fleet.evidenceMs > 0 && fleet.evidenceMs < URGENT_MS, `${fleet.evidenceMs} ms`);
+  }
+});
+
+test('[PRB18] a fast loop, and a replacement that does not serve, reach that delay within a minute', async () => {
+  const loop = new Watched();
+  await loop.deploy('crash 100', replicas(1), 45_000);
+  const slow = new Watched();
+  await slow.deploy('late 60000', replicas(1), 100_000);
+  await slow.report(TaskState.FAILED, 'exit 1');
+  await slow.pass(45_000);
+  assert.equal(slow.only.lastSeen, undefined);
+  for (const { evidenceMs } of [loop, slow]) assert.ok(evidenceMs >= URGENT_MS, `${evidenceMs} ms`);
+});
+
+test('[PRB16] [PRB18] a crash continues the problem of one in the last hour, on every manager', async () => {
+  for (const minutes of [20, 59, 61]) {
+    const fleet = new Watched();
+    await fleet.deploy('app', replicas(1), 100_000);
+    const firstMs = fleet.env.nowMs();
+    await fleet.crash();
+    await fleet.pass(minutes * 60_000);
+    assert.ok(fleet.problems.length === 0 && fleet.evidenceMs < URGENT_MS);
+    await fleet.crash();
+    assert.deepEqual(await fleet.fromScratch(), fleet.problems);
+    assert.equal(fleet.evidenceMs >= URGENT_MS, minutes < 60);
+    if (minutes > 60) continue;
+    const { since, lastSeen } = fleet.only;
+    assert.ok(Math.abs(millisOf(since) - firstMs) < 1000);
+    await fleet.pass(590_000);
+    assert.deepEqual(fleet.only.lastSeen, lastSeen);
+    await fleet.pass(20_000);
+    assert.deepEqual(fleet.problems, []);
+  }
+});
+
+test('[PRB2] crashes that have ended are not listed again by a later status or deploy', async () => {
+  for (const order of [UpdateConfigUpdateOrder.START_FIRST, UpdateConfigUpdateOrder.STOP_FIRST]) {
+    for (const crashes of [1, 2]) {
+      const fleet = new Watched();
+      const update = { order, failureAction: UpdateConfigFailureAction.ROLLBACK };
+      await fleet.deploy('app', { ...replicas(1), update }, 100_000);
+      for (let crash = 0; crash < crashes; crash += 1) await fleet.crash();
+      await fleet.pass(90_000);
+      const ended = fleet.seen.length - 1;
+      await fleet.report(TaskState.RUNNING, '');
+      await fleet.deploy('reject', { ...replicas(1), update }, 20_000);
+      await fleet.deploy('late 5000', { ...replicas(1), update }, 60_000);
+      assert.doesNotMatch(fleet.seen.slice(ended).join(), /crashing/, `${order}, ${crashes}`);
+    }
+  }
+});
 
 test('[PRB2] rejected tasks are one problem through their retries, and none once one is prepared', async () => {
   const fleet = new Watched();

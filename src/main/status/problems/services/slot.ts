@@ -25,9 +25,10 @@ import {
   wasInterrupted,
 } from '../../../../shared/model/tasks/task-cause.ts';
 import { isServing } from '../../../../shared/model/tasks/task-condition.ts';
+import { RECENT_MS } from '../windows.ts';
 
 /** How long a task may wait before that is a problem. */
-const GRACE_MS = {
+const WAIT_MS = {
   /** For a node or an address, or for a dependency that cannot be met. */
   blocked: 5000,
   /** With an error from its node, or for a volume. */
@@ -37,18 +38,18 @@ const GRACE_MS = {
 } as const;
 
 const LOOP = {
-  /** One run that is shorter than this begins a crash loop; so do two failures in a row, up to `holdMaxMs`. */
+  /** A shorter run has failed even with exit code 0. */
   shortRunMs: 60_000,
   /** A loop is over when a task has run twice as long as the last one, within these bounds. */
   holdMinMs: 30_000,
   holdMaxMs: 600_000,
-  /** Any other failure is listed for long enough to be sent as an alert. */
-  singleHoldMs: 60_000,
 } as const;
 
 export type Finding = {
   readonly code: ProblemCode;
   readonly sinceMs: number;
+  /** When the slot began to serve again. Undefined while it does not. */
+  readonly lastSeenMs?: number | undefined;
   /** The task that explains it. */
   readonly taskId: string;
   /** The down node that the slot's task is, or was, on. */
@@ -60,7 +61,7 @@ export type Finding = {
 type Failure = {
   readonly err: string;
   readonly atMs: number;
-  /** How long the next task has to run until the problem is over. */
+  /** How long the next task has to run until the problem is over; 0 after a first crash. */
   readonly holdMs: number;
   readonly isFinal: boolean;
   /** The task that followed it. */
@@ -69,6 +70,8 @@ type Failure = {
 
 export type Verdict = {
   readonly finding?: Finding | undefined;
+  /** A recent failure that is over. The next one continues it, also if the history limit has removed its task. */
+  readonly recovered?: Finding | undefined;
   /** When the verdict changes if no task does. */
   readonly againMs?: number | undefined;
 };
@@ -103,9 +106,9 @@ export function judgeSlot(state: SlotState): Verdict {
   const lost = onDownNode(slot);
   const wait = isLive(head) && lost?.taskId !== head.id ? waitOf(slot) : undefined;
   if (wait !== undefined && wait.dueMs <= nowMs) return { finding: wait.finding };
-  const { finding, againMs = Infinity } = lost === undefined ? failureOf(slot) : { finding: lost };
-  const nextMs = Math.min(againMs, wait?.dueMs ?? Infinity);
-  return { finding, againMs: nextMs === Infinity ? undefined : nextMs };
+  const verdict = lost === undefined ? failureOf(slot) : { finding: lost };
+  const nextMs = Math.min(verdict.againMs ?? Infinity, wait?.dueMs ?? Infinity);
+  return { ...verdict, againMs: nextMs === Infinity ? undefined : nextMs };
 }
 
 function attemptsOf(state: SlotState): Attempts | undefined {
@@ -160,10 +163,10 @@ function waitOf(slot: Attempts): Wait | undefined {
   const blockage = blockageOf(rows.slice(rows.indexOf(head)), nodeOf);
   if (blockage !== undefined) {
     const code = blockage.lacks === 'allocation' ? 'no-address' : 'unplaced';
-    return wait(code, blockage.sinceMs, GRACE_MS.blocked);
+    return wait(code, blockage.sinceMs, WAIT_MS.blocked);
   }
   const graceMs = graceOf(slot);
-  if (graceMs === GRACE_MS.slow) return wait('waiting', startableMs(head, before), graceMs);
+  if (graceMs === WAIT_MS.slow) return wait('waiting', startableMs(head, before), graceMs);
   const code = failsHealthCheck(head) ? 'unhealthy' : 'waiting';
   return wait(code, Math.max(head.createdAtMs, lastReportMs(head)), graceMs);
 }
@@ -171,17 +174,17 @@ function waitOf(slot: Attempts): Wait | undefined {
 const serves = (row: TaskRow): boolean => isServing(row, undefined);
 
 function graceOf({ head, rows, nodeOf }: Attempts): number {
-  if (head.err === '' || !wasPlaced(head)) return GRACE_MS.slow;
+  if (head.err === '' || !wasPlaced(head)) return WAIT_MS.slow;
   const cause = taskCause(head);
-  if (cause === 'dependency-failed') return GRACE_MS.blocked;
+  if (cause === 'dependency-failed') return WAIT_MS.blocked;
   // A deploy creates a missing service in a moment, so a blocked dependency gets the time of an error.
-  if (cause === 'dependency-pending') return GRACE_MS.slow;
-  if ((cause === 'port-wait' || cause === 'health-wait') && rows.some(serves)) return GRACE_MS.slow;
+  if (cause === 'dependency-pending') return WAIT_MS.slow;
+  if ((cause === 'port-wait' || cause === 'health-wait') && rows.some(serves)) return WAIT_MS.slow;
   const isStopping = (row: TaskRow): boolean =>
     !isWanted(row) && wasPlaced(row) && !hasEnded(row) && !isDown(nodeOf(row));
   const awaitsVolume =
     cause === 'volume-wait' || cause === 'directory-wait' || cause === 'volume-operation';
-  return awaitsVolume && rows.some(isStopping) ? GRACE_MS.slow : GRACE_MS.error;
+  return awaitsVolume && rows.some(isStopping) ? WAIT_MS.slow : WAIT_MS.error;
 }
 
 function codeOfFailure(row: TaskRow): ProblemCode {
@@ -214,8 +217,15 @@ function failureOf(slot: Attempts): Verdict {
   const wasRejected = finding.code === 'image' || finding.code === 'rejected';
   if (wasRejected) return head.state < TaskState.READY ? { finding } : {};
   if (head.state < TaskState.RUNNING) return { finding };
-  const againMs = lastReportMs(head) + finding.failure.holdMs;
-  return againMs > nowMs ? { finding, againMs } : {};
+  const { atMs, holdMs } = finding.failure;
+  if (nowMs >= atMs + RECENT_MS) return {};
+  // A later status of the running task, as after a pause, is no new evidence.
+  const knownMs = previous?.taskId === finding.taskId ? previous.lastSeenMs : undefined;
+  const past = { ...finding, lastSeenMs: knownMs ?? lastReportMs(head) };
+  const endMs = past.lastSeenMs + holdMs;
+  return holdMs > 0 && endMs > nowMs
+    ? { finding: past, againMs: endMs }
+    : { recovered: past, againMs: atMs + RECENT_MS };
 }
 
 function lastFailure({ head, attempts, rules, previous }: Attempts): Finding | undefined {
@@ -224,29 +234,32 @@ function lastFailure({ head, attempts, rules, previous }: Attempts): Finding | u
   const failed = end === -1 ? ended : ended.slice(0, end);
   const [last] = failed;
   if (last === undefined) return undefined;
-  const holdOf = (at: number): number => holdMsOf(failed.slice(at), ended[at + 1]);
-  // The problem began with the last failure that came after a recovery.
-  const first = failed.find((row, at) => {
-    const before = failed[at + 1];
-    return before === undefined || (!couldNotPrepare(row) && ranMs(row, before) > holdOf(at + 1));
-  });
+  const series = seriesOf(failed.filter((row) => couldNotPrepare(row) === couldNotPrepare(last)));
+  const isKnown = ({ id }: TaskRow): boolean =>
+    id === previous?.taskId || id === previous?.failure?.nextId;
+  const known = previous?.failure !== undefined && series.some(isKnown) ? previous : undefined;
+  const isLoop =
+    series.length > 1 ||
+    (known !== undefined && (known.taskId !== last.id || known.failure?.holdMs !== 0));
+  const holdMs = isLoop ? holdMsOf(ranMs(last, ended[1])) : 0;
   const isFinal = !isLive(head) && !restartOf(attempts, rules).again;
   const nextId = isLive(head) ? head.id : undefined;
   return {
     code: isFinal && rules.isJob ? 'job-failed' : codeOfFailure(last),
-    sinceMs: Math.min(lastReportMs(first ?? last), previous?.failure ? previous.sinceMs : Infinity),
+    sinceMs: Math.min(...series.map(lastReportMs), known?.sinceMs ?? Infinity),
     taskId: last.id,
-    failure: { err: last.err, atMs: lastReportMs(last), holdMs: holdOf(0), isFinal, nextId },
+    failure: { err: last.err, atMs: lastReportMs(last), holdMs, isFinal, nextId },
   };
 }
 
-/** @param failed consecutive failures, newest first */
-function holdMsOf([last, ...earlier]: readonly TaskRow[], before: TaskRow | undefined): number {
-  if (last === undefined) return 0;
-  const runMs = ranMs(last, before);
-  const isLoop = runMs < (earlier.length > 0 ? LOOP.holdMaxMs : LOOP.shortRunMs);
-  return isLoop ? Math.min(Math.max(2 * runMs, LOOP.holdMinMs), LOOP.holdMaxMs) : LOOP.singleHoldMs;
+/** Of failures, newest first, those that are one problem: no long run lies between them. */
+function seriesOf(failed: readonly TaskRow[]): readonly TaskRow[] {
+  const first = failed.findIndex((row, at) => ranMs(row, failed[at + 1]) >= RECENT_MS);
+  return first === -1 ? failed : failed.slice(0, first + 1);
 }
+
+const holdMsOf = (runMs: number): number =>
+  Math.min(Math.max(2 * runMs, LOOP.holdMinMs), LOOP.holdMaxMs);
 
 /** Earlier tasks count too, or a server's exit soon after each deploy or reboot would go unreported (MNG15). */
 function ranLikeServer({ head, attempts, rows, hasHealthCheck }: Attempts): boolean {
