@@ -1,6 +1,7 @@
 /** Keeps a copy from filling the disk, which would harm the node's running tasks. */
 import { statfs } from 'node:fs/promises';
 import { growFor, poolLimitText } from '../../shared/host/pool/growth.ts';
+import { NOT_ENOUGH_SPACE } from '../../shared/model/data/volume-moves.ts';
 
 const RESERVE = { bytesMax: 256 << 20, share: 0.05 } as const;
 /** An application may write fast, and deleting a large mirror takes a while. */
@@ -23,7 +24,7 @@ export async function spaceOf(
 }
 
 export const shortageText = (free: number, needed: number): string =>
-  `not enough disk space: ${mib(free)} free, ${mib(needed)} needed`;
+  `${NOT_ENOUGH_SPACE}: ${mib(free)} free, ${mib(needed)} needed`;
 
 /** @throws unless the bytes fit and leave a reserve */
 export async function requireSpace(path: string, bytes: number): Promise<void> {

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { beginRestore } from '../../../src/main/workloads/volumes/moves/begin.ts';
-import { updatePolicy } from '../../../src/main/workloads/volumes/stored.ts';
-import { newestCopyOf } from '../../../src/shared/model/data/volume-moves.ts';
+import { updatePolicy, volumeRecords } from '../../../src/main/workloads/volumes/stored.ts';
+import { newestCopyOf, NOT_ENOUGH_SPACE } from '../../../src/shared/model/data/volume-moves.ts';
 import { millisOf } from '../../../src/shared/model/time.ts';
 import { NodeSpecAvailability } from '../../../src/shared/wire/gen/specs.ts';
 import { NodeDescription } from '../../../src/shared/wire/gen/types.ts';
@@ -82,6 +82,28 @@ test('[DATA7] [VMOV14] they start together, and stay so through a move, a drain 
   await cluster.pass(60);
   await cluster.failOver();
   assert.notEqual(await together(), third);
+});
+
+test('[VMOV54] a group without room names its largest volume, and the setting that separates it', async () => {
+  const { cluster, protect, deploy, together } = await open();
+  await protect();
+  await deploy();
+  await together();
+  const standby = cluster.runner(cluster.record().standbys[0]?.place?.nodeId);
+  standby.failure = ({ work }) => (work?.case === 'receive' ? NOT_ENOUGH_SPACE : undefined);
+  await cluster.until('a copy fails', () => cluster.record().copyFailure !== undefined);
+  await cluster.write((tx) => {
+    const { id, ...record } = cluster.record('files');
+    const standbys = record.standbys.map((each) => ({ ...each, bytes: GIB }));
+    volumeRecords.update(tx, id, { ...record, standbys });
+  });
+  await cluster.pass(60);
+  for (const name of ['data', 'files']) {
+    assert.match(
+      cluster.record(name).copyFailure?.error ?? '',
+      /Volumes data, files are copied together, and the largest is files \(1GiB\).* give files its own "x-skein.copies"$/,
+    );
+  }
 });
 
 test('[VMOV14] a restore after the loss of their node brings them to one node', async () => {

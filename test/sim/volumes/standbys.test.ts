@@ -103,7 +103,7 @@ test("[VMOV20] a directory that stays on the volume's node fails the check", asy
     { type: MountType.BIND, source: '/srv/uploads', target: '/uploads' },
   ];
   const { cluster, problems } = await withStandby({ mounts });
-  await cluster.pass(30);
+  await cluster.pass(60);
   assert.match(
     problems(),
     /^standby-unusable: .* lacks directory \/srv\/uploads, which is on node/,

@@ -102,6 +102,8 @@ export type BackupHealth = {
   readonly lastSuccessMs: number | undefined;
   /** Of the backup, or else of the cluster's backup or the maintenance after it. Its text is a whole message. */
   readonly failure: VolumeFailure | undefined;
+  /** The failed backup is still due, so it is repeated without waiting for the schedule. */
+  readonly isRetried: boolean;
   /** The scheduled time that no backup has followed yet, and when that counts as overdue. Both may be in the future. */
   readonly dueMs: number | undefined;
   readonly overdueMs: number | undefined;
@@ -122,6 +124,11 @@ export function backupHealthOf(
     lastSuccessMs: lastAt && millisOf(lastAt),
     failure:
       state.failure ?? state.clusterFailure ?? state.maintenanceFailure ?? state.retentionFailure,
+    isRetried:
+      state.failure !== undefined &&
+      (dueMs ?? Infinity) <= millisOf(state.failure.at) &&
+      record.operation === undefined &&
+      !awaitsAfterRestore(view, { id, value: record }),
     dueMs,
     overdueMs: dueMs === undefined ? undefined : dueMs + OVERDUE_AFTER_MS,
   };

@@ -9,6 +9,7 @@ import { Node, Service } from '../../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../../shared/wire/gen/specs.ts';
 import { MountType, NodeStatusState } from '../../../../shared/wire/gen/types.ts';
 import {
+  type VolumeFailure,
   VolumeMode,
   VolumeOperationCause,
   VolumeOperationKind,
@@ -19,6 +20,7 @@ import {
 } from '../../../../shared/wire/gen/volume_records.ts';
 import { NamedVolume } from '../../../../shared/wire/gen/volumes.ts';
 import type { Init } from '../../../../shared/wire/runtime.ts';
+import { failedAgain, isBackupDue } from '../../../workloads/volumes/backups/core/due.ts';
 import { putTarget } from '../../../workloads/volumes/backups/stored.ts';
 import { LeaderLab } from '../../../orchestration/leader/testing/lab.ts';
 import { Samples } from '../../metrics/families.ts';
@@ -161,6 +163,56 @@ test('[PRB14] a backup that has failed or is overdue', async () => {
   assert.deepEqual(lab.metrics('blog'), []);
 });
 
+test('[PRB20] a daily backup that keeps failing is last seen at its latest retry, on every manager', async () => {
+  const lab = await new Lab().begin();
+  await lab.settings({ backup: { to: 's3', schedule: '@daily' } });
+  const evidenceMs = (): number => {
+    const [found] = new VolumeProblems(labContext(lab)).read().found;
+    return (found?.lastSeenMs ?? assert.fail()) - (found?.sinceMs ?? assert.fail());
+  };
+  const due = { schedule: '@daily', dueAt: lab.now };
+  let failure: VolumeFailure | undefined;
+  const minutes: number[] = [];
+  for (let second = 0; second < 300; second += 1) {
+    if (isBackupDue({ ...due, failure }, lab.env.nowMs())) {
+      failure = failedAgain(failure, 'no route', lab.env.nowMs());
+      await lab.backups({ ...due, failure });
+    }
+    await lab.pass(1000);
+    minutes.push(Math.round(evidenceMs() / 60_000));
+  }
+  assert.deepEqual([...new Set(minutes)], [0, 1, 3]);
+});
+
+test('[PRB20] a failure that is not retried is true at this moment', async () => {
+  const lab = await new Lab().begin();
+  const failure = failedAgain(undefined, 'no route', lab.env.nowMs());
+  const tomorrow = timestampOf(lab.env.nowMs() + 86_400_000);
+  const lastSeen = () =>
+    lab.source
+      .read()
+      .found.filter(({ code }) => code.endsWith('-failed'))
+      .map(({ code, lastSeenMs }) => [code, lastSeenMs]);
+  for (const [schedule, state] of [
+    ['', { failure, dueAt: failure.at }],
+    ['@daily', { failure, dueAt: tomorrow }],
+    ['@daily', { failure: undefined, dueAt: failure.at, clusterFailure: failure }],
+  ] as const) {
+    await lab.settings({ backup: { to: 's3', schedule } });
+    await lab.backups(state);
+    assert.deepEqual(lastSeen(), [['backup-failed', undefined]]);
+  }
+  await lab.settings({ copies: { count: 1 } });
+  const failing = [{ failingSince: failure.at }];
+  for (const fields of [
+    { copyFailure: failure },
+    { copyFailure: { ...failure, count: 0 }, standbys: failing },
+  ]) {
+    await lab.record(fields);
+    assert.deepEqual(lastSeen(), [['copy-failed', undefined]]);
+  }
+});
+
 test('[PRB14] a standby copy that has failed or is overdue', async () => {
   const lab = await new Lab().begin();
   assert.deepEqual(await lab.after(1000), []);
@@ -285,21 +337,27 @@ test('the failover of a volume that no service uses is no problem', async () => 
   assert.deepEqual(await lab.after(1), []);
 });
 
-test('[BAK55] a copy on a removed node is not offered', async () => {
+test('[BAK55] a copy on a node that is removed or down is not offered', async () => {
   const lab = await new Lab().begin();
   await lab.mount();
   await lab.settings({ backup: { to: 'vault' } });
-  for (const [nodeId, command] of [
-    ['a', 'volume failover'],
-    ['removed', 'backup restore'],
+  const status = { state: NodeStatusState.DOWN };
+  await lab.write((tx) => tx.nodes.create(Node.create({ id: 'down', status })));
+  for (const [nodeId, unconfirmed, command] of [
+    ['a', undefined, 'skein volume failover shop_db'],
+    ['a', {}, 'skein volume failover shop_db'],
+    ['removed', undefined, 'skein backup restore shop_db'],
+    ['down', undefined, 'skein node ls'],
+    ['down', {}, undefined],
   ] as const) {
     await lab.record({
       home: { nodeId: 'gone' },
+      unconfirmed,
       users: [{ service: 'db', slot: 1 }],
       standbys: [{ place: { nodeId }, directory: 'copy', capturedAt: lab.now }],
       failoverObstacle: { error: 'no standby has a current copy' },
     });
     const blocked = lab.source.read().found.find(({ code }) => code === 'failover-blocked');
-    assert.equal(blocked?.command, `skein ${command} shop_db`);
+    assert.equal(blocked?.command, command);
   }
 });

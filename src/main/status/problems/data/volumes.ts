@@ -29,6 +29,7 @@ import {
 import { isReadOnly } from '../../../workloads/volumes/backups/hold.ts';
 import { backupCommand } from '../../../workloads/volumes/backups/members.ts';
 import { targetNamed } from '../../../workloads/volumes/backups/stored.ts';
+import { isCopyObstacle } from '../../../workloads/volumes/moves/copy-failure.ts';
 import { slotsOf } from '../../../workloads/volumes/moves/groups.ts';
 import { haltProgressOf } from '../../../workloads/volumes/moves/stack-halt.ts';
 import type { Stored } from '../../../cluster/store/record-kind.ts';
@@ -39,7 +40,12 @@ import {
   backupHealthOf,
   drillHealthOf,
 } from '../../../workloads/volumes/backup-state.ts';
-import { causeToMove, isLost, remainingCopies } from '../../../workloads/volumes/moves/wishes.ts';
+import {
+  causeToMove,
+  isLost,
+  isUp,
+  remainingCopies,
+} from '../../../workloads/volumes/moves/wishes.ts';
 import { settingsOf, volumeRecords } from '../../../workloads/volumes/stored.ts';
 import { configuredMs } from '../../../workloads/volumes/untracked.ts';
 import type { StoreContext } from '../context.ts';
@@ -55,23 +61,20 @@ import { knownVolumes } from '../../../workloads/volumes/known-volumes.ts';
 import { titleAmong, withTitles } from '../../../../shared/model/data/volume-titles.ts';
 import { anonymousMounts } from '../../../workloads/volumes/node-data/kept-volumes.ts';
 import { restoreAdvice } from '../../../../shared/model/data/restore-advice.ts';
+import { GRACE_MS, RECENT_MS } from '../windows.ts';
 
 /** In addition to two intervals, for a copy that takes longer than a short interval. */
 const COPY_GRACE_MS = 5 * 60_000;
 /** In addition to its timeout, because scheduled drills run one at a time. */
 const DRILL_GRACE_MS = 6 * 3_600_000;
-/** A fence is usually confirmed within seconds of the first copy. */
-const UNREADY_MS = 60_000;
-const UNUSABLE_MS = 15_000;
 /** Longer than an upgrade, and shorter than the shortest lease. */
 const STOPPED_MS = 15_000;
 const STUCK_MS = 5 * 60_000;
-const FAILED_MOVE_MS = 3_600_000;
 /** For the problems that time alone opens or closes. */
 const REREAD_MS = 5000;
 
 type Volume = Stored<VolumeRecord>;
-type Finding = Pick<Found, 'code' | 'reason' | 'command' | 'occurrence'> & {
+type Finding = Pick<Found, 'code' | 'reason' | 'command' | 'occurrence' | 'lastSeenMs'> & {
   readonly sinceMs: number;
 };
 
@@ -91,11 +94,12 @@ function* ofBackups(view: View, volume: Volume, nowMs: number): Iterable<Finding
   // A read-only target and an unfinished restore have problems of their own, which "backup create" would not solve.
   const target = targetNamed(view, health.target);
   if (target && isReadOnly(view, target)) return;
-  const { failure, dueMs, overdueMs = Infinity, lastSuccessMs } = health;
+  const { failure, isRetried, dueMs, overdueMs = Infinity, lastSuccessMs } = health;
   const command = backupCommand(view, volume);
   if (failure !== undefined) {
     const sinceMs = millisOf(failure.since);
-    yield { code: 'backup-failed', sinceMs, reason: failureText(failure), command };
+    const lastSeenMs = isRetried ? millisOf(failure.at) : undefined;
+    yield { code: 'backup-failed', sinceMs, lastSeenMs, reason: failureText(failure), command };
   }
   if (awaitsAfterRestore(view, volume)) return;
   if (dueMs !== undefined && nowMs >= overdueMs) {
@@ -127,7 +131,10 @@ function* ofCopies(view: View, { value: record }: Volume, nowMs: number): Iterab
   const command = skeinCommand('volume', 'inspect', name);
   if (failure !== undefined) {
     const sinceMs = millisOf(failure.since);
-    yield { code: 'copy-failed', sinceMs, reason: failureText(failure), command };
+    const isRetried =
+      !isCopyObstacle(failure) && record.standbys.some(({ failingSince }) => failingSince);
+    const lastSeenMs = isRetried ? millisOf(failure.at) : undefined;
+    yield { code: 'copy-failed', sinceMs, lastSeenMs, reason: failureText(failure), command };
   }
   const capturedAt = newestCopyOf(record)?.capturedAt;
   const lastMs = capturedAt && millisOf(capturedAt);
@@ -140,7 +147,7 @@ function* ofCopies(view: View, { value: record }: Volume, nowMs: number): Iterab
 
 /** A service that is deployed again, or a restart of Docker, fails a check for a moment. */
 function* ofStandbys(_view: View, { value: record }: Volume, nowMs: number): Iterable<Finding> {
-  const failed = openChecksOf(record).filter((check) => isFailing(check, nowMs, UNUSABLE_MS));
+  const failed = openChecksOf(record).filter((check) => isFailing(check, nowMs, GRACE_MS));
   if (failed.length === 0) return;
   yield {
     code: 'standby-unusable',
@@ -157,9 +164,13 @@ const isPulling = (record: VolumeRecord, nowMs: number): boolean =>
 /** A volume that no service uses does not fail over. */
 const isUsed = (view: View, volume: Volume): boolean => slotsOf(view, volume).length > 0;
 
+const canFailOver = (view: View, record: VolumeRecord): boolean =>
+  remainingCopies(view, record).some(({ place }) => isUp(view.nodes.get(place.nodeId)));
+
 function recoveryCommand(view: View, record: VolumeRecord): string {
-  if (remainingCopies(view, record).length > 0)
-    return skeinCommand('volume', 'failover', record.name);
+  if (canFailOver(view, record)) return skeinCommand('volume', 'failover', record.name);
+  // A node that comes back has newer data than a backup.
+  if (remainingCopies(view, record).length > 0) return skeinCommand('node', 'ls');
   return settingsOf(view, record)?.backup === undefined
     ? skeinCommand('volume', 'inspect', record.name)
     : skeinCommand(...restoreAdvice(record, knownVolumes(view)).command);
@@ -182,14 +193,16 @@ function* ofFailover(view: View, volume: Volume, nowMs: number): Iterable<Findin
   if (obstacle === undefined || operation?.error === '' || !isUsed(view, volume)) return;
   const sinceMs = millisOf(obstacle.since);
   if (isLost(view, record)) {
+    // After a restore of the cluster, "volume-unconfirmed" says what to do.
+    if (record.unconfirmed !== undefined && !canFailOver(view, record)) return;
     const warning = undoWarning(record);
     const reason = `it does not fail over automatically: ${obstacle.error}${warning && `. ${warning}`}`;
     yield { code: 'failover-blocked', sinceMs, reason, command: recoveryCommand(view, record) };
-  } else if (nowMs >= sinceMs + UNREADY_MS && !isPulling(record, nowMs)) {
+  } else if (nowMs >= sinceMs + GRACE_MS && !isPulling(record, nowMs)) {
     const reason = `it would not fail over automatically: ${obstacle.error}`;
     yield {
       code: 'failover-unready',
-      sinceMs: sinceMs + UNREADY_MS,
+      sinceMs: sinceMs + GRACE_MS,
       reason,
       command: skeinCommand('volume', 'inspect', name),
     };
@@ -208,7 +221,7 @@ function* ofHome(view: View, volume: Volume, nowMs: number): Iterable<Finding> {
   const outage = engineOutageOf(node.description);
   if (outage?.isDisk === true) {
     const pending = isUsed(view, volume) ? pendingFailoverText(record) : undefined;
-    const isManual = pending === undefined && remainingCopies(view, record).length > 0;
+    const isManual = pending === undefined && canFailOver(view, record);
     yield {
       code: 'volume-unreadable',
       sinceMs: changedMs,
@@ -241,7 +254,7 @@ function* ofMoves(view: View, volume: Volume, nowMs: number): Iterable<Finding> 
     const sinceMs = millisOf(outcome.at);
     const isListed =
       outcome.cause === VolumeOperationCause.USER
-        ? nowMs - sinceMs < FAILED_MOVE_MS
+        ? nowMs - sinceMs < RECENT_MS
         : causeToMove(view, volume) !== undefined;
     const reason = `cannot ${operationVerb(outcome)} the volume: ${outcome.error}`;
     if (isListed) yield { code: 'move-failed', sinceMs, reason, command };

@@ -60,12 +60,12 @@ export function selectStandbys(
   };
 }
 
-/** @param configuredMs when the settings last changed, which may have removed the cause of a failure */
+/** @param changedMs when the settings or the standby's node last changed, which may have removed the cause of a failure */
 export function dueAtMs(
   { triedAt, failingSince }: VolumeStandby,
   everyMs: number,
-  configuredMs = 0,
+  changedMs = 0,
 ): number {
-  if (triedAt === undefined || (failingSince && configuredMs > millisOf(triedAt))) return 0;
+  if (triedAt === undefined || (failingSince && changedMs > millisOf(triedAt))) return 0;
   return millisOf(triedAt) + (failingSince === undefined ? everyMs : Math.min(everyMs, RETRY_MS));
 }
