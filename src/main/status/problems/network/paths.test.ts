@@ -89,6 +89,18 @@ test('[PEER6] a path from or to a node that is down or restarts is no problem of
   assert.deepEqual(await after(20_000), []);
 });
 
+test('[PEER6] a host that may be off, or has just come back, gets no advice about firewalls', async () => {
+  const { report, after, setStatus } = await setUp();
+  await setStatus('c', NodeStatusState.UNKNOWN);
+  report('a', MESH);
+  assert.deepEqual(await after(20_000), []);
+  await setStatus('c', DOWN, NODE_MESSAGE.hostShutdown);
+  assert.deepEqual(await after(20_000), []);
+  await setStatus('c', READY);
+  assert.deepEqual(await after(50_000), []);
+  assert.deepEqual(await after(15_000), ['c: a cannot reach TCP port 7947 of 192.0.2.3']);
+});
+
 test('[PEER6] the old node of a host that has joined again is named as such', async () => {
   const { report, after, setStatus, rejoin } = await setUp();
   await setStatus('c', NodeStatusState.UNKNOWN);

@@ -16,9 +16,10 @@ import { ask } from '../ask.ts';
 import type { ProblemsContext } from '../context.ts';
 import { isDown } from '../nodes/nodes.ts';
 import type { Found, ProblemSource, SourceReport } from '../source.ts';
+import { GRACE_MS } from '../windows.ts';
 
 /** A path is silent for a moment when a node crashes, and reports are late after a node or the leader has changed. */
-const GRACE_MS = 6000;
+const SETTLE_MS = 6000;
 const NAMES_MAX = 3;
 
 type Context = Pick<ProblemsContext, 'store' | 'call' | 'nowMs'>;
@@ -119,17 +120,22 @@ export function brokenPaths(context: Context): ProblemSource {
       byLikelyCause(all.filter(({ toNodeId }) => shouldAnswer(view.nodes.get(toNodeId)))),
     );
     const nowMs = context.nowMs();
-    const isSettled = (node: Node | undefined): boolean =>
-      Math.abs(nowMs - millisOf(node?.meta.updatedAt)) >= GRACE_MS;
+    const steadyMs = (node: Node | undefined): number =>
+      Math.abs(nowMs - millisOf(node?.meta.updatedAt));
+    // A path that fell silent while its node was away takes a while to work again.
+    const isSettled = (node: Node | undefined, silentMs = 0): boolean =>
+      steadyMs(node) >= (silentMs >= steadyMs(node) + SETTLE_MS ? GRACE_MS : SETTLE_MS);
     const judge = (id: string, view: View): Found | undefined => {
       const node = view.nodes.get(id);
       if (node === undefined || !shouldAnswer(node)) return undefined;
-      if (!isSettled(node)) return listed.get(id);
+      // A node that the leader does not hear either may be off. It is soon ready or down.
+      const isHeard = node.status.state === NodeStatusState.READY || hasRejoined(node, view);
+      if (!isSettled(node) || !isHeard) return listed.get(id);
       const paths = byNode.get(id) ?? [];
       const lasting = paths.filter(
         ({ ageMs, fromNodeId, toNodeId }) =>
-          ageMs >= GRACE_MS &&
-          [fromNodeId, toNodeId].every((end) => isSettled(view.nodes.get(end))),
+          ageMs >= SETTLE_MS &&
+          [fromNodeId, toNodeId].every((end) => isSettled(view.nodes.get(end), ageMs)),
       );
       if (lasting.length > 0) return problemOf(node, lasting, view, nowMs);
       return paths.length > 0 ? listed.get(id) : undefined;
