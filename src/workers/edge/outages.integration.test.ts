@@ -5,6 +5,7 @@ import { TIMEOUT_MS } from '../../../test/support/mesh.ts';
 import { until } from '../../../test/support/until.ts';
 import { testCluster } from '../../main/cluster/ca/testing/identities.ts';
 import { LOSSES_REASON, TIMEOUTS_REASON } from '../../shared/model/routes/http-routes.ts';
+import { Outages } from './outages.ts';
 
 test('[EDG98] three timeouts in a row are an outage, until a task responds', async () => {
   await using edge = await TestEdge.start(await testCluster(), { route: { timeoutMs: 100 } });
@@ -20,6 +21,20 @@ test('[EDG98] three timeouts in a row are an outage, until a task responds', asy
   await until('the outage begins', TIMEOUT_MS, () => outages()?.[0]?.reason === TIMEOUTS_REASON);
   await respond();
   await until('the outage ends', TIMEOUT_MS, () => outages()?.length === 0);
+});
+
+test('[EDG99] timeouts end without another visitor if the probe has failed too, and responds again', async () => {
+  const reports: number[] = [];
+  let probes = 0;
+  const outages = new Outages(
+    ({ length }) => reports.push(length),
+    ({ port }) => Promise.resolve(port === 81 || (probes += 1) > 1),
+  );
+  const [partial, whole] = [81, 80].map((port) => ({ serviceId: 's', port }));
+  assert.ok(partial && whole);
+  for (const each of [partial, whole]) outages.begin(each, TIMEOUTS_REASON);
+  await until('one outage ends', TIMEOUT_MS, () => !outages.has(whole));
+  assert.deepEqual([reports, outages.has(partial)], [[1, 2, 1], true]);
 });
 
 test('[EDG98] so are three closed connections, unless the task responds to a probe', async () => {

@@ -45,13 +45,14 @@ export class Outages {
     const timer = setTimeout(() => this.end(outage), FORGET_MS).unref();
     this.#entries.set(keyOf(outage), { outage, timer });
     this.#changed();
-    // A task can answer the probe while all other requests hang.
-    if (port !== 0 && reason !== TIMEOUTS_REASON) void this.#awaitRepair(outage);
+    if (port !== 0) void this.#awaitRepair(outage);
   }
 
   /** The route may have no visitor whose request would end the outage. */
   async #awaitRepair(outage: EdgeOutage): Promise<void> {
     const lasts = (): boolean => this.#entries.get(keyOf(outage))?.outage === outage;
+    // A task can answer the probe while all other requests hang. The probe then shows no repair.
+    if (outage.reason === TIMEOUTS_REASON && (await this.#responds(outage))) return;
     while (lasts()) {
       await sleep(PROBE_MS, undefined, { ref: false });
       if (lasts() && (await this.#responds(outage)) && lasts()) this.end(outage);
