@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ClaimDiskResponseVerdict as Verdict } from '../../../shared/wire/gen/disks.ts';
+import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import { VolumeRecord, VolumeSettings } from '../../../shared/wire/gen/volume_records.ts';
 import type { Transaction } from '../../cluster/store/transaction.ts';
 import { updatePolicy, volumeRecords } from '../../workloads/volumes/stored.ts';
@@ -138,5 +139,23 @@ test('[DSK7] a probe finds the original if that has become a follower, and no ot
   assert.deepEqual(
     [await through('n1'), await through('n2'), await through()],
     [DUPLICATE, CURRENT, CURRENT],
+  );
+});
+
+test('[DSK5] the advice begins with a standby that is down, because a failover needs it', async () => {
+  await using bench = await Bench.open(['n1', 'n2']);
+  await bench.store.update((tx) => {
+    volumeRecords.create(tx, 'v', volumeOn('n1', 'n2'));
+    setCopies(tx, 1);
+    const node = tx.nodes.get('n2') ?? assert.fail();
+    tx.nodes.update({ ...node, status: { ...node.status, state: NodeStatusState.DOWN } });
+  });
+  const { state, claims, claim } = termOn(bench);
+  await claim(A, 6);
+  await claim(B, 5);
+  state.nowMs += 10_000;
+  await assert.rejects(
+    claims.accept({ nodeId: 'n1', address: B }),
+    /copies are on n2: first start that host, and accept its disk .* Then run "skein volume failover/,
   );
 });

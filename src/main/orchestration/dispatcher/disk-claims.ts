@@ -1,4 +1,5 @@
 /** Decides, for one term, which of the hosts with a node's certificate is that node. */
+import { nodeNames } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { completeCopiesOf } from '../../../shared/model/data/volume-moves.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { failedPrecondition } from '../../../shared/rpc/refusals.ts';
@@ -10,9 +11,12 @@ import {
   type DiskMark,
   DiskRecord,
 } from '../../../shared/wire/gen/disks.ts';
+import type { Node } from '../../../shared/wire/gen/objects.ts';
+import type { VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
 import { DISK_RECORDS, diskRecordId } from '../../cluster/store/disk-records.ts';
 import type { Store } from '../../cluster/store/transaction.ts';
 import type { View } from '../../cluster/store/view.ts';
+import { isUp } from '../../workloads/volumes/moves/wishes.ts';
 import { settingsOf, volumeRecords } from '../../workloads/volumes/stored.ts';
 import {
   afterAcceptance,
@@ -52,18 +56,24 @@ const keyOf = ({ nodeId, address }: Host): string => `${nodeId} ${address}`;
 
 /** Empty unless an older disk of this node would overwrite standby copies (DSK5). */
 function standbyWarning(view: View, nodeId: string): string {
-  const names = volumeRecords
+  const standbysOf = (record: VolumeRecord): Node[] =>
+    completeCopiesOf(record).flatMap(({ place }) => view.nodes.get(place?.nodeId ?? '') ?? []);
+  const records = volumeRecords
     .all(view)
     .map(({ value }) => value)
     .filter((record) => record.home?.nodeId === nodeId && settingsOf(view, record)?.copies?.count)
-    .filter((record) =>
-      completeCopiesOf(record).some(({ place }) => view.nodes.get(place?.nodeId ?? '')),
-    )
-    .map(({ name }) => name);
-  if (names.length === 0) return '';
+    .filter((record) => standbysOf(record).length > 0);
+  if (records.length === 0) return '';
+  const names = records.map(({ name }) => name);
+  // A failover is refused while all its standbys are down.
+  const down = new Set(records.map(standbysOf).flatMap((nodes) => (nodes.some(isUp) ? [] : nodes)));
+  const first =
+    down.size === 0
+      ? 'First'
+      : `The copies are on ${nodeNames([...down])}: first start that host, and accept its disk if it is refused too. Then`;
   return (
     `would overwrite the standby copies of ${names.toSorted().join(', ')}, which may be newer. ` +
-    `First run "skein volume failover NAME", which sets this disk's data aside for "skein volume revert", ` +
+    `${first} run "skein volume failover NAME", which sets this disk's data aside for "skein volume revert", ` +
     'or delete the copies with "skein volume update --copies 0 NAME"'
   );
 }

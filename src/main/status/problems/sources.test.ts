@@ -7,7 +7,13 @@ import { Cluster, Network, Node, Service, Task } from '../../../shared/wire/gen/
 import type { ProblemList } from '../../../shared/wire/gen/problems.ts';
 import { ListPortsResponse } from '../../../shared/wire/gen/routes.ts';
 import { SERVICES } from '../../../shared/wire/gen/services.ts';
-import { NodeStatusState, TaskState } from '../../../shared/wire/gen/types.ts';
+import {
+  NodeRole,
+  NodeStatusState,
+  PortConfig,
+  PortConfigPublishMode,
+  TaskState,
+} from '../../../shared/wire/gen/types.ts';
 import type { DiskUsage } from '../../../shared/wire/gen/usage.ts';
 import { VolumeSettings } from '../../../shared/wire/gen/volume_records.ts';
 import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
@@ -25,6 +31,9 @@ import { failedReleases } from './releases.ts';
 import { ProblemTracker } from './tracker.ts';
 import type { HostReport } from '../../workloads/telemetry/usage/core/answers.ts';
 import { HOST_BINDING } from '../../../shared/model/networks/default-address.ts';
+import { portLabel } from '../../../shared/model/networks/port-options.ts';
+import type { DiskCopy } from '../../../shared/wire/gen/disks.ts';
+import type { StoredImage } from '../../../shared/wire/gen/images.ts';
 
 const DAY_MS = 86_400_000;
 const diskWith = (percent: number): DiskUsage[] => [
@@ -43,6 +52,8 @@ class Lab extends LeaderLab {
   reports: Record<string, Partial<HostReport>> = {};
   wallAheadMs = 0;
   volumes: Init<NamedVolume>[] = [];
+  diskCopies: Init<DiskCopy>[] = [];
+  images: Init<StoredImage>[] = [];
   list: ProblemList | undefined;
 
   readonly tracker = startTracker({
@@ -77,6 +88,11 @@ class Lab extends LeaderLab {
       const { path: listVolumes, response } = SERVICES.Volumes.ListNamedVolumes;
       if (path === listVolumes)
         return write(response.encode(response.create({ volumes: this.volumes })));
+      const [disks, images] = [SERVICES.Disks.ListDiskCopies, SERVICES.Images.ListImages];
+      if (path === disks.path)
+        return write(disks.response.encode(disks.response.create({ copies: this.diskCopies })));
+      if (path === images.path)
+        return write(images.response.encode(images.response.create({ images: this.images })));
       if (path !== SERVICES.Routes.ListPorts.path) return write(new Uint8Array());
       if (error instanceof Error) return Promise.reject(error);
       const nodes =
@@ -217,6 +233,65 @@ test("[PRB95] a port that an older version opened despite its network's address 
     tx.tasks.create(Task.create({ id: 't', serviceId: 's', slot: 1, nodeId: 'a', ...running }));
   });
   assert.match(await lab.after(5000), /^port-exposed.* port 8080\/tcp is open on all addresses/);
+});
+
+test('[PRB97] a port with mode: host is exposed until no container from before its address runs', async () => {
+  const lab = await new Lab().withNode();
+  const port = PortConfig.create({
+    targetPort: 80,
+    publishedPort: 8080,
+    publishMode: PortConfigPublishMode.HOST,
+  });
+  const annotations = { name: 'web', labels: { [portLabel(port)]: 'address=127.0.0.1' } };
+  const endpoint = { ports: [port] };
+  const running = { desiredState: TaskState.RUNNING, status: { state: TaskState.RUNNING } };
+  const task = { serviceId: 's', nodeId: 'a', ...running };
+  await lab.write((tx) => {
+    tx.services.create(Service.create({ id: 's', spec: { annotations, endpoint } }));
+    tx.tasks.create(Task.create({ ...task, id: 'old', slot: 1, endpoint }));
+    tx.tasks.create(Task.create({ ...task, id: 'portless', slot: 2 }));
+    tx.tasks.create(
+      Task.create({ ...task, id: 'new', slot: 3, endpoint, serviceAnnotations: annotations }),
+    );
+  });
+  assert.match(await lab.after(35_000), /^port-exposed.* port 8080\/tcp is still open on all/);
+  assert.equal(lab.list?.problems[0]?.command, 'skein service restart web');
+  await lab.write((tx) => tx.tasks.remove('old'));
+  assert.equal(await lab.after(5000), '');
+});
+
+test('[DSK4] a node that is down because its disk is refused says so', async () => {
+  const lab = await new Lab().withNode();
+  await lab.write((tx) => {
+    const node = tx.nodes.get('a') ?? assert.fail();
+    const status = { ...node.status, state: NodeStatusState.DOWN, message: 'heartbeat failure' };
+    tx.nodes.update({ ...node, status });
+  });
+  lab.diskCopies = [{ nodeId: 'a', address: '192.0.2.1', reason: 'it is older' }];
+  assert.match(
+    await lab.after(6000),
+    /^node-down\/node\/a: its disk is refused: it is older\ndisk-copy/,
+  );
+  assert.equal(lab.list?.problems[0]?.command, 'skein node accept-disk a 192.0.2.1');
+  lab.diskCopies = [];
+  assert.equal(await lab.after(6000), 'node-down/node/a: heartbeat failure');
+});
+
+test('[PRB19] an image is not short of copies in the first minute of a new manager', async () => {
+  const lab = await new Lab().withNode();
+  const digest = `sha256:${'a'.repeat(64)}`;
+  const value = { image: `127.0.0.1:7949/web@${digest}` };
+  const spec = {
+    annotations: { name: 'web' },
+    task: { runtime: { case: 'container', value } },
+  } as const;
+  lab.images = [{ record: { digest }, copies: 1, managers: 2 }];
+  await lab.write((tx) => {
+    tx.services.create(Service.create({ id: 's', spec }));
+    tx.nodes.create(Node.create({ id: 'new', role: NodeRole.MANAGER }));
+  });
+  assert.doesNotMatch(await lab.after(50_000), /image-copies/);
+  assert.match(await lab.after(25_000), /image-copies/);
 });
 
 test('[PRB9] [PRB12] a port is not served if nodes say so, or say nothing for 30 seconds', async () => {

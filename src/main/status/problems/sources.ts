@@ -44,10 +44,11 @@ const sourcesOf = (context: ProblemsContext, hosts: Hosts): readonly ProblemSour
   missingMigrations(context),
   mixedImages(context),
   failingLogins(context),
+  // Of two sources with the same problem, the first describes it.
+  diskCopies(context),
   new DownNodes(context),
   brokenPaths(context),
   nodeFaults(context),
-  diskCopies(context),
   mixedVersions(context),
   new Certificates(context, hosts.agreedMs),
   new RouteCertificates(context, hosts.agreedMs),

@@ -24,7 +24,7 @@ export type Hosts = {
 
 export type Exposure = { readonly reason: string; readonly command: string };
 
-const portName = ({ publishedPort, targetPort, protocol }: MappedPort): string =>
+export const portName = ({ publishedPort, targetPort, protocol }: MappedPort): string =>
   `${publishedPort === 0 ? `the port for ${targetPort}` : `port ${publishedPort}`}/${protocolWord(protocol)}`;
 
 /** Docker publishes a port with `mode: host` itself, so its rules apply. */

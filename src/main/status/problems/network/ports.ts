@@ -1,10 +1,13 @@
 /** Published ports that a host or every task fails to serve, that firewalls block, that are too open, or that have reached a limit. The nodes report them to the leader. */
+import { skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
 import {
   diagnosePorts,
+  portAddresses,
   PortMesh,
   portsOfService,
   diagnoseRefusals,
 } from '../../../../shared/client/diagnosis/published-ports.ts';
+import { portLabel } from '../../../../shared/model/networks/port-options.ts';
 import { isEngineNode } from '../../../../shared/model/nodes/engines.ts';
 import { ANY_ROUTE } from '../../../../shared/model/routes/http-routes.ts';
 import { isBackend, trafficClass } from '../../../../shared/model/tasks/task-condition.ts';
@@ -23,9 +26,11 @@ import { isDown } from '../nodes/nodes.ts';
 import { aboutService } from '../services/describe.ts';
 import type { Found, ProblemSource, SourceReport } from '../source.ts';
 import {
+  type Exposure,
   exposuresOf,
   exposuresText,
   type Hosts,
+  portName,
 } from '../../../../shared/client/diagnosis/exposed-ports.ts';
 
 /** How long nodes may take to report a port after the service or a node has changed. */
@@ -128,8 +133,36 @@ function blocksOf(service: Service, firewalls: Firewalls, view: View): readonly 
   return [{ ...aboutService(service), ...finding }];
 }
 
+/** A container's bindings cannot change, and a new address alone replaces no task. */
+function oldBindingsOf({ id, spec }: Service, view: View): Exposure[] {
+  const restricted = (spec.endpoint?.ports ?? []).filter(
+    (port) =>
+      port.publishMode === PortConfigPublishMode.HOST &&
+      !portAddresses({ spec }, port).includes(''),
+  );
+  if (restricted.length === 0) return [];
+  const open = view.tasks
+    .byService(id)
+    .filter(isBackend)
+    .flatMap((row) => {
+      const { endpoint, serviceAnnotations: annotations } = row.toTask();
+      const started = { spec: { ...spec, annotations } };
+      return (endpoint?.ports ?? []).filter((port) => portAddresses(started, port).includes(''));
+    })
+    .map(portLabel);
+  return restricted
+    .filter((port) => open.includes(portLabel(port)))
+    .map((port) => ({
+      reason: `${portName(port)} is still open on all addresses, because a container started before it got its address`,
+      command: skeinCommand('service', 'restart', spec.annotations.name),
+    }));
+}
+
 function exposureOf(service: Service, hosts: Hosts, view: View): readonly Found[] {
-  const all = exposuresOf(service.spec, portsOfService(service), hosts);
+  const all = [
+    ...oldBindingsOf(service, view),
+    ...exposuresOf(service.spec, portsOfService(service), hosts),
+  ];
   if (all[0] === undefined || !view.tasks.byService(service.id).some(isBackend)) return [];
   const { command } = all[0];
   return [{ ...aboutService(service), code: 'port-exposed', reason: exposuresText(all), command }];

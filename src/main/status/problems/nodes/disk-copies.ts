@@ -4,6 +4,7 @@ import { SERVICES } from '../../../../shared/wire/gen/services.ts';
 import { askForReports } from '../ask.ts';
 import type { ProblemsContext } from '../context.ts';
 import type { Found, ProblemSource } from '../source.ts';
+import { downProblemOf, isDownProblem } from './nodes.ts';
 
 export const diskCopies = (context: Pick<ProblemsContext, 'store' | 'call'>): ProblemSource => ({
   subject: "the copies of nodes' disks",
@@ -17,11 +18,17 @@ export const diskCopies = (context: Pick<ProblemsContext, 'store' | 'call'>): Pr
       const node = context.store.view((view) => view.nodes.get(objectId));
       const [first] = copies;
       if (node === undefined || first === undefined) return [];
-      const reason = copies.map((copy) => copy.reason).join('; ');
+      const reason = copies.map((each) => each.reason).join('; ');
       const command = first.isDuplicate
         ? skeinCommand('node', 'inspect', '--pretty', objectId)
         : skeinCommand('node', 'accept-disk', objectId, first.address);
-      return [{ code: 'disk-copy', kind: 'node', objectId, name: nodeName(node), reason, command }];
+      const name = nodeName(node);
+      const copy: Found = { code: 'disk-copy', kind: 'node', objectId, name, reason, command };
+      if (first.isDuplicate || !isDownProblem(node)) return [copy];
+      // Its status says only "heartbeat failure", which points to the network.
+      const down = context.store.view((view) => downProblemOf(node, view));
+      const refused = `its disk is refused: ${reason}`;
+      return [{ ...down, cause: 'disk-refused', reason: refused, command }, copy];
     });
     return { found };
   },

@@ -37,7 +37,7 @@ export function downText({ status, description }: Node): string {
   return status.message === '' ? 'the node is down' : status.message;
 }
 
-function problemOf(node: Node, view: View): Found {
+export function downProblemOf(node: Node, view: View): Found {
   const outage = engineOutageOf(node.description);
   const cause = outage?.isDisk ? 'disk-failed' : 'engine-down';
   return {
@@ -87,7 +87,7 @@ export class DownNodes implements ProblemSource {
     this.#dirty = new Set();
     await eachInTurns(this.#context, dirty, (id, view) => {
       const node = view.nodes.get(id);
-      if (node !== undefined && isDownProblem(node)) this.#down.set(id, problemOf(node, view));
+      if (node !== undefined && isDownProblem(node)) this.#down.set(id, downProblemOf(node, view));
       else this.#down.delete(id);
     });
     return (this.#report = { found: [...this.#down.values()] });

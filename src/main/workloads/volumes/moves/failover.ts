@@ -47,7 +47,7 @@ function newestCopy(view: View, volume: Volume): Fallback {
   const nodes = [...new Set(copies.map(({ place }) => place.hostname))].join(', ');
   throw refuse(
     `${nodes === '' ? 'it has no copy' : `the nodes with its copies are down (${nodes})`}. ` +
-      `Wait for a node, or run ${restoreAdvice(volume.value, knownVolumes(view)).text} or "skein volume reset ${name}"` +
+      `Wait for a node, accept its disk if "skein problems" lists that as refused, or run ${restoreAdvice(volume.value, knownVolumes(view)).text} or "skein volume reset ${name}"` +
       (volume.value.setAside.length > 0
         ? `. "skein volume revert ${name}" can use data that was set aside`
         : ''),
