@@ -1,4 +1,5 @@
 /** Checks what a team receives from an alert with the default settings, against what visitors have seen. */
+import { isCrash } from '../../../../src/shared/model/monitoring/problems.ts';
 import {
   type AlertMessage,
   type Observations,
@@ -94,13 +95,17 @@ function wasNoticed(step: StepRecord, samples: readonly Sample[]): boolean {
 }
 
 function* needlessAlerts({ samples, steps, alerts }: Observations): Generator<Violation> {
+  const faults = steps.flatMap(({ disturbances }) => disturbances).map(({ startMs }) => startMs);
   for (const step of steps) {
     if ((step.healedMs ?? Infinity) - step.startMs >= DELAY_MS || wasNoticed(step, samples))
       continue;
     for (const { atMs, firing } of alerts) {
       for (const { code, name, since, reason } of firing) {
         const isOfStep = Date.parse(since) >= step.startMs && Date.parse(since) < step.endMs;
-        const isNeeded = step.rightAlerts?.includes(code) === true || LOSS.test(code);
+        // A second crash continues the problem that began with the first.
+        const hasRecurred = isCrash(code) && faults.some((ms) => ms >= step.endMs && ms < atMs);
+        const isNeeded =
+          step.rightAlerts?.includes(code) === true || LOSS.test(code) || hasRecurred;
         if (isOfStep && !isNeeded)
           yield {
             atMs,
