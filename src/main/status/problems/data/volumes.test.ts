@@ -9,6 +9,7 @@ import { Node, Service } from '../../../../shared/wire/gen/objects.ts';
 import { NodeSpecAvailability } from '../../../../shared/wire/gen/specs.ts';
 import { MountType, NodeStatusState } from '../../../../shared/wire/gen/types.ts';
 import {
+  type VolumeFailure,
   VolumeMode,
   VolumeOperationCause,
   VolumeOperationKind,
@@ -19,6 +20,7 @@ import {
 } from '../../../../shared/wire/gen/volume_records.ts';
 import { NamedVolume } from '../../../../shared/wire/gen/volumes.ts';
 import type { Init } from '../../../../shared/wire/runtime.ts';
+import { failedAgain, isBackupDue } from '../../../workloads/volumes/backups/core/due.ts';
 import { putTarget } from '../../../workloads/volumes/backups/stored.ts';
 import { LeaderLab } from '../../../orchestration/leader/testing/lab.ts';
 import { Samples } from '../../metrics/families.ts';
@@ -62,10 +64,14 @@ class Lab extends LeaderLab {
     return this;
   }
 
-  mount(): Promise<void> {
+  mount(sources = ['shop_db']): Promise<void> {
     return this.write((tx) => {
       const service = tx.services.get('db') ?? assert.fail();
-      const mounts = [{ type: MountType.VOLUME, source: 'shop_db', target: '/data' }];
+      const mounts = sources.map((source) => ({
+        type: MountType.VOLUME,
+        source,
+        target: `/${source}`,
+      }));
       const task = { runtime: { case: 'container', value: { mounts } } } as const;
       const mode = { case: 'replicated', value: { replicas: 1n } } as const;
       tx.services.update(Service.create({ ...service, spec: { ...service.spec, task, mode } }));
@@ -117,6 +123,26 @@ test('[VMOV48] the advice to fail over says that the copy is from before a resto
   assert.match((await lab.after(1)).join(), /no fence\. A failover undoes the restore of shop_db/);
 });
 
+test('[PRB102] failed copies name the group of their volumes, if there is one', async () => {
+  const lab = await new Lab().begin();
+  const failed = { users: [{ service: 'db', slot: 1 }], copyFailure: { error: 'no space' } };
+  await lab.mount(['shop_db', 'shop_files']);
+  await lab.settings({ copies: { count: 1, every: durationOf(60_000) } });
+  await lab.record(failed);
+  const groups = () => lab.source.read().found.map(({ code, group }) => [code, group]);
+  assert.deepEqual(groups(), [['copy-failed', undefined]]);
+  await lab.write((tx) => {
+    const { value } = volumeRecords.get(tx, 'v') ?? assert.fail();
+    volumeRecords.create(tx, 'w', { ...value, name: 'shop_files', source: 'shop_files' });
+    const settings = VolumeSettings.create({ copies: { count: 1, every: durationOf(60_000) } });
+    updatePolicy(tx, 'shop_files', { settings }, lab.env.newId);
+  });
+  assert.deepEqual(groups(), [
+    ['copy-failed', 'v'],
+    ['copy-failed', 'v'],
+  ]);
+});
+
 test("[ANON17] a problem has an anonymous volume's service and path, and its command has the name", async () => {
   const lab = await new Lab().begin();
   const name = 'a'.repeat(64);
@@ -159,6 +185,56 @@ test('[PRB14] a backup that has failed or is overdue', async () => {
   const sample = { labelValues: ['shop_db', 'shop', 'a'], value: 5 };
   assert.deepEqual(lab.metrics('shop'), [['skein_volume_backup_timestamp_seconds', sample]]);
   assert.deepEqual(lab.metrics('blog'), []);
+});
+
+test('[PRB20] a daily backup that keeps failing is last seen at its latest retry, on every manager', async () => {
+  const lab = await new Lab().begin();
+  await lab.settings({ backup: { to: 's3', schedule: '@daily' } });
+  const evidenceMs = (): number => {
+    const [found] = new VolumeProblems(labContext(lab)).read().found;
+    return (found?.lastSeenMs ?? assert.fail()) - (found?.sinceMs ?? assert.fail());
+  };
+  const due = { schedule: '@daily', dueAt: lab.now };
+  let failure: VolumeFailure | undefined;
+  const minutes: number[] = [];
+  for (let second = 0; second < 300; second += 1) {
+    if (isBackupDue({ ...due, failure }, lab.env.nowMs())) {
+      failure = failedAgain(failure, 'no route', lab.env.nowMs());
+      await lab.backups({ ...due, failure });
+    }
+    await lab.pass(1000);
+    minutes.push(Math.round(evidenceMs() / 60_000));
+  }
+  assert.deepEqual([...new Set(minutes)], [0, 1, 3]);
+});
+
+test('[PRB20] a failure that is not retried is true at this moment', async () => {
+  const lab = await new Lab().begin();
+  const failure = failedAgain(undefined, 'no route', lab.env.nowMs());
+  const tomorrow = timestampOf(lab.env.nowMs() + 86_400_000);
+  const lastSeen = () =>
+    lab.source
+      .read()
+      .found.filter(({ code }) => code.endsWith('-failed'))
+      .map(({ code, lastSeenMs }) => [code, lastSeenMs]);
+  for (const [schedule, state] of [
+    ['', { failure, dueAt: failure.at }],
+    ['@daily', { failure, dueAt: tomorrow }],
+    ['@daily', { failure: undefined, dueAt: failure.at, clusterFailure: failure }],
+  ] as const) {
+    await lab.settings({ backup: { to: 's3', schedule } });
+    await lab.backups(state);
+    assert.deepEqual(lastSeen(), [['backup-failed', undefined]]);
+  }
+  await lab.settings({ copies: { count: 1 } });
+  const failing = [{ failingSince: failure.at }];
+  for (const fields of [
+    { copyFailure: failure },
+    { copyFailure: { ...failure, count: 0 }, standbys: failing },
+  ]) {
+    await lab.record(fields);
+    assert.deepEqual(lastSeen(), [['copy-failed', undefined]]);
+  }
 });
 
 test('[PRB14] a standby copy that has failed or is overdue', async () => {
@@ -285,21 +361,27 @@ test('the failover of a volume that no service uses is no problem', async () => 
   assert.deepEqual(await lab.after(1), []);
 });
 
-test('[BAK55] a copy on a removed node is not offered', async () => {
+test('[BAK55] a copy on a node that is removed or down is not offered', async () => {
   const lab = await new Lab().begin();
   await lab.mount();
   await lab.settings({ backup: { to: 'vault' } });
-  for (const [nodeId, command] of [
-    ['a', 'volume failover'],
-    ['removed', 'backup restore'],
+  const status = { state: NodeStatusState.DOWN };
+  await lab.write((tx) => tx.nodes.create(Node.create({ id: 'down', status })));
+  for (const [nodeId, unconfirmed, command] of [
+    ['a', undefined, 'skein volume failover shop_db'],
+    ['a', {}, 'skein volume failover shop_db'],
+    ['removed', undefined, 'skein backup restore shop_db'],
+    ['down', undefined, 'skein node ls'],
+    ['down', {}, undefined],
   ] as const) {
     await lab.record({
       home: { nodeId: 'gone' },
+      unconfirmed,
       users: [{ service: 'db', slot: 1 }],
       standbys: [{ place: { nodeId }, directory: 'copy', capturedAt: lab.now }],
       failoverObstacle: { error: 'no standby has a current copy' },
     });
     const blocked = lab.source.read().found.find(({ code }) => code === 'failover-blocked');
-    assert.equal(blocked?.command, `skein ${command} shop_db`);
+    assert.equal(blocked?.command, command);
   }
 });
