@@ -29,7 +29,6 @@ export type JsonMessage = {
   readonly manager: string;
   readonly firing: readonly Item[];
   readonly resolved: readonly Item[];
-  readonly ongoing: readonly Item[];
 };
 
 /** Such as `+node-down h2` for an alert and `-node-down h2` for its recovery. */
