@@ -34,6 +34,11 @@ test("the guide has the workflow's commands, variables and secrets", () => {
   const guide = read('docs/guides/ci.md');
   const parts =
     workflow.match(/(?<=run: )skein .*?(?= --message|$)|(?<=(?:vars|secrets)\.)\w+/gm) ?? [];
-  assert.equal(parts.length, 7);
+  assert.equal(parts.length, 8);
   for (const part of parts) assert.ok(guide.includes(part), part);
+});
+
+test('production is backed up before its deploy, unless a manual run skips that', () => {
+  assert.match(workflow, /backup create shop\n +if: .*!inputs\.skip_backup.*\n.* production\.env/);
+  assert.match(read('docs/guides/ci.md'), /skip_backup=true/);
 });

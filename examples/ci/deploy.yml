@@ -4,6 +4,12 @@ name: Deploy
 on:
   push:
     branches: [main]
+  # To deploy although the backup fails, run the workflow by hand with this input.
+  workflow_dispatch:
+    inputs:
+      skip_backup:
+        description: Deploy to production without a backup
+        type: boolean
 
 permissions:
   contents: read
@@ -49,4 +55,7 @@ jobs:
     steps:
       - uses: actions/checkout@v7
       - *set-up
+      # Remove this step if none of the stack's volumes has a backup setting.
+      - run: skein backup create shop
+        if: ${{ !inputs.skip_backup }}
       - run: skein stack deploy --atomic --refuse-dangerous --env-file production.env --images-from shop-staging --message "$(git log -1 --format=%s)"

@@ -1,6 +1,7 @@
 /** Backups as table rows and as JSON. */
 import {
   apartText,
+  isOfDeployer,
   isOfOtherCluster,
   pointIdOf,
   type RestorePoint,
@@ -117,6 +118,7 @@ export const pointJson = (point: RestorePoint) => ({
   apartMs: point.apartMs,
   complete: point.isComplete,
   otherCluster: isOfOtherCluster(point),
+  byDeployer: isOfDeployer(point),
   missing: point.missing.map(({ name }) => name),
   backups: point.backups.map(backupJson),
 });

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { CreateBackupResponse, ListBackupsResponse } from '../../../shared/wire/gen/backups.ts';
 import { FakeTerminal, openControlSocket } from '../../cli/testing/control-socket.ts';
 import { implement } from '../../cluster/rpc/service.ts';
@@ -65,4 +66,23 @@ test('[ANON17] an anonymous volume is shown and found by its service and path', 
   for (const argv of [[], ['shop']])
     assert.match(await output('backup:ls', ...argv), / shop_cache:\/data/);
   assert.match(await output('backup:ls', '--format=json', 'shop_cache:/data'), /"volume":"a{64}"/);
+});
+
+test("[BAK74] a caller that may not make every backup gets a deployer's", async () => {
+  const requests: string[] = [];
+  const backups = implement('Backups', {
+    CreateBackup: () => {
+      throw new RpcError(Code.PERMISSION_DENIED, 'it needs the role admin');
+    },
+    CreateDeployerBackup: ({ recordIds, target }) => {
+      requests.push(`${recordIds.length} to ${target}`);
+      return CreateBackupResponse.create({ errors: ['the target is full'] });
+    },
+  });
+  await using own = await openControlSocket({ nodes: [nodeWithDocker('28')], services: [backups] });
+  const write = await runAnonymous(own.store, 'shop_db');
+  await write('a'.repeat(64));
+  const creating = run('backup:create', ['shop', '--target=vault'], new FakeTerminal(), own);
+  await assert.rejects(creating, /the target is full/);
+  assert.deepEqual(requests, ['1 to vault']);
 });

@@ -30,6 +30,9 @@ export const pointIdOf = ({ pauseId, id }: VolumeBackup): string => shortBackupI
 export const isOfOtherCluster = ({ backups }: RestorePoint): boolean =>
   backups.some((backup) => backup.isOfOtherCluster);
 
+export const isOfDeployer = ({ backups }: RestorePoint): boolean =>
+  backups.some(({ point }) => point?.isOfDeployer);
+
 /** When the data was captured. The parts of one instant are stored one after the other, so their snapshots' times differ. */
 export const dataTimeOf = ({ point, createdAt }: VolumeBackup): VolumeBackup['createdAt'] =>
   point?.earliest ?? createdAt;

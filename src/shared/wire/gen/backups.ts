@@ -1265,9 +1265,10 @@ export type BackupPoint = {
   readonly latest: Timestamp | undefined;
   readonly isLive: boolean;
   readonly anonymousMounts: readonly AnonymousMount[];
+  readonly isOfDeployer: boolean;
 };
 
-const KNOWN_BackupPoint: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8]);
+const KNOWN_BackupPoint: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9]);
 export const BackupPoint: Codec<BackupPoint> = {
   name: 'skein.v1.BackupPoint',
   create(init: Init<BackupPoint> = {}): BackupPoint {
@@ -1280,12 +1281,17 @@ export const BackupPoint: Codec<BackupPoint> = {
       latest: init.latest === undefined ? undefined : Timestamp.create(init.latest),
       isLive: init.isLive ?? false,
       anonymousMounts: (init.anonymousMounts ?? []).map((v) => AnonymousMount.create(v)),
+      isOfDeployer: init.isOfDeployer ?? false,
     };
   },
   encode: (message) => encodeWith(BackupPoint.write, message),
   decode: (bytes) => decodeWith('skein.v1.BackupPoint', BackupPoint.read, bytes),
   write(w: Writer, m: BackupPoint): void {
     let mark = 0;
+    if (m.isOfDeployer !== false) {
+      w.bool(m.isOfDeployer);
+      w.varint(72);
+    }
     for (let i = m.anonymousMounts.length - 1; i >= 0; i -= 1) {
       mark = w.length;
       AnonymousMount.write(w, m.anonymousMounts[i]!);
@@ -1337,6 +1343,7 @@ export const BackupPoint: Codec<BackupPoint> = {
     let _latest: Timestamp | undefined;
     let _isLive: boolean = false;
     const _anonymousMounts: AnonymousMount[] = [];
+    let _isOfDeployer: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1368,6 +1375,9 @@ export const BackupPoint: Codec<BackupPoint> = {
           _anonymousMounts.push(AnonymousMount.read(r, (inner = r.nested(end))));
           r.leave(inner);
           break;
+        case 72:
+          _isOfDeployer = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_BackupPoint);
       }
@@ -1381,6 +1391,7 @@ export const BackupPoint: Codec<BackupPoint> = {
       latest: _latest,
       isLive: _isLive,
       anonymousMounts: _anonymousMounts,
+      isOfDeployer: _isOfDeployer,
     };
   },
 };
@@ -1883,6 +1894,67 @@ export const CreateBackupRequest: Codec<CreateBackupRequest> = {
       }
     }
     return {
+      recordIds: _recordIds,
+      target: _target,
+    };
+  },
+};
+
+export type CreateDeployerBackupRequest = {
+  readonly stack: string;
+  readonly recordIds: readonly string[];
+  readonly target: string;
+};
+
+const KNOWN_CreateDeployerBackupRequest: ReadonlySet<number> = new Set([1, 2, 3]);
+export const CreateDeployerBackupRequest: Codec<CreateDeployerBackupRequest> = {
+  name: 'skein.v1.CreateDeployerBackupRequest',
+  create(init: Init<CreateDeployerBackupRequest> = {}): CreateDeployerBackupRequest {
+    return {
+      stack: init.stack ?? '',
+      recordIds: [...(init.recordIds ?? [])],
+      target: init.target ?? '',
+    };
+  },
+  encode: (message) => encodeWith(CreateDeployerBackupRequest.write, message),
+  decode: (bytes) =>
+    decodeWith('skein.v1.CreateDeployerBackupRequest', CreateDeployerBackupRequest.read, bytes),
+  write(w: Writer, m: CreateDeployerBackupRequest): void {
+    if (m.target !== '') {
+      w.string(m.target);
+      w.varint(26);
+    }
+    for (let i = m.recordIds.length - 1; i >= 0; i -= 1) {
+      w.string(m.recordIds[i]!);
+      w.varint(18);
+    }
+    if (m.stack !== '') {
+      w.string(m.stack);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): CreateDeployerBackupRequest {
+    let _stack: string = '';
+    const _recordIds: string[] = [];
+    let _target: string = '';
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _stack = r.string();
+          break;
+        case 18:
+          _recordIds.push(r.string());
+          break;
+        case 26:
+          _target = r.string();
+          break;
+        default:
+          r.skip(tag, KNOWN_CreateDeployerBackupRequest);
+      }
+    }
+    return {
+      stack: _stack,
       recordIds: _recordIds,
       target: _target,
     };

@@ -1665,6 +1665,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['latest', 'latest', 6, 'google.protobuf.Timestamp', 'optional'],
     ['is_live', 'isLive', 7, 'bool', 'optional'],
     ['anonymous_mounts', 'anonymousMounts', 8, 'skein.v1.AnonymousMount', 'repeated'],
+    ['is_of_deployer', 'isOfDeployer', 9, 'bool', 'optional'],
   ],
   'skein.v1.BackupPoint.Part': [
     ['record_id', 'recordId', 1, 'string', 'optional'],
@@ -1701,6 +1702,11 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
   'skein.v1.CreateBackupRequest': [
     ['record_ids', 'recordIds', 1, 'string', 'repeated'],
     ['target', 'target', 2, 'string', 'optional'],
+  ],
+  'skein.v1.CreateDeployerBackupRequest': [
+    ['stack', 'stack', 1, 'string', 'optional'],
+    ['record_ids', 'recordIds', 2, 'string', 'repeated'],
+    ['target', 'target', 3, 'string', 'optional'],
   ],
   'skein.v1.CreateBackupResponse': [
     ['backups', 'backups', 1, 'skein.v1.CreatedBackup', 'repeated'],

@@ -169,6 +169,7 @@ import {
   CreateBackupResponse,
   CreateBackupTargetRequest,
   CreateBackupTargetResponse,
+  CreateDeployerBackupRequest,
   DrillProgress,
   DrillRequest,
   FinishRestoreRequest,
@@ -1312,6 +1313,15 @@ export const SERVICES = {
       responseStream: false,
       roles: ['swarm-manager'],
       access: 'admin',
+    },
+    CreateDeployerBackup: {
+      path: '/skein.v1.Backups/CreateDeployerBackup',
+      request: CreateDeployerBackupRequest,
+      response: CreateBackupResponse,
+      requestStream: false,
+      responseStream: false,
+      roles: ['swarm-manager'],
+      access: 'deployer',
     },
     ListBackups: {
       path: '/skein.v1.Backups/ListBackups',

@@ -266,6 +266,40 @@ test('a deployer', async (t) => {
     await assert.rejects(tokens.CreateToken({ name: 'wider', role: 'admin' }), DENIED);
   });
 
+  await t.test('[BAK74] has one call of backups, which no lower role has', async () => {
+    const { backups } = deployer;
+    const request = { recordIds: ['unknown'] };
+    await assert.rejects(backups.CreateDeployerBackup(request), /not found in stack shop$/);
+    await assert.rejects(backups.CreateDeployerBackup({ ...request, stack: 'shop_next' }), DENIED);
+    for (const call of [
+      backups.CreateBackup,
+      backups.CreateTarget,
+      backups.ListTargets,
+      backups.RemoveTarget,
+      backups.ListBackups,
+      backups.Check,
+      backups.GetKeys,
+      backups.Restore,
+      backups.FinishRestore,
+      backups.Resume,
+    ])
+      await assert.rejects(call({}), DENIED);
+    for (const [role, stack, code] of [
+      ['viewer', '', Code.PERMISSION_DENIED],
+      ['viewer', 'shop', Code.PERMISSION_DENIED],
+      ['operator', '', Code.PERMISSION_DENIED],
+      ['operator', 'shop', Code.PERMISSION_DENIED],
+      ['admin', '', Code.NOT_FOUND],
+    ] as const) {
+      const name = `backup-${role}${stack}`;
+      await createToken(admin, { name, role, stack });
+      using other = connect(await open(name));
+      const call = other.backups.CreateDeployerBackup({ ...request, stack: 'shop' });
+      await assert.rejects(call, { code }, name);
+      await removeToken(admin, name);
+    }
+  });
+
   await t.test('[TOK21] runs the images of its stack and of --images-from', async () => {
     const commit = async ({ images }: typeof admin, name: string, architecture: string) =>
       (await images.Commit({ name, configs: [configOf([], architecture)] })).image?.reference ?? '';

@@ -190,6 +190,11 @@ export const DEPLOYER_RULES: ReadonlyMap<string, StackRule> = new Map([
     );
   }),
 
+  // The leader checks the volumes against this stack.
+  rule(SERVICES.Backups.CreateDeployerBackup, {
+    request: (request, scope) => ({ ...request, stack: scope.only(request.stack) }),
+  }),
+
   checked(SERVICES.Runs.CreateRun, (request, own) => {
     const { serviceId, image, spec } = request;
     const id = spec === undefined ? serviceId : own.view.services.byName(spec.annotations.name)?.id;

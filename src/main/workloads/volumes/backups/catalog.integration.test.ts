@@ -129,6 +129,20 @@ test('a target with the backups of another cluster', needsRestic, async (t) => {
   });
 
   await t.test(
+    "[BAK76] a deployer's backup saves the state only to a target without one",
+    async () => {
+      await create('fresh');
+      const backup = VolumeBackupSettings.create({ to: 'fresh' });
+      const member = { id: 'f', record: VolumeRecord.create({ name: 'logs-3' }), backup };
+      for (let count = 0; count < 2; count += 1) {
+        assert.equal(await new ClusterState(term).save([member], 'if absent', signal), undefined);
+        assert.equal((await readdir(at('fresh/cluster/snapshots'))).length, 1);
+      }
+      await term.store.update((tx) => removeTarget(tx, { name: 'fresh', force: true }));
+    },
+  );
+
+  await t.test(
     '[BAK18] a target that cannot be read is an error only if nothing was found',
     async () => {
       await rename(at('scratch'), at('unmounted'));

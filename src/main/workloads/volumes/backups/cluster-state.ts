@@ -62,6 +62,8 @@ async function* stateParts({ call }: Term, signal: AbortSignal): AsyncGenerator<
   yield* parts;
 }
 
+type When = 'always' | 'if changed' | 'if absent';
+
 /** `snapshotId` is empty if the last attempt has failed. */
 type Saved = {
   readonly fingerprint: string;
@@ -102,7 +104,7 @@ export class ClusterState {
    */
   async save(
     members: readonly [Member, ...Member[]],
-    when: 'always' | 'if changed',
+    when: When,
     signal: AbortSignal,
     onWarning?: (text: string) => void,
   ): Promise<string | undefined> {
@@ -112,6 +114,8 @@ export class ClusterState {
     let warning: string | undefined;
     try {
       const target = await requireWriter(this.#term, name, signal);
+      // An earlier state does not end the failure to save a newer one.
+      if (when === 'if absent' && (await this.#hasState(target, signal))) return undefined;
       const cause = await queue.run([target.target.id], () => this.#save(target, when, signal));
       warning = cause && `cannot remove old backups of the cluster's state from ${name}: ${cause}`;
     } catch (cause) {
@@ -136,12 +140,13 @@ export class ClusterState {
     return error;
   }
 
+  async #hasState(target: Target, signal: AbortSignal): Promise<boolean> {
+    const repository = await openRepository(clusterAccess(target), signal);
+    return (await repository.snapshots()).some(({ host }) => host === this.#term.clusterId);
+  }
+
   /** Resolves with the cause if older backups could not be removed. */
-  async #save(
-    target: Target,
-    when: 'always' | 'if changed',
-    signal: AbortSignal,
-  ): Promise<string | undefined> {
+  async #save(target: Target, when: When, signal: AbortSignal): Promise<string | undefined> {
     const { store, clusterId: host, env } = this.#term;
     const { id } = target.target;
     const fingerprint = store.view(fingerprintOf);

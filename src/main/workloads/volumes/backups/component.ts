@@ -25,6 +25,8 @@ export class Backups {
       (await this.#load()).listTargets(request, signal),
     RemoveTarget: async (request) => (await this.#load()).removeTarget(request),
     CreateBackup: async (request, _, { signal }) => (await this.#load()).create(request, signal),
+    CreateDeployerBackup: async (request, _, { signal }) =>
+      (await this.#load()).createForDeployer(request, signal),
     ListBackups: async (request, _, { signal }) => (await this.#load()).list(request, signal),
     ListStates: () => ({
       states: this.#term()

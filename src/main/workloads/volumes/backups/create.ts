@@ -56,7 +56,7 @@ function pointGroups(view: View, [first, ...rest]: readonly Member[]): readonly 
 export async function createBackups(
   term: Term,
   cluster: Pick<ClusterState, 'save'>,
-  { recordIds, target }: CreateBackupRequest,
+  { recordIds, target, isOfDeployer = false }: CreateBackupRequest & { isOfDeployer?: boolean },
   signal: AbortSignal,
 ): Promise<CreateBackupResponse> {
   if (recordIds.length === 0) throw invalidArgument('cannot create a backup: no volume is given');
@@ -68,16 +68,18 @@ export async function createBackups(
   const warnings: string[] = [];
   for (const group of term.store.view((view) => pointGroups(view, members))) {
     const ids = group.map(({ id }) => id);
-    const order = { group, parts: group, isScheduled: false };
+    const order = { group, parts: group, isScheduled: false, isOfDeployer };
     const outcome = await term.queue.run(ids, () => makePoint(term, order, signal));
     backups.push(...outcome.created);
     errors.push(...outcome.errors);
     warnings.push(...outcome.warnings);
   }
   const done = members.filter(({ id }) => backups.some(({ backup }) => backup.recordId === id));
+  // Each saved state displaces an older one.
+  const when = isOfDeployer ? 'if absent' : 'always';
   for (const [first, ...others] of Map.groupBy(done, ({ backup }) => backup.to).values()) {
     const warn = (text: string): void => void warnings.push(text);
-    const error = first && (await cluster.save([first, ...others], 'always', signal, warn));
+    const error = first && (await cluster.save([first, ...others], when, signal, warn));
     if (error !== undefined) errors.push(error);
   }
   return { backups, errors, warnings };

@@ -8,10 +8,15 @@ import { expiredPoints } from './expiry.ts';
 
 const MONDAY = Date.UTC(2030, 0, 7);
 
-/** One point a day. After a volume's letter, `-` is a missing backup, `?` an incomplete one and `0` an empty one. `@2` is the release. */
+/**
+ * One point a day. After a volume's letter, `-` is a missing backup, `?` an incomplete one and `0` an empty one. `@2` is the release.
+ * `ci:` marks a deployer's point, and `migrate` is a day with a release that ran a job, and no point.
+ */
 function kept(keep: Partial<VolumeRetention>, ...days: string[]): number[] {
   const backups = days.flatMap((text, day) => {
-    const [volumes = '', release = '0'] = text.split(' @');
+    if (text === 'migrate') return [];
+    const isOfDeployer = text.startsWith('ci: ');
+    const [volumes = '', release = '0'] = text.replace('ci: ', '').split(' @');
     const words = volumes.split(' ');
     const time = timestampOf(MONDAY + day * 86_400_000);
     const parts = words.map((word) => ({ recordId: word.charAt(0) }));
@@ -24,7 +29,7 @@ function kept(keep: Partial<VolumeRetention>, ...days: string[]): number[] {
           createdAt: time,
           isEmpty: word.endsWith('0'),
           isIncomplete: word.endsWith('?'),
-          point: { parts, release: Number(release), earliest: time, latest: time },
+          point: { parts, release: Number(release), earliest: time, latest: time, isOfDeployer },
         }),
       );
   });
@@ -33,7 +38,10 @@ function kept(keep: Partial<VolumeRetention>, ...days: string[]): number[] {
     ['a', VolumeRetention.create(keep)],
     ['b', VolumeRetention.create({ last: 1 })],
   ]);
-  const expired = expiredPoints(points, retentions);
+  const migrationsMs = days.flatMap((text, day) =>
+    text === 'migrate' ? MONDAY + day * 86_400_000 : [],
+  );
+  const expired = expiredPoints(points, retentions, migrationsMs);
   return points.filter((each) => !expired.includes(each)).map(({ id }) => Number(id));
 }
 
@@ -65,4 +73,30 @@ test('[BAK38] the last complete point of the previous release stays', () => {
     kept({ last: 1 }, 'a b @1', 'a b @2', 'a b @2', 'a b- @2', 'a b @3', 'a b @3'),
     [2, 5],
   );
+});
+
+const flood = (text: string): string[] => Array.from({ length: 20 }, () => `ci: ${text}`);
+
+test("[BAK75] a deployer's points have their own count, and displace no other", () => {
+  const scheduled = ['a b @1', 'a b @2', 'a b @2', 'a b @2'];
+  for (const keep of [{ last: 1 }, { last: 2 }, { daily: 3 }, { weekly: 1 }, { last: 50 }]) {
+    assert.deepEqual(kept(keep, ...scheduled, ...flood('a b @3')), [
+      ...kept(keep, ...scheduled),
+      19,
+      20,
+      21,
+      22,
+      23,
+    ]);
+  }
+  assert.deepEqual(kept({ last: 1 }, 'ci: a b', 'a b', 'a b'), [0, 2]);
+});
+
+test("[BAK75] a deployer's last point before a migration outlasts later releases, and lesser points", () => {
+  const later = [...flood('a b @2'), ...flood('a b @3')];
+  for (const lesser of ['a', 'a b0', 'a b-']) {
+    const days = ['ci: a b @1', 'ci: a b @1', `ci: ${lesser} @1`];
+    assert.equal(kept({ last: 1 }, ...days, 'migrate', ...later)[0], 1, lesser);
+    assert.ok(!kept({ last: 1 }, ...days, ...later).includes(1), lesser);
+  }
 });

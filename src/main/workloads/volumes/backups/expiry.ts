@@ -1,9 +1,15 @@
-/** Which restore points the retention removes (BAK34, BAK36 to BAK38). */
-import type { RestorePoint } from '../../../../shared/model/backups/restore-points.ts';
-import type { VolumeRetention } from '../../../../shared/wire/gen/volume_records.ts';
+/** Which restore points the retention removes (BAK34, BAK36 to BAK38, BAK75). */
+import {
+  isOfDeployer,
+  type RestorePoint,
+} from '../../../../shared/model/backups/restore-points.ts';
+import { VolumeRetention } from '../../../../shared/wire/gen/volume_records.ts';
+import { KEEP_ALL } from './volume-backup.ts';
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
+
+const DEPLOYERS_KEEP = VolumeRetention.create({ last: 5 });
 
 /** As in restic: the newest of each of the last periods that have any. Periods are in UTC, and weeks begin on Monday. */
 function keptBy(keep: VolumeRetention, points: readonly RestorePoint[]): readonly RestorePoint[] {
@@ -46,11 +52,7 @@ function unreplaced(points: readonly RestorePoint[]): readonly RestorePoint[] {
   return found;
 }
 
-/**
- * @param points the oldest first
- * @param retentions by record ID, of the volumes whose repositories were read
- */
-export function expiredPoints(
+function expiredAmong(
   points: readonly RestorePoint[],
   retentions: ReadonlyMap<string, VolumeRetention>,
 ): readonly RestorePoint[] {
@@ -76,4 +78,30 @@ export function expiredPoints(
     for (const kind of [complete, shared]) kept.add(lastOfPreviousRelease(kind));
   }
   return points.filter((point) => !kept.has(point));
+}
+
+/**
+ * Deployers' points are counted apart, so the others are kept as if those did not exist.
+ *
+ * @param points the oldest first
+ * @param retentions by record ID, of the volumes whose repositories were read
+ * @param migrationsMs when the stack's stored releases with a job began
+ */
+export function expiredPoints(
+  points: readonly RestorePoint[],
+  retentions: ReadonlyMap<string, VolumeRetention>,
+  migrationsMs: readonly number[],
+): readonly RestorePoint[] {
+  const ofDeployers = points.filter(isOfDeployer);
+  const others = points.filter((point) => !isOfDeployer(point));
+  const counts = new Map(
+    Array.from(retentions, ([id, keep]) => [id, keep === KEEP_ALL ? keep : DEPLOYERS_KEEP]),
+  );
+  const waysBack = migrationsMs.flatMap((ms) =>
+    unreplaced(ofDeployers.filter((each) => each.isComplete && each.timeMs + each.apartMs < ms)),
+  );
+  return [
+    ...expiredAmong(others, retentions),
+    ...expiredAmong(ofDeployers, counts).filter((point) => !waysBack.includes(point)),
+  ];
 }

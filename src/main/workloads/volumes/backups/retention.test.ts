@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { timestampOf } from '../../../../shared/model/time.ts';
+import { StoredRelease } from '../../../../shared/wire/gen/releases.ts';
 import { StoredBackupTarget } from '../../../../shared/wire/gen/backups.ts';
 import {
   VolumeBackupSettings,
@@ -10,6 +12,7 @@ import {
 import { Bench } from '../../../orchestration/control/testing/bench.ts';
 import { changeBackupState } from '../backup-state.ts';
 import { updatePolicy, volumeRecords } from '../stored.ts';
+import { RELEASE, releaseKey } from '../../releases/stored.ts';
 import { applyRetention } from './retention.ts';
 import { putTarget } from './stored.ts';
 import { KeyedQueue, type Term } from './term.ts';
@@ -22,6 +25,7 @@ const recordOf = (name: string): VolumeRecord =>
 async function removed(
   other: 'off' | 'removed' | 'elsewhere',
   points: readonly string[],
+  moreTags: readonly string[] = [],
 ): Promise<string[]> {
   const bench = new Bench();
   await bench.write((tx) => {
@@ -33,6 +37,8 @@ async function removed(
         targetIds: ['t'],
       }));
     }
+    const release = { stack: 'shop', number: 1, jobs: ['migrate'], time: timestampOf(2) };
+    RELEASE.put(tx, () => 'release', StoredRelease.create({ release }), releaseKey(release));
     if (other === 'removed') volumeRecords.remove(tx, idOf('b'));
     const settings = VolumeSettings.create({ backup: { to: 'safe' } });
     if (other === 'elsewhere') updatePolicy(tx, 'b', { settings }, () => 'policy');
@@ -41,7 +47,7 @@ async function removed(
     points.flatMap((text, timeMs) => {
       const words = text.split(' ');
       const parts = words.map((word) => `part=${word.charAt(0)}-${idOf(word.charAt(0))}`);
-      const tags = [`pause=${timeMs}`, ...parts];
+      const tags = [`pause=${timeMs}`, ...parts, ...moreTags];
       return words.includes(name)
         ? [{ id: `${name}${timeMs}`, timeMs, host: '', tags, isIncomplete: false }]
         : [];
@@ -73,4 +79,12 @@ test('[BAK37] the last complete point stays when a failing volume is removed or 
 test('[BAK34] [BAK39] a point stays whole while a volume that has left keeps its part', async () => {
   for (const other of ['removed', 'elsewhere'] as const)
     assert.deepEqual(await removed(other, ['a b', 'a b', 'a', 'a']), ['a2']);
+});
+
+test("[BAK75] [BAK39] a deployer's points are found by their tag, and its stack's migration by its release", async () => {
+  const tags = ['deployer=true', 'stack=shop'];
+  const points = Array.from({ length: 8 }, () => 'a');
+  assert.deepEqual(await removed('off', points, tags), ['a0', 'a2']);
+  const shared = points.map(() => 'a b');
+  assert.deepEqual(await removed('off', shared, tags), []);
 });

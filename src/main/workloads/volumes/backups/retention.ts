@@ -1,7 +1,9 @@
 /** Removes expired restore points from the repositories of all their volumes (BAK34, BAK39). */
 import { DEFAULT_RETENTION } from '../../../../shared/model/backups/backups.ts';
 import { pointIdOf, restorePoints } from '../../../../shared/model/backups/restore-points.ts';
+import { millisOf } from '../../../../shared/model/time.ts';
 import type { VolumeBackup } from '../../../../shared/wire/gen/backups.ts';
+import { releasesOf } from '../../releases/stored.ts';
 import { backupStateOf, snapshotsInUse } from '../backup-state.ts';
 import { expiredPoints } from './expiry.ts';
 import { readHistory } from './history.ts';
@@ -81,11 +83,15 @@ export async function applyRetention(
   const retentions = new Map(
     members.map(({ id, backup }) => [id, backup.keep ?? DEFAULT_RETENTION]),
   );
+  const stacks = new Set(points.map(({ stack }) => stack));
+  const migrationsMs = store
+    .view((view) => [...stacks].flatMap((stack) => releasesOf(view, stack)))
+    .flatMap(({ release }) => (release.jobs.length > 0 ? millisOf(release.time) : []));
   const inUse = new Set(store.view(snapshotsInUse).map(({ id }) => id));
   // A volume that was removed or has another target keeps its backups, so their points stay whole.
   const removable = new Set(places.map(keyOf));
   // A point with a volume that other work is using is left to the next backup.
-  const expired = expiredPoints(points, retentions)
+  const expired = expiredPoints(points, retentions, migrationsMs)
     .filter(({ backups }) => backups.every((each) => removable.has(keyOf(each))))
     .filter(({ backups }) =>
       backups.every(

@@ -60,14 +60,16 @@ export class Scheduler {
    * work runs in the term's queue, which users' requests share.
    */
   *reconcile(id: string): Generator<Write, void> {
-    const { store } = this.#term;
-    const read = (view: View) => entryOf(view, volumeRecords.get(view, id));
-    const latest = store.head(read);
+    const latest = this.#term.store.head((view) => entryOf(view, volumeRecords.get(view, id)));
     if (latest === undefined) return;
     yield* this.#followSchedule(latest);
     yield* this.#followSurroundings(latest);
+    this.startIfDue(id);
+  }
+
+  startIfDue(id: string): void {
     // Nodes are asked to act only on what is committed.
-    const entry = store.view(read);
+    const entry = this.#term.store.view((view) => entryOf(view, volumeRecords.get(view, id)));
     if (entry?.state === undefined || !this.#isIdle(entry)) return;
     const step = dueAfterRestore(this.#term, entry, entry.state, this.#signal);
     if (step === undefined) this.#startDue(entry, isMaintenanceDue(entry.state));

@@ -2,6 +2,7 @@
 import { Code, RpcError } from '../../../../shared/rpc/errors.ts';
 import type {
   CreateBackupRequest,
+  CreateDeployerBackupRequest,
   FinishRestoreRequest,
   RemoveBackupTargetRequest,
 } from '../../../../shared/wire/gen/backups.ts';
@@ -13,6 +14,7 @@ import { finishRestore } from './after-restore.ts';
 import { backupKeys, checkBackups, listBackups } from './catalog.ts';
 import { ClusterState } from './cluster-state.ts';
 import { createBackups } from './create.ts';
+import { DeployerBackups } from './deployer.ts';
 import { beginRestores } from './restore.ts';
 import { Scheduler } from './scheduler.ts';
 import { createTarget, describeTargets, removeTarget } from './targets.ts';
@@ -33,6 +35,8 @@ export function leadBackups(context: BackupsContext, store: TermStore) {
   const stopped = new AbortController();
   const ended = AbortSignal.any([store.signal, stopped.signal]);
   checkWriters(term, ended);
+  const scheduler = new Scheduler(term, cluster, ended);
+  const ofDeployers = new DeployerBackups(term, cluster, scheduler);
   /** A call that is also cancelled when the term ends. */
   const call =
     <R, T>(run: (term: Term, request: R, signal: AbortSignal) => Promise<T>) =>
@@ -40,7 +44,7 @@ export function leadBackups(context: BackupsContext, store: TermStore) {
       run(term, request, AbortSignal.any([signal, ended]));
   return {
     queue: term.queue,
-    scheduler: new Scheduler(term, cluster, ended),
+    scheduler,
     /** Cancels what is running, and waits for restic. The next leader repeats scheduled work, which is still due. */
     stop: (): Promise<void> => {
       stopped.abort(new RpcError(Code.UNAVAILABLE, 'this manager is no longer the leader'));
@@ -52,6 +56,9 @@ export function leadBackups(context: BackupsContext, store: TermStore) {
       store.update((tx) => removeTarget(tx, request)).then(() => ({})),
     create: call((_, request: CreateBackupRequest, signal) =>
       createBackups(term, cluster, request, signal),
+    ),
+    createForDeployer: call((_, request: CreateDeployerBackupRequest, signal) =>
+      ofDeployers.create(request, signal),
     ),
     list: call(listBackups),
     check: call(checkBackups),

@@ -41,6 +41,7 @@ export function pointTags(point: BackupPoint): readonly string[] {
     earliest: point.earliest && new Date(millisOf(point.earliest)).toISOString(),
     latest: point.latest && new Date(millisOf(point.latest)).toISOString(),
     live: point.isLive,
+    deployer: point.isOfDeployer,
   };
   return [
     ...Object.entries(values).flatMap(([key, value]) => (value ? `${key}=${value}` : [])),
@@ -70,6 +71,7 @@ export function backupOf(
     earliest: time('earliest='),
     latest: time('latest='),
     isLive: text('live=') !== '',
+    isOfDeployer: text('deployer=') !== '',
   };
   return {
     ...known,
