@@ -114,7 +114,11 @@ describe('the way back from a migration', { skip }, () => {
     async () => {
       await skein('backup', 'create', 'shop_data', 'shop_uploads');
       const { stderr } = await lab.skein(...deployOf(3, 1));
-      assert.equal(await journalOf(() => follow(stderr)), 'api 2 on 2');
+      assert.doesNotMatch(stderr, /backup restore/);
+      const dryRun =
+        /"skein (stack rollback --dry-run .*?)"/.exec(stderr)?.[1] ?? assert.fail(stderr);
+      const output = await skein(...dryRun.split(' '));
+      assert.equal(await journalOf(() => follow(output)), 'api 2 on 2');
       assert.equal(await lacksMigration(), false);
     },
   );

@@ -4,6 +4,11 @@ import { test } from 'node:test';
 import { changeBackupState } from '../../../src/main/workloads/volumes/backup-state.ts';
 import { updatePolicy, volumeRecords } from '../../../src/main/workloads/volumes/stored.ts';
 import { planRollback } from '../../../src/shared/client/deploy/rollback/rollback.ts';
+import { listReleases } from '../../../src/shared/client/deploy/releases.ts';
+import {
+  afterFailedRelease,
+  beforeRollback,
+} from '../../../src/shared/client/deploy/rollback/way-back.ts';
 import { timestampOf } from '../../../src/shared/model/time.ts';
 import { ListBackupsResponse } from '../../../src/shared/wire/gen/backups.ts';
 import { api, imageOf, Shop, web } from './shop.ts';
@@ -11,6 +16,8 @@ import { VolumeSettings } from '../../../src/shared/wire/gen/volume_records.ts';
 
 const db = { image: 'db:1', volumes: ['data:/data'] };
 const WAY_BACK = /skein backup restore shop --id monday && skein stack rollback shop 1$/;
+const REFERRAL =
+  /ran is monday of [^.]*\. If the data is damaged, "skein stack rollback --dry-run shop 1" shows the way back$/;
 
 const migrated = (tag: string): object => ({
   db,
@@ -40,17 +47,30 @@ async function backedUpShop(more: object = {}, without = ''): Promise<Shop> {
 }
 
 for (const options of [{}, { isDetached: true }, { atomic: true }]) {
-  test(`[BAK54] [RLS16] a refused rollback has the way back, and so has the problem if no command has reported it: ${JSON.stringify(options)}`, async () => {
+  test(`[BAK54] [RLS16] a refused rollback has the way back, and the problem refers to it if no command has reported it: ${JSON.stringify(options)}`, async () => {
     const shop = await backedUpShop();
     await shop.deploy(migrated('crash'), options);
     await shop.settle();
     assert.equal(shop.image('api'), 'api:1');
-    assert.match((await shop.problems()).join(), options.isDetached ? WAY_BACK : /^$/);
+    assert.match((await shop.problems()).join(), options.isDetached ? REFERRAL : /^$/);
     await shop.nodes.during(assert.rejects(planRollback(shop.connect(), 'shop'), WAY_BACK));
     assert.equal(await shop.deploy(migrated('3')), 'ok');
     assert.deepEqual(await shop.problems(), []);
   });
 }
+
+test('[BAK54] a failed deploy refers to a dry run, which has the commands', async () => {
+  const shop = await backedUpShop();
+  await shop.deploy(migrated('crash'));
+  await shop.settle();
+  const cluster = shop.connect();
+  const releases = await shop.nodes.during(listReleases(cluster, 'shop'));
+  const failed = releases.find(({ number }) => number === 2);
+  assert.match((await shop.nodes.during(afterFailedRelease(cluster, failed))).join(), REFERRAL);
+  const { release } = await shop.nodes.during(planRollback(cluster, 'shop', 1));
+  const { warnings } = await shop.nodes.during(beforeRollback(cluster, release));
+  assert.match(warnings.join(), WAY_BACK);
+});
 
 for (const [without, isConfigured, advice] of [
   ['shop_data', false, /has no complete restore point/],

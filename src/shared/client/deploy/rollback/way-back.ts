@@ -25,9 +25,30 @@ export function stepsText(
     : `you need that version's files, because no rollback can return to it any more. Deploy them after you have run: ${commands}`;
 }
 
+const dryRunCommand = (stack: string, ...release: readonly number[]): string =>
+  skeinCommand('stack', 'rollback', '--dry-run', stack, ...release.map(String));
+
+/** What a user can do with the point. */
+type Advice = (stack: string, way: WayBack) => string;
+
+/** A job has seldom damaged the data, so a failed release does not print a command that discards writes. */
+const referral: Advice = (stack, { release, isKept }) => {
+  // A dry run that names a release which is gone is refused without advice.
+  const command = isKept ? dryRunCommand(stack, release) : dryRunCommand(stack);
+  return `If the data is damaged, "${command}" shows the way back`;
+};
+
+const steps: Advice = (stack, way) => {
+  const { jobReleases, pointId, release } = way;
+  return (
+    `To give up all later writes and return to ${jobReleases.length > 1 ? pointId : 'it'} with ${release === 0 ? 'its release' : `release ${release}`}, ` +
+    stepsText(stack, way, [...way.restore, '--id', pointId])
+  );
+};
+
 /** Undefined if no job has changed the data since the release. */
-export function wayBackText(stack: string, way: WayBack): string | undefined {
-  const { jobs, jobReleases, pointId, release } = way;
+export function wayBackText(stack: string, way: WayBack, advice = referral): string | undefined {
+  const { jobs, jobReleases, pointId } = way;
   if (jobs.length === 0) return undefined;
   // Only the user knows which of several runs did the damage.
   const isRepeated = jobReleases.length > 1;
@@ -36,16 +57,15 @@ export function wayBackText(stack: string, way: WayBack): string | undefined {
     ? `. If the data was still good after release ${jobReleases[0]}, look for a newer point in "skein backup ls"`
     : '';
   if (way.isUnread) {
-    const again = skeinCommand('stack', 'rollback', '--dry-run', stack, String(release));
+    const again = dryRunCommand(stack, way.release);
     return `cannot find the last restore point ${before}: a backup target is slow or cannot be read. "${again}" waits longer, and "skein backup ls" shows the cause`;
   }
   if (pointId === '')
     return `stack ${stack} has no complete restore point from ${before}${between}`;
   const lacking = way.lacking.length > 0 ? `, which lacks ${way.lacking.join(', ')}` : '';
   return (
-    `the last restore point ${before} is ${pointId} of ${secondText(millisOf(way.pointAt))}${lacking}${between}. To give up all later ` +
-    `writes and return to ${isRepeated ? pointId : 'it'} with ${release === 0 ? 'its release' : `release ${release}`}, ` +
-    stepsText(stack, way, [...way.restore, '--id', pointId])
+    `the last restore point ${before} is ${pointId} of ${secondText(millisOf(way.pointAt))}${lacking}${between}. ` +
+    advice(stack, way)
   );
 }
 
@@ -60,11 +80,12 @@ type Asked = {
 async function readWayBack(
   { releases }: Cluster,
   asked: Asked,
+  advice: Advice,
 ): Promise<{ readonly warnings: readonly string[]; readonly hasPoint: boolean }> {
   try {
     const call = releases.GetWayBack(asked, { timeoutMs: asked.waitMs + CALL_MS });
     const way = await unless(Code.UNIMPLEMENTED, call);
-    const text = way && wayBackText(asked.stack, way);
+    const text = way && wayBackText(asked.stack, way, advice);
     return { warnings: text === undefined ? [] : [text], hasPoint: Boolean(way?.pointId) };
   } catch (error) {
     if (!(error instanceof RpcError)) throw error;
@@ -77,15 +98,22 @@ async function readWayBack(
 export async function afterFailedRelease(
   cluster: Cluster,
   release: Release | undefined,
+  advice = referral,
 ): Promise<readonly string[]> {
   if (release?.outcome !== 'failed' || release.jobs.length === 0) return [];
   const { stack, number } = release;
   const asked = { stack, number, isFailed: true, waitMs: TARGET_WAIT_MS.afterFailure };
-  return (await readWayBack(cluster, asked)).warnings;
+  return (await readWayBack(cluster, asked, advice)).warnings;
 }
+
+/** For a rollback that has nothing to do, because the failed release was undone. */
+export const afterUndoneRelease = (
+  cluster: Cluster,
+  release: Release | undefined,
+): Promise<readonly string[]> => afterFailedRelease(cluster, release, steps);
 
 export const beforeRollback = (
   cluster: Cluster,
   { stack, number }: Release,
   waitMs = TARGET_WAIT_MS.beforeRollback,
-): ReturnType<typeof readWayBack> => readWayBack(cluster, { stack, number, waitMs });
+): ReturnType<typeof readWayBack> => readWayBack(cluster, { stack, number, waitMs }, steps);
