@@ -189,7 +189,11 @@ test('[CHG17] a variable that falls back to its default is a danger wherever it 
     ] as const) {
       const given = (line: string) =>
         project(web, { ...files, '.env': `${line}\nDERIVED=x\${V:-dev}` }, more);
-      const expected = `emptied: service s_web falls back to a default in ${where}, because V has no value in the environment or in .env`;
+      const opened =
+        where === 'its ports'
+          ? 'port-exposed: service s_web: port 8080/tcp is limited to 127.0.0.1, and opens on 0.0.0.0\n'
+          : '';
+      const expected = `${opened}emptied: service s_web falls back to a default in ${where}, because V has no value in the environment or in .env`;
       for (const deployed of [unrecorded(given(`V=${value}`)), given(`V=${value}`)]) {
         await deployStack(cluster, project({}, {}));
         await deployStack(cluster, deployed);
