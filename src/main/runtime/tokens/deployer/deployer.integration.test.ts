@@ -11,11 +11,17 @@ import { archivesOf } from '../../../../shared/model/data/sent-archives.ts';
 import { containerOf, withContainer } from '../../../../shared/spec/edit.ts';
 import { Node } from '../../../../shared/wire/gen/objects.ts';
 import { NodeRole } from '../../../../shared/wire/gen/types.ts';
+import {
+  VolumeRecord,
+  VolumeRecordState,
+  VolumeSettings,
+} from '../../../../shared/wire/gen/volume_records.ts';
 import { Code, connect, createToken, removeToken } from '../../../api.ts';
 import { configOf } from '../../../cli/images/testing/archives.ts';
 import { FakeTerminal } from '../../../cli/testing/control-socket.ts';
 import { COMMANDS } from '../../../commands/index.ts';
 import { Channel } from '../../../cluster/rpc/client.ts';
+import { updatePolicy, volumePolicies, volumeRecords } from '../../../workloads/volumes/stored.ts';
 import { CONNECTIONS_PER_TOKEN_MAX } from '../sockets.ts';
 
 process.env['DOCKER_SERVICE_PREFER_OFFLINE_IMAGE'] = '1';
@@ -284,6 +290,25 @@ test('a deployer', async (t) => {
       backups.Resume,
     ])
       await assert.rejects(call({}), DENIED);
+    await leader.manager?.store.update((tx) => {
+      for (const name of ['shop_kept', 'shop_plain']) {
+        const fields = { name, source: name, stack: 'shop', state: VolumeRecordState.BOUND };
+        volumeRecords.create(tx, name, VolumeRecord.create(fields));
+      }
+      const toVault = VolumeSettings.create({ backup: { to: 'vault' } });
+      updatePolicy(tx, 'shop_kept', { settings: toVault }, () => 'policy');
+    });
+    // Only a request that is allowed gets as far as the target, which this cluster lacks.
+    await assert.rejects(skein(ci, 'backup:create', 'shop_kept'), /target "?vault"? not found/);
+    await assert.rejects(skein(ci, 'backup:create', 'shop_plain'), /it has no backup settings/);
+    await assert.rejects(
+      skein(ci, 'backup:create', '--target=other', 'shop_kept'),
+      /may use only its target vault/,
+    );
+    await leader.manager?.store.update((tx) => {
+      for (const id of ['shop_kept', 'shop_plain']) volumeRecords.remove(tx, id);
+      volumePolicies.remove(tx, 'policy');
+    });
     for (const [role, stack, code] of [
       ['viewer', '', Code.PERMISSION_DENIED],
       ['viewer', 'shop', Code.PERMISSION_DENIED],
