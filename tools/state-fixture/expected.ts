@@ -14,6 +14,7 @@ import { unpackArchive } from '../../src/shared/host/file-archive.ts';
 import { archivesOf } from '../../src/shared/model/data/sent-archives.ts';
 import { hasDetectedAddress } from '../../src/shared/model/networks/public-addresses.ts';
 import { containerOf } from '../../src/shared/spec/edit.ts';
+import { BackupHold } from '../../src/shared/wire/gen/backups.ts';
 import { StoredCheck, StoredRelease } from '../../src/shared/wire/gen/releases.ts';
 import { NetworkChanges, RouteChanges } from '../../src/shared/wire/gen/routes.ts';
 import { StoreSnapshot } from '../../src/shared/wire/gen/snapshot.ts';
@@ -109,6 +110,10 @@ const EXPECTED = {
   'a continued check': (stored) => openChecks(stored).some(({ continues }) => continues),
   'an unattended release': (stored) =>
     internalSecrets(stored, 'release', StoredRelease).some(({ unattended }) => unattended),
+  'a hold of heartbeats': (stored) =>
+    internalSecrets(stored, 'backup-hold', BackupHold).some(
+      ({ stopsHeartbeats }) => stopsHeartbeats,
+    ),
   'a release that stays': (stored) =>
     internalSecrets(stored, 'release', StoredRelease).some(({ stays }) => stays),
 } satisfies Record<string, Test>;

@@ -4,7 +4,7 @@ import { BackupHold } from '../../../shared/wire/gen/backups.ts';
 import { SecretKind } from './secret-kind.ts';
 
 test('a value is stored as an internal secret, named after its kind and key', () => {
-  const value = { ownTargetIds: ['a'] };
+  const value = BackupHold.create({ ownTargetIds: ['a'] });
   const whole = new SecretKind('com.skein.test/', BackupHold).secretOf('id', value, 'key');
   const nested = new SecretKind('part', BackupHold, 'com.skein.test/').secretOf('id', value, '');
   assert.equal(whole.spec.annotations.name, 'com.skein.test/key');

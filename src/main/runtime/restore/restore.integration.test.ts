@@ -14,6 +14,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { Config } from '@oclif/core';
+import { until } from '../../../../test/support/until.ts';
 import { Webhook } from '../../../../test/support/webhook.ts';
 import type { Cluster } from '../../../shared/wire/gen/objects.ts';
 import { BackupHeader } from '../../../shared/wire/gen/operations.ts';
@@ -40,6 +41,7 @@ import { restore } from './restore.ts';
 import { writeFrom } from '../../cluster/backup/testing/write-from.ts';
 
 const LOOPBACK = { host: '127.0.0.1', port: 0 };
+const WAIT_MS = 60_000;
 
 const startIn = (stateDir: string): Promise<Node> =>
   Node.start({
@@ -98,6 +100,32 @@ describe('restore', () => {
   });
   after(() => webhook[Symbol.dispose]());
   after(() => rm(directory, { recursive: true }));
+
+  test('[ALR13] it lists that it sends no heartbeats, and is resumed without a backup target', async (t) => {
+    const stateDir = scratch('test-copy');
+    using file = new BackupFile(backup);
+    await restore({ file, stateDir, availability: NodeSpecAvailability.DRAIN, env: realEnv });
+    const node = await startIn(stateDir);
+    t.after(() => node.stop());
+    await node.ready;
+    using channel = new Channel({ to: 'socket', path: `${stateDir}.sock` });
+    using monitor = await Webhook.start();
+    const heartbeat = { seconds: 10 };
+    await channel.service('Alerts').AddAlert({ name: 'monitor', url: monitor.url(), heartbeat });
+    const isListed = async (): Promise<boolean> =>
+      (await channel.service('Problems').ListProblems({})).problems.some(
+        ({ code, command }) => code === 'backup-read-only' && command === 'skein backup resume',
+      );
+    await until('the hold is listed', WAIT_MS, isListed);
+    assert.deepEqual(await channel.service('Backups').Resume({}), {
+      targets: [],
+      resumedHeartbeats: true,
+    });
+    await until('a heartbeat arrives', WAIT_MS, () =>
+      monitor.received.some(({ body }) => body.includes('"heartbeat"')),
+    );
+    await until('the hold is not listed', WAIT_MS, async () => !(await isListed()));
+  });
 
   test('[BAK4] [BAK19] [VAPI19] it is the same cluster with another manager, at another address', async (t) => {
     const stateDir = scratch('restored');

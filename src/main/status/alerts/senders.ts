@@ -4,6 +4,7 @@ import { AlertState } from '../../../shared/wire/gen/alerts.ts';
 import { Problem, type ProblemList } from '../../../shared/wire/gen/problems.ts';
 import { NodeStatusState } from '../../../shared/wire/gen/types.ts';
 import type { JobTerm } from '../../cluster/store/controller.ts';
+import { areHeartbeatsHeld } from '../../workloads/volumes/backups/hold.ts';
 import { Channel } from './channel.ts';
 import { type AlertsContext, type Send, TICK_MS } from './context.ts';
 import { type Timing, timingOf } from './core/planner.ts';
@@ -22,6 +23,9 @@ export const webhookOf =
   ({ clusterId, hostname, env }: AlertsContext): Send =>
   (target, message, signal) =>
     post(target, message, { clusterId, manager: hostname(), nowMs: env.nowMs(), signal });
+
+const withoutHeartbeats = (entries: readonly AlertEntry[]): readonly AlertEntry[] =>
+  entries.map((entry) => ({ ...entry, alert: { ...entry.alert, heartbeat: undefined } }));
 
 /** One channel for each alert that exists. */
 class Channels {
@@ -86,7 +90,8 @@ export class LeaderSender implements Disposable {
     const list = this.#list;
     if (list === undefined || list.stale) return;
     this.#isSettled ||= this.#knowsEnough(list);
-    this.#channels.tick(entries, { problems: list.problems, isComplete: this.#isSettled });
+    const allowed = this.#term.store.view(areHeartbeatsHeld) ? withoutHeartbeats(entries) : entries;
+    this.#channels.tick(allowed, { problems: list.problems, isComplete: this.#isSettled });
   }
 
   #knowsEnough({ warnings }: ProblemList): boolean {
@@ -141,11 +146,7 @@ export class QuorumSender implements Disposable {
     if (entries.length === 0) return this[Symbol.dispose]();
     const problems = this.#context.hasLeader() ? [] : [this.#problem()];
     // Only the leader sends heartbeats.
-    const silent = entries.map((entry) => ({
-      ...entry,
-      alert: { ...entry.alert, heartbeat: undefined },
-    }));
-    this.#channels.tick(silent, { problems, isComplete: true });
+    this.#channels.tick(withoutHeartbeats(entries), { problems, isComplete: true });
   }
 
   #problem(): Problem {

@@ -188,19 +188,25 @@ export const StoredBackupTarget: Codec<StoredBackupTarget> = {
 
 export type BackupHold = {
   readonly ownTargetIds: readonly string[];
+  readonly stopsHeartbeats: boolean;
 };
 
-const KNOWN_BackupHold: ReadonlySet<number> = new Set([1]);
+const KNOWN_BackupHold: ReadonlySet<number> = new Set([1, 2]);
 export const BackupHold: Codec<BackupHold> = {
   name: 'skein.v1.BackupHold',
   create(init: Init<BackupHold> = {}): BackupHold {
     return {
       ownTargetIds: [...(init.ownTargetIds ?? [])],
+      stopsHeartbeats: init.stopsHeartbeats ?? false,
     };
   },
   encode: (message) => encodeWith(BackupHold.write, message),
   decode: (bytes) => decodeWith('skein.v1.BackupHold', BackupHold.read, bytes),
   write(w: Writer, m: BackupHold): void {
+    if (m.stopsHeartbeats !== false) {
+      w.bool(m.stopsHeartbeats);
+      w.varint(16);
+    }
     for (let i = m.ownTargetIds.length - 1; i >= 0; i -= 1) {
       w.string(m.ownTargetIds[i]!);
       w.varint(10);
@@ -208,11 +214,15 @@ export const BackupHold: Codec<BackupHold> = {
   },
   read(r: Reader, end: number): BackupHold {
     const _ownTargetIds: string[] = [];
+    let _stopsHeartbeats: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
         case 10:
           _ownTargetIds.push(r.string());
+          break;
+        case 16:
+          _stopsHeartbeats = r.bool();
           break;
         default:
           r.skip(tag, KNOWN_BackupHold);
@@ -220,6 +230,7 @@ export const BackupHold: Codec<BackupHold> = {
     }
     return {
       ownTargetIds: _ownTargetIds,
+      stopsHeartbeats: _stopsHeartbeats,
     };
   },
 };
@@ -2784,20 +2795,26 @@ export const ResumeBackupsRequest: Codec<ResumeBackupsRequest> = {
 
 export type ResumeBackupsResponse = {
   readonly targets: readonly string[];
+  readonly resumedHeartbeats: boolean;
 };
 
-const KNOWN_ResumeBackupsResponse: ReadonlySet<number> = new Set([1]);
+const KNOWN_ResumeBackupsResponse: ReadonlySet<number> = new Set([1, 2]);
 export const ResumeBackupsResponse: Codec<ResumeBackupsResponse> = {
   name: 'skein.v1.ResumeBackupsResponse',
   create(init: Init<ResumeBackupsResponse> = {}): ResumeBackupsResponse {
     return {
       targets: [...(init.targets ?? [])],
+      resumedHeartbeats: init.resumedHeartbeats ?? false,
     };
   },
   encode: (message) => encodeWith(ResumeBackupsResponse.write, message),
   decode: (bytes) =>
     decodeWith('skein.v1.ResumeBackupsResponse', ResumeBackupsResponse.read, bytes),
   write(w: Writer, m: ResumeBackupsResponse): void {
+    if (m.resumedHeartbeats !== false) {
+      w.bool(m.resumedHeartbeats);
+      w.varint(16);
+    }
     for (let i = m.targets.length - 1; i >= 0; i -= 1) {
       w.string(m.targets[i]!);
       w.varint(10);
@@ -2805,11 +2822,15 @@ export const ResumeBackupsResponse: Codec<ResumeBackupsResponse> = {
   },
   read(r: Reader, end: number): ResumeBackupsResponse {
     const _targets: string[] = [];
+    let _resumedHeartbeats: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
         case 10:
           _targets.push(r.string());
+          break;
+        case 16:
+          _resumedHeartbeats = r.bool();
           break;
         default:
           r.skip(tag, KNOWN_ResumeBackupsResponse);
@@ -2817,6 +2838,7 @@ export const ResumeBackupsResponse: Codec<ResumeBackupsResponse> = {
     }
     return {
       targets: _targets,
+      resumedHeartbeats: _resumedHeartbeats,
     };
   },
 };

@@ -1577,7 +1577,10 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['passphrase', 'passphrase', 2, 'string', 'optional'],
     ['credentials', 'credentials', 3, 'map<string,string>', 'map'],
   ],
-  'skein.v1.BackupHold': [['own_target_ids', 'ownTargetIds', 1, 'string', 'repeated']],
+  'skein.v1.BackupHold': [
+    ['own_target_ids', 'ownTargetIds', 1, 'string', 'repeated'],
+    ['stops_heartbeats', 'stopsHeartbeats', 2, 'bool', 'optional'],
+  ],
   'skein.v1.BackupClaim': [
     ['number', 'number', 1, 'uint32', 'optional'],
     ['time_ms', 'timeMs', 2, 'uint64', 'optional'],
@@ -1769,7 +1772,10 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['states', 'states', 1, 'skein.v1.VolumeBackupState', 'repeated'],
   ],
   'skein.v1.ResumeBackupsRequest': [],
-  'skein.v1.ResumeBackupsResponse': [['targets', 'targets', 1, 'string', 'repeated']],
+  'skein.v1.ResumeBackupsResponse': [
+    ['targets', 'targets', 1, 'string', 'repeated'],
+    ['resumed_heartbeats', 'resumedHeartbeats', 2, 'bool', 'optional'],
+  ],
   'skein.v1.FinishRestoreRequest': [
     ['record_id', 'recordId', 1, 'string', 'optional'],
     ['skip', 'skip', 2, 'bool', 'optional'],

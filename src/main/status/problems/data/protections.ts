@@ -2,7 +2,12 @@
 import { skeinCommand } from '../../../../shared/client/diagnosis/diagnosis.ts';
 import { Gaps } from '../../../workloads/volumes/backups/gaps.ts';
 import { existingTarget } from '../../../workloads/volumes/backups/stored.ts';
-import { isHeld, readOnlyTargets, whyReadOnly } from '../../../workloads/volumes/backups/hold.ts';
+import {
+  areHeartbeatsHeld,
+  isHeld,
+  readOnlyTargets,
+  whyReadOnly,
+} from '../../../workloads/volumes/backups/hold.ts';
 import type { View } from '../../../cluster/store/view.ts';
 import { listVolumes } from '../../../workloads/volumes/listing.ts';
 import { fileProtectionText } from '../../../../shared/client/data-notes.ts';
@@ -26,6 +31,7 @@ import {
   volumeRecords,
 } from '../../../workloads/volumes/stored.ts';
 import { stackOf } from '../../../../shared/stack/labels.ts';
+import { allAlerts } from '../../alerts/stored.ts';
 import type { Found } from '../source.ts';
 
 /** The stack of these services, if they are all in one. */
@@ -38,11 +44,18 @@ export function stackOfServices(view: View, names: readonly string[]): string | 
 
 function ofReadOnlyTargets(view: View): Found[] {
   const targets = readOnlyTargets(view);
-  if (targets[0] === undefined) return [];
-  const cause = isHeld(view)
-    ? 'this cluster was restored from a backup. Resume them if the original cluster is gone, but not in a drill'
-    : whyReadOnly(view, existingTarget(view, targets[0]));
-  const reason = `no backups are made to ${targets.join(', ')}, because ${cause}`;
+  const lacksHeartbeats =
+    areHeartbeatsHeld(view) && allAlerts(view).some(({ alert }) => alert.heartbeat !== undefined);
+  const stopped = [
+    ...(targets.length > 0 ? [`no backups are made to ${targets.join(', ')}`] : []),
+    ...(lacksHeartbeats ? ['no heartbeats are sent'] : []),
+  ];
+  if (stopped.length === 0) return [];
+  const cause =
+    isHeld(view) || targets[0] === undefined
+      ? 'this cluster was restored from a backup. Resume them if the original cluster is gone, but not in a drill'
+      : whyReadOnly(view, existingTarget(view, targets[0]));
+  const reason = `${stopped.join(' and ')}, because ${cause}`;
   // On a replaced cluster, resuming is seldom the right step.
   const command = isHeld(view) ? skeinCommand('backup', 'resume') : skeinCommand('backup', 'ls');
   return [

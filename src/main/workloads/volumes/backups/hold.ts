@@ -41,9 +41,13 @@ export const READ_ONLY_CAUSE =
 
 /** An internal secret with a new name, because `cluster restore` writes it without seeing the restored objects. */
 export const holdBackups = (tx: Transaction, id: string): void =>
-  tx.secrets.create(holds.secretOf(id, BackupHold.create(), id));
+  tx.secrets.create(holds.secretOf(id, BackupHold.create({ stopsHeartbeats: true }), id));
 
 export const isHeld = (view: View): boolean => holds.all(view).length > 0;
+
+/** A test of a restore must not hide the death of production from its monitor (ALR13). */
+export const areHeartbeatsHeld = (view: View): boolean =>
+  holds.all(view).some(({ stopsHeartbeats }) => stopsHeartbeats);
 
 const isHeldIn = (view: View, { target }: Named): boolean =>
   holds.all(view).some(({ ownTargetIds }) => !ownTargetIds.includes(target.id));
@@ -117,8 +121,8 @@ export const readOnlyTargets = (view: View): string[] =>
 
 /** For a target that this cluster has initialized, so that it has no backups of the original. */
 export function exemptTarget(tx: Transaction, targetId: string): void {
-  for (const { id, ownTargetIds } of holds.entries(tx)) {
-    holds.write(tx, id, { ownTargetIds: [...ownTargetIds, targetId] }, id);
+  for (const { id, ...hold } of holds.entries(tx)) {
+    holds.write(tx, id, { ...hold, ownTargetIds: [...hold.ownTargetIds, targetId] }, id);
   }
 }
 

@@ -69,8 +69,11 @@ test('[BAK70] [BAK71] the cluster that has resumed last is the only writer, and 
   await vault.backUp('a', a);
   const b = await vault.cluster('restored');
   await assert.rejects(vault.backUp('b', b), /was restored from a backup/);
-  assert.deepEqual([await resume(a, signal), vault.claims], [{ targets: [] }, []]);
-  assert.deepEqual(await resume(b, signal), { targets: ['vault'] });
+  assert.deepEqual(
+    [await resume(a, signal), vault.claims],
+    [{ targets: [], resumedHeartbeats: false }, []],
+  );
+  assert.deepEqual(await resume(b, signal), { targets: ['vault'], resumedHeartbeats: true });
   await vault.backUp('b', b);
   const c = await vault.cluster('restored');
   assert.equal(await historyOf(c), 'a b');

@@ -5,6 +5,7 @@ import { failedPrecondition } from '../../../../shared/rpc/refusals.ts';
 import type { ResumeBackupsResponse } from '../../../../shared/wire/gen/backups.ts';
 import { claimName, nextNumber, parseClaims } from './core/claims.ts';
 import {
+  areHeartbeatsHeld,
   claimsOf,
   hasLastClaim,
   isHeld,
@@ -79,6 +80,7 @@ export function checkWriters(term: Term, signal: AbortSignal): void {
 export async function resume(term: Term, signal: AbortSignal): Promise<ResumeBackupsResponse> {
   const { store, env } = term;
   const resumed = new Set(store.view(readOnlyTargets));
+  const resumedHeartbeats = store.view(areHeartbeatsHeld);
   await store.update((tx) => {
     if (isHeld(tx)) resumeBackups(tx, env, writerOf(tx));
   });
@@ -91,7 +93,7 @@ export async function resume(term: Term, signal: AbortSignal): Promise<ResumeBac
       errors.push(whyOf(error));
     }
   }
-  if (errors.length === 0) return { targets: [...resumed].toSorted() };
+  if (errors.length === 0) return { targets: [...resumed].toSorted(), resumedHeartbeats };
   throw failedPrecondition(
     `${errors.join('. ')}. Then repeat "skein backup resume". Any other targets are resumed`,
   );
