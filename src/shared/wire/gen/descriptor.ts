@@ -1581,7 +1581,10 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['passphrase', 'passphrase', 2, 'string', 'optional'],
     ['credentials', 'credentials', 3, 'map<string,string>', 'map'],
   ],
-  'skein.v1.BackupHold': [['own_target_ids', 'ownTargetIds', 1, 'string', 'repeated']],
+  'skein.v1.BackupHold': [
+    ['own_target_ids', 'ownTargetIds', 1, 'string', 'repeated'],
+    ['stops_heartbeats', 'stopsHeartbeats', 2, 'bool', 'optional'],
+  ],
   'skein.v1.BackupClaim': [
     ['number', 'number', 1, 'uint32', 'optional'],
     ['time_ms', 'timeMs', 2, 'uint64', 'optional'],
@@ -1669,6 +1672,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['latest', 'latest', 6, 'google.protobuf.Timestamp', 'optional'],
     ['is_live', 'isLive', 7, 'bool', 'optional'],
     ['anonymous_mounts', 'anonymousMounts', 8, 'skein.v1.AnonymousMount', 'repeated'],
+    ['is_of_deployer', 'isOfDeployer', 9, 'bool', 'optional'],
   ],
   'skein.v1.BackupPoint.Part': [
     ['record_id', 'recordId', 1, 'string', 'optional'],
@@ -1705,6 +1709,11 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
   'skein.v1.CreateBackupRequest': [
     ['record_ids', 'recordIds', 1, 'string', 'repeated'],
     ['target', 'target', 2, 'string', 'optional'],
+  ],
+  'skein.v1.CreateDeployerBackupRequest': [
+    ['stack', 'stack', 1, 'string', 'optional'],
+    ['record_ids', 'recordIds', 2, 'string', 'repeated'],
+    ['target', 'target', 3, 'string', 'optional'],
   ],
   'skein.v1.CreateBackupResponse': [
     ['backups', 'backups', 1, 'skein.v1.CreatedBackup', 'repeated'],
@@ -1767,7 +1776,10 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['states', 'states', 1, 'skein.v1.VolumeBackupState', 'repeated'],
   ],
   'skein.v1.ResumeBackupsRequest': [],
-  'skein.v1.ResumeBackupsResponse': [['targets', 'targets', 1, 'string', 'repeated']],
+  'skein.v1.ResumeBackupsResponse': [
+    ['targets', 'targets', 1, 'string', 'repeated'],
+    ['resumed_heartbeats', 'resumedHeartbeats', 2, 'bool', 'optional'],
+  ],
   'skein.v1.FinishRestoreRequest': [
     ['record_id', 'recordId', 1, 'string', 'optional'],
     ['skip', 'skip', 2, 'bool', 'optional'],
