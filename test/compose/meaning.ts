@@ -1,6 +1,7 @@
 /** What a stack means, as lines that can be compared. */
 import { resolve } from 'node:path';
 import * as v from 'valibot';
+import { withComposeWords } from '../../src/shared/client/deploy/compose/command-words.ts';
 import { containerOf, withContainer } from '../../src/shared/spec/edit.ts';
 import type { DesiredCluster } from '../../src/shared/stack/cluster-file.ts';
 
@@ -27,6 +28,10 @@ function linesOf(value: unknown, path: string): readonly string[] {
 const byName = <T>(items: readonly T[], name: (item: T) => string): Record<string, T> =>
   Object.fromEntries(items.map((item) => [name(item), item]));
 
+/** With the commands that a plan gives to new services. */
+const servicesOf = (desired: DesiredCluster) =>
+  desired.services.map((spec) => withComposeWords(spec, { desired }));
+
 /** Everything that would be deployed. Unused secrets and configs are left out, as Compose leaves them out. */
 export function deployed(stack: DesiredCluster): readonly string[] {
   const containers = stack.services.map(containerOf);
@@ -34,7 +39,7 @@ export function deployed(stack: DesiredCluster): readonly string[] {
     ...containers.flatMap(({ secrets }) => secrets.map(({ secretName }) => secretName)),
     ...containers.flatMap(({ configs }) => configs.map(({ configName }) => configName)),
   ]);
-  const services = stack.services.map((spec) => {
+  const services = servicesOf(stack).map((spec) => {
     const { secrets, configs, mounts } = containerOf(spec);
     return withContainer(spec, {
       secrets: secrets.map((item) => withAbsoluteTarget(item, '/run/secrets')),
@@ -46,7 +51,10 @@ export function deployed(stack: DesiredCluster): readonly string[] {
       })),
     });
   });
-  const payloads = [...stack.secrets, ...stack.configs].filter(({ name }) => used.has(name));
+  // Compose prints a file's absolute path, which only errors show.
+  const payloads = [...stack.secrets, ...stack.configs].flatMap((payload) =>
+    used.has(payload.name) ? { ...payload, source: undefined } : [],
+  );
   return linesOf(
     {
       name: stack.name,
@@ -110,8 +118,8 @@ export function essentialsOfCompose(json: string): readonly string[] {
 }
 
 /** The same values of what Skein would deploy. */
-export const essentialsOf = ({ services }: DesiredCluster): readonly string[] =>
-  services.flatMap((spec) => {
+export const essentialsOf = (stack: DesiredCluster): readonly string[] =>
+  servicesOf(stack).flatMap((spec) => {
     const { image, args, command, user, dir, env, labels, dnsConfig } = containerOf(spec);
     const { 'com.docker.stack.namespace': _, 'com.skein.cpu-shares': shares = 0, ...own } = labels;
     const environment = Object.fromEntries(env.map((pair) => pair.split(/=(.*)/s)));

@@ -96,9 +96,19 @@ function command(scope: Scope): unknown {
     '$$HOME',
     '"a\\"b"',
     'a"b c"d',
+    'a\u00A0b',
+    '`a  "b"`',
+    '$$(a \\b; c)',
   ];
+  const escape = (): string => `\\${dice.pick(['n', 't', 'd', ' ', '\n', '\\', '"', ';', '$$'])}`;
+  const quoted = (quote: string): string =>
+    `${quote}a${dice.times(1, 3, escape).join(dice.pick(['', ' b']))}${quote}`;
+  const argument = (): string =>
+    dice.chance(0.5) ? dice.pick(words) : quoted(dice.pick(['', '"', "'"]));
+  const ending = (): string[] =>
+    dice.chance(0.2) ? [dice.pick(['&& b', '; b', '| b', '2>&1', 'a2>b', '< b'])] : [];
   return dice.oneOf<unknown>(
-    () => dice.times(1, 4, () => dice.pick(words)).join(dice.pick([' ', '  ', '\n', '\t'])),
+    () => [...dice.times(1, 4, argument), ...ending()].join(dice.pick([' ', '  ', '\n', '\t'])),
     () => dice.times(0, 3, () => text(scope)),
   );
 }

@@ -76,6 +76,8 @@ export type DesiredWorker = {
 export type DesiredPayload = {
   readonly name: string;
   readonly data: Uint8Array;
+  /** Such as `the file ./key`, for errors. */
+  readonly source?: string;
   /** The stored secret to keep using. The data is then empty. */
   readonly storedId?: string;
   readonly labels: Labels;
@@ -118,6 +120,8 @@ export type DesiredCluster = {
   readonly serviceVariables?: readonly ServiceVariables[];
   /** By the service's name. */
   readonly composeOnly?: Readonly<Record<string, ComposeOnly>>;
+  /** The profiles of the services that are left out because none of them is active, by the services' names. */
+  readonly inactiveProfiles?: Readonly<Record<string, readonly string[]>>;
   /** `x-skein.context` of a Compose file. */
   readonly context?: string;
   /** What may have been meant otherwise, to be shown. */
@@ -147,6 +151,8 @@ export type ComposeOnly = {
   readonly omitsOrder: boolean;
   /** Its `entrypoint` is `[]` or `""`. */
   readonly clearsEntrypoint?: boolean;
+  /** Its `command` and `entrypoint` strings as Compose splits them, by the fields of a container's spec. */
+  readonly words?: { readonly args?: readonly string[]; readonly command?: readonly string[] };
   /** The names in its `environment` that have no value, sorted. */
   readonly unsetVariables?: readonly string[];
 };
@@ -421,9 +427,16 @@ class Reader {
       if (payload === undefined || payload.external === true) return [];
       const data = this.#payload(payload, [kind, name]);
       const labels = this.#labels(payload.labels, [kind, name, 'labels']);
-      return [
-        { name, data, labels, templateDriver: payload.template_driver, driver: driverOf(payload) },
-      ];
+      const { file, environment, template_driver: templateDriver } = payload;
+      const source = file ? `the file ${file}` : environment && `the variable ${environment}`;
+      return {
+        name,
+        data,
+        labels,
+        templateDriver,
+        driver: driverOf(payload),
+        ...(source && { source }),
+      };
     });
   }
 

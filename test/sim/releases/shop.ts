@@ -98,7 +98,7 @@ export class Shop {
     this.#services = [
       ...stage.leader().services,
       implement('Operations', { ListFeatures: () => ({ managers }) }),
-      implement('Tokens', { GetSpecApproval: () => ({ isRestricted: false }) }),
+      implement('Tokens', { GetSpecApproval: () => ({ isRestricted: false, supersededIds: [] }) }),
       implement('Edge', { ListRouteChecks: () => this.#checkRoute() }),
       implement('Problems', { ListServiceConditions: () => this.#conditions() }),
       implement('Releases', {

@@ -21,10 +21,14 @@ export const hasNewRoutes = (changes: readonly Change[]): boolean =>
   createsService(changes) ||
   changes.some(({ details = [] }) => details.some((text) => text.includes(LABELS.route.key)));
 
-export function printPlan(terminal: Terminal, { changes }: Plan, isRollback: boolean): void {
+export function printPlan(
+  terminal: Terminal,
+  { changes, databases }: Plan,
+  isRollback: boolean,
+): void {
   const brief = briefOf(terminal);
   if (brief === undefined) terminal.err(planOf(changes));
-  else if (!brief.hasFailed) terminal.err(briefPlanOf(changes, isRollback));
+  else if (!brief.hasFailed) terminal.err(briefPlanOf(changes, isRollback, databases));
 }
 
 /** A brief terminal keeps the notes about ignored keys until `printPlanWarnings`. */

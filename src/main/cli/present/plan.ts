@@ -29,11 +29,19 @@ export const namesText = (names: readonly string[], shown = NAMES_SHOWN): string
     ? names.join(', ')
     : `${names.slice(0, shown).join(', ')} and ${names.length - shown} more`;
 
-/** The planned changes in a few lines. Objects with the same change share a line. */
-export function briefPlanOf(changes: readonly Change[], isRollback = false): string {
+/** The planned changes in a few lines. Objects with the same change share a line. A database's lines are never shortened. */
+export function briefPlanOf(
+  changes: readonly Change[],
+  isRollback = false,
+  databases: readonly string[] = [],
+): string {
   const shown = changes
     .filter(({ action }) => action !== 'unchanged')
-    .map((change) => ({ ...change, details: (change.details ?? []).flatMap(briefDetail) }));
+    .map((change) => ({
+      ...change,
+      details: (change.details ?? []).flatMap(briefDetail),
+      isDatabase: change.kind === 'service' && databases.includes(change.name),
+    }));
   const builds = new Set(
     shown.flatMap(({ details }) => details.filter((each) => BUILDS.test(each))),
   );
@@ -44,10 +52,10 @@ export function briefPlanOf(changes: readonly Change[], isRollback = false): str
   if (updates.flatMap((each) => ['', ...withoutOrder(each)]).length <= UPDATE_LINES_MAX)
     return planOf(alike);
   const keys = new Set(
-    updates.flatMap(({ details }) => details.flatMap((each) => keyOf(each) ?? [])),
+    shown.filter(mayShorten).flatMap(({ details }) => details.flatMap((each) => keyOf(each) ?? [])),
   );
   const withoutKeys = shown.map((each) =>
-    isUpdate(each)
+    mayShorten(each)
       ? { ...each, details: each.details.filter((text) => keyOf(text) === undefined) }
       : each,
   );
@@ -58,9 +66,20 @@ export function briefPlanOf(changes: readonly Change[], isRollback = false): str
   return planOf(grouped(withoutKeys)) + printedLines(keys.size === 0 ? [] : [summary]);
 }
 
-type Detailed = Change & { readonly details: readonly string[] };
+type Detailed = Change & { readonly details: readonly string[]; readonly isDatabase: boolean };
 
 const isUpdate = ({ action, kind }: Change): boolean => action === 'updated' && kind === 'service';
+
+const mayShorten = (change: Detailed): boolean => isUpdate(change) && !change.isDatabase;
+
+/** Every database, and every object that is removed, keeps its name. */
+const namesOf = (group: readonly Detailed[]): string =>
+  namesText(
+    group.map(({ name }) => name),
+    group.some(({ action, isDatabase }) => action === 'removed' || isDatabase)
+      ? Infinity
+      : NAMES_SHOWN,
+  );
 
 /** The setting of a detail such as `image: a -> b`. Undefined for a sentence. */
 const keyOf = (detail: string): string | undefined => /^(\S+): /.exec(detail)?.[1];
@@ -71,14 +90,13 @@ function orderLinesOf(group: readonly Detailed[]): string[] {
   return [...byLine].flatMap(([line, members]) => {
     if (line === undefined || members.length === group.length) return line ?? [];
     const [order, ...cause] = line.split(':');
-    return [`${order} (${namesText(members.map(({ name }) => name))})`, ...cause].join(':');
+    return [`${order} (${namesOf(members)})`, ...cause].join(':');
   });
 }
 
 const withoutOrder = ({ details }: Detailed): string[] =>
   details.filter((detail) => !isOrderLine(detail));
 
-/** Every object that is removed keeps its name. */
 const grouped = (changes: readonly Detailed[]): readonly Detailed[] =>
   [
     ...Map.groupBy(changes, (change) =>
@@ -87,10 +105,7 @@ const grouped = (changes: readonly Detailed[]): readonly Detailed[] =>
   ].flatMap((group) =>
     group.slice(0, 1).map((first) => ({
       ...first,
-      name: namesText(
-        group.map(({ name }) => name),
-        first.action === 'removed' ? Infinity : NAMES_SHOWN,
-      ),
+      name: namesOf(group),
       details: [...withoutOrder(first), ...orderLinesOf(group)],
     })),
   );

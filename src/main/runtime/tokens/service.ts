@@ -131,7 +131,7 @@ export function tokensService(context: Context): Implementation {
     CreateToken: (request) => create(context, request),
     ReplaceToken: (request) => create(context, request, { replaces: true }),
     // The gate does the checking.
-    GetSpecApproval: () => ({ isRestricted: false }),
+    GetSpecApproval: () => ({ isRestricted: false, supersededIds: [] }),
     ListTokens: () => ({
       tokens: store.view(allTokens).toSorted((a, b) => (a.name < b.name ? -1 : 1)),
     }),

@@ -143,3 +143,22 @@ test("[CHG19] only a deploy with Compose's defaults refuses a missing external v
     );
   }
 });
+
+test("[CHG34] a restart or a removal says that it ends a job's run", () => {
+  const specs = specsOf({
+    job: { image: 'a', 'x-skein': { schedule: '@daily' } },
+    web: { image: 'a' },
+  });
+  const services = specs.map((spec) => Service.create({ id: spec.annotations.name, spec }));
+  for (const verb of ['restart', 'remove']) {
+    const change = PlannedChange.create({
+      actions: services.map(({ id }) => ({ service: id, verb })),
+    });
+    const found = consequences({ ...specFacts(services), nodeIdsOf: () => ['n1'] }, change);
+    assert.deepEqual(
+      found.map(({ code, service, dangerous }) => [code, service, dangerous]),
+      [['run-ended', 's_job', false]],
+    );
+    assert.deepEqual(consequences(specFacts(services), change), []);
+  }
+});

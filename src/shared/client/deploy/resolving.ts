@@ -1,10 +1,13 @@
 /** Replaces the names in a desired service with the IDs of stored or planned objects. */
-import type { ReferenceKind } from '../../model/services/spec-references.ts';
+import { type ReferenceKind, specReferences } from '../../model/services/spec-references.ts';
 import type { Network } from '../../wire/gen/objects.ts';
 import type { ServiceSpec } from '../../wire/gen/specs.ts';
 import { withResolved } from '../references.ts';
 import { byLowerName, type Draft, isPlaceholder, nameOf, type Stored } from './draft.ts';
+import { currentVersions, usedAmong } from './external-versions.ts';
 import type { Versions } from './plan/payloads.ts';
+import type { PayloadKind } from './steps.ts';
+import { isVersionOf } from './versions.ts';
 
 /** What services can refer to once the steps before them are done. */
 export type PlannedObjects = {
@@ -31,9 +34,29 @@ function finderOf(objects: readonly Stored[], isCaseless: boolean) {
   };
 }
 
+/** A deployer may only keep what its service has of another stack. Empty if the name has no versions. */
+function externalVersions(
+  draft: Draft,
+  kind: PayloadKind,
+  name: string,
+  service: string,
+): readonly Stored[] {
+  const { isRestricted, supersededIds, services, [`${kind}s` as const]: objects } = draft.current;
+  const foreign = objects.filter((each) => !draft.owns(each) && isVersionOf(each, name));
+  const stored = services.find((each) => nameOf(each) === service);
+  const [kept] = isRestricted ? usedAmong(kind, foreign, specReferences(stored?.spec)) : [];
+  if (kept === undefined) return currentVersions(kind, name, objects, services);
+  const warning = `service ${service} keeps a superseded version of the external ${kind} ${name}; deploy once as an admin to take the current one`;
+  if (supersededIds?.includes(kept.id) && !draft.warnings.includes(warning))
+    draft.warnings.push(warning);
+  return [kept];
+}
+
+/** @param isRollback the specs name exact versions */
 export function resolverOf(
   draft: Draft,
   { networks, secrets, configs }: PlannedObjects,
+  isRollback: boolean,
 ): (spec: ServiceSpec) => ServiceSpec {
   const versions = { network: undefined, secret: secrets, config: configs };
   const finders = {
@@ -41,10 +64,16 @@ export function resolverOf(
     secret: finderOf(draft.current.secrets, true),
     config: finderOf(draft.current.configs, true),
   };
+  const find = (kind: ReferenceKind, reference: string, service: string): readonly Stored[] => {
+    const version = versions[kind]?.get(reference);
+    if (version !== undefined) return [version];
+    const external =
+      kind === 'network' || isRollback ? [] : externalVersions(draft, kind, reference, service);
+    return external.length > 0 ? external : finders[kind](reference);
+  };
   return (spec) =>
     withResolved(spec, (kind: ReferenceKind, reference: string) => {
-      const version = versions[kind]?.get(reference);
-      const found = version === undefined ? finders[kind](reference) : [version];
+      const found = find(kind, reference, spec.annotations.name);
       const [only] = found;
       if (only !== undefined && found.length === 1) return { id: only.id, name: nameOf(only) };
       const why = only === undefined ? 'not found' : `is ambiguous (${found.length} matches found)`;

@@ -21,6 +21,7 @@ export type DesiredStack = Pick<
   | 'services'
   | 'builtImages'
   | 'composeOnly'
+  | 'inactiveProfiles'
   | 'mountOptions'
   | 'unsetValues'
   | 'serviceVariables'
@@ -171,6 +172,8 @@ export type Plan = {
   readonly phases?: readonly Phase[];
   /** The pruned services that a release removes only when it has passed. Absent if there are none. */
   readonly retired?: readonly string[];
+  /** The databases that it creates or updates. Absent if there are none. */
+  readonly databases?: readonly string[];
   /** For a rollback, the jobs that later releases have run. */
   readonly undoneJobs?: readonly Target[];
   /** To be shown before the plan is applied. Absent if there are none. */

@@ -43,6 +43,13 @@ export function versionName(
   return candidate;
 }
 
+/** The label alone does not count, because a deployer may give its own secrets any value there. */
+export function isVersionOf(object: { readonly spec: Spec }, name: string): boolean {
+  const [own, wanted] = [object.spec.annotations.name.toLowerCase(), name.toLowerCase()];
+  if (fileName(object).toLowerCase() !== wanted) return false;
+  return own === wanted || own.replace(/-[\da-f]{8}$/, '') === wanted.slice(0, STEM_LENGTH_MAX);
+}
+
 /**
  * The spec with the labels of the file; undefined where it has them. What says whose it is and tells versions apart
  * stays.

@@ -46,6 +46,7 @@ type Loaded = {
   readonly tree: Tree;
   /** The same before its env files were read. */
   readonly active: Tree;
+  readonly inactiveProfiles: NonNullable<DesiredCluster['inactiveProfiles']>;
   readonly path: string;
   readonly stack: string;
   readonly outside: Outside;
@@ -74,7 +75,13 @@ export function loadComposeFiles(
   const project = new Project({ outside, files, problems, keepsVariables });
   const profiles = activeProfiles(options.profiles, outside.valueOf('COMPOSE_PROFILES'));
   const merged = project.load(parsed, variables);
-  const active = select(withProfiles(merged, profiles.union(profilesOf(merged, options.targets))));
+  const selected = withProfiles(merged, profiles.union(profilesOf(merged, options.targets)));
+  const inactiveProfiles = Object.fromEntries(
+    [...entriesOf(treeAt(merged, ['services'])).keys()]
+      .filter((key) => treeAt(selected, ['services', key]) === undefined)
+      .map((key) => [scopedName(stack, key), [...profilesOf(merged, [key])]]),
+  );
+  const active = select(selected);
   for (const error of errorsIn(active)) problems.push(error);
   const tree = keepsVariables
     ? active
@@ -84,7 +91,8 @@ export function loadComposeFiles(
           included: project.variablesOf('services', name),
         }),
       );
-  return { tree, active, path, stack, outside, project, diagnostics, scope: options.builds };
+  const scope = options.builds;
+  return { tree, active, inactiveProfiles, path, stack, outside, project, diagnostics, scope };
 }
 
 /** @throws ConfigError with everything that is wrong */
@@ -121,6 +129,7 @@ export function readBuilds(
 export function stackOf({
   tree: merged,
   active,
+  inactiveProfiles,
   path,
   stack,
   outside,
@@ -167,7 +176,6 @@ export function stackOf({
   const services = desired.services.map((spec) =>
     asDockerWrites(spec, treeAt(cluster, ['services', spec.annotations.name])),
   );
-  const owner = { label: STACK_LABEL, value: stack };
   const builtImages = builtImagesIn(tree);
   const composeOnly = composeOnlyIn(byName, stack, builtImages);
   const mountOptions = mountOptionsIn(byName);
@@ -175,9 +183,10 @@ export function stackOf({
     ...desired,
     services,
     name: stack,
-    owner,
+    owner: { label: STACK_LABEL, value: stack },
     notes,
     builtImages,
+    inactiveProfiles,
     shortBindSources: shortBindsIn(tree).map((source) => outside.pathOf(source)),
     ...(mountOptions.length > 0 && { mountOptions }),
     ...(builds.length > 0 && { builds }),

@@ -3,6 +3,7 @@ import { scopedName } from '../../model/stack-names.ts';
 import { canonicalImage } from '../../spec/image-names.ts';
 import type { ComposeOnly, PortRanges } from '../cluster-file.ts';
 import { type Tree, treeAt } from '../source/tree.ts';
+import { composeWords } from './command-words.ts';
 import { entriesOf, itemsOf, textOf, wordOf } from './trees.ts';
 
 /** `ADDRESS:PUBLISHED` of a port in either syntax. */
@@ -21,6 +22,14 @@ const isEmptyCommand = (tree: Tree | undefined): boolean =>
   tree?.kind === 'list'
     ? tree.items.length === 0
     : tree?.kind === 'text' && tree.text.trim() === '';
+
+function wordsOf(service: Tree): ComposeOnly['words'] {
+  const [args, command] = ['command', 'entrypoint'].map((key) => {
+    const tree = treeAt(service, [key]);
+    return tree?.kind === 'text' ? composeWords(tree.text) : undefined;
+  });
+  return (args ?? command) && { ...(args && { args }), ...(command && { command }) };
+}
 
 const unsetVariablesOf = (service: Tree): readonly string[] =>
   [...entriesOf(treeAt(service, ['environment']))]
@@ -55,6 +64,7 @@ export function composeOnlyIn(
     const omitsOrder = update !== undefined && !textOf(update, 'order');
     const clearsEntrypoint = isEmptyCommand(treeAt(service, ['entrypoint']));
     const unsetVariables = unsetVariablesOf(service);
+    const words = wordsOf(service);
     if (
       isBuilt ||
       clearsEntrypoint ||
@@ -62,7 +72,7 @@ export function composeOnlyIn(
       omitsFailureAction ||
       omitsOrder ||
       [links, addresses, exposed, ipv4Ports, ipv6Ports].some(({ length }) => length > 0) ||
-      (domainName ?? platform) !== undefined
+      (domainName ?? platform ?? words) !== undefined
     )
       found.set(name, {
         links,
@@ -76,6 +86,7 @@ export function composeOnlyIn(
         omitsOrder,
         ...(isBuilt && { isBuilt }),
         ...(clearsEntrypoint && { clearsEntrypoint }),
+        ...(words && { words }),
         ...(unsetVariables.length > 0 && { unsetVariables }),
       });
   }

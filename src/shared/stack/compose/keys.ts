@@ -68,7 +68,7 @@ const HOST_ACCESS = [
 ];
 const ON_WORKERS = "Only on Skein's workers. See [host access](compose.md#host-access)";
 const JOIN = '[`service:NAME`](compose.md#services-that-need-one-host)';
-const SHELL_WORDS = { note: 'A string is split into words as by a POSIX shell' };
+const WORDS = { note: 'A string is [split into words](compose.md#command-strings) as by Compose' };
 const SWAP = { note: 'Older Docker Engines in swarm mode ignore it' };
 const RESOURCES = see('resources', '../deploy/placement.md#reserve-and-limit-cpu-and-memory');
 const UPDATES = see('update settings', '../deploy/rolling-updates.md#defaults');
@@ -116,8 +116,8 @@ export const SERVICE_KEYS: Readonly<Record<string, KeySupport>> = {
   image: same('image', {
     note: 'Required without `build`. Tags are [pinned to digests](../deploy/images.md)',
   }),
-  command: same('command', SHELL_WORDS),
-  entrypoint: same('entrypoint', SHELL_WORDS),
+  command: same('command', WORDS),
+  entrypoint: same('entrypoint', WORDS),
   hostname: same('hostname', {
     note: 'May contain [templates](../deploy/secrets.md#templates). See [the default](../networking/service-discovery.md#names)',
   }),

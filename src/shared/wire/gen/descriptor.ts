@@ -3556,7 +3556,10 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
   'skein.v1.GetSpecApprovalRequest': [
     ['spec', 'spec', 1, 'docker.swarmkit.v1.ServiceSpec', 'optional'],
   ],
-  'skein.v1.GetSpecApprovalResponse': [['is_restricted', 'isRestricted', 1, 'bool', 'optional']],
+  'skein.v1.GetSpecApprovalResponse': [
+    ['is_restricted', 'isRestricted', 1, 'bool', 'optional'],
+    ['superseded_ids', 'supersededIds', 2, 'string', 'repeated'],
+  ],
   'skein.v1.OpenTokenSocketRequest': [
     ['name', 'name', 1, 'string', 'optional'],
     ['ssh_key', 'sshKey', 2, 'string', 'optional'],

@@ -639,20 +639,26 @@ export const GetSpecApprovalRequest: Codec<GetSpecApprovalRequest> = {
 
 export type GetSpecApprovalResponse = {
   readonly isRestricted: boolean;
+  readonly supersededIds: readonly string[];
 };
 
-const KNOWN_GetSpecApprovalResponse: ReadonlySet<number> = new Set([1]);
+const KNOWN_GetSpecApprovalResponse: ReadonlySet<number> = new Set([1, 2]);
 export const GetSpecApprovalResponse: Codec<GetSpecApprovalResponse> = {
   name: 'skein.v1.GetSpecApprovalResponse',
   create(init: Init<GetSpecApprovalResponse> = {}): GetSpecApprovalResponse {
     return {
       isRestricted: init.isRestricted ?? false,
+      supersededIds: [...(init.supersededIds ?? [])],
     };
   },
   encode: (message) => encodeWith(GetSpecApprovalResponse.write, message),
   decode: (bytes) =>
     decodeWith('skein.v1.GetSpecApprovalResponse', GetSpecApprovalResponse.read, bytes),
   write(w: Writer, m: GetSpecApprovalResponse): void {
+    for (let i = m.supersededIds.length - 1; i >= 0; i -= 1) {
+      w.string(m.supersededIds[i]!);
+      w.varint(18);
+    }
     if (m.isRestricted !== false) {
       w.bool(m.isRestricted);
       w.varint(8);
@@ -660,11 +666,15 @@ export const GetSpecApprovalResponse: Codec<GetSpecApprovalResponse> = {
   },
   read(r: Reader, end: number): GetSpecApprovalResponse {
     let _isRestricted: boolean = false;
+    const _supersededIds: string[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
         case 8:
           _isRestricted = r.bool();
+          break;
+        case 18:
+          _supersededIds.push(r.string());
           break;
         default:
           r.skip(tag, KNOWN_GetSpecApprovalResponse);
@@ -672,6 +682,7 @@ export const GetSpecApprovalResponse: Codec<GetSpecApprovalResponse> = {
     }
     return {
       isRestricted: _isRestricted,
+      supersededIds: _supersededIds,
     };
   },
 };

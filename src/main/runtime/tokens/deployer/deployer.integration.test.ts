@@ -47,6 +47,15 @@ const route = (text: string): string => label(`com.skein.route.0=${text},tls=off
 const volume = (keys: string): string => service('volumes: [v:/v]', `volumes: { v: { ${keys} } }`);
 const network = (keys: string): string => service('networks: [n]', `networks: { n: { ${keys} } }`);
 
+const sharing = (source: string): string =>
+  service(
+    'secrets: [k], configs: [k]',
+    ['secrets', 'configs'].map((kind) => `${kind}: { k: { name: shared, ${source} } }`).join('\n'),
+  );
+
+const withVariables = (names: string): string =>
+  service(`environment: [${names}], configs: [c]`, 'configs: { c: { content: a } }');
+
 const WAYS_OUT: Readonly<Record<string, string>> = {
   'the bind mount /srv': service('volumes: [/srv:/srv:ro]'),
   'the Docker socket': service('volumes: [/var/run/docker.sock:/s]'),
@@ -143,6 +152,41 @@ test('a deployer', async (t) => {
       ({ message }: Error) => message.includes(`may not add or change ${what}`),
       what,
     );
+
+  await t.test('[MNG100] keeps its version of an external secret and config', async () => {
+    await createToken(admin, { name: 'mail', role: 'deployer', stack: 'mail' });
+    const mail = await open('mail');
+    const user = sharing('external: true');
+    await deploy(root, sharing('content: first'), 'infra');
+    await assert.rejects(deploy(mail, user, 'mail'), /secret shared not found/);
+    for (const content of ['second', 'third']) {
+      await deploy(root, user, 'mail');
+      const { spec } = await stored('mail_more');
+      assert.doesNotMatch(await deploy(mail, user, 'mail'), /superseded/);
+      await deploy(root, sharing(`content: ${content}`), 'infra');
+      const printed = await deploy(mail, user, 'mail');
+      assert.match(printed, /superseded version of the external secret shared;/);
+      assert.match(printed, /superseded version of the external config shared;/);
+      assert.deepEqual((await stored('mail_more')).spec, spec);
+    }
+    for (const stack of ['mail', 'infra']) await skein(root, 'stack:rm', stack);
+    await removeToken(admin, 'mail');
+  });
+
+  await t.test("[MNG106] a viewer's diff compares only the names of variables", async () => {
+    await createToken(admin, { name: 'reader', role: 'viewer' });
+    const reader = await open('reader');
+    await deploy(root, withVariables('PW=a'), 'seen');
+    const path = join(directory.path, 'compose.yaml');
+    const same = await skein(reader, 'stack:diff', '-c', path, 'seen');
+    assert.match(same, /variables .* were not compared.*\nnothing to change/);
+    assert.doesNotMatch(await skein(root, 'stack:diff', '-c', path, 'seen'), /not compared/);
+    writeFileSync(path, withVariables('PW=a, NEW=b'));
+    const changed = await skein(reader, 'stack:diff', '-c', path, 'seen');
+    assert.deepEqual(changed.match(/env: .*/g), ['env: add NEW']);
+    await skein(root, 'stack:rm', 'seen');
+    await removeToken(admin, 'reader');
+  });
 
   await t.test('[TOK24] [TOK21] deploys and reads its stack, under its own name', async () => {
     for (const word of ['one', 'two']) await deploy(ci, usual('www.shop.test', word));

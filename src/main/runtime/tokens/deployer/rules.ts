@@ -1,4 +1,5 @@
 /** The calls of a deploy. For the role deployer, these rules come before those of other tokens with a stack. */
+import { supersededIds } from '../../../../shared/client/deploy/external-versions.ts';
 import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
 import { mountsOf } from '../../../../shared/model/tasks/docker-socket.ts';
 import { PREDEFINED_LABEL } from '../../../../shared/model/networks/networks.ts';
@@ -129,7 +130,15 @@ export const DEPLOYER_RULES: ReadonlyMap<string, StackRule> = new Map([
         );
         if (spec !== undefined) checkService(own, spec, stored?.spec, true);
       }),
-    response: () => ({ isRestricted: true }),
+    response: (_, scope) =>
+      scope.view(({ secrets, configs, services }) => ({
+        isRestricted: true,
+        supersededIds: supersededIds(
+          scope.stack,
+          { secret: [...secrets.all()], config: [...configs.all()] },
+          [...services.all()],
+        ),
+      })),
   }),
 
   rule(Control.ListNetworks, {

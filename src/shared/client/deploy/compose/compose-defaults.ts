@@ -12,6 +12,7 @@ import type { ServiceSpec } from '../../../wire/gen/specs.ts';
 import { withPortAddresses } from './port-addresses.ts';
 import { withDomainName, withLinkedNeeds, withStableHostname } from './default-names.ts';
 import { withDefaultRestart } from './default-restart.ts';
+import { withComposeWords } from './command-words.ts';
 import { withComposeMounts } from './compose-mounts.ts';
 import type { Draft } from '../draft.ts';
 import { withEmptyEntrypoint } from './empty-entrypoint.ts';
@@ -33,6 +34,7 @@ const withDefaultOrder: Default = (spec, { desired }) =>
   desired.composeOnly?.[spec.annotations.name]?.omitsOrder === true ? withImpliedOrder(spec) : spec;
 
 const DEFAULTS: readonly Default[] = [
+  withComposeWords,
   withLiteralBraces,
   withDefaultRestart,
   withDefaultAction,

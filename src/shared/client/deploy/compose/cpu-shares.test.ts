@@ -69,7 +69,10 @@ test('[MNG95] a service that has its cpu_shares keeps them under an older leader
 
 test("[MNG95] a deployer's file deploys without shares that need an admin, with a warning", () =>
   inCluster(async (cluster) => {
-    const tokens = { ...cluster.tokens, GetSpecApproval: async () => ({ isRestricted: true }) };
+    const tokens = {
+      ...cluster.tokens,
+      GetSpecApproval: async () => ({ isRestricted: true, supersededIds: [] }),
+    };
     const deployer = Object.create(cluster, { tokens: { value: tokens } });
     const high = await deployFile(deployer, fileWith({ cpu_shares: 2048 }));
     assert.match(warningsOf(high), /runs without its cpu_shares; a value above 1024 .* an admin/);

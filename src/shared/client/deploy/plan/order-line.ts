@@ -1,6 +1,8 @@
 /** The line of the plan that says in which order a service's tasks are replaced, and why (SVC91). */
 import { hasComposeDefaults } from '../../../model/compose-defaults.ts';
 import { isJob } from '../../../model/checks/service-checks.ts';
+import { heldPorts, holderKey } from '../../../model/checks/conflict-checks.ts';
+import { routeConflict, usesProxyPorts } from '../../../model/checks/route-checks.ts';
 import { concurrencyOf } from '../../../model/data/data-sharing.ts';
 import { declaresPort } from '../../../model/services/declared-ports.ts';
 import { replacesRunningTasks } from '../../../model/services/dirty.ts';
@@ -16,7 +18,9 @@ import {
 } from '../../../model/services/update-order.ts';
 import type { ServiceSpec } from '../../../wire/gen/specs.ts';
 import { taskCount } from '../../consequences/facts.ts';
-import type { Draft } from '../draft.ts';
+import { type Draft, nameOf } from '../draft.ts';
+import type { Transition } from '../order.ts';
+import { earlierWriters } from '../warnings/data-change.ts';
 
 const ORDER_LINE = /^(?:starts|stops) first\b/;
 
@@ -61,13 +65,15 @@ function remedyOf(spec: ServiceSpec, cause: StopCause, facts: OrderFacts): strin
   return isShared ? 'a second replica' : undefined;
 }
 
+const GAP = 'so requests wait, and fail if it starts slowly';
+
 function stopLine(spec: ServiceSpec, cause: StopCause, facts: OrderFacts): string {
   const line = `stops first: ${causeText(cause)}`;
   if (concurrencyOf(spec) > 1) return line;
   if (cause.kind === 'no-port') return `${line} (for a server, add "expose")`;
   if (!declaresPort(spec)) return line;
   const remedy = remedyOf(spec, cause, facts);
-  return `${line}, so requests wait, and fail if it starts slowly${remedy === undefined ? '' : ` (${remedy} avoids that)`}`;
+  return `${line}, ${GAP}${remedy === undefined ? '' : ` (${remedy} avoids that)`}`;
 }
 
 /**
@@ -85,4 +91,30 @@ export function orderLines(draft: Draft, before: ServiceSpec, spec: ServiceSpec)
   const { nanoCpus = 0, memoryBytes = 0 } = spec.task.resources?.reservations ?? {};
   const mayLackRoom = startsFirstByDefault(spec, config) && nanoCpus + memoryBytes > 0;
   return [mayLackRoom ? 'starts first if a node has room for both tasks' : 'starts first'];
+}
+
+/** What another service must give up before the new one is created. */
+function takenFrom(other: Transition, created: Transition): string | undefined {
+  const [old, { after }] = [other.before, created];
+  if (old === undefined || other.role === 'unchanged' || other.role === 'other') return undefined;
+  if (usesProxyPorts(after.spec) && routeConflict(after.spec, old.spec) !== undefined)
+    return 'a route';
+  const ports = new Set(heldPorts(after).map(holderKey));
+  if (heldPorts(old).some((port) => ports.has(holderKey(port)))) return 'a port';
+  return other.role === 'removed' && earlierWriters([other, created]).length > 0
+    ? 'the data'
+    : undefined;
+}
+
+/** The order line of a new service that cannot start beside the one that it replaces, as in a rename (MNG102). */
+export function takeoverLines(created: Transition, transitions: readonly Transition[]): string[] {
+  const { spec } = created.after;
+  if (isJob(spec)) return [];
+  const taken = transitions.flatMap((other) => {
+    const what = takenFrom(other, created);
+    return what === undefined ? [] : `${what} of ${nameOf(other.after)}`;
+  });
+  if (taken.length === 0) return [];
+  const line = `stops first: it takes over ${taken.join(' and ')}`;
+  return [declaresPort(spec) ? `${line}, ${GAP}` : line];
 }

@@ -2,11 +2,13 @@
 import { bytesEqual, deepEqual } from '../../../kit/deep-equal.ts';
 import { labelsProblems } from '../../../model/checks/name-checks.ts';
 import { configProblems, secretProblems } from '../../../model/checks/payload-checks.ts';
+import type { Problem, Problems } from '../../../model/checks/problem.ts';
 import type { DesiredPayload } from '../../../stack/cluster-file.ts';
 import type { Config, Secret } from '../../../wire/gen/objects.ts';
 import { ConfigSpec, SecretSpec } from '../../../wire/gen/specs.ts';
 import { Driver } from '../../../wire/gen/types.ts';
-import { byLowerName, type Draft, type Stored } from '../draft.ts';
+import { byLowerName, type Draft, nameOf, type Stored } from '../draft.ts';
+import { currentVersions, lastWritten, serverReferences } from '../external-versions.ts';
 import { encodeSpec, type PayloadKind, type Step } from '../steps.ts';
 import { fileName, holds, NAME_LABEL, relabelled, versionName } from '../versions.ts';
 import { usersInSecret } from '../../../model/routes/htpasswd.ts';
@@ -36,12 +38,12 @@ export function planSecrets(draft: Draft): Versions {
     );
     if (same === undefined) {
       const spec = SecretSpec.create({ ...payloads.newSpec(desired), driver });
-      draft.refuseAll('invalid', subject, secretProblems(spec));
+      draft.refuseAll('invalid', subject, withSource(secretProblems(spec), desired));
       const step = payloads.create(subject, spec, encodeSpec(SecretSpec, spec));
       (driver === undefined ? draft.steps : withDriver).push(step);
       continue;
     }
-    const spec = relabelled(same.spec, desired.labels);
+    const spec = payloads.rewritten(subject, same, desired);
     // The step that carries a secret's data also stores its digest, so the manager is asked only once.
     const stored = matching.has(same.id) ? { ...(spec ?? same.spec), data } : spec;
     payloads.keep(subject, same, spec);
@@ -53,21 +55,37 @@ export function planSecrets(draft: Draft): Versions {
 }
 
 export function planConfigs(draft: Draft): Versions {
-  const payloads = new Payloads(draft, draft.current.configs);
+  const { configs, services } = draft.current;
+  const payloads = new Payloads(draft, configs);
   for (const desired of draft.desired.configs) {
     const subject = { kind: 'config', name: desired.name } as const;
-    const same = payloads.find(desired, ({ spec }) => bytesEqual(spec.data, desired.data));
+    const assumed = draft.current.hidesValues
+      ? currentVersions('config', desired.name, draft.owned(configs), services)
+      : [];
+    const same = payloads.find(
+      desired,
+      (version) => assumed.includes(version) || bytesEqual(version.spec.data, desired.data),
+    );
     if (same === undefined) {
       const spec = ConfigSpec.create(payloads.newSpec(desired));
-      draft.refuseAll('invalid', subject, configProblems(spec));
+      draft.refuseAll('invalid', subject, withSource(configProblems(spec), desired));
       draft.steps.push(payloads.create(subject, spec, encodeSpec(ConfigSpec, spec)));
       continue;
     }
-    const spec = relabelled(same.spec, desired.labels);
+    const spec = payloads.rewritten(subject, same, desired);
     payloads.keep(subject, same, spec);
     if (spec !== undefined) payloads.relabel(subject, same, encodeSpec(ConfigSpec, spec));
   }
   return payloads.chosen;
+}
+
+/** Compose mounts a file of any size, so its user does not expect SwarmKit's limits (MNG101). */
+function withSource(problems: Problems, { source, data }: DesiredPayload): readonly Problem[] {
+  const size = data.length === 0 ? 'is empty' : `has ${data.length} bytes`;
+  const cause = `${source ?? 'its content'} ${size}. Mount a file with ":ro" instead`;
+  return Array.from(problems, (problem) =>
+    problem.path[0] === 'data' ? { ...problem, text: `${problem.text}, but ${cause}` } : problem,
+  );
 }
 
 type Subject = { readonly kind: PayloadKind; readonly name: string };
@@ -119,10 +137,28 @@ class Payloads<T extends Secret | Config> {
     return { op: 'create', ...subject, id: created.id, spec: encoded };
   }
 
-  /** @param spec with the new labels, if they differ */
+  /**
+   * The spec to store again, if its labels differ or an older version becomes the current one. Unless a service shows
+   * that, other stacks take the version that was written last.
+   */
+  rewritten(
+    { kind, name }: Subject,
+    version: T,
+    { labels }: DesiredPayload,
+  ): T['spec'] | undefined {
+    const isCurrent =
+      lastWritten(this.#versions.get(name) ?? []) === version ||
+      serverReferences(this.#draft.desired.services).some(
+        (each) => each.kind === kind && each.name === name,
+      );
+    return relabelled(version.spec, labels) ?? (isCurrent ? undefined : version.spec);
+  }
+
+  /** @param spec from `rewritten` */
   keep(subject: Subject, version: T, spec: Stored['spec'] | undefined): void {
     this.chosen.set(subject.name, version);
-    this.#draft.record(spec === undefined ? 'unchanged' : 'updated', subject);
+    const details = spec === version.spec ? [`current version: ${nameOf(version)}`] : undefined;
+    this.#draft.record(spec === undefined ? 'unchanged' : 'updated', subject, details);
     if (spec === undefined) return;
     const problems = labelsProblems(['annotations', 'labels'], spec.annotations.labels);
     this.#draft.refuseAll('invalid', subject, problems);

@@ -2,6 +2,7 @@
  * Decides what a deploy does. Objects carry the stack's name as a label: what is as the files say is left alone,
  * and what carries the label and is no longer in the files can be pruned.
  */
+import { isDatabase } from '../../../model/services/databases.ts';
 import type { Cluster } from '../../cluster.ts';
 import { Draft, nameOf } from '../draft.ts';
 import { fileDangers } from '../warnings/file-dangers.ts';
@@ -101,6 +102,7 @@ function finished({ draft, planned, ofFiles }: Drafted, checked: readonly Conseq
   const dangers = found.flatMap(({ dangerous, code, service, text }) =>
     dangerous ? { code, service, text } : [],
   );
+  const databases = draft.change.specs.filter(isDatabase).map((spec) => nameOf({ spec }));
   return refusals.length > 0
     ? { refusals, changes: [], steps: [], services: [] }
     : {
@@ -109,6 +111,7 @@ function finished({ draft, planned, ofFiles }: Drafted, checked: readonly Conseq
         steps,
         services: planned,
         ...draft.runs,
+        ...(databases.length > 0 && { databases }),
         ...(warnings.length > 0 && { warnings }),
         ...(draft.notes.length > 0 && { notes: draft.notes }),
         ...(differences.length > 0 && { differences }),

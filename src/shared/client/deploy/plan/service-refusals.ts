@@ -18,6 +18,7 @@ import { isChanging, takesPorts, type Transition } from '../order.ts';
 import { holdersOf } from './ports.ts';
 import {
   changesRouting,
+  routeConflict,
   routeConflictProblems,
   usesProxyPorts,
 } from '../../../model/checks/route-checks.ts';
@@ -51,13 +52,27 @@ export function checkServices(
     }
     if (usesProxyPorts(spec) && changesRouting(spec, transition.before?.spec)) {
       const others = routed.filter((other) => other.id !== id).map((other) => other.spec);
-      draft.refuseAll('conflict', subject, routeConflictProblems(spec, others));
+      const hint = renameHint(draft, transition, transitions);
+      for (const { text } of routeConflictProblems(spec, others))
+        draft.refuse('conflict', subject, text + hint);
     }
     if (needsCommands && !hasCommand(spec)) {
       draft.refusals.push({ code: 'unsupported', ...subject, text: commandMissing(spec).message });
     }
   }
   checkCircles(draft, transitions);
+}
+
+/** For a route that a service still has which the files no longer define. */
+function renameHint(draft: Draft, { after }: Transition, all: readonly Transition[]): string {
+  const left = all.find(
+    ({ role, after: other }) =>
+      role === 'other' &&
+      draft.owns(other) &&
+      !draft.keeps.has(nameOf(other)) &&
+      routeConflict(after.spec, other.spec) !== undefined,
+  );
+  return left ? `. If you renamed ${nameOf(left.after)}, deploy with --prune instead` : '';
 }
 
 function checkSpec(draft: Draft, transition: Transition): void {

@@ -13,14 +13,14 @@ import type { Plan } from '../steps.ts';
 export async function deployFile(
   cluster: Cluster,
   file: object,
-  { isOlder = false } = {},
+  { isOlder = false, name = 's', prune = false } = {},
 ): Promise<Plan> {
-  const desired = readStack({ name: 's', files: { 'compose.yaml': JSON.stringify(file) } });
+  const desired = readStack({ name, files: { 'compose.yaml': JSON.stringify(file) } });
   const state = await readState(cluster, desired);
   const managers = isOlder
     ? [ManagerFeatures.create({ name: 'old', leader: true })]
     : state.managers;
-  const planned = plan(desired, { ...state, managers });
+  const planned = plan(desired, { ...state, managers }, { prune });
   await apply(cluster, planned);
   return planned;
 }

@@ -1,7 +1,10 @@
-/** Networks that separate services less than the files suggest. */
+/** Networks that separate services less, or more, than the files suggest. */
 import { stackOf } from '../../../stack/labels.ts';
 import type { Network, Service } from '../../../wire/gen/objects.ts';
 import { type Draft, nameOf } from '../draft.ts';
+import type { Transition } from '../order.ts';
+import { listText } from '../../consequences/emptied.ts';
+import { isJob } from '../../../model/checks/service-checks.ts';
 import { hasComposeDefaults } from '../../../model/compose-defaults.ts';
 
 type Attachment = { readonly network: Network; readonly aliases: readonly string[] };
@@ -81,4 +84,31 @@ function* takenNames(
       );
     }
   }
+}
+
+const shareNetwork = (a: Service, b: Service): boolean =>
+  a.spec.task.networks.some(({ target }) =>
+    b.spec.task.networks.some((other) => other.target === target),
+  );
+
+/** Services that move to another network together lose each other until all their tasks are replaced (MNG103). */
+export function separatedWarnings(transitions: readonly Transition[]): string[] {
+  const updated = transitions.flatMap(({ role, before, after }) =>
+    role === 'updated' && before !== undefined && !isJob(after.spec) ? { before, after } : [],
+  );
+  const names = updated.flatMap((a) => {
+    const isSeparated = updated.some(
+      (b) =>
+        a !== b &&
+        shareNetwork(a.before, b.before) &&
+        shareNetwork(a.after, b.after) &&
+        !(shareNetwork(a.before, b.after) && shareNetwork(a.after, b.before)),
+    );
+    return isSeparated ? nameOf(a.after) : [];
+  });
+  if (names.length === 0) return [];
+  return [
+    `the old and new tasks of ${listText(names)} are on different networks and cannot reach each other, so requests may fail during the update, in either order. ` +
+      'To avoid that, first deploy these services on both networks',
+  ];
 }
