@@ -4,7 +4,8 @@
  * code has that bug, and with `--until-found` the first failing seed is the last. `--only-outcomes` does
  * not look into managers while they work: a bug then shows only by what becomes of it. With `--leader` it
  * is the simulation of a leader and its workers, with `--outages` that of restarts and partitions, with
- * `--rebalancing` that of moves, with `--jobs` that of the features' jobs, with `--volumes` that of named volumes,
+ * `--rebalancing` that of moves, with `--spread` that of the spread after updates,
+ * with `--jobs` that of the features' jobs, with `--volumes` that of named volumes,
  * and with `--failover` that of their leases.
  */
 import { parseArgs } from 'node:util';
@@ -21,6 +22,7 @@ const { values } = parseArgs({
     leader: { type: 'boolean', default: false },
     outages: { type: 'boolean', default: false },
     rebalancing: { type: 'boolean', default: false },
+    spread: { type: 'boolean', default: false },
     jobs: { type: 'boolean', default: false },
     volumes: { type: 'boolean', default: false },
     failover: { type: 'boolean', default: false },
@@ -39,6 +41,7 @@ function simulation() {
     return { bugs: OUTAGE_BUGS, load: () => import('../test/sim/leader/outages.ts') };
   if (values.rebalancing)
     return { bugs: REBALANCING_BUGS, load: () => import('../test/sim/leader/rebalancing.ts') };
+  if (values.spread) return { bugs: {}, load: () => import('../test/sim/leader/spread.ts') };
   if (values.jobs)
     return { bugs: JOB_BUGS, load: () => import('../test/sim/leader/jobs/simulation.ts') };
   if (values.volumes)
@@ -61,6 +64,7 @@ const flags = [
   values.leader ? ' --leader' : '',
   values.outages ? ' --outages' : '',
   values.rebalancing ? ' --rebalancing' : '',
+  values.spread ? ' --spread' : '',
   values.jobs ? ' --jobs' : '',
   values.volumes ? ' --volumes' : '',
   values.failover ? ' --failover' : '',

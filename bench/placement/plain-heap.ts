@@ -83,6 +83,7 @@ export class PlainHeap implements PlacementAlgorithm {
       case 'avoid':
       case 'confirm':
       case 'held':
+      case 'leaving':
       case 'inactive':
       case 'failed':
       case 'refused':

@@ -7,6 +7,7 @@ export const FIXED_SEEDS = {
   '--leader': 150n,
   '--outages': 100n,
   '--rebalancing': 8n,
+  '--spread': 30n,
   '--jobs': 12n,
 } as const;
 

@@ -57,7 +57,7 @@ export type Profile = {
   readonly generic: readonly GenericRequest[];
   /** The placement preferences, outermost first. */
   readonly preferences: readonly string[];
-  /** Maximum active tasks of the service per node; 0 for no limit. */
+  /** Maximum active and leaving tasks of the service per node; 0 for no limit. */
   readonly replicasMax: number;
   /** Published host ports, each as `hostPort(protocol, port)`. */
   readonly hostPorts: readonly number[];
@@ -118,6 +118,8 @@ export type ToPlacement =
       readonly active: Uint8Array;
       readonly claims: readonly TaskClaims[];
     }
+  /** These active tasks are being replaced: they leave the spread, but still count against a replica limit. */
+  | { readonly t: 'leaving'; readonly tasks: Int32Array }
   /** These tasks are no longer meant to run; they keep what they hold until they are gone. */
   | { readonly t: 'inactive'; readonly tasks: Int32Array }
   /** These tasks failed or were rejected by their node, at this time; `gone` follows. */

@@ -53,9 +53,9 @@ export class Operator {
       () =>
         this.#update(service, randomSpec(random, service.spec.annotations.name, modeCase(service))),
       () => this.#scale(service),
-      () => this.#rollBack(service),
+      () => this.rollBack(service),
       () =>
-        this.#setNode(
+        this.setNode(
           random.pick([ACTIVE, ACTIVE, PAUSE, DRAIN]),
           random.pick(['ssd', 'ssd', 'hdd']),
         ),
@@ -80,7 +80,7 @@ export class Operator {
   }
 
   async changeNode(random: Choices): Promise<void> {
-    await this.#setNode(random.pick([ACTIVE, PAUSE, DRAIN]), 'hdd', random.pick(this.#nodes));
+    await this.setNode(random.pick([ACTIVE, PAUSE, DRAIN]), 'hdd', random.pick(this.#nodes));
   }
 
   async changeService(random: Choices, name: string): Promise<void> {
@@ -91,7 +91,7 @@ export class Operator {
 
   /** Wants only what can be, so that the cluster can come to rest. */
   async calm(): Promise<void> {
-    for (const id of this.#nodes) await this.#setNode(ACTIVE, 'ssd', id);
+    for (const id of this.#nodes) await this.setNode(ACTIVE, 'ssd', id);
     for (const { id, spec } of this.#services) {
       const isSpread = this.#stage.store.head((view) => isSpreadOut(view, id));
       const { name } = spec.annotations;
@@ -107,16 +107,16 @@ export class Operator {
   /** Has all tasks of a node go elsewhere, and gives it back; then it stands aside while others are updated. */
   async disturb(): Promise<void> {
     const nodeId = this.#random.pick(this.#nodes);
-    await this.#setNode(DRAIN, 'ssd', nodeId);
+    await this.setNode(DRAIN, 'ssd', nodeId);
     await this.#world.pause(5000);
     this.#stage.store.view((view) => {
       if (view.nodes.get(nodeId)?.spec.availability !== DRAIN) return;
       const kept = view.tasks.byNode(nodeId).find(isAlive);
       assert.ok(kept === undefined, `${kept?.id} is still to run on ${nodeId}, which is drained`);
     });
-    await this.#setNode(ACTIVE, 'ssd', nodeId);
+    await this.setNode(ACTIVE, 'ssd', nodeId);
     await this.#world.pause(1000);
-    await this.#setNode(PAUSE, 'ssd', nodeId);
+    await this.setNode(PAUSE, 'ssd', nodeId);
     for (const service of this.#services) {
       const mode = modeCase(service);
       const { name } = service.spec.annotations;
@@ -124,7 +124,7 @@ export class Operator {
       await this.#update(service, calmSpec(this.#random, { name, mode, isSpread: false }));
     }
     await this.#world.pause(5000);
-    await this.#setNode(ACTIVE, 'ssd', nodeId);
+    await this.setNode(ACTIVE, 'ssd', nodeId);
   }
 
   /** Asks for all processors that are free, one for each task. */
@@ -142,7 +142,7 @@ export class Operator {
   /** Pauses all other nodes. Undefined activates every node. */
   async openOnly(nodeId: string | undefined): Promise<void> {
     for (const id of this.#nodes) {
-      await this.#setNode((nodeId ?? id) === id ? ACTIVE : PAUSE, 'ssd', id);
+      await this.setNode((nodeId ?? id) === id ? ACTIVE : PAUSE, 'ssd', id);
     }
   }
 
@@ -239,7 +239,7 @@ export class Operator {
     );
   }
 
-  async #rollBack({ id: serviceId, meta, spec }: Service): Promise<void> {
+  async rollBack({ id: serviceId, meta, spec }: Service): Promise<void> {
     const rollback = UpdateServiceRequestRollback.PREVIOUS;
     const request = { serviceId, serviceVersion: meta.version, spec, rollback };
     await this.#ask(`roll back ${spec.annotations.name}`, (control) =>
@@ -253,7 +253,7 @@ export class Operator {
     );
   }
 
-  async #setNode(
+  async setNode(
     availability: NodeSpecAvailability,
     disk: string,
     nodeId = this.#random.pick(this.#nodes),

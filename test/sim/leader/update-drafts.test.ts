@@ -189,6 +189,25 @@ test('[PL83] [SVC85] an old task counts again when the draft of its successor is
   lab.assertNoLeak();
 });
 
+test('[PL83] fifty deploys of two replicas on three hosts never end with both on one', async () => {
+  const lab = await Lab.start();
+  // The third host is the least loaded, even with both replicas.
+  for (const id of ['n1', 'n2'])
+    await lab.service(`on-${id}`, 2, { placement: { constraints: [`node.id==${id}`] } });
+  for (let version = 1; version <= 51; version += 1) {
+    const order = version % 4 === 0 ? UpdateConfigUpdateOrder.STOP_FIRST : START_FIRST.order;
+    const update = { order, parallelism: version % 3, monitor: { seconds: 1 } };
+    await apply(lab, version, { replicas: 2, update });
+    await work(lab);
+    const tasks = lab.tasks('web').filter(({ status }) => status.state === RUNNING);
+    assert.deepEqual(
+      tasks.map(({ specVersion }) => specVersion?.index),
+      [version, version],
+    );
+    assert.notEqual(tasks[0]?.nodeId, tasks[1]?.nodeId, `version ${version}`);
+  }
+});
+
 test("[SVC83] a replacement with a volume has no draft, and gets the volume's node", async () => {
   const runtime = { case: 'container', value: { image: 'db', mounts: [VOLUME] } } as const;
   const variant = { replicas: 1, task: { runtime } };

@@ -65,6 +65,10 @@ export const isGivenUp = (node: Node): boolean => node.status.state === DOWN && 
 export const isRestarting = (node: Node | undefined): boolean =>
   node?.status.state === DISCONNECTED && node.status.message === NODE_MESSAGE.restarting;
 
+/** Whether a node has yet to reconnect to a new leader, and is not given up. */
+export const isReconnecting = ({ status }: Node): boolean =>
+  status.state === NodeStatusState.UNKNOWN && status.message === NODE_MESSAGE.leaderChange;
+
 /** Whether a node is back before most others, and must not attract all waiting tasks. */
 export const awaitsOthers = ({ status }: Node): boolean =>
   status.state === READY && status.message === NODE_MESSAGE.awaitsOthers;

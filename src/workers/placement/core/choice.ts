@@ -23,6 +23,7 @@ const FAILURE_BITS = 8;
 export class Choice {
   readonly nodes: NodeTable;
   readonly #tally: Tally;
+  readonly #leaving: Tally;
   #service = -1;
   #profile: CompiledProfile | undefined;
   /** The capacity of the columns, in nodes. */
@@ -48,9 +49,10 @@ export class Choice {
   #before = 0;
   #hasTaint = false;
 
-  constructor(nodes: NodeTable, tally: Tally) {
+  constructor(nodes: NodeTable, tally: Tally, leaving: Tally) {
     this.nodes = nodes;
     this.#tally = tally;
+    this.#leaving = leaving;
   }
 
   get service(): number {
@@ -223,7 +225,13 @@ export class Choice {
 
   /** Whether an eligible node may be given one more task of the shape. */
   allows(node: number, profile: CompiledProfile): boolean {
-    return this.replicas(node) < profile.replicasMax && hasLeft(this.nodes, node, profile);
+    return !this.isAtLimit(node, profile) && hasLeft(this.nodes, node, profile);
+  }
+
+  /** Whether the node has as many active and leaving tasks of the service as the profile allows. */
+  isAtLimit(node: number, { replicasMax }: CompiledProfile): boolean {
+    if (replicasMax === Infinity) return false;
+    return this.replicas(node) + this.#leaving.get(this.#service, node) >= replicasMax;
   }
 
   /** The first part of the node order: taint and replicas, lower is better. */

@@ -15,7 +15,7 @@ import type { NodeTable } from './node-table.ts';
 import { CAUSE_WORDS } from '../../../shared/model/tasks/task-cause.ts';
 import { hasFullDisk } from '../../../shared/model/nodes/disk-space.ts';
 
-/** What is left of a node, and how many active tasks of the service are on it. */
+/** What is left of a node, and how many active and leaving tasks of the service are on it. */
 type Rest = { readonly nodes: NodeTable; readonly node: number; readonly replicas: number };
 
 /** What the texts of the filters need of a profile. */

@@ -13,6 +13,9 @@ export class Holdings {
   readonly #tasks: TaskTable;
   readonly #shapes: Shapes;
   readonly #tally: Tally;
+  readonly #leaving: Tally;
+  /** The entry in `#leaving` of each leaving task. */
+  readonly #leavingEntries = new Map<number, number>();
   /** Generic resources by task, for those that have any. */
   readonly #claims = new Map<number, readonly GenericClaim[]>();
 
@@ -21,11 +24,13 @@ export class Holdings {
     readonly tasks: TaskTable;
     readonly shapes: Shapes;
     readonly tally: Tally;
+    readonly leaving: Tally;
   }) {
     this.#nodes = state.nodes;
     this.#tasks = state.tasks;
     this.#shapes = state.shapes;
     this.#tally = state.tally;
+    this.#leaving = state.leaving;
   }
 
   /** Records a task that is already on a node. */
@@ -52,8 +57,25 @@ export class Holdings {
     if (claims.length > 0) this.#claims.set(task, claims);
   }
 
+  /** The task is being replaced, and counts only against a replica limit. */
+  beginLeaving(task: number): void {
+    if (!this.#tasks.isActive(task)) return;
+    this.deactivate(task);
+    const service = this.#shapes.service(this.#tasks.shape(task));
+    this.#leavingEntries.set(task, this.#leaving.count(service, this.#tasks.node(task)));
+  }
+
+  #endLeaving(task: number): void {
+    const entry = this.#leavingEntries.get(task);
+    if (entry === undefined) return;
+    this.#leavingEntries.delete(task);
+    this.#leaving.add(entry, -1);
+    this.#nodes.touch(this.#tasks.node(task));
+  }
+
   /** The task is no longer meant to run. */
   deactivate(task: number): void {
+    if (this.#leavingEntries.size > 0) this.#endLeaving(task);
     if (!this.#tasks.isActive(task)) return;
     this.#tasks.deactivate(task);
     this.#nodes.deactivate(this.#tasks.node(task));

@@ -139,6 +139,8 @@ export class Leaf {
       }
       this.#unseen--;
       if (choice.allows(node, profile)) return node;
+      // A node at one service's replica limit may have room for others.
+      if (choice.isAtLimit(node, profile)) continue;
       profile.wasted++;
       this.#filing.refuse(node, this);
     }

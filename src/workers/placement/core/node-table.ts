@@ -151,6 +151,12 @@ export class NodeTable {
     this.journal.touch(node);
   }
 
+  /** Records that the node may take a task that it refused before. */
+  touch(node: number): void {
+    this.#version++;
+    this.journal.touch(node);
+  }
+
   #reserve(node: number, profile: CompiledProfile): void {
     this.#version++;
     if (profile.nanoCpus > 0 || profile.memoryBytes > 0) {

@@ -56,7 +56,7 @@ export class PackedLeaf {
         return node;
       }
       // A node at one service's replica limit may have room for others.
-      if (choice.replicas(node) >= choice.profile.replicasMax) continue;
+      if (choice.isAtLimit(node, choice.profile)) continue;
       choice.profile.wasted++;
       this.#filing.refuse(node, this);
     }

@@ -105,6 +105,7 @@ const step = fc.oneof(
     weight: 1,
     arbitrary: fc.record({ t: fc.constant('held' as const), shape, node, active: fc.boolean() }),
   },
+  { weight: 3, arbitrary: fc.record({ t: fc.constant('leaving' as const), pick }) },
   { weight: 2, arbitrary: fc.record({ t: fc.constant('inactive' as const), pick }) },
   {
     weight: 4,
@@ -179,6 +180,7 @@ class Pair {
         return this.#hold(next);
       case 'turn':
         return this.#turn(next.passedMs, next.limit);
+      case 'leaving':
       case 'inactive':
       case 'failed':
       case 'gone':
@@ -214,7 +216,9 @@ class Pair {
     });
   }
 
-  #change(next: Extract<Step, { t: 'inactive' | 'failed' | 'gone' | 'refused' }>): void {
+  #change(
+    next: Extract<Step, { t: 'leaving' | 'inactive' | 'failed' | 'gone' | 'refused' }>,
+  ): void {
     const any = [...this.oracle.tasks.values()];
     const held = any.filter((task) => task.state === 'held');
     const from = next.t === 'gone' ? any : held;
@@ -222,8 +226,13 @@ class Pair {
     if (chosen === undefined) return;
     const tasks = Int32Array.of(chosen.task);
     switch (next.t) {
+      case 'leaving':
+        chosen.leaving ||= chosen.active;
+        chosen.active = false;
+        return this.placer.apply({ t: 'leaving', tasks });
       case 'inactive':
         chosen.active = false;
+        chosen.leaving = false;
         return this.placer.apply({ t: 'inactive', tasks });
       case 'failed':
         for (let time = 0; time < next.times; time++) {

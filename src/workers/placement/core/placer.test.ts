@@ -68,7 +68,7 @@ class Bench {
     return task;
   }
 
-  end(t: 'gone' | 'inactive' | 'refused', ...tasks: number[]): void {
+  end(t: 'gone' | 'leaving' | 'inactive' | 'refused', ...tasks: number[]): void {
     this.placer.apply({ t, tasks: Int32Array.from(tasks) });
   }
 
@@ -280,6 +280,18 @@ test('[PL8] max replicas bounds the active tasks of the service on a node', () =
   );
   bench.end('inactive', first);
   assert.deepEqual(bench.decide(), [0], 'a task that is to end no longer counts');
+});
+
+test('[PL8] a leaving task counts against max replicas until it is told to stop', () => {
+  const bench = new Bench([nodeFacts()]);
+  const shape = bench.shape({ replicasMax: 1 }, 7);
+  const [old = -1] = bench.place(shape, 1);
+  assert.deepEqual(bench.decide(), [0]);
+  bench.end('leaving', old);
+  bench.place(shape, 1);
+  assert.deepEqual(bench.decide(), []);
+  bench.end('inactive', old);
+  assert.deepEqual(bench.decide(), [0]);
 });
 
 test('[PL8] replicas of all versions of the service count', () => {

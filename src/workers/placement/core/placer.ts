@@ -56,6 +56,8 @@ export class Placer {
   readonly #tasks = new TaskTable();
   readonly #shapes = new Shapes();
   readonly #tally = new Tally();
+  /** Counts the leaving tasks, as `#tally` does the active ones. */
+  readonly #leaving = new Tally();
   readonly #failures = new FailureLog();
   /** By task: the nodes that could not start its predecessors. */
   readonly #avoided = new Map<number, Int32Array>();
@@ -80,6 +82,7 @@ export class Placer {
       tasks: this.#tasks,
       shapes: this.#shapes,
       tally: this.#tally,
+      leaving: this.#leaving,
       failures: this.#failures,
     };
     this.#holdings = new Holdings(state);
@@ -114,6 +117,9 @@ export class Placer {
         return this.#confirm(message);
       case 'held':
         return this.#hold(message);
+      case 'leaving':
+        for (const task of message.tasks) this.#holdings.beginLeaving(task);
+        return;
       case 'inactive':
         for (const task of message.tasks) this.#deactivate(task);
         return;
@@ -279,7 +285,7 @@ export class Placer {
     const facts = this.#nodes.facts(node);
     if (facts === undefined) return PASSES;
     const profile = this.#shapes.profile(shape);
-    const replicas = this.#tally.get(this.#shapes.service(shape), node);
+    const replicas = this.#search.againstLimit(shape, node);
     const rest = { nodes: this.#nodes, node, replicas };
     const failure = firstRefusal(profile, verdict(profile, facts), rest);
     if (failure !== PASSES) return failure;

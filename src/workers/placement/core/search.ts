@@ -21,6 +21,7 @@ export class Search {
   readonly #pools: Pools;
   readonly #shapes: Shapes;
   readonly #tally: Tally;
+  readonly #leaving: Tally;
   readonly #failures: FailureLog;
   readonly #choice: Choice;
   readonly #picks = new Picks();
@@ -40,14 +41,16 @@ export class Search {
     readonly pools: Pools;
     readonly shapes: Shapes;
     readonly tally: Tally;
+    readonly leaving: Tally;
     readonly failures: FailureLog;
   }) {
     this.#nodes = state.nodes;
     this.#pools = state.pools;
     this.#shapes = state.shapes;
     this.#tally = state.tally;
+    this.#leaving = state.leaving;
     this.#failures = state.failures;
-    this.#choice = new Choice(state.nodes, state.tally);
+    this.#choice = new Choice(state.nodes, state.tally, state.leaving);
   }
 
   /** Picks nodes for up to `limit` tasks of the shape: fewer when no node can take another. */
@@ -78,7 +81,8 @@ export class Search {
 
   /** Whether the fast path applies: the service has no placed task to spread from or pack with. */
   isLone(shape: number): boolean {
-    const isAlone = this.#tally.first(this.#shapes.service(shape)) < 0;
+    const service = this.#shapes.service(shape);
+    const isAlone = this.#tally.first(service) < 0 && this.#leaving.first(service) < 0;
     return isAlone && !this.#failures.knows(shape) && this.#shapes.profile(shape).isEven;
   }
 
@@ -137,9 +141,15 @@ export class Search {
   /** The first filter that the node fails for one more task of the shape, or `PASSES`. */
   failureOf(shape: number, node: number, pool: Pool): number {
     const profile = this.#shapes.profile(shape);
-    const hasMax = profile.replicasMax !== Infinity;
-    const replicas = hasMax ? this.#tally.get(this.#shapes.service(shape), node) : 0;
+    const replicas = this.againstLimit(shape, node);
     return firstRefusal(profile, pool.verdictOf(node), { nodes: this.#nodes, node, replicas });
+  }
+
+  /** The node's tasks that count against the shape's replica limit; 0 if it has none. */
+  againstLimit(shape: number, node: number): number {
+    if (this.#shapes.profile(shape).replicasMax === Infinity) return 0;
+    const service = this.#shapes.service(shape);
+    return this.#tally.get(service, node) + this.#leaving.get(service, node);
   }
 
   #begin(

@@ -11,6 +11,8 @@ export class PlacementColumns {
   readonly refused = new Int32List();
   readonly inactive = new Int32List();
   readonly gone = new Int32List();
+  /** Tasks that the thread knows, or that this batch adds as held. */
+  readonly leaving = new Int32List();
   /** Tasks that are new to the thread. */
   readonly #held = [new Int32List(), new Int32List(), new Int32List(), new Int32List()] as const;
   readonly #claims: TaskClaims[] = [];
@@ -50,7 +52,7 @@ export class PlacementColumns {
 
   /** Sends the batch. `shapes` sends the new tasks' shapes before the tasks. */
   send(shapes: PlacementShapes, send: (message: ToPlacement) => void): void {
-    const { refused, inactive, gone } = this;
+    const { refused, inactive, gone, leaving } = this;
     if (refused.length > 0) send({ t: 'refused', tasks: refused.copy() });
     if (inactive.length > 0) send({ t: 'inactive', tasks: inactive.copy() });
     if (gone.length > 0) send({ t: 'gone', tasks: gone.copy() });
@@ -66,6 +68,7 @@ export class PlacementColumns {
         claims: this.#claims,
       });
     }
+    if (leaving.length > 0) send({ t: 'leaving', tasks: leaving.copy() });
     if (confirm[0].length > 0) {
       send({
         t: 'confirm',

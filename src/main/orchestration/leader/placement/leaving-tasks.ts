@@ -1,34 +1,36 @@
 /**
- * Running tasks whose successors are being placed or prepared (PL83). They do not count as active, so that an
- * update spreads its tasks as if it had stopped the old ones first.
+ * Tasks that are being replaced (PL83). Of a slot's live tasks only one counts in the spread, so that an update in
+ * either order places its tasks as if it had stopped the old ones first.
  */
 import type { Service } from '../../../../shared/wire/gen/objects.ts';
-import { TaskState } from '../../../../shared/wire/gen/types.ts';
+import { TaskState, UpdateStatusUpdateState } from '../../../../shared/wire/gen/types.ts';
 import type { Change, Store } from '../../../cluster/store/transaction.ts';
 import type { TaskRow, View } from '../../../cluster/store/view.ts';
 import type { Draft, TaskModel } from '../mirror/drafts.ts';
+import { isLive, newestFirst } from '../services/core/tasks.ts';
 
-const waits = ({ desiredState, state }: TaskRow): boolean =>
-  desiredState === TaskState.READY && state <= TaskState.READY;
+const { COMPLETED, ROLLBACK_COMPLETED } = UpdateStatusUpdateState;
 
-const runs = ({ desiredState, state }: TaskRow): boolean =>
-  desiredState === TaskState.RUNNING && state === TaskState.RUNNING;
+type Slot = Pick<TaskRow, 'serviceId' | 'slot'>;
 
-/** The old task stays if its successor fails, so it must count against a replica limit. */
-const hasReplicaLimit = (service: Service | undefined): boolean =>
-  (service?.spec.task.placement?.maxReplicas ?? 0) > 0;
+const hasUnfinishedUpdate = (service: Service | undefined): boolean => {
+  const state = service?.updateStatus?.state ?? COMPLETED;
+  return state !== COMPLETED && state !== ROLLBACK_COMPLETED;
+};
 
-const keyOf = (serviceId: string, slot: number): string => `${serviceId}.${slot}`;
+const keyOf = ({ serviceId, slot }: Slot): string => `${serviceId}.${slot}`;
 
 export class LeavingTasks {
   readonly #store: Pick<Store, 'view'>;
-  /** The service's ID, by task ID. */
-  readonly #tasks = new Map<string, string>();
-  /** The drafts that will wait at READY, by service and slot. */
-  readonly #drafts = new Map<string, Pick<TaskRow, 'id' | 'specVersion'>>();
+  /** The IDs of the leaving tasks. */
+  readonly #tasks = new Set<string>();
+  /** The IDs of the services with an unfinished update. */
+  readonly #updating = new Set<string>();
+  /** The IDs of the drafts that may replace a task, by service and slot. */
+  readonly #drafts = new Map<string, string>();
   readonly #changed: (row: TaskRow) => void;
 
-  /** @param changed called for each running task that begins or ceases to be leaving */
+  /** @param changed called for each live task that begins or ceases to be leaving */
   constructor(store: Pick<Store, 'view'>, changed: (row: TaskRow) => void) {
     this.#changed = changed;
     this.#store = store;
@@ -40,52 +42,74 @@ export class LeavingTasks {
 
   /** A draft counts like the task that it will be. */
   addDrafts(model: TaskModel, drafts: readonly Draft[]): void {
-    if (model.toTask().desiredState !== TaskState.READY) return;
-    const { serviceId, specVersion } = model;
+    if (!this.#mayReplace(model.toTask())) return;
+    const { serviceId } = model;
     for (const { id, slot } of drafts) {
-      this.#drafts.set(keyOf(serviceId, slot), { id, specVersion });
-      this.#store.view((view) => this.#checkSlot(view, { serviceId, slot }));
+      this.#drafts.set(keyOf({ serviceId, slot }), id);
+      this.#checkSlot({ serviceId, slot });
     }
   }
 
-  /** Called when a draft is released, or committed as a task. */
+  /** Called when a draft is released. */
   endDraft(serviceId: string, { id, slot }: Pick<Draft, 'id' | 'slot'>): void {
-    const key = keyOf(serviceId, slot);
-    if (this.#drafts.get(key)?.id !== id) return;
-    this.#drafts.delete(key);
-    this.#store.view((view) => this.#checkSlot(view, { serviceId, slot }));
+    if (this.#forgetDraft({ serviceId, slot }, id)) this.#checkSlot({ serviceId, slot });
   }
 
   note(change: Change): void {
-    if (change.kind === 'service' && hasReplicaLimit(change.object)) {
-      const ids = [...this.#tasks].filter(([, serviceId]) => serviceId === change.object.id);
-      this.#store.view((view) => {
-        for (const row of ids.flatMap(([id]) => view.tasks.get(id) ?? []))
-          this.#checkSlot(view, row);
-      });
-    }
+    if (change.kind === 'service') this.#noteService(change.object.id);
     if (change.kind !== 'task') return;
     const row = change.object;
-    if (this.#tasks.size > 0 && (change.action === 'remove' || !runs(row)))
-      this.#tasks.delete(row.id);
-    if (this.#drafts.size > 0 && change.action === 'create') this.endDraft(row.serviceId, row);
-    const waited = change.action === 'update' && waits(change.old);
-    if (row.slot > 0 && waits(row) !== waited)
-      this.#store.view((view) => this.#checkSlot(view, row));
+    if (change.action === 'create') {
+      const wasDraft = this.#forgetDraft(row, row.id);
+      if (wasDraft || (this.#mayReplace(row) && isLive(row))) this.#checkSlot(row);
+      return;
+    }
+    if (this.#tasks.size === 0) return;
+    const hasGone = change.action === 'remove' || (isLive(change.old) && !isLive(row));
+    // The task that this one was to replace counts again.
+    if (hasGone && !this.#tasks.delete(row.id)) this.#checkSlot(row);
   }
 
-  #checkSlot(view: View, { serviceId, slot }: Pick<TaskRow, 'serviceId' | 'slot'>): void {
-    const rows = view.tasks.bySlot(serviceId, slot);
-    const draft = this.#drafts.get(keyOf(serviceId, slot));
-    const successors = [...rows.filter(waits), ...(draft === undefined ? [] : [draft])];
-    for (const row of rows.filter(runs)) {
-      const isLeaving =
-        successors.some((next) => next.specVersion !== row.specVersion) &&
-        !hasReplicaLimit(view.services.get(serviceId));
-      if (isLeaving === this.#tasks.has(row.id)) continue;
-      if (isLeaving) this.#tasks.set(row.id, serviceId);
-      else this.#tasks.delete(row.id);
-      this.#changed(row);
-    }
+  /** A new leader may replay a service after its later changes, so this reads the store. */
+  #noteService(id: string): void {
+    if (this.#store.view((view) => hasUnfinishedUpdate(view.services.get(id))))
+      this.#updating.add(id);
+    else this.#updating.delete(id);
   }
+
+  /** Spares most new tasks the look-up of their slot: outside an update, a replacement is created as READY. */
+  #mayReplace(task: Pick<TaskRow, 'serviceId' | 'desiredState'>): boolean {
+    if (task.desiredState === TaskState.READY) return true;
+    return this.#updating.size > 0 && this.#updating.has(task.serviceId);
+  }
+
+  #forgetDraft(slot: Slot, id: string): boolean {
+    if (this.#drafts.size === 0) return false;
+    const key = keyOf(slot);
+    return this.#drafts.get(key) === id && this.#drafts.delete(key);
+  }
+
+  #checkSlot({ serviceId, slot }: Slot): void {
+    // All tasks of a global service have slot 0.
+    if (slot === 0) return;
+    this.#store.view((view) => {
+      const live = view.tasks.bySlot(serviceId, slot).filter(isLive);
+      const hasDraft = this.#drafts.has(keyOf({ serviceId, slot }));
+      const staying = hasDraft ? undefined : stayingOf(view, serviceId, live);
+      for (const row of live) {
+        const isLeaving = row !== staying;
+        if (isLeaving === this.has(row)) continue;
+        if (isLeaving) this.#tasks.add(row.id);
+        else this.#tasks.delete(row.id);
+        this.#changed(row);
+      }
+    });
+  }
+}
+
+/** The newest task of the service's version, or else of any. An old task that was restarted is newer than its successor. */
+function stayingOf(view: View, serviceId: string, live: readonly TaskRow[]): TaskRow | undefined {
+  const version = view.services.get(serviceId)?.specVersion?.index;
+  const rows = newestFirst(live);
+  return rows.find(({ specVersion }) => specVersion === version) ?? rows[0];
 }

@@ -10,10 +10,15 @@ export const AS = {
   held: 3,
   /** Held, and no longer meant to run. */
   inactive: 4,
+  /** Held, and being replaced. */
+  leaving: 5,
 } as const;
 
 /** A value of `AS`. */
 export type As = number;
+
+export const isOnNode = (as: As | undefined): boolean =>
+  as === AS.held || as === AS.inactive || as === AS.leaving;
 
 export function meaning(row: TaskRow): As {
   const { state } = row;

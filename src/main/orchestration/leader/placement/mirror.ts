@@ -13,7 +13,7 @@ import type { TaskRow, View } from '../../../cluster/store/view.ts';
 import { PlacementColumns } from './columns.ts';
 import { claimsOf } from './facts.ts';
 import { FailedStarts, nodesThatFailed } from './failed-starts.ts';
-import { AS, meaning, type As } from './meaning.ts';
+import { AS, isOnNode, meaning, type As } from './meaning.ts';
 import { PlacementNodes } from './nodes.ts';
 import type { Draft, TaskModel } from '../mirror/drafts.ts';
 import { MirroredTasks, NOBODY } from '../mirror/tasks.ts';
@@ -73,7 +73,7 @@ export class PlacementMirror {
   /**
    * @param pinOf the nodes that a waiting task's volumes allow
    * @param rulesOf the nodes that its networks allow
-   * @param isLeaving whether a running task does not count as active
+   * @param isLeaving whether a task is being replaced
    */
   constructor(
     pinOf: (row: TaskRow) => Pin = () => NO_PIN,
@@ -114,8 +114,7 @@ export class PlacementMirror {
       if (as !== AS.none) this.#enter(row, as);
       return;
     }
-    const isStored = as === AS.held || as === AS.inactive;
-    if (isStored) this.#settle(known);
+    if (isOnNode(as)) this.#settle(known);
     const isOver =
       as === AS.none && (row.state === TaskState.FAILED || row.state === TaskState.REJECTED);
     if (isOver && this.#sent[known] === AS.held && !wasInterrupted(row)) this.#failed.push(known);
@@ -153,18 +152,16 @@ export class PlacementMirror {
     return this.#failedStarts.has(serviceId);
   }
 
-  /** Called when a running task begins or ceases to be leaving. */
+  /** Called when a task begins or ceases to be leaving. */
   recount(row: TaskRow): void {
     const known = this.#tasks.numberOf(row);
     if (known === NOBODY) return;
-    const want = this.#want[known];
-    if (want === AS.held || want === AS.inactive)
-      this.#setWant(known, this.#meaning(row), row.nodeId);
+    if (isOnNode(this.#want[known])) this.#setWant(known, this.#meaning(row), row.nodeId);
   }
 
   #meaning(row: TaskRow): As {
     const as = meaning(row);
-    return as === AS.held && this.#isLeaving(row) ? AS.inactive : as;
+    return as === AS.held && this.#isLeaving(row) ? AS.leaving : as;
   }
 
   /** Records a removed task. */
@@ -381,9 +378,12 @@ export class PlacementMirror {
       return;
     }
     const isSameNode = node === this.#sentNode[number];
-    if (sent === AS.held && want === AS.inactive && isSameNode) {
+    if (isOnNode(sent) && want === AS.inactive && isSameNode) {
       this.#sent[number] = AS.inactive;
       columns.inactive.push(number);
+    } else if (sent === AS.held && want === AS.leaving && isSameNode) {
+      this.#sent[number] = AS.leaving;
+      columns.leaving.push(number);
     } else if (this.#isUndone(number, want)) {
       this.#sent[number] = want;
       this.#moveSent(number, want === AS.waiting ? NOWHERE : node);
@@ -432,7 +432,8 @@ export class PlacementMirror {
       columns.confirm(number, shape, node);
       return;
     }
-    columns.held(number, shape, node, want === AS.held);
+    columns.held(number, shape, node, want !== AS.inactive);
+    if (want === AS.leaving) columns.leaving.push(number);
     if (!this.shapes.hasGeneric(shape)) return;
     const task = view.tasks.get(this.#tasks.idOf(number))?.toTask();
     const claims = claimsOf(task?.assignedGenericResources ?? []);

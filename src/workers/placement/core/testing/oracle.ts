@@ -19,6 +19,7 @@ type OracleTask = {
   node: number;
   state: 'waiting' | 'confirming' | 'held';
   active: boolean;
+  leaving?: boolean;
   claims: readonly GenericClaim[];
 };
 
@@ -124,7 +125,10 @@ export class Oracle {
     const ports = new Set(this.#on(node).flatMap((task) => task.shape.profile.hostPorts));
     if (profile.hostPorts.some((port) => ports.has(port))) return 'hostPort';
     const max = profile.replicasMax;
-    return max > 0 && this.replicas(shape.service, node) >= max ? 'maxReplicas' : 'passes';
+    const counted = this.#on(node).filter(
+      (task) => (task.active || task.leaving === true) && task.shape.service === shape.service,
+    );
+    return max > 0 && counted.length >= max ? 'maxReplicas' : 'passes';
   }
 
   /** Active tasks of a service on a node. */
