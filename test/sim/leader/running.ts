@@ -6,12 +6,12 @@ import assert from 'node:assert/strict';
 import type { StatusUpdate } from '../../../src/main/orchestration/agent/tasks.ts';
 import type { Commit, Store } from '../../../src/main/cluster/store/transaction.ts';
 import type { TaskRow, View } from '../../../src/main/cluster/store/view.ts';
-import { millisOf } from '../../../src/shared/model/time.ts';
+import { durationMs, millisOf } from '../../../src/shared/model/time.ts';
 import type { Service } from '../../../src/shared/wire/gen/objects.ts';
 import { TaskState, UpdateConfigUpdateOrder } from '../../../src/shared/wire/gen/types.ts';
 import { isDead, isGlobal, movedFrom } from './model.ts';
 
-/** How long a task waits for the one before it. */
+/** How long a task waits for the one before it, besides that one's grace period. */
 const TIMEOUT_MS = 60_000;
 
 export class Running {
@@ -84,9 +84,15 @@ export class Running {
         other.specVersion !== row.specVersion;
       const waitedMs = this.#nowMs() - (this.#reportedMs.get(otherId) ?? Infinity);
       const text = `${taskId} starts while ${otherId} runs on ${nodeId}, told to stop ${waitedMs} ms ago`;
-      assert.ok(isBeside || waitedMs >= TIMEOUT_MS, text);
+      assert.ok(isBeside || waitedMs >= graceMsOf(other) + TIMEOUT_MS, text);
     }
   }
+}
+
+function graceMsOf(row: TaskRow): number {
+  const { runtime } = row.shared().spec;
+  const grace = runtime?.case === 'container' ? runtime.value.stopGracePeriod : undefined;
+  return durationMs(grace, 10_000);
 }
 
 const isSameSlot = (a: TaskRow, b: TaskRow, service: Service): boolean =>

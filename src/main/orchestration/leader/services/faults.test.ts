@@ -313,6 +313,39 @@ test('[SVC110] [SVC113] the tasks of a lost node run elsewhere at once', async (
   assert.equal(fleet.running(), 3, fleet.print());
 });
 
+/** One replica on n1 that never stops, and has five minutes to do so. */
+async function slowToStop(): Promise<Fleet> {
+  const value = { image: 'a', stopGracePeriod: durationOf(300_000) };
+  const task = { runtime: { case: 'container', value } } as const;
+  const fleet = await running('a', { ...replicas(1), task });
+  fleet.stops = false;
+  return fleet;
+}
+
+test("[SVC113] a replacement waits for the old task's grace period and a minute, also under a new leader", async () => {
+  for (const image of ['a', 'b']) {
+    const fleet = await slowToStop();
+    if (image === 'a') fleet.setNode('n1', READY, DRAIN);
+    else void fleet.apply(image, replicas(1));
+    await fleet.pass(100_000);
+    fleet.begin();
+    await fleet.pass(255_000);
+    assert.equal(fleet.running(), 0, fleet.print());
+    await fleet.pass(10_000);
+    assert.equal(fleet.running(image), 1, fleet.print());
+  }
+});
+
+test("[SVC113] the wait for a grace period ends when the old task's node is down", async () => {
+  const fleet = await slowToStop();
+  void fleet.apply('b', replicas(1));
+  await fleet.pass(10_000);
+  assert.equal(fleet.running(), 0, fleet.print());
+  fleet.setNode('n1', DOWN, ACTIVE);
+  await fleet.pass(500);
+  assert.equal(fleet.running('b'), 1, fleet.print());
+});
+
 test('[SVC4] what has run once does not run again when its history is not kept and a label changes', async () => {
   const fleet = await running('done 100', { ...replicas(1), ...restart(ON_FAILURE) });
   await fleet.write((tx) => {

@@ -41,7 +41,7 @@ test('[SVC80] the old task runs during a long pull, and then has its full time t
     fleet.prepares = true;
     fleet.stops = false;
     fleet.wake();
-    await fleet.pass(50_000);
+    await fleet.pass(65_000);
     assert.equal(rowsOf(fleet, 'a')[0]?.desiredState, TaskState.SHUTDOWN, fleet.print());
     assert.equal(fleet.running('b'), 0, fleet.print());
     await fleet.pass(20_000);

@@ -351,6 +351,16 @@ test('[PRB5] a scheduled job stays failed while its next run is open', async () 
   assert.deepEqual(fleet.seen, ['', 'job-failed web', '']);
 });
 
+test("[PRB3] the wait for an old task's grace period is no problem", async () => {
+  const fleet = new Watched();
+  const value = { image: 'slow', stopGracePeriod: durationOf(1_200_000) };
+  const task = { runtime: { case: 'container', value } } as const;
+  await fleet.deploy('slow', { ...replicas(1), task }, 10_000);
+  fleet.stops = false;
+  await fleet.deploy('next', replicas(1), 1_200_000);
+  assert.deepEqual([fleet.running(), fleet.seen], [0, ['']]);
+});
+
 test('[PRB5] a run that makes the schedule skip is a problem after ten minutes', async () => {
   const fleet = new Watched();
   const annotations = { labels: { [SCHEDULE_LABEL]: '* * * * *' } };

@@ -1,6 +1,8 @@
 /** Decides whether one slot of a service has a problem. Pure: it reads the slot's tasks, their nodes and the time. */
 import { serverRunMs } from '../../../../shared/model/services/default-restart.ts';
 import type { ProblemCode } from '../../../../shared/model/monitoring/problems.ts';
+import { stopGraceOf } from '../../../../shared/model/services/service-defaults.ts';
+import { durationMs } from '../../../../shared/model/time.ts';
 import type { Node } from '../../../../shared/wire/gen/objects.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import { restartDelayMs, restartOf } from '../../../orchestration/leader/services/core/restart.ts';
@@ -163,9 +165,16 @@ function waitOf(slot: Attempts): Wait | undefined {
     return wait(code, blockage.sinceMs, GRACE_MS.blocked);
   }
   const graceMs = graceOf(slot);
-  if (graceMs === GRACE_MS.slow) return wait('waiting', startableMs(head, before), graceMs);
+  if (graceMs === GRACE_MS.slow)
+    return wait('waiting', startableMs(head, before), graceMs + stopMsOf(rows));
   const code = failsHealthCheck(head) ? 'unhealthy' : 'waiting';
   return wait(code, Math.max(head.createdAtMs, lastReportMs(head)), graceMs);
+}
+
+/** The grace period of the slot's task that is stopping, or 0. */
+function stopMsOf(rows: readonly TaskRow[]): number {
+  const row = rows.find((each) => !isWanted(each) && each.state === TaskState.RUNNING);
+  return row === undefined ? 0 : durationMs(stopGraceOf(row.shared().spec));
 }
 
 const serves = (row: TaskRow): boolean => isServing(row, undefined);
