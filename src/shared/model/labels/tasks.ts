@@ -16,7 +16,7 @@ export const TASKS = {
   }),
   successionTrial: label('com.skein.succession.trial', ['task', 'container'], {
     meaning:
-      'Old tasks served while it started, so it got no [early checks](../deploy/health-checks.md#early-checks)',
+      'Old tasks served while it started. It got no [early checks](../deploy/health-checks.md#early-checks), unless the value is `passed`',
   }),
   exitedWaiting: label('com.skein.exited-waiting', ['task'], {
     meaning: 'It exited while a service that it may need was starting, which fails no update',

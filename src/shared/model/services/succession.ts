@@ -7,8 +7,15 @@ const HTTP_LABEL = LABELS.successionHttp.key;
 const ANYWHERE_LABEL = LABELS.successionAnywhere.key;
 const REQUIRED_LABEL = LABELS.successionRequired.key;
 
-/** Tasks of the previous version serve until this one is healthy, so it gets no early checks (DOC176). */
+/** Tasks of the previous version serve until this one is healthy. Its value is a `Trial`. */
 export const TRIAL_LABEL = LABELS.successionTrial.key;
+
+/** `passed` if another task of the update has already passed its trial. Version 0.5 reads any value as `true`. */
+export type Trial = 'true' | 'passed';
+
+/** Whether a task with this value of the label gets no early checks (DOC176). */
+export const isOnTrial = (value: string | undefined): boolean =>
+  value !== undefined && value !== 'passed';
 
 /** A task that listens on more ports is not waited for. */
 export const SUCCESSION_PORTS_MAX = 64;

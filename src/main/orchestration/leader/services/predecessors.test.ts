@@ -1,6 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { successionOf, TRIAL_LABEL } from '../../../../shared/model/services/succession.ts';
+import {
+  isOnTrial,
+  successionOf,
+  TRIAL_LABEL,
+} from '../../../../shared/model/services/succession.ts';
 import { VIRTUAL_IP_PLUGIN } from '../../../../shared/model/nodes/engines.ts';
 import { InspectPortsResponse } from '../../../../shared/wire/gen/routes.ts';
 import {
@@ -15,6 +19,7 @@ import {
   NodeStatusState,
   TaskState,
   UpdateConfigFailureAction,
+  UpdateConfigUpdateOrder,
   UpdateStatusUpdateState,
 } from '../../../../shared/wire/gen/types.ts';
 import type { Init } from '../../../../shared/wire/runtime.ts';
@@ -25,6 +30,7 @@ import { Fleet } from './testing/fleet.ts';
 import { replicated } from './testing/words.ts';
 
 const { COMPLETED, PAUSED, ROLLBACK_COMPLETED } = UpdateStatusUpdateState;
+const { START_FIRST, STOP_FIRST } = UpdateConfigUpdateOrder;
 
 type Variant = Init<ServiceSpec> & {
   container?: Init<ContainerSpec>;
@@ -426,23 +432,71 @@ test('[SVC124] the last replica stops if the others have no node', async () => {
   assert.equal(fleet.running(), 0, fleet.print());
 });
 
-test('[DOC176] a new task is on trial if old ones serve until it is healthy', async () => {
-  const cases: Record<string, readonly [InspectPorts, replicas: bigint, onTrial: number]> = {
-    'start-first': [API, 2n, 2],
-    'stop-first': [CACHE, 1n, 0],
-    'stop-first, with further replicas': [CACHE, 3n, 2],
+/** The trial label of each task that is to run, oldest first. */
+const trialsIn = (fleet: Fleet): (string | undefined)[] =>
+  fleet.store.head((view) =>
+    fleet.wanted
+      .flatMap((id) => view.tasks.get(id) ?? [])
+      .toSorted((a, b) => a.createdAtMs - b.createdAtMs)
+      .map((row) => row.label(TRIAL_LABEL)),
+  );
+
+test('[DOC176] the first new tasks are on trial if old ones serve until they are healthy', async () => {
+  const cases: Record<string, readonly [InspectPorts, number, (string | undefined)[]]> = {
+    'start-first': [API, 1, ['true', 'passed', 'passed']],
+    'start-first, two at a time': [API, 2, ['true', 'true', 'passed']],
+    'stop-first': [CACHE, 1, [undefined]],
+    'stop-first, with further replicas': [CACHE, 1, ['true', 'passed', undefined]],
   };
-  for (const [title, [inspect, replicas, onTrial]] of Object.entries(cases)) {
-    const variant = { ...(inspect === CACHE && PULLED), mode: replicated(replicas) };
+  for (const [title, [inspect, parallelism, trials]] of Object.entries(cases)) {
+    const mode = replicated(BigInt(trials.length));
+    const update = { parallelism, order: inspect === API ? START_FIRST : STOP_FIRST };
+    const variant = { ...(inspect === CACHE && PULLED), mode, update };
     const fleet = await running(inspect, variant);
-    const count = (): number =>
-      fleet.store.head(
-        (view) => fleet.wanted.filter((id) => view.tasks.get(id)?.label(TRIAL_LABEL)).length,
-      );
-    assert.equal(count(), 0, title);
-    await deploy(fleet, 'next', variant);
-    assert.equal(count(), onTrial, title);
+    assert.deepEqual(trialsIn(fleet).filter(Boolean), [], title);
+    for (const image of ['next', 'another']) {
+      await deploy(fleet, image, variant);
+      assert.deepEqual(trialsIn(fleet), trials, title);
+    }
   }
+});
+
+test('[DOC176] a new leader knows that the trial has passed', async () => {
+  const update = { parallelism: 1, order: START_FIRST, delay: { seconds: 30 } };
+  const variant = { mode: replicated(2n), update };
+  const fleet = await running(API, variant);
+  await deploy(fleet, 'next', variant);
+  assert.equal(fleet.running('next'), 1, fleet.print());
+  fleet.begin();
+  await fleet.pass(30_000);
+  assert.deepEqual(trialsIn(fleet), ['true', 'passed']);
+});
+
+test('[DOC176] a release that turns unhealthy in its trial replaces no old task', async () => {
+  const variant = { mode: replicated(3n) };
+  const fleet = await running(API, variant);
+  const old = fleet.wanted;
+  // It would pass an early check, and never passes Docker's own.
+  fleet.startMs = (row) => (isOnTrial(row.label(TRIAL_LABEL)) ? 900_000 : 1000);
+  await deploy(fleet, 'late 0', variant);
+  const [first, ...more] = fleet.wanted.filter((id) => !old.includes(id));
+  assert.deepEqual([fleet.running('late 0'), more], [0, []]);
+  fleet.endTask(first ?? assert.fail(), TaskState.FAILED);
+  await fleet.pass(20_000);
+  assert.equal(fleet.service?.updateStatus?.state, ROLLBACK_COMPLETED, fleet.print());
+  assert.deepEqual(new Set(fleet.wanted), new Set(old));
+});
+
+test('[DOC176] after a failure, an update that continues has its tasks on trial again', async () => {
+  const failureAction = UpdateConfigFailureAction.CONTINUE;
+  const update = { parallelism: 1, order: START_FIRST, failureAction, delay: { seconds: 30 } };
+  const variant = { mode: replicated(2n), update };
+  const fleet = await running(API, variant);
+  const old = fleet.wanted;
+  await deploy(fleet, 'next', variant);
+  fleet.endTask(fleet.wanted.find((id) => !old.includes(id)) ?? assert.fail(), TaskState.FAILED);
+  await fleet.pass(60_000);
+  assert.deepEqual(trialsIn(fleet), ['true', 'true'], fleet.print());
 });
 
 test('[DOC176] no task of the last stop-first wave is on trial', async () => {

@@ -50,9 +50,9 @@ function* createPlaced(
   }
   if (common === undefined) return;
   const labelsOf: Fill['labelsOf'] = (slot) => {
-    const { plan, succession, isTrial } = preview(slot);
+    const { plan, succession, trial } = preview(slot);
     if (additionOf(plan) !== common) return undefined;
-    return taskLabels(ports.labelsOf(service), succession, isTrial);
+    return taskLabels(ports.labelsOf(service), succession, trial);
   };
   // Placement sees only commits, and must know of the tasks that were stopped before this wave.
   yield leading.store.settled();
