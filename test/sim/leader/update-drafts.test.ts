@@ -191,9 +191,6 @@ test('[PL83] [SVC85] an old task counts again when the draft of its successor is
 
 test('[PL83] fifty deploys of two replicas on three hosts never end with both on one', async () => {
   const lab = await Lab.start();
-  // The third host is the least loaded, even with both replicas.
-  for (const id of ['n1', 'n2'])
-    await lab.service(`on-${id}`, 2, { placement: { constraints: [`node.id==${id}`] } });
   for (let version = 1; version <= 51; version += 1) {
     const order = version % 4 === 0 ? UpdateConfigUpdateOrder.STOP_FIRST : START_FIRST.order;
     const update = { order, parallelism: version % 3, monitor: { seconds: 1 } };
@@ -205,6 +202,12 @@ test('[PL83] fifty deploys of two replicas on three hosts never end with both on
       [version, version],
     );
     assert.notEqual(tasks[0]?.nodeId, tasks[1]?.nodeId, `version ${version}`);
+    // Other services join the replicas, so that the third host attracts both of the next version.
+    for (const { nodeId } of tasks) {
+      const placement = { constraints: [`node.id==${nodeId}`] };
+      await lab.service(`other-${version}-${nodeId}`, 2, { placement });
+    }
+    await lab.pass(200);
   }
 });
 
