@@ -84,6 +84,7 @@ export class PlainHeap implements PlacementAlgorithm {
       case 'confirm':
       case 'held':
       case 'leaving':
+      case 'staying':
       case 'inactive':
       case 'failed':
       case 'refused':

@@ -120,6 +120,8 @@ export type ToPlacement =
     }
   /** These active tasks are being replaced: they leave the spread, but still count against a replica limit. */
   | { readonly t: 'leaving'; readonly tasks: Int32Array }
+  /** These leaving tasks are active again, because their replacements have ended. */
+  | { readonly t: 'staying'; readonly tasks: Int32Array }
   /** These tasks are no longer meant to run; they keep what they hold until they are gone. */
   | { readonly t: 'inactive'; readonly tasks: Int32Array }
   /** These tasks failed or were rejected by their node, at this time; `gone` follows. */

@@ -65,6 +65,16 @@ export class Holdings {
     this.#leavingEntries.set(task, this.#leaving.count(service, this.#tasks.node(task)));
   }
 
+  /** A leaving task is active again. */
+  stay(task: number): void {
+    if (!this.#leavingEntries.has(task)) return;
+    this.#endLeaving(task);
+    const node = this.#tasks.node(task);
+    const service = this.#shapes.service(this.#tasks.shape(task));
+    this.#tasks.hold(task, node, this.#tally.count(service, node));
+    this.#nodes.activate(node);
+  }
+
   #endLeaving(task: number): void {
     const entry = this.#leavingEntries.get(task);
     if (entry === undefined) return;

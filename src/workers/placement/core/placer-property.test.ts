@@ -106,6 +106,7 @@ const step = fc.oneof(
     arbitrary: fc.record({ t: fc.constant('held' as const), shape, node, active: fc.boolean() }),
   },
   { weight: 3, arbitrary: fc.record({ t: fc.constant('leaving' as const), pick }) },
+  { weight: 2, arbitrary: fc.record({ t: fc.constant('staying' as const), pick }) },
   { weight: 2, arbitrary: fc.record({ t: fc.constant('inactive' as const), pick }) },
   {
     weight: 4,
@@ -181,6 +182,7 @@ class Pair {
       case 'turn':
         return this.#turn(next.passedMs, next.limit);
       case 'leaving':
+      case 'staying':
       case 'inactive':
       case 'failed':
       case 'gone':
@@ -217,7 +219,7 @@ class Pair {
   }
 
   #change(
-    next: Extract<Step, { t: 'leaving' | 'inactive' | 'failed' | 'gone' | 'refused' }>,
+    next: Extract<Step, { t: 'leaving' | 'staying' | 'inactive' | 'failed' | 'gone' | 'refused' }>,
   ): void {
     const any = [...this.oracle.tasks.values()];
     const held = any.filter((task) => task.state === 'held');
@@ -230,6 +232,10 @@ class Pair {
         chosen.leaving ||= chosen.active;
         chosen.active = false;
         return this.placer.apply({ t: 'leaving', tasks });
+      case 'staying':
+        chosen.active ||= chosen.leaving === true;
+        chosen.leaving = false;
+        return this.placer.apply({ t: 'staying', tasks });
       case 'inactive':
         chosen.active = false;
         chosen.leaving = false;

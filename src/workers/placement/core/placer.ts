@@ -120,6 +120,9 @@ export class Placer {
       case 'leaving':
         for (const task of message.tasks) this.#holdings.beginLeaving(task);
         return;
+      case 'staying':
+        for (const task of message.tasks) this.#holdings.stay(task);
+        return;
       case 'inactive':
         for (const task of message.tasks) this.#deactivate(task);
         return;

@@ -10,6 +10,7 @@ export class PlacementColumns {
   /** Updates to tasks that the thread knows. */
   readonly refused = new Int32List();
   readonly inactive = new Int32List();
+  readonly staying = new Int32List();
   readonly gone = new Int32List();
   /** Tasks that the thread knows, or that this batch adds as held. */
   readonly leaving = new Int32List();
@@ -52,9 +53,10 @@ export class PlacementColumns {
 
   /** Sends the batch. `shapes` sends the new tasks' shapes before the tasks. */
   send(shapes: PlacementShapes, send: (message: ToPlacement) => void): void {
-    const { refused, inactive, gone, leaving } = this;
+    const { refused, inactive, staying, gone, leaving } = this;
     if (refused.length > 0) send({ t: 'refused', tasks: refused.copy() });
     if (inactive.length > 0) send({ t: 'inactive', tasks: inactive.copy() });
+    if (staying.length > 0) send({ t: 'staying', tasks: staying.copy() });
     if (gone.length > 0) send({ t: 'gone', tasks: gone.copy() });
     shapes.sync(send);
     const [held, confirm, place] = [this.#held, this.#confirm, this.#place];

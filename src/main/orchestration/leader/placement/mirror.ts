@@ -384,6 +384,9 @@ export class PlacementMirror {
     } else if (sent === AS.held && want === AS.leaving && isSameNode) {
       this.#sent[number] = AS.leaving;
       columns.leaving.push(number);
+    } else if (sent === AS.leaving && want === AS.held && isSameNode) {
+      this.#sent[number] = AS.held;
+      columns.staying.push(number);
     } else if (this.#isUndone(number, want)) {
       this.#sent[number] = want;
       this.#moveSent(number, want === AS.waiting ? NOWHERE : node);
