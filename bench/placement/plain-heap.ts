@@ -83,6 +83,8 @@ export class PlainHeap implements PlacementAlgorithm {
       case 'avoid':
       case 'confirm':
       case 'held':
+      case 'leaving':
+      case 'staying':
       case 'inactive':
       case 'failed':
       case 'refused':

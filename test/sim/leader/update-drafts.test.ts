@@ -189,6 +189,28 @@ test('[PL83] [SVC85] an old task counts again when the draft of its successor is
   lab.assertNoLeak();
 });
 
+test('[PL83] fifty deploys of two replicas on three hosts never end with both on one', async () => {
+  const lab = await Lab.start();
+  for (let version = 1; version <= 51; version += 1) {
+    const order = version % 4 === 0 ? UpdateConfigUpdateOrder.STOP_FIRST : START_FIRST.order;
+    const update = { order, parallelism: version % 3, monitor: { seconds: 1 } };
+    await apply(lab, version, { replicas: 2, update });
+    await work(lab);
+    const tasks = lab.tasks('web').filter(({ status }) => status.state === RUNNING);
+    assert.deepEqual(
+      tasks.map(({ specVersion }) => specVersion?.index),
+      [version, version],
+    );
+    assert.notEqual(tasks[0]?.nodeId, tasks[1]?.nodeId, `version ${version}`);
+    // Other services join the replicas, so that the third host attracts both of the next version.
+    for (const { nodeId } of tasks) {
+      const placement = { constraints: [`node.id==${nodeId}`] };
+      await lab.service(`other-${version}-${nodeId}`, 2, { placement });
+    }
+    await lab.pass(200);
+  }
+});
+
 test("[SVC83] a replacement with a volume has no draft, and gets the volume's node", async () => {
   const runtime = { case: 'container', value: { image: 'db', mounts: [VOLUME] } } as const;
   const variant = { replicas: 1, task: { runtime } };
