@@ -8,6 +8,7 @@ import { Changes, POLL_MS, WAIT_MS_MAX } from './changes.ts';
 function setUp() {
   const state = {
     nowMs: 0,
+    roundTripMs: 0,
     refusal: undefined as Error | undefined,
     requests: [] as WatchRequest[],
     streams: [] as PromiseWithResolvers<WatchMessage>[],
@@ -30,6 +31,7 @@ function setUp() {
     const stream = Promise.withResolvers<WatchMessage>();
     state.streams.push(stream);
     state.open += 1;
+    state.nowMs += state.roundTripMs;
     try {
       yield WatchMessage.create();
       yield await stream.promise;
@@ -66,6 +68,21 @@ test('a slow read is followed by a longer pause', async () => {
   state.streams[0]!.resolve(WatchMessage.create({ events: [{}] }));
   state.nowMs += 300;
   assert.equal(await timed(changes.next()), 1200);
+});
+
+test("a distant manager's delay lengthens no pause, but a busy one's does", async () => {
+  for (const [roundTripMs, readMs, pauseMs] of [
+    [150, 300, 50],
+    [150, 400, 400],
+    [1000, 1000, 1600],
+  ] as const) {
+    const { state, cluster, timed } = setUp();
+    state.roundTripMs = roundTripMs;
+    using changes = await Changes.open(cluster, { kinds: ['task'] });
+    state.streams[0]!.resolve(WatchMessage.create({ events: [{}] }));
+    state.nowMs += readMs;
+    assert.equal(await timed(changes.next()), pauseMs + roundTripMs);
+  }
 });
 
 test('an older manager is polled, and is asked for a watch only once', async () => {
