@@ -48,7 +48,7 @@ export const VARIABLES: Readonly<Record<string, string>> = {
   DOCKER_SERVICE_PREFER_OFFLINE_IMAGE:
     'Set to `1` to pull images only when they are missing, and not to resolve tags by default. See [Images](../deploy/images.md)',
   XDG_CACHE_HOME:
-    'Parent of `skein`, which has downloaded builds and the times of failed deploys. Default: `~/.cache`',
+    'Parent of `skein`, which has downloaded builds, the configs of sent images and the times of failed deploys. Default: `~/.cache`',
   XDG_CONFIG_HOME: 'Parent of `skein/contexts.yaml`. Default: `~/.config`',
   XDG_STATE_HOME:
     'Parent of the state directory for a user who cannot write to `/var/lib/skein`, and of the state of `skein up`. Default: `~/.local/state`',

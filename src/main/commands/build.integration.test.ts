@@ -1,7 +1,15 @@
 /** Building and sending images, with a fake `docker` command and a fake image store. */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
-import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  appendFileSync,
+  globSync,
+  mkdirSync,
+  mkdtempSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test, type TestContext } from 'node:test';
@@ -14,7 +22,7 @@ import { StoredImage } from '../../shared/wire/gen/images.ts';
 import { Node } from '../../shared/wire/gen/objects.ts';
 import { withCluster } from '../cli/connection.ts';
 import { builtSpecs } from '../cli/images/stack-images.ts';
-import { digestOf } from '../cli/images/testing/archives.ts';
+import { configOf, digestOf } from '../cli/images/testing/archives.ts';
 import { FakeDocker, REGISTRY_DIGEST } from '../cli/images/testing/fake-docker.ts';
 import { desiredStack } from '../cli/stack-files.ts';
 import { FakeTerminal, openControlSocket } from '../cli/testing/control-socket.ts';
@@ -63,6 +71,7 @@ class FakeStore {
 async function setUp(t: TestContext, architectures: readonly string[] = ['x86_64'], live = false) {
   const directory = mkdtempSync(join(tmpdir(), 'skein-build-'));
   const file = join(directory, 'compose.yaml');
+  process.env['XDG_CACHE_HOME'] = join(directory, 'cache');
   const docker = new FakeDocker(directory);
   const store = new FakeStore();
   const nodes = architectures.map((architecture) =>
@@ -124,6 +133,38 @@ test('a deploy sends only missing layers, and an unchanged image is no update', 
   await deploy(text);
   assert.deepEqual(store.received, [BASE, FIRST, SECOND].map(digestOf));
   assert.notEqual((await service())?.image, first.image);
+});
+
+test("[IMG12] with containerd's store, an image is exported only if the cluster may lack a part of it", async (t) => {
+  const { directory, docker, store, deploy, service } = await setUp(t);
+  async function deployed() {
+    const { stderr } = await deploy(WEB, '--verbose');
+    return { saves: docker.takeCalls(/^save /).length, image: (await service())?.image, stderr };
+  }
+  const layers = [BASE, FIRST];
+  await docker.prepare(layers, 'amd64', 'containerd');
+  const { image } = await deployed();
+  assert.partialDeepStrictEqual(await deployed(), { saves: 0, image });
+
+  store.received.pop();
+  assert.partialDeepStrictEqual(await deployed(), { saves: 1, image });
+  assert.deepEqual(store.received, layers.map(digestOf));
+
+  appendFileSync(globSync(join(directory, 'cache/skein/configs/*'))[0]!, 'damage');
+  assert.partialDeepStrictEqual(await deployed(), { saves: 1, image });
+
+  // As after a new ENV or CMD, which adds no layer.
+  const otherConfig = Buffer.concat([configOf(layers), Buffer.from(' ')]);
+  await docker.prepare(layers, 'amd64', 'containerd', otherConfig);
+  const changed = await deployed();
+  assert.equal(changed.saves, 1);
+  assert.notEqual(changed.image, image);
+
+  rmSync(join(directory, 'cache'), { recursive: true });
+  writeFileSync(join(directory, 'cache'), '');
+  const uncached = await deployed();
+  assert.partialDeepStrictEqual(uncached, { saves: 1, image: changed.image });
+  assert.match(uncached.stderr, /cannot use the cache of image configs: /);
 });
 
 test('dry runs and diffs build nothing, and show no change of the image', async (t) => {

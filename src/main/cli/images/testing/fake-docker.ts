@@ -60,10 +60,14 @@ export class FakeDocker implements Disposable {
     writeFileSync(join(this.#directory, name), content);
   }
 
-  /** Sets the result of the next builds. */
-  async prepare(layers: readonly Buffer[], architecture = 'amd64'): Promise<void> {
-    const config = configOf(layers, architecture);
-    const id = digestOf(config);
+  /** Sets the result of the next builds. With containerd's store, an image's ID is not its config's digest. */
+  async prepare(
+    layers: readonly Buffer[],
+    architecture = 'amd64',
+    store: 'classic' | 'containerd' = 'classic',
+    config = configOf(layers, architecture),
+  ): Promise<void> {
+    const id = digestOf(store === 'classic' ? config : Buffer.from(`index of ${digestOf(config)}`));
     const inspected = JSON.stringify({
       Id: id,
       Os: 'linux',
@@ -73,7 +77,7 @@ export class FakeDocker implements Disposable {
     });
     const file = `tag-${id.replace(':', '_')}`;
     for (const name of [`next-${architecture}`, file]) this.write(name, inspected);
-    this.write(`${file}.tar`, await archiveOf('classic', layers, config));
+    this.write(`${file}.tar`, await archiveOf(store, layers, config));
   }
 
   /** The matching calls since the last time. */
