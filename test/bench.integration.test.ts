@@ -5,6 +5,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
+import { whyNoSides } from '../bench/everyday/sides.ts';
 import { judge } from '../bench/kit/goal-table.ts';
 import { GOALS, type GoalRow } from '../bench/kit/goals.ts';
 import { figure, keeps, readLines, type FigureLine } from '../bench/kit/lines.ts';
@@ -31,6 +32,7 @@ function bench(...args: readonly string[]): { readonly status: number | null; ou
 }
 
 const WHY_NOT: Readonly<Record<string, () => string | undefined>> = {
+  everyday: whyNoSides,
   peers: () => whyNoEngine('28'),
   traffic: whyNoTraffic,
   transfers: () => whyNoLaptop() ?? whyNoLatency(),

@@ -13,6 +13,7 @@ export const BENCHES: Readonly<Record<string, () => Promise<{ readonly bench: Be
   tasks: () => import('../tasks.ts'),
   life: () => import('../life.ts'),
   deploy: () => import('../deploy.ts'),
+  everyday: () => import('../everyday.ts'),
   plot: () => import('../plot.ts'),
   cluster: () => import('../cluster.ts'),
   sessions: () => import('../sessions.ts'),

@@ -1,0 +1,157 @@
+/**
+ * A small project's deploy with a build, beside Docker Compose. docs/contributing/benchmarks.md describes the method.
+ *
+ *     npm run bench -- everyday --rows unchanged,line-far --rounds 3 -- --base-binary ./older-skein
+ */
+import assert from 'node:assert/strict';
+import { existsSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { skeinCommand } from '../test/support/skein-command.ts';
+import { Undo } from '../test/support/undo.ts';
+import { until } from '../test/support/until.ts';
+import type { Shape } from './everyday/project.ts';
+import { type Place, type Side, startSides, type Tool, whyNoSides } from './everyday/sides.ts';
+import { visit, visitDuring, type Visited } from './everyday/visitor.ts';
+import type { Bench, Session } from './kit/bench.ts';
+import { CannotRun } from './kit/cannot-run.ts';
+import { count, parseFlags, select } from './kit/flags.ts';
+import { median, ratios, short } from './kit/stats.ts';
+import { skeinBinary } from './support/binary.ts';
+
+const ONE: Shape = { replicas: 1, interval: '5s' };
+const UNCHANGED = { title: 'unchanged', shape: ONE, isEdited: false, rounds: 3 };
+const LINE = { title: 'one changed line', shape: ONE, isEdited: true, rounds: 1 };
+const REPLICAS = { title: 'three replicas', shape: { replicas: 3 }, isEdited: true, rounds: 1 };
+
+type Row = {
+  readonly title: string;
+  readonly shape: Shape;
+  readonly isEdited: boolean;
+  readonly rounds: number;
+  readonly place: Place;
+};
+
+/** In this order, neighbours can share the deploy that prepares them. */
+const ROWS: Readonly<Record<string, Row>> = {
+  unchanged: { ...UNCHANGED, place: 'local' },
+  line: { ...LINE, place: 'local' },
+  'unchanged-far': { ...UNCHANGED, place: 'far' },
+  'line-far': { ...LINE, place: 'far' },
+  'replicas-far': { ...REPLICAS, place: 'far' },
+  replicas: { ...REPLICAS, place: 'local' },
+};
+
+type ToolFlags = Partial<Record<'subjects' | 'binary' | 'base-binary', string>>;
+
+function toolsOf(flags: ToolFlags, session: Session): Tool[] {
+  const base = flags['base-binary'];
+  if (base !== undefined && !existsSync(base))
+    throw new CannotRun(`--base-binary ${base} does not exist`);
+  const all = ['skein', ...(base === undefined ? [] : ['base']), 'compose'];
+  return select('subjects', flags.subjects ?? all.join(','), all).map((name) => {
+    if (name === 'compose') return { name };
+    const binary = name === 'base' ? base : skeinBinary(flags.binary, session);
+    return { name, skein: binary === undefined ? skeinCommand() : [resolve(binary)] };
+  });
+}
+
+/** Deploys the row's project once, so that caches are warm and only the code changes afterwards. */
+async function prepare(side: Side, { place, shape }: Row): Promise<void> {
+  await side.edit(place, shape);
+  await side.deploy(place);
+  await until(
+    `${side.name} serves the site`,
+    60_000,
+    async () => (await visit(side.address)) === side.version,
+  );
+}
+
+async function measure(side: Side, { place, shape, isEdited }: Row): Promise<Visited> {
+  if (isEdited) await side.edit(place, shape);
+  const visited = await visitDuring(side.address, side.version, () => side.deploy(place));
+  const isServed = (await visit(side.address)) === side.version;
+  assert.ok(isServed, `${side.name} does not serve the deployed code\n${visited.output}`);
+  return visited;
+}
+
+const line = (title: string, side: string, ...cells: readonly string[]): string =>
+  title.padEnd(28) + side.padEnd(8) + cells.map((cell) => cell.padStart(21)).join('');
+
+function cell(values: readonly number[]): string {
+  const range = ` (${short(Math.min(...values))} to ${short(Math.max(...values))})`;
+  return short(median(values)) + (values.length > 1 ? range : '');
+}
+
+function report(
+  session: Session,
+  scenario: string,
+  { isEdited }: Row,
+  results: ReadonlyMap<string, readonly Visited[]>,
+): void {
+  const own = results.get('skein')?.map(({ endsSeconds }) => endsSeconds);
+  for (const [side, rounds] of results) {
+    const serves = isEdited ? rounds.flatMap(({ servesSeconds }) => servesSeconds ?? []) : [];
+    const ends = rounds.map(({ endsSeconds }) => endsSeconds);
+    const failed = rounds.map((each) => each.failed);
+    const shares = own === undefined || side === 'skein' ? [] : ratios(own, ends);
+    const figures = [
+      ['new code serves', 's', serves],
+      ['command ends', 's', ends],
+      ['failed', 'requests', failed],
+      ["Skein's share of the time", 'times', shares],
+    ] as const;
+    for (const [metric, unit, values] of figures)
+      if (values.length > 0)
+        session.record({ scenario, side, metric, unit, better: 'less' }, values);
+    session.note(line(scenario, side, ...figures.map(([, , values]) => cell(values))));
+  }
+}
+
+async function run(session: Session): Promise<void> {
+  const text = { type: 'string' } as const;
+  const tools = { subjects: text, binary: text, 'base-binary': text };
+  const flags = parseFlags({
+    args: [...session.args],
+    options: { ...tools, rows: text, rounds: text, ms: text, output: { type: 'boolean' } },
+  });
+  const all = Object.keys(ROWS);
+  const usual = session.size === 'tiny' ? 'unchanged-far,line-far' : all.join(',');
+  const names = select('rows', flags.rows ?? usual, all);
+  const rounds = count('rounds', flags.rounds);
+  const roundTripMs = count('ms', flags.ms) ?? 50;
+  const why = whyNoSides();
+  if (why !== undefined) throw new CannotRun(why);
+  const chosen = toolsOf(flags, session);
+  session.note(
+    `starting a laptop, and a server for ${chosen.map(({ name }) => name).join(', ')} ...`,
+  );
+  using undo = new Undo();
+  const sides = await startSides(undo, chosen, roundTripMs);
+  session.note(
+    line('', '', 'new code serves, s', 'command ends, s', 'failed requests', 'skein / this'),
+  );
+  let last: Row | undefined;
+  for (const row of names.flatMap((name) => ROWS[name] ?? [])) {
+    if (row.place !== last?.place || row.shape !== last.shape)
+      await Promise.all(sides.map((side) => prepare(side, row)));
+    last = row;
+    const results = new Map<string, Visited[]>();
+    const total = rounds ?? session.pick({ tiny: 1, short: row.rounds, full: 3 * row.rounds });
+    for (let round = 0; round < total; round += 1) {
+      for (const side of round % 2 === 0 ? sides : sides.toReversed()) {
+        const visited = await measure(side, row);
+        if (flags.output === true) session.note(visited.output);
+        results.getOrInsert(side.name, []).push(visited);
+      }
+    }
+    const where = row.place === 'far' ? `${roundTripMs} ms` : 'local';
+    report(session, `${row.title}, ${where}`, row, results);
+  }
+}
+
+export const bench: Bench = {
+  about: "a small project's deploy with a build, locally and over SSH, beside Docker Compose",
+  onRequest: true,
+  hasTable: true,
+  run,
+};

@@ -1,0 +1,105 @@
+/** The tools that are compared. Each has a server of its own, and they share one laptop. */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { shellQuote } from '../../src/shared/kit/shell-quote.ts';
+import { COMPOSE_DIRECTORY, hasCompose, NO_COMPOSE } from '../../test/compose/docker-compose.ts';
+import { BUILDX_DIRECTORY } from '../../test/docker-clients/clients.ts';
+import { LabNetwork } from '../../test/support/lab-network.ts';
+import { bootLaptop, SETUP, whyNoLaptop } from '../../test/support/laptop.ts';
+import { whyNoLatency } from '../../test/support/latency.ts';
+import type { SshHost } from '../../test/support/ssh-hosts.ts';
+import type { Undo } from '../../test/support/undo.ts';
+import { COMPOSE_IMAGE, forCompose, forSkein, projectFiles, type Shape } from './project.ts';
+
+const IMAGES = ['node', 'postgres'];
+
+/** On the server itself, or on the laptop. */
+export type Place = 'local' | 'far';
+
+export type Tool = {
+  readonly name: string;
+  /** The words that run Skein. Without them, the tool is Compose. */
+  readonly skein?: readonly string[];
+};
+
+export function whyNoSides(): string | undefined {
+  if (!hasCompose()) return NO_COMPOSE;
+  if (!existsSync(BUILDX_DIRECTORY)) return 'needs docker-buildx: run "npm test -- install"';
+  return whyNoLaptop() ?? whyNoLatency();
+}
+
+/** Compose refuses `--build` with conda-forge's buildx, which reports no version. */
+const COMPOSE_UP = `docker build -t ${COMPOSE_IMAGE} .
+${shellQuote(join(COMPOSE_DIRECTORY, 'bin/docker-compose'))} up --no-build --wait`;
+
+export class Side {
+  readonly name: string;
+  readonly address: string;
+  readonly #skein: Tool['skein'];
+  readonly #hosts: Readonly<Record<Place, SshHost>>;
+  #edits = 0;
+
+  constructor({ name, skein }: Tool, server: SshHost, laptop: SshHost) {
+    this.name = name;
+    this.address = server.address;
+    this.#skein = skein;
+    this.#hosts = { local: server, far: laptop };
+  }
+
+  /** What the code answers since the last edit. It names the side, so that no side finds another's build in the cache. */
+  get version(): string {
+    return `${this.name}-${this.#edits}`;
+  }
+
+  async install(): Promise<void> {
+    if (this.#skein === undefined) return;
+    const script = `#!/bin/sh\nexec ${this.#skein.map(shellQuote).join(' ')} "$@"\n`;
+    for (const host of Object.values(this.#hosts))
+      await host.write(`sides/${this.name}/skein`, script, '755');
+    await this.#run('far', `./skein cluster init ${SETUP.join(' ')} ssh://root@${this.address}`);
+  }
+
+  /** Writes the project, with one line that is new. */
+  async edit(place: Place, shape: Shape): Promise<void> {
+    this.#edits += 1;
+    const compose = this.#skein === undefined ? forCompose(shape) : forSkein(shape);
+    for (const [path, text] of Object.entries(projectFiles(compose, this.version)))
+      await this.#hosts[place].write(`sides/${this.name}/shop/${path}`, text);
+  }
+
+  /** Builds and deploys, and returns the output. @throws Error if that fails */
+  deploy(place: Place): Promise<string> {
+    const engine = place === 'far' ? `export DOCKER_HOST=ssh://root@${this.address}` : '';
+    const script = this.#skein === undefined ? `${engine}\n${COMPOSE_UP}` : '../skein deploy';
+    return this.#run(place, `cd shop\n${script}`);
+  }
+
+  /** Each side has its own contexts and cache. */
+  #run(place: Place, script: string): Promise<string> {
+    const own = 'cd "sides/$1"; export XDG_CONFIG_HOME="$PWD/config" XDG_CACHE_HOME="$PWD/cache"';
+    return this.#hosts[place].sh(`exec 2>&1 </dev/null; ${own}\n${script}`, this.name);
+  }
+}
+
+export async function startSides(
+  undo: Undo,
+  tools: readonly Tool[],
+  roundTripMs: number,
+): Promise<Side[]> {
+  const lab = await bootLaptop(undo, new LabNetwork(undo), { stack: 'shop', images: IMAGES });
+  const { laptop } = lab;
+  const useBuildKit = (host: SshHost): Promise<string> =>
+    host.sh('mkdir -p .docker; ln -s "$1" .docker/cli-plugins', BUILDX_DIRECTORY);
+  await useBuildKit(laptop);
+  const sides = await Promise.all(
+    tools.map(async (tool) => {
+      const server = await lab.addServer(tool.name, ...IMAGES, ...(tool.skein ? [] : ['nginx']));
+      await useBuildKit(server);
+      const side = new Side(tool, server, laptop);
+      await side.install();
+      return side;
+    }),
+  );
+  laptop.namespace.delay({ roundTripMs });
+  return sides;
+}
