@@ -1,4 +1,4 @@
-/** A rollout in a few lines: the start of each changed service, and for a failure its log and the next step. */
+/** A rollout in a few lines: the start of each changed service, when they all serve, and for a failure its log and the next step. */
 import type { Failure } from '../../../shared/client/deploy/failures.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
 import type { Judgement } from '../../../shared/client/rollout/convergence.ts';
@@ -35,9 +35,18 @@ export class BriefRollout {
   readonly #logs = new Map<string, Log>();
   /** The services whose failing health check has been printed. */
   readonly #failingChecks = new Set<string>();
+  /** The services that a release has changed, if this is its last wait. */
+  readonly #changed: readonly string[];
+  /** Those of them whose new tasks are not all ready. */
+  readonly #unready: Set<string>;
+  readonly #watchesRoutes: boolean;
+  #isAnnounced = false;
 
-  constructor(terminal: BriefTerminal) {
+  constructor(terminal: BriefTerminal, services: readonly RolloutTarget[]) {
     this.#terminal = terminal;
+    this.#changed = services.flatMap((each) => (each.releaseWait === 'last' ? each.name : []));
+    this.#unready = new Set(this.#changed);
+    this.#watchesRoutes = services.some(({ baseline }) => (baseline?.answered.length ?? 0) > 0);
   }
 
   take(event: RolloutEvent): void {
@@ -53,6 +62,7 @@ export class BriefRollout {
     if (event.type === 'progress' && event.progress.outcome === 'waiting')
       this.#waiting.set(name, event.progress);
     else if (event.type !== 'task-failed') this.#waiting.delete(name);
+    this.#noteServing(event);
     this.#terminal.status(this.#statusText());
   }
 
@@ -90,6 +100,27 @@ export class BriefRollout {
     if (started.size > STARTS_MAX && !isSite) return;
     const more = started.size === STARTS_MAX ? ' (later starts are not listed)' : '';
     this.#terminal.err(printedLines([`${slotName(startedTask)}: starting${more}`]));
+  }
+
+  /** The deploy continues for a while after the new code has begun to serve (RLS99). */
+  #noteServing(event: RolloutEvent): void {
+    const { name, releaseWait } = event.service;
+    if (event.type === 'failed') this.#unready.add(name);
+    if (event.type !== 'progress' || releaseWait !== 'last') return;
+    const { runsChange, outcome } = event.progress;
+    if (runsChange && (outcome === 'waiting' || outcome === 'converged'))
+      this.#unready.delete(name);
+    else this.#unready.add(name);
+    const { isQuiet, hasFailed } = this.#terminal;
+    if (this.#unready.size > 0 || this.#isAnnounced || isQuiet || hasFailed) return;
+    const watched = this.#changed.filter((each) => (this.#waiting.get(each)?.ready ?? 0) > 0);
+    if (watched.length === 0) return;
+    this.#isAnnounced = true;
+    const routes = this.#watchesRoutes ? ', and the routes for errors' : '';
+    const names = namesText(watched, WAITS_SHOWN);
+    this.#terminal.err(
+      `The new release is serving; still watching ${names} for crashes${routes}\n`,
+    );
   }
 
   /** The start timeout may keep the deploy waiting for minutes. */

@@ -66,7 +66,7 @@ export async function showRollout(
   services: readonly Waited[],
   { timeoutMs, progress, ...options }: WaitOptions,
 ): Promise<readonly Failure[]> {
-  const brief = progress.brief && new BriefRollout(progress.brief);
+  const brief = progress.brief && new BriefRollout(progress.brief, services);
   /** The IDs of the services whose last failed task has an empty log. */
   const silent = new Set<string>();
   const leadsToEmptyLog = ({ service, diagnosis }: Failure): boolean =>

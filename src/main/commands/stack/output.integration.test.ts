@@ -93,7 +93,10 @@ describe('[RLS20] the output of a deploy', { concurrency: true }, () => {
       'app_worker',
     ]);
 
+    assert.match(good.text, /^The new release is serving; still watching app_web, app_worker for/m);
+
     const same = await deploy('app', ordinary());
+    assert.doesNotMatch(same.text, /new release/);
     assert.ok(same.lines < good.lines, same.text);
     assert.match((await deploy('app', ordinary(), '--verbose', '-d')).text, /a line of Docker/);
 

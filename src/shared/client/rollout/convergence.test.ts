@@ -606,3 +606,66 @@ test('[BAK62] a task cannot start once the after_restore command that holds it h
   assert.deepEqual([outcome, diagnosis?.code], ['failed', 'dependency-failed']);
   assert.match(problem, /has failed: why/);
 });
+
+describe('[RLS98] the hold of a service with Compose’s defaults', () => {
+  const { UPDATING, COMPLETED, ROLLBACK_STARTED } = UpdateStatusUpdateState;
+  const spec = {
+    annotations: { labels: { [DEFAULTS_LABEL]: 'compose' } },
+    mode: { case: 'replicated', value: { replicas: 2n } },
+  } as const;
+  const starting = [two[0]!, { id: 'b', slot: 2, state: READY }];
+  const updating = (tasks: readonly Seen[]) => check(tasks, { spec, update: UPDATING });
+  const updated = (tasks: readonly Seen[]) => check(tasks, { spec, update: COMPLETED });
+
+  /** When the wait ends, if nothing changes after the last of these observations, which are 5 s apart. */
+  function endMs(seen: readonly Observation[], options = {}): number {
+    const convergence = new Convergence({ stableMs: 2000, failuresMax: 3, ...options });
+    const last = seen.map((each, at) => convergence.observe(each, at * 5000)).at(-1)!;
+    if (last.outcome === 'converged') return (seen.length - 1) * 5000;
+    assert.equal(convergence.observe(seen.at(-1)!, last.recheckAtMs! - 1).outcome, 'waiting');
+    assert.equal(convergence.observe(seen.at(-1)!, last.recheckAtMs!).outcome, 'converged');
+    return last.recheckAtMs!;
+  }
+
+  test('passes while the leader monitors the update', () => {
+    assert.equal(endMs([updating(two), updated(two)]), 5000);
+  });
+
+  test('follows the update for a task that was not seen ready in it, such as an added replica', () => {
+    assert.equal(endMs([updating(starting), updated(two)]), 7000);
+    assert.equal(endMs([updating(two), updating(starting), updated(two)]), 12_000);
+    assert.equal(endMs([updated(two)]), 2000);
+  });
+
+  test('follows the update while an old task may still answer', () => {
+    const old = { id: 'o', state: RUNNING, desired: SHUTDOWN, old: true };
+    assert.equal(endMs([updating(two), updated([...two, old])]), 7000);
+    const stopped = { ...old, state: SHUTDOWN };
+    assert.equal(endMs([updating([...two, old]), updated([...two, stopped])]), 5000);
+  });
+
+  test('follows the update after a failure, with a monitor period, and with Swarm’s defaults', () => {
+    assert.equal(endMs([updating(two), updated([...two, failed('x')])]), 7000);
+    for (const other of [{ ...spec, update: { monitor: {} } }, { mode: spec.mode }]) {
+      const seen = [UPDATING, COMPLETED].map((update) => check(two, { spec: other, update }));
+      assert.equal(endMs(seen), 7000);
+    }
+  });
+
+  test('is skipped by a deploy that changes nothing, if the tasks are ready and none has failed', () => {
+    const unchanged = { isUnchanged: true, acceptsRollback: true };
+    assert.equal(endMs([updated(two)], unchanged), 0);
+    assert.equal(endMs([updated(starting), updated(two)], unchanged), 7000);
+    assert.equal(endMs([updated([...two, failed('x')])], unchanged), 2000);
+    // A drain or a restart may not have reached the tasks yet.
+    assert.equal(endMs([updated(two)], { acceptsRollback: true }), 2000);
+  });
+
+  test('[RLS99] the tasks of a rollback do not run the change', () => {
+    const seen = [updating(two), updating(starting), check(two, { update: ROLLBACK_STARTED })];
+    assert.deepEqual(
+      seen.map((each) => judged(each).runsChange),
+      [true, false, false],
+    );
+  });
+});
