@@ -74,8 +74,25 @@ async function measure(side: Side, { place, shape, isEdited }: Row): Promise<Vis
   return visited;
 }
 
+async function measureRounds(
+  sides: readonly Side[],
+  row: Row,
+  rounds: number,
+  onOutput: ((output: string) => void) | undefined,
+): Promise<Map<string, Visited[]>> {
+  const results = new Map<string, Visited[]>();
+  for (let round = 0; round < rounds; round += 1) {
+    for (const side of round % 2 === 0 ? sides : sides.toReversed()) {
+      const visited = await measure(side, row);
+      onOutput?.(visited.output);
+      results.getOrInsert(side.name, []).push(visited);
+    }
+  }
+  return results;
+}
+
 const line = (title: string, side: string, ...cells: readonly string[]): string =>
-  title.padEnd(28) + side.padEnd(8) + cells.map((cell) => cell.padStart(21)).join('');
+  title.padEnd(28) + side.padEnd(8) + cells.map((each) => each.padStart(21)).join('');
 
 function cell(values: readonly number[]): string {
   const range = ` (${short(Math.min(...values))} to ${short(Math.max(...values))})`;
@@ -135,15 +152,8 @@ async function run(session: Session): Promise<void> {
     if (row.place !== last?.place || row.shape !== last.shape)
       await Promise.all(sides.map((side) => prepare(side, row)));
     last = row;
-    const results = new Map<string, Visited[]>();
     const total = rounds ?? session.pick({ tiny: 1, short: row.rounds, full: 3 * row.rounds });
-    for (let round = 0; round < total; round += 1) {
-      for (const side of round % 2 === 0 ? sides : sides.toReversed()) {
-        const visited = await measure(side, row);
-        if (flags.output === true) session.note(visited.output);
-        results.getOrInsert(side.name, []).push(visited);
-      }
-    }
+    const results = await measureRounds(sides, row, total, flags.output ? session.note : undefined);
     const where = row.place === 'far' ? `${roundTripMs} ms` : 'local';
     report(session, `${row.title}, ${where}`, row, results);
   }

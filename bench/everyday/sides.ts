@@ -1,9 +1,6 @@
 /** The tools that are compared. Each has a server of its own, and they share one laptop. */
-import { existsSync } from 'node:fs';
-import { join } from 'node:path';
 import { shellQuote } from '../../src/shared/kit/shell-quote.ts';
-import { COMPOSE_DIRECTORY, hasCompose, NO_COMPOSE } from '../../test/compose/docker-compose.ts';
-import { BUILDX_DIRECTORY } from '../../test/docker-clients/clients.ts';
+import { installDockerPlugins, whyNoDockerPlugins } from '../../test/support/docker-plugins.ts';
 import { LabNetwork } from '../../test/support/lab-network.ts';
 import { bootLaptop, SETUP, whyNoLaptop } from '../../test/support/laptop.ts';
 import { whyNoLatency } from '../../test/support/latency.ts';
@@ -22,15 +19,11 @@ export type Tool = {
   readonly skein?: readonly string[];
 };
 
-export function whyNoSides(): string | undefined {
-  if (!hasCompose()) return NO_COMPOSE;
-  if (!existsSync(BUILDX_DIRECTORY)) return 'needs docker-buildx: run "npm test -- install"';
-  return whyNoLaptop() ?? whyNoLatency();
-}
+export const whyNoSides = (): string | undefined =>
+  whyNoLaptop() ?? whyNoLatency() ?? whyNoDockerPlugins();
 
 /** Compose refuses `--build` with conda-forge's buildx, which reports no version. */
-const COMPOSE_UP = `docker build -t ${COMPOSE_IMAGE} .
-${shellQuote(join(COMPOSE_DIRECTORY, 'bin/docker-compose'))} up --no-build --wait`;
+const COMPOSE_UP = `docker build -t ${COMPOSE_IMAGE} .; docker compose up --no-build --wait`;
 
 export class Side {
   readonly name: string;
@@ -88,13 +81,11 @@ export async function startSides(
 ): Promise<Side[]> {
   const lab = await bootLaptop(undo, new LabNetwork(undo), { stack: 'shop', images: IMAGES });
   const { laptop } = lab;
-  const useBuildKit = (host: SshHost): Promise<string> =>
-    host.sh('mkdir -p .docker; ln -s "$1" .docker/cli-plugins', BUILDX_DIRECTORY);
-  await useBuildKit(laptop);
+  await installDockerPlugins(laptop);
   const sides = await Promise.all(
     tools.map(async (tool) => {
       const server = await lab.addServer(tool.name, ...IMAGES, ...(tool.skein ? [] : ['nginx']));
-      await useBuildKit(server);
+      await installDockerPlugins(server);
       const side = new Side(tool, server, laptop);
       await side.install();
       return side;

@@ -607,6 +607,16 @@ test('[BAK62] a task cannot start once the after_restore command that holds it h
   assert.match(problem, /has failed: why/);
 });
 
+/** When the wait ends, if nothing changes after the last of these observations, which are 5 s apart. */
+function endMs(seen: readonly Observation[], options = {}): number {
+  const convergence = new Convergence({ stableMs: 2000, failuresMax: 3, ...options });
+  const last = seen.map((each, at) => convergence.observe(each, at * 5000)).at(-1)!;
+  if (last.outcome === 'converged') return (seen.length - 1) * 5000;
+  assert.equal(convergence.observe(seen.at(-1)!, last.recheckAtMs! - 1).outcome, 'waiting');
+  assert.equal(convergence.observe(seen.at(-1)!, last.recheckAtMs!).outcome, 'converged');
+  return last.recheckAtMs!;
+}
+
 describe('[RLS98] the hold of a service with Compose’s defaults', () => {
   const { UPDATING, COMPLETED, ROLLBACK_STARTED } = UpdateStatusUpdateState;
   const spec = {
@@ -616,16 +626,6 @@ describe('[RLS98] the hold of a service with Compose’s defaults', () => {
   const starting = [two[0]!, { id: 'b', slot: 2, state: READY }];
   const updating = (tasks: readonly Seen[]) => check(tasks, { spec, update: UPDATING });
   const updated = (tasks: readonly Seen[]) => check(tasks, { spec, update: COMPLETED });
-
-  /** When the wait ends, if nothing changes after the last of these observations, which are 5 s apart. */
-  function endMs(seen: readonly Observation[], options = {}): number {
-    const convergence = new Convergence({ stableMs: 2000, failuresMax: 3, ...options });
-    const last = seen.map((each, at) => convergence.observe(each, at * 5000)).at(-1)!;
-    if (last.outcome === 'converged') return (seen.length - 1) * 5000;
-    assert.equal(convergence.observe(seen.at(-1)!, last.recheckAtMs! - 1).outcome, 'waiting');
-    assert.equal(convergence.observe(seen.at(-1)!, last.recheckAtMs!).outcome, 'converged');
-    return last.recheckAtMs!;
-  }
 
   test('passes while the leader monitors the update', () => {
     assert.equal(endMs([updating(two), updated(two)]), 5000);
