@@ -66,7 +66,7 @@ async function sentAfter(change: (tx: Transaction) => void, problems: { key: str
   const types = new Set<string>();
   const send: Send = async (_, { type }) => void types.add(type);
   const term = { store, env, log: silentLog, signal: new AbortController().signal };
-  using sender = new LeaderSender(term, { subscribe }, send);
+  using sender = new LeaderSender(term, { subscribe, conditions: () => assert.fail() }, send);
   for (; seconds < 300; seconds += 1) {
     sender.tick([entry]);
     await nextTurn();
