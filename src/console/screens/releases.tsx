@@ -1,4 +1,5 @@
 /** The history of a stack, and the dialog that rolls it back. */
+import { undoneText } from '../../shared/model/services/undone-text.ts';
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { Calls } from '../../shared/console/protocol.ts';
@@ -34,8 +35,8 @@ const COLUMNS = [
 ] as const;
 
 /** The words of `skein stack history`. */
-const outcomeText = ({ outcome, isUndone }: ReleaseRow): string =>
-  visible(isUndone ? `${outcome} (rolled back)` : outcome);
+const outcomeText = ({ outcome, isUndone, upgrades = [] }: ReleaseRow): string =>
+  visible(isUndone ? undoneText(outcome, upgrades) : outcome);
 
 export const ReleaseSummary = ({ release }: { readonly release: ReleaseRow }): VNode => (
   <span class="release muted clipped">

@@ -5,6 +5,7 @@ import { routesIn } from '../model/routes/route-matching.ts';
 import { isStopped } from '../model/stopped.ts';
 import { retryingConflicts } from '../rpc/errors.ts';
 import { failedPrecondition, found } from '../rpc/refusals.ts';
+import { undoHeaders } from '../rpc/undo-header.ts';
 import type { PlannedChange } from '../wire/gen/consequences.ts';
 import { UpdateServiceRequestRollback } from '../wire/gen/control.ts';
 import type { Service } from '../wire/gen/objects.ts';
@@ -25,6 +26,8 @@ export type ServiceUpdate = {
   readonly rollback?: boolean;
   /** A rollback that would be refused only warns, because Docker's clients expect it to work. */
   readonly isLenient?: boolean;
+  /** Set if the update is the automatic rollback of a failed one. */
+  readonly undoCause?: string | undefined;
   /** By default that of the stored service. */
   readonly version?: Service['meta']['version'];
 };
@@ -59,14 +62,15 @@ export const unchecked = {
   async update(
     { control }: Pick<Cluster, 'control'>,
     { id, meta }: Service,
-    { spec, rollback = false, version = meta.version }: ServiceUpdate,
+    { spec, rollback = false, undoCause, version = meta.version }: ServiceUpdate,
   ): Promise<Service> {
-    const { service } = await control.UpdateService({
+    const request = {
       serviceId: id,
       serviceVersion: version,
       spec,
       rollback: UpdateServiceRequestRollback[rollback ? 'PREVIOUS' : 'NONE'],
-    });
+    };
+    const { service } = await control.UpdateService(request, { metadata: undoHeaders(undoCause) });
     return found(service, 'service', id);
   },
 };

@@ -129,6 +129,8 @@ export type ReleaseRow = {
   readonly outcome: string;
   /** It has failed, and was rolled back automatically. */
   readonly isUndone: boolean;
+  /** The services that the undo has left on their new image. Absent if there are none. */
+  readonly upgrades?: readonly string[];
   readonly error: string;
   /** The services have its specs now. True for several after a rollback. */
   readonly isCurrent: boolean;

@@ -262,14 +262,16 @@ export class Shop {
     return releaseClient(options, signal, clock);
   }
 
-  readonly #call = async ({ path, request, signal, write }: LocalCall): Promise<void> => {
+  readonly #call = async ({ path, request, metadata, signal, write }: LocalCall): Promise<void> => {
+    const header = (name: string): string[] =>
+      [...metadata].flatMap(([key, value]) => (key === name ? value : []));
     const bound = this.#services
       .flatMap(({ methods }) => methods)
       .find(({ method }) => method.path === path);
     if (bound === undefined) throw new RpcError(Code.UNIMPLEMENTED, path);
     const { method, handler } = bound;
     try {
-      const response = await handler(method.request.decode(request), callerOf('m1'), { signal });
+      const response = await handler(method.request.decode(request), callerOf('m1'), { signal, header });
       await write(encode(method, response));
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;

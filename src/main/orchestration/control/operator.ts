@@ -60,7 +60,7 @@ async function changeService(
     return await context.store.update(() => ({ service: stored, changed: false }));
   }
   const request = { serviceId, serviceVersion: stored.meta.version, spec, rollback };
-  return { service: await updateService(context, request, failed), changed: true };
+  return { service: await updateService(context, request, { failed }), changed: true };
 }
 
 function setAvailability(

@@ -9,6 +9,7 @@ import { grants } from '../../../shared/model/tokens.ts';
 import { BRIEF } from '../../../shared/rpc/brief.ts';
 import { Code, RpcError } from '../../../shared/rpc/errors.ts';
 import { Encoded, type Method } from '../../../shared/rpc/service.ts';
+import { UNDO_HEADER } from '../../../shared/rpc/undo-header.ts';
 import { WATCH_ONCE } from '../../../shared/rpc/watch-once.ts';
 import { SERVICES } from '../../../shared/wire/gen/services.ts';
 import type {
@@ -49,7 +50,7 @@ async function* encoded(method: Method, requests: unknown): AsyncGenerator<Uint8
 
 function servicesFor(gate: TokenGate, token: ApiToken): readonly Implementation[] {
   // A brief task lacks the label of its stack.
-  const headers = Object.keys({ ...WATCH_ONCE, ...(token.stack === '' && BRIEF) });
+  const headers = [UNDO_HEADER, ...Object.keys({ ...WATCH_ONCE, ...(token.stack === '' && BRIEF) })];
   const handlerOf =
     (method: Method) => async (requests: unknown, _: unknown, call: Sink<unknown>) => {
       const rest = encoded(method, requests);

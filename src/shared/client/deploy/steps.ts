@@ -109,6 +109,8 @@ export type Step =
       readonly kind: 'service';
       /** The spec version that the plan was made from; -1 for a service without one. */
       readonly specVersion: number;
+      /** Set if the update is the automatic rollback of a failed one. */
+      readonly undoCause?: string;
       readonly spec: EncodedSpec;
     })
   | (Target & {

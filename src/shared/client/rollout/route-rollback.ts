@@ -1,16 +1,11 @@
 /** Applies the failure action `rollback` after a failed route check (EDG63, EDG65). */
 import { replacesRunningTasks } from '../../model/services/dirty.ts';
 import { routedPorts } from '../../model/routes/routed-ports.ts';
-import { updateConfigOf } from '../../model/services/routed-updates.ts';
 import { Code, hasCode, retryingConflicts } from '../../rpc/errors.ts';
 import { failedPrecondition } from '../../rpc/refusals.ts';
 import type { Service } from '../../wire/gen/objects.ts';
-import { UpdateConfigFailureAction } from '../../wire/gen/types.ts';
 import type { Cluster } from '../cluster.ts';
 import { unchecked } from '../service-writes.ts';
-
-export const wantsRollback = ({ spec }: Pick<Service, 'spec'>): boolean =>
-  updateConfigOf(spec, 'update')?.failureAction === UpdateConfigFailureAction.ROLLBACK;
 
 /** Whether the last change moved a route to another port, and replaced no task. */
 export function hasMovedPort({ spec, previousSpec }: Service): boolean {

@@ -3068,6 +3068,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['checking', 'checking', 71, 'bool', 'optional'],
     ['automatic', 'automatic', 72, 'bool', 'optional'],
     ['blameless', 'blameless', 73, 'bool', 'optional'],
+    ['upgrades', 'upgrades', 74, 'string', 'repeated'],
   ],
   'skein.v1.ReleaseSpecs': [
     ['services', 'services', 1, 'docker.swarmkit.v1.ServiceSpec', 'repeated'],
@@ -3179,6 +3180,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['failures', 'failures', 70, 'skein.v1.ReleaseFailure', 'repeated'],
     ['undone', 'undone', 71, 'bool', 'optional'],
     ['stays', 'stays', 72, 'bool', 'optional'],
+    ['upgrades', 'upgrades', 73, 'string', 'repeated'],
   ],
   'skein.v1.ReleaseResponse': [
     ['release', 'release', 1, 'skein.v1.Release', 'optional'],

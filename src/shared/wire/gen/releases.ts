@@ -517,10 +517,11 @@ export type Release = {
   readonly checking: boolean;
   readonly automatic: boolean;
   readonly blameless: boolean;
+  readonly upgrades: readonly string[];
 };
 
 const KNOWN_Release: ReadonlySet<number> = new Set([
-  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 50, 70, 71, 72, 73,
+  1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 50, 70, 71, 72, 73, 74,
 ]);
 export const Release: Codec<Release> = {
   name: 'skein.v1.Release',
@@ -547,12 +548,17 @@ export const Release: Codec<Release> = {
       checking: init.checking ?? false,
       automatic: init.automatic ?? false,
       blameless: init.blameless ?? false,
+      upgrades: [...(init.upgrades ?? [])],
     };
   },
   encode: (message) => encodeWith(Release.write, message),
   decode: (bytes) => decodeWith('skein.v1.Release', Release.read, bytes),
   write(w: Writer, m: Release): void {
     let mark = 0;
+    for (let i = m.upgrades.length - 1; i >= 0; i -= 1) {
+      w.string(m.upgrades[i]!);
+      w.varint(594);
+    }
     if (m.blameless !== false) {
       w.bool(m.blameless);
       w.varint(584);
@@ -667,6 +673,7 @@ export const Release: Codec<Release> = {
     let _checking: boolean = false;
     let _automatic: boolean = false;
     let _blameless: boolean = false;
+    const _upgrades: string[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -737,6 +744,9 @@ export const Release: Codec<Release> = {
         case 584:
           _blameless = r.bool();
           break;
+        case 594:
+          _upgrades.push(r.string());
+          break;
         default:
           r.skip(tag, KNOWN_Release);
       }
@@ -763,6 +773,7 @@ export const Release: Codec<Release> = {
       checking: _checking,
       automatic: _automatic,
       blameless: _blameless,
+      upgrades: _upgrades,
     };
   },
 };
@@ -2101,9 +2112,10 @@ export type UpdateReleaseRequest = {
   readonly failures: readonly ReleaseFailure[];
   readonly undone: boolean;
   readonly stays: boolean;
+  readonly upgrades: readonly string[];
 };
 
-const KNOWN_UpdateReleaseRequest: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 70, 71, 72]);
+const KNOWN_UpdateReleaseRequest: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 70, 71, 72, 73]);
 export const UpdateReleaseRequest: Codec<UpdateReleaseRequest> = {
   name: 'skein.v1.UpdateReleaseRequest',
   create(init: Init<UpdateReleaseRequest> = {}): UpdateReleaseRequest {
@@ -2116,12 +2128,17 @@ export const UpdateReleaseRequest: Codec<UpdateReleaseRequest> = {
       failures: (init.failures ?? []).map((v) => ReleaseFailure.create(v)),
       undone: init.undone ?? false,
       stays: init.stays ?? false,
+      upgrades: [...(init.upgrades ?? [])],
     };
   },
   encode: (message) => encodeWith(UpdateReleaseRequest.write, message),
   decode: (bytes) => decodeWith('skein.v1.UpdateReleaseRequest', UpdateReleaseRequest.read, bytes),
   write(w: Writer, m: UpdateReleaseRequest): void {
     let mark = 0;
+    for (let i = m.upgrades.length - 1; i >= 0; i -= 1) {
+      w.string(m.upgrades[i]!);
+      w.varint(586);
+    }
     if (m.stays !== false) {
       w.bool(m.stays);
       w.varint(576);
@@ -2167,6 +2184,7 @@ export const UpdateReleaseRequest: Codec<UpdateReleaseRequest> = {
     const _failures: ReleaseFailure[] = [];
     let _undone: boolean = false;
     let _stays: boolean = false;
+    const _upgrades: string[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -2195,6 +2213,9 @@ export const UpdateReleaseRequest: Codec<UpdateReleaseRequest> = {
         case 576:
           _stays = r.bool();
           break;
+        case 586:
+          _upgrades.push(r.string());
+          break;
         default:
           r.skip(tag, KNOWN_UpdateReleaseRequest);
       }
@@ -2208,6 +2229,7 @@ export const UpdateReleaseRequest: Codec<UpdateReleaseRequest> = {
       failures: _failures,
       undone: _undone,
       stays: _stays,
+      upgrades: _upgrades,
     };
   },
 };

@@ -64,6 +64,7 @@ export const releaseRow = (release: Release): ReleaseRow => ({
   restores: release.restores,
   outcome: release.outcome,
   isUndone: release.undone,
+  ...(release.upgrades.length > 0 && { upgrades: release.upgrades }),
   error: clipped(release.error),
   isCurrent: release.current,
   isRestorable: release.restorable,

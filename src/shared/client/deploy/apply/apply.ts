@@ -221,7 +221,7 @@ class Execution {
     }
   }
 
-  async #update({ id: serviceId, name, spec: text }: Update): Promise<void> {
+  async #update({ id: serviceId, name, spec: text, undoCause }: Update): Promise<void> {
     const { control } = this.#cluster;
     const spec = this.#serviceSpec(text);
     const known = this.#services.get(serviceId);
@@ -229,7 +229,7 @@ class Execution {
       const latest = attempt === 1 ? known : (await control.GetService({ serviceId })).service;
       if (latest === undefined || specVersionOf(latest) !== specVersionOf(known))
         throw outdated(name);
-      this.#services.set(serviceId, await unchecked.update(this.#cluster, latest, { spec }));
+      this.#services.set(serviceId, await unchecked.update(this.#cluster, latest, { spec, undoCause }));
     });
   }
 
