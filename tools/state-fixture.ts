@@ -42,6 +42,7 @@ import {
 } from './state-fixture/data.ts';
 import { assertHasExpected, assertHasSavedTables, expectStored } from './state-fixture/expected.ts';
 import {
+  addKeptUpgrade,
   addOpenChecks,
   addReleaseThatStays,
   addServerAndClient,
@@ -358,6 +359,7 @@ async function writeHost(undo: Undo, entry: string): Promise<Written> {
   await restoreItself(a);
   await addBoundNetwork(a);
   await addReleaseThatStays(a);
+  await addKeptUpgrade(a);
   await addStartingService(a);
   await addLostLog(a);
   await addSentFiles(a);

@@ -111,6 +111,10 @@ const EXPECTED = {
     internalSecrets(stored, 'release', StoredRelease).some(({ unattended }) => unattended),
   'a release that stays': (stored) =>
     internalSecrets(stored, 'release', StoredRelease).some(({ stays }) => stays),
+  'a kept upgrade': (stored) =>
+    internalSecrets(stored, 'release', StoredRelease).some(
+      ({ release }) => release.upgrades.length > 0,
+    ),
 } satisfies Record<string, Test>;
 
 /** Resolves with the first state of the cluster that passes the test. */

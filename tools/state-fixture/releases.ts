@@ -38,6 +38,17 @@ services:
     depends_on: { api: { condition: service_healthy } }
 `;
 
+const UPGRADE_STACK = `
+x-task: &task
+  restart: always
+  stop_grace_period: 1s
+  deploy: { placement: { constraints: [node.hostname==a] } }
+services:
+  db: { <<: *task, image: '$IMAGE', command: [sleep, '9999'], volumes: ['data:/data'] }
+  api: { <<: *task, image: busybox, command: [sh, -c, 'test $RELEASE = 1 && exec httpd -f'], expose: [80] }
+volumes: { data: {} }
+`;
+
 const STARTING_STACK = `
 services:
   web:
@@ -99,6 +110,17 @@ export async function addReleaseThatStays(a: StoredHost): Promise<void> {
     'a service that is awaited as healthy',
     'a release that stays',
   );
+}
+
+/** A release that is undone, except for its database's new image. */
+export async function addKeptUpgrade(a: StoredHost): Promise<void> {
+  writeFileSync(join(HOME, 'upgrade.yaml'), UPGRADE_STACK);
+  await a.sh(`
+    docker tag busybox busybox:next
+    export RELEASE=1 IMAGE=busybox; ${DEPLOY} -c upgrade.yaml upgrade
+    RELEASE=2; IMAGE=busybox:next; code=0; ${DEPLOY} -c upgrade.yaml upgrade || code=$?
+    test $code = 5`);
+  await expectStored(a, 'a kept upgrade');
 }
 
 /** A published port whose only task never gets healthy. */

@@ -271,7 +271,10 @@ export class Shop {
     if (bound === undefined) throw new RpcError(Code.UNIMPLEMENTED, path);
     const { method, handler } = bound;
     try {
-      const response = await handler(method.request.decode(request), callerOf('m1'), { signal, header });
+      const response = await handler(method.request.decode(request), callerOf('m1'), {
+        signal,
+        header,
+      });
       await write(encode(method, response));
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;

@@ -54,7 +54,8 @@ export const releaseColumns = (
   { title: 'CHANGED', cell: (release) => singleLine(changedText(release)), wraps: 'in column' },
   {
     title: 'OUTCOME',
-    cell: (release) => `${singleLine(outcomeText(release))}${release === current ? ', current' : ''}`,
+    cell: (release) =>
+      `${singleLine(outcomeText(release))}${release === current ? ', current' : ''}`,
   },
   { title: 'MESSAGE', cell: ({ message }) => singleLine(message), wraps: 'in column' },
 ];

@@ -50,7 +50,10 @@ async function* encoded(method: Method, requests: unknown): AsyncGenerator<Uint8
 
 function servicesFor(gate: TokenGate, token: ApiToken): readonly Implementation[] {
   // A brief task lacks the label of its stack.
-  const headers = [UNDO_HEADER, ...Object.keys({ ...WATCH_ONCE, ...(token.stack === '' && BRIEF) })];
+  const headers = [
+    UNDO_HEADER,
+    ...Object.keys({ ...WATCH_ONCE, ...(token.stack === '' && BRIEF) }),
+  ];
   const handlerOf =
     (method: Method) => async (requests: unknown, _: unknown, call: Sink<unknown>) => {
       const rest = encoded(method, requests);

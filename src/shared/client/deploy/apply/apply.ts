@@ -229,7 +229,10 @@ class Execution {
       const latest = attempt === 1 ? known : (await control.GetService({ serviceId })).service;
       if (latest === undefined || specVersionOf(latest) !== specVersionOf(known))
         throw outdated(name);
-      this.#services.set(serviceId, await unchecked.update(this.#cluster, latest, { spec, undoCause }));
+      this.#services.set(
+        serviceId,
+        await unchecked.update(this.#cluster, latest, { spec, undoCause }),
+      );
     });
   }
 
