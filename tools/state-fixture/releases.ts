@@ -116,7 +116,7 @@ export async function addReleaseThatStays(a: StoredHost): Promise<void> {
 export async function addKeptUpgrade(a: StoredHost): Promise<void> {
   writeFileSync(join(HOME, 'upgrade.yaml'), UPGRADE_STACK);
   await a.sh(`
-    docker tag busybox busybox:next
+    docker -H unix://${a.engine.socketPath} tag busybox busybox:next
     export RELEASE=1 IMAGE=busybox; ${DEPLOY} -c upgrade.yaml upgrade
     RELEASE=2; IMAGE=busybox:next; code=0; ${DEPLOY} -c upgrade.yaml upgrade || code=$?
     test $code = 5`);

@@ -58,7 +58,7 @@ function clientOf(fleet: Fleet, lockId = 'a') {
           error: '',
           failures: [],
           undone: false,
-          stays: false,
+          stays: false, upgrades: [],
         }),
       ),
   };
