@@ -8,6 +8,7 @@ import { testCluster, type TestCluster } from '../ca/testing/identities.ts';
 import { type Caller, Role } from './authorise.ts';
 import { Channel } from './client.ts';
 import { Code, hasCode, RpcError } from '../../../shared/rpc/errors.ts';
+import { undoHeaders } from '../../../shared/rpc/undo-header.ts';
 import type { Credentials } from './listener.ts';
 import type { Leader } from './relay.ts';
 import { BIG, TestManager, Wire } from './testing/managers.ts';
@@ -93,6 +94,15 @@ describe('a follower', () => {
         channel.service('NodeCA').NodeCertificateStatus({}),
         fails(Code.UNIMPLEMENTED, /./),
       );
+    });
+
+    test('[RLS39] the header of an undo', async () => {
+      using channel = to(follower, await cluster.member('other', Role.MANAGER));
+      const { UpdateService } = channel.service('Control');
+      for (const cause of [undefined, '', 'got 500 for /ü&a=b']) {
+        const { service } = await UpdateService({}, { metadata: undoHeaders(cause) });
+        assert.equal(service?.id, cause ?? 'no undo');
+      }
     });
 
     test('a server stream in order, and its error after the messages', async () => {

@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import net from 'node:net';
 import { join } from 'node:path';
 import { AssignmentsMessage } from '../../../../shared/wire/gen/dispatcher.ts';
+import { undoCauseOf } from '../../../../shared/rpc/undo-header.ts';
 import { Node, Service } from '../../../../shared/wire/gen/objects.ts';
 import type { TestCluster } from '../../ca/testing/identities.ts';
 import { silentLog } from '../../../log.ts';
@@ -203,6 +204,11 @@ export class TestManager {
         note(caller);
         return { service: Service.create({ id: `as ${this.nodeId} knows it` }) };
       },
+      UpdateService: (_request, _caller, call) => ({
+        service: Service.create({
+          id: undoCauseOf((name) => call.header?.(name) ?? []) ?? 'no undo',
+        }),
+      }),
       GetNode: (_request, caller) => {
         note(caller);
         return { node: Node.create({ id: `as ${this.nodeId} knows it` }) };

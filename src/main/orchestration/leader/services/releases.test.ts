@@ -58,7 +58,8 @@ function clientOf(fleet: Fleet, lockId = 'a') {
           error: '',
           failures: [],
           undone: false,
-          stays: false, upgrades: [],
+          stays: false,
+          upgrades: [],
         }),
       ),
   };
