@@ -1,5 +1,4 @@
 /** The history of a stack, and the dialog that rolls it back. */
-import { undoneText } from '../../shared/model/services/undone-text.ts';
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { Calls } from '../../shared/console/protocol.ts';
@@ -35,8 +34,10 @@ const COLUMNS = [
 ] as const;
 
 /** The words of `skein stack history`. */
-const outcomeText = ({ outcome, isUndone, upgrades = [] }: ReleaseRow): string =>
-  visible(isUndone ? undoneText(outcome, upgrades) : outcome);
+function outcomeText({ outcome, isUndone, upgrades }: ReleaseRow): string {
+  const except = upgrades === undefined ? '' : `, except ${upgrades.join(', ')}`;
+  return visible(isUndone ? `${outcome} (rolled back${except})` : outcome);
+}
 
 export const ReleaseSummary = ({ release }: { readonly release: ReleaseRow }): VNode => (
   <span class="release muted clipped">
