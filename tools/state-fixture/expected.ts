@@ -116,6 +116,10 @@ const EXPECTED = {
     ),
   'a release that stays': (stored) =>
     internalSecrets(stored, 'release', StoredRelease).some(({ stays }) => stays),
+  'a kept upgrade': (stored) =>
+    internalSecrets(stored, 'release', StoredRelease).some(
+      ({ release }) => release.upgrades.length > 0,
+    ),
 } satisfies Record<string, Test>;
 
 /** Resolves with the first state of the cluster that passes the test. */

@@ -34,8 +34,10 @@ const COLUMNS = [
 ] as const;
 
 /** The words of `skein stack history`. */
-const outcomeText = ({ outcome, isUndone }: ReleaseRow): string =>
-  visible(isUndone ? `${outcome} (rolled back)` : outcome);
+function outcomeText({ outcome, isUndone, upgrades }: ReleaseRow): string {
+  const except = upgrades === undefined ? '' : `, except ${upgrades.join(', ')}`;
+  return visible(isUndone ? `${outcome} (rolled back${except})` : outcome);
+}
 
 export const ReleaseSummary = ({ release }: { readonly release: ReleaseRow }): VNode => (
   <span class="release muted clipped">

@@ -59,6 +59,7 @@ function clientOf(fleet: Fleet, lockId = 'a') {
           failures: [],
           undone: false,
           stays: false,
+          upgrades: [],
         }),
       ),
   };
