@@ -154,8 +154,9 @@ test('Compose files are printed as one that means the same, to Docker too', () =
   }
   assert.ok(text.includes(`- ${FOLDER}/a:/a`), text);
   assert.doesNotMatch(text, /x-common|extends|reset/);
-  // The printed file has values in place of its variables.
-  const { serviceVariables: _, ...expected } = readCompose([COMPOSE], around);
+  // The printed file has values in place of its variables, and absolute paths, which errors quote.
+  const absolute = COMPOSE.replace('key.txt', `${FOLDER}/key.txt`);
+  const { serviceVariables: _, ...expected } = readCompose([absolute], around);
   assert.deepEqual(readCompose([text], around), expected);
   assert.match(printed(COMPOSE, undefined, true), /D: \$\{TAG\}/);
 });

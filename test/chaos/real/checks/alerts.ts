@@ -95,23 +95,21 @@ function wasNoticed(step: StepRecord, samples: readonly Sample[]): boolean {
 }
 
 function* needlessAlerts({ samples, steps, alerts }: Observations): Generator<Violation> {
+  const sent = alerts.flatMap(({ atMs, firing }) => firing.map((item) => ({ ...item, atMs })));
   const faults = steps.flatMap(({ disturbances }) => disturbances).map(({ startMs }) => startMs);
   for (const step of steps) {
     if ((step.healedMs ?? Infinity) - step.startMs >= DELAY_MS || wasNoticed(step, samples))
       continue;
-    for (const { atMs, firing } of alerts) {
-      for (const { code, name, since, reason } of firing) {
-        const isOfStep = Date.parse(since) >= step.startMs && Date.parse(since) < step.endMs;
-        // A second crash continues the problem that began with the first.
-        const hasRecurred = isCrash(code) && faults.some((ms) => ms >= step.endMs && ms < atMs);
-        const isNeeded =
-          step.rightAlerts?.includes(code) === true || LOSS.test(code) || hasRecurred;
-        if (isOfStep && !isNeeded)
-          yield {
-            atMs,
-            text: `nobody noticed ${step.text}, which healed in time, but ${code} of ${name} was sent: ${reason}`,
-          };
-      }
+    for (const { atMs, code, name, since, reason } of sent) {
+      const isOfStep = Date.parse(since) >= step.startMs && Date.parse(since) < step.endMs;
+      // A second crash continues the problem that began with the first.
+      const hasRecurred = isCrash(code) && faults.some((ms) => ms >= step.endMs && ms < atMs);
+      const isNeeded = step.rightAlerts?.includes(code) === true || LOSS.test(code) || hasRecurred;
+      if (isOfStep && !isNeeded)
+        yield {
+          atMs,
+          text: `nobody noticed ${step.text}, which healed in time, but ${code} of ${name} was sent: ${reason}`,
+        };
     }
   }
 }
