@@ -8,6 +8,7 @@ import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { hashSync } from 'bcryptjs';
+import { connect } from '../src/main/api.ts';
 import { HOST_BINDING } from '../src/shared/model/networks/default-address.ts';
 import { DETECTED_ADDRESS_LABEL } from '../src/shared/model/networks/public-addresses.ts';
 import { VolumeOperationStep } from '../src/shared/wire/gen/volume_records.ts';
@@ -241,6 +242,25 @@ async function addJointRestore(a: StoredHost): Promise<void> {
     skein stack rm pair`);
 }
 
+async function addDeployerBackup(a: StoredHost): Promise<void> {
+  await using cluster = connect(join(HOME, 'a/control.sock'));
+  const recordIds = [JSON.parse(await a.sh('skein backup ls --format json shop_data')).volumeId];
+  const { errors } = await cluster.backups.CreateDeployerBackup({ stack: 'shop', recordIds });
+  assert.deepEqual(errors, []);
+  await a.sh(`skein backup ls --format json shop | grep '"byDeployer":true'`);
+}
+
+/** An outage whose message has not been delivered. */
+async function addOutage(a: StoredHost): Promise<void> {
+  await a.sh(`
+    echo http://127.0.0.1:9/hook | skein alert add sites --url-file - --after 1s --only outage
+    skein service create -q -d --name nowhere --resolve-image never --publish 18099:80 \\
+      --constraint node.labels.absent==true busybox`);
+  await expectStored(a, 'an outage');
+  await a.until(`skein alert ls --format json | grep sites | grep '"failingSince":"'`);
+  await a.sh('skein alert mute sites --for 2d; skein service rm nowhere');
+}
+
 /** Leaves `shop_data` on `a`, with a backup, a standby copy and data that was set aside, and `b` down. */
 async function addVolumes(a: StoredHost, b: StoredHost): Promise<void> {
   await a.sh(`
@@ -252,7 +272,9 @@ async function addVolumes(a: StoredHost, b: StoredHost): Promise<void> {
     skein node update --availability active b
     skein volume move shop_data b
     skein volume move shop_data a
-    skein backup create shop_data
+    skein backup create shop_data`);
+  await addDeployerBackup(a);
+  await a.sh(`
     skein backup drill shop_data
     skein backup restore --yes shop_data`);
   await a.until(`skein volume ls --all | grep -i 'shop_data.*standby'`);
@@ -397,6 +419,7 @@ async function writeHost(undo: Undo, entry: string): Promise<Written> {
   await addEarlyRestore(a);
   await addVolumes(a, b);
   await a.until('skein exec rescued -- test -e /data/row');
+  await addOutage(a);
   await addUpdates(a);
   await addOpenChecks(a);
   await a.until(`skein dns ls | grep '192.0.2.1.*ok'`);

@@ -6,6 +6,7 @@ import { KeyFiles } from '../../src/main/cluster/ca/key-files.ts';
 import { silentLog } from '../../src/main/log.ts';
 import { MeshFile } from '../../src/main/network/mesh/mesh-file.ts';
 import { loadTaskKey } from '../../src/main/runtime/node/task-key.ts';
+import { alertStates } from '../../src/main/status/alert-records/stored.ts';
 import { backupStates } from '../../src/main/workloads/volumes/backup-state.ts';
 import { anonymousRecords } from '../../src/main/workloads/volumes/node-data/kept-volumes.ts';
 import { serviceMountsRecords } from '../../src/main/workloads/volumes/node-data/stored.ts';
@@ -110,6 +111,10 @@ const EXPECTED = {
   'a continued check': (stored) => openChecks(stored).some(({ continues }) => continues),
   'an unattended release': (stored) =>
     internalSecrets(stored, 'release', StoredRelease).some(({ unattended }) => unattended),
+  'an outage': ({ resources }) =>
+    alertStates
+      .among(resources)
+      .some(({ pending }) => pending?.firing.some(({ addresses }) => addresses.length > 0)),
   'a hold of heartbeats': (stored) =>
     internalSecrets(stored, 'backup-hold', BackupHold).some(
       ({ stopsHeartbeats }) => stopsHeartbeats,
