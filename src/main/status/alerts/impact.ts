@@ -5,7 +5,7 @@ import type { View } from '../../cluster/store/view.ts';
 import type { AlertsContext } from './context.ts';
 import { isOutage, type Outage } from './core/outage.ts';
 import type { Input } from './core/planner.ts';
-import { outagesOf, suspectsOf } from './outages.ts';
+import { outagesOf, suspectsOf, wantedAddresses } from './outages.ts';
 import { reportedProblems } from './reported.ts';
 import { allAlerts, stateOf } from '../alert-records/stored.ts';
 
@@ -26,6 +26,7 @@ export class Impact {
   #problems: readonly Problem[] | undefined;
   #outages: readonly Outage[] = [];
   #reported: ReadonlySet<string> = new Set();
+  #addresses: Input['addresses'];
   #againMs = 0;
   #isOutdated = false;
   #isReading = false;
@@ -36,16 +37,18 @@ export class Impact {
   }
 
   /** To be called regularly. The outages are those of an earlier call, because a slow check must delay no alert. */
-  of(problems: readonly Problem[]): Pick<Input, 'outages' | 'reported'> {
+  of(problems: readonly Problem[]): Pick<Input, 'outages' | 'reported' | 'addresses'> {
     const { store, env } = this.#term;
     if (problems !== this.#problems || env.nowMs() >= this.#againMs) {
       this.#problems = problems;
       this.#againMs = env.nowMs() + POLL_MS;
       this.#reported = store.view((view) => reportedProblems(view, problems));
+      const isOpen = store.view(sentOutages).length > 0;
+      this.#addresses = isOpen ? store.view(wantedAddresses) : undefined;
       this.#isOutdated = true;
     }
     if (this.#isOutdated && !this.#isReading) void this.#readOutages(problems);
-    return { outages: this.#outages, reported: this.#reported };
+    return { outages: this.#outages, reported: this.#reported, addresses: this.#addresses };
   }
 
   async #readOutages(problems: readonly Problem[]): Promise<void> {

@@ -1,11 +1,11 @@
 /** Finds the sites that are down, and describes their outages (ALR13). */
+import { taskCount } from '../../../shared/client/consequences/facts.ts';
 import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { portTexts } from '../../../shared/client/diagnosis/published-ports.ts';
 import { isFailoverReady, leaseOf } from '../../../shared/model/data/volume-failover.ts';
 import { newestCopyOf, operationTitle } from '../../../shared/model/data/volume-moves.ts';
 import { routeName, routesOf } from '../../../shared/model/routes/http-routes.ts';
 import { isServer } from '../../../shared/model/services/servers.ts';
-import { isStopped } from '../../../shared/model/stopped.ts';
 import { durationMs, millisOf } from '../../../shared/model/time.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
@@ -69,7 +69,7 @@ export function outagesOf(
   };
   const hit = serversOf(view).flatMap(({ service, outageKey, needed }) => {
     const down = needed.filter((each) => isDown(each, outageKey));
-    return down.length === 0 || isStopped(service.spec) ? [] : { service, outageKey, down };
+    return down.length === 0 || taskCount(service.spec) === 0 ? [] : { service, outageKey, down };
   });
   return Array.from(
     Map.groupBy(hit, ({ outageKey }) => outageKey),
@@ -91,6 +91,10 @@ const addressesOf = (service: Service): string[] => [
   ...portTexts(service, service.endpoint?.ports ?? []),
 ];
 
+/** The addresses that are meant to answer. */
+export const wantedAddresses = (view: View): string[] =>
+  [...view.services.all()].filter(({ spec }) => taskCount(spec) > 0).flatMap(addressesOf);
+
 type Facts = {
   readonly servers: readonly Service[];
   readonly down: readonly Service[];
@@ -101,7 +105,7 @@ function described(view: View, key: string, { servers, down, cause }: Facts): Ou
   const stack = servers.map(stackOf).find(Boolean) ?? '';
   const names = down.map(nameOf).toSorted();
   const what = names.length === 1 ? `service ${names[0]} is` : `services ${names.join(', ')} are`;
-  const why = cause && `, because of ${cause.code} of ${cause.kind} ${cause.name}: ${cause.reason}`;
+  const why = cause && `. Cause: ${cause.code} (${cause.kind} ${cause.name}): ${cause.reason}`;
   const stranded = volumeRecords
     .all(view)
     .map(({ value }) => value)

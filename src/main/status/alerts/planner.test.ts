@@ -237,6 +237,21 @@ test('[ALR14] nothing of a stack is resolved while it is down', () => {
   assert.deepEqual(world.changes.slice(-2).flat().slice(-2).toSorted(), ['-outage', '-shop']);
 });
 
+test('[ALR13] an older cause waits for its outage, unless the alert does not send outages', () => {
+  for (const [only, expected] of [
+    [[], [['+o', '+a']]],
+    [['waiting'], [['+a']]],
+  ] as const) {
+    const world = new World({ only });
+    world.add('a');
+    world.run(MINUTE);
+    const outage = Problem.create({ key: 'o', code: 'outage', name: 'shop', causedBy: 'a' });
+    world.outages = [{ ...outage, addresses: [], next: '' }];
+    world.run(50_000);
+    assert.deepEqual(world.changes, expected);
+  }
+});
+
 test('[ALR15] a reported problem is sent only if the alert names its code', () => {
   const [all, named] = [new World(), new World({ only: ['rolled-back'] })];
   for (const world of [all, named]) {

@@ -283,7 +283,7 @@ test("[ALR13] [ALR14] the death of the database's node, which led, is one messag
   });
   assert.match(
     PAYLOADS.ntfy(first, ORIGIN).body,
-    /^OUTAGE stack shop \(shop.example.com\), since .*\n.* down, because of node-down of node n1: .*\n {2}Next: volume shop_data fails over at about .* UTC to its copy of /m,
+    /^OUTAGE stack shop \(shop.example.com\), since .*\n.* down. Cause: node-down \(node n1\): .*\n {2}Next: volume shop_data fails over at about .* UTC to its copy of /m,
   );
 
   await shop.pass(2 * MINUTE);
@@ -355,6 +355,28 @@ test('[ALR13] a site needs what its migration depends on, but not the migration'
   assert.deepEqual(shop.alerts.slice(1), [['node-down n1', 'outage shop']]);
 });
 
+test('[ALR14] the outage of a site that is scaled to zero is closed, but not resolved', async () => {
+  const shop = await Shop.start();
+  shop.setState('n1', DOWN);
+  await shop.pass(MINUTE);
+  await shop.deploy('api', 'v1', { ...API, mode: { case: 'replicated', value: { replicas: 0n } } });
+  await shop.pass(5 * MINUTE);
+  const [, last = assert.fail(), ...others] = shop.messages;
+  const { headers, body } = PAYLOADS.ntfy(last, ORIGIN);
+  assert.deepEqual([headers['x-title'], others], ['Skein alert team: 1 outage closed', []]);
+  assert.match(body, /^CLOSED outage of .*: shop.example.com was stopped or removed/);
+  assert.match(JSON.parse(PAYLOADS.json(last, ORIGIN).body).resolved[0].reason, /or removed/);
+});
+
+test('[ALR17] the messages of a restored cluster say so', async () => {
+  const shop = await Shop.start();
+  const [message = assert.fail()] = shop.received;
+  const { title, restored } = JSON.parse(
+    PAYLOADS.json(message, { ...ORIGIN, isRestored: true }).body,
+  );
+  assert.deepEqual([title, restored], ['Skein alert team (restored cluster): heartbeat', true]);
+});
+
 test('[ALR1] a failover is announced when it happens', async () => {
   const shop = await Shop.start();
   shop.setState('n1', DOWN);
@@ -394,7 +416,7 @@ for (const unattended of [false, true]) {
     const before = shop.received.length;
     await shop.pass(5 * MINUTE);
     assert.ok(shop.codes.includes('rolled-back'));
-    const sent = unattended ? ['release-failed shop', 'rolled-back api'] : [];
+    const sent = unattended ? ['release-failed shop'] : [];
     assert.deepEqual(shop.alerts.flat().toSorted(), sent);
     assert.equal(shop.received.length - before, unattended ? 0 : 5);
   });

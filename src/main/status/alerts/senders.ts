@@ -21,9 +21,15 @@ const SETTLE_MS = { min: 15_000, max: 120_000 } as const;
 const QUORUM_TIMING: Timing = { afterMs: 60_000, windowMs: 0, holdMs: 10_000, gapMs: 10_000 };
 
 export const webhookOf =
-  ({ clusterId, hostname, env }: AlertsContext): Send =>
+  ({ clusterId, hostname, env, store }: AlertsContext): Send =>
   (target, message, signal) =>
-    post(target, message, { clusterId, manager: hostname(), nowMs: env.nowMs(), signal });
+    post(target, message, {
+      clusterId,
+      manager: hostname(),
+      isRestored: store.view(areHeartbeatsHeld),
+      nowMs: env.nowMs(),
+      signal,
+    });
 
 const withoutHeartbeats = (entries: readonly AlertEntry[]): readonly AlertEntry[] =>
   entries.map((entry) => ({ ...entry, alert: { ...entry.alert, heartbeat: undefined } }));

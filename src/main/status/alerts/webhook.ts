@@ -57,19 +57,8 @@ export async function post(
   options: PostOptions,
 ): Promise<string | undefined> {
   if (!isAlertType(alert.type)) return 'this version of Skein does not support its type';
-  const {
-    clusterId,
-    manager,
-    nowMs,
-    signal,
-    timeoutMs = TIMEOUT_MS,
-    proxyEnv = process.env,
-  } = options;
-  const { headers, body } = PAYLOADS[alert.type](message, {
-    alert: alert.name,
-    clusterId,
-    manager,
-  });
+  const { nowMs, signal, timeoutMs = TIMEOUT_MS, proxyEnv = process.env, ...origin } = options;
+  const { headers, body } = PAYLOADS[alert.type](message, { ...origin, alert: alert.name });
   const signature = signingKey.length > 0 && signatureOf(signingKey, message.id, body, nowMs);
   try {
     const target = new URL(url);

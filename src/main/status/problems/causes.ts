@@ -52,6 +52,9 @@ export class Causes {
   /** The root cause, which is no symptom itself. */
   of(problem: Problem): Problem | undefined {
     const { code, kind, objectId, downNodeIds } = problem;
+    // Both report the same failed deploy.
+    if (code === 'rolled-back')
+      return this.#byObject.get(problem.stack)?.find((each) => each.code === 'release-failed');
     if (!classOf(code).canBeSymptom) return undefined;
     if (kind === 'node') return code === 'node-down' ? undefined : this.#downNode([objectId]);
     if (kind === 'volume') return this.#downNode(this.#nodesOfVolume(objectId));

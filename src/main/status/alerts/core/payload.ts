@@ -14,6 +14,8 @@ export type Origin = {
   readonly clusterId: string;
   /** The hostname of the manager that sends. */
   readonly manager: string;
+  /** The cluster was restored and not resumed, so it may be a test beside the original. */
+  readonly isRestored?: boolean;
 };
 
 /** Slack splits a longer text, Discord refuses it, and ntfy turns it into an attachment. */
@@ -35,12 +37,16 @@ function itemJson(item: AlertItem): object {
 }
 
 function json(message: AlertMessage, origin: Origin): Payload {
+  const { alert, clusterId, manager, isRestored = false } = origin;
   return asJson({
     id: message.id,
     type: message.type,
     time: iso(message.createdMs),
-    ...origin,
-    title: titleOf(origin.alert, message),
+    alert,
+    clusterId,
+    manager,
+    restored: isRestored,
+    title: titleOf(origin, message),
     firing: message.firing.map((item) => ({
       ...itemJson(item),
       tasks: item.tasks,
@@ -53,6 +59,7 @@ function json(message: AlertMessage, origin: Origin): Payload {
       ...itemJson(item),
       endedAt: iso(item.endedMs),
       durationSeconds: secondsOf(item),
+      ...(isOutage(item) && { reason: item.reason || null }),
     })),
     ongoing: message.ongoing.map(itemJson),
     omitted: message.omitted,
@@ -63,8 +70,9 @@ function json(message: AlertMessage, origin: Origin): Payload {
 const escapeSlack = (text: string): string =>
   text.replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;');
 
-function slack(message: AlertMessage, { alert, manager }: Origin): Payload {
-  const title = `${titleOf(alert, message)}\n`;
+function slack(message: AlertMessage, origin: Origin): Payload {
+  const { manager } = origin;
+  const title = `${titleOf(origin, message)}\n`;
   const maxBytes = TEXT_MAX.slack - title.length;
   return asJson({
     text: title + bodyOf(message, { manager, maxBytes, escape: escapeSlack }),
@@ -79,8 +87,9 @@ function slack(message: AlertMessage, { alert, manager }: Origin): Payload {
 /** Discord renders no markup in a code block, and only backticks can end one. */
 const escapeDiscord = (text: string): string => text.replaceAll('`', "'");
 
-function discord(message: AlertMessage, { alert, manager }: Origin): Payload {
-  const [start, end] = [`\`\`\`\n${titleOf(alert, message)}\n`, '\n```'];
+function discord(message: AlertMessage, origin: Origin): Payload {
+  const { manager } = origin;
+  const [start, end] = [`\`\`\`\n${titleOf(origin, message)}\n`, '\n```'];
   const maxBytes = TEXT_MAX.discord - start.length - end.length;
   return asJson({
     content: start + bodyOf(message, { manager, maxBytes, escape: escapeDiscord }) + end,
@@ -90,13 +99,14 @@ function discord(message: AlertMessage, { alert, manager }: Origin): Payload {
 }
 
 /** ntfy takes commands from headers, so users' text is only in the body. */
-function ntfy(message: AlertMessage, { alert, manager }: Origin): Payload {
+function ntfy(message: AlertMessage, origin: Origin): Payload {
+  const { manager } = origin;
   const isFiring = message.firing.length > 0;
   const calm = message.type === 'heartbeat' ? 'min' : 'default';
   return {
     headers: {
       'content-type': 'text/plain; charset=utf-8',
-      'x-title': titleOf(alert, message),
+      'x-title': titleOf(origin, message),
       'x-priority': isFiring ? 'high' : calm,
       'x-tags': isFiring || message.ongoing.length > 0 ? 'warning' : 'white_check_mark',
     },

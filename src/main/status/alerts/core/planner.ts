@@ -28,6 +28,7 @@ export const FLAP_HOLD_MAX_MS = 1_800_000;
 /** Only so many problems of a message have a reason and a command, which bounds its stored size. */
 const DETAILED_MAX = 50;
 const ADDRESSES_MAX = 5;
+const ADDRESS_BYTES_MAX = 128;
 
 export type Timing = {
   /** How long a problem must last. */
@@ -61,6 +62,8 @@ export type Input = {
   readonly outages: readonly Outage[];
   /** The keys of the problems that a deploy has already shown to its user, and that need nobody else. */
   readonly reported: ReadonlySet<string>;
+  /** The routes and published ports that are meant to answer. Needed only while a sent outage is open. */
+  readonly addresses?: readonly string[] | undefined;
   /** False while a problem may exist although it is not listed. */
   readonly isComplete: boolean;
 };
@@ -100,7 +103,8 @@ export class Planner {
   /** The listed problems, whichever codes the alert sends. */
   #problems: readonly Problem[] = [];
   #outages: readonly Outage[] = [];
-  /** The keys of the problems that cause an outage. */
+  #addresses: Input['addresses'];
+  /** The keys of the problems that cause an outage which this alert does not send. */
   #ofOutages: ReadonlySet<string> = new Set();
   /** The keys of the problems that the last observation left out as already reported. */
   #withheld: ReadonlySet<string> = new Set();
@@ -119,8 +123,10 @@ export class Planner {
   observe(input: Input, nowMs: number): void {
     const { state, problems, outages, isComplete } = input;
     [this.#observedMs, this.#problems, this.#outages] = [nowMs, problems, outages];
-    this.#ofOutages = new Set(outages.map(({ causedBy }) => causedBy));
+    this.#addresses = input.addresses;
     const listed = this.#see(input, nowMs);
+    const unsent = outages.filter(({ key }) => !listed.has(key));
+    this.#ofOutages = new Set(unsent.map(({ causedBy }) => causedBy));
     const sent = new Set([...state.open, ...(state.pending?.firing ?? [])].map(({ key }) => key));
     const present = listed.union(unconfirmedRecoveries(input, listed.difference(sent)));
     const tracked = sent.union(this.#seen);
@@ -256,7 +262,12 @@ export class Planner {
     const isDown = this.#outages.some((outage) => isAbout(item, outage));
     if (endedMs === undefined || isDown) return undefined;
     const holdMs = Math.min(FLAP_HOLD_MAX_MS, this.#timing.holdMs * 4 ** item.flaps);
-    return this.#observedMs - endedMs >= holdMs ? { ...item, endedMs } : undefined;
+    if (this.#observedMs - endedMs < holdMs) return undefined;
+    const wanted = this.#addresses?.map((each) => clip(each, ADDRESS_BYTES_MAX)) ?? item.addresses;
+    const gone = item.addresses.filter((each) => !wanted.includes(each));
+    const reason =
+      gone.length === 0 ? '' : `${gone.join(', ')} was stopped or removed, and is not back`;
+    return { ...item, endedMs, reason };
   }
 
   #message(fields: Partial<AlertMessage>): AlertMessage {
@@ -302,7 +313,9 @@ function itemOf({ problem, sinceMs }: Seen, flaps: number): AlertItem {
     tasks,
     flaps,
     ...('addresses' in problem && {
-      addresses: problem.addresses.slice(0, ADDRESSES_MAX).map((each) => clip(each, 128)),
+      addresses: problem.addresses
+        .slice(0, ADDRESSES_MAX)
+        .map((each) => clip(each, ADDRESS_BYTES_MAX)),
       causedBy: problem.causedBy,
     }),
   });

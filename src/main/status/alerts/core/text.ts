@@ -19,18 +19,24 @@ const counted = (count: number, noun: string): string[] =>
   count === 0 ? [] : [`${count} ${noun}${count === 1 ? '' : 's'}`];
 
 /** ASCII without users' text, except for the alert's name, which has only letters, digits and `-_.`. */
-export function titleOf(name: string, { type, firing, resolved, omitted }: AlertMessage): string {
-  if (type === 'test') return `Skein alert ${name}: test message`;
-  if (type === 'heartbeat') return `Skein alert ${name}: heartbeat`;
+export function titleOf(
+  { alert, isRestored }: { readonly alert: string; readonly isRestored?: boolean },
+  { type, firing, resolved, omitted }: AlertMessage,
+): string {
+  const start = `Skein alert ${alert}${isRestored === true ? ' (restored cluster)' : ''}`;
+  if (type === 'test') return `${start}: test message`;
+  if (type === 'heartbeat') return `${start}: heartbeat`;
   const begun = firing.filter(isOutage).length;
   const ended = resolved.filter(isOutage).length;
+  const closed = resolved.filter(({ reason }) => reason !== '').length;
   const parts = [
     ...counted(begun, 'outage'),
     ...counted(firing.length + omitted - begun, 'new problem'),
-    ...counted(ended, 'outage').map((text) => `${text} over`),
+    ...counted(ended - closed, 'outage').map((text) => `${text} over`),
+    ...counted(closed, 'outage').map((text) => `${text} closed`),
     ...(resolved.length === ended ? [] : [`${resolved.length - ended} resolved`]),
   ];
-  return `Skein alert ${name}: ${parts.join(', ')}`;
+  return `${start}: ${parts.join(', ')}`;
 }
 
 export const utcText = (ms: number): string =>
@@ -60,7 +66,8 @@ function resolvedText(item: AlertItem): string {
   const at = utcText(item.endedMs);
   if (!isOutage(item)) return `RESOLVED ${subjectOf(item)}, at ${at}`;
   const duration = durationText(durationOf(secondsOf(item) * 1000));
-  return `RESOLVED outage of ${siteOf(item)}, at ${at}, after ${duration}`;
+  const text = `outage of ${siteOf(item)}, at ${at}, after ${duration}`;
+  return item.reason === '' ? `RESOLVED ${text}` : `CLOSED ${text}: ${item.reason}`;
 }
 
 const ongoingText = (item: AlertItem): string =>
