@@ -10,6 +10,7 @@ import { durationMs, millisOf } from '../../../shared/model/time.ts';
 import { stackOf } from '../../../shared/stack/labels.ts';
 import type { Service } from '../../../shared/wire/gen/objects.ts';
 import { Problem, type ServiceCondition } from '../../../shared/wire/gen/problems.ts';
+import { UpdateStatusUpdateState } from '../../../shared/wire/gen/types.ts';
 import { type VolumeRecord, VolumeRecordState } from '../../../shared/wire/gen/volume_records.ts';
 import type { View } from '../../cluster/store/view.ts';
 import { isLost, remainingCopies } from '../../workloads/volumes/moves/wishes.ts';
@@ -114,10 +115,6 @@ function described(view: View, key: string, { servers, down, cause }: Facts): Ou
         state === VolumeRecordState.BOUND && users.some(({ service }) => names.includes(service)),
     )
     .filter((record) => isLost(view, record));
-  const hasFault = cause?.kind === 'service';
-  const otherwise = hasFault
-    ? 'it stays down until that problem ends'
-    : 'it returns when its tasks have started on a node that is up';
   return {
     ...Problem.create({
       key,
@@ -130,8 +127,16 @@ function described(view: View, key: string, { servers, down, cause }: Facts): Ou
       causedBy: cause?.key ?? '',
     }),
     addresses: [...new Set(servers.flatMap(addressesOf))],
-    next: stranded.map((record) => fateOf(view, record)).join('; ') || otherwise,
+    next: stranded.map((record) => fateOf(view, record)).join('; ') || outlookOf(down, cause),
   };
+}
+
+function outlookOf(down: readonly Service[], cause: Problem | undefined): string {
+  if (cause?.kind !== 'service')
+    return 'it returns when its tasks have started on a node that is up';
+  return down.some(({ updateStatus }) => updateStatus?.state === UpdateStatusUpdateState.UPDATING)
+    ? 'its update is still in progress, and may be rolled back if it fails'
+    : 'it stays down until that problem ends';
 }
 
 /** What becomes of a volume whose node is down. */

@@ -368,6 +368,15 @@ test('[ALR14] the outage of a site that is scaled to zero is closed, but not res
   assert.match(JSON.parse(PAYLOADS.json(last, ORIGIN).body).resolved[0].reason, /or removed/);
 });
 
+test('[ALR13] the outage of an update in progress says that it may be rolled back', async () => {
+  const shop = await Shop.start();
+  shop.startMs = () => 60 * MINUTE;
+  await shop.deploy('api', 'late', API);
+  await shop.pass(15 * MINUTE);
+  const outage = shop.messages.flatMap(({ firing }) => firing).find(({ next }) => next !== '');
+  assert.match(outage?.next ?? '', /update is still in progress/);
+});
+
 test('[ALR17] the messages of a restored cluster say so', async () => {
   const shop = await Shop.start();
   const [message = assert.fail()] = shop.received;
