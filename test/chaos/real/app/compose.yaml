@@ -33,6 +33,7 @@ services:
     secrets: [db_password]
     volumes: [*runtime]
     networks: [back]
+    depends_on: [db]
     ports: ['8080:8000']
     x-skein:
       routes: [shop.localhost]
