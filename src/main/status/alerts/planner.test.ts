@@ -252,6 +252,23 @@ test('[ALR13] an older cause waits for its outage, unless the alert does not sen
   }
 });
 
+test('[ALR13] short outages add up only if they have the same cause', () => {
+  for (const [second, expected] of [
+    ['a', [['+o']]],
+    ['b', []],
+  ] as const) {
+    const world = new World();
+    for (const causedBy of ['a', second]) {
+      const outage = Problem.create({ key: 'o', code: 'outage', causedBy });
+      world.outages = [{ ...outage, addresses: [], next: '' }];
+      world.run(20_000);
+      world.outages = [];
+      world.run(25_000);
+    }
+    assert.deepEqual(world.changes, expected);
+  }
+});
+
 test('[ALR15] a reported problem is sent only if the alert names its code', () => {
   const [all, named] = [new World(), new World({ only: ['rolled-back'] })];
   for (const world of [all, named]) {

@@ -150,7 +150,7 @@ export class Planner {
     );
     const keys = new Set(wanted.map(({ key }) => key));
     for (const problem of wanted) {
-      const old = this.#seen.get(problem.key);
+      const old = this.#continuedBy(problem);
       const sinceMs = old?.sinceMs ?? Math.min(millisOf(problem.since) || nowMs, nowMs);
       const isSymptom = !isOutage(problem) && keys.has(problem.causedBy);
       // A task gets the full time to recover after its cause has ended.
@@ -162,6 +162,13 @@ export class Planner {
     }
     this.#withheld = withheld;
     return keys;
+  }
+
+  /** After a gap, an outage with another cause is a new one. */
+  #continuedBy(problem: Problem): Seen | undefined {
+    const old = this.#seen.get(problem.key);
+    const hasReturned = isOutage(problem) && this.#absent.has(problem.key);
+    return hasReturned && old?.problem.causedBy !== problem.causedBy ? undefined : old;
   }
 
   /** The next action, as of the last `observe`. To be called only when the previous action has finished. */
