@@ -49,13 +49,15 @@ const BINDS_STACK = `services:
     volumes: [./data:/data, ./note:/data/note, ./tools:/usr/local/bin:ro]
 `;
 
-const CI_STACK = `services:
+const CI_STACK = `volumes: { data: {} }
+services:
   web:
     build:
       dockerfile_inline: "FROM node:26-alpine\\nCOPY --from=lib /word /"
       additional_contexts: [lib=service:lib]
     command: [node, -e, "console.log('started'); http.createServer((_, r) => r.end()).listen(80)"]
     stop_grace_period: 0s
+    volumes: [data:/data]
     x-skein: { routes: [{ host: app.test, port: 80 }] }
   lib:
     build: { dockerfile_inline: "FROM scratch\\nCOPY word /" }
@@ -266,7 +268,7 @@ test('from a laptop to HTTPS in three commands', { skip, timeout: 900_000 }, asy
 
   const needsBuildx = { skip: !existsSync(BUILDX_DIRECTORY) && 'needs docker-buildx' };
   await t.test(
-    "[TOK24] a deployer's key deploys its stack with BuildKit, and has no shell",
+    "[TOK24] [BAK74] a deployer's key deploys its stack with BuildKit, backs it up, and has no shell",
     needsBuildx,
     async () => {
       for (const host of [laptop, one])
@@ -290,6 +292,20 @@ test('from a laptop to HTTPS in three commands', { skip, timeout: 900_000 }, asy
       );
       assert.match(await skein('run', asCi, '-T', 'app_web', '--', 'cat', '/word'), /^first$/m);
 
+      await laptop.write('passphrase', 'for this test only\n');
+      await skein(
+        'backup',
+        'target',
+        'create',
+        'vault',
+        '/root/vault',
+        '--passphrase-file=passphrase',
+      );
+      await skein('volume', 'update', '--backup-to=vault', 'app_data');
+      await skein('backup', 'create', asCi, 'app');
+      assert.match(await skein('backup', 'ls', '--format=json', 'app'), /"byDeployer":true/);
+      await skein('volume', 'update', '--no-backup', 'app_data');
+
       await laptop.write('app/compose.yaml', `${CI_STACK}    privileged: true\n`);
       assert.match(
         (await trySkein(...deploy, '--dry-run')).stderr,
@@ -304,12 +320,13 @@ test('from a laptop to HTTPS in three commands', { skip, timeout: 900_000 }, asy
     },
   );
 
-  await t.test("BuildKit builds through Skein's Docker socket", needsBuildx, async () => {
-    await one.write('image/Dockerfile', 'FROM scratch\nCOPY Dockerfile /\n');
-    const build =
-      'DOCKER_BUILDKIT=1 DOCKER_HOST=unix://$(ls /run/skein/*docker.sock) docker build -q image';
-    assert.match(await one.sh(build), /^sha256:/);
-  });
+  if (RUNS_LONG)
+    await t.test("BuildKit builds through Skein's Docker socket", needsBuildx, async () => {
+      await one.write('image/Dockerfile', 'FROM scratch\nCOPY Dockerfile /\n');
+      const build =
+        'DOCKER_BUILDKIT=1 DOCKER_HOST=unix://$(ls /run/skein/*docker.sock) docker build -q image';
+      assert.match(await one.sh(build), /^sha256:/);
+    });
 
   await t.test(
     "[TOK25] a new manager accepts a teammate's key, until its token is removed",
