@@ -243,7 +243,7 @@ async function addJointRestore(a: StoredHost): Promise<void> {
 }
 
 async function addDeployerBackup(a: StoredHost): Promise<void> {
-  await using cluster = connect(join(HOME, 'a/control.sock'));
+  using cluster = connect(join(HOME, 'a/control.sock'));
   const recordIds = [JSON.parse(await a.sh('skein backup ls --format json shop_data')).volumeId];
   const { errors } = await cluster.backups.CreateDeployerBackup({ stack: 'shop', recordIds });
   assert.deepEqual(errors, []);
