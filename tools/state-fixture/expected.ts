@@ -8,6 +8,8 @@ import { MeshFile } from '../../src/main/network/mesh/mesh-file.ts';
 import { loadTaskKey } from '../../src/main/runtime/node/task-key.ts';
 import { alertStates } from '../../src/main/status/alert-records/stored.ts';
 import { backupStates } from '../../src/main/workloads/volumes/backup-state.ts';
+import { removedRepositories } from '../../src/main/workloads/volumes/backups/repository-stacks.ts';
+import { backupStarts } from '../../src/main/workloads/volumes/backups/starts.ts';
 import { anonymousRecords } from '../../src/main/workloads/volumes/node-data/kept-volumes.ts';
 import { serviceMountsRecords } from '../../src/main/workloads/volumes/node-data/stored.ts';
 import { volumePolicies, volumeRecords } from '../../src/main/workloads/volumes/stored.ts';
@@ -74,6 +76,9 @@ const EXPECTED = {
       .some(({ serviceId, isDetached }) => serviceId === '' && !isDetached),
   'a wait for after_restore': ({ resources }) =>
     backupStates.among(resources).some(({ hookOperationId }) => hookOperationId !== ''),
+  'a started backup': ({ resources }) => backupStarts.among(resources).length > 0,
+  "a removed volume's repository": ({ resources }) =>
+    removedRepositories.among(resources).length > 0,
   'an unset variable': ({ services }) =>
     services.some(({ spec }) => containerOf(spec).env.includes('UNSET_IN_FIXTURE')),
   'CPU shares': ({ services }) =>

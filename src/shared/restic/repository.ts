@@ -271,8 +271,12 @@ export class Repository {
     await this.#forget(ids);
   }
 
-  /** Removes the host's snapshots that the retention does not keep. `prune` frees their space. */
-  async forget(host: string, keep: VolumeRetention): Promise<void> {
+  /** Removes the host's snapshots that the retention does not keep, and that have none of the tags. `prune` frees their space. */
+  async forget(
+    host: string,
+    keep: VolumeRetention,
+    keptTags: readonly string[] = [],
+  ): Promise<void> {
     const { last, hourly, daily, weekly, monthly, yearly } = keep;
     const rules = Object.entries({
       last: Math.max(1, last),
@@ -283,7 +287,7 @@ export class Repository {
       yearly,
     });
     const flags = rules.map(([unit, count]) => `--keep-${unit}=${count}`);
-    flags.push(`--keep-tag=${MARKER_TAG}`);
+    flags.push(...[MARKER_TAG, ...keptTags].map((tag) => `--keep-tag=${tag}`));
     await this.#forget(['--quiet', `--host=${host}`, '--group-by=host', ...flags]);
   }
 

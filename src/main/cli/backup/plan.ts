@@ -9,6 +9,7 @@ import type { NamedVolume } from '../../../shared/wire/gen/volumes.ts';
 import { CommandError, ExitCode } from '../command-error.ts';
 import { isUnavailable } from '../volume/notes.ts';
 import { backupAge, backupTime, backupTitle } from './present.ts';
+import { unknownBackupError } from './unknown.ts';
 import { defaultsOf, isNamedBy } from './same-pause.ts';
 import { dataTimeOf } from '../../../shared/model/backups/restore-points.ts';
 import { isJob } from '../../../shared/model/checks/service-checks.ts';
@@ -37,6 +38,11 @@ export type PlannedRestore = {
   readonly name: string;
 };
 
+const candidateOf = (backup: VolumeBackup) => ({
+  id: backup.id,
+  timeMs: millisOf(dataTimeOf(backup)),
+});
+
 /** @throws CommandError if there is none, or if a target that may have a newer one cannot be read */
 export async function chooseBackup(
   cluster: Cluster,
@@ -52,6 +58,9 @@ export async function chooseBackup(
     id === undefined && errors.length === 0
       ? defaultsOf({ ...selector, backups }).at(-1)
       : undefined;
+  const unknown = id === undefined ? backups.findLast(({ isUnknown }) => isUnknown) : undefined;
+  if (unknown !== undefined)
+    throw unknownBackupError(`volume ${name}`, candidateOf(unknown), newest && candidateOf(newest));
   const last = backups.findLast(({ isIncomplete }) => !isIncomplete);
   if (newest && last?.isOfOtherCluster && backups.indexOf(last) > backups.indexOf(newest))
     note(

@@ -3,6 +3,7 @@ import {
   apartText,
   isOfDeployer,
   isOfOtherCluster,
+  isUnknown,
   pointIdOf,
   type RestorePoint,
   dataTimeOf,
@@ -37,10 +38,16 @@ export const VOLUME_COLUMN: Column<VolumeBackup> = {
 };
 
 /** None if all rows are this cluster's. */
-export const clusterColumns = <T>(rows: readonly T[], isOther: (row: T) => boolean): Column<T>[] =>
-  rows.some(isOther)
-    ? [{ title: 'cluster', cell: (row) => (isOther(row) ? 'another' : 'this') }]
-    : [];
+export function clusterColumns<T>(
+  rows: readonly T[],
+  backupsOf: (row: T) => readonly VolumeBackup[],
+): Column<T>[] {
+  const cell = (row: T): string => {
+    if (backupsOf(row).some((each) => each.isUnknown)) return 'unknown';
+    return backupsOf(row).some((each) => each.isOfOtherCluster) ? 'another' : 'this';
+  };
+  return rows.every((row) => cell(row) === 'this') ? [] : [{ title: 'cluster', cell }];
+}
 
 export const backupJson = (backup: VolumeBackup) => ({
   id: backup.id,
@@ -52,6 +59,7 @@ export const backupJson = (backup: VolumeBackup) => ({
   empty: backup.isEmpty,
   incomplete: backup.isIncomplete,
   otherCluster: backup.isOfOtherCluster,
+  ...(backup.isUnknown && { unknown: true }),
   ...(backup.point && {
     point: pointIdOf(backup),
     stack: backup.point.stack,
@@ -118,6 +126,7 @@ export const pointJson = (point: RestorePoint) => ({
   apartMs: point.apartMs,
   complete: point.isComplete,
   otherCluster: isOfOtherCluster(point),
+  ...(isUnknown(point) && { unknown: true }),
   byDeployer: isOfDeployer(point),
   missing: point.missing.map(({ name }) => name),
   backups: point.backups.map(backupJson),

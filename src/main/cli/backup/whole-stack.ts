@@ -6,6 +6,7 @@ import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { defaultPoint, hasVolume } from '../../../shared/model/backups/default-point.ts';
 import {
   apartText,
+  isUnknown,
   pointIdOf,
   type RestorePoint,
   restorePoints,
@@ -20,6 +21,7 @@ import { type Choice, type PlannedRestore, plannedTitle, targetWords } from './p
 import { stackVolumes } from './stack-volumes.ts';
 import { referenceOf } from '../../../shared/model/data/volume-reference.ts';
 import { anonymousNotes, intoSuccessors, latestNameOf } from './anonymous.ts';
+import { unknownBackupError } from './unknown.ts';
 import { isNamedBy } from './same-pause.ts';
 import { dataOfStack } from '../../../shared/model/data/failover-mismatch.ts';
 import { volumeTitle } from '../../../shared/model/data/volume-titles.ts';
@@ -80,6 +82,9 @@ export function choosePoint(
   }
   const among = preferOwn(points, volumes);
   const point = defaultPoint(among, wanted);
+  const unknown = points.filter(isUnknown);
+  const rival = unknown.findLast(({ isComplete }) => isComplete) ?? unknown.at(-1);
+  if (rival !== undefined) throw unknownBackupError(title, rival, point);
   if (point === undefined) return undefined;
   const isWhole = (each: RestorePoint): boolean =>
     each.isComplete && wanted.every((name) => hasVolume(each, name));

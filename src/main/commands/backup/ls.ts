@@ -17,11 +17,7 @@ import { combined, CommandError } from '../../cli/command-error.ts';
 import { withCluster } from '../../cli/connection.ts';
 import { realEnv } from '../../env.ts';
 import type { Cluster } from '../../../shared/client/cluster.ts';
-import {
-  isOfOtherCluster,
-  type RestorePoint,
-  restorePoints,
-} from '../../../shared/model/backups/restore-points.ts';
+import { type RestorePoint, restorePoints } from '../../../shared/model/backups/restore-points.ts';
 import { stackVolumes } from '../../cli/backup/stack-volumes.ts';
 import { listVolumes } from '../../cli/volume/lookup.ts';
 import type { ListBackupsResponse } from '../../../shared/wire/gen/backups.ts';
@@ -50,7 +46,7 @@ export class BackupLsCommand extends ClientCommand {
   static override summary =
     "List a stack's restore points or the backups of volumes, the oldest first";
   static override description =
-    'The list is read from the targets. It includes the backups of removed volumes, and of volumes of other clusters, that have the same name. Those of another cluster are marked, and are restored only with --id.';
+    'The list is read from the targets. It includes the backups of removed volumes, and of volumes of other clusters, that have the same name. Those of another cluster, and those that this cluster has no record of starting, are marked, and are restored only with --id.';
   static override names = { volume: 'backup' } as const;
   static override args = {
     volume: Args.string({
@@ -83,7 +79,7 @@ export class BackupLsCommand extends ClientCommand {
         id: ({ id }) => id,
         columns: () => [
           ...pointColumns(realEnv.nowMs(), runningPointIds),
-          ...clusterColumns(points, isOfOtherCluster),
+          ...clusterColumns(points, (each) => each.backups),
         ],
         json: (point) => ({ ...pointJson(point), inProgress: isRunning(point, runningPointIds) }),
       });
@@ -95,7 +91,7 @@ export class BackupLsCommand extends ClientCommand {
           ...backupColumns(realEnv.nowMs()),
           ...(args.volume === undefined ? [VOLUME_COLUMN] : []),
           ...(backups.some(({ point }) => point) ? POINT_OF_BACKUP_COLUMNS : []),
-          ...clusterColumns(backups, (each) => each.isOfOtherCluster),
+          ...clusterColumns(backups, (each) => [each]),
         ],
         json: backupJson,
       });

@@ -167,6 +167,23 @@ test("[BAK71] another cluster's point is marked, and restored only by its ID", a
   assert.match(stdout, /CLUSTER\np1 .* this\np2 .* another\n/);
 });
 
+test('[BAK78] an unknown point is marked, and a restore without an ID names it and the newest own one', async () => {
+  const unknown = point(1).map((each) => ({ ...each, isOfOtherCluster: true, isUnknown: true }));
+  const listed = [...unknown, ...point(2)];
+  for (const words of ['shop', 'db media', 'db', 'db --separately', 'db --as old', '--lost']) {
+    await assert.rejects(restore(words, listed), /--id \w+1 or --id \w+2\. .*skein backup resume/);
+    await assert.rejects(restore(words, unknown), /To restore it, add --id \w+1\./);
+  }
+  assert.match(await restore('shop --id p1', listed), /^db1\+media1\n/);
+  assert.match(await restore('shop --id p2', listed), /^db2\+media2\n/);
+  const backups = implement('Backups', {
+    ListBackups: ({ name }) => ListBackupsResponse.create({ backups: name ? [] : listed }),
+  });
+  await using own = await openControlSocket({ services: [backups] });
+  const { stdout } = await run('backup:ls', ['shop'], new FakeTerminal(), own);
+  assert.match(stdout, /CLUSTER\np1 .* unknown\np2 .* this\n/);
+});
+
 test('backup ls tells a point that is being made from one that has failed', async () => {
   const listed = [1, 2].flatMap((number) => point(number, ['db'], ['db', 'media']));
   const backups = implement('Backups', {

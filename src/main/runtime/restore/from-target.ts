@@ -4,7 +4,11 @@ import { CLUSTER_REPOSITORY } from '../../../shared/model/backups/backups.ts';
 import { hasFailure } from '../../../shared/restic/output.ts';
 import type { Snapshot } from '../../../shared/restic/repository.ts';
 import { claimFilesOf } from '../../workloads/volumes/backups/claim-files.ts';
-import { isInHistory, parseClaims } from '../../workloads/volumes/backups/core/claims.ts';
+import {
+  isInHistory,
+  parseClaims,
+  UNKNOWN_TAG,
+} from '../../workloads/volumes/backups/core/claims.ts';
 import { localRepository } from '../../workloads/volumes/backups/local-restic.ts';
 
 export type TargetSource = Pick<BackupRepository, 'location' | 'password' | 'credentials'> & {
@@ -31,8 +35,14 @@ function choose(snapshots: readonly Snapshot[], id: string | undefined): Snapsho
   }
   const [only, other] = newest;
   if (only === undefined) throw new Error('no volume was ever backed up to it');
-  if (other === undefined) return only;
-  throw new Error(`it has backups of several clusters; choose one with --id: ${listing(newest)}`);
+  if (other !== undefined)
+    throw new Error(`it has backups of several clusters; choose one with --id: ${listing(newest)}`);
+  const unknown = complete.find((each) => only.tags.includes(UNKNOWN_TAG + each.id));
+  if (unknown === undefined) return only;
+  throw new Error(
+    `the cluster that saved ${listing([only])} had no record of saving ${listing([unknown])}, which may have newer contents. ` +
+      'That happens when a manager returns to a snapshot. Choose one with "skein cluster restore --id"',
+  );
 }
 
 /** Without the states that a cluster saved after it was replaced (BAK71). A snapshot's host is its cluster's ID. */

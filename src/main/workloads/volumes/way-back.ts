@@ -18,6 +18,7 @@ import { type VolumeRecord, VolumeRecordState } from '../../../shared/wire/gen/v
 import type { Stored } from '../../cluster/store/record-kind.ts';
 import type { View } from '../../cluster/store/view.ts';
 import { backupStateOf, lastPointOf } from './backup-state.ts';
+import { undecidedBackups } from './backups/unknown.ts';
 import { settingsOf, volumeRecords } from './stored.ts';
 import type { ReleasesContext } from '../releases/context.ts';
 import { dataOfJob, originOf, releaseAt, volumesOf } from './restored-data.ts';
@@ -234,5 +235,10 @@ async function ofRollback(
 export async function wayBack(context: Context, request: GetWayBackRequest): Promise<WayBack> {
   const stored = context.store.view((view) => releasesOf(view, request.stack));
   const releases = stored.map(({ release }) => release);
-  return (request.dataAt === undefined ? ofRollback : ofData)(context, request, releases);
+  if (request.dataAt !== undefined) return ofData(context, request, releases);
+  const way = await ofRollback(context, request, releases);
+  const unknown = context.store
+    .view(undecidedBackups)
+    .findLast(({ stack }) => stack === request.stack);
+  return { ...way, unknownPointId: unknown?.pointId ?? '' };
 }

@@ -30,6 +30,10 @@ export const pointIdOf = ({ pauseId, id }: VolumeBackup): string => shortBackupI
 export const isOfOtherCluster = ({ backups }: RestorePoint): boolean =>
   backups.some((backup) => backup.isOfOtherCluster);
 
+/** While there is such a point, a restore needs an ID (BAK78). */
+export const isUnknown = ({ backups }: RestorePoint): boolean =>
+  backups.some((backup) => backup.isUnknown);
+
 export const isOfDeployer = ({ backups }: RestorePoint): boolean =>
   backups.some(({ point }) => point?.isOfDeployer);
 

@@ -63,6 +63,7 @@ const CLASSES = {
   'backup-empty': ORDINARY,
   'backup-hook': ORDINARY,
   'backup-read-only': ORDINARY,
+  'unknown-backup': ORDINARY,
   'after-restore': ORDINARY,
   'drill-failed': ORDINARY,
   'drill-overdue': ORDINARY,

@@ -387,6 +387,365 @@ export const BackupWriter: Codec<BackupWriter> = {
   },
 };
 
+export type BackupStarts = {
+  readonly terms: readonly BackupStartsTerm[];
+  readonly recentIds: readonly string[];
+  readonly forgottenUpTo: number;
+};
+
+const KNOWN_BackupStarts: ReadonlySet<number> = new Set([1, 2, 3]);
+export const BackupStarts: Codec<BackupStarts> = {
+  name: 'skein.v1.BackupStarts',
+  create(init: Init<BackupStarts> = {}): BackupStarts {
+    return {
+      terms: (init.terms ?? []).map((v) => BackupStartsTerm.create(v)),
+      recentIds: [...(init.recentIds ?? [])],
+      forgottenUpTo: init.forgottenUpTo ?? 0,
+    };
+  },
+  encode: (message) => encodeWith(BackupStarts.write, message),
+  decode: (bytes) => decodeWith('skein.v1.BackupStarts', BackupStarts.read, bytes),
+  write(w: Writer, m: BackupStarts): void {
+    let mark = 0;
+    if (m.forgottenUpTo !== 0) {
+      w.varint(m.forgottenUpTo);
+      w.varint(24);
+    }
+    for (let i = m.recentIds.length - 1; i >= 0; i -= 1) {
+      w.string(m.recentIds[i]!);
+      w.varint(18);
+    }
+    for (let i = m.terms.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      BackupStartsTerm.write(w, m.terms[i]!);
+      w.close(mark);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): BackupStarts {
+    let inner = 0;
+    const _terms: BackupStartsTerm[] = [];
+    const _recentIds: string[] = [];
+    let _forgottenUpTo: number = 0;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _terms.push(BackupStartsTerm.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        case 18:
+          _recentIds.push(r.string());
+          break;
+        case 24:
+          _forgottenUpTo = r.uint32();
+          break;
+        default:
+          r.skip(tag, KNOWN_BackupStarts);
+      }
+    }
+    return {
+      terms: _terms,
+      recentIds: _recentIds,
+      forgottenUpTo: _forgottenUpTo,
+    };
+  },
+};
+
+export type BackupStartsTerm = {
+  readonly id: string;
+  readonly last: number;
+};
+
+const KNOWN_BackupStartsTerm: ReadonlySet<number> = new Set([1, 2]);
+export const BackupStartsTerm: Codec<BackupStartsTerm> = {
+  name: 'skein.v1.BackupStarts.Term',
+  create(init: Init<BackupStartsTerm> = {}): BackupStartsTerm {
+    return {
+      id: init.id ?? '',
+      last: init.last ?? 0,
+    };
+  },
+  encode: (message) => encodeWith(BackupStartsTerm.write, message),
+  decode: (bytes) => decodeWith('skein.v1.BackupStarts.Term', BackupStartsTerm.read, bytes),
+  write(w: Writer, m: BackupStartsTerm): void {
+    if (m.last !== 0) {
+      w.varint(m.last);
+      w.varint(16);
+    }
+    if (m.id !== '') {
+      w.string(m.id);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): BackupStartsTerm {
+    let _id: string = '';
+    let _last: number = 0;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _id = r.string();
+          break;
+        case 16:
+          _last = r.uint32();
+          break;
+        default:
+          r.skip(tag, KNOWN_BackupStartsTerm);
+      }
+    }
+    return {
+      id: _id,
+      last: _last,
+    };
+  },
+};
+
+export type UnknownBackup = {
+  readonly id: string;
+  readonly pointId: string;
+  readonly stack: string;
+  readonly dataAt: Timestamp | undefined;
+  readonly isDecided: boolean;
+};
+
+const KNOWN_UnknownBackup: ReadonlySet<number> = new Set([1, 2, 3, 4, 5]);
+export const UnknownBackup: Codec<UnknownBackup> = {
+  name: 'skein.v1.UnknownBackup',
+  create(init: Init<UnknownBackup> = {}): UnknownBackup {
+    return {
+      id: init.id ?? '',
+      pointId: init.pointId ?? '',
+      stack: init.stack ?? '',
+      dataAt: init.dataAt === undefined ? undefined : Timestamp.create(init.dataAt),
+      isDecided: init.isDecided ?? false,
+    };
+  },
+  encode: (message) => encodeWith(UnknownBackup.write, message),
+  decode: (bytes) => decodeWith('skein.v1.UnknownBackup', UnknownBackup.read, bytes),
+  write(w: Writer, m: UnknownBackup): void {
+    let mark = 0;
+    if (m.isDecided !== false) {
+      w.bool(m.isDecided);
+      w.varint(40);
+    }
+    if (m.dataAt !== undefined) {
+      mark = w.length;
+      Timestamp.write(w, m.dataAt);
+      w.close(mark);
+      w.varint(34);
+    }
+    if (m.stack !== '') {
+      w.string(m.stack);
+      w.varint(26);
+    }
+    if (m.pointId !== '') {
+      w.string(m.pointId);
+      w.varint(18);
+    }
+    if (m.id !== '') {
+      w.string(m.id);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): UnknownBackup {
+    let inner = 0;
+    let _id: string = '';
+    let _pointId: string = '';
+    let _stack: string = '';
+    let _dataAt: Timestamp | undefined;
+    let _isDecided: boolean = false;
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _id = r.string();
+          break;
+        case 18:
+          _pointId = r.string();
+          break;
+        case 26:
+          _stack = r.string();
+          break;
+        case 34:
+          _dataAt = Timestamp.read(r, (inner = r.nested(end)));
+          r.leave(inner);
+          break;
+        case 40:
+          _isDecided = r.bool();
+          break;
+        default:
+          r.skip(tag, KNOWN_UnknownBackup);
+      }
+    }
+    return {
+      id: _id,
+      pointId: _pointId,
+      stack: _stack,
+      dataAt: _dataAt,
+      isDecided: _isDecided,
+    };
+  },
+};
+
+export type UnknownBackups = {
+  readonly targetId: string;
+  readonly name: string;
+  readonly backups: readonly UnknownBackup[];
+};
+
+const KNOWN_UnknownBackups: ReadonlySet<number> = new Set([1, 2, 3]);
+export const UnknownBackups: Codec<UnknownBackups> = {
+  name: 'skein.v1.UnknownBackups',
+  create(init: Init<UnknownBackups> = {}): UnknownBackups {
+    return {
+      targetId: init.targetId ?? '',
+      name: init.name ?? '',
+      backups: (init.backups ?? []).map((v) => UnknownBackup.create(v)),
+    };
+  },
+  encode: (message) => encodeWith(UnknownBackups.write, message),
+  decode: (bytes) => decodeWith('skein.v1.UnknownBackups', UnknownBackups.read, bytes),
+  write(w: Writer, m: UnknownBackups): void {
+    let mark = 0;
+    for (let i = m.backups.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      UnknownBackup.write(w, m.backups[i]!);
+      w.close(mark);
+      w.varint(26);
+    }
+    if (m.name !== '') {
+      w.string(m.name);
+      w.varint(18);
+    }
+    if (m.targetId !== '') {
+      w.string(m.targetId);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): UnknownBackups {
+    let inner = 0;
+    let _targetId: string = '';
+    let _name: string = '';
+    const _backups: UnknownBackup[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _targetId = r.string();
+          break;
+        case 18:
+          _name = r.string();
+          break;
+        case 26:
+          _backups.push(UnknownBackup.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        default:
+          r.skip(tag, KNOWN_UnknownBackups);
+      }
+    }
+    return {
+      targetId: _targetId,
+      name: _name,
+      backups: _backups,
+    };
+  },
+};
+
+export type RemovedRepositories = {
+  readonly repositories: readonly RemovedRepositoriesEntry[];
+};
+
+const KNOWN_RemovedRepositories: ReadonlySet<number> = new Set([1]);
+export const RemovedRepositories: Codec<RemovedRepositories> = {
+  name: 'skein.v1.RemovedRepositories',
+  create(init: Init<RemovedRepositories> = {}): RemovedRepositories {
+    return {
+      repositories: (init.repositories ?? []).map((v) => RemovedRepositoriesEntry.create(v)),
+    };
+  },
+  encode: (message) => encodeWith(RemovedRepositories.write, message),
+  decode: (bytes) => decodeWith('skein.v1.RemovedRepositories', RemovedRepositories.read, bytes),
+  write(w: Writer, m: RemovedRepositories): void {
+    let mark = 0;
+    for (let i = m.repositories.length - 1; i >= 0; i -= 1) {
+      mark = w.length;
+      RemovedRepositoriesEntry.write(w, m.repositories[i]!);
+      w.close(mark);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): RemovedRepositories {
+    let inner = 0;
+    const _repositories: RemovedRepositoriesEntry[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _repositories.push(RemovedRepositoriesEntry.read(r, (inner = r.nested(end))));
+          r.leave(inner);
+          break;
+        default:
+          r.skip(tag, KNOWN_RemovedRepositories);
+      }
+    }
+    return {
+      repositories: _repositories,
+    };
+  },
+};
+
+export type RemovedRepositoriesEntry = {
+  readonly recordId: string;
+  readonly stacks: readonly string[];
+};
+
+const KNOWN_RemovedRepositoriesEntry: ReadonlySet<number> = new Set([1, 2]);
+export const RemovedRepositoriesEntry: Codec<RemovedRepositoriesEntry> = {
+  name: 'skein.v1.RemovedRepositories.Entry',
+  create(init: Init<RemovedRepositoriesEntry> = {}): RemovedRepositoriesEntry {
+    return {
+      recordId: init.recordId ?? '',
+      stacks: [...(init.stacks ?? [])],
+    };
+  },
+  encode: (message) => encodeWith(RemovedRepositoriesEntry.write, message),
+  decode: (bytes) =>
+    decodeWith('skein.v1.RemovedRepositories.Entry', RemovedRepositoriesEntry.read, bytes),
+  write(w: Writer, m: RemovedRepositoriesEntry): void {
+    for (let i = m.stacks.length - 1; i >= 0; i -= 1) {
+      w.string(m.stacks[i]!);
+      w.varint(18);
+    }
+    if (m.recordId !== '') {
+      w.string(m.recordId);
+      w.varint(10);
+    }
+  },
+  read(r: Reader, end: number): RemovedRepositoriesEntry {
+    let _recordId: string = '';
+    const _stacks: string[] = [];
+    while (r.position < end) {
+      const tag = r.tag();
+      switch (tag) {
+        case 10:
+          _recordId = r.string();
+          break;
+        case 18:
+          _stacks.push(r.string());
+          break;
+        default:
+          r.skip(tag, KNOWN_RemovedRepositoriesEntry);
+      }
+    }
+    return {
+      recordId: _recordId,
+      stacks: _stacks,
+    };
+  },
+};
+
 export type BackupRepository = {
   readonly location: string;
   readonly targetId: string;
@@ -1123,9 +1482,10 @@ export type VolumeBackup = {
   readonly isIncomplete: boolean;
   readonly point: BackupPoint | undefined;
   readonly isOfOtherCluster: boolean;
+  readonly isUnknown: boolean;
 };
 
-const KNOWN_VolumeBackup: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11]);
+const KNOWN_VolumeBackup: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12]);
 export const VolumeBackup: Codec<VolumeBackup> = {
   name: 'skein.v1.VolumeBackup',
   create(init: Init<VolumeBackup> = {}): VolumeBackup {
@@ -1141,12 +1501,17 @@ export const VolumeBackup: Codec<VolumeBackup> = {
       isIncomplete: init.isIncomplete ?? false,
       point: init.point === undefined ? undefined : BackupPoint.create(init.point),
       isOfOtherCluster: init.isOfOtherCluster ?? false,
+      isUnknown: init.isUnknown ?? false,
     };
   },
   encode: (message) => encodeWith(VolumeBackup.write, message),
   decode: (bytes) => decodeWith('skein.v1.VolumeBackup', VolumeBackup.read, bytes),
   write(w: Writer, m: VolumeBackup): void {
     let mark = 0;
+    if (m.isUnknown !== false) {
+      w.bool(m.isUnknown);
+      w.varint(96);
+    }
     if (m.isOfOtherCluster !== false) {
       w.bool(m.isOfOtherCluster);
       w.varint(88);
@@ -1209,6 +1574,7 @@ export const VolumeBackup: Codec<VolumeBackup> = {
     let _isIncomplete: boolean = false;
     let _point: BackupPoint | undefined;
     let _isOfOtherCluster: boolean = false;
+    let _isUnknown: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1247,6 +1613,9 @@ export const VolumeBackup: Codec<VolumeBackup> = {
         case 88:
           _isOfOtherCluster = r.bool();
           break;
+        case 96:
+          _isUnknown = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_VolumeBackup);
       }
@@ -1263,6 +1632,7 @@ export const VolumeBackup: Codec<VolumeBackup> = {
       isIncomplete: _isIncomplete,
       point: _point,
       isOfOtherCluster: _isOfOtherCluster,
+      isUnknown: _isUnknown,
     };
   },
 };
@@ -2796,21 +3166,27 @@ export const ResumeBackupsRequest: Codec<ResumeBackupsRequest> = {
 export type ResumeBackupsResponse = {
   readonly targets: readonly string[];
   readonly resumedHeartbeats: boolean;
+  readonly hadUnknownBackups: boolean;
 };
 
-const KNOWN_ResumeBackupsResponse: ReadonlySet<number> = new Set([1, 2]);
+const KNOWN_ResumeBackupsResponse: ReadonlySet<number> = new Set([1, 2, 3]);
 export const ResumeBackupsResponse: Codec<ResumeBackupsResponse> = {
   name: 'skein.v1.ResumeBackupsResponse',
   create(init: Init<ResumeBackupsResponse> = {}): ResumeBackupsResponse {
     return {
       targets: [...(init.targets ?? [])],
       resumedHeartbeats: init.resumedHeartbeats ?? false,
+      hadUnknownBackups: init.hadUnknownBackups ?? false,
     };
   },
   encode: (message) => encodeWith(ResumeBackupsResponse.write, message),
   decode: (bytes) =>
     decodeWith('skein.v1.ResumeBackupsResponse', ResumeBackupsResponse.read, bytes),
   write(w: Writer, m: ResumeBackupsResponse): void {
+    if (m.hadUnknownBackups !== false) {
+      w.bool(m.hadUnknownBackups);
+      w.varint(24);
+    }
     if (m.resumedHeartbeats !== false) {
       w.bool(m.resumedHeartbeats);
       w.varint(16);
@@ -2823,6 +3199,7 @@ export const ResumeBackupsResponse: Codec<ResumeBackupsResponse> = {
   read(r: Reader, end: number): ResumeBackupsResponse {
     const _targets: string[] = [];
     let _resumedHeartbeats: boolean = false;
+    let _hadUnknownBackups: boolean = false;
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -2832,6 +3209,9 @@ export const ResumeBackupsResponse: Codec<ResumeBackupsResponse> = {
         case 16:
           _resumedHeartbeats = r.bool();
           break;
+        case 24:
+          _hadUnknownBackups = r.bool();
+          break;
         default:
           r.skip(tag, KNOWN_ResumeBackupsResponse);
       }
@@ -2839,6 +3219,7 @@ export const ResumeBackupsResponse: Codec<ResumeBackupsResponse> = {
     return {
       targets: _targets,
       resumedHeartbeats: _resumedHeartbeats,
+      hadUnknownBackups: _hadUnknownBackups,
     };
   },
 };

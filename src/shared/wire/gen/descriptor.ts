@@ -1595,6 +1595,34 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['id', 'id', 1, 'string', 'optional'],
     ['since_ms', 'sinceMs', 2, 'uint64', 'optional'],
   ],
+  'skein.v1.BackupStarts': [
+    ['terms', 'terms', 1, 'skein.v1.BackupStarts.Term', 'repeated'],
+    ['recent_ids', 'recentIds', 2, 'string', 'repeated'],
+    ['forgotten_up_to', 'forgottenUpTo', 3, 'uint32', 'optional'],
+  ],
+  'skein.v1.BackupStarts.Term': [
+    ['id', 'id', 1, 'string', 'optional'],
+    ['last', 'last', 2, 'uint32', 'optional'],
+  ],
+  'skein.v1.UnknownBackup': [
+    ['id', 'id', 1, 'string', 'optional'],
+    ['point_id', 'pointId', 2, 'string', 'optional'],
+    ['stack', 'stack', 3, 'string', 'optional'],
+    ['data_at', 'dataAt', 4, 'google.protobuf.Timestamp', 'optional'],
+    ['is_decided', 'isDecided', 5, 'bool', 'optional'],
+  ],
+  'skein.v1.UnknownBackups': [
+    ['target_id', 'targetId', 1, 'string', 'optional'],
+    ['name', 'name', 2, 'string', 'optional'],
+    ['backups', 'backups', 3, 'skein.v1.UnknownBackup', 'repeated'],
+  ],
+  'skein.v1.RemovedRepositories': [
+    ['repositories', 'repositories', 1, 'skein.v1.RemovedRepositories.Entry', 'repeated'],
+  ],
+  'skein.v1.RemovedRepositories.Entry': [
+    ['record_id', 'recordId', 1, 'string', 'optional'],
+    ['stacks', 'stacks', 2, 'string', 'repeated'],
+  ],
   'skein.v1.BackupRepository': [
     ['location', 'location', 1, 'string', 'optional'],
     ['target_id', 'targetId', 2, 'string', 'optional'],
@@ -1662,6 +1690,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['is_incomplete', 'isIncomplete', 9, 'bool', 'optional'],
     ['point', 'point', 10, 'skein.v1.BackupPoint', 'optional'],
     ['is_of_other_cluster', 'isOfOtherCluster', 11, 'bool', 'optional'],
+    ['is_unknown', 'isUnknown', 12, 'bool', 'optional'],
   ],
   'skein.v1.BackupPoint': [
     ['stack', 'stack', 1, 'string', 'optional'],
@@ -1779,6 +1808,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
   'skein.v1.ResumeBackupsResponse': [
     ['targets', 'targets', 1, 'string', 'repeated'],
     ['resumed_heartbeats', 'resumedHeartbeats', 2, 'bool', 'optional'],
+    ['had_unknown_backups', 'hadUnknownBackups', 3, 'bool', 'optional'],
   ],
   'skein.v1.FinishRestoreRequest': [
     ['record_id', 'recordId', 1, 'string', 'optional'],
@@ -3158,6 +3188,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['restore', 'restore', 9, 'string', 'repeated'],
     ['lacking', 'lacking', 10, 'string', 'repeated'],
     ['job_releases', 'jobReleases', 11, 'uint32', 'repeated'],
+    ['unknown_point_id', 'unknownPointId', 12, 'string', 'optional'],
   ],
   'skein.v1.LockStackRequest': [
     ['stack', 'stack', 1, 'string', 'optional'],

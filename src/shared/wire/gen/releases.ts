@@ -1577,9 +1577,10 @@ export type WayBack = {
   readonly restore: readonly string[];
   readonly lacking: readonly string[];
   readonly jobReleases: readonly number[];
+  readonly unknownPointId: string;
 };
 
-const KNOWN_WayBack: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11]);
+const KNOWN_WayBack: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12]);
 export const WayBack: Codec<WayBack> = {
   name: 'skein.v1.WayBack',
   create(init: Init<WayBack> = {}): WayBack {
@@ -1595,12 +1596,17 @@ export const WayBack: Codec<WayBack> = {
       restore: [...(init.restore ?? [])],
       lacking: [...(init.lacking ?? [])],
       jobReleases: [...(init.jobReleases ?? [])],
+      unknownPointId: init.unknownPointId ?? '',
     };
   },
   encode: (message) => encodeWith(WayBack.write, message),
   decode: (bytes) => decodeWith('skein.v1.WayBack', WayBack.read, bytes),
   write(w: Writer, m: WayBack): void {
     let mark = 0;
+    if (m.unknownPointId !== '') {
+      w.string(m.unknownPointId);
+      w.varint(98);
+    }
     for (let i = m.jobReleases.length - 1; i >= 0; i -= 1) {
       w.varint(m.jobReleases[i]!);
       w.varint(88);
@@ -1661,6 +1667,7 @@ export const WayBack: Codec<WayBack> = {
     const _restore: string[] = [];
     const _lacking: string[] = [];
     const _jobReleases: number[] = [];
+    let _unknownPointId: string = '';
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -1703,6 +1710,9 @@ export const WayBack: Codec<WayBack> = {
           while (r.position < inner) _jobReleases.push(r.uint32());
           r.leave(inner);
           break;
+        case 98:
+          _unknownPointId = r.string();
+          break;
         default:
           r.skip(tag, KNOWN_WayBack);
       }
@@ -1719,6 +1729,7 @@ export const WayBack: Codec<WayBack> = {
       restore: _restore,
       lacking: _lacking,
       jobReleases: _jobReleases,
+      unknownPointId: _unknownPointId,
     };
   },
 };

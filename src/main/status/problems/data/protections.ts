@@ -33,6 +33,7 @@ import {
 import { stackOf } from '../../../../shared/stack/labels.ts';
 import { allAlerts } from '../../alert-records/stored.ts';
 import type { Found } from '../source.ts';
+import { unknownBackupProblems } from './unknown-backups.ts';
 
 /** The stack of these services, if they are all in one. */
 export function stackOfServices(view: View, names: readonly string[]): string | undefined {
@@ -126,7 +127,7 @@ function ofFiles(view: View, service: Service): Found[] {
 }
 
 export function protectionProblems(view: View, nowMs: number): Found[] {
-  const found = ofReadOnlyTargets(view);
+  const found = [...ofReadOnlyTargets(view), ...unknownBackupProblems(view)];
   if (volumePolicies.all(view).every(({ value }) => value.settings === undefined)) return found;
   const files = [...view.services.all()].flatMap((service) => ofFiles(view, service));
   return [...found, ...ofVolumes(view, nowMs), ...files];

@@ -9,8 +9,13 @@ import {
   CreateBackupTargetRequest,
   StoredBackupTarget,
 } from '../../../../shared/wire/gen/backups.ts';
-import { VolumeBackupSettings, VolumeRecord } from '../../../../shared/wire/gen/volume_records.ts';
+import {
+  VolumeBackupSettings,
+  VolumeRecord,
+  VolumeRetention,
+} from '../../../../shared/wire/gen/volume_records.ts';
 import { fetchClusterBackup } from '../../../runtime/restore/from-target.ts';
+import { unknownBackupProblems } from '../../../status/problems/data/unknown-backups.ts';
 import { Repository } from '../../../../shared/restic/repository.ts';
 import { backupStateOf, changeBackupState } from '../backup-state.ts';
 import { defaultPoint } from '../../../../shared/model/backups/default-point.ts';
@@ -19,7 +24,7 @@ import { claimFilesOf } from './claim-files.ts';
 import { holdBackups, readOnlyTargets, writerTags } from './hold.ts';
 import { requireWriter, resume } from './writer.ts';
 import { localRepository } from './local-restic.ts';
-import { existingTarget, putTarget, volumeAccess } from './stored.ts';
+import { clusterAccess, existingTarget, putTarget, volumeAccess } from './stored.ts';
 import { benchTerm } from './testing/term.ts';
 import { backupKeys, checkBackups, listBackups } from './catalog.ts';
 import { ClusterState } from './cluster-state.ts';
@@ -223,5 +228,48 @@ test(
       restore.mock.calls.map((call) => call.arguments[0]),
       ['rebuilt', 'late'],
     );
+  },
+);
+
+test(
+  '[BAK81] a state that the cluster has no record of saving is kept, and is not passed over',
+  needsRestic,
+  async (t) => {
+    await using root = await mkdtempDisposable(join(tmpdir(), 'skein-catalog-'));
+    const { signal } = t;
+    const location = join(root.path, 'vault');
+    const [lost, rewound] = [benchTerm(), benchTerm()];
+    const request = CreateBackupTargetRequest.create({ name: 'vault', location, passphrase: 'p' });
+    await createTarget(lost, request, signal);
+    const target = lost.store.view((view) => existingTarget(view, 'vault'));
+    await rewound.store.update((tx) => putTarget(tx, target));
+    // The real retention, but with room for only one state.
+    const repository = localRepository(clusterAccess(target), signal);
+    const forget = repository.forget.bind(repository);
+    const keep = VolumeRetention.create({ last: 1 });
+    t.mock.method(Repository.prototype, 'forget', (host: string, _: unknown, tags: string[]) =>
+      forget(host, keep, tags),
+    );
+    const backup = VolumeBackupSettings.create({ to: 'vault' });
+    const member = { id: 'r', record: VolumeRecord.create({ name: 'data' }), backup };
+    const save = async (term: typeof lost) =>
+      assert.equal(await new ClusterState(term).save([member], 'always', signal), undefined);
+    const ids = async () => (await repository.snapshots()).map(({ id }) => id);
+    const restore = t.mock.method(Repository.prototype, 'restore', async () => true);
+    const fetch = () =>
+      fetchClusterBackup({ location, password: 'p', credentials: {}, id: undefined }, root.path);
+
+    await save(lost);
+    await save(rewound);
+    const [newer, older] = await ids();
+    await assert.rejects(fetch(), new RegExp(`saved ${older} .* no record of saving ${newer} `));
+    const [problem] = rewound.store.view(unknownBackupProblems);
+    assert.match(problem?.reason ?? '', new RegExp(`cluster restore --id ${newer}.*backup resume`));
+
+    assert.equal((await resume(rewound, signal)).hadUnknownBackups, true);
+    await save(rewound);
+    await fetch();
+    assert.deepEqual(await ids(), [newer, restore.mock.calls[0]?.arguments[0]]);
+    assert.deepEqual(rewound.store.view(unknownBackupProblems), []);
   },
 );

@@ -19,6 +19,8 @@ import { failedAgain } from './core/due.ts';
 import { backupOf } from './tags.ts';
 import { applicationOf } from './members.ts';
 import { CLUSTER_TAG } from './core/claims.ts';
+import { readSnapshots } from './history.ts';
+import { unknownIn } from './unknown.ts';
 import { isOwnSnapshot, isReadOnly } from './hold.ts';
 import { readClaims } from './writer.ts';
 import { listRepositories } from './listing.ts';
@@ -48,7 +50,8 @@ async function repositoriesIn(
 ): Promise<{ found: Found[]; unread: Unread[] }> {
   const { id: targetId, name: target } = stored.target;
   let failure: string | undefined;
-  const listed = await openRepository(clusterAccess(stored), signal)
+  const listed = await term
+    .open(clusterAccess(stored), signal)
     .then(() => readClaims(term, stored, signal))
     .then(() => listRepositories(stored, signal))
     .catch((error: unknown) => {
@@ -129,11 +132,17 @@ function stackTest({ store }: Term, stack: string): (recordId: string) => boolea
 }
 
 /** BAK71. The snapshots of version 0.4 do not name their cluster. */
-function isOfOtherCluster({ store, clusterId }: Term, found: Found, snapshot: Snapshot): boolean {
+function isOfOtherCluster(
+  { store, clusterId }: Term,
+  found: Found,
+  snapshot: Snapshot,
+  unknown: ReadonlyMap<string, unknown>,
+): boolean {
   return store.view((view) => {
     // A volume that was restored from it counts as having it (BAK56).
     if (backupStates.find(view, found.name).some(({ value }) => value.lastId === snapshot.id))
       return false;
+    if (unknown.has(snapshot.id)) return true;
     const tag = snapshot.tags.find((each) => each.startsWith(CLUSTER_TAG));
     const isUnrelated = tag === undefined ? found.isForeign : tag !== CLUSTER_TAG + clusterId;
     return isUnrelated || !isOwnSnapshot(view, existingTarget(view, found.target), snapshot);
@@ -152,17 +161,30 @@ export async function listBackups(
   const isOfStack = stackTest(term, stack);
   for (const each of found) {
     const { access, isForeign, target, name, recordId } = each;
-    if (isOfStack(recordId) === false) continue;
+    const lacksStack = (): boolean =>
+      term.store.view((view) => term.stacks.lacks(view, each, stack));
+    if (!(isOfStack(recordId) ?? !lacksStack())) continue;
     try {
-      const repository = await openRepository(access, signal);
-      const snapshots = await repository.snapshots(({ message }) => {
-        unread.push({ text: `volume ${name} in target ${target}: ${message}`, isExpected: false });
-      });
+      const repository = await term.open(access, signal);
+      const snapshots = await readSnapshots(
+        term,
+        { target, name, recordId },
+        repository,
+        ({ message }) => {
+          unread.push({
+            text: `volume ${name} in target ${target}: ${message}`,
+            isExpected: false,
+          });
+        },
+      );
+      const unknown = term.store.view((view) => unknownIn(view, each));
       for (const snapshot of snapshots) {
+        const isUnknown = unknown.get(snapshot.id)?.isDecided === false;
         const isIncomplete = term.store.view((view) => mayLackFiles(view, recordId, snapshot));
         listed.push({
           ...backupOf(snapshot, { target, name, recordId, isIncomplete }),
-          isOfOtherCluster: isOfOtherCluster(term, each, snapshot),
+          isOfOtherCluster: isUnknown || isOfOtherCluster(term, each, snapshot, unknown),
+          isUnknown,
         });
       }
       for (const backup of listed.filter(({ pauseId }) => term.queue.isBusy(pauseId)))

@@ -7,6 +7,7 @@ import { PassThrough } from 'node:stream';
 import { whyOf } from '../../../../shared/kit/why.ts';
 import { CLUSTER_FILE, DEFAULT_RETENTION } from '../../../../shared/model/backups/backups.ts';
 import { hasFailure } from '../../../../shared/restic/output.ts';
+import type { Snapshot } from '../../../../shared/restic/repository.ts';
 import { BackupPart } from '../../../../shared/wire/gen/operations.ts';
 import { SERVICES } from '../../../../shared/wire/gen/services.ts';
 import { blobFilesInUse } from '../../images/backup.ts';
@@ -15,6 +16,9 @@ import { backupStateOf, backupStates } from '../backup-state.ts';
 import { volumeRecords } from '../stored.ts';
 import { contentOf, writeBackup } from '../../../cluster/backup/backup-file.ts';
 import { failedAgain, MAINTENANCE_INTERVAL_MS } from './core/due.ts';
+import { UNKNOWN_TAG } from './core/claims.ts';
+import { recordStart, START_TAG } from './starts.ts';
+import { compareWithStarts, stateIn, unknownIn } from './unknown.ts';
 import { writerTags } from './hold.ts';
 import { requireWriter } from './writer.ts';
 import { openRepository } from './local-restic.ts';
@@ -27,7 +31,14 @@ const IMAGE_LIST = 'images';
 
 /** Records that change by themselves. */
 const STATUS_KINDS = new Set(
-  ['volume', 'volume-backup', 'alert-state', 'node-disk'].map((name) => `com.skein.${name}`),
+  [
+    'volume',
+    'volume-backup',
+    'backup-starts',
+    'removed-repositories',
+    'alert-state',
+    'node-disk',
+  ].map((name) => `com.skein.${name}`),
 );
 
 /** Changes when anything does that a restored cluster would miss. Tasks and statuses do not count. */
@@ -149,27 +160,29 @@ export class ClusterState {
   async #save(target: Target, when: When, signal: AbortSignal): Promise<string | undefined> {
     const { store, clusterId: host, env } = this.#term;
     const { id } = target.target;
-    const fingerprint = store.view(fingerprintOf);
     const saved = this.#saved.get(id);
     const repository = await openRepository(clusterAccess(target), signal);
-    if (when === 'if changed' && saved?.fingerprint === fingerprint) {
-      // A lifecycle rule of the bucket, or a person, may have deleted it.
-      if ((await repository.snapshots()).some((each) => each.id === saved.snapshotId))
-        return undefined;
-    }
+    // A damaged snapshot must not prevent a new one. The weekly check reports it.
+    const snapshots = await repository.snapshots(() => undefined);
+    const { newTags, keptTags } = await this.#unknownStates(target, snapshots);
+    const fingerprint = store.view(fingerprintOf);
+    // A lifecycle rule of the bucket, or a person, may have deleted it.
+    const isSaved = snapshots.some((each) => each.id === saved?.snapshotId);
+    if (when === 'if changed' && saved?.fingerprint === fingerprint && isSaved) return undefined;
     this.#saved.set(id, { fingerprint: '', snapshotId: '', prunedMs: saved?.prunedMs ?? 0 });
     await using scratch = await mkdtempDisposable(join(tmpdir(), 'skein-backup-'));
     await this.#write(join(scratch.path, CLUSTER_FILE), target, signal);
     const { present, absent } = await this.#imageFiles();
     await writeFile(join(scratch.path, IMAGE_LIST), present.map((path) => `${path}\0`).join(''));
     const files = { directory: scratch.path, paths: [CLUSTER_FILE], pathsFile: IMAGE_LIST };
-    const tags = store.view((view) => writerTags(view, host));
+    const writer = store.view((view) => writerTags(view, host));
+    const tags = [...writer, ...newTags, await recordStart(this.#term)];
     const { id: snapshotId } = await repository.backup({ ...files, host, tags });
     // No older backup is removed for one that is incomplete. Restic skips a path that is gone when it starts.
     if (absent > 0 || (await existing(present)).length < present.length)
       throw new Error('the manager lacks layers of stored images; see "skein image ls"');
     await requireWriter(this.#term, target.target.name, signal);
-    let cause = await repository.forget(host, RETENTION).then(() => undefined, whyOf);
+    let cause = await repository.forget(host, RETENTION, keptTags).then(() => undefined, whyOf);
     let prunedMs = saved?.prunedMs ?? 0;
     if (saved !== undefined && env.nowMs() >= prunedMs + MAINTENANCE_INTERVAL_MS) {
       await repository.check(saved.snapshotId === '' ? 'all' : 'sample');
@@ -179,6 +192,20 @@ export class ClusterState {
     signal.throwIfAborted();
     this.#saved.set(id, { fingerprint, snapshotId, prunedMs });
     return cause;
+  }
+
+  /** The tags that keep unknown states, and the tag that stops `cluster restore` from choosing the next state over them (BAK81). */
+  async #unknownStates({ target }: Target, snapshots: readonly Snapshot[]) {
+    const place = stateIn(target.name);
+    await compareWithStarts(this.#term, place, snapshots);
+    const unknown = this.#term.store.view((view) => unknownIn(view, place));
+    const newest = [...unknown.values()].findLast(({ isDecided }) => !isDecided);
+    return {
+      newTags: newest === undefined ? [] : [UNKNOWN_TAG + newest.id],
+      keptTags: snapshots
+        .flatMap(({ id, tags }) => (unknown.has(id) ? tags : []))
+        .filter((tag) => tag.startsWith(START_TAG)),
+    };
   }
 
   async #imageFiles(): Promise<{ present: string[]; absent: number }> {

@@ -42,9 +42,13 @@ export class Backups {
   });
 
   job(term: JobTerm & { readonly store: TermStore }): Job {
+    const controller = backupsController(term, async () => (await this.#load()).scheduler);
     return {
-      ...backupsController(term, async () => (await this.#load()).scheduler),
-      start: () => void (this.#store = term.store),
+      ...controller,
+      start: (enqueue) => {
+        this.#store = term.store;
+        controller.start?.(enqueue);
+      },
       drain: async () => {
         const leader = this.#leader;
         this.#store = this.#leader = undefined;

@@ -15,7 +15,8 @@ import { updatePolicy, volumeRecords } from '../stored.ts';
 import { RELEASE, releaseKey } from '../../releases/stored.ts';
 import { applyRetention } from './retention.ts';
 import { putTarget } from './stored.ts';
-import { KeyedQueue, type Term } from './term.ts';
+import type { Term } from './term.ts';
+import { benchTerm } from './testing/term.ts';
 
 const idOf = (name: string): string => name.repeat(25);
 const recordOf = (name: string): VolumeRecord =>
@@ -59,7 +60,7 @@ async function removed(
   });
   const backup = VolumeBackupSettings.create({ to: 'vault', keep: { last: 1 } });
   await applyRetention(
-    { store: bench.context.store, queue: new KeyedQueue(), open },
+    { ...benchTerm(bench), open },
     [{ id: idOf('a'), record: recordOf('a'), backup }],
     new AbortController().signal,
   );

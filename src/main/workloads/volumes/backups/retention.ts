@@ -2,19 +2,18 @@
 import { DEFAULT_RETENTION } from '../../../../shared/model/backups/backups.ts';
 import { pointIdOf, restorePoints } from '../../../../shared/model/backups/restore-points.ts';
 import { millisOf } from '../../../../shared/model/time.ts';
-import type { VolumeBackup } from '../../../../shared/wire/gen/backups.ts';
 import { releasesOf } from '../../releases/stored.ts';
 import { backupStateOf, snapshotsInUse } from '../backup-state.ts';
 import { expiredPoints } from './expiry.ts';
-import { readHistory } from './history.ts';
+import { readHistory, readSnapshots } from './history.ts';
 import { writableTarget } from './hold.ts';
 import { applicationOf } from './members.ts';
 import { allTargets } from './stored.ts';
 import type { Term } from './term.ts';
+import type { Place } from './unknown.ts';
 import { type Group, isRegular, KEEP_ALL } from './volume-backup.ts';
 
-type Reader = Pick<Term, 'store' | 'open' | 'queue'>;
-type Place = Pick<VolumeBackup, 'target' | 'recordId' | 'name'>;
+type Reader = Pick<Term, 'store' | 'open' | 'queue' | 'clusterId' | 'stacks'>;
 
 const keyOf = ({ target, recordId }: Place): string => `${recordId} ${target.toLowerCase()}`;
 
@@ -29,7 +28,10 @@ async function readHistories(term: Reader, places: readonly Place[], signal: Abo
           backupStateOf(view, place.recordId)?.targetIds.includes(target.id),
       ),
     );
-    if (hasRepository) histories.push(await readHistory(term, place, signal));
+    if (!hasRepository) continue;
+    histories.push(
+      await readHistory(term, place, signal, (each) => readSnapshots(term, place, each)),
+    );
   }
   return histories;
 }

@@ -16,6 +16,8 @@ import { ClusterState } from './cluster-state.ts';
 import { createBackups } from './create.ts';
 import { DeployerBackups } from './deployer.ts';
 import { beginRestores } from './restore.ts';
+import { RepositoryStacks } from './repository-stacks.ts';
+import { surveyTargets } from './survey.ts';
 import { Scheduler } from './scheduler.ts';
 import { createTarget, describeTargets, removeTarget } from './targets.ts';
 import { KeyedQueue, type Term } from './term.ts';
@@ -29,12 +31,19 @@ export function leadBackups(context: BackupsContext, store: TermStore) {
     store,
     claimFiles: claimFilesOf(context.clusterId),
     open: openRepository,
+    termId: context.env.newId(),
+    stacks: new RepositoryStacks(),
     queue: new KeyedQueue(),
   };
   const cluster = new ClusterState(term);
   const stopped = new AbortController();
   const ended = AbortSignal.any([store.signal, stopped.signal]);
   checkWriters(term, ended);
+  term.queue
+    .run(['survey'], () => surveyTargets(term, ended))
+    .catch((error: unknown) => {
+      if (!ended.aborted) term.log.warn({ error }, 'cannot read the backup targets');
+    });
   const scheduler = new Scheduler(term, cluster, ended);
   const ofDeployers = new DeployerBackups(term, cluster, scheduler);
   /** A call that is also cancelled when the term ends. */

@@ -76,6 +76,7 @@ export function backupOf(
   return {
     ...known,
     isOfOtherCluster: false,
+    isUnknown: false,
     id,
     createdAt: timestampOf(timeMs),
     node: text(NODE_TAG),

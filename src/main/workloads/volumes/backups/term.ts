@@ -8,6 +8,7 @@ import type { Store } from '../../../cluster/store/transaction.ts';
 import { nodesOfMachine } from '../machines.ts';
 import type { ClaimFiles } from './claim-files.ts';
 import type { BackupsContext } from './context.ts';
+import type { RepositoryStacks } from './repository-stacks.ts';
 
 /** Runs work in order where its keys overlap. Restic refuses a repository that another run has locked. */
 export class KeyedQueue {
@@ -33,8 +34,11 @@ export class KeyedQueue {
 
 export type Term = BackupsContext & {
   readonly store: Store;
+  /** Random, because a cluster that went back to a snapshot repeats the numbers of raft's terms. */
+  readonly termId: string;
+  readonly stacks: RepositoryStacks;
   readonly claimFiles: ClaimFiles;
-  /** For the retention. */
+  /** For listings and the retention. */
   readonly open: (
     access: BackupRepository,
     signal: AbortSignal,

@@ -71,9 +71,13 @@ test('[BAK70] [BAK71] the cluster that has resumed last is the only writer, and 
   await assert.rejects(vault.backUp('b', b), /was restored from a backup/);
   assert.deepEqual(
     [await resume(a, signal), vault.claims],
-    [{ targets: [], resumedHeartbeats: false }, []],
+    [{ targets: [], resumedHeartbeats: false, hadUnknownBackups: false }, []],
   );
-  assert.deepEqual(await resume(b, signal), { targets: ['vault'], resumedHeartbeats: true });
+  assert.deepEqual(await resume(b, signal), {
+    targets: ['vault'],
+    resumedHeartbeats: true,
+    hadUnknownBackups: false,
+  });
   await vault.backUp('b', b);
   const c = await vault.cluster('restored');
   assert.equal(await historyOf(c), 'a b');

@@ -19,6 +19,7 @@ import {
 } from './hold.ts';
 import { allTargets, clusterAccess, type Target } from './stored.ts';
 import type { Term } from './term.ts';
+import { decide, undecidedBackups } from './unknown.ts';
 
 /** Stores the target's claims, from which every manager can tell whether it is read-only. */
 export async function readClaims(
@@ -81,8 +82,10 @@ export async function resume(term: Term, signal: AbortSignal): Promise<ResumeBac
   const { store, env } = term;
   const resumed = new Set(store.view(readOnlyTargets));
   const resumedHeartbeats = store.view(areHeartbeatsHeld);
+  const hadUnknownBackups = store.view(undecidedBackups).length > 0;
   await store.update((tx) => {
     if (isHeld(tx)) resumeBackups(tx, env, writerOf(tx));
+    decide(tx);
   });
   const errors: string[] = [];
   for (const target of store.view(allTargets)) {
@@ -93,7 +96,8 @@ export async function resume(term: Term, signal: AbortSignal): Promise<ResumeBac
       errors.push(whyOf(error));
     }
   }
-  if (errors.length === 0) return { targets: [...resumed].toSorted(), resumedHeartbeats };
+  if (errors.length === 0)
+    return { targets: [...resumed].toSorted(), resumedHeartbeats, hadUnknownBackups };
   throw failedPrecondition(
     `${errors.join('. ')}. Then repeat "skein backup resume". Any other targets are resumed`,
   );

@@ -60,6 +60,12 @@ export function wayBackText(stack: string, way: WayBack, advice = referral): str
     const again = dryRunCommand(stack, way.release);
     return `cannot find the last restore point ${before}: a backup target is slow or cannot be read. "${again}" waits longer, and "skein backup ls" shows the cause`;
   }
+  // The cluster has no record of that point's release either, so no command can be given.
+  if (way.unknownPointId !== '')
+    return (
+      `cannot choose the last restore point ${before}: the cluster has no record of starting ${way.unknownPointId}` +
+      `${pointId && `, which may have newer data than its own ${pointId}`}. See "skein problems", and then run "${dryRunCommand(stack)}"`
+    );
   if (pointId === '')
     return `stack ${stack} has no complete restore point from ${before}${between}`;
   const lacking = way.lacking.length > 0 ? `, which lacks ${way.lacking.join(', ')}` : '';

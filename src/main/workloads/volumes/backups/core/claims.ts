@@ -8,6 +8,8 @@ import type { BackupClaim } from '../../../../../shared/wire/gen/backups.ts';
 export const ORIGINAL = 'original';
 export const WRITER_TAG = 'writer=';
 export const CLUSTER_TAG = 'cluster=';
+/** On a saved state: the ID of another one that its cluster had no record of saving (BAK81). */
+export const UNKNOWN_TAG = 'unknown=';
 
 export const claimName = ({ number, timeMs, writerId }: BackupClaim): string =>
   `${number}-${timeMs}-${writerId}`;
