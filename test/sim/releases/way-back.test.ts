@@ -2,6 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { changeBackupState } from '../../../src/main/workloads/volumes/backup-state.ts';
+import { putTarget } from '../../../src/main/workloads/volumes/backups/stored.ts';
+import { decide, unknownBackups } from '../../../src/main/workloads/volumes/backups/unknown.ts';
 import { updatePolicy, volumeRecords } from '../../../src/main/workloads/volumes/stored.ts';
 import { planRollback } from '../../../src/shared/client/deploy/rollback/rollback.ts';
 import { listReleases } from '../../../src/shared/client/deploy/releases.ts';
@@ -10,7 +12,11 @@ import {
   beforeRollback,
 } from '../../../src/shared/client/deploy/rollback/way-back.ts';
 import { timestampOf } from '../../../src/shared/model/time.ts';
-import { ListBackupsResponse } from '../../../src/shared/wire/gen/backups.ts';
+import {
+  ListBackupsResponse,
+  StoredBackupTarget,
+  UnknownBackups,
+} from '../../../src/shared/wire/gen/backups.ts';
 import { api, imageOf, Shop, web } from './shop.ts';
 import { VolumeSettings } from '../../../src/shared/wire/gen/volume_records.ts';
 
@@ -128,6 +134,24 @@ test('[BAK54] after several releases with jobs, the advice says that a newer poi
   const advice =
     /ran in releases 2, 3 is monday .* still good after release 2, look for a newer point/;
   await shop.nodes.during(assert.rejects(planRollback(shop.connect(), 'shop'), advice));
+});
+
+test('[BAK78] while a point is unknown, the advice names both points and has no restore', async () => {
+  const shop = await backedUpShop();
+  await shop.deploy(migrated('crash'));
+  await shop.settle();
+  await shop.nodes.write((tx) => {
+    const target = StoredBackupTarget.create({ target: { name: 'vault', id: 't' } });
+    putTarget(tx, { ...target, secretId: 's' });
+    const backups = [{ id: 'b2', pointId: 'tuesday', stack: 'shop' }];
+    const found = UnknownBackups.create({ targetId: 't', name: 'shop_data', backups });
+    unknownBackups.create(tx, 'unknown', found);
+  });
+  const refusal = (advice: RegExp) =>
+    shop.nodes.during(assert.rejects(planRollback(shop.connect(), 'shop'), advice));
+  await refusal(/no record of starting tuesday, .* its own monday\. .*--dry-run shop"$/);
+  await shop.nodes.write((tx) => decide(tx));
+  await refusal(WAY_BACK);
 });
 
 test("[BAK54] a service's rollback names the database among the data that stays", async () => {

@@ -59,7 +59,7 @@ export const backupJson = (backup: VolumeBackup) => ({
   empty: backup.isEmpty,
   incomplete: backup.isIncomplete,
   otherCluster: backup.isOfOtherCluster,
-  ...(backup.isUnknown && { unknown: true }),
+  unknown: backup.isUnknown,
   ...(backup.point && {
     point: pointIdOf(backup),
     stack: backup.point.stack,
@@ -126,7 +126,7 @@ export const pointJson = (point: RestorePoint) => ({
   apartMs: point.apartMs,
   complete: point.isComplete,
   otherCluster: isOfOtherCluster(point),
-  ...(isUnknown(point) && { unknown: true }),
+  unknown: isUnknown(point),
   byDeployer: isOfDeployer(point),
   missing: point.missing.map(({ name }) => name),
   backups: point.backups.map(backupJson),
