@@ -1,5 +1,4 @@
 /** A cluster that went back in time cannot tell which of two backups has the data that the user wants (BAK78). */
-import { skeinCommand } from '../../../shared/client/diagnosis/diagnosis.ts';
 import { secondText } from '../../../shared/model/time.ts';
 import { CommandError } from '../command-error.ts';
 
@@ -19,6 +18,6 @@ export function unknownBackupError(
       : `It may have newer data than the cluster's own newest, ${textOf(own)}. Add --id ${unknown.id} or --id ${own.id}`;
   return new CommandError(
     `cannot restore ${title}: this cluster has no record of starting backup ${textOf(unknown)}, as happens when a manager returns to a snapshot. ` +
-      `${choice}. To carry on without the unknown backups, run: ${skeinCommand('backup', 'resume')}`,
+      choice,
   );
 }

@@ -171,8 +171,8 @@ test('[BAK78] an unknown point is marked, and a restore without an ID names it a
   const unknown = point(1).map((each) => ({ ...each, isOfOtherCluster: true, isUnknown: true }));
   const listed = [...unknown, ...point(2)];
   for (const words of ['shop', 'db media', 'db', 'db --separately', 'db --as old', '--lost']) {
-    await assert.rejects(restore(words, listed), /--id \w+1 or --id \w+2\. .*skein backup resume/);
-    await assert.rejects(restore(words, unknown), /To restore it, add --id \w+1\./);
+    await assert.rejects(restore(words, listed), /--id \w+1 or --id \w+2$/m);
+    await assert.rejects(restore(words, unknown), /To restore it, add --id \w+1$/m);
   }
   assert.match(await restore('shop --id p1', listed), /^db1\+media1\n/);
   assert.match(await restore('shop --id p2', listed), /^db2\+media2\n/);

@@ -23,10 +23,11 @@ export async function readSnapshots(
   onUnread?: (error: ResticError) => void,
 ): Promise<Snapshot[]> {
   const unread: ResticError[] = [];
+  const isBusy = term.queue.isBusy(place.recordId);
   const snapshots = await repository.snapshots(onUnread && ((error) => void unread.push(error)));
   for (const error of unread) onUnread?.(error);
   await compareWithStarts(term, place, snapshots);
-  if (unread.length === 0) await term.stacks.noteContents(term, place, snapshots);
+  if (unread.length === 0) await term.stacks.noteContents(term, place, snapshots, isBusy);
   return snapshots;
 }
 

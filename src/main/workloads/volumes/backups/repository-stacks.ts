@@ -9,8 +9,7 @@ import { isOwnSnapshot, isReadOnly } from './hold.ts';
 import { CLUSTER_TAG } from './core/claims.ts';
 import { existingTarget } from './stored.ts';
 import { backupOf } from './tags.ts';
-import type { Term } from './term.ts';
-import { type Place, unknownIn } from './unknown.ts';
+import { type Place, unknownIn, type Writer } from './unknown.ts';
 import { backupStateOf } from '../backup-state.ts';
 
 /** For each target. Any others are opened. */
@@ -44,11 +43,15 @@ export class RepositoryStacks {
     this.#started.getOrInsert(recordId, new Set()).add(stack);
   }
 
-  /** @param snapshots all that the repository has */
+  /**
+   * @param snapshots all that the repository has
+   * @param isBusy whether a backup of the volume may be running
+   */
   async noteContents(
-    { store, clusterId, queue }: Pick<Term, 'store' | 'clusterId' | 'queue'>,
+    { store, clusterId }: Writer,
     place: Place,
     snapshots: readonly Snapshot[],
+    isBusy: boolean,
   ): Promise<void> {
     const { recordId } = place;
     if (!store.view((view) => isOnlyWriter(view, clusterId, place, snapshots))) return;
@@ -56,7 +59,7 @@ export class RepositoryStacks {
     const stacks = [...new Set(snapshots.map((each) => backupOf(each, known).point?.stack ?? ''))];
     this.#read.set(store.view((view) => idOf(view, place)) + recordId, stacks);
     const isRemoved = store.view((view) => volumeRecords.get(view, recordId) === undefined);
-    if (isRemoved && !queue.isBusy(recordId)) await storeStacks(store, place, stacks);
+    if (isRemoved && !isBusy) await storeStacks(store, place, stacks);
   }
 
   /** False if that is not known. */

@@ -2,10 +2,11 @@
  * The cluster's record of the backups that it has started (BAK77). A start has a number, the random ID of the leader's
  * term, and a random ID of its own. A cluster that went back to a snapshot repeats the numbers, but not the IDs.
  */
+import type { Env } from '../../../../shared/kit/env.ts';
 import { BackupStarts } from '../../../../shared/wire/gen/backups.ts';
 import { RecordKind } from '../../../cluster/store/record-kind.ts';
+import type { Store } from '../../../cluster/store/transaction.ts';
 import type { View } from '../../../cluster/store/view.ts';
-import type { Term } from './term.ts';
 
 export const START_TAG = 'start=';
 
@@ -16,12 +17,10 @@ const ID = 'backup-starts';
 
 export const backupStarts = new RecordKind('backup-starts', BackupStarts, () => '');
 
+type Starter = { readonly store: Store; readonly env: Env; readonly termId: string };
+
 /** Call it before anything is written to a target. Resolves with the tag for the snapshots. */
-export function recordStart({
-  store,
-  env,
-  termId,
-}: Pick<Term, 'store' | 'env' | 'termId'>): Promise<string> {
+export function recordStart({ store, env, termId }: Starter): Promise<string> {
   const id = env.newId().slice(-10);
   return store.update((tx) => {
     const stored = backupStarts.get(tx, ID)?.value;

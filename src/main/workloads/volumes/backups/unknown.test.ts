@@ -384,6 +384,20 @@ test('[BAK71] a rebuilt cluster owns the backups that are newer than its restore
   assert.deepEqual([idsOf(world.removed), world.problems], [['00000001'], []]);
 });
 
+test('[BAK79] a cluster that may not write to the target is not told to resume, but keeps the marks', async () => {
+  await using target = await mkdtempDisposable(join(tmpdir(), 'skein-unknown-'));
+  const world = await new World(target.path).open(SHOP);
+  const image = world.image();
+  await world.backUp('shop_db');
+  world.boot(image);
+  await surveyTargets(world.term, world.signal);
+  await world.term.store.update((tx) => holdBackups(tx, 'hold'));
+  const marks = (await world.list()).map(({ isUnknown }) => isUnknown);
+  assert.deepEqual([marks, world.problems], [[true], []]);
+  await resume(world.term, world.signal);
+  assert.equal(world.problems.length, 1);
+});
+
 test("[BAK82] a stack's listing opens no repository of another stack's removed volume, and misses none of its own", async () => {
   await using target = await mkdtempDisposable(join(tmpdir(), 'skein-unknown-'));
   const volumes = { shop_old_db: 'shop_old', shop_old_x: 'shop', named: 'shop', lent: 'shop_old' };

@@ -11,18 +11,19 @@ import {
 } from '../../../../shared/wire/gen/backups.ts';
 import type { Write } from '../../../cluster/store/controller.ts';
 import { RecordKind, type Stored } from '../../../cluster/store/record-kind.ts';
-import type { Transaction } from '../../../cluster/store/transaction.ts';
+import type { Store, Transaction } from '../../../cluster/store/transaction.ts';
 import type { View } from '../../../cluster/store/view.ts';
 import { changeBackupState } from '../backup-state.ts';
 import { volumeRecords } from '../stored.ts';
-import { writerTags } from './hold.ts';
+import { isReadOnly, writerTags } from './hold.ts';
 import { lacksStart } from './starts.ts';
 import { allTargets, targetNamed } from './stored.ts';
 import { backupOf } from './tags.ts';
-import type { Term } from './term.ts';
 
 /** A repository. That of the cluster's state has an empty record ID and name. */
 export type Place = Pick<VolumeBackup, 'target' | 'recordId' | 'name'>;
+
+export type Writer = { readonly store: Store; readonly clusterId: string };
 
 /** A backup's hooks need the restored tasks to run. */
 const START_MS = 10 * 60_000;
@@ -43,7 +44,7 @@ export const unknownIn = (view: View, place: Place): ReadonlyMap<string, Unknown
 
 /** Call it with all snapshots of a repository, before any is removed or chosen. */
 export async function compareWithStarts(
-  { store, clusterId }: Pick<Term, 'store' | 'clusterId'>,
+  { store, clusterId }: Writer,
   place: Place,
   snapshots: readonly Snapshot[],
 ): Promise<void> {
@@ -74,20 +75,23 @@ const isOpen = ({ value }: Stored<UnknownBackups>): boolean =>
   value.backups.some(({ isDecided }) => !isDecided);
 
 const openRecords = (view: View): Stored<UnknownBackups>[] =>
-  unknownBackups
-    .all(view)
-    .filter(isOpen)
-    .filter(({ value }) => allTargets(view).some(({ target }) => target.id === value.targetId));
+  unknownBackups.all(view).filter(isOpen);
+
+/** Not in read-only targets: nothing expires there, and the advice to resume would take them from the cluster that is in use. */
+const reportedRecords = (view: View): Stored<UnknownBackups>[] =>
+  openRecords(view).filter(({ value }) =>
+    allTargets(view).some((each) => each.target.id === value.targetId && !isReadOnly(view, each)),
+  );
 
 /** The backups that await a decision, the oldest first. `name` is the volume's, and empty for the cluster's state. */
 export const undecidedBackups = (view: View): (UnknownBackup & { readonly name: string })[] =>
-  openRecords(view)
+  reportedRecords(view)
     .flatMap(({ value: { name, backups } }) => backups.map((each) => ({ ...each, name })))
     .filter(({ isDecided }) => !isDecided)
     .toSorted((a, b) => millisOf(a.dataAt) - millisOf(b.dataAt));
 
 /** From now on they count as another cluster's. */
-export function decide(tx: Transaction, records = openRecords(tx)): void {
+export function decide(tx: Transaction, records = reportedRecords(tx)): void {
   for (const { id, value } of records) {
     const backups = value.backups.map((each) => ({ ...each, isDecided: true }));
     unknownBackups.update(tx, id, { ...value, backups });
@@ -112,7 +116,8 @@ export function afterTaking(view: View, recordId: string): Write | undefined {
   return (tx) => {
     decide(tx, taken);
     // A running cluster cannot take a saved state, so that alone is no reason to ask again.
-    if (undecidedBackups(tx).every((each) => each.name === '')) decide(tx);
+    const rest = openRecords(tx);
+    if (rest.every(({ value }) => value.name === '')) decide(tx, rest);
     // Until the next backup, a restore would choose one of the data that was just replaced.
     const soonMs = millisOf(rewind.at) + START_MS;
     changeBackupState(tx, volume, ({ dueAt }) => ({

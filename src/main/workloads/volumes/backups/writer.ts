@@ -84,8 +84,8 @@ export async function resume(term: Term, signal: AbortSignal): Promise<ResumeBac
   const resumedHeartbeats = store.view(areHeartbeatsHeld);
   const hadUnknownBackups = store.view(undecidedBackups).length > 0;
   await store.update((tx) => {
-    if (isHeld(tx)) resumeBackups(tx, env, writerOf(tx));
     decide(tx);
+    if (isHeld(tx)) resumeBackups(tx, env, writerOf(tx));
   });
   const errors: string[] = [];
   for (const target of store.view(allTargets)) {
