@@ -286,7 +286,7 @@ async function play(seed: bigint, location: string, seen: Set<string>): Promise<
   };
   const rewind = (): void => world.boot(pick(images), random.below(3) === 0);
   // Half of the runs have no rewind, so nothing may be unknown in them.
-  const steps = [
+  const steps: readonly (() => Promise<void> | void)[] = [
     ...Array.from({ length: 8 }, () => backUp),
     ...accidents.slice(1),
     ...(seed % 2n === 0n ? [rewind, rewind, take, carryOn] : []),
@@ -335,6 +335,9 @@ test('[BAK77] the record of starts is bounded, and still tells the two histories
   assert.deepEqual([stored?.value.terms.length, stored?.value.recentIds.length], [500, 100]);
 });
 
+const takeCommand = (stack: string, { pauseId }: VolumeBackup): string =>
+  `skein backup restore ${stack} --id ${pauseId.slice(0, 8)}`;
+
 test('[BAK79] [BAK80] the problem has both commands, also for a stack that is newer than the snapshot, and taking the point ends it', async () => {
   await using target = await mkdtempDisposable(join(tmpdir(), 'skein-unknown-'));
   const world = await new World(target.path).open({ ...SHOP, copy: '' });
@@ -347,16 +350,14 @@ test('[BAK79] [BAK80] the problem has both commands, also for a stack that is ne
   await surveyTargets(world.term, world.signal);
   const [db, files, , blog] = await world.list();
   assert(db && files && blog);
-  const take = (stack: string, { pauseId }: VolumeBackup): string =>
-    `skein backup restore ${stack} --id ${pauseId.slice(0, 8)}`;
   const commands = () => world.problems.map(({ command }) => command);
-  assert.deepEqual(commands(), [`${take('blog', blog)} && ${take('shop', db)}`]);
+  assert.deepEqual(commands(), [`${takeCommand('blog', blog)} && ${takeCommand('shop', db)}`]);
   assert.match(world.problems[0]?.reason ?? '', /restore shop --id .*"skein backup resume"$/);
 
   await world.addVolume('blog_db', 'blog');
   await world.restore(blog);
   await world.restore(db, 'copy');
-  assert.deepEqual(commands(), [take('shop', db)]);
+  assert.deepEqual(commands(), [takeCommand('shop', db)]);
   const tomorrowMs = world.nowMs + 24 * HOUR_MS;
   await world.term.store.update((tx) => {
     const settings = VolumeSettings.create({ backup: { to: 'vault', schedule: '@daily' } });
@@ -398,6 +399,11 @@ test('[BAK79] a cluster that may not write to the target is not told to resume, 
   assert.equal(world.problems.length, 1);
 });
 
+const listingOf = (...names: string[]) => ({
+  names,
+  opened: names.map((name) => volumeRepository(name, idOf(name))).toSorted(),
+});
+
 test("[BAK82] a stack's listing opens no repository of another stack's removed volume, and misses none of its own", async () => {
   await using target = await mkdtempDisposable(join(tmpdir(), 'skein-unknown-'));
   const volumes = { shop_old_db: 'shop_old', shop_old_x: 'shop', named: 'shop', lent: 'shop_old' };
@@ -416,15 +422,11 @@ test("[BAK82] a stack's listing opens no repository of another stack's removed v
       opened: world.opened.toSorted(),
     };
   };
-  const of = (...names: string[]) => ({
-    names,
-    opened: names.map((name) => volumeRepository(name, idOf(name))).toSorted(),
-  });
-  assert.deepEqual(await listing('shop'), of('shop_old_x', 'named', 'lent'));
+  assert.deepEqual(await listing('shop'), listingOf('shop_old_x', 'named', 'lent'));
   await surveyTargets(world.elect(), world.signal);
   world.elect();
-  assert.deepEqual(await listing('shop'), of('shop_old_x', 'named', 'lent'));
-  assert.deepEqual(await listing('shop_old'), of('shop_old_db', 'lent'));
+  assert.deepEqual(await listing('shop'), listingOf('shop_old_x', 'named', 'lent'));
+  assert.deepEqual(await listing('shop_old'), listingOf('shop_old_db', 'lent'));
   world.opened.length = 0;
   await surveyTargets(world.term, world.signal);
   assert.deepEqual(world.opened, ['cluster']);
