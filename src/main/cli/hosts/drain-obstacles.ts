@@ -118,24 +118,18 @@ export function whyNoRoom(
   return [...causes];
 }
 
-/** A node that has not reported its abilities is no obstacle yet. */
+/** A node that has not reported its abilities is no obstacle yet. Disk space is the leader's check (VMOV69). */
 export function whyImmovable(
-  { name, size, record }: NamedVolume,
+  { name }: NamedVolume,
   home: Node,
   targets: readonly Node[],
   reports: readonly NodeVolumeAbilities[],
 ): readonly string[] {
   const lackOf = (node: Node): readonly string[] => {
     const abilities = reports.find(({ nodeId }) => nodeId === node.id)?.abilities;
-    if (abilities === undefined) return [];
-    if (abilities.problem !== '' || !abilities.hasRsync)
-      return [`node ${nodeName(node)} cannot copy volumes ("skein doctor" there says why)`];
-    const hasData =
-      node.id === home.id ||
-      record?.standbys.some(({ place }) => place?.nodeId === node.id) === true;
-    return hasData || abilities.freeBytes >= (size?.bytes ?? 0)
+    return abilities === undefined || (abilities.problem === '' && abilities.hasRsync)
       ? []
-      : [`node ${nodeName(node)} has too little disk space`];
+      : [`node ${nodeName(node)} cannot copy volumes ("skein doctor" there says why)`];
   };
   const ofTargets = targets.flatMap(lackOf);
   const causes = [...lackOf(home), ...(ofTargets.length === targets.length ? ofTargets : [])];

@@ -110,7 +110,7 @@ test('[RET1] the replicas of a node must fit beside the reservations and host po
   assert.equal(why(taskOn('old', 11, 0, 'agent')), '');
 });
 
-test('[RET1] a volume needs rsync on its node, and another node with rsync and room', () => {
+test('[RET1] a volume needs rsync on its node, and another node with rsync', () => {
   const reports = [
     { nodeId: 'fit', abilities: { hasRsync: true, freeBytes: 99 } },
     { nodeId: 'full', abilities: { hasRsync: true } },
@@ -125,7 +125,7 @@ test('[RET1] a volume needs rsync on its node, and another node with rsync and r
     ).join();
   assert.equal(why('full', 'bare', 'fit'), '');
   assert.match(why('bare', 'fit'), /node bare cannot copy/);
-  assert.match(why('fit', 'bare', 'full'), /node bare cannot copy.*node full has too little/);
+  assert.match(why('fit', 'bare'), /node bare cannot copy/);
 });
 
 test('[UPG1] a recorded host that does not respond is not reported as unknown', async (t) => {
