@@ -316,6 +316,10 @@ async function addUpdates(a: StoredHost): Promise<void> {
     skein stack deploy --resolve-image never -c open.yaml checked
     sed 's/replicas: 0/placement: { constraints: [node.labels.absent==true] }/' open.yaml |
       skein stack deploy --detach --timeout 0 --resolve-image never -c - checked
+    echo 'services: { a: &job { image: busybox, mem_reservation: 8m, volumes: ["rows:/rows"], deploy: { mode: replicated-job }, x-skein: { schedule: "0 0 29 2 *" } }, b: *job }' >group.yaml
+    echo 'volumes: { rows: {} }' >>group.yaml
+    skein stack deploy --resolve-image never -c group.yaml group
+    skein service inspect group_a --format json | grep com.skein.data-group.reservations
     skein service create -q --name nightly --resolve-image never --mode replicated-job --schedule @daily busybox true
     skein service stop nightly
     skein service create -q --name moved --resolve-image never --stop-grace-period 1s --replicas 2 \\

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { beforeEach, describe, test } from 'node:test';
 import { until } from '../../../test/support/until.ts';
+import { warning } from '../../shared/client/consequences/facts.ts';
 import { ABANDONED_LABEL, withServiceLabel } from '../../shared/model/services/job-runs.ts';
 import { HOST_PLUGIN } from '../../shared/model/nodes/plugins.ts';
 import { timestampOf } from '../../shared/model/time.ts';
@@ -14,10 +15,11 @@ import {
   VolumeRecord,
   VolumeRecordState,
 } from '../../shared/wire/gen/volume_records.ts';
+import { NodeSpecAvailability } from '../../shared/wire/gen/specs.ts';
 import { UpdateStatus, UpdateStatusUpdateState } from '../../shared/wire/gen/types.ts';
 import { FailOverVolumeRequest, NamedVolume } from '../../shared/wire/gen/volumes.ts';
 import type { Init } from '../../shared/wire/runtime.ts';
-import { FakeTerminal } from '../cli/testing/control-socket.ts';
+import { FakeTerminal, openControlSocket } from '../cli/testing/control-socket.ts';
 import { withCluster } from '../cli/connection.ts';
 import { VolumeWatch } from '../cli/volume/follow.ts';
 import { realEnv } from '../env.ts';
@@ -342,6 +344,44 @@ describe('commands for moves and copies', () => {
       });
     });
     await assert.rejects(wait(), /is paused/);
+  });
+
+  test("[VMOV71] a failover waits for the services of the operation's other volumes", async () => {
+    await deploy('{ mode: follow }');
+    await socket.store.update((tx) => {
+      const updateStatus = UpdateStatus.create({ state: UpdateStatusUpdateState.PAUSED });
+      tx.services.update({ ...(tx.services.byName('set_db') ?? assert.fail()), updateStatus });
+    });
+    await addRecord('named', { home: DOWN, standbys: [COPY] });
+    const endBoth = async (): Promise<void> => {
+      await until('the failover begins', 30_000, () => recordOf('named').operation !== undefined);
+      const outcome = { operationId: recordOf('named').operation?.id ?? '' };
+      await addRecord('set_data', { outcome, users: [{ service: 'set_db', slot: 1 }] });
+      await endOperation('named', '');
+    };
+    await Promise.all([
+      fails('volume:failover', ['--yes', 'named'], /set_db.* is paused/),
+      endBoth(),
+    ]);
+  });
+
+  test('[VMOV69] each command refuses a drain without room before it changes the node', async () => {
+    const nodes = socket.store.view((view) => [...view.nodes.all()]);
+    const refusal = {
+      ...warning('no-room', '', 'big', 'there is no room'),
+      severity: 'refusal',
+    } as const;
+    await using own = await openControlSocket({ nodes, drainRefusals: () => [refusal] });
+    const availability = () => own.store.view((view) => view.nodes.get('node1')?.spec.availability);
+    const refused = /cannot drain node m1: there is no room/;
+    await assert.rejects(run('node:drain', ['m1'], new FakeTerminal(), own), refused);
+    await assert.rejects(
+      run('node:update', ['--availability=drain', 'm1'], new FakeTerminal(), own),
+      refused,
+    );
+    assert.equal(availability(), NodeSpecAvailability.ACTIVE);
+    await run('node:drain', ['--leave-volumes', 'm1'], new FakeTerminal(), own);
+    assert.equal(availability(), NodeSpecAvailability.DRAIN);
   });
 
   test('[VAPI29] a drain fails with the reason why a volume cannot move', async () => {

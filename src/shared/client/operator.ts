@@ -82,7 +82,7 @@ export async function rollbackService(
   );
 }
 
-/** Like `skein node update --availability drain`, it warns and does not refuse. */
+/** It warns and does not refuse. */
 export async function drainNode(
   cluster: Cluster,
   nodeId: string,

@@ -137,6 +137,10 @@ export class SimulatedLeader {
   readonly storageOf: StorageOf = (nodeId, name) =>
     this.inventories.get(nodeId)?.(name) ?? VolumeStorage.UNCHANGED;
 
+  get reports(): JobBoard {
+    return this.#jobBoard;
+  }
+
   get isLeading(): boolean {
     return this.#granted !== undefined;
   }

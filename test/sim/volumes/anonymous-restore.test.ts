@@ -1,6 +1,8 @@
 /** The backup of an anonymous volume is restored in a cluster that has never had that volume. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { LOCK, stackKey } from '../../../src/main/workloads/releases/stored.ts';
+import { timestampOf } from '../../../src/shared/model/time.ts';
 import { beginPlanned } from '../../../src/main/workloads/volumes/backups/restore.ts';
 import { putTarget } from '../../../src/main/workloads/volumes/backups/stored.ts';
 import { listVolumes } from '../../../src/main/workloads/volumes/listing.ts';
@@ -103,4 +105,27 @@ test('[ANON25] a restore that stops the whole stack starts the service once, wit
   await cluster.pass(90);
   assert.deepEqual(found, ['nothing', 'monday']);
   assert.equal(cluster.record(VOLUME).operation, undefined);
+});
+
+test('[BAK92] a restore is refused during a deploy of its stack, unless the volume is lost', async () => {
+  const { cluster, restore } = await open();
+  const lock = (atMs: number) =>
+    cluster.write((tx) => {
+      const holder = { author: 'ann', action: 'deploy', since: timestampOf(atMs) };
+      const stored = { lockId: 'a', holder, renewedAt: timestampOf(atMs) };
+      LOCK.put(tx, cluster.env.newId, stored, stackKey('shop'));
+    });
+  await lock(cluster.env.nowMs());
+  await assert.rejects(
+    restore(['data']),
+    /the deploy of stack shop that ann started at .* is still running/,
+  );
+  assert.equal(cluster.record().operation, undefined);
+  await cluster.pass(30);
+  await restore(['data']);
+  await cluster.settle();
+  cluster.home().kill(true);
+  await cluster.pass(60);
+  await lock(cluster.env.nowMs());
+  await restore(['data']);
 });

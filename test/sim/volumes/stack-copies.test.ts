@@ -2,6 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { beginRestore } from '../../../src/main/workloads/volumes/moves/begin.ts';
+import { planFailover } from '../../../src/main/workloads/volumes/moves/failover.ts';
+import { undoneJobsOf } from '../../../src/main/workloads/volumes/restored-data.ts';
 import { updatePolicy, volumeRecords } from '../../../src/main/workloads/volumes/stored.ts';
 import { newestCopyOf, NOT_ENOUGH_SPACE } from '../../../src/shared/model/data/volume-moves.ts';
 import { millisOf } from '../../../src/shared/model/time.ts';
@@ -13,6 +15,7 @@ import {
   VolumeSettings,
   VolumeSnapshot,
 } from '../../../src/shared/wire/gen/volume_records.ts';
+import { FailOverVolumeRequest } from '../../../src/shared/wire/gen/volumes.ts';
 import type { Options } from './cluster.ts';
 import { MovingCluster } from './moving-cluster.ts';
 
@@ -215,5 +218,75 @@ test('[VMOV14] a volume that is pinned, or may not use the target, does not hold
     assert.notEqual(cluster.record('files').copyRun?.id, runId);
     await cluster.settle();
     assert.deepEqual([cluster.where('db'), cluster.where('web')], [['n2'], ['n1', 'n1']]);
+  }
+});
+
+test('[DATA25] the first service goes where the later ones have room', async () => {
+  for (const large of ['n1', 'n2', 'n3', 'n4']) {
+    const { cluster, setMemory } = await open();
+    await setMemory((id) => (id === large ? 8 : 3));
+    const serviceLabels = {
+      ...LABELS,
+      'com.skein.data-group': 'db',
+      'com.skein.data-group.reservations': `0,${4 * GIB}`,
+    };
+    for (const name of ['db', 'web']) {
+      await cluster.deploy(name, { serviceLabels, memoryBytes: 2 * GIB });
+      await cluster.pass(10);
+      assert.deepEqual(cluster.where(name), [large]);
+    }
+  }
+});
+
+test('[DATA25] a service does not wait for room that only its group would need', async () => {
+  const { cluster, setMemory } = await open();
+  await setMemory(() => 3);
+  const serviceLabels = { ...LABELS, 'com.skein.data-group.reservations': `0,${4 * GIB}` };
+  await cluster.deploy('db', { serviceLabels, memoryBytes: 2 * GIB });
+  await cluster.pass(10);
+  assert.equal(cluster.where().length, 1);
+});
+
+test('[BAK91] a failover to a copy from before a migration says so, and that job counts as undone', async () => {
+  for (const isCopied of [true, false]) {
+    const { cluster, protect, deploy, together } = await open();
+    await protect();
+    await deploy();
+    await together();
+    const away = [`node.id!=${cluster.home().engine.id}`];
+    const migrate = { ...LABELS, 'com.skein.depends-on.db': 'started' };
+    await cluster.deploy('migrate', {
+      serviceLabels: migrate,
+      mounts: [],
+      isJob: true,
+      constraints: away,
+    });
+    const app = { ...LABELS, 'com.skein.depends-on.migrate': 'completed' };
+    await cluster.deploy('app', { serviceLabels: app, mounts: [] });
+    await cluster.pass(10);
+    if (!isCopied) cluster.home().kill(true);
+    await cluster.pass(1);
+    for (const engine of cluster.runsOn('migrate'))
+      for (const run of engine.running.filter(
+        ({ task }) => task.serviceAnnotations.name === 'migrate',
+      ))
+        engine.complete(run);
+    await cluster.pass(60);
+    if (isCopied) cluster.home().kill(true);
+    await cluster.pass(60);
+    const { store } = cluster.stage;
+    const request = FailOverVolumeRequest.create({ id: cluster.record().id });
+    const expected = isCopied ? [] : ['migrate'];
+    assert.deepEqual(
+      store.view((view) => planFailover(view, request)).summary.lostMigrations,
+      expected,
+    );
+    await cluster.failOver();
+    await cluster.settle();
+    const undone = store.view((view) => undoneJobsOf(view, 'shop'));
+    assert.deepEqual(
+      undone.map(({ name }) => name),
+      expected,
+    );
   }
 });

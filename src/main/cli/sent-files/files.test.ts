@@ -10,6 +10,7 @@ import { test, type TestContext } from 'node:test';
 import { apply } from '../../../shared/client/deploy/apply/apply.ts';
 import { DIFFERENCES } from '../../../shared/client/deploy/compose/compose-differences.ts';
 import { planDeploy } from '../../../shared/client/deploy/plan/plan.ts';
+import { limitedTo } from '../../../shared/client/deploy/plan/selection.ts';
 import { removeStack } from '../../../shared/client/deploy/remove.ts';
 import { unpackArchive } from '../../../shared/host/file-archive.ts';
 import { ARCHIVES_CONSTRAINT, archivesOf } from '../../../shared/model/data/sent-archives.ts';
@@ -66,14 +67,15 @@ async function open(t: TestContext) {
       fs.chmodSync(pathOf(path), mode);
     };
     /** Resolves with the warnings and the plan. */
-    async function deploy(text: string, isRemote = true): Promise<string> {
+    async function deploy(text: string, isRemote = true, only: string[] = []): Promise<string> {
       write('compose.yaml', text);
       const terminal = new FakeTerminal();
       const files = { 'compose-file': [pathOf('compose.yaml')], profile: [], strict: false };
       const written = await desiredStack('shop', files, terminal);
       const flags = { prune: false, 'resolve-image': 'never', 'dry-run': false, isRemote } as const;
       return withCluster(socket.path, async (cluster) => {
-        const { plan } = await planStack(cluster, written, flags, terminal);
+        const limited = await limitedTo(cluster, written, only);
+        const { plan } = await planStack(cluster, limited, flags, terminal);
         reportDangers(plan, {}, terminal);
         await apply(cluster, plan);
         return terminal.stderr + planOf(plan.changes);
@@ -696,3 +698,31 @@ test('[REM15] a path below $PWD is sent, unless the service already binds a path
   assert.deepEqual([Object.keys(files('web')), mounts('web')], [['/new.conf'], []]);
   assert.deepEqual(mounts('old'), [`${pathOf('old.conf')}:/old.conf:ro`]);
 });
+
+for (const source of ['./app.db', './data']) {
+  test(`[DATA26] a job that is deployed first stays with the later service that shares ${source}, and runs once`, async (t) => {
+    const { write, deploy, store } = await open(t);
+    write('app.db', '');
+    write('data/seed', 'x');
+    const job = { image: 'a', volumes: [`${source}:/data`] };
+    const web = {
+      ...job,
+      depends_on: { job: { condition: 'service_completed_successfully' } },
+      deploy: { placement: { constraints: ['node.hostname==b'] } },
+    };
+    const file = JSON.stringify({ services: { job, web } });
+    await deploy(file, true, ['job']);
+    const stored = () => store.view((view) => view.services.byName('shop_job')?.spec);
+    const first = stored();
+    assert.equal(
+      store.view((view) => view.services.size),
+      1,
+    );
+    assert.match(
+      first?.annotations.labels['com.skein.data-group.constraints'] ?? '',
+      /node.hostname==b/,
+    );
+    await deploy(file);
+    assert.deepEqual(stored(), first);
+  });
+}

@@ -74,7 +74,12 @@ export async function planBinds<T extends DesiredStack & { readonly relativeBind
   const stored = await StoredBinds.read(cluster, written.owner.value, named);
   const isReplaced = (source: BindSource): boolean => isRemote || stored.hasVolume(source);
   const { services, relativeBinds } = withNestedMounts(written, named.filter(isReplaced), stored);
-  const sources = bindSources(services, relativeBinds);
+  // The services that a limited deploy leaves for later share these sources, and must stay with them.
+  const { selection } = written;
+  const pending = selection?.pending ?? [];
+  const sources = bindSources([...services, ...pending], relativeBinds).filter(({ uses }) =>
+    uses.some(({ spec }) => !pending.includes(spec)),
+  );
   const binds = new Binds(stored);
   for (const source of sources.filter(isReplaced)) await binds.decide(source, sources, isRemote);
   if (binds.refusals.length > 0) throw new CommandError(binds.refusals);
@@ -84,6 +89,9 @@ export async function planBinds<T extends DesiredStack & { readonly relativeBind
   return {
     stack: {
       ...replaced,
+      ...(selection && {
+        selection: { ...selection, pending: pending.map((spec) => binds.replaceIn(spec)) },
+      }),
       volumeProtections: withDirectoryCopies(replaced, inheritsCopies ? [] : binds.volumeNames),
       // A mode in the files wins.
       volumes: [

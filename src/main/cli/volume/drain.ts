@@ -28,6 +28,8 @@ export type DrainOptions = WaitFlags & {
 
 type DrainCheck = {
   readonly refusals: readonly string[];
+  /** Those of the refusals that are about room on the other nodes. */
+  readonly lackOfRoom: readonly string[];
   /** What stays behind or is not replaced, ready to print. */
   readonly notes: string;
   /** An error for each service that cannot run until the node is active again. */
@@ -42,7 +44,17 @@ export async function checkDrain(
   const found = await checkChange(cluster, { drain: { nodeId, leaveVolumes } });
   const { tasks } = await cluster.control.ListTasks({ filters: { nodeIds: [nodeId] } });
   const notes = warningsOf([...warningsAmong(found), ...unreplacedNotes(tasks)]);
-  return { refusals: textsOf(found, 'refusal'), notes, stranded: textsOf(found, 'failure') };
+  return {
+    refusals: textsOf(found, 'refusal'),
+    lackOfRoom: found.flatMap(({ code, text }) => (code === 'no-room' ? text : [])),
+    notes,
+    stranded: textsOf(found, 'failure'),
+  };
+}
+
+export function refuseDrain(name: string, causes: readonly string[]): void {
+  if (causes.length > 0)
+    throw combined(causes.map((cause) => new CommandError(`cannot drain node ${name}: ${cause}`)));
 }
 
 export async function drain(
@@ -52,10 +64,7 @@ export async function drain(
 ): Promise<void> {
   const { nodeId, name, leaveVolumes, detach, force = false } = options;
   const { refusals, notes, stranded } = await checkDrain(cluster, nodeId, leaveVolumes);
-  if (refusals.length > 0 && !force)
-    throw combined(
-      refusals.map((cause) => new CommandError(`cannot drain node ${name}: ${cause}`)),
-    );
+  if (!force) refuseDrain(name, refusals);
   terminal.err(notes);
   const listed = await allVolumes(cluster);
   const { tasks } = await cluster.control.ListTasks({ filters: { nodeIds: [nodeId] } });

@@ -137,6 +137,18 @@ export class VolumeWatch {
     });
   }
 
+  /** Waits until the operation has ended for all its volumes, and returns them. @throws CommandError if one has failed */
+  async members(operationId: string): Promise<readonly NamedVolume[]> {
+    const members = await this.#matching(
+      (volume) =>
+        isInOperation(volume, operationId) || volume.record?.outcome?.operationId === operationId,
+      (volume) => isInOperation(volume, operationId),
+    );
+    for (const { name, record } of members)
+      if (record?.outcome !== undefined) requireSuccess(name, record.outcome);
+    return members;
+  }
+
   /** Waits until the other parts of the volume's restore or revert have swapped. @throws CommandError if one has failed */
   async otherParts(volume: NamedVolume, operationId: string): Promise<void> {
     const names = otherPartsOf(volume);
@@ -208,6 +220,12 @@ function otherPartsOf({ record }: NamedVolume): readonly string[] {
   return isLast ? (jointRestore?.otherNames ?? []) : [];
 }
 
+function isInOperation({ record }: NamedVolume, operationId: string): boolean {
+  const { operation, outcome, trial } = record ?? {};
+  const ids = [operation?.id, operation?.undoes?.operationId, trial && outcome?.operationId];
+  return ids.includes(operationId);
+}
+
 function requireSuccess(name: string, outcome: VolumeOutcome): void {
   if (outcome.error !== '')
     throw new CommandError(`cannot ${operationVerb(outcome)} volume ${name}: ${outcome.error}`);
@@ -233,7 +251,7 @@ export type Followed = WaitFlags & {
 };
 
 /**
- * Waits until the operation has ended and the volume's services run. Returns the volume as it is then.
+ * Waits until the operation has ended and the services of all its volumes run. Returns the volume as it is then.
  *
  * @throws CommandError if the operation fails; ClientError `timeout` or `interrupted`
  */
@@ -244,11 +262,7 @@ export async function followOperation(
 ): Promise<NamedVolume> {
   const { volumeId, operationId, waitsForServices = true, isPooled } = followed;
   const watch = new VolumeWatch(cluster, terminal, followed);
-  const [volume] = await watch.volumes([volumeId], ({ record }) => {
-    const { operation, outcome, trial } = record ?? {};
-    const ids = [operation?.id, operation?.undoes?.operationId, trial && outcome?.operationId];
-    return ids.includes(operationId);
-  });
+  const [volume] = await watch.volumes([volumeId], (each) => isInOperation(each, operationId));
   if (volume === undefined) throw new CommandError('the volume was removed meanwhile');
   const outcome = volume.record?.outcome;
   if (outcome?.operationId !== operationId) {
@@ -260,7 +274,7 @@ export async function followOperation(
   await watch.otherParts(volume, operationId);
   if (isPooled !== undefined) await watch.requirePlace(volume, isPooled);
   if (waitsForServices) {
-    await watch.services([volume]);
+    await watch.services([volume, ...(await watch.members(operationId))]);
     await watch.requireSameData(volume);
   }
   return volume;

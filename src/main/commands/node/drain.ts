@@ -12,7 +12,8 @@ export class NodeDrainCommand extends ClientCommand {
   static override summary = "Move a node's tasks and volumes to other nodes, and wait for that";
   static override description =
     'Sets the availability to drain. A task with a volume in mode follow runs until its data has been ' +
-    'copied. If a volume cannot move, its task stops and waits, and the command fails with the reason. ' +
+    'copied. The drain is refused if the other nodes have no room for the volumes. ' +
+    'If a volume cannot move for another reason, its task stops and waits, and the command fails with the reason. ' +
     'The same applies to a task that is pinned by a bind mount.';
 
   static override examples = [

@@ -11,7 +11,7 @@ import { withCluster } from '../../cli/connection.ts';
 import { findNode } from '../../../shared/client/lookup.ts';
 import { availabilityOf } from '../../cli/flags/availability.ts';
 import { publicAddrChange, publicAddrFlag } from '../../cli/flags/address-flags.ts';
-import { checkDrain } from '../../cli/volume/drain.ts';
+import { checkDrain, refuseDrain } from '../../cli/volume/drain.ts';
 
 const many = (description: string) =>
   Flags.string({ description, multiple: true, multipleNonGreedy: true });
@@ -75,8 +75,11 @@ export class NodeUpdateCommand extends ClientCommand {
           flags.availability === 'drain' &&
           spec.availability !== wanted.availability &&
           attempt === 1
-        )
-          this.terminal.err((await checkDrain(cluster, id)).notes);
+        ) {
+          const { lackOfRoom, notes } = await checkDrain(cluster, id);
+          refuseDrain(args.node, lackOfRoom);
+          this.terminal.err(notes);
+        }
         if (deepEqual(wanted, spec)) this.terminal.err(`No change for node ${args.node}\n`);
         else await control.UpdateNode({ nodeId: id, nodeVersion: meta.version, spec: wanted });
         this.print(id);

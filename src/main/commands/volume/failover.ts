@@ -98,6 +98,7 @@ const planJson = (plan: FailOverVolumeResponse): string =>
     volumesWithoutCopy: plan.uncopiedNames,
     unverified: plan.unverified,
     startProblem: plan.startProblem,
+    lostMigrations: plan.lostMigrations,
   });
 
 const undoWarnings = (
@@ -153,6 +154,10 @@ function lossText(
     ...uncopiedNames.map(
       (name) =>
         `Volume ${name} has no copy there, so the tasks wait until you restore or reset it.`,
+    ),
+    ...plan.lostMigrations.map(
+      (job) =>
+        `The copy is from before job ${job} last ran. Deploy again afterwards, which runs it again.`,
     ),
     ...(plan.startProblem === ''
       ? []

@@ -13,6 +13,11 @@ import { settingsOf, volumeRecords } from './stored.ts';
 import type { StackLockHolder } from '../../../shared/wire/gen/releases.ts';
 import { isRestore } from '../../../shared/model/backups/volume-rewinds.ts';
 import { isStuck } from './moves/begin.ts';
+import { isLost } from './moves/wishes.ts';
+import { liveLock } from '../releases/locks.ts';
+import { millisOf, secondText } from '../../../shared/model/time.ts';
+import { failedPrecondition } from '../../../shared/rpc/refusals.ts';
+import { VolumeRecordState } from '../../../shared/wire/gen/volume_records.ts';
 
 type Hook = {
   readonly volume: Volume;
@@ -77,6 +82,23 @@ export function hookWaitText(view: View, service: Service): string | undefined {
   return error
     ? `${CAUSE_WORDS.volume}${name}: ${command}${CAUSE_WORDS.hookFailed}${error}. Run it again with "${again}", or add --skip to start without it`
     : `${CAUSE_WORDS.volume}${name}, which is being restored: ${command} must succeed first. To start without it: ${again} --skip`;
+}
+
+/** The other direction of BAK63. A deploy cannot change data that is lost or not there yet, and may be waiting for it (BAK92). */
+export function refuseDuringDeploy(
+  view: View,
+  { value }: Volume,
+  verb: string,
+  nowMs: number,
+): void {
+  const stack = owningStackOf(view, value);
+  const holder = liveLock(view, stack, nowMs)?.holder;
+  if (holder === undefined || value.state !== VolumeRecordState.BOUND || isLost(view, value))
+    return;
+  throw failedPrecondition(
+    `cannot ${verb} volume ${value.name}: the ${holder.action} of stack ${stack} that ${holder.author || 'another client'} ` +
+      `started at ${secondText(millisOf(holder.since))} is still running. Wait for it or interrupt it, and run the command again`,
+  );
 }
 
 /** A restore holds the stack's lock unless it is stuck: a migration would change data that is about to be replaced (BAK63). */

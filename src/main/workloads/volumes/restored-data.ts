@@ -8,6 +8,7 @@ import { TaskState } from '../../../shared/wire/gen/types.ts';
 import type { VolumeRecord } from '../../../shared/wire/gen/volume_records.ts';
 import type { Stored } from '../../cluster/store/record-kind.ts';
 import type { View } from '../../cluster/store/view.ts';
+import { owningStackOf } from './moves/stack-halt.ts';
 import { mountsOf, type ServiceMount } from './mounts.ts';
 import { mountersOf } from './operations.ts';
 import { volumeRecords } from './stored.ts';
@@ -58,8 +59,21 @@ type UndoneJob = { readonly name: string; readonly volumes: readonly VolumeRecor
 
 /** The awaited jobs whose last completed run is newer than some of the data that they could have changed. */
 export function undoneJobsOf(view: View, stack: string): UndoneJob[] {
-  const services = servicesOf(view, stack);
   if (volumeRecords.all(view).every(({ value }) => value.rewinds.length === 0)) return [];
+  return jobsLacking(view, stack, lacksWritesAt);
+}
+
+/** The names of the awaited jobs that a failover of the volume to a copy of this time would undo (BAK91). */
+export const migrationsSince = (view: View, volume: VolumeRecord, copyMs: number): string[] =>
+  jobsLacking(
+    view,
+    owningStackOf(view, volume),
+    ({ name, home }, completedMs) =>
+      name === volume.name && home?.nodeId === volume.home?.nodeId && completedMs > copyMs,
+  ).map(({ name }) => name);
+
+function jobsLacking(view: View, stack: string, lacks: typeof lacksWritesAt): UndoneJob[] {
+  const services = servicesOf(view, stack);
   return services
     .filter((service) => isMigration(view, service))
     .flatMap((job) => {
@@ -68,9 +82,7 @@ export function undoneJobsOf(view: View, stack: string): UndoneJob[] {
         .byService(id)
         .filter(({ state }) => state === TaskState.COMPLETE)
         .reduce((latest, row) => Math.max(latest, row.appliedAtMs || row.statusAtMs), 0);
-      const volumes = dataOfJob(view, job, services).filter((record) =>
-        lacksWritesAt(record, completedMs),
-      );
+      const volumes = dataOfJob(view, job, services).filter((record) => lacks(record, completedMs));
       return volumes.length === 0 ? [] : { name: spec.annotations.name, volumes };
     });
 }

@@ -13,13 +13,15 @@ const REWINDS_MAX = 20;
 export const isRestore = (operation: VolumeOperation | undefined): boolean =>
   operation?.kind === VolumeOperationKind.RESTORE || operation?.isRevert === true;
 
-/** The record's rewinds once the operation has committed. A failover counts because it may undo a restore. */
+/** The record's rewinds once the operation has committed. A failover counts if it may undo a restore, or undoes a migration. */
 export function rewindsAfter(
   { rewinds, setAside, epoch }: VolumeRecord,
   { kind, isRevert, sourceDirectory, dataAt }: VolumeOperation,
   nowMs: number,
+  undoesMigration = false,
 ): readonly VolumeRewind[] {
-  const counts = kind === VolumeOperationKind.RESTORE || isRevert || rewinds.length > 0;
+  const counts =
+    kind === VolumeOperationKind.RESTORE || isRevert || rewinds.length > 0 || undoesMigration;
   if (!counts || dataAt === undefined) return rewinds;
   // Data is set aside a moment after the commit that has replaced it.
   const source = setAside.find(({ directory }) => directory === sourceDirectory);

@@ -14,6 +14,8 @@ import { LABELS } from '../labels/table.ts';
 export const GROUP_LABEL = LABELS.dataGroup.key;
 /** The placement constraints of all of them, separated by commas. */
 export const GROUP_CONSTRAINTS_LABEL = LABELS.dataGroupConstraints.key;
+/** What they reserved in all when they were first deployed: nano CPUs and bytes, separated by a comma. */
+export const GROUP_RESERVATIONS_LABEL = LABELS.dataGroupReservations.key;
 
 /** The group's tasks stay on one node even where no data holds them (HOST1). */
 export const ONE_HOST_LABEL = LABELS.dataGroupOneHost.key;

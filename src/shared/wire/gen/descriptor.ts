@@ -4349,6 +4349,7 @@ export const MESSAGES: Readonly<Record<string, readonly FieldRow[]>> = {
     ['uncopied_names', 'uncopiedNames', 5, 'string', 'repeated'],
     ['unverified', 'unverified', 6, 'bool', 'optional'],
     ['start_problem', 'startProblem', 45, 'string', 'optional'],
+    ['lost_migrations', 'lostMigrations', 60, 'string', 'repeated'],
   ],
   'skein.v1.DrainVolumesRequest': [
     ['node_id', 'nodeId', 1, 'string', 'optional'],

@@ -1935,9 +1935,10 @@ export type FailOverVolumeResponse = {
   readonly uncopiedNames: readonly string[];
   readonly unverified: boolean;
   readonly startProblem: string;
+  readonly lostMigrations: readonly string[];
 };
 
-const KNOWN_FailOverVolumeResponse: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 45]);
+const KNOWN_FailOverVolumeResponse: ReadonlySet<number> = new Set([1, 2, 3, 4, 5, 6, 45, 60]);
 export const FailOverVolumeResponse: Codec<FailOverVolumeResponse> = {
   name: 'skein.v1.FailOverVolumeResponse',
   create(init: Init<FailOverVolumeResponse> = {}): FailOverVolumeResponse {
@@ -1949,6 +1950,7 @@ export const FailOverVolumeResponse: Codec<FailOverVolumeResponse> = {
       uncopiedNames: [...(init.uncopiedNames ?? [])],
       unverified: init.unverified ?? false,
       startProblem: init.startProblem ?? '',
+      lostMigrations: [...(init.lostMigrations ?? [])],
     };
   },
   encode: (message) => encodeWith(FailOverVolumeResponse.write, message),
@@ -1956,6 +1958,10 @@ export const FailOverVolumeResponse: Codec<FailOverVolumeResponse> = {
     decodeWith('skein.v1.FailOverVolumeResponse', FailOverVolumeResponse.read, bytes),
   write(w: Writer, m: FailOverVolumeResponse): void {
     let mark = 0;
+    for (let i = m.lostMigrations.length - 1; i >= 0; i -= 1) {
+      w.string(m.lostMigrations[i]!);
+      w.varint(482);
+    }
     if (m.startProblem !== '') {
       w.string(m.startProblem);
       w.varint(362);
@@ -1998,6 +2004,7 @@ export const FailOverVolumeResponse: Codec<FailOverVolumeResponse> = {
     const _uncopiedNames: string[] = [];
     let _unverified: boolean = false;
     let _startProblem: string = '';
+    const _lostMigrations: string[] = [];
     while (r.position < end) {
       const tag = r.tag();
       switch (tag) {
@@ -2024,6 +2031,9 @@ export const FailOverVolumeResponse: Codec<FailOverVolumeResponse> = {
         case 362:
           _startProblem = r.string();
           break;
+        case 482:
+          _lostMigrations.push(r.string());
+          break;
         default:
           r.skip(tag, KNOWN_FailOverVolumeResponse);
       }
@@ -2036,6 +2046,7 @@ export const FailOverVolumeResponse: Codec<FailOverVolumeResponse> = {
       uncopiedNames: _uncopiedNames,
       unverified: _unverified,
       startProblem: _startProblem,
+      lostMigrations: _lostMigrations,
     };
   },
 };

@@ -1,6 +1,10 @@
 /** Derives the job of a one-off command from a service (RUN1). */
 import { constraintTest } from '../../../../shared/model/placement/constraints.ts';
-import { GROUP_CONSTRAINTS_LABEL, GROUP_LABEL } from '../../../../shared/model/data/data-groups.ts';
+import {
+  GROUP_CONSTRAINTS_LABEL,
+  GROUP_LABEL,
+  GROUP_RESERVATIONS_LABEL,
+} from '../../../../shared/model/data/data-groups.ts';
 import { DATA_LABEL } from '../../../../shared/model/data/data-sharing.ts';
 import { SOCKET_LABEL } from '../../../../shared/model/tasks/docker-socket.ts';
 import { isHostLabel } from '../../../../shared/model/tasks/host-access.ts';
@@ -151,7 +155,9 @@ function containerFor(
 const groupLabels = ({ spec }: Service): Annotations['labels'] =>
   Object.fromEntries(
     Object.entries(spec.annotations.labels).filter(([key]) =>
-      [DATA_LABEL, GROUP_LABEL, GROUP_CONSTRAINTS_LABEL].some((each) => each === key),
+      [DATA_LABEL, GROUP_LABEL, GROUP_CONSTRAINTS_LABEL, GROUP_RESERVATIONS_LABEL].some(
+        (each) => each === key,
+      ),
     ),
   );
 

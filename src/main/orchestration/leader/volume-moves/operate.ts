@@ -1,5 +1,5 @@
 /** Gathers the facts about an operation, and writes the step that follows from them. */
-import { timestampOf } from '../../../../shared/model/time.ts';
+import { millisOf, timestampOf } from '../../../../shared/model/time.ts';
 import { isWithinNode, operationVerb } from '../../../../shared/model/data/volume-moves.ts';
 import { TaskState } from '../../../../shared/wire/gen/types.ts';
 import { VolumeJobStatusState } from '../../../../shared/wire/gen/volume_jobs.ts';
@@ -42,6 +42,7 @@ import { type Action, after, type Context, NOTHING, partyOf } from './context.ts
 import { type Decision, type Facts, type JobState, nextStep } from './core/next-step.ts';
 import { damageOf } from './damaged-copies.ts';
 import { servicesOnTrial } from './trial.ts';
+import { migrationsSince } from '../../../workloads/volumes/restored-data.ts';
 import { failoverOf } from '../../../workloads/volumes/stored.ts';
 import { attachRestored } from '../../../workloads/volumes/node-data/restored.ts';
 import { isLiveInterim } from '../../../workloads/volumes/node-data/attach.ts';
@@ -188,7 +189,15 @@ function transitionOf(
         view.nodes.get(home?.nodeId ?? '') !== undefined && !isSame(view, home, target);
       const isLastCopy = (operation.kind === RESTORE || operation.isRevert) && isLost(view, value);
       const record = isLastCopy ? { ...withLastCopyKept(value), operation } : value;
-      return committed(record, { leavesData, bytes: filled ?? operation.bytes, nowMs });
+      const undoesMigration =
+        operation.kind === FAILOVER &&
+        migrationsSince(view, value, millisOf(operation.dataAt)).length > 0;
+      return committed(record, {
+        leavesData,
+        undoesMigration,
+        bytes: filled ?? operation.bytes,
+        nowMs,
+      });
     }
     case 'finish':
       return finished(value, { replacedBytes: filled, wasHome: isSame(view, from, target), nowMs });

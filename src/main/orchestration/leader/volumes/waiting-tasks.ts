@@ -1,6 +1,10 @@
 /** The pins of the tasks that wait for a node, kept current with the committed state. */
 import { deepEqual } from '../../../../shared/kit/deep-equal.ts';
-import { groupNameOf, needsOneHost } from '../../../../shared/model/data/data-groups.ts';
+import {
+  GROUP_RESERVATIONS_LABEL,
+  groupNameOf,
+  needsOneHost,
+} from '../../../../shared/model/data/data-groups.ts';
 import { staysOnWatchedHost } from '../../../../shared/model/data/host-watchers.ts';
 import { dataBindsOf } from '../../../../shared/model/data/node-data.ts';
 import { volumeNameOf } from '../../../../shared/model/data/volume-names.ts';
@@ -97,7 +101,8 @@ export class WaitingTasks {
       if (service === undefined) return false;
       const isCopied =
         localVolumesOf(spec).length > 0 && copiedVolumeOf(view, service) !== undefined;
-      return isCopied || needsOneHost(service.spec);
+      const needsRoom = GROUP_RESERVATIONS_LABEL in service.spec.annotations.labels;
+      return isCopied || needsRoom || needsOneHost(service.spec);
     });
   }
 

@@ -19,6 +19,7 @@ import { failoverGroupOf, taskGroupOf, type Volume } from './groups.ts';
 import { checkOn, currentChecks, whyNotPassed } from './start-checks.ts';
 import { isLost, isUp } from './wishes.ts';
 import { restoreAdvice } from '../../../../shared/model/data/restore-advice.ts';
+import { migrationsSince } from '../restored-data.ts';
 import { knownVolumes } from '../known-volumes.ts';
 
 const { FAILOVER } = VolumeOperationKind;
@@ -94,6 +95,11 @@ export function planFailover(view: View, { id, nodeId }: FailOverVolumeRequest):
       .map(({ value }) => value.name),
     unverified: [...copies.values()].some(({ isUnverified }) => isUnverified),
     startProblem: startProblemOf(view, volume, source.nodeId, nodeId),
+    lostMigrations: [
+      ...new Set(
+        [...copies].flatMap(([{ value }, { atMs }]) => migrationsSince(view, value, atMs)),
+      ),
+    ],
   };
   return { copies, summary };
 }

@@ -14,6 +14,7 @@ import type {
   RevertVolumeResponse,
 } from '../../../../shared/wire/gen/volumes.ts';
 import type { Transaction } from '../../../cluster/store/transaction.ts';
+import { refuseDuringDeploy } from '../restore-hold.ts';
 import { volumeRecords } from '../stored.ts';
 import { isStuck, startInParts, targetOf, volumeOf } from './begin.ts';
 import { byId, groupOf, type Volume } from './groups.ts';
@@ -61,6 +62,7 @@ export function revert(
     if (value.operation !== undefined && !isStuck(tx, value))
       throw refuse(`volume ${value.name} is ${operationTitle(value.operation)}. Wait for that`);
   }
+  for (const each of volumes) refuseDuringDeploy(tx, each, 'revert', env.nowMs());
   const names = volumes.map(({ value }) => value.name);
   const unchanged = [...groupOf(tx, volume), ...restoredWith].filter((each) => !dataOf(each));
   const unchangedNames = [...new Set(unchanged.map(({ value }) => value.name))];

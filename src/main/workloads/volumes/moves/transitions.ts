@@ -159,12 +159,17 @@ export function withoutSource(record: Operated): Operated {
 export type Commit = {
   /** Whether the former home is still in the cluster, and is not the target's own engine. */
   readonly leavesData: boolean;
+  /** Whether the data is from before an awaited job that could have changed it. */
+  readonly undoesMigration?: boolean;
   readonly bytes: number;
   readonly nowMs: number;
 };
 
 /** The one write that changes the home and raises the epoch (VMOV4). */
-export function committed(record: Operated, { leavesData, bytes, nowMs }: Commit): Transition {
+export function committed(
+  record: Operated,
+  { leavesData, undoesMigration, bytes, nowMs }: Commit,
+): Transition {
   const { operation, unswapped, home } = record;
   const { target, directory, kind, isRevert, otherNames } = operation;
   const replacesData = kind === RESTORE || isRevert;
@@ -193,7 +198,7 @@ export function committed(record: Operated, { leavesData, bytes, nowMs }: Commit
       unswapped: undefined,
       unconfirmed: undefined,
       jointRestore: replacesData ? joint : record.jointRestore,
-      rewinds: rewindsAfter(record, operation, nowMs),
+      rewinds: rewindsAfter(record, operation, nowMs, undoesMigration),
       failedOver:
         operation.takeoverId === ''
           ? record.failedOver

@@ -1,8 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { withCluster } from '../../../../main/cli/connection.ts';
-import { openControlSocket } from '../../../../main/cli/testing/control-socket.ts';
+import {
+  type ControlSocket,
+  openControlSocket,
+} from '../../../../main/cli/testing/control-socket.ts';
 import { readStack } from '../../../stack/in-memory.ts';
+import { Node, Service, Task } from '../../../wire/gen/objects.ts';
+import { TaskState } from '../../../wire/gen/types.ts';
 import type { Cluster } from '../../cluster.ts';
 import { apply } from '../apply/apply.ts';
 import { plan } from '../plan/plan.ts';
@@ -104,4 +109,90 @@ test('[DATA6] the plan says when constraints keep a group apart', () =>
     );
     const lines = await deploy(cluster, { a, b });
     assert.match(lines['s_a'] ?? '', /no node meets all their constraints/);
+  }));
+
+const GIB = 2 ** 30;
+
+/** Nodes `a` and `b`, with 3 and 5 GiB. */
+async function withNodes(
+  run: (cluster: Cluster, socket: ControlSocket) => Promise<void>,
+): Promise<void> {
+  const nodes = Object.entries({ a: 3, b: 5 }).map(([id, gib]) =>
+    Node.create({ id, description: { hostname: id, resources: { memoryBytes: gib * GIB } } }),
+  );
+  await using socket = await openControlSocket({ nodes });
+  await withCluster(socket.path, (cluster) => run(cluster, socket));
+}
+
+const on = (name: string) => ({ placement: { constraints: [`node.hostname==${name}`] } });
+const reserving = (gib: number, settings = {}) => ({
+  ...using(['rows:/d'], { resources: { reservations: { memory: `${gib}G` } }, ...settings }),
+  command: ['x'],
+});
+const RESERVATIONS = 'com.skein.data-group.reservations';
+
+test('[DATA24] a first deploy is refused if the constraints of a group exclude each other, and a later one is not', () =>
+  withNodes(async (cluster) => {
+    const [db, job] = [reserving(1, on('a')), reserving(1, on('b'))];
+    await assert.rejects(
+      deploy(cluster, { db, job }),
+      /s_db, s_job must run on one node, but .* constraints of s_job \(node.hostname==b\).*per-node/,
+    );
+    assert.deepEqual((await cluster.control.ListServices({})).services, []);
+    await deploy(cluster, { db });
+    await deploy(cluster, { db, job });
+  }));
+
+test('[DATA24] a first deploy is refused if no node has room for the group, beside other stacks', () =>
+  withNodes(async (cluster, { store }) => {
+    await assert.rejects(
+      deploy(cluster, { db: reserving(2), web: reserving(2, { replicas: 2 }) }),
+      /they reserve 6GiB of memory, and the best node, b, has room for 5GiB of memory. The largest is s_web, with 4GiB/,
+    );
+    await assert.rejects(deploy(cluster, { web: reserving(2, { replicas: 3 }) }), /6GiB/);
+    const services = { db: reserving(2), web: reserving(2) };
+    await assert.rejects(deploy(cluster, { ...services, db: reserving(2, on('a')) }), /node, a,/);
+    await store.update((tx) => {
+      const task = { resources: { reservations: { memoryBytes: 2 * GIB } } };
+      tx.services.create(Service.create({ id: 'x', spec: { annotations: { name: 'x' }, task } }));
+      const state = TaskState.RUNNING;
+      tx.tasks.create(
+        Task.create({
+          id: 'x',
+          serviceId: 'x',
+          nodeId: 'b',
+          desiredState: state,
+          status: { state },
+        }),
+      );
+    });
+    await assert.rejects(deploy(cluster, services), /has room for 3GiB/);
+  }));
+
+test('[DATA24] [DATA25] a job counts beside its dependencies, and the label is no reason for an update', () =>
+  withNodes(async (cluster) => {
+    const services = {
+      db: reserving(2),
+      migrate: { ...reserving(3), depends_on: ['db'] },
+      web: {
+        ...reserving(2),
+        depends_on: { migrate: { condition: 'service_completed_successfully' } },
+      },
+    };
+    await deploy(cluster, services);
+    const peak = `0,${5 * GIB}`;
+    assert.deepEqual(await labels(cluster, RESERVATIONS), {
+      s_db: peak,
+      s_migrate: peak,
+      s_web: peak,
+    });
+    const lines = await deploy(cluster, { ...services, web: { ...services.web, ...reserving(4) } });
+    assert.equal(lines['s_db'], 'unchanged');
+    assert.doesNotMatch(lines['s_web'] ?? '', /data-group/);
+  }));
+
+test('[DATA25] older managers get no label for the reservations', () =>
+  withNodes(async (cluster) => {
+    await deploy(cluster, { db: reserving(2), web: reserving(2) }, { isOlder: true });
+    assert.deepEqual(await labels(cluster, RESERVATIONS), {});
   }));

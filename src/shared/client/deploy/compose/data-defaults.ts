@@ -5,6 +5,7 @@ import {
   connectsServices,
   GROUP_CONSTRAINTS_LABEL,
   GROUP_LABEL,
+  GROUP_RESERVATIONS_LABEL,
   needsOneHost,
   nodesOfGroup,
   ONE_HOST_LABEL,
@@ -23,6 +24,7 @@ import {
   specDataUses,
   writesSharableData,
 } from '../../../model/data/data.ts';
+import { constraintsOfAll } from '../../../model/data/stack-copies.ts';
 import { featureRefusal } from '../../../model/features.ts';
 import { startedSpec } from '../../../model/stopped.ts';
 import { DOCKER_LABEL } from '../../../stack/labels.ts';
@@ -32,11 +34,17 @@ import { type Draft, nameOf } from '../draft.ts';
 import { getsComposeDefaults } from './compose-defaults.ts';
 import { withComposeMounts } from './compose-mounts.ts';
 import { groupable, type HostLink, hostLinks, mergedSets, whyApart } from './host-links.ts';
+import { isNewGroup, reservationsOf, whyConstraintsClash, whyNoRoom } from './new-groups.ts';
 import { StackPlacement } from './stack-placement.ts';
 
 type Labels = Readonly<Record<string, string>>;
 
-const LABELS: ReadonlySet<string> = new Set([DATA_LABEL, GROUP_LABEL, GROUP_CONSTRAINTS_LABEL]);
+const LABELS: ReadonlySet<string> = new Set([
+  DATA_LABEL,
+  GROUP_LABEL,
+  GROUP_CONSTRAINTS_LABEL,
+  GROUP_RESERVATIONS_LABEL,
+]);
 const NAMES_SHOWN = 5;
 
 /** A label that the file sets wins. */
@@ -71,8 +79,10 @@ export class DataDefaults {
   /** The members of groups that need one host share the lines that are not printed yet. */
   readonly #hostLines = new Map<string, string[]>();
   readonly #stack: StackPlacement;
+  /** The groups of which no member exists yet, by the name of each member. */
+  readonly #newGroups = new Map<string, readonly ServiceSpec[]>();
 
-  constructor(draft: Draft) {
+  constructor(draft: Draft, isRollback: boolean) {
     const { desired, current } = draft;
     this.#draft = draft;
     this.#stored = new Map(current.services.map((service) => [nameOf(service), service.spec]));
@@ -99,12 +109,49 @@ export class DataDefaults {
     const groups = connectedGroups(sharing, usesOf);
     for (const group of groups) this.#addGroup(group);
     const links = hostLinks(draft);
-    if (links.length === 0) return;
     const movable = new Set(groupable(draft));
-    for (const group of mergedSets([...groups, ...links.map(({ members }) => members)])) {
+    const replicas = sharing
+      .filter((spec) => concurrencyOf(spec) > 1 && usesOf(spec).some(({ writes }) => writes))
+      .map((spec) => [spec]);
+    const units = mergedSets([...groups, ...links.map(({ members }) => members), ...replicas]);
+    for (const group of units) {
       const own = links.filter(({ members }) => members.some((each) => group.includes(each)));
       if (own.length > 0) this.#addHostGroup(group, own, movable);
     }
+    const isNew = (group: readonly ServiceSpec[]): boolean =>
+      !isRollback && isNewGroup(group, draft);
+    for (const group of groups.filter(isNew))
+      this.#refuse(group, whyConstraintsClash(group, draft));
+    for (const group of units.filter(isNew)) {
+      for (const { annotations } of group) this.#newGroups.set(annotations.name, group);
+      this.#refuse(group, whyNoRoom(group, draft));
+    }
+  }
+
+  /** A limited deploy is refused only for the groups that it begins to create. */
+  #refuse(group: readonly ServiceSpec[], cause: string | undefined): void {
+    const { desired, refusals } = this.#draft;
+    const created = group.find((spec) => desired.services.includes(spec));
+    if (created === undefined || cause === undefined) return;
+    const text = `the tasks of ${namesText(group)} must run on one node, but ${cause}`;
+    refusals.push({ code: 'conflict', kind: 'service', name: created.annotations.name, text });
+  }
+
+  /** It matters only until the group has a node. A service that would be updated for its labels alone keeps it. */
+  #reservationsFor(spec: ServiceSpec, labels: Labels): string | undefined {
+    const { name } = spec.annotations;
+    const stored = this.#stored.get(name);
+    const needsHost = ONE_HOST_LABEL in labels;
+    if (stored !== undefined)
+      return needsHost ? stored.annotations.labels[GROUP_RESERVATIONS_LABEL] : undefined;
+    if (!needsHost && !(DATA_LABEL in labels)) return undefined;
+    const need = { feature: 'group-reservations', of: 'managers' } as const;
+    if (featureRefusal([need], this.#draft.current.managers) !== undefined) return undefined;
+    const members = new Set([
+      ...(this.#newGroups.get(name) ?? []),
+      ...this.#stack.companionsOf(spec),
+    ]);
+    return reservationsOf([...members], this.#draft);
   }
 
   /** It keeps its name, so that a new member changes no other service (MNG63). */
@@ -214,10 +261,14 @@ export class DataDefaults {
   labelled(spec: ServiceSpec): ServiceSpec {
     const labels = this.#labels.get(spec.annotations.name) ?? {};
     const ofStack =
-      DATA_LABEL in labels && !this.isRegrouped(spec) ? this.#stack.constraintsFor(spec) : [];
+      DATA_LABEL in labels && !this.isRegrouped(spec)
+        ? constraintsOfAll(this.#stack.companionsOf(spec))
+        : [];
+    const reservations = this.#reservationsFor(spec, labels);
     // The constraints of a group that shares data come first.
     return withLabels(spec, {
       ...(ofStack.length > 0 && { [GROUP_CONSTRAINTS_LABEL]: ofStack.join(',') }),
+      ...(reservations !== undefined && { [GROUP_RESERVATIONS_LABEL]: reservations }),
       ...labels,
     });
   }

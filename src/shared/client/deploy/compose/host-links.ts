@@ -30,7 +30,8 @@ const holdsOnNode = (use: DataUse): boolean => use.writes && isOnNode(use) && !i
 export function groupable({ desired, current }: Draft): readonly ServiceSpec[] {
   if (desired.owner.label !== DOCKER_LABEL) return [];
   const stored = new Map(current.services.map((service) => [nameOf(service), service.spec]));
-  return [...desired.services, ...(desired.selection?.others ?? [])].filter(
+  const { others = [], pending = [] } = desired.selection ?? {};
+  return [...desired.services, ...others, ...pending].filter(
     (spec) =>
       getsComposeDefaults(spec, stored.get(nameIn(spec)), current.managers) &&
       concurrencyOf(spec) < Infinity &&

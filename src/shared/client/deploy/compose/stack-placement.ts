@@ -1,9 +1,5 @@
 /** Says where new volumes under a stack's `copies` block start (DATA7). */
-import {
-  constraintsOfAll,
-  nodesForAll,
-  stackCopiedVolumes,
-} from '../../../model/data/stack-copies.ts';
+import { nodesForAll, stackCopiedVolumes } from '../../../model/data/stack-copies.ts';
 import type { ServiceSpec } from '../../../wire/gen/specs.ts';
 import type { VolumeMode } from '../../../wire/gen/volume_records.ts';
 import type { Draft } from '../draft.ts';
@@ -42,11 +38,11 @@ export class StackPlacement {
     );
   }
 
-  /** What the service's node should meet, in case it is placed before the other services exist. */
-  constraintsFor(spec: ServiceSpec): readonly string[] {
+  /** The services that its node should suit, in case it is placed before they exist. It is one of them. */
+  companionsOf(spec: ServiceSpec): readonly ServiceSpec[] {
     const fits =
       this.#isNew(spec) && nodesForAll(this.#writers, this.#draft.current.nodes).length > 0;
-    return fits ? constraintsOfAll(this.#writers) : [];
+    return fits ? this.#writers : [];
   }
 
   /** One line for the whole stack, under the first service with new volumes. */

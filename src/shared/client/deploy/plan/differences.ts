@@ -3,6 +3,7 @@ import { deepEqual } from '../../../kit/deep-equal.ts';
 import { RESTART_DEFAULT_LABEL } from '../../../model/services/default-restart.ts';
 import {
   GROUP_CONSTRAINTS_LABEL,
+  GROUP_RESERVATIONS_LABEL,
   GROUP_LABEL,
   ONE_HOST_LABEL,
 } from '../../../model/data/data-groups.ts';
@@ -34,6 +35,7 @@ const FOLLOWING = new Set([
   VARIABLES_LABEL,
   GROUP_LABEL,
   GROUP_CONSTRAINTS_LABEL,
+  GROUP_RESERVATIONS_LABEL,
   RESTART_DEFAULT_LABEL,
   ONE_HOST_LABEL,
   SKIPPED_JOBS_LABEL,

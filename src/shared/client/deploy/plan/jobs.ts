@@ -75,8 +75,10 @@ export class Jobs {
     this.#leftFiles = (isRollback ? draft.owned(current.services) : [])
       .filter((each) => runsWhenStored(each) && !names.has(nameOf(each)) && !this.hasFailed(each))
       .map(({ spec }) => spec);
+    // A job that is deployed ahead of its service must have the spec that it will have then, or it would run again.
+    const { pending = [] } = desired.selection ?? {};
     this.#awaited = new Set(
-      [...desired.services, ...kept.map(({ spec }) => spec)].flatMap(awaitedJobs),
+      [...desired.services, ...pending, ...kept.map(({ spec }) => spec)].flatMap(awaitedJobs),
     );
   }
 

@@ -1,24 +1,45 @@
 /** Finds the running services whose raised reservations fit no node. An update would stop their tasks in vain (RLS32). */
 import { deepEqual } from '../../../kit/deep-equal.ts';
-import { sizeText } from '../../../kit/size-text.ts';
 import { hasComposeDefaults } from '../../../model/compose-defaults.ts';
 import { isOnNode, specDataUses } from '../../../model/data/data.ts';
+import { AMOUNTS, amountText, reserved } from '../../../model/placement/reserved.ts';
 import { isUp } from '../../../model/tasks/task-condition.ts';
 import { stackOf } from '../../../stack/labels.ts';
-import type { Node, Service } from '../../../wire/gen/objects.ts';
+import type { Node, Service, Task } from '../../../wire/gen/objects.ts';
 import type { ServiceSpec } from '../../../wire/gen/specs.ts';
 import { TaskState } from '../../../wire/gen/types.ts';
 import { BRIEF } from '../../../rpc/brief.ts';
 import type { Control } from '../../cluster.ts';
 import type { DesiredStack } from '../steps.ts';
 
-const AMOUNTS = ['nanoCpus', 'memoryBytes'] as const;
+const reserves = (spec: ServiceSpec): boolean => AMOUNTS.some((each) => reserved(spec, each) > 0);
 
-const reserved = (spec: ServiceSpec | undefined, amount: (typeof AMOUNTS)[number]): number =>
-  spec?.task.resources?.reservations?.[amount] ?? 0;
+/** The specs of the tasks that other stacks run, by node ID. Empty unless a new service reserves something. */
+export async function readOtherTasks(
+  control: Pick<Control, 'ListTasks'>,
+  services: readonly Service[],
+  { services: desired, selection, owner }: DesiredStack,
+): Promise<ReadonlyMap<string, readonly ServiceSpec[]>> {
+  const stored = new Set(services.map(({ spec }) => spec.annotations.name));
+  const isNeeded = [...desired, ...(selection?.pending ?? [])].some(
+    (spec) => !stored.has(spec.annotations.name) && reserves(spec),
+  );
+  const others = services.filter((each) => stackOf(each) !== owner.value && reserves(each.spec));
+  const byNode = new Map<string, ServiceSpec[]>();
+  if (!isNeeded || others.length === 0) return byNode;
+  const specs = new Map(others.map(({ id, spec }) => [id, spec]));
+  for (const { serviceId, nodeId } of await runningTasks(control)) {
+    const spec = specs.get(serviceId);
+    if (spec !== undefined) byNode.getOrInsert(nodeId, []).push(spec);
+  }
+  return byNode;
+}
 
-const amountText = (amount: (typeof AMOUNTS)[number], value: number): string =>
-  amount === 'nanoCpus' ? `${value / 1e9} CPUs` : `${sizeText(value)} of memory`;
+async function runningTasks(control: Pick<Control, 'ListTasks'>): Promise<readonly Task[]> {
+  const filters = { desiredStates: [TaskState.RUNNING] };
+  const { tasks } = await control.ListTasks({ filters }, { metadata: BRIEF });
+  return tasks.filter((task) => isUp(task, undefined));
+}
 
 export type Oversized = { readonly id: string; readonly text: string };
 
@@ -42,14 +63,7 @@ export async function readOversized(
   );
   if (raised.length === 0) return [];
   const { nodes } = await control.ListNodes({});
-  const { tasks } = await control.ListTasks(
-    { filters: { desiredStates: [TaskState.RUNNING] } },
-    { metadata: BRIEF },
-  );
-  const running = Map.groupBy(
-    tasks.filter((task) => isUp(task, undefined)),
-    ({ nodeId }) => nodeId,
-  );
+  const running = Map.groupBy(await runningTasks(control), ({ nodeId }) => nodeId);
   const serviceIdsOn = (node: Node): string[] =>
     (running.get(node.id) ?? []).map(({ serviceId }) => serviceId);
   const shortageOn = (node: Node, id: string) =>
